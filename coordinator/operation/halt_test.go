@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestHalt: one that has halted does nothing and holds up nobody; resumed, the time of its phase counts anew.
+// TestHalt checks that a halted operation neither acts nor blocks others, and that resuming it
+// restarts its phase timer.
 func TestHalt(t *testing.T) {
 	k := Kinds{{Name: "toy", Brief: true, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Words: func(fleet.Request) string { return "toy" },
 		Next: func(w fleet.World, r fleet.Request, _ Options) (Step, bool) { return Finish(w, r, false, "done") }}}
@@ -48,7 +49,8 @@ func TestHalt(t *testing.T) {
 	}
 }
 
-// TestAbortOfTheFirstGroup: a fleet may have no group again, though no spec that is applied may.
+// TestAbortOfTheFirstGroup checks that Abort may leave a spec without groups, although apply may
+// not.
 func TestAbortOfTheFirstGroup(t *testing.T) {
 	k := Kinds{{Name: "toy", Words: func(fleet.Request) string { return "toy" }}}
 	spec := fleet.Spec{Fleet: fleet.FleetSpec{Name: "f"}, Groups: []fleet.GroupSpec{{Name: "g", Nodes: []string{"a", "b", "c"}}}}.WithDefaults()

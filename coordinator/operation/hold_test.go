@@ -8,7 +8,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestPasswordsGoWithTheirGroup: its own and its users', and none of a group whose name begins alike.
 func TestPasswordsGoWithTheirGroup(t *testing.T) {
 	stay := map[string]string{"main2": "c", fleet.UserPassword("main2", "shop"): "d"}
 	all := map[string]string{"main": "a", fleet.UserPassword("main", "shop"): "b"}
@@ -18,7 +17,8 @@ func TestPasswordsGoWithTheirGroup(t *testing.T) {
 	}
 }
 
-// TestRefusalsForAnOperationOfACommand: only one that is done gets another answer than to stop the command.
+// TestRefusalsForAnOperationOfACommand checks that Pause and Abort advise stopping the command,
+// unless its operation is done.
 func TestRefusalsForAnOperationOfACommand(t *testing.T) {
 	k := Kinds{{Name: "copy", KeepsSpec: true, Words: func(fleet.Request) string { return "a copy" }}}
 	for phase, want := range map[fleet.RequestPhase]string{fleet.RequestDone: "a is done", fleet.RequestBegun: "stop that command"} {

@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// toy is a kind of three phases, each of which waits until the town crier has said its name.
-// That is all there is to a kind: turns, pauses, cuts and ends are the engine's.
+// toy returns a minimal Kind with three phases, each of which waits until it is set in crier.
+// Package operation handles scheduling, pauses and interruptions.
 func toy(crier map[fleet.RequestPhase]bool) operation.Kind {
 	phases := []fleet.RequestPhase{"one", "two"}
 	return operation.Kind{
@@ -53,7 +53,7 @@ func said(phases ...fleet.RequestPhase) map[fleet.RequestPhase]bool {
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// world has operations, each as "id kind phase groups".
+// world builds a World from operations written as "id kind phase groups".
 func world(list ...string) fleet.World {
 	w := fleet.World{Now: now, Spec: &fleet.SpecRecord{}, Requests: map[string]fleet.Request{}, Groups: map[string]fleet.Group{}}
 	for _, line := range list {
@@ -68,7 +68,7 @@ func world(list ...string) fleet.World {
 	return w
 }
 
-// tell is what a step does to its operations.
+// tell formats the operations that s writes.
 func tell(s operation.Step) string {
 	var out []string
 	for _, r := range s.Requests {
@@ -77,7 +77,7 @@ func tell(s operation.Step) string {
 	return strings.Join(out, "\n")
 }
 
-// TestNext: whose turn it is. Two that touch one group never act at once.
+// TestNext checks the scheduling order. Operations that share a group never act concurrently.
 func TestNext(t *testing.T) {
 	all := said("made", "one", "two")
 	for name, tc := range map[string]struct {
@@ -123,7 +123,8 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// TestWhoMends: it takes over although another operation is at work, which may be waiting for that.
+// TestWhoMends checks that a kind with Mends set takes over despite another running operation,
+// which may be waiting for it.
 func TestWhoMends(t *testing.T) {
 	for name, tc := range map[string]struct {
 		open  []string
@@ -144,7 +145,7 @@ func TestWhoMends(t *testing.T) {
 			if w.Requests[s.Requests[0].ID] = s.Requests[0]; s.Requests[0].ID == "c" {
 				break
 			}
-			if s.Requests[0].ID == "b" { // it stays as it was
+			if s.Requests[0].ID == "b" { // keep b in its initial phase
 				b := world(tc.open...).Requests["b"]
 				b.Paused, b.Waits = "me", "me paused it"
 				w.Requests["b"] = b
@@ -157,8 +158,7 @@ func TestWhoMends(t *testing.T) {
 	}
 }
 
-// TestPatience: one that nobody wants any more is ended before it begins, but for one that is
-// paused, and not later.
+// TestPatience checks that an operation expires only if it has not started and is not paused.
 func TestPatience(t *testing.T) {
 	k := toy(said("made", "one"))
 	for name, tc := range map[string]struct {
@@ -188,8 +188,8 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// TestGatesAndLimits: a closed gate holds up only what has not begun, and only what has begun is
-// ever late.
+// TestGatesAndLimits checks that Gate applies only before an operation starts, and Limit only
+// afterwards.
 func TestGatesAndLimits(t *testing.T) {
 	for name, tc := range map[string]struct {
 		phase, gate         string
@@ -224,8 +224,8 @@ func knownFor(d time.Duration) func(string) time.Duration {
 	return func(string) time.Duration { return d }
 }
 
-// TestOwn: what the coordinator begins by itself waits for what is under way of its kind in the
-// same group.
+// TestOwn checks that an automatic operation waits for running operations of the same kind and
+// group.
 func TestOwn(t *testing.T) {
 	k := toy(nil)
 	due := true
@@ -248,7 +248,7 @@ func TestOwn(t *testing.T) {
 		other.Name = "other"
 		w := world(tc.open...)
 		for id, r := range w.Requests {
-			r.Waits = "waits for the crier" // which was noted
+			r.Waits = "waits for the crier" // already recorded
 			w.Requests[id] = r
 		}
 		s, some := operation.Kinds{k, other}.Next(w, operation.Options{})
@@ -262,7 +262,6 @@ func TestOwn(t *testing.T) {
 	}
 }
 
-// TestList: what programs read.
 func TestList(t *testing.T) {
 	w := world("b toy done g", "a toy one g", "c toy made g")
 	a := w.Requests["a"]
@@ -283,7 +282,8 @@ func TestList(t *testing.T) {
 	}
 }
 
-// carry has steps written until none is due, and gives who acted, in order.
+// carry applies steps until none is due, and returns the IDs of the operations that advanced, in
+// order.
 func carry(t *testing.T, w fleet.World, k operation.Kinds) string {
 	t.Helper()
 	var acted []string
@@ -303,8 +303,8 @@ func carry(t *testing.T, w fleet.World, k operation.Kinds) string {
 	return ""
 }
 
-// TestOneAfterTheOther: of those in one group each comes to its end before the next begins; c
-// is about another one.
+// TestOneAfterTheOther checks that operations on one group run serially. Operation c is on another
+// group.
 func TestOneAfterTheOther(t *testing.T) {
 	w := world("a toy made g", "b toy made g", "c toy made h", "d brief made g")
 	if d := cmp.Diff("d d d a c a a b b b c c", carry(t, w, kinds(said("made", "one", "two")))); d != "" {
@@ -312,7 +312,8 @@ func TestOneAfterTheOther(t *testing.T) {
 	}
 }
 
-// TestPause: one that is paused does nothing, keeps its place, and goes on where it was.
+// TestPause checks that a paused operation does nothing, keeps its queue position and resumes in
+// the same phase.
 func TestPause(t *testing.T) {
 	w, k := world("a toy one g", "b toy made g"), kinds(said("made", "one", "two"))
 	paused, err := k.Pause(w.Requests["a"], "me")
@@ -360,7 +361,7 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// TestAbort: only where nothing was changed, which the groups' records tell too.
+// TestAbort checks that Abort is refused once the operation or a group record shows a change.
 func TestAbort(t *testing.T) {
 	members := func(w fleet.World) { w.Groups["g"] = fleet.Group{Members: &fleet.Membership{Request: "a"}} }
 	settings := func(w fleet.World) { w.Groups["g"] = fleet.Group{Settings: &fleet.Settings{Request: "a"}} }
@@ -421,8 +422,7 @@ func TestAbort(t *testing.T) {
 	}
 }
 
-// TestTakenBack: the spec says again what it said of the operation's groups, and nothing else
-// changes.
+// TestTakenBack checks that Abort reverts only the operation's groups in the spec.
 func TestTakenBack(t *testing.T) {
 	group := func(name string, port int) fleet.GroupSpec { return fleet.GroupSpec{Name: name, Port: port} }
 	was := fleet.Spec{Groups: []fleet.GroupSpec{group("f", 1), group("g", 2), group("h", 3)}}
@@ -443,8 +443,8 @@ func TestTakenBack(t *testing.T) {
 	}
 }
 
-// TestTakenBackBesideOthers: what another operation wrote since stays, and a group that was elected
-// in the place of one that would come back speaks against it.
+// TestTakenBackBesideOthers checks that Abort keeps later changes, and is refused if a restored
+// group would conflict with a newly elected one.
 func TestTakenBackBesideOthers(t *testing.T) {
 	group := func(name, memory string, nodes ...string) fleet.GroupSpec {
 		return fleet.GroupSpec{Name: name, Nodes: nodes, Config: fleet.Directives{"maxmemory": {memory}}}
@@ -484,8 +484,8 @@ func TestTakenBackBesideOthers(t *testing.T) {
 	}
 }
 
-// TestMarksTakenBack: what was written beside the spec with a group that is corrected goes with it;
-// an operation that takes back only its own part of a group leaves that as it is.
+// TestMarksTakenBack checks that aborting a remake also reverts the password and initial master,
+// but aborting a settings change does not.
 func TestMarksTakenBack(t *testing.T) {
 	record := func(password, master string) fleet.SpecRecord {
 		return fleet.SpecRecord{Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{{Name: "main", Nodes: []string{"n1", "n2", "n3"}}}}.WithDefaults(),
@@ -502,7 +502,6 @@ func TestMarksTakenBack(t *testing.T) {
 	}
 }
 
-// TestInWords: an end is told with its outcome, a wait with what it waits for.
 func TestInWords(t *testing.T) {
 	for want, r := range map[string]fleet.Request{
 		"a toy goes through g: one":               {Kind: "toy", Phase: "one"},

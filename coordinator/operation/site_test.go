@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTurnsAtASite: what needs a master does not begin at a standby, and a promotion takes turns with its like alone.
+// TestTurnsAtASite checks that operations that need a master do not start at a standby, and that
+// promotions queue only with each other.
 func TestTurnsAtASite(t *testing.T) {
 	names := strings.NewReplacer("ROLLOUT", string(fleet.RequestRollout), "SITE", string(fleet.RequestSite))
 	for name, tc := range map[string]struct {

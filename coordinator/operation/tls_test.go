@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTLSHoldsUpNoOtherKind: it may wait for the very node that another operation replaces.
+// TestTLSHoldsUpNoOtherKind checks that a TLS change does not block a replacement, because it may
+// be waiting for the replaced node.
 func TestTLSHoldsUpNoOtherKind(t *testing.T) {
 	for kind, waits := range map[fleet.RequestKind]bool{fleet.RequestReplace: false, fleet.RequestTLS: true} {
 		next := func(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {

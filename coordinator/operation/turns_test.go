@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// waiting runs the engine with the real order of turns and steps that only wait, and returns whom each operation waits for.
+// waiting runs the real scheduler with no-op steps, and returns the ID that each operation waits
+// for.
 func waiting(w fleet.World) map[string]string {
 	k := all.All()
 	for i := range k {
@@ -64,7 +65,8 @@ func TestWhoOvertakes(t *testing.T) {
 	}
 }
 
-// TestWaitingStopsTheDeadline: a rollout that stood behind a replacement must not halt at its first look afterwards.
+// TestWaitingStopsTheDeadline checks that a rollout's deadline restarts after it was queued behind
+// a replacement.
 func TestWaitingStopsTheDeadline(t *testing.T) {
 	for lines, want := range map[[2]string]bool{
 		{"a rollout waves g", "b replace-node leaving g"}: true,

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// asked is a group by hand right after redfleet adopt.
+// asked returns an unmanaged group just after `redfleet adopt`.
 func asked() fleet.World {
 	w := adopttest.Group("1", "2", "3")
 	rec := adopt.Record(nil, "shop", adopt.Find(w, adopt.Ask{Fleet: "shop", Group: "main"}), "sealed")
@@ -22,8 +22,8 @@ func asked() fleet.World {
 	return w
 }
 
-// TestAdoption: it begins only with what the operator was shown, says why it waits, and ends with the
-// group's record, whoever made that.
+// TestAdoption checks that an adoption waits, with a reason, until the group matches what the
+// operator saw, and completes once any coordinator creates the group record.
 func TestAdoption(t *testing.T) {
 	for name, tc := range map[string]struct {
 		begun, changed, recorded, unmarked bool
@@ -61,7 +61,6 @@ func TestAdoption(t *testing.T) {
 	}
 }
 
-// TestAbortedAdoption leaves neither the group nor its password in the spec.
 func TestAbortedAdoption(t *testing.T) {
 	w := asked()
 	r, spec, err := kinds.All().Abort(w, w.Requests["a"], "me")

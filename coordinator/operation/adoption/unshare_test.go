@@ -17,10 +17,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// town is the group "main", adopted from shared sentinels, with its master on n2. Its agents report what their goals lead to.
+// town simulates group "main", adopted from shared sentinels, with its master on n2.
 type town struct {
 	fleet.World
-	// dead is a node whose machine is gone.
+	// dead names a failed node.
 	dead string
 }
 
@@ -32,7 +32,7 @@ func adopted() *town {
 	return to
 }
 
-// follow has the coordinator plan, and the agents do it.
+// follow runs the planner and updates the reports to match the goals.
 func (to *town) follow() {
 	p := plan.Next(to.World, func() string { return "id" })
 	for _, g := range slices.Concat(p.Create, p.Update) {
@@ -57,7 +57,7 @@ func (to *town) follow() {
 	}
 }
 
-// view is that of a voter; nil for one that is none.
+// view returns the report of the sentinel at self, or nil if it is not a voter.
 func (to *town) view(g *fleet.InstanceGoal, self fleet.Addr) *fleet.SentinelReport {
 	v := &fleet.SentinelReport{Master: adopttest.Addr("2", 6379), MasterFlags: "master"}
 	if self.Port != 26379 {
@@ -77,7 +77,7 @@ func (to *town) view(g *fleet.InstanceGoal, self fleet.Addr) *fleet.SentinelRepo
 	return v
 }
 
-// step takes the next one, and tells it; empty where none is due.
+// step applies and describes the next step. It returns "" if none is due.
 func (to *town) step() string {
 	s, due := kinds.All().Next(to.World, operation.Options{ID: func() string { return "op" }})
 	if !due {
@@ -92,7 +92,7 @@ func (to *town) step() string {
 	return string(r.Phase) + ": " + r.Waits + r.Outcome
 }
 
-// run goes on until nothing is due, or a step has the words.
+// run applies steps until none is due or a description contains until.
 func (to *town) run(until string) (told []string) {
 	for range 20 {
 		to.follow()
@@ -127,7 +127,8 @@ const (
 	joins, leaves  = "joining: its own sentinel on %s joins the shared ones", "parting: the shared sentinel on %s is to watch it no more"
 )
 
-// TestUnshare: one voter at a time, the master's machine last in and first out, and nothing leaves before the operator's word.
+// TestUnshare checks that voters change one at a time, that the master's node joins last and leaves
+// first, and that none leaves before the operator confirms.
 func TestUnshare(t *testing.T) {
 	to := adopted()
 	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n3"), fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), "sharing: ", forTheOperator)
@@ -144,12 +145,11 @@ func TestUnshare(t *testing.T) {
 	}
 }
 
-// TestUnshareWaits: for each voter, and for reports that are as new as the record.
 func TestUnshareWaits(t *testing.T) {
 	const joined, left = "on n3 joins", "on n2 is to watch"
 	for name, tc := range map[string]struct {
 		after string
-		edit  func(to *town) // nil: the agents have not followed
+		edit  func(to *town) // if nil, the agents have not applied their goals
 		want  string
 	}{
 		"the new one does not run": {joined, nil, "waits for its own sentinel on n3: not yet"},
@@ -201,8 +201,8 @@ func (to *town) each(edit func(*fleet.ReportRecord)) {
 	}
 }
 
-// TestUnshareWithADeadMachine: it holds nothing up, its votes come last and go first, and its goal goes on saying that
-// its shared sentinel has left.
+// TestUnshareWithADeadMachine checks that a dead node blocks nothing, joins last and leaves first,
+// and that its goal retains the removal of its shared sentinel.
 func TestUnshareWithADeadMachine(t *testing.T) {
 	to := adopted()
 	to.dead = "n3"
@@ -215,7 +215,7 @@ func TestUnshareWithADeadMachine(t *testing.T) {
 	}
 }
 
-// TestUnshareWithOneServer: there is no replica to wait for.
+// TestUnshareWithOneServer checks that a single-server group needs no promotable replica.
 func TestUnshareWithOneServer(t *testing.T) {
 	for servers, want := range map[int]string{1: "joins", 2: "could promote"} {
 		to := adopted()
@@ -231,7 +231,8 @@ func TestUnshareWithOneServer(t *testing.T) {
 	}
 }
 
-// TestUnshareBeginsAgain where its record is lost, as far as the group's record says it was; and ends with its group.
+// TestUnshareBeginsAgain checks that a lost operation resumes from the group record, and ends if
+// the group is removed.
 func TestUnshareBeginsAgain(t *testing.T) {
 	to := adopted()
 	to.run("")
@@ -247,7 +248,7 @@ func TestUnshareBeginsAgain(t *testing.T) {
 	}
 }
 
-// TestUnshareOfTwoGroups: one that waits for the operator does not keep the next from beginning.
+// TestUnshareOfTwoGroups checks that a group awaiting confirmation does not block the next.
 func TestUnshareOfTwoGroups(t *testing.T) {
 	to := adopted()
 	to.run("")
@@ -259,7 +260,8 @@ func TestUnshareOfTwoGroups(t *testing.T) {
 	}
 }
 
-// TestStoppedSharedSentinelsLeaveFirst, on whichever machine: they are counted and give no vote.
+// TestStoppedSharedSentinelsLeaveFirst covers stopped sentinels on any node. They raise the
+// required majority but cannot vote.
 func TestStoppedSharedSentinelsLeaveFirst(t *testing.T) {
 	to := adopted()
 	to.run("")

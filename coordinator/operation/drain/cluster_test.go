@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestClusterRefusals: n1 has the master of shard 1, and the replica of shard 3, whose master is on n3.
+// TestClusterRefusals checks when n1 cannot be drained. It has the master of shard 1 and the
+// replica of shard 3, whose master is on n3.
 func TestClusterRefusals(t *testing.T) {
 	unlink := func(w fleet.World, shard int) { at.At(w, at.Seat(w, shard, 1)).Redis.Link = "down" }
 	upgrade := func(w fleet.World) {

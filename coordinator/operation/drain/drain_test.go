@@ -15,8 +15,8 @@ import (
 
 const stays = "; it stays drained until redfleet undrain n1"
 
-// TestDrainOfAMaster: it is moved, once more where that was refused, and the node may go down when nothing can
-// bring it back.
+// TestDrainOfAMaster checks that a drain retries a refused switchover, and completes once the node
+// cannot be promoted again.
 func TestDrainOfAMaster(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
 	id := to.ask(fleet.RequestDrain, "n1")
@@ -32,7 +32,7 @@ func TestDrainOfAMaster(t *testing.T) {
 	to.step(id)
 	want(t, to.says(id), "begun: main: its master moves")
 	to.end("r03", false, "")
-	want(t, to.says(id), "begun: main: its master is on n1 still") // by the reports
+	want(t, to.says(id), "begun: main: its master is on n1 still") // the reports lag
 	to.Master = "n2"
 	to.Report()
 	want(t, to.says(id), "begun: main: the server on n1 could still be promoted")
@@ -63,7 +63,7 @@ func TestDrainBesideARemoval(t *testing.T) {
 	}
 }
 
-// TestDrainEndsBadly: at its deadline, and where writes may be lost.
+// TestDrainEndsBadly checks that a drain fails at its deadline or if writes may have been lost.
 func TestDrainEndsBadly(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
 	id := to.ask(fleet.RequestDrain, "n1")
@@ -77,7 +77,7 @@ func TestDrainEndsBadly(t *testing.T) {
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
 	id = to.ask(fleet.RequestDrain, "n1")
-	to.wait(deadline) // as without a coordinator: no master moves after it
+	to.wait(deadline) // as if no coordinator ran; no master may move after the deadline
 	want(t, to.says(id), "refused: after 1m n1 must not go down yet: main: its master is on n1 still"+stays+`{"late":true}`)
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
@@ -87,7 +87,8 @@ func TestDrainEndsBadly(t *testing.T) {
 	want(t, to.says(id), "refused: a failover of main may have lost writes (so it went)"+stays+`{"lossy":true}`)
 }
 
-// TestDrainOfManyGroups: five masters move at once, and a text tells of five groups.
+// TestDrainOfManyGroups checks that at most five masters move concurrently, and messages list at
+// most five groups.
 func TestDrainOfManyGroups(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 6)
 	want(t, strings.Join(drain.GroupsOn(to.W, "n1"), " "), "g0 g1 g2 g3 g4 g5 main")
@@ -117,7 +118,6 @@ func TestDrainOfManyGroups(t *testing.T) {
 	want(t, to.says(id), "done: n1 may go down; masters moved: g0 to n2, g2 to n2, g3 to n2, g4 to n2, g5 to n2, and 1 more; not looked after: g1")
 }
 
-// TestTheLastFailoverCounts, in whatever order the records come.
 func TestTheLastFailoverCounts(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
 	id := to.ask(fleet.RequestDrain, "n1")
@@ -129,7 +129,6 @@ func TestTheLastFailoverCounts(t *testing.T) {
 	}
 }
 
-// TestDrainWithoutAMove: of a dead node, of one with a sentinel alone, and of the only replica that could take over.
 func TestDrainWithoutAMove(t *testing.T) {
 	for name, tc := range map[string]struct {
 		topology fleet.Topology
@@ -150,7 +149,8 @@ func TestDrainWithoutAMove(t *testing.T) {
 	}
 }
 
-// TestDrainBesideOtherOperations: it waits for those that can have something of a group down.
+// TestDrainBesideOtherOperations checks that a drain waits for operations that may have an instance
+// down.
 func TestDrainBesideOtherOperations(t *testing.T) {
 	const rollout, replace = fleet.RequestRollout, fleet.RequestReplace
 	has := func(s *fleet.Settings) func(*town, *fleet.Request) {
@@ -213,7 +213,7 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 	}
 }
 
-// TestRefusals: where a group would lose its quorum, its master or its writes.
+// TestRefusals checks that a drain is refused if a group would lose its quorum, master or writes.
 func TestRefusals(t *testing.T) {
 	wants := func(name, replicas string) func(*town) {
 		return func(to *town) {
@@ -274,7 +274,8 @@ func TestRefusals(t *testing.T) {
 	want(t, to.says(to.ask(fleet.RequestDrain, "n1", "main")), "done: n1 may go down; not looked after: main")
 }
 
-// TestUndrain lifts the mark at once, and ends when the groups can count on the node.
+// TestUndrain checks that undrain clears the flag immediately, and completes once the node is back
+// in service.
 func TestUndrain(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
 	to.step(to.ask(fleet.RequestDrain, "n3"))
@@ -291,7 +292,7 @@ func TestUndrain(t *testing.T) {
 	to.follow("n1")
 	to.wait(deadline)
 	want(t, to.says(id), `refused: n3 is not drained any more, and after 1m not back yet: main: the sentinel on n3 does not run, or is not reached{"late":true}`)
-	for _, node := range []string{"n1", "n2"} { // beside a dead one
+	for _, node := range []string{"n1", "n2"} { // while n3 is dead
 		want(t, to.says(to.ask(fleet.RequestUndrain, node)), "done: "+node+" is not drained, and its groups can count on it")
 	}
 	id = to.ask(fleet.RequestUndrain, "n2")
@@ -305,7 +306,7 @@ func TestUndrain(t *testing.T) {
 	want(t, fmt.Sprint(len(to.Told), " ", to.Told[1].What), "2 n3 is not drained any more")
 }
 
-// TestTheLastWordCounts: a drain ends an undrain of its node that is at work, and nothing else.
+// TestTheLastWordCounts checks that a drain cancels only a running undrain of the same node.
 func TestTheLastWordCounts(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
 	to.ask(fleet.RequestUndrain, "n3")

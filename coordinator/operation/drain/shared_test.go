@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDrainBesideSharedSentinels: a machine takes two of six votes along, so each other shared one has to give its own.
+// TestDrainBesideSharedSentinels checks that all other shared sentinels must be able to vote,
+// because a node has two of the six votes.
 func TestDrainBesideSharedSentinels(t *testing.T) {
 	const lost = "main: 3 of its 6 own and shared sentinels would be left, and a failover needs 4"
 	for name, tc := range map[string]struct {

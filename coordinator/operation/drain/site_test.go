@@ -10,7 +10,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNoDrainAtAStandby: the refusal names the site, and not the master that it is meant to lack.
 func TestNoDrainAtAStandby(t *testing.T) {
 	for phase, why := range map[fleet.Phase]string{
 		fleet.PhaseServing:  "main: it is not the active site, and has no master to move; its other servers go on without this node",
@@ -22,7 +21,8 @@ func TestNoDrainAtAStandby(t *testing.T) {
 	}
 }
 
-// TestUndrainAtAStandby waits for the node's own server, and only while there is a stream that it could follow.
+// TestUndrainAtAStandby checks that undrain waits only for the node's own server, and only if the
+// other site is streaming.
 func TestUndrainAtAStandby(t *testing.T) {
 	const back = "n2 is not drained, and its groups can count on it"
 	for name, tc := range map[string]struct {

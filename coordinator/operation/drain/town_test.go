@@ -14,13 +14,13 @@ import (
 
 const deadline = time.Minute
 
-// town is a fleet in which the test does what agents and failovers would.
+// town is a fleet whose agents and switchovers are simulated by the test.
 type town struct {
 	*operationtest.Town
 	ids int
 }
 
-// newTown has the group main, and so many more on the same nodes.
+// newTown returns a fleet with group main and more additional groups on the same nodes.
 func newTown(t *testing.T, topology fleet.Topology, nodes, more int) *town {
 	t.Helper()
 	to := &town{Town: operationtest.New(t, topology, nodes)}
@@ -40,7 +40,7 @@ func (to *town) id() string {
 	return fmt.Sprintf("r%02d", to.ids)
 }
 
-// ask makes an operation, and has the coordinator look at it once.
+// ask creates an operation, runs its first step and returns its ID.
 func (to *town) ask(kind fleet.RequestKind, node string, skip ...string) string {
 	r := operation.New(to.id(), "ann", to.W.Now, kind, nil)
 	r.Node, r.Skip, r.Within = node, skip, fleet.Duration(deadline)
@@ -49,7 +49,7 @@ func (to *town) ask(kind fleet.RequestKind, node string, skip ...string) string 
 	return r.ID
 }
 
-// step writes the next step of one operation, and the plan after it.
+// step applies the operation's next step and runs the planner.
 func (to *town) step(id string) fleet.Request {
 	kind, _ := drain.Kinds().Of(to.W.Requests[id].Kind)
 	s, _ := kind.Next(to.W, to.W.Requests[id], operation.Options{ID: to.id})
@@ -59,7 +59,7 @@ func (to *town) step(id string) fleet.Request {
 	return to.W.Requests[id]
 }
 
-// says is how far an operation is after its next step.
+// says runs the operation's next step and returns its status.
 func (to *town) says(id string) string {
 	r := to.step(id)
 	if r.Refused {
@@ -68,7 +68,7 @@ func (to *town) says(id string) string {
 	return string(r.Phase) + ": " + r.Waits + r.Outcome
 }
 
-// follow has agents and sentinels do what the goals say, with the masters on a node.
+// follow updates the reports to match the goals, with all masters on the given node.
 func (to *town) follow(master string) {
 	to.Master = master
 	to.Report()
@@ -85,7 +85,7 @@ func (to *town) follow(master string) {
 	}
 }
 
-// end ends a failover.
+// end completes a switchover.
 func (to *town) end(id string, refused bool, result string) {
 	s, _ := operation.Finish(to.W, to.W.Requests[id], refused, "so it went")
 	s.Requests[0].Result = []byte(result)
@@ -103,14 +103,14 @@ func (to *town) wait(d time.Duration) {
 	to.W.Now = to.Now
 }
 
-// mark has a node drained, whatever speaks against it.
+// mark marks node as drained, without any checks.
 func (to *town) mark(node string) {
 	goal := to.W.Goals[node]
 	goal.Drained = &fleet.Drain{}
 	to.W.Goals[node] = goal
 }
 
-// without takes a kind of instance from a node.
+// without sets the node's instances of a kind to held.
 func (to *town) without(node string, kind fleet.Kind) {
 	to.OnEachGoal(func(g *fleet.InstanceGoal) {
 		if g.Kind == kind {

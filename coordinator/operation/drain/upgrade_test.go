@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNoDrainPastThePointOfNoReturn: the master on n1 cannot read what n2 writes.
+// TestNoDrainPastThePointOfNoReturn covers a master on n1 that cannot read the data of the upgraded
+// n2.
 func TestNoDrainPastThePointOfNoReturn(t *testing.T) {
 	to := newTown(t, fleet.Sentinel, 3, 0)
 	assesstest.EditGroup(to.W, func(g *fleet.Group) {

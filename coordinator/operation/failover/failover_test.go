@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAPlannedFailover: it is begun once, followed to its end, and ended by the next coordinator
-// where the one that had begun it is gone.
+// TestAPlannedFailover checks that a switchover starts once and is tracked to its end, by the next
+// leader if necessary.
 func TestAPlannedFailover(t *testing.T) {
 	const minute = time.Minute
 	result := json.RawMessage(`{"a":1}`)
@@ -25,8 +25,7 @@ func TestAPlannedFailover(t *testing.T) {
 		moved *operation.Moved
 		busy  bool
 		edit  func(*operationtest.Town)
-		// want begins with "move" where the master is to be moved, then comes the phase, "refused"
-		// and what is said.
+		// want has the form "[move] phase [refused] message".
 		want string
 	}{
 		"it begins":                         {phase: fleet.RequestMade, known: minute, want: "move begun"},
@@ -90,7 +89,6 @@ func told(s operation.Step) string {
 	return strings.TrimSpace(strings.Join(out, " "))
 }
 
-// TestInWords names the master that moves.
 func TestInWords(t *testing.T) {
 	k := failover.Kind()
 	if got := k.Words(fleet.Request{Node: "n1", Groups: []string{"main"}}); got != "the master of main moves away from n1" {

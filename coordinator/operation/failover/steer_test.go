@@ -18,7 +18,8 @@ func readBy(w fleet.World, nodes ...string) {
 	}
 }
 
-// TestAFailoverToANode: the master is moved once each sentinel that is heard prefers that node.
+// TestAFailoverToANode checks that the master moves once every reporting sentinel prefers the
+// target.
 func TestAFailoverToANode(t *testing.T) {
 	const made, steering, waits = fleet.RequestMade, fleet.RequestSteering, "steering waits until the sentinels prefer n3"
 	all := func(w fleet.World) { readBy(w, "n1", "n2", "n3") }
@@ -70,7 +71,8 @@ func TestAFailoverToANode(t *testing.T) {
 	}
 }
 
-// TestWhereAFailoverCannotLead: to a server that could lack a write, or that nobody can have preferred.
+// TestWhereAFailoverCannotLead checks that a target is refused if it may lack writes or cannot be
+// made the preferred replica.
 func TestWhereAFailoverCannotLead(t *testing.T) {
 	redis := func(w fleet.World, node string) *fleet.RedisReport { return assesstest.Redis(w, node).Redis }
 	adopted := func(w fleet.World) { assesstest.Redis(w, "n3").Under = "redis-server.service" }
@@ -124,10 +126,9 @@ func TestWhereAFailoverCannotLead(t *testing.T) {
 	}
 }
 
-// TestInstancesAreInOrder: what is said of them must not change from one look to the next.
 func TestInstancesAreInOrder(t *testing.T) {
 	w, got := assesstest.Healthy(fleet.Sentinel, 9), ""
-	delete(w.Reports, "n2") // which says nothing of its agent's release
+	delete(w.Reports, "n2") // a missing report must not imply an old agent
 	for _, in := range failover.Instances(w, assesstest.Group, fleet.KindRedis) {
 		got += in.Node + in.Fixed
 	}
@@ -136,7 +137,8 @@ func TestInstancesAreInOrder(t *testing.T) {
 	}
 }
 
-// TestAWindowThatHasClosed ends a failover that has not begun, also one to a node, and none that is under way.
+// TestAWindowThatHasClosed checks that a closed window cancels a pending targeted switchover, but
+// not a running one.
 func TestAWindowThatHasClosed(t *testing.T) {
 	for want, moved := range map[string]*operation.Moved{
 		"done refused the window closed before its turn; nothing was changed": nil,

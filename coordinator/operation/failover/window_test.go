@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestInAWindow: one of a rollout's window begins only until that closes. What was begun in it tells its own end.
+// TestInAWindow checks that a rollout's switchover starts only while the window is open. Once
+// started, it reports its own result.
 func TestInAWindow(t *testing.T) {
 	for name, tc := range map[string]struct {
 		left  time.Duration

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestYields: a master that systemd is to stop moves first, where somebody can take over and
-// nobody is at the group.
+// TestYields checks that a master is switched over before systemd stops it, if a replica can take
+// over and the group is not busy.
 func TestYields(t *testing.T) {
 	stops := func(to *operationtest.Town, nodes ...string) {
 		for _, node := range nodes {
@@ -135,7 +135,7 @@ func TestYields(t *testing.T) {
 			tc.edit(to)
 			s, due := to.Next(operation.Options{ID: func() string { return "own" }, Moved: func(string) (*operation.Moved, bool) { return nil, true }})
 			for ; due && s.Requests[0].ID != "own"; s, due = to.Next(operation.Options{ID: func() string { return "own" }, Moved: func(string) (*operation.Moved, bool) { return nil, true }}) {
-				to.Take(s) // the others say what they wait for
+				to.Take(s) // other operations record why they wait
 			}
 			if !tc.want {
 				if due {

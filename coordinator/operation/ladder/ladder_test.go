@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// town is a group whose instances all have a stage, and whose spec was given another.
+// town is a group whose instances are at one TLS stage while its spec requests another.
 type town struct{ *operationtest.Town }
 
 func moving(t *testing.T, from, to fleet.Stage) town {
@@ -121,12 +121,13 @@ func TestWhatHoldsAStage(t *testing.T) {
 	}
 }
 
-// TestOnlyAStepIsDweltOn: a group that never made one has no routes on their way; one that came back to off has.
+// TestOnlyAStepIsDweltOn checks that Dwell applies to a group that returned to off, whose routes
+// may still be propagating, but not before a group's first step.
 func TestOnlyAStepIsDweltOn(t *testing.T) {
 	for step, want := range []fleet.Stage{fleet.TLSPrepared, fleet.TLSOff} {
 		tw := moving(t, fleet.TLSOff, fleet.TLSOn)
 		assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.TLS.Step = step })
-		for _, r := range tw.W.Reports { // or the record takes their later step
+		for _, r := range tw.W.Reports { // or the record would adopt the reports' later step
 			for i := range r.Report.Instances {
 				r.Report.Instances[i].TLS = fleet.TLSReport{}
 			}

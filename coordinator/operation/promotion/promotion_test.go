@@ -15,7 +15,7 @@ import (
 
 func stands(state fleet.SiteState) fleet.Site { return fleet.Site{Epoch: 2, Turn: 1, State: state} }
 
-// TestPromotion takes each step from the records alone, as a coordinator does that has just taken over.
+// TestPromotion checks that each step follows from the records alone, as it must for a new leader.
 func TestPromotion(t *testing.T) {
 	type edit func(*fleet.World, *fleet.Request)
 	site := func(w *fleet.World, node string) *fleet.SiteReport { return assesstest.Redis(*w, node).Site }

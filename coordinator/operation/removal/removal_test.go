@@ -15,7 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// neighbour is a server of another group, former one of a group that had the name before.
+// neighbour returns a server of another group, and former a server of an earlier group with the
+// same name.
 func neighbour() fleet.InstanceGoal {
 	return fleet.InstanceGoal{ID: "redis-other-7000", Group: "other", GroupID: "other", Kind: fleet.KindRedis, Assigned: fleet.Running}
 }
@@ -24,10 +25,8 @@ func former() fleet.InstanceGoal {
 	return fleet.InstanceGoal{ID: "redis-main-7000", Group: assesstest.Group, GroupID: "former", Kind: fleet.KindRedis, Assigned: fleet.Held, Removed: true}
 }
 
-// TestWhatARemovalStops: an operator is shown what a removal stops, and what speaks
-// against it, before anything is asked for.
 func TestWhatARemovalStops(t *testing.T) {
-	// Each line is one instance: its node, its id, what it is and the folder that stays.
+	// Each line is an instance's node, ID, role and retained directory.
 	all := []string{
 		"n1 redis-main-6379 master redis-main-6379", "n1 sentinel-main-26379 sentinel ",
 		"n2 redis-main-6379 replica redis-main-6379", "n2 sentinel-main-26379 sentinel ",
@@ -112,8 +111,6 @@ func TestWhatARemovalStops(t *testing.T) {
 	}
 }
 
-// TestASpecWithoutAGroup lacks all that it said of that group, and nothing else; the spec
-// that the operator read stays as it was.
 func TestASpecWithoutAGroup(t *testing.T) {
 	full := func(names ...string) fleet.SpecRecord {
 		rec := fleet.SpecRecord{Passwords: map[string]string{}, InitialMaster: map[string]string{}, Adopt: map[string]fleet.Adoption{}}
@@ -136,8 +133,8 @@ func asked(to *operationtest.Town, kind fleet.RequestKind) fleet.Request {
 	return operation.New("r0", "test", to.Now, kind, []string{assesstest.Group})
 }
 
-// TestARemovalBegins: a group whose removal was asked for goes, unless its settings are being
-// changed; one that is only to be made anew stays where it serves by now.
+// TestARemovalBegins checks that a removal waits for the group's settings change, and that a remake
+// is refused once the group is serving.
 func TestARemovalBegins(t *testing.T) {
 	const removed, remade = "group main is removed, and its data is kept", "group main, which never served, is taken down"
 	forming := func(to *operationtest.Town) {
@@ -151,7 +148,7 @@ func TestARemovalBegins(t *testing.T) {
 	for name, tc := range map[string]struct {
 		kind  fleet.RequestKind
 		edit  func(to *operationtest.Town)
-		says  string // the event, or the outcome of one that is refused
+		says  string // the event, or the outcome if refused
 		waits string
 		stays bool
 	}{
@@ -165,7 +162,7 @@ func TestARemovalBegins(t *testing.T) {
 		"those of another group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "other"), says: removed},
 		"those of the group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "main"),
 			waits: "waits for a (the servers of main get their new settings)"},
-		// Its goals stand still while the group goes, so that one could never end.
+		// The group's goals are frozen during removal, so the replacement could never finish.
 		"a node is being taken out": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestReplace, fleet.RequestForgetting, "main"), says: removed},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -199,9 +196,9 @@ func TestARemovalBegins(t *testing.T) {
 	}
 }
 
-// TestWhatTheFirstReleaseCannotCarryOut: a coordinator of the first release that takes over
-// goes by the phase of a request that has begun, whatever its kind. It would start a removed
-// group again and call that done. A phase that it does not know it refuses.
+// TestWhatTheFirstReleaseCannotCarryOut checks that these operations use phases that a 0.1.0
+// coordinator refuses as unknown. It ignores the kind of a started operation, so it would otherwise
+// restart a removed group and report success.
 func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
 	known := []fleet.RequestPhase{"made", "leaving", "forgetting", "settling", "done"}
 	for _, kind := range []fleet.RequestKind{fleet.RequestRemove, fleet.RequestRemake, fleet.RequestSettings} {
@@ -217,8 +214,8 @@ func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
 	}
 }
 
-// TestOnlyWhatNeverServedIsMadeAnew: of two groups one began to serve after the operator had
-// looked; the other one is taken down all the same.
+// TestOnlyWhatNeverServedIsMadeAnew checks that a remake skips a group that has started serving,
+// and still takes down the other.
 func TestOnlyWhatNeverServedIsMadeAnew(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.W.Groups["other"] = fleet.Group{Format: fleet.Format, ID: "x", Name: "other", Phase: fleet.PhaseStarting}
@@ -229,8 +226,8 @@ func TestOnlyWhatNeverServedIsMadeAnew(t *testing.T) {
 	}
 }
 
-// TestARemovalEnds when all that can be asked has stopped. It says where data is kept, and who
-// could not be asked.
+// TestARemovalEnds checks that a removal completes once all reachable instances have stopped, and
+// lists retained data and offline nodes.
 func TestARemovalEnds(t *testing.T) {
 	away := func(to *operationtest.Town) {
 		assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
@@ -244,7 +241,7 @@ func TestARemovalEnds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit    func(to *operationtest.Town)
 		waits   string
-		outcome string // what it says beside that the group is down
+		outcome string // the text after "taken down"
 	}{
 		"all is down":                {edit: func(*operationtest.Town) {}},
 		"a server ran without a key": {edit: func(to *operationtest.Town) { assesstest.Redis(to.W, "n1").Dataset = &fleet.Dataset{} }},
@@ -291,7 +288,7 @@ func TestARemovalEnds(t *testing.T) {
 			if want := "done: main taken down" + tc.outcome; r.Phase != fleet.RequestDone || r.Refused || r.Outcome != want {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}
-			// Its password goes with the record, also where that is not there.
+			// The password is deleted even if the group record is missing.
 			if !slices.Equal(s.Remove, []string{assesstest.Group}) || len(s.Events) != len(to.W.Groups) {
 				t.Errorf("the records that go are those of %q, and the events %+v", s.Remove, s.Events)
 			}

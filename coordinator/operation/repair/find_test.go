@@ -14,7 +14,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden file anew")
 
-// scene is a cluster of the shards a, b and c. a1 is the master of the first under epoch 1, a2 and a3 are its replicas.
+// scene is a cluster with shards a, b and c. In shard a, a1 is master at epoch 1, and a2 and a3 are
+// replicas.
 type scene struct {
 	Seen
 	choice fleet.RepairChoice
@@ -43,7 +44,7 @@ func newScene() *scene {
 	return s
 }
 
-// edit changes what some instances say of one; all of them where none is named.
+// edit changes the entry for id in the views named in by, or in all views.
 func (s *scene) edit(id string, change func(*nodesconf.Node), by ...string) {
 	for own, v := range s.Views {
 		if len(by) > 0 && !slices.Contains(by, own) {
@@ -72,14 +73,14 @@ func (s *scene) kill(ids ...string) {
 	}
 }
 
-// emptied has shard 2 gone, after its slots went to shard 1.
+// emptied moves the slots of shard 2 to shard 1, then kills shard 2.
 func (s *scene) emptied() {
 	s.owns("b1", "")
 	s.owns("a1", "0-199")
 	s.kill("b1", "b2", "b3")
 }
 
-// splitShard promotes b2 before it has heard of the last ten slots of b1.
+// splitShard promotes b2 before it learns of b1's last ten slots.
 func (s *scene) splitShard() {
 	s.owns("b1", "190-199")
 	s.master("b2", "100-189", 4)
@@ -226,7 +227,7 @@ func openings() []sight {
 	}
 }
 
-// TestFind holds what is found against testdata/found.txt; -update writes that anew.
+// TestFind compares the findings with testdata/found.txt, which -update rewrites.
 func TestFind(t *testing.T) {
 	var got strings.Builder
 	for _, c := range slices.Concat(absences(), owners(), openings()) {

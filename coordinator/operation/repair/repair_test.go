@@ -71,7 +71,8 @@ func TestOwn(t *testing.T) {
 	says := func(w fleet.World, shard, n int) *fleet.ClusterReport { return at.Says(w, at.Seat(w, shard, n)) }
 	open := func(w fleet.World) { says(w, 1, 0).Open = set("1") }
 	mended, _ := json.Marshal(Result{Mended: []Finding{{}}})
-	// after has repairs before: v in vain, r refused, m mended, and o an operator's in vain.
+	// after adds one past repair per letter: v had no effect, r was refused, m succeeded, o was
+	// manual and had no effect.
 	after := func(past string, ago time.Duration) func(fleet.World) {
 		return func(w fleet.World) {
 			open(w)
@@ -133,7 +134,8 @@ func TestOwn(t *testing.T) {
 	}
 }
 
-// TestAutomaticRepairStops: it gives up on one fault, says so, and starts again for another or after an operator's repair.
+// TestAutomaticRepairStops checks that automatic repair gives up on a fault with an event, and
+// resumes for a new fault or after a manual repair.
 func TestAutomaticRepairStops(t *testing.T) {
 	for err, want := range map[string]int{"cannot be moved: a key": 1, "a transfer of keys timed out": 3, "no answer": 8} {
 		w := at.HealthyCluster(3, 3, 1)
@@ -178,7 +180,8 @@ func TestAutomaticRepairStops(t *testing.T) {
 	}
 }
 
-// TestRepairLeavesSlotsThatTimedOut: it would send the key again for which a move has halted.
+// TestRepairLeavesSlotsThatTimedOut checks that repair does not resend the key that halted a slot
+// move.
 func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 	open := set("1")
 	for i, c := range []struct {
@@ -195,7 +198,6 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 	}
 }
 
-// TestTimeoutsBlockRepairsOfTheirGroupOnly: whatever kind of operation has halted for them.
 func TestTimeoutsBlockRepairsOfTheirGroupOnly(t *testing.T) {
 	for group, want := range map[string]bool{at.Group: false, "other": true} {
 		r := fleet.Request{ID: "a", Kind: fleet.RequestRepair, By: byItself, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterRequest{Timeouts: 1}}

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBesideADrainedNode only that one is taken out, or one that is dead.
+// TestBesideADrainedNode checks that while a node is drained, only that node or a dead one can be
+// removed.
 func TestBesideADrainedNode(t *testing.T) {
 	w := assesstest.Healthy(fleet.Sentinel, 7)
 	goal := w.Goals["n2"]
@@ -24,7 +25,8 @@ func TestBesideADrainedNode(t *testing.T) {
 	}
 }
 
-// TestNobodyComesToADrainedNode: nothing would start there.
+// TestNobodyComesToADrainedNode checks that a drained node, on which nothing would start, cannot be
+// added.
 func TestNobodyComesToADrainedNode(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.W.Goals["n4"] = fleet.Goal{Drained: &fleet.Drain{}}

@@ -13,13 +13,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// knownFor has a coordinator know every token for this long.
+// knownFor returns options in which every reset token is d old.
 func knownFor(d time.Duration) operation.Options {
 	return operation.Options{Known: func(string) time.Duration { return d }}
 }
 
-// forgetting is a group of three whose dead n3 is being replaced, up to where the
-// sentinels begin to forget.
+// forgetting returns a three-node group in the forgetting phase of replacing the dead n3.
 func forgetting(t *testing.T) *operationtest.Town {
 	t.Helper()
 	to := operationtest.New(t, fleet.Sentinel, 3)
@@ -31,8 +30,8 @@ func forgetting(t *testing.T) *operationtest.Town {
 	return to
 }
 
-// TestATokenIsCarriedOutBeforeTheNext: a token that its sentinel has not carried out
-// yet holds the next one back for as long as that takes, and a wait is noted once.
+// TestATokenIsCarriedOutBeforeTheNext checks that an unused reset token blocks the next
+// indefinitely, and that the wait is recorded once.
 func TestATokenIsCarriedOutBeforeTheNext(t *testing.T) {
 	to := forgetting(t)
 	n2 := assesstest.SentinelOn(to.W, "n2").Sentinel
@@ -51,7 +50,7 @@ func TestATokenIsCarriedOutBeforeTheNext(t *testing.T) {
 	}
 }
 
-// TestTheGapBetweenTokens is over when it is as long as the gap (hazard S5).
+// TestTheGapBetweenTokens checks the ForgetGap boundary (hazard S5).
 func TestTheGapBetweenTokens(t *testing.T) {
 	to := forgetting(t)
 	to.Until("the first sentinel has forgotten", 20, func() bool { return len(to.Resets) == 1 })
@@ -64,7 +63,7 @@ func TestTheGapBetweenTokens(t *testing.T) {
 	}
 }
 
-// TestWhichWaitIsTold: of two reasons the one that an operator can do most about.
+// TestWhichWaitIsTold checks that the more actionable of two reasons is reported.
 func TestWhichWaitIsTold(t *testing.T) {
 	cases := map[string]struct {
 		edit func(n1, n2 *fleet.SentinelReport)
@@ -90,8 +89,8 @@ func TestWhichWaitIsTold(t *testing.T) {
 	}
 }
 
-// TestTheOneThatForgetsNeedsNobody: that a sentinel can promote nobody itself does
-// not keep it from forgetting.
+// TestTheOneThatForgetsNeedsNobody checks that a sentinel can be reset even if it knows no
+// promotable replica itself.
 func TestTheOneThatForgetsNeedsNobody(t *testing.T) {
 	to := forgetting(t)
 	r := assesstest.SentinelOn(to.W, "n1").Sentinel
@@ -104,12 +103,11 @@ func TestTheOneThatForgetsNeedsNobody(t *testing.T) {
 	}
 }
 
-// TestOneNameTwoMachines: a machine that came back under its name changes no members;
-// the sentinels forget the old one's address. Who never was in the group has nothing
-// to do with that.
+// TestOneNameTwoMachines checks that replacing a node under the same name keeps the members and
+// only makes the sentinels forget the old address. A non-member is refused.
 func TestOneNameTwoMachines(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
-	to.Known["n1"] = append(to.Known["n1"], "old") // an address that is no member's
+	to.Known["n1"] = append(to.Known["n1"], "old") // not a member's address
 	to.Report()
 	if p := replace.Replace(to.W, "n9", ""); len(p.Groups) > 0 || !strings.Contains(strings.Join(p.Refused, ";"), "is in no group") {
 		t.Errorf("a stranger's plan is %+v", p)
@@ -124,7 +122,8 @@ func TestOneNameTwoMachines(t *testing.T) {
 	}
 }
 
-// TestAGhostIsTheOperatorsToRemoveToo: one that left and is known again.
+// TestAGhostIsTheOperatorsToRemoveToo checks that a rediscovered former member can be removed
+// manually, but not replaced.
 func TestAGhostIsTheOperatorsToRemoveToo(t *testing.T) {
 	to := forgetting(t)
 	to.Until("replaced", 200, to.Done)
@@ -139,7 +138,6 @@ func TestAGhostIsTheOperatorsToRemoveToo(t *testing.T) {
 	}
 }
 
-// TestLeavingWaitsForTheGoals: before they are written nobody can have stopped.
 func TestLeavingWaitsForTheGoals(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Ask("n3", "")
@@ -151,8 +149,8 @@ func TestLeavingWaitsForTheGoals(t *testing.T) {
 	}
 }
 
-// TestALivingNodeIsWaitedFor: one that has heard of its goal and says that it still
-// runs is believed before the sentinels, which may have lost their sight of it.
+// TestALivingNodeIsWaitedFor checks that a current report of a running instance overrides the
+// sentinels, which may merely be unable to reach it.
 func TestALivingNodeIsWaitedFor(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Ask("n3", "")
@@ -170,8 +168,8 @@ func TestALivingNodeIsWaitedFor(t *testing.T) {
 	}
 }
 
-// TestTheMastersListTells: without sentinels a machine that does not report is gone
-// when its master has given it up.
+// TestTheMastersListTells checks that without sentinels, an offline node counts as stopped only
+// once the master stops listing it.
 func TestTheMastersListTells(t *testing.T) {
 	to := deadWithoutSentinels(t)
 	to.Until("leaving", 5, func() bool { return to.W.Requests["r0"].Phase == fleet.RequestLeaving })
@@ -185,8 +183,8 @@ func TestTheMastersListTells(t *testing.T) {
 	}
 }
 
-// TestSettling: a ghost that is back has to be forgotten again, and a group that is
-// not as it should be is waited for, unless the spec does not name it any more.
+// TestSettling checks that a rediscovered member causes new resets, and that settling waits for an
+// unhealthy group unless it has left the spec.
 func TestSettling(t *testing.T) {
 	settling := func(t *testing.T) *operationtest.Town {
 		to := forgetting(t)
@@ -216,8 +214,8 @@ func TestSettling(t *testing.T) {
 	})
 }
 
-// TestQuorumAndPreference follow the members: a majority stays one, another number is
-// kept as far as there are sentinels, and who is preferred hands that on.
+// TestQuorumAndPreference checks that a majority quorum stays a majority, any other is capped at
+// the sentinel count, and Prefer passes to the replacement.
 func TestQuorumAndPreference(t *testing.T) {
 	for _, tc := range []struct{ nodes, quorum, want int }{{5, 2, 2}, {4, 3, 2}, {5, 3, 3}, {3, 3, 2}} {
 		to := operationtest.New(t, fleet.Sentinel, tc.nodes)
@@ -243,8 +241,8 @@ func TestQuorumAndPreference(t *testing.T) {
 	}
 }
 
-// TestWhatIsSaidOfNodes: which of two words comes first, and what of a node that is
-// alive, gone, or comes back under its name.
+// TestWhatIsSaidOfNodes checks the refusals and warnings, and their precedence, for live, offline
+// and same-name nodes.
 func TestWhatIsSaidOfNodes(t *testing.T) {
 	said := func(p replace.Plan) string { return strings.Join(slices.Concat(p.Refused, p.Warnings), "\n") }
 	to := operationtest.New(t, fleet.Replication, 1)
@@ -269,8 +267,8 @@ func TestWhatIsSaidOfNodes(t *testing.T) {
 	}
 }
 
-// TestOneThatIsBehindMayGo: where no replica is in step, taking out one that is behind
-// too takes no copy of what the master wrote last.
+// TestOneThatIsBehindMayGo checks that a lagging replica can be removed even if none is in sync,
+// because it lacks the latest writes too.
 func TestOneThatIsBehindMayGo(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	for _, node := range []string{"n2", "n3"} {
@@ -285,9 +283,8 @@ func TestOneThatIsBehindMayGo(t *testing.T) {
 	}
 }
 
-// TestARequestThatWaitsHoldsUpNothing: a removal that would leave too few sentinels
-// waits before it begins, which is noted once; the sentinels go
-// on to forget who left before.
+// TestARequestThatWaitsHoldsUpNothing checks that a removal that would leave too few sentinels
+// records its wait once, and lets the previous removal's resets continue.
 func TestARequestThatWaitsHoldsUpNothing(t *testing.T) {
 	to := forgetting(t)
 	p := replace.Plan{Node: "n1", Groups: []replace.Change{{Before: fleet.GroupSpec{Name: assesstest.Group}}}}
@@ -304,9 +301,9 @@ func TestARequestThatWaitsHoldsUpNothing(t *testing.T) {
 	}
 }
 
-// TestThoseWhoLeftStillCount: until the sentinels have forgotten a node that left, they
-// count it. A node that works is not taken out meanwhile where those that are left
-// could agree on nothing; one that does not work takes no vote with it.
+// TestThoseWhoLeftStillCount checks that a removed sentinel raises the required majority until it
+// is forgotten. That can block the removal of a live node, but not of a dead one, which has no
+// vote.
 func TestThoseWhoLeftStillCount(t *testing.T) {
 	to := forgetting(t) // n1, n2 and the newcomer n4; n3 is dead and known
 	for _, node := range []string{"n2", "n4"} {
@@ -331,8 +328,8 @@ func TestThoseWhoLeftStillCount(t *testing.T) {
 	}
 }
 
-// TestOneOfTwoSentinels: a living one cannot leave, since the group has too few; beside a dead one
-// the dead one is what is missing.
+// TestOneOfTwoSentinels checks that the refusal cites too few sentinels for a live node, and the
+// missing vote for a dead node.
 func TestOneOfTwoSentinels(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 2)
 	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "it has 2 sentinels, and without one of them the rest can agree on no failover") {
@@ -346,8 +343,8 @@ func TestOneOfTwoSentinels(t *testing.T) {
 	}
 }
 
-// TestNobodyLeavesDuringAFailover: the server that it promotes may be the one that is to
-// leave. A machine that is gone can go (hazard S22).
+// TestNobodyLeavesDuringAFailover checks that a live node is not removed while a failover might
+// promote it. A dead node can be removed (hazard S22).
 func TestNobodyLeavesDuringAFailover(t *testing.T) {
 	for name, tc := range map[string]struct {
 		leads string
@@ -375,7 +372,6 @@ func TestNobodyLeavesDuringAFailover(t *testing.T) {
 	}
 }
 
-// TestTheMasterMovesFirst: who takes a master out asks for its failover too, which goes first.
 func TestTheMasterMovesFirst(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 5)
 	p := replace.Replace(to.W, "n1", "")

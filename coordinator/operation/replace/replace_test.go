@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// deadWithoutSentinels is a town of three without sentinels, in which n3 is dead and
-// has been asked for.
+// deadWithoutSentinels returns a three-node replication group with a pending removal of the dead
+// n3.
 func deadWithoutSentinels(t *testing.T) *operationtest.Town {
 	t.Helper()
 	to := operationtest.New(t, fleet.Replication, 3)
@@ -28,8 +28,8 @@ func deadWithoutSentinels(t *testing.T) *operationtest.Town {
 	return to
 }
 
-// TestReplaceADeadNode: a dead node is replaced, each sentinel that knew it forgets
-// once, at least the gap apart, and in the end nobody knows it any more.
+// TestReplaceADeadNode checks that each sentinel is reset once, at least ForgetGap apart, until
+// none lists the node.
 func TestReplaceADeadNode(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Dead["n3"] = true
@@ -55,7 +55,7 @@ func TestReplaceADeadNode(t *testing.T) {
 	if a.State != fleet.GroupServing || !assess.Verified(a) {
 		t.Errorf("%s: %s", a.State, a.Reason)
 	}
-	// The machine comes back: its goal says that it is to stay down.
+	// If the node returns, its goal keeps its instances down.
 	for _, inst := range to.W.Goals["n3"].Instances {
 		if inst.Assigned != fleet.Held {
 			t.Errorf("%s is assigned %s on the node that left", inst.ID, inst.Assigned)
@@ -70,8 +70,8 @@ func TestReplaceADeadNode(t *testing.T) {
 	}
 }
 
-// TestANodeInManyGroups: what a step changes fits a transaction of Consul, however many groups
-// a node leaves (hazard K3), and none of them is left out.
+// TestANodeInManyGroups checks that each step fits in a Consul transaction (hazard K3) and that no
+// group is skipped.
 func TestANodeInManyGroups(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	const all = 70
@@ -109,8 +109,8 @@ func TestANodeInManyGroups(t *testing.T) {
 	}
 }
 
-// TestAReturningNodeHoldsTheOthersBack: what is to be forgotten is up again, so no
-// sentinel forgets, since it would learn it again.
+// TestAReturningNodeHoldsTheOthersBack checks that no sentinel is reset while a removed instance is
+// up and would be rediscovered.
 func TestAReturningNodeHoldsTheOthersBack(t *testing.T) {
 	to := forgetting(t)
 	r := assesstest.SentinelOn(to.W, "n2").Sentinel
@@ -121,8 +121,7 @@ func TestAReturningNodeHoldsTheOthersBack(t *testing.T) {
 	}
 }
 
-// TestWhatHoldsForgettingBack: each condition alone keeps the next sentinel from
-// forgetting (hazard S5).
+// TestWhatHoldsForgettingBack checks that each condition alone blocks the next reset (hazard S5).
 func TestWhatHoldsForgettingBack(t *testing.T) {
 	sentinel := func(to *operationtest.Town, node string) *fleet.SentinelReport {
 		return assesstest.SentinelOn(to.W, node).Sentinel
@@ -185,7 +184,7 @@ func TestWhatHoldsForgettingBack(t *testing.T) {
 	}
 }
 
-// noReplica: no replica of the group is in step, so none can be promoted anyway.
+// noReplica leaves the group with no replica that is in sync or promotable.
 func noReplica(to *operationtest.Town) {
 	assesstest.Edit(to.W, "n4", func(r *fleet.ReportRecord) { r.Alive = false })
 	for _, node := range []string{"n1", "n2"} {
@@ -196,8 +195,8 @@ func noReplica(to *operationtest.Town) {
 	}
 }
 
-// TestATokenThatWasLost: the sentinel noted the token and its reset did not happen;
-// it gets another token, after the gap, and never the same one again.
+// TestATokenThatWasLost checks that a sentinel that recorded its token but was not reset gets a new
+// token after the gap.
 func TestATokenThatWasLost(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Dead["n3"] = true
@@ -211,7 +210,7 @@ func TestATokenThatWasLost(t *testing.T) {
 	}
 	to.Until("the first token", 50, func() bool { return forget() != nil })
 	first := *forget()
-	to.Forgot[first.Node] = first.Token // noted, and nothing more
+	to.Forgot[first.Node] = first.Token // recorded without a reset
 	to.Until("another token", 100, func() bool { return forget() != nil && *forget() != first })
 	if next := *forget(); next.Node != first.Node || next.Token == first.Token {
 		t.Errorf("after %+v comes %+v", first, next)
@@ -219,7 +218,6 @@ func TestATokenThatWasLost(t *testing.T) {
 	to.Until("done", 300, to.Done)
 }
 
-// TestRemoveALiveNode: it is stopped first, and nothing is forgotten before.
 func TestRemoveALiveNode(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 5)
 	to.Ask("n4", "")
@@ -243,8 +241,8 @@ func TestRemoveALiveNode(t *testing.T) {
 	}
 }
 
-// TestWithoutSentinels: nobody has to forget; the master's own list tells that a
-// machine without an agent is gone.
+// TestWithoutSentinels checks that a dead node's removal needs only its absence from the master's
+// replica list.
 func TestWithoutSentinels(t *testing.T) {
 	to := deadWithoutSentinels(t)
 	to.Until("done", 20, to.Done)
@@ -264,8 +262,8 @@ func TestRemovalInAnotherGroupStaysPaused(t *testing.T) {
 	}
 }
 
-// TestTheNextRequestTakesOver: the newcomer dies for good before it was ever in; the
-// request that replaces it again is not stuck behind the first.
+// TestTheNextRequestTakesOver checks that if a new node dies before joining, its own replacement is
+// not blocked by the first operation.
 func TestTheNextRequestTakesOver(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Dead["n3"] = true
@@ -289,14 +287,14 @@ func TestTheNextRequestTakesOver(t *testing.T) {
 	}
 }
 
-// TestADeadNodeWhoseSessionLives: a machine that lost its power has a session for
-// minutes. It has not heard of its new goal, and all sentinels count it as down.
+// TestADeadNodeWhoseSessionLives checks that a node counts as stopped if all sentinels see it down,
+// although its session outlives a power loss by minutes.
 func TestADeadNodeWhoseSessionLives(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Dead["n3"] = true
 	to.Pass()
 	to.Ask("n3", "")
-	held := func() { // as Consul shows it
+	held := func() { // the Consul session is still alive
 		assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Alive = true })
 	}
 	for range 3 {
@@ -312,8 +310,8 @@ func TestADeadNodeWhoseSessionLives(t *testing.T) {
 	}
 }
 
-// TestAGhost: a node that left came back once while Consul was out, and the sentinels
-// know it again. The coordinator has them forget it.
+// TestAGhost checks that sentinels are reset automatically after rediscovering a removed node, as
+// happens if it boots during a Consul outage.
 func TestAGhost(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Dead["n3"] = true
@@ -336,8 +334,8 @@ func TestAGhost(t *testing.T) {
 	}
 }
 
-// TestAGhostThatNoRecordNames: the records were rebuilt without what a node keeps that
-// had left. The sentinels forget it once it is down, and only in such a group.
+// TestAGhostThatNoRecordNames checks that an instance missing from the records is forgotten only if
+// it is down and the records were rebuilt.
 func TestAGhostThatNoRecordNames(t *testing.T) {
 	for name, tc := range map[string]struct {
 		rebuilt, answers, forgotten bool
@@ -383,8 +381,8 @@ func TestAGhostThatNoRecordNames(t *testing.T) {
 	}
 }
 
-// TestAGhostBeforeARequestThatWaits: it was made when the sentinels did not show the ghost
-// yet, and may only begin once they have forgotten it.
+// TestAGhostBeforeARequestThatWaits checks that a former member rediscovered after a replacement
+// was requested is forgotten first.
 func TestAGhostBeforeARequestThatWaits(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Dead["n3"] = true
@@ -463,7 +461,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestWhatASmallGroupCosts is said before it is made so small, and after.
+// TestWhatASmallGroupCosts checks the warnings before and after a group shrinks.
 func TestWhatASmallGroupCosts(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	wants := func(replicas string) {
@@ -499,9 +497,8 @@ func TestWhatASmallGroupCosts(t *testing.T) {
 	}
 }
 
-// TestMoves: where nothing but that it is the master speaks against a node's removal, a
-// planned failover is enough; where something else does, that is told too. Nobody takes
-// over where there are no sentinels.
+// TestMoves checks that removing the master's node plans a switchover, still lists other
+// objections, and is refused without sentinels.
 func TestMoves(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	if p := replace.Replace(to.W, "n1", ""); len(p.Refused) > 0 || !slices.Equal(p.Moves, []string{assesstest.Group}) || len(p.Objections()) != 1 {
@@ -519,7 +516,7 @@ func TestMoves(t *testing.T) {
 	}
 }
 
-// TestWarnings: what a plan says beside its refusals (hazard S17).
+// TestWarnings checks the warnings about member counts (hazard S17).
 func TestWarnings(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	if p := replace.Replace(to.W, "n3", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "2 sentinels cannot outvote") || len(p.Refused) > 0 {
@@ -535,8 +532,7 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// TestTheSpecSaysOtherwise: a request whose spec was changed back does nothing, and
-// says so.
+// TestTheSpecSaysOtherwise checks that the operation is refused if its spec change was reverted.
 func TestTheSpecSaysOtherwise(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	before := *to.W.Spec
@@ -551,7 +547,6 @@ func TestTheSpecSaysOtherwise(t *testing.T) {
 	}
 }
 
-// TestTheSpecInAnotherOrder says the same of a group's nodes.
 func TestTheSpecInAnotherOrder(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Join("n4")
@@ -566,8 +561,8 @@ func TestTheSpecInAnotherOrder(t *testing.T) {
 	}
 }
 
-// TestUnknownRequests end, and say why: a newer program's request must not stay for
-// ever.
+// TestUnknownRequests checks that unknown operations, such as a newer version's, are refused with a
+// reason instead of staying open.
 func TestUnknownRequests(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.W.Requests["a"] = fleet.Request{Format: 1, ID: "a", Kind: "rotate", Phase: fleet.RequestMade}
@@ -580,8 +575,8 @@ func TestUnknownRequests(t *testing.T) {
 	}
 }
 
-// TestARequestThatWaits: until a request may begin, and when it was refused in the end,
-// the group is judged as it is and not as the spec says that it will be.
+// TestARequestThatWaits checks that a group is assessed by its current members, not the spec, while
+// a replacement is pending or after it was refused.
 func TestARequestThatWaits(t *testing.T) {
 	for name, changedBefore := range map[string]bool{"as it was made": false, "changed before": true} {
 		t.Run(name, func(t *testing.T) {
@@ -611,8 +606,8 @@ func TestARequestThatWaits(t *testing.T) {
 	}
 }
 
-// TestTheLastInStep: a replica is kept back only where it is in step itself, nobody
-// else who stays is, and somebody could come to be.
+// TestTheLastInStep checks that a removal is refused only if the replica is the last in sync and
+// another could catch up.
 func TestTheLastInStep(t *testing.T) {
 	for name, tc := range map[string]struct {
 		topology fleet.Topology
@@ -644,10 +639,9 @@ func TestTheLastInStep(t *testing.T) {
 	}
 }
 
-// TestANewcomerCounts: a sentinel that came in with the last change, and that the others
-// are about to hear of, is one more of those who must agree, while they count the one
-// that left: it is not taken out before that one is forgotten.
-// One that they have counted out, or that reaches nobody, takes no vote with it.
+// TestANewcomerCounts checks that a new sentinel counts as a voter even before its peers discover
+// it, so it cannot be removed until its predecessor is forgotten. It has no vote if it is seen down
+// or reaches no peer.
 func TestANewcomerCounts(t *testing.T) {
 	n4 := assesstest.SentinelAddr("n4")
 	peers := func(to *operationtest.Town, node string) []fleet.SeenInstance {

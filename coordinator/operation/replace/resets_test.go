@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// removals are the two operations that take n5 out of a group.
+// removals returns the two ways to remove n5 from a group.
 func removals() map[string]func(*village) string {
 	return map[string]func(*village) string{
 		"apply":       func(v *village) string { return v.apply(on(four, four)) },

@@ -31,7 +31,6 @@ func quorumOf(n int) func(*fleet.GroupSpec) {
 	return func(g *fleet.GroupSpec) { g.Sentinel.Quorum = n }
 }
 
-// TestReshape: what is done, and in which order.
 func TestReshape(t *testing.T) {
 	forget := func(nodes string) (out string) {
 		for _, node := range strings.Fields(nodes) {
@@ -84,7 +83,8 @@ func TestReshape(t *testing.T) {
 	}
 }
 
-// TestTheQuorumOnTheWay: new sentinels count only once they are there, and the quorum follows those that go.
+// TestTheQuorumOnTheWay checks that the quorum rises only after new sentinels have joined, and
+// tracks each removal.
 func TestTheQuorumOnTheWay(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.stuck[at.SentinelAddr("n5")] = true
@@ -94,7 +94,7 @@ func TestTheQuorumOnTheWay(t *testing.T) {
 	}
 	v.stuck, v.after = nil, func() { at.SentinelOn(v.W, "n2").Sentinel.Peers[2].Reached = false }
 	v.waits(id, "waits until the sentinel on n2 reaches the one on n4")
-	v.Dead["n3"], v.after = true, nil // which was there before, and is not waited for
+	v.Dead["n3"], v.after = true, nil // an existing member is not waited for
 	v.becomes(on(three, five))
 	v.Dead["n3"] = false
 	v.apply(on(three, three))
@@ -104,7 +104,8 @@ func TestTheQuorumOnTheWay(t *testing.T) {
 	}
 }
 
-// TestSettingsAndSentinelsThatAreAway: those that run are waited for, and the outcome names the others.
+// TestSettingsAndSentinelsThatAreAway checks that a change waits for running sentinels and lists
+// offline ones in its outcome.
 func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 5)
 	at.SentinelOn(v.W, "n1").Sentinel.Change = 6 // from before a snapshot was restored
@@ -137,7 +138,6 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	}
 }
 
-// TestNobodyGoesBeforeTheNewcomerIsFit: each lack alone holds the old replica in.
 func TestNobodyGoesBeforeTheNewcomerIsFit(t *testing.T) {
 	const late = "waits until the server on n4 is in step"
 	for name, c := range map[string]struct {
@@ -169,8 +169,9 @@ func TestNobodyGoesBeforeTheNewcomerIsFit(t *testing.T) {
 	}
 }
 
-// TestGrowingWaits: no sentinel is named while a server is out of step, which can be aborted, and none starts while a
-// server could come back without asking it.
+// TestGrowingWaits checks that a group's first sentinels are assigned only once all servers are in
+// sync, and start only once no server could restart without querying them. The first wait can be
+// aborted.
 func TestGrowingWaits(t *testing.T) {
 	v := newVillage(t, fleet.Replication, 3)
 	v.stuck[at.Server("n2")] = true
@@ -202,7 +203,8 @@ func TestGrowingWaits(t *testing.T) {
 	}
 }
 
-// TestTakingBack: a newer spec takes over, and who never came goes at once, though the sentinels lack a majority with it.
+// TestTakingBack checks that a newer spec takes over and immediately removes instances that never
+// started, even without a Sentinel majority.
 func TestTakingBack(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 1)
 	v.stuck[at.SentinelAddr("n2")], v.stuck[at.SentinelAddr("n3")] = true, true
@@ -234,12 +236,12 @@ func TestTakingBack(t *testing.T) {
 	v = newVillage(t, fleet.Sentinel, 3)
 	v.stuck[at.SentinelAddr("n4")] = true
 	v.waits(v.apply(on(three, five)), "on n4 (it is stuck)")
-	v.Dead["n5"] = true // it ran, and so leaves as any other
+	v.Dead["n5"] = true // n5 has run, so it is removed normally
 	v.apply(on(three, three))
 	v.becomes(on(three, three))
 }
 
-// TestGrowingOnOtherNodes: the first sentinels do not start, and the spec names others.
+// TestGrowingOnOtherNodes checks that a new spec can relocate initial sentinels that fail to start.
 func TestGrowingOnOtherNodes(t *testing.T) {
 	v := newVillage(t, fleet.Replication, 2)
 	v.stuck[at.SentinelAddr("n4")], v.stuck[at.SentinelAddr("n5")] = true, true
@@ -252,7 +254,8 @@ func TestGrowingOnOtherNodes(t *testing.T) {
 	v.becomes(on("n1 n2", "n1"))
 }
 
-// TestTwoOperators: each group goes by the newest spec, and one that waits holds up no other.
+// TestTwoOperators checks that each group follows the newest spec, and a waiting group blocks no
+// other.
 func TestTwoOperators(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	other := v.another("other")
@@ -285,7 +288,8 @@ func TestTwoOperators(t *testing.T) {
 	}
 }
 
-// TestWhoCannotLeaveYet: the rules of node remove hold, and it is said for whom.
+// TestWhoCannotLeaveYet checks that the rules of `node remove` apply and the blocked instance is
+// named.
 func TestWhoCannotLeaveYet(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.after = func() { at.Redis(v.W, "n2").Redis.Link = "down" }
@@ -304,7 +308,8 @@ func TestWhoCannotLeaveYet(t *testing.T) {
 	v.waits(v.apply(on(three, five)), "the server on n4 cannot leave yet: n4 is its only replica in step with the master; wait until one of the others is (n2, n3)")
 }
 
-// TestMovingTheMaster: only in a group that is fit for it, not again at once, and not for ever.
+// TestMovingTheMaster checks that a switchover needs a healthy group, and that retries are delayed
+// and limited.
 func TestMovingTheMaster(t *testing.T) {
 	want := on("n2 n3", three)
 	v := newVillage(t, fleet.Sentinel, 3)
@@ -333,8 +338,8 @@ func TestMovingTheMaster(t *testing.T) {
 	v.becomes(want)
 }
 
-// TestForgettingBesideOtherOperations: the coordinator asks for none of its own meanwhile, and a node remove is let through,
-// since it may be about the sentinel for which this waits.
+// TestForgettingBesideOtherOperations checks that no automatic reset operation starts during a
+// change. A `node remove` may run, because it may remove the sentinel that blocks the change.
 func TestForgettingBesideOtherOperations(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 5)
 	v.Dead["n3"] = true
@@ -354,7 +359,8 @@ func TestForgettingBesideOtherOperations(t *testing.T) {
 	}
 }
 
-// TestASentinelThatLeftAMemberComesBack: it is forgotten again, as one of a node that left.
+// TestASentinelThatLeftAMemberComesBack checks that a removed sentinel is forgotten again even if
+// its node is still a member.
 func TestASentinelThatLeftAMemberComesBack(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 5)
 	v.apply(on(five, four))

@@ -15,7 +15,8 @@ func (v *village) askRollout() string {
 	return r.ID
 }
 
-// TestARolloutBetweenTwoShapes: the second shape waits for the rollout, and that for the first, which has to end.
+// TestARolloutBetweenTwoShapes checks that a stuck membership change ends even if a rollout is
+// queued between it and its successor.
 func TestARolloutBetweenTwoShapes(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.stuck[at.Server("n4")] = true
@@ -29,7 +30,6 @@ func TestARolloutBetweenTwoShapes(t *testing.T) {
 	}
 }
 
-// TestTheMasterMovesOnceLeaversAreForgotten: until then it is the forgetting that the change waits for.
 func TestTheMasterMovesOnceLeaversAreForgotten(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.apply(on(five, three))

@@ -9,7 +9,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAStandbyKeepsItsMembers: the refusal names the site, unless no promotion would help.
 func TestAStandbyKeepsItsMembers(t *testing.T) {
 	standby := fleet.Site{Epoch: 2, State: fleet.SiteStandby}
 	w, alone := at.AtSite(standby), at.Healthy(fleet.Replication, 1)

@@ -16,22 +16,22 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// village is a town whose nodes need not run both a server and a sentinel, and whose master can be moved.
+// village extends Town with server-only and sentinel-only nodes, and with switchovers.
 type village struct {
 	*operationtest.Town
 	t *testing.T
-	// stuck are instances that do not start.
+	// stuck lists instances that fail to start.
 	stuck map[fleet.Addr]bool
-	// knows is what each sentinel has heard of, by its address and group.
+	// knows lists the addresses that each sentinel has discovered, by "node group".
 	knows map[string][]fleet.Addr
 	// after edits the reports of each pass.
 	after func()
-	// moved is what comes of a failover; nil: the master goes to the first replica.
+	// moved is the result of a switchover. If nil, the first replica is promoted.
 	moved *operation.Moved
 	moves int
 }
 
-// newVillage has a group on the first nodes, and five machines in all at least.
+// newVillage returns a fleet of at least five nodes, with a group on the first nodes.
 func newVillage(t *testing.T, topology fleet.Topology, nodes int) *village {
 	v := &village{Town: operationtest.New(t, topology, nodes), t: t, stuck: map[fleet.Addr]bool{}, knows: map[string][]fleet.Addr{}}
 	for i := nodes + 1; i <= 5; i++ {
@@ -41,7 +41,7 @@ func newVillage(t *testing.T, topology fleet.Topology, nodes int) *village {
 	return v
 }
 
-// on is a spec with servers and sentinels on these nodes, as "n1 n2 n3".
+// on returns a group spec for node lists such as "n1 n2 n3".
 func on(servers, sentinels string, edits ...func(*fleet.GroupSpec)) fleet.GroupSpec {
 	g := fleet.GroupSpec{Name: at.Group, Nodes: strings.Fields(servers), Topology: fleet.Replication}
 	if sentinels != "" {
@@ -53,7 +53,7 @@ func on(servers, sentinels string, edits ...func(*fleet.GroupSpec)) fleet.GroupS
 	return fleet.Spec{Fleet: fleet.FleetSpec{Name: at.Fleet}, Groups: []fleet.GroupSpec{g}}.WithDefaults().Groups[0]
 }
 
-// apply writes what `redfleet apply` does.
+// apply simulates `redfleet apply` and returns the operation ID.
 func (v *village) apply(groups ...fleet.GroupSpec) string {
 	r := operation.New(v.id(), "test", v.Now, fleet.RequestReshape, nil)
 	rec := *v.W.Spec
@@ -81,7 +81,7 @@ func (v *village) id() string { return fmt.Sprintf("r%02d", len(v.W.Requests)) }
 
 func (v *village) is() fleet.GroupSpec { return plan.Made(v.W)[at.Group] }
 
-// step is what the operations do next.
+// step applies and returns the next step.
 func (v *village) step() operation.Step {
 	s, _ := v.Next(operation.Options{ID: v.id, Gap: time.Second, Known: func(string) time.Duration { return time.Second }, Moved: func(id string) (*operation.Moved, bool) {
 		if r := v.W.Requests[id]; operation.Begun(r) {
@@ -102,7 +102,7 @@ func (v *village) move() *operation.Moved {
 	return &operation.Moved{Over: true}
 }
 
-// run makes so many passes of a second each.
+// run simulates passes of one second each.
 func (v *village) run(passes int) {
 	for range passes {
 		v.Now = v.Now.Add(time.Second)
@@ -122,7 +122,7 @@ func (v *village) until(what string, ok func() bool) {
 	}
 }
 
-// waits runs until an operation says so, and wants nothing done for a while then.
+// waits runs until the operation waits for why, and checks that it stays blocked.
 func (v *village) waits(id, why string) {
 	v.t.Helper()
 	v.until(why, func() bool { return strings.HasSuffix(v.W.Requests[id].Waits, why) })
@@ -132,7 +132,7 @@ func (v *village) waits(id, why string) {
 	}
 }
 
-// becomes runs to the end, and wants the group so.
+// becomes runs all operations to completion and checks that the group matches want.
 func (v *village) becomes(want fleet.GroupSpec) {
 	v.t.Helper()
 	v.until("done", v.Done)
@@ -141,7 +141,7 @@ func (v *village) becomes(want fleet.GroupSpec) {
 	}
 }
 
-// story has the events, a line each.
+// story returns the events, one per line.
 func (v *village) story() string {
 	var b strings.Builder
 	for _, e := range v.Told {

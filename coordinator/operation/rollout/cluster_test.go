@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// shards is a cluster whose agents restart replicas as their goals say, at once, and whose failovers succeed.
+// shards simulates a cluster in which replicas restart immediately and switchovers succeed.
 type shards struct {
 	t *testing.T
 	w fleet.World
-	// did are the starts, as "n1:6379", and the failovers, as "from n1", in their order.
+	// did logs restarts ("n1:6379") and switchovers ("from n1") in order.
 	did  []string
 	told []fleet.Event
-	// edit changes what the agent says of a server; a deaf one does not start it anew.
+	// edit modifies each server's report. The server named by deaf is not restarted.
 	edit func(at string, r *fleet.InstanceReport)
 	deaf string
 }
@@ -51,7 +51,7 @@ func again(_ *fleet.GroupSpec, r *fleet.Rollout) { r.Again = true }
 
 func toRedis8(g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "8.0" }
 
-// pass is five seconds, and one step.
+// pass advances the clock by 5 s and applies one step.
 func (c *shards) pass() {
 	c.w.Now = c.w.Now.Add(5 * time.Second)
 	s, _ := operation.Kinds{rollout.Kind()}.Next(c.w, operation.Options{ID: func() string { return fmt.Sprint("m", len(c.did)) }})
@@ -107,7 +107,7 @@ func (c *shards) agent(node string) {
 	}
 }
 
-// says passes until an operation says this, and wants these starts and failovers by then.
+// says runs until the operation's status contains what, then compares c.did with did.
 func (c *shards) says(id, what, did string) {
 	c.t.Helper()
 	for range 60 {
@@ -127,7 +127,6 @@ const (
 	allNodes  = firstNode + ", from n3, n3:6379, n3:6380, from n2, n2:6379, n2:6380"
 )
 
-// TestAClusterGoesNodeByNode: those with few masters first, and each server once.
 func TestAClusterGoesNodeByNode(t *testing.T) {
 	c := newShards(t, 3, 1, func(g *fleet.GroupSpec, r *fleet.Rollout) {
 		g.Cluster.NodeTimeout, r.Again, r.MastersTogether = fleet.Duration(time.Minute), true, fleet.Duration(time.Minute)
@@ -140,12 +139,11 @@ func TestAClusterGoesNodeByNode(t *testing.T) {
 	newShards(t, 6, 1, again).says("r", ended, "n4:6379, n5:6379, n6:6379, from n1, n1:6379, from n2, n2:6379, from n3, n3:6379")
 }
 
-// TestEachServerOfANodeCounts: the trouble is that of one server, which is not the first of its kind.
 func TestEachServerOfANodeCounts(t *testing.T) {
 	const halted = "halted: main: "
 	for name, tc := range map[string]struct {
 		at string
-		// after is how much was done when it begins.
+		// after is the number of actions before the fault begins.
 		after     int
 		edit      func(*fleet.InstanceReport)
 		says, did string
@@ -186,7 +184,8 @@ func TestTheCanaryIsANode(t *testing.T) {
 	}
 }
 
-// TestAServerIsPromotedInItsNodesTurn: its fellow restarts, and it does so after another failover.
+// TestAServerIsPromotedInItsNodesTurn checks that the node's other server restarts, and the
+// promoted one follows after another switchover.
 func TestAServerIsPromotedInItsNodesTurn(t *testing.T) {
 	c := newShards(t, 3, 1, again)
 	c.deaf = "n1:6380"
@@ -196,7 +195,8 @@ func TestAServerIsPromotedInItsNodesTurn(t *testing.T) {
 	c.says("r", "has to stay well", "from n1, n1:6379, from n1, n1:6380")
 }
 
-// TestUpgradeOfACluster: the first failover is one among old servers. The second is the point of no return.
+// TestUpgradeOfACluster checks that the point of no return is the second switchover, because the
+// first is between old servers.
 func TestUpgradeOfACluster(t *testing.T) {
 	c := newShards(t, 3, 1, toRedis8)
 	c.says("r", "the point of no return is next: the master moves from n3", firstNode)
@@ -209,8 +209,8 @@ func TestUpgradeOfACluster(t *testing.T) {
 	}
 }
 
-// TestAShardOvertakesTheUpgrade: a failover that nobody planned leaves an old replica that cannot sync. It restarts at once,
-// though its node has a master, and there is no way back.
+// TestAShardOvertakesTheUpgrade checks that an old replica that cannot sync after an unplanned
+// failover restarts immediately, although its node has a master, and that rollback is refused.
 func TestAShardOvertakesTheUpgrade(t *testing.T) {
 	overtaken := func() *shards {
 		c := newShards(t, 3, 1, toRedis8)
@@ -230,7 +230,8 @@ func TestAShardOvertakesTheUpgrade(t *testing.T) {
 	c.says("s", "its master on n1 runs redis 8.0.2 by now", firstNode)
 }
 
-// TestANodeWithTwoEnginesTakesItsTurn: a server that joined with the new engine does not exempt the others on its node.
+// TestANodeWithTwoEnginesTakesItsTurn checks that a server that joined with the new engine does not
+// exempt the others on its node.
 func TestANodeWithTwoEnginesTakesItsTurn(t *testing.T) {
 	c := newShards(t, 3, 1, toRedis8)
 	for node := range c.w.Goals {

@@ -13,7 +13,7 @@ func (to *town) drain(node string) {
 	to.W.Goals[node] = goal
 }
 
-// TestNoTurnBesideADrainedNode: neither a server's, nor a sentinel's.
+// TestNoTurnBesideADrainedNode checks that no server or sentinel restarts while a node is drained.
 func TestNoTurnBesideADrainedNode(t *testing.T) {
 	to := newTown(t)
 	to.drain("n3")
@@ -35,7 +35,7 @@ func TestNoTurnBesideADrainedNode(t *testing.T) {
 	}
 }
 
-// TestTheCanaryIsDrained: its priority of 0 is no fault then.
+// TestTheCanaryIsDrained checks that replica-priority 0 is not a fault on a drained canary.
 func TestTheCanaryIsDrained(t *testing.T) {
 	to := newTown(t)
 	id := to.ask(threads("2"), nil)

@@ -12,7 +12,7 @@ import (
 
 func ms(n time.Duration) fleet.Duration { return fleet.Duration(n * time.Millisecond) }
 
-// measures changes what is measured of the server of main on a node.
+// measures edits the measurements of group main's server on node.
 func (to *town) measures(node string, edit func(*fleet.Vitals)) {
 	to.edit = func(at string, r *fleet.InstanceReport) {
 		if at == "main "+node && r.Redis.Vitals != nil {
@@ -39,7 +39,8 @@ func (to *town) measured() (n int) {
 	return n
 }
 
-// TestGatesBefore: each holds the first restart up, at the server and at its master, says why, and can be passed over.
+// TestGatesBefore checks that each gate, on the server or its master, blocks the first restart with
+// a reason and can be skipped.
 func TestGatesBefore(t *testing.T) {
 	for name, tc := range map[string]struct {
 		gate fleet.Gate
@@ -69,7 +70,8 @@ func TestGatesBefore(t *testing.T) {
 	}
 }
 
-// TestAMasterIsNotMovedBeforeItMayRestart, and a replica whose turn it is not closes no gate.
+// TestAMasterIsNotMovedBeforeItMayRestart also checks that a replica closes no gate before its
+// turn.
 func TestAMasterIsNotMovedBeforeItMayRestart(t *testing.T) {
 	to := newTown(t)
 	to.measures("n3", func(v *fleet.Vitals) { v.Saving = true })
@@ -83,7 +85,8 @@ func TestAMasterIsNotMovedBeforeItMayRestart(t *testing.T) {
 	}
 }
 
-// TestNothingIsMeasured: that closes each gate, until the last one is passed over.
+// TestNothingIsMeasured checks that missing measurements block a rollout until all gates are
+// skipped.
 func TestNothingIsMeasured(t *testing.T) {
 	to := newTown(t)
 	to.edit = func(_ string, r *fleet.InstanceReport) { r.Redis.Vitals = nil }
@@ -96,7 +99,7 @@ func TestNothingIsMeasured(t *testing.T) {
 	to.phase(id, fleet.RequestDone)
 }
 
-// TestGatesAfter: what is measured before the first start, and after it.
+// TestGatesAfter checks how measurements after the first restart are compared with the baseline.
 func TestGatesAfter(t *testing.T) {
 	for name, tc := range map[string]struct {
 		node          string
@@ -131,7 +134,8 @@ func TestGatesAfter(t *testing.T) {
 	}
 }
 
-// TestTheNewMasterIsHeldToTheOldOne: its clients are the first to meet the new settings.
+// TestTheNewMasterIsHeldToTheOldOne checks that the old master's baseline applies to the new
+// master, whose clients see the new settings first.
 func TestTheNewMasterIsHeldToTheOldOne(t *testing.T) {
 	to := newTown(t)
 	to.edit = func(at string, r *fleet.InstanceReport) {
@@ -142,7 +146,8 @@ func TestTheNewMasterIsHeldToTheOldOne(t *testing.T) {
 	to.halts(to.ask(threads("2"), nil), "the server on n2 answers 40% of its commands with an error, and it was 0% before")
 }
 
-// TestWorseInTheSoak: a moment of it is borne, and the soak does not end in it.
+// TestWorseInTheSoak checks that a brief regression is tolerated, but the soak cannot end during
+// it.
 func TestWorseInTheSoak(t *testing.T) {
 	slow := func(v *fleet.Vitals) { v.Fsync = ms(256) }
 	soaking := func(t *testing.T) (*town, string) {
@@ -194,7 +199,8 @@ func TestWorseInTheSoak(t *testing.T) {
 	})
 }
 
-// TestGoingBackPastAGate: the settings may be what closed it, but only on a server that has them.
+// TestGoingBackPastAGate checks that a rollback bypasses a gate only on servers with the new
+// settings, which may have closed it.
 func TestGoingBackPastAGate(t *testing.T) {
 	to := newTown(t)
 	id := to.ask(threads("2"), nil)
@@ -206,7 +212,6 @@ func TestGoingBackPastAGate(t *testing.T) {
 	to.halts(to.ask(threads("2"), nil), "the gate memory is closed")
 }
 
-// TestOnlyWhatIsAtWorkIsMeasured: not a group that waits, nor one that has halted, nor one that is done.
 func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
 	to := newTown(t, "b")
 	id := to.ask(threads("2"), nil)
@@ -227,7 +232,7 @@ func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
 	}
 }
 
-// TestALongPause fails no gate.
+// TestALongPause checks that a long pause fails no gate.
 func TestALongPause(t *testing.T) {
 	to := newTown(t)
 	id := to.ask(threads("2"), nil)

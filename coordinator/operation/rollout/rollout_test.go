@@ -16,7 +16,8 @@ import (
 
 func threads(n string) fleet.Directives { return fleet.Directives{"io-threads": {n}} }
 
-// TestRollout: replicas first, the first of them alone for the soak; the master after its move; each once.
+// TestRollout checks that each server restarts once: the canary, the other replica after the soak,
+// and the master after a switchover.
 func TestRollout(t *testing.T) {
 	to := newTown(t)
 	id := to.ask(threads("2"), nil)
@@ -55,7 +56,7 @@ func TestRestBetweenServers(t *testing.T) {
 	to.started("main n2", "main n3")
 }
 
-// TestACanaryThatFails: one server is touched, and going back touches that one alone.
+// TestACanaryThatFails checks that both the rollout and its rollback restart only the canary.
 func TestACanaryThatFails(t *testing.T) {
 	to := newTown(t, "b")
 	id := to.ask(fleet.Directives{fatal: {"main"}}, func(r *fleet.Rollout) { r.MaxFailures = 5 })
@@ -76,7 +77,8 @@ func TestACanaryThatFails(t *testing.T) {
 	}
 }
 
-// TestWhatHalts: each trouble of the canary, and whether it takes the deadline. Mended and resumed, it ends.
+// TestWhatHalts checks whether each canary fault halts the rollout immediately or at the deadline,
+// and that it can resume after a fix.
 func TestWhatHalts(t *testing.T) {
 	canary := func(edit func(*fleet.RedisReport)) func(*town) {
 		return func(to *town) {
@@ -125,7 +127,8 @@ func TestWhatHalts(t *testing.T) {
 	}
 }
 
-// TestTheGate: nothing is touched in a group that cannot lose a server. After a resume the deadline counts anew.
+// TestTheGate checks that nothing restarts in a group that cannot spare a server, and that resuming
+// resets the deadline.
 func TestTheGate(t *testing.T) {
 	to := newTown(t)
 	to.edit = func(at string, r *fleet.InstanceReport) {
@@ -165,7 +168,8 @@ func TestWaves(t *testing.T) {
 	}
 }
 
-// TestFailuresOfLaterGroups: up to the threshold the others go on, and it halts at their end.
+// TestFailuresOfLaterGroups checks that up to MaxFailures, the other groups finish before the
+// rollout halts.
 func TestFailuresOfLaterGroups(t *testing.T) {
 	for failures, done := range map[int]bool{0: false, 1: true} {
 		t.Run(fmt.Sprint(failures), func(t *testing.T) {
@@ -185,7 +189,8 @@ func TestFailuresOfLaterGroups(t *testing.T) {
 	}
 }
 
-// TestTakingOver: a newer rollout takes the groups that both have, and goes on with one server at a time.
+// TestTakingOver checks that a newer rollout takes over the shared groups and still restarts one
+// server at a time.
 func TestTakingOver(t *testing.T) {
 	to := newTown(t, "b", "c")
 	to.W.Requests["a"] = fleet.Request{ID: "a", Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Halted: true, Groups: []string{"elsewhere"}}
@@ -203,8 +208,8 @@ func TestTakingOver(t *testing.T) {
 	}
 }
 
-// TestWhoIsLeftIll: going back, a server that has its turn still or is of no use gets the directives at once. One that is only
-// not heard of does not, and neither does one that the rollout had not come to.
+// TestWhoIsLeftIll checks that a newer rollout immediately updates servers that the previous one
+// left restarting or unhealthy, but not those that are merely offline or untouched.
 func TestWhoIsLeftIll(t *testing.T) {
 	link := func(node string) func(*town) {
 		return func(to *town) {
@@ -241,7 +246,8 @@ func TestWhoIsLeftIll(t *testing.T) {
 	}
 }
 
-// TestAServerThatIsPromotedInItsTurn: its agent restarts no master, so the master is moved.
+// TestAServerThatIsPromotedInItsTurn checks that a switchover follows, because agents never restart
+// a master.
 func TestAServerThatIsPromotedInItsTurn(t *testing.T) {
 	to := newTown(t)
 	to.Dead["the ear of main n2"] = true
@@ -280,7 +286,8 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 	}
 }
 
-// TestBesideOtherOperations: the replacement of a lost node goes first, and a change of live settings leaves its group to it.
+// TestBesideOtherOperations checks that replacing a lost node precedes a rollout, and that a live
+// settings change defers to the rollout.
 func TestBesideOtherOperations(t *testing.T) {
 	to := newTown(t, "b")
 	live := operation.New(to.id(), "test", to.Now, fleet.RequestSettings, []string{"main"})
@@ -312,7 +319,7 @@ func TestNoGroupIsLeft(t *testing.T) {
 	}
 }
 
-// TestAMasterThatNeedsNoStart is not moved, however long its agent takes.
+// TestAMasterThatNeedsNoStart checks that no switchover happens, however slow the agent is.
 func TestAMasterThatNeedsNoStart(t *testing.T) {
 	to := newTown(t)
 	to.edit = func(_ string, r *fleet.InstanceReport) { r.Redis.Settings = 0 }
@@ -322,7 +329,6 @@ func TestAMasterThatNeedsNoStart(t *testing.T) {
 	}
 }
 
-// TestWhatComesFirst: the next step where several are possible.
 func TestWhatComesFirst(t *testing.T) {
 	all, long := []string{"n1", "n2", "n3"}, time.Time{}
 	for name, tc := range map[string]struct {
@@ -364,7 +370,7 @@ func TestWhatComesFirst(t *testing.T) {
 	}
 }
 
-// TestTakingOverManyGroups: one step fits a transaction.
+// TestTakingOverManyGroups checks that a step fits in one transaction.
 func TestTakingOverManyGroups(t *testing.T) {
 	to := newTown(t)
 	g, rec := to.W.Spec.Spec.Groups[0], to.W.Groups["main"]

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// notice is longer than the deadline, which a group that waits for its window does not have.
+// notice exceeds the deadline, which must not apply while a group waits for its window.
 const window, notice = 10 * time.Second, 90 * time.Second
 
 func inAWindow(r *fleet.Rollout) {
@@ -62,7 +62,8 @@ func TestMastersTogether(t *testing.T) {
 	to.says(id, "done: the servers of main, b, c run with the settings of the spec; 3 masters switched in the window of "+at+" UTC, the last one 0s after the first")
 }
 
-// TestAMasterThatMissesItsWindow is tried again in it, never after it, and gets a window of its own on a resume.
+// TestAMasterThatMissesItsWindow checks that switchovers are retried only within the window, and
+// that resuming schedules a new one.
 func TestAMasterThatMissesItsWindow(t *testing.T) {
 	to := newTown(t, "b")
 	to.stuck = []string{"b"}
@@ -87,7 +88,8 @@ func TestAMasterThatMissesItsWindow(t *testing.T) {
 		" UTC; 1 master switched in the window of "+second.Opens.Format(time.DateTime)+" UTC")
 }
 
-// TestAWindowThatPassesUnused is announced anew, but only once the groups are fit for it.
+// TestAWindowThatPassesUnused checks that a new window is announced only once the groups are
+// healthy.
 func TestAWindowThatPassesUnused(t *testing.T) {
 	t.Run("in a pause", func(t *testing.T) {
 		to := newTown(t)
@@ -121,7 +123,7 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 	})
 }
 
-// opened is a town whose groups wait for a window that opens now.
+// opened returns a town and the ID of a rollout whose window opens now.
 func opened(t *testing.T, more ...string) (*town, string) {
 	to := newTown(t, more...)
 	id := to.ask(threads("2"), func(r *fleet.Rollout) { inAWindow(r); r.MaxUnavailable = fleet.MostUnavailable })
@@ -130,7 +132,7 @@ func opened(t *testing.T, more ...string) (*town, string) {
 	return to, id
 }
 
-// answers has the next failovers end so, one after the other, and tells how many there were.
+// answers completes the next step's switchovers, calls end on each, and returns their count.
 func (to *town) answers(end func(i int, r *fleet.Request)) int {
 	s, _ := to.Next(operation.Options{ID: to.id})
 	s.Requests = slices.DeleteFunc(s.Requests, func(r fleet.Request) bool { return r.Kind != fleet.RequestFailover })
@@ -142,11 +144,12 @@ func (to *town) answers(end func(i int, r *fleet.Request)) int {
 	return len(s.Requests)
 }
 
-// TestTheSpan: by what the failovers say, and while the reports are late nobody is asked twice.
+// TestTheSpan checks that the reported span comes from the switchover results, and that late
+// reports cause no second switchover.
 func TestTheSpan(t *testing.T) {
 	to, id := opened(t, "b", "c")
 	to.answers(func(i int, r *fleet.Request) {
-		if i > 0 { // the first one was taken over
+		if i > 0 { // a new leader took over the first, so it has no timestamp
 			r.Result, _ = json.Marshal(failover.Result{At: to.Now.Add(time.Duration(i) * 700 * time.Millisecond)})
 		}
 		if !to.W.Awaited(*r) {
@@ -176,7 +179,8 @@ func TestALossInTheWindowHalts(t *testing.T) {
 	to.phase(id, fleet.RequestDone)
 }
 
-// TestAFailoverAfterItsWindow does not begin, neither as a new one nor as one of a coordinator that is gone.
+// TestAFailoverAfterItsWindow checks that a switchover does not start late, even if inherited from
+// a previous leader.
 func TestAFailoverAfterItsWindow(t *testing.T) {
 	for _, phase := range []fleet.RequestPhase{fleet.RequestMade, fleet.RequestBegun} {
 		to, id := opened(t)
@@ -188,7 +192,8 @@ func TestAFailoverAfterItsWindow(t *testing.T) {
 	}
 }
 
-// TestAWindowOfManyGroups: each step fits a transaction, and a halt names a few.
+// TestAWindowOfManyGroups checks that each step fits in a transaction and a halt lists at most five
+// groups.
 func TestAWindowOfManyGroups(t *testing.T) {
 	for groups, want := range map[int]string{5: "5 0 5 5 ", operation.AtOnce + 1: "50 1 5 51 46 more, which redfleet events names"} {
 		if got := missedBy(t, groups); got != want+"\n" {
@@ -218,7 +223,8 @@ func missedBy(t *testing.T, groups int) string {
 	return fmt.Sprintln(first, second, strings.Count(waits, "its master"), len(s.Events), rest)
 }
 
-// TestAWindowBesideAFailure: up to the threshold the others switch, but not while a group waits for its place.
+// TestAWindowBesideAFailure checks that up to MaxFailures, other groups still switch over, unless a
+// group is queued behind MaxUnavailable.
 func TestAWindowBesideAFailure(t *testing.T) {
 	for _, tc := range []struct {
 		more        []string
@@ -233,7 +239,8 @@ func TestAWindowBesideAFailure(t *testing.T) {
 	}
 }
 
-// TestGoingBackBeforeTheWindow restarts the replicas, a few groups at a time, and moves no master.
+// TestGoingBackBeforeTheWindow checks that a rollback restarts replicas a few groups at a time,
+// without switchovers.
 func TestGoingBackBeforeTheWindow(t *testing.T) {
 	to := newTown(t, "b", "c")
 	to.announced(to.ask(threads("2"), inAWindow), 1)

@@ -16,29 +16,29 @@ import (
 const (
 	soak     = 20 * time.Second
 	deadline = time.Minute
-	// startTakes is how long a server is down.
+	// startTakes is the downtime of a restart.
 	startTakes = 2 * time.Second
-	// fatal is a directive with which no server starts.
+	// fatal is a directive that keeps a server from starting.
 	fatal = "fatal"
 )
 
-// town has agents that restart servers as their goals say. All its groups have their masters on one node,
-// but for those that are stuck.
+// town simulates agents that restart servers according to their goals. All masters are on one node,
+// except those of stuck groups.
 type town struct {
 	*operationtest.Town
 	t       *testing.T
 	servers map[string]*server
-	// starts are "group node" in their order, moves the nodes that a master was moved away from.
+	// starts logs restarts as "group node", and moves logs the source node of each switchover.
 	starts, moves []string
 	movedAt       []time.Time
-	// mostDown is how many servers were down at once, mostActive how many groups were taken up.
+	// mostDown and mostActive are the peak counts of stopped servers and groups in progress.
 	mostDown, mostActive int
-	// edit changes what the agent says of a server; refuse is why failovers fail.
+	// edit modifies each server's report. refuse, if set, is the result of every switchover.
 	edit   func(at string, r *fleet.InstanceReport)
 	refuse operation.Moved
 	moved  map[string]*operation.Moved
 	ids    int
-	// stuck are the groups whose master is on n1, and whose failovers are refused.
+	// stuck lists groups whose switchovers are refused, leaving the master on n1.
 	stuck []string
 }
 
@@ -65,7 +65,7 @@ func (to *town) id() string {
 	return fmt.Sprintf("r%03d", to.ids)
 }
 
-// ask gives groups, or all of them, these directives and asks for their rollout.
+// ask requests a rollout of config to groups (default all) and returns its ID.
 func (to *town) ask(config fleet.Directives, edit func(*fleet.Rollout), groups ...string) string {
 	all := len(groups) == 0
 	for i, g := range to.W.Spec.Spec.Groups {
@@ -85,7 +85,7 @@ func (to *town) ask(config fleet.Directives, edit func(*fleet.Rollout), groups .
 	return r.ID
 }
 
-// pass is one second: the coordinator writes what it has to, and the agents follow.
+// pass simulates one second of the coordinator and agents.
 func (to *town) pass() {
 	to.Now = to.Now.Add(time.Second)
 	to.W.Now = to.Now
@@ -196,7 +196,7 @@ func (to *town) serves(node string, g fleet.InstanceGoal, r *fleet.InstanceRepor
 	return r.Redis != nil
 }
 
-// deaf: the agent does not act on its goal.
+// deaf reports whether the agent ignores the server's goal.
 func (to *town) deaf(at string) bool { return to.Dead["the ear of "+at] }
 
 func (to *town) until(what string, ok func() bool) {
@@ -221,7 +221,7 @@ func (to *town) phase(id string, phase fleet.RequestPhase) {
 	to.until(string(phase), func() bool { return to.W.Requests[id].Phase == phase })
 }
 
-// halts waits for that, and gives how long it took.
+// halts waits for a halt that mentions why, and returns the elapsed time.
 func (to *town) halts(id, why string) time.Duration {
 	to.t.Helper()
 	began := to.Now

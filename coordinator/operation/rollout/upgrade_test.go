@@ -10,13 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// engineTown has Redis 7.0 on each machine and other engines beside it, and agents that restart sentinels too.
+// engineTown extends town with engines alongside Redis 7.0, and with sentinel restarts.
 type engineTown struct {
 	*town
-	// runs is the version of each instance, by "kind node"; after changes what its agent says.
+	// runs maps "kind node" to the running version. after modifies each report.
 	runs  map[string]string
 	after func(node string, r *fleet.InstanceReport)
-	// sentinels are the nodes whose sentinel was started anew, in their order; stuck ones are not.
+	// sentinels logs sentinel restarts by node. The sentinel on stuck is not restarted.
 	sentinels []string
 	restarted map[string]int
 	stuck     string
@@ -72,7 +72,7 @@ func (to *engineTown) pass() {
 	}
 }
 
-// says passes until the operation says this, and gives how long that took.
+// says runs until the operation's status contains what, and returns the elapsed time.
 func (to *engineTown) says(id, what string) time.Duration {
 	to.t.Helper()
 	for began := to.Now; to.Now.Sub(began) < 5*deadline; to.pass() {
@@ -109,7 +109,8 @@ const (
 	ended    = "done: the servers of main"
 )
 
-// TestUpgrade: replicas, the warning for a soak's time, the master, and then each sentinel when the one before is back.
+// TestUpgrade checks the order: replicas, a warning for one soak period, the master, then one
+// sentinel at a time.
 func TestUpgrade(t *testing.T) {
 	to := newEngineTown(t)
 	to.stuck = "n2"
@@ -146,7 +147,8 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// TestUpgradeWithinAFormat has no point of no return, and can be taken back after its end.
+// TestUpgradeWithinAFormat checks that an upgrade with the same data format has no point of no
+// return and can be reverted afterwards.
 func TestUpgradeWithinAFormat(t *testing.T) {
 	to := newEngineTown(t)
 	to.says(to.upgrade(redis("7.0.16")), ended)
@@ -167,7 +169,7 @@ func TestUpgradeWaitsForTheEngine(t *testing.T) {
 	to.says(id, ended)
 }
 
-// TestUpgradeIsTakenBack up to the point of no return, and no later, whatever a spec says.
+// TestUpgradeIsTakenBack checks that rollback works only before the point of no return.
 func TestUpgradeIsTakenBack(t *testing.T) {
 	to := newEngineTown(t)
 	to.says(to.upgrade(redis("8.0")), noReturn)
@@ -180,7 +182,8 @@ func TestUpgradeIsTakenBack(t *testing.T) {
 	to.started()
 }
 
-// TestUpgradeOvertaken: where a failover has promoted the canary, an old replica that cannot sync needs no open gate.
+// TestUpgradeOvertaken checks that an old replica bypasses the gates if it cannot sync from a
+// promoted canary.
 func TestUpgradeOvertaken(t *testing.T) {
 	for name, tc := range map[string]struct {
 		version, master, cut string
@@ -204,7 +207,8 @@ func TestUpgradeOvertaken(t *testing.T) {
 	}
 }
 
-// TestUpgradeThatDoesNotTake: an instance that comes back with the old engine halts it.
+// TestUpgradeThatDoesNotTake checks that an upgrade halts if an instance restarts with the old
+// engine.
 func TestUpgradeThatDoesNotTake(t *testing.T) {
 	for _, instance := range []string{"redis-main-6379", "sentinel-main-26379"} {
 		to := newEngineTown(t)
@@ -221,8 +225,8 @@ func TestUpgradeThatDoesNotTake(t *testing.T) {
 	}
 }
 
-// TestASentinelThatIsLeftDown by an upgrade gets the next engine at once. One that is well, is not heard of, or had no
-// turn does not.
+// TestASentinelThatIsLeftDown checks that a sentinel left down by an upgrade gets the next engine
+// immediately, unlike healthy, offline or untouched ones.
 func TestASentinelThatIsLeftDown(t *testing.T) {
 	for name, tc := range map[string]struct {
 		down, dead, why string
@@ -253,7 +257,7 @@ func TestASentinelThatIsLeftDown(t *testing.T) {
 	}
 }
 
-// TestUpgradeWithoutAMaster does not end, and touches no further sentinel.
+// TestUpgradeWithoutAMaster checks that losing the master halts the sentinel restarts.
 func TestUpgradeWithoutAMaster(t *testing.T) {
 	to := newEngineTown(t)
 	id := to.upgrade(redis("7.0.16"))
@@ -263,7 +267,8 @@ func TestUpgradeWithoutAMaster(t *testing.T) {
 	to.sentinelsStarted("n1")
 }
 
-// TestUpgradeInAWindow: the point of no return is that window, and the group waits for nothing else.
+// TestUpgradeInAWindow checks that the window is the point of no return, with no extra warning
+// period.
 func TestUpgradeInAWindow(t *testing.T) {
 	to := newEngineTown(t)
 	to.W.Spec.Spec.Groups[0].EngineVersion = "8.0"

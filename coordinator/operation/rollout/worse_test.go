@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWorseIsSaidOnce: a soak that is held up says why, and is not written again with each look.
+// TestWorseIsSaidOnce checks that the reason for a blocked soak is written once, not on every poll.
 func TestWorseIsSaidOnce(t *testing.T) {
 	w := fleet.World{Now: time.Unix(1000, 0)}
 	r := fleet.Request{Since: w.Now, Rollout: fleet.Rollout{Soak: fleet.Duration(time.Minute)}, Canary: fleet.Canary{Group: "main", Worse: w.Now}}

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// signer is the town's CA, known by its name. An issuer is a number.
+// signer is a fake CA, identified by name. Issuers are numbers.
 type signer struct {
 	ca      string
 	issuers int
@@ -61,7 +61,7 @@ func (*signer) Summary(sec fleet.Secret) (*fleet.Certified, error) {
 
 const asSpec = "gets certificates as its spec and the fleet's CA say"
 
-// certified is a town whose group has got its first issuer.
+// certified returns a town whose group has its first issuer.
 func certified(t *testing.T) *town {
 	t.Helper()
 	to := newTown(t)
@@ -75,7 +75,8 @@ func certified(t *testing.T) *town {
 	return to
 }
 
-// holds compares the issuers of group main, with + before the next and - before the former, its CA, and Changed/Withdrawn.
+// holds compares group main's certificates with want, formatted as "issuer[+next][-former] by CA,
+// Changed/Withdrawn".
 func (to *town) holds(want string) {
 	to.t.Helper()
 	sec, rec := to.secrets["main"], to.W.Groups["main"]
@@ -219,7 +220,8 @@ func TestANewIssuerWithoutANode(t *testing.T) {
 	to.holds("2 by own, 5/5")
 }
 
-// TestANewIssuerThatConsulHasLost: its operation, and then the secret too.
+// TestANewIssuerThatConsulHasLost checks that an issuer rotation resumes after its operation and
+// secret are lost.
 func TestANewIssuerThatConsulHasLost(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
@@ -239,7 +241,8 @@ func TestANewIssuerThatConsulHasLost(t *testing.T) {
 	to.holds("2-1 by own, 4/4")
 }
 
-// TestWhoTellsOfNoCertificate is waited for where it speaks TLS.
+// TestWhoTellsOfNoCertificate checks that an instance that reports no certificate is waited for
+// only if it uses TLS.
 func TestWhoTellsOfNoCertificate(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -281,7 +284,8 @@ func TestWhoHasTheNewestCertificatesIsNotWaitedFor(t *testing.T) {
 	to.holds("1 by own, 3/3")
 }
 
-// TestANewIssuerWaitsForTheSecret: one that cannot be read is not one without certificates.
+// TestANewIssuerWaitsForTheSecret checks that an unreadable secret is not treated as having no
+// certificates.
 func TestANewIssuerWaitsForTheSecret(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
@@ -289,7 +293,8 @@ func TestANewIssuerWaitsForTheSecret(t *testing.T) {
 	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestMade, "no secret")
 }
 
-// TestARecordAloneBeginsNoNewIssuer: the secret tells whether there are two.
+// TestARecordAloneBeginsNoNewIssuer checks that only the secret determines whether there are two
+// issuers.
 func TestARecordAloneBeginsNoNewIssuer(t *testing.T) {
 	t.Parallel()
 	to := certified(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNoNodeOfAClusterIsLockedOut: a node that is named is left out only where its servers are known to be gone.
+// TestNoNodeOfAClusterIsLockedOut checks that an excluded node is skipped only if its servers are
+// known to be down.
 func TestNoNodeOfAClusterIsLockedOut(t *testing.T) {
 	t.Parallel()
 	for _, node := range []string{"n2", "n5"} { // a master, and a replica

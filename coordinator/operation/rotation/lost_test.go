@@ -101,7 +101,8 @@ func TestALaterCAIsTakenBack(t *testing.T) {
 	}
 }
 
-// TestNoCAIsTakenFromAnOvertakenSecret: the one that a node has may name a later CA still.
+// TestNoCAIsTakenFromAnOvertakenSecret covers a node with a newer secret, which may name an even
+// newer CA.
 func TestNoCAIsTakenFromAnOvertakenSecret(t *testing.T) {
 	t.Parallel()
 	to := certified(t)

@@ -35,7 +35,7 @@ func TestSecretsFollowTheMachines(t *testing.T) {
 	to.stuck["n3"] = false
 	to.rest("r0", fleet.RequestDone, "the machines that their groups have now")
 
-	to.edit = func(r *fleet.Report) { r.OwnKey = false } // as after a Consul that lost the reports
+	to.edit = func(r *fleet.Report) { r.OwnKey = false } // as if Consul had lost the reports
 	rec := to.W.Groups["main"]
 	to.sealedFor(2, "n2")
 
@@ -68,7 +68,8 @@ func TestANodeIsPreparedForItsOwnKey(t *testing.T) {
 	}
 }
 
-// TestAMemberThatTheSpecDoesNotName is sealed for as long as it is to run an instance of this very group.
+// TestAMemberThatTheSpecDoesNotName checks that the secret is encrypted for a node whose goal runs
+// an instance with this group's ID.
 func TestAMemberThatTheSpecDoesNotName(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -37,7 +37,6 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestEachStepWaits for a node that has not made the one before.
 func TestEachStepWaits(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
@@ -106,7 +105,8 @@ func TestWhomItWaitsFor(t *testing.T) {
 	}
 }
 
-// TestWhatRunsIsNotLeftOut: any one of a master, a replica and a sentinel is enough.
+// TestWhatRunsIsNotLeftOut checks that a node with a running master, replica or sentinel cannot be
+// excluded.
 func TestWhatRunsIsNotLeftOut(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -122,7 +122,7 @@ func TestWhatRunsIsNotLeftOut(t *testing.T) {
 		to.edit = func(r *fleet.Report) {
 			for i := range r.Instances {
 				if in := &r.Instances[i]; r.Node == c.node && slices.Contains(c.down, in.Kind) {
-					r.Keys = nil // whether its agent could follow makes no difference
+					r.Keys = nil // the agent's support for rotation is irrelevant
 					in.State, in.Redis, in.Sentinel, in.Unit = fleet.Held, nil, nil, fleet.UnitStatus{State: fleet.UnitInactive}
 				}
 			}
@@ -253,7 +253,7 @@ func TestAGroupThatDoesNotServe(t *testing.T) {
 	}
 }
 
-// TestALostOperation is made anew at each step, with the grace that it had.
+// TestALostOperation checks that a lost rotation is recreated with its phase and grace period.
 func TestALostOperation(t *testing.T) {
 	t.Parallel()
 	for steps, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching} {
@@ -352,7 +352,8 @@ func TestKey(t *testing.T) {
 	needed("first: redfleet key rotate", "n2")
 }
 
-// TestAPasswordFromBeforeTheKey: it is sealed for the key of the group's secret.
+// TestAPasswordFromBeforeTheKey checks that a password encrypted for an old key is re-encrypted for
+// the secret's key.
 func TestAPasswordFromBeforeTheKey(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
@@ -396,7 +397,8 @@ func TestTheKeyOfALargeFleet(t *testing.T) {
 	}
 }
 
-// TestANewcomerInTheGrace is asked for the secret of now, and the old password stays until it has that.
+// TestANewcomerInTheGrace checks that the old password stays valid until a new member has the
+// current secret.
 func TestANewcomerInTheGrace(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
@@ -414,7 +416,8 @@ func TestANewcomerInTheGrace(t *testing.T) {
 	to.rest(id, fleet.RequestDone, clean)
 }
 
-// TestANewPasswordIsNoWayBack: a request that says both was judged as one for a new password, and is carried out so.
+// TestANewPasswordIsNoWayBack checks that Back is ignored if a new password is given, as it is
+// during validation.
 func TestANewPasswordIsNoWayBack(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)

@@ -15,15 +15,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// town has three nodes whose agents fetch each secret at once. A sealed password is "text@key".
+// town simulates three agents that fetch each secret immediately. An encrypted password is
+// "text@key".
 type town struct {
 	*operationtest.Town
 	t       *testing.T
 	secrets map[string]fleet.Secret
-	// has is the secret of group main on each node; stuck are those that fetch none.
+	// has holds each node's secret of group main. Nodes in stuck fetch no secrets.
 	has   map[string]fleet.Secret
 	stuck map[string]bool
-	// keys are the coordinator's.
+	// keys lists the coordinator's keys.
 	keys   []string
 	edit   func(*fleet.Report)
 	signer signer
@@ -99,7 +100,7 @@ func (to *town) rotate(grace time.Duration) string {
 	return to.ask(fleet.RequestRotate, fleet.Rotation{Sealed: "new@k1", Grace: fleet.Duration(grace)})
 }
 
-// step lets a second go by, in which the coordinator makes one step.
+// step advances the clock by 1 s and applies one step.
 func (to *town) step() operation.Step {
 	to.Now = to.Now.Add(time.Second)
 	to.W.Now = to.Now
@@ -119,8 +120,8 @@ func (to *town) step() operation.Step {
 	return s
 }
 
-// rest goes on for half a minute, and wants a request to be so then. All the time each node accepts what
-// each other one shows.
+// rest runs for 30 s and checks the operation's phase and message. After each step, all live nodes
+// must accept each other's passwords.
 func (to *town) rest(id string, phase fleet.RequestPhase, says string) fleet.Request {
 	to.t.Helper()
 	text := func(sealed string) string { return strings.Split(sealed, "@")[0] }
@@ -141,7 +142,7 @@ func (to *town) rest(id string, phase fleet.RequestPhase, says string) fleet.Req
 	return r
 }
 
-// wants compares the secret of group main, and what the group's record says of it.
+// wants checks group main's secret and its summary in the group record.
 func (to *town) wants(version int, shown, next, former string) {
 	to.t.Helper()
 	s, rec := to.secrets["main"], to.W.Groups["main"]

@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// withUsers is a town whose engines judge each proposal at once, and refuse it on the nodes of the map.
+// withUsers returns a town whose engines validate proposed users immediately, and a map for
+// injecting refusals by node.
 func withUsers(t *testing.T) (*town, map[string]string) {
 	to, refuses := newTown(t), map[string]string{}
 	to.edit = func(r *fleet.Report) {
@@ -30,7 +31,7 @@ func (to *town) apply(without []string, users ...fleet.UserSpec) string {
 
 func user(name string) fleet.UserSpec { return fleet.UserSpec{Name: name, Commands: []string{"+get"}} }
 
-// hasUsers compares the names in the secret and in the record, and those that are to go.
+// hasUsers checks the user names in the secret and group record, and the removed users.
 func (to *town) hasUsers(names, gone []string) *fleet.Users {
 	to.t.Helper()
 	u := to.secrets["main"].Users.Copy()
@@ -144,7 +145,7 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 	to.rest("r0", fleet.RequestDone, "user a of group main has no password any more")
 }
 
-// TestOwnUsersGoStepByStep: no node logs in as a user that another one lacks.
+// TestOwnUsersGoStepByStep checks that no node authenticates as a user that another node lacks.
 func TestOwnUsersGoStepByStep(t *testing.T) {
 	to, _ := withUsers(t)
 	for _, c := range []struct {
@@ -199,7 +200,8 @@ func TestSentinelsRestartForTheFirstUserByCertificate(t *testing.T) {
 	}
 }
 
-// TestShortestGrace: without a grace period a user keeps both passwords for a moment, so that proxies can follow.
+// TestShortestGrace checks that a user briefly keeps both passwords even without a grace period, so
+// that proxies can catch up.
 func TestShortestGrace(t *testing.T) {
 	for name, want := range map[string]int{"a": 3, "": 1} {
 		to, _ := withUsers(t)

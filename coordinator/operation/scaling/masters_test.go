@@ -11,7 +11,8 @@ import (
 
 const awaitsReports = "moving: waits until the masters report the slots that have moved"
 
-// crowded is a scale-out on four nodes whose new master shares n1 with that of shard 1. n4 has only replicas.
+// crowded returns a four-node scale-out whose new master shares n1 with the master of shard 1. n4
+// has only replicas.
 func crowded(t *testing.T) *town {
 	to := newTown(t, 4, 3, 1)
 	to.spec().Instances = 2
@@ -34,7 +35,7 @@ func TestMastersAreSeparatedBeforeSlotsMove(t *testing.T) {
 	at.MoveMaster(to.w, at.Seat(to.w, 1, 1))
 	to.is("a", "moving: 0 of 4096 slots [move]")
 
-	// A crash brings them together again while the slots move.
+	// A crash puts both masters on n1 again while the slots move.
 	at.MoveSlots(to.w, slotsOf("0"), 4)
 	at.MoveMaster(to.w, at.Seat(to.w, 1, 0))
 	to.says(1, 0).Open, to.says(1, 1).Stood = slotsOf("1"), false
@@ -87,7 +88,7 @@ func TestDrainedNodeGetsNoMaster(t *testing.T) {
 	to.later(10 * time.Second)
 	to.is("a", "moving: "+waits)
 	places(to, "n4", false)
-	to.says(2, 0).Map = "other" // masters that disagree are no reason to move slots there
+	to.says(2, 0).Map = "other" // disagreeing masters must not override the drain
 	to.is("a", "moving: "+waits)
 	to.says(1, 0).Open = slotsOf("0")
 	to.is("a", "moving: 0 of 4096 slots [move]")

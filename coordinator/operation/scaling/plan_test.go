@@ -12,7 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// shown is a plan in one line: of each shard the slots before and after, and who comes and goes.
+// shown formats p as each shard's slot counts before and after, and its added and removed
+// instances.
 func shown(p scaling.Plan) string {
 	out := slices.Concat(p.Refused, p.Warnings)
 	for _, s := range p.Shards {
@@ -233,7 +234,7 @@ func TestReshard(t *testing.T) {
 	}
 }
 
-// TestEven: from any number of shards to any other, no slot more moves than has to.
+// TestEven checks that changing the shard count moves the minimum number of slots.
 func TestEven(t *testing.T) {
 	owners := scaling.Owners{1: fleet.AllSlots()}
 	for _, stay := range []int{3, 4, 7, 7, 6, 11, 3} {
@@ -286,7 +287,6 @@ func TestBalance(t *testing.T) {
 	}
 }
 
-// TestBalanceEndsNearTheMean for one hot range, wherever it is.
 func TestBalanceEndsNearTheMean(t *testing.T) {
 	for shards := 3; shards < 9; shards++ {
 		l, w := &fleet.Layout{}, scaling.Weights{}

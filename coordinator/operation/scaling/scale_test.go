@@ -13,7 +13,7 @@ import (
 
 const onSix = " with 1 replica each, on n1, n2, n3, n4, n5, n6"
 
-// moving is a cluster on its way from three shards to four, whose first job runs.
+// moving returns a cluster running the first job of a scale-out from three shards to four.
 func moving(t *testing.T) *town {
 	to := newTown(t, 6, 3, 1)
 	to.scale("a", 4)
@@ -255,7 +255,8 @@ func TestADeadMachineIsReplacedAndNoSlotMoves(t *testing.T) {
 	to.is("a", "done: done: cluster main has 3 shards with 1 replica each, on n1, n2, n3, n4, n5, n7")
 }
 
-// TestANewShardLosesItsMaster: a newer scale takes the machine out, or the shard.
+// TestANewShardLosesItsMaster checks that a newer scale operation can remove the dead node or its
+// shard.
 func TestANewShardLosesItsMaster(t *testing.T) {
 	for shards, want := range map[int]string{4: "moving: 0 of 4096 slots [move]", 3: "done: done…"} {
 		to := newTown(t, 6, 3, 1)
@@ -283,7 +284,7 @@ func TestANewShardLosesItsMaster(t *testing.T) {
 		if shards == 4 {
 			at.At(to.w, at.Seat(to.w, 4, 0)).Redis.Role = fleet.RoleMaster
 		}
-		if to.follow(); shards == 4 { // its next master shares n1 with that of shard 1
+		if to.follow(); shards == 4 { // the shard's next master shares n1 with the master of shard 1
 			to.is("s2", "begun:  [failover n4:6379]")
 			to.end("", nil)
 			at.MoveMaster(to.w, at.Seat(to.w, 1, 1))
@@ -303,7 +304,8 @@ func TestTakingOver(t *testing.T) {
 	to.is("b", "moving: 0 of 4000 slots [move]")
 }
 
-// TestTakingOverPastAnother: what the newer one waits for may itself wait for the older one.
+// TestTakingOverPastAnother checks that a takeover skips an intervening operation, which may itself
+// be waiting for the older one.
 func TestTakingOverPastAnother(t *testing.T) {
 	to := newTown(t, 6, 3, 1)
 	to.scale("a", 4)

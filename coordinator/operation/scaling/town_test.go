@@ -15,11 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// town is a cluster whose reports say what the test has them say.
+// town is a cluster whose reports the test controls.
 type town struct {
 	t *testing.T
 	w fleet.World
-	// job is the one that runs, done what came of it.
+	// job is the current job, and done its result.
 	job  *operation.Job
 	done *operation.Done
 	told []string
@@ -39,7 +39,7 @@ func (to *town) ask(id string, kind fleet.RequestKind, c fleet.ClusterRequest) {
 	to.w.Requests[id] = r
 }
 
-// scale asks for shards, on other nodes where some are named.
+// scale requests a shard count and, optionally, a new node list.
 func (to *town) scale(id string, shards int, nodes ...string) {
 	if to.spec().Shards = shards; len(nodes) > 0 {
 		to.spec().Nodes = nodes
@@ -53,7 +53,7 @@ func (to *town) edit(id string, edit func(*fleet.Request)) {
 	to.w.Requests[id] = r
 }
 
-// step writes the next one, and tells whether there was one.
+// step applies the next step and reports whether one was due.
 func (to *town) step() bool {
 	to.t.Helper()
 	before, _ := json.Marshal(to.w)
@@ -87,7 +87,8 @@ func (to *town) step() bool {
 	return true
 }
 
-// is takes all steps that are due, and wants an operation to stand so then. A job that runs is named in brackets.
+// is applies all due steps and compares the operation's status with want. A running job appears in
+// brackets.
 func (to *town) is(id, want string) {
 	to.t.Helper()
 	for n := 0; to.step(); n++ {
@@ -106,7 +107,7 @@ func (to *town) is(id, want string) {
 	}
 }
 
-// follow has the agents carry the layout out.
+// follow simulates the agents applying the layout.
 func (to *town) follow() { at.Relayout(to.w, at.Layout(to.w)) }
 
 func (to *town) end(err string, result any) {
@@ -114,7 +115,7 @@ func (to *town) end(err string, result any) {
 	to.done = &operation.Done{Task: to.job.Task, Err: err, Result: b}
 }
 
-// endMoves has the job move all slots, and the reports show that.
+// endMoves completes the job's slot moves and updates the reports.
 func (to *town) endMoves() {
 	n := scaling.Count(to.job.For.Cluster.Moves)
 	to.end("", fleet.SlotProgress{Slots: n, Of: n, Keys: 7, Took: fleet.Duration(2400 * time.Millisecond)})
@@ -147,7 +148,7 @@ func (to *town) drain(node string) {
 	to.w.Goals[node] = goal
 }
 
-// empty gives all slots of a shard to the first one.
+// empty moves all slots of shard to shard 1.
 func (to *town) empty(shard int) { at.MoveSlots(to.w, at.Says(to.w, at.Master(to.w, shard)).Slots, 1) }
 
 func (to *town) tells(want ...string) {

@@ -10,7 +10,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTheNodeTimeoutIsASetting: the new record has it, and the one that stands is left alone.
 func TestTheNodeTimeoutIsASetting(t *testing.T) {
 	w, minute := assesstest.HealthyCluster(3, 3, 1), fleet.Duration(time.Minute)
 	w.Spec.Spec.Groups[0].Cluster.NodeTimeout = minute

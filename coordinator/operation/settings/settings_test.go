@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// changing is a town whose servers have a maxmemory, and whose operator asks for another.
+// changing returns a town with a pending change of maxmemory from was to will.
 func changing(t *testing.T, was, will string) *operationtest.Town {
 	t.Helper()
 	to := operationtest.New(t, fleet.Sentinel, 3)
@@ -29,16 +29,15 @@ func changing(t *testing.T, was, will string) *operationtest.Town {
 	return to
 }
 
-// withOneThatIsGone: the request is about a second group, which was removed since.
+// withOneThatIsGone adds a removed group to the operation.
 func withOneThatIsGone(to *operationtest.Town) {
 	r := to.W.Requests["r0"]
 	r.Groups = []string{"gone", assesstest.Group}
 	to.W.Requests["r0"] = r
 }
 
-// TestSettingsAreAskedFor: the record of a group that serves takes the settings of the spec,
-// and says whether the master goes first: only where it has less memory from then on, since
-// no replica may have less room than the data takes. Of any other group nothing is changed.
+// TestSettingsAreAskedFor checks that only a serving group's record gets the new settings. The
+// master goes first only if maxmemory shrinks, so that its data always fits on the replicas.
 func TestSettingsAreAskedFor(t *testing.T) {
 	for name, tc := range map[string]struct {
 		was, will   string
@@ -84,8 +83,8 @@ func TestSettingsAreAskedFor(t *testing.T) {
 	}
 }
 
-// TestWhoHasTheSettings: the request ends when each server has its settings, has refused
-// them, or has been waited for long enough. Its outcome names those that lack them.
+// TestWhoHasTheSettings checks that the operation ends once every server has applied the settings,
+// refused them or timed out, and lists the servers without them.
 func TestWhoHasTheSettings(t *testing.T) {
 	const (
 		n2      = "redis-main-6379 on n2"
@@ -107,8 +106,8 @@ func TestWhoHasTheSettings(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		edit    func(to *operationtest.Town)
-		waits   string // what it waits for; empty where it ends
-		outcome string // what it says beside that it is done
+		waits   string // empty if the operation ends
+		outcome string // suffix of the outcome
 		refused bool
 	}{
 		"each has them":                       {edit: func(*operationtest.Town) {}},
@@ -210,7 +209,8 @@ func TestWhoHasTheSettings(t *testing.T) {
 	}
 }
 
-// TestSettingsBesideARollout: a group that a rollout has is left to that, unless the change has begun.
+// TestSettingsBesideARollout checks that a settings change defers to a rollout of the same group,
+// unless the change has started.
 func TestSettingsBesideARollout(t *testing.T) {
 	for name, tc := range map[string]struct {
 		groups, left []string

@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// town has three shards on three nodes. Shard 1 has its master on n1, and its replicas on the nodes after that.
+// town has three shards on three nodes. Shard 1 has its master on n1 and its replicas on the
+// following nodes.
 type town struct {
 	fleet.World
 	done *operation.Done
@@ -37,7 +38,7 @@ func (to *town) drain(node string) {
 	to.Goals[node] = goal
 }
 
-// upgrade has the replica of shard 1 run an engine whose data its master cannot read.
+// upgrade puts shard 1's replica on an engine whose data its master cannot read.
 func (to *town) upgrade() {
 	at.EditGroup(to.World, func(g *fleet.Group) {
 		g.Settings = &fleet.Settings{Upgrade: &fleet.Upgrade{}, Rolling: &fleet.Rolling{}}
@@ -49,7 +50,7 @@ func (to *town) options() operation.Options {
 	return operation.Options{ID: func() string { return "new" }, Job: func(fleet.Request) (*operation.Done, bool) { return to.done, to.busy }}
 }
 
-// step writes the next one of r, which has stood for so long.
+// step applies the next step of r, as if its phase had lasted for stood.
 func (to *town) step(r *fleet.Request, stood time.Duration) operation.Step {
 	r.Since = to.Now.Add(-stood)
 	to.Requests[r.ID] = *r

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// live has the masters a, b and c; r follows a, and s follows b.
+// live returns a cluster with masters a, b and c, in which r replicates a and s replicates b.
 func live() (*fleet.Layout, Views) {
 	nodes := []nodesconf.Node{{ID: "a", Slots: fleet.SlotsOf(1)}, {ID: "r", Replica: true, Follows: "a", Reached: true},
 		{ID: "b", Slots: fleet.SlotsOf(2)}, {ID: "c", Slots: fleet.SlotsOf(3)}, {ID: "s", Replica: true, Follows: "b"}}

@@ -35,7 +35,7 @@ func (to *town) own() string {
 	return fmt.Sprintf("%s %v %s>%s", r.ID, r.Cluster.Shards, r.Node, r.To)
 }
 
-// TestApart: shard 1 has failed over, so that n2 has two masters.
+// TestApart checks the automatic switchover after a failover of shard 1 leaves two masters on n2.
 func TestApart(t *testing.T) {
 	const back, chain = "new [1] >n1", "new [3] >n1"
 	chose := func(ago time.Duration) func(*town) {
@@ -91,7 +91,7 @@ func TestApart(t *testing.T) {
 	}
 }
 
-// TestYields: systemd is to stop the master of shard 2.
+// TestYields checks the switchover before systemd stops the master of shard 2.
 func TestYields(t *testing.T) {
 	const away = "new [2] n2>"
 	for i, c := range []struct {

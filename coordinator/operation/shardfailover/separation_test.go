@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// TestSeparation: shard 1 has failed over, so that n2 has two masters.
+// TestSeparation checks when separating two masters on n2 is due and possible.
 func TestSeparation(t *testing.T) {
 	stood := func(to *town) { to.says(1, 0).Stood = true }
 	noReturn := func(to *town) {
