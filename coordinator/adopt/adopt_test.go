@@ -16,10 +16,10 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// byHand is a group of three as an article builds it, as its agents report it.
+// byHand returns the agents' reports of a manually configured three-node group.
 func byHand() fleet.World { return adopttest.Group("1", "2", "3") }
 
-// with changes one machine's report: its server and its sentinel.
+// with returns byHand with edit applied to the report of node.
 func with(node string, edit func(rec *fleet.ReportRecord, server, sentinel *fleet.Foreign)) fleet.World {
 	w := byHand()
 	rec := w.Reports[node]
@@ -30,7 +30,7 @@ func with(node string, edit func(rec *fleet.ReportRecord, server, sentinel *flee
 
 var ask = Ask{Fleet: "shop", Group: "sessions"}
 
-// TestFind: a group that is whole becomes a spec with all that it has.
+// TestFind checks that a healthy group yields a spec with all of its settings.
 func TestFind(t *testing.T) {
 	f := Find(byHand(), ask)
 	if len(f.Refused) > 0 || len(f.Instances) != 6 || len(f.Adoption.Instances) != 6 || f.MasterName != "mymaster" {
@@ -49,8 +49,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestRefused: what is not one whole group with one password is refused with the
-// reason, and what an operator should know is said.
+// TestRefused checks that anything other than one healthy group with a single password is refused
+// with a reason.
 func TestRefused(t *testing.T) {
 	type edit = func(rec *fleet.ReportRecord, server, sentinel *fleet.Foreign)
 	for name, tc := range map[string]struct {
@@ -124,7 +124,6 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestWarned: what is not as it should be and is no danger.
 func TestWarned(t *testing.T) {
 	f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
 		r.Version, r.Redis.Config = "7.2.0", fleet.Directives{"appendonly": {"no"}, "maxmemory": {"2gb"}}
@@ -139,7 +138,6 @@ func TestWarned(t *testing.T) {
 	}
 }
 
-// TestWarnedOfNumbers: what so many servers and sentinels do not survive.
 func TestWarnedOfNumbers(t *testing.T) {
 	for name, tc := range map[string]struct {
 		w    fleet.World
@@ -163,8 +161,6 @@ func TestWarnedOfNumbers(t *testing.T) {
 	}
 }
 
-// TestTheFirstReasonIsTold: of one server's faults that which explains the others,
-// and it alone.
 func TestTheFirstReasonIsTold(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit     func(server *fleet.Foreign)
@@ -187,8 +183,8 @@ func TestTheFirstReasonIsTold(t *testing.T) {
 	}
 }
 
-// TestWhatNobodyCouldRead: where an agent says why it could not read a server or a sentinel,
-// that is told, and not that there is none. It mostly lacks the address of such a one.
+// TestWhatNobodyCouldRead checks that an unreadable instance is reported with the agent's reason,
+// not as missing. The agent usually does not know its address.
 func TestWhatNobodyCouldRead(t *testing.T) {
 	const server, sentinel = 0, 1
 	unread := func(w fleet.World, node string, what int, at fleet.Addr, why ...string) {
@@ -203,7 +199,7 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 	const none = "the sentinels list a server at 192.0.2.%s:6379, and no agent reports one there"
 	for name, tc := range map[string]struct {
 		edit func(w fleet.World)
-		want []string // how each refusal begins
+		want []string // prefix of each refusal
 	}{
 		"a server":                        {func(w fleet.World) { unread(w, "n2", server, fleet.Addr{}, "no") }, []string{"redis-server.service on n2: no"}},
 		"a server whose address is known": {func(w fleet.World) { unread(w, "n2", server, adopttest.Addr("2", 6379), "no") }, []string{"redis-server.service on n2: no"}},
@@ -238,7 +234,7 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 	}
 }
 
-// TestPasswordsOfSentinels: none, or the servers'.
+// TestPasswordsOfSentinels checks that sentinels must have the servers' password or none.
 func TestPasswordsOfSentinels(t *testing.T) {
 	for password, refused := range map[string]int{"": 0, "digest": 0, "third": 3} {
 		w := byHand()
@@ -251,8 +247,7 @@ func TestPasswordsOfSentinels(t *testing.T) {
 	}
 }
 
-// TestOrder: instances come by kind, then by machine and unit, so that what an
-// operator is shown twice is the same.
+// TestOrder checks that instances are sorted by kind, node and unit, so that the output is stable.
 func TestOrder(t *testing.T) {
 	w := with("n1", func(rec *fleet.ReportRecord, r, s *fleet.Foreign) {
 		r.Unit = "a-server.service"
@@ -272,7 +267,7 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// TestBesideOtherGroups: the group is judged as a part of the spec that there is.
+// TestBesideOtherGroups checks that the group is validated as part of the existing spec.
 func TestBesideOtherGroups(t *testing.T) {
 	for port, refused := range map[int]bool{6379: true, 7000: false} {
 		w := byHand()
@@ -284,8 +279,8 @@ func TestBesideOtherGroups(t *testing.T) {
 	}
 }
 
-// TestStill: the coordinator makes a group only of what the operator was shown; a
-// failover in between is no difference.
+// TestStill checks that the coordinator adopts only what the operator was shown. A failover in
+// between is allowed.
 func TestStill(t *testing.T) {
 	f := Find(byHand(), ask)
 	spec := f.Spec
@@ -316,7 +311,7 @@ func TestStill(t *testing.T) {
 	}
 }
 
-// TestRecord: the spec that is there stays, and is not changed in place.
+// TestRecord checks that Record extends a copy of the existing spec.
 func TestRecord(t *testing.T) {
 	f := Find(byHand(), ask)
 	old := &fleet.SpecRecord{Format: 1, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}, Groups: []fleet.GroupSpec{{Name: "main"}}},
@@ -333,7 +328,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// TestAMachineWithItsOwnKey: its digest differs whatever the password is, so only the lack of one can be told.
+// TestAMachineWithItsOwnKey checks that only a missing password is detected on a node with its own
+// key, because its digests always differ.
 func TestAMachineWithItsOwnKey(t *testing.T) {
 	a := ask
 	a.Passwords = []string{"digest"}

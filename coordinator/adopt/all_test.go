@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// brief is a survey in a line for each group, and one for the rest.
+// brief formats s as one line per group and one line for the rest.
 func brief(s Survey) (out []string) {
 	for _, f := range s.Groups {
 		out = append(out, fmt.Sprintf("%s %d %d %s: %d", f.Group, f.Spec.Port, f.Spec.Sentinel.Port, f.Password, len(f.Refused)))
@@ -33,7 +33,8 @@ func add(w fleet.World, node string, f ...fleet.Foreign) {
 	w.Reports[node] = rec
 }
 
-// TestAll: each master is a group with a name, a password and a port of its own, whatever becomes of the others.
+// TestAll checks that each master becomes a group with its own name, password and port, even if
+// other groups are refused.
 func TestAll(t *testing.T) {
 	first, second := "mymaster 6379 26380 digest: 0", "job-queue 6380 26381 queue: 0"
 	marked := func(w *fleet.World) {
@@ -83,8 +84,8 @@ func TestAll(t *testing.T) {
 	}
 }
 
-// TestOneMasterNameTwice: two groups that know nothing of each other are two, also where one is refused; each keeps its
-// sentinels.
+// TestOneMasterNameTwice checks that unrelated groups with the same master name stay separate and
+// keep their sentinels, even if one is refused.
 func TestOneMasterNameTwice(t *testing.T) {
 	w := byHand()
 	for node, rec := range adopttest.Group("1", "5", "6").Reports {
@@ -116,10 +117,11 @@ func TestOneMasterNameTwice(t *testing.T) {
 	}
 }
 
-// TestSharedSentinelsStay: they are not adopted, and are to be those that were shown.
+// TestSharedSentinelsStay checks that shared sentinels are not adopted and must match those the
+// operator was shown.
 func TestSharedSentinelsStay(t *testing.T) {
 	w := adopttest.Shared()
-	w.Reports["n1"].Report.Foreign[1].Sentinel.Watches = 1 // one that is shared is enough
+	w.Reports["n1"].Report.Foreign[1].Sentinel.Watches = 1 // one shared sentinel is enough
 	w.Reports["n1"].Report.Foreign[1].Sentinel.Masters = w.Reports["n1"].Report.Foreign[1].Sentinel.Masters[:1]
 	w.Reports["n2"].Report.Foreign[1].Program = "/opt/redis-server"
 	f := Find(w, Ask{Fleet: "shop", Group: "main", MasterName: "mymaster"})
@@ -139,7 +141,8 @@ func TestSharedSentinelsStay(t *testing.T) {
 	}
 }
 
-// TestAliasAndSocket are marked; a failover ends the alias, and is no difference.
+// TestAliasAndSocket checks that both are recorded, and that the group still matches after a
+// failover clears the alias.
 func TestAliasAndSocket(t *testing.T) {
 	socket := fleet.Socket{Path: "/run/redis.sock", Mode: 0o770}
 	w := with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Alias, r.Socket = "kv-1", socket })
@@ -159,7 +162,8 @@ func TestAliasAndSocket(t *testing.T) {
 	}
 }
 
-// TestProgramOfItsOwn: the engine that runs a server after its move has to read its data.
+// TestProgramOfItsOwn checks that the engine replacing a custom binary must be able to read its
+// data.
 func TestProgramOfItsOwn(t *testing.T) {
 	for name, tc := range map[string]struct {
 		engine fleet.EngineReport
@@ -187,7 +191,8 @@ func TestProgramOfItsOwn(t *testing.T) {
 	}
 }
 
-// TestClients: of the sentinels that still watch the group, as agents that live tell it.
+// TestClients checks that clients are listed only for sentinels that still monitor the group and
+// have a live agent.
 func TestClients(t *testing.T) {
 	w := adopttest.Group("1", "2", "3", "4", "5")
 	shared := &fleet.Shared{Left: []string{"n1"}}
@@ -204,7 +209,8 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestOrderOfMasters: by name where they have one port, so that each run gives a group the same one for its sentinels.
+// TestOrderOfMasters checks that masters on the same port are sorted by name, so that every run
+// assigns the same sentinel ports.
 func TestOrderOfMasters(t *testing.T) {
 	s := &fleet.ForeignSentinel{Masters: []fleet.ForeignMaster{{Name: "b"}, {Name: "a"}}}
 	if got := masters([]placed{{Foreign: fleet.Foreign{Sentinel: s}}}); got[0].Name != "a" {
@@ -212,7 +218,7 @@ func TestOrderOfMasters(t *testing.T) {
 	}
 }
 
-// TestStillOfAnEmptyMark: it fits no group.
+// TestStillOfAnEmptyMark checks that an empty Adoption matches no group.
 func TestStillOfAnEmptyMark(t *testing.T) {
 	if m, ok := Still(byHand(), Find(byHand(), ask).Spec, fleet.Adoption{}); ok {
 		t.Errorf("%+v", m)

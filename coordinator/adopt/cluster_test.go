@@ -14,7 +14,7 @@ import (
 
 func carts() Ask { return Ask{Fleet: "shop", Group: "carts"} }
 
-// unitOf is a machine's master (0) or replica (1), to be changed in place.
+// unitOf returns a node's master (0) or replica (1) for editing.
 func unitOf(w fleet.World, node string, i int) *fleet.Foreign {
 	return &w.Reports[node].Report.Foreign[i]
 }
@@ -27,14 +27,14 @@ func beside(w, other fleet.World) fleet.World {
 	return w
 }
 
-// failOver makes the replica on n2 the master in place of that on n1.
+// failOver promotes the replica on n2 and demotes its master on n1.
 func failOver(w fleet.World) {
 	old, next := unitOf(w, "n1", 0).Redis, unitOf(w, "n2", 1).Redis
 	next.Role, next.Cluster.Slots, next.Cluster.Follows = fleet.RoleMaster, old.Cluster.Slots, ""
 	old.Role, old.LinkUp, old.Cluster.Slots, old.Cluster.Follows = fleet.RoleReplica, true, nil, next.Cluster.ID
 }
 
-// drop takes an instance out of the reports, and out of what the others know.
+// drop removes an instance from the reports and, if forgotten, from the peer lists.
 func drop(w fleet.World, node string, i int, forgotten bool) {
 	id, r := unitOf(w, node, i).Redis.Cluster.ID, w.Reports[node]
 	r.Report.Foreign = slices.Delete(r.Report.Foreign, i, i+1)
@@ -46,7 +46,7 @@ func drop(w fleet.World, node string, i int, forgotten bool) {
 
 func TestClusterIsFound(t *testing.T) {
 	w := adopttest.Cluster(7000)
-	unitOf(w, "n1", 0).Unit = "redis-z.service" // the order is that of the ports
+	unitOf(w, "n1", 0).Unit = "redis-z.service" // must still sort by port
 	unitOf(w, "n2", 0).Version = "7.0.9"
 	f := Find(w, carts())
 	if len(f.Refused)+len(f.Warnings) > 0 {
@@ -131,7 +131,7 @@ func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
 	}
 }
 
-// Of several faults of one instance, that is told which the others may come from.
+// TestFirstFaultOfAnInstance checks that the likely root cause of several faults is reported first.
 func TestFirstFaultOfAnInstance(t *testing.T) {
 	w := adopttest.Cluster(7000)
 	p := unitOf(w, "n2", 0)

@@ -26,7 +26,8 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// site is the API of a fleet "shop" on a Consul without ACL. Its one verb prints its words, and asks unless it is told yes.
+// site serves the API of fleet "shop" on a Consul without ACLs. Its only command echoes its
+// arguments, and prompts unless "yes" is set.
 type site struct {
 	t      *testing.T
 	stand  *devconsul.Server
@@ -197,7 +198,7 @@ func TestQuestions(t *testing.T) {
 	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.acts) == 0, "a verb waits for somebody who has left" })
 }
 
-// pictures reads a stream.
+// pictures reads snapshots from /v1/stream.
 type pictures struct{ *bufio.Reader }
 
 func (s *site) stream() pictures {
@@ -267,7 +268,8 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// TestManyAndSlowClients: 1,000 streams hear of a change, while some clients read nothing and others never finish their calls.
+// TestManyAndSlowClients checks that 1,000 streams receive a change, and that stalled clients are
+// disconnected without blocking other calls.
 func TestManyAndSlowClients(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -285,7 +287,7 @@ func TestManyAndSlowClients(t *testing.T) {
 	t.Logf("%d streams had a change after %s", len(streams), time.Since(began).Round(time.Millisecond))
 
 	s = newSite(t)
-	for i := range 40 { // more than a socket takes
+	for i := range 40 { // more than the socket buffers hold
 		s.tell(fmt.Sprint("1", i), strings.Repeat("x", 200<<10))
 	}
 	slow := map[string]net.Conn{}
@@ -319,7 +321,8 @@ func TestManyAndSlowClients(t *testing.T) {
 	}
 }
 
-// TestLoopbackWithoutACL: 127.0.0.2 stands for the machine's other addresses.
+// TestLoopbackWithoutACL checks that the API listens only on loopback without ACLs. 127.0.0.2
+// represents the host's other addresses.
 func TestLoopbackWithoutACL(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// adoptedOn is a group of which the servers of these nodes were adopted.
+// adoptedOn returns a group whose servers on nodes were adopted.
 func adoptedOn(nodes ...string) fleet.World {
 	w := at.Healthy(fleet.Sentinel, 3)
 	at.EditGroup(w, func(g *fleet.Group) {
@@ -25,8 +25,8 @@ func adoptedOn(nodes ...string) fleet.World {
 	return w
 }
 
-// TestHowFarAnAdoptedGroupHasMoved: of what was adopted each instance is moved or
-// waits; one that is not reported waits, and one that was never adopted does not count.
+// TestHowFarAnAdoptedGroupHasMoved checks that only adopted instances count as moved or waiting,
+// and that an unreported instance is waiting.
 func TestHowFarAnAdoptedGroupHasMoved(t *testing.T) {
 	t.Parallel()
 	w := adoptedOn("n1", "n2", "n3")
@@ -45,8 +45,8 @@ func TestHowFarAnAdoptedGroupHasMoved(t *testing.T) {
 	}
 }
 
-// TestWritePathOfAnAdoptedGroup: nothing is written into a group that serves; once a
-// write was proved, that counts.
+// TestWritePathOfAnAdoptedGroup checks that an adopted group needs no test write, and that a
+// verified write takes precedence.
 func TestWritePathOfAnAdoptedGroup(t *testing.T) {
 	t.Parallel()
 	w := adoptedOn("n1")
@@ -59,8 +59,8 @@ func TestWritePathOfAnAdoptedGroup(t *testing.T) {
 	}
 }
 
-// TestAdoptedBeforeTheAgentsFollow: a group is not down because its master's agent still tells of it as the
-// distribution's; it is where nothing says that the master runs.
+// TestAdoptedBeforeTheAgentsFollow checks that a group is not down merely because its running
+// master is still reported as unmanaged.
 func TestAdoptedBeforeTheAgentsFollow(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -90,7 +90,7 @@ func TestAdoptedBeforeTheAgentsFollow(t *testing.T) {
 	}
 }
 
-// TestAdoptionThatIsNotTakenUp says what keeps it from being.
+// TestAdoptionThatIsNotTakenUp checks that the status explains a blocked adoption.
 func TestAdoptionThatIsNotTakenUp(t *testing.T) {
 	t.Parallel()
 	w := at.Fresh(fleet.Sentinel, 3)

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestStanding: a group that served is judged by the members that it has, whatever
-// the spec says since; one that forms, by the spec.
+// TestStanding checks that a group that has served is assessed against its actual members, and a
+// forming group against the spec.
 func TestStanding(t *testing.T) {
 	members := func(nodes ...string) []fleet.Member {
 		var out []fleet.Member
@@ -24,7 +24,7 @@ func TestStanding(t *testing.T) {
 		edit(&g)
 		return g
 	}
-	// Each of the others lacks one thing that the right one has.
+	// Each goal on n0 fails one condition that the goal on n1 meets.
 	goals := map[string]fleet.Goal{
 		"n0": {Instances: []fleet.InstanceGoal{
 			goal(func(g *fleet.InstanceGoal) { g.GroupID, g.Servers = "old", members("x1") }),

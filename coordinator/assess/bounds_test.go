@@ -11,7 +11,6 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// TestBoundsOfChecks: each bound of a check, met exactly and passed by one.
 func TestBoundsOfChecks(t *testing.T) {
 	t.Parallel()
 	behind := func(bytes map[string]int64) func(w fleet.World) {
@@ -53,8 +52,8 @@ func TestBoundsOfChecks(t *testing.T) {
 	}
 }
 
-// TestTheLargerOfQuorumAndMajorityCounts: a failover needs the quorum to find the
-// master down and a majority to authorise it.
+// TestTheLargerOfQuorumAndMajorityCounts checks that a failover needs both the quorum, to declare
+// the master down, and a majority, to authorise it.
 func TestTheLargerOfQuorumAndMajorityCounts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -96,7 +95,7 @@ func TestTheLargerOfQuorumAndMajorityCounts(t *testing.T) {
 	}
 }
 
-// TestPlacement: what is said of few sentinels, and of their places.
+// TestPlacement checks the note about too few sentinels.
 func TestPlacement(t *testing.T) {
 	t.Parallel()
 	for nodes, want := range map[int]string{

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDriftHasBothValues: where the report has them; that of an agent of the first release has only names.
+// TestDriftHasBothValues checks that drift shows the actual and desired values if reported. A 0.1.0
+// agent reports only names.
 func TestDriftHasBothValues(t *testing.T) {
 	for values, byHand := range map[string][]fleet.Drifted{
 		"":                        nil,

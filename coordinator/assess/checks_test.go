@@ -34,8 +34,7 @@ func check(t *testing.T, a fleet.Assessment, name string) fleet.Check {
 	return fleet.Check{}
 }
 
-// breaks has, for each check, inputs that make this one fail and no other, and a
-// part of what it then says.
+// breaks returns inputs that each fail exactly one check, with a substring of the expected message.
 func breaks() []struct {
 	check, name, says string
 	do                func(w fleet.World)
@@ -258,8 +257,8 @@ func TestEachCheckFailsAlone(t *testing.T) {
 	}
 }
 
-// TestWhoLacksTheLastSettings: from the moment when an operator has asked for changed settings
-// the check drift fails, until each server that runs has them. The group serves all the same.
+// TestWhoLacksTheLastSettings checks that the drift check fails from the time new settings are
+// requested until every running server has them. The group keeps serving.
 func TestWhoLacksTheLastSettings(t *testing.T) {
 	t.Parallel()
 	ask := func(w fleet.World, phase fleet.RequestPhase, kind fleet.RequestKind, group string) {
@@ -270,7 +269,7 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			at.Redis(w, n).Redis.Settings = change
 		}
 	}
-	// changed: the group's record has its second change, and so have the goals of these nodes.
+	// changed writes a second settings change to the group record and the goals of nodes.
 	changed := func(w fleet.World, nodes ...string) {
 		next := fleet.Directives{"maxmemory": {"2gb"}}
 		at.EditGroup(w, func(g *fleet.Group) { g.Settings = &fleet.Settings{Change: 2, Request: "r", Config: next} })
@@ -347,7 +346,7 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			}
 		})
 	}
-	// A request that comes too early must not keep a group from serving.
+	// A premature operation must not keep a group from serving.
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Requests = map[string]fleet.Request{}
 	ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group)
@@ -357,9 +356,8 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 	}
 }
 
-// TestIDsWithoutGoals: where no goal names the sentinels' ids, what each says of
-// itself is compared with what its peers know, and one that says nothing with
-// nothing.
+// TestIDsWithoutGoals checks that, without goals, each sentinel's self-reported ID is compared with
+// its peers' lists. Sentinels that report no ID are skipped.
 func TestIDsWithoutGoals(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -389,8 +387,8 @@ func TestIDsWithoutGoals(t *testing.T) {
 	}
 }
 
-// TestMajorityFails: too few sentinels cannot be had alone, since those that are
-// down fail "instances" too.
+// TestMajorityFails covers the majority check, which cannot fail alone because stopped sentinels
+// also fail "instances".
 func TestMajorityFails(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 3)
@@ -493,8 +491,8 @@ func TestPlacementIsSaidBesideTheMajority(t *testing.T) {
 	}
 }
 
-// TestDriftIsNotComparedWithAnotherEngine: the engine of a machine was upgraded, and its server runs
-// on with the old one.
+// TestDriftIsNotComparedWithAnotherEngine covers a server that still runs the old engine after an
+// upgrade was installed.
 func TestDriftIsNotComparedWithAnotherEngine(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -517,8 +515,8 @@ func TestDriftIsNotComparedWithAnotherEngine(t *testing.T) {
 	}
 }
 
-// TestSentinelTimesByHand: apply changes none of a group that serves, so that what all sentinels have
-// is the operator's wish.
+// TestSentinelTimesByHand checks that a timeout set on all sentinels is treated as intentional,
+// because apply does not change it in a serving group.
 func TestSentinelTimesByHand(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 3)

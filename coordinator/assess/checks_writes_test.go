@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// A master that refuses writes fails the check writable, whatever the cause, and the
-// verdict names cause and way out first.
+// TestRefusedWrites checks that a master that rejects writes fails the writable check, and that the
+// status starts with the cause and the fix.
 func TestRefusedWrites(t *testing.T) {
 	t.Parallel()
 	full := func(m fleet.FullMemory) func(*fleet.RedisReport) {

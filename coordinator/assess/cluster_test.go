@@ -15,14 +15,15 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// crossed has the masters of shards 1, 2 and 3 on n1, n2 and n3 at port 6379, and their replicas on n2, n3 and n1 at 6380.
+// crossed returns a cluster with the masters of shards 1, 2 and 3 on n1, n2 and n3 (port 6379) and
+// their replicas on n2, n3 and n1 (6380).
 func crossed() fleet.World { return at.HealthyCluster(3, 3, 1) }
 
 func slotsMove(w fleet.World) {
 	w.Requests["r"] = fleet.Request{ID: "r", Kind: fleet.RequestReshard, Phase: fleet.RequestMoving, Groups: []string{at.Group}}
 }
 
-// gap: nobody claims the slot 7.
+// gap leaves slot 7 unassigned.
 func gap(w fleet.World) {
 	says := at.Says(w, at.Seat(w, 1, 0))
 	says.Slots = says.Slots.Without(fleet.SlotsOf(7))
@@ -43,7 +44,7 @@ func fourth(w fleet.World, leaves bool) (master, replica fleet.Seat) {
 	return master, replica
 }
 
-// emptied is a shard that leaves, and whose master has begun to follow another.
+// emptied adds a departing shard whose master has become a replica.
 func emptied(w fleet.World) (master, replica fleet.Seat) {
 	master, replica = fourth(w, true)
 	at.At(w, master).Redis.Role, at.At(w, master).Redis.Link = fleet.RoleReplica, "up"
@@ -66,7 +67,7 @@ func wrote(w fleet.World, node string, ago time.Duration) {
 	at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.At = at.Now().Add(-ago) })
 }
 
-// cutOffN1: n1 and the others count each other as failed, and n1 has reported last.
+// cutOffN1 partitions n1. Each side marks the other as failed, and n1 reports last.
 func cutOffN1(w fleet.World) {
 	at.KillNode(w, "n1")
 	for _, own := range []fleet.Seat{at.Seat(w, 1, 0), at.Seat(w, 3, 1)} {
@@ -282,7 +283,7 @@ func TestClusterChecks(t *testing.T) {
 	}
 }
 
-// Of two that say master, one with slots counts, and then the higher epoch.
+// TestMasterOfAShard checks that competing masters are ranked by slot ownership, then config epoch.
 func TestMasterOfAShard(t *testing.T) {
 	for want, second := range map[string]fleet.ClusterReport{"n1": {Epoch: 9}, "n2": {Epoch: 9, Slots: fleet.SlotsOf(1)}} {
 		w := crossed()
@@ -294,7 +295,8 @@ func TestMasterOfAShard(t *testing.T) {
 	}
 }
 
-// Who is cut off is told by the others that run and are heard, not by a neighbour on its machine.
+// TestWhoseWordCountsOnTheBus checks that only running, reporting instances on other nodes decide
+// which instance is partitioned.
 func TestWhoseWordCountsOnTheBus(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(w fleet.World, n3 fleet.Seat)
@@ -366,7 +368,8 @@ func TestClusterWithoutARecord(t *testing.T) {
 	}
 }
 
-// Until it has a layout, the instances that are missed are those that its spec can come to.
+// TestInstancesOfAClusterThatIsNotPlaced checks that the expected instances come from the spec
+// until there is a layout.
 func TestInstancesOfAClusterThatIsNotPlaced(t *testing.T) {
 	if seen := assess.Group(at.FreshCluster(3, 3, 1), at.Group).Checks[1].Seen; strings.Count(seen, "is not reported") != 6 || !strings.Contains(seen, "redis-main-6380 on n3") {
 		t.Error(seen)
@@ -394,7 +397,8 @@ func TestOrphanedCluster(t *testing.T) {
 	}
 }
 
-// Two adopted instances of one machine are told apart, and a seat that came later was never adopted.
+// TestAdoptedCluster checks that two adopted instances on one node are distinguished, and that
+// later members do not count as adopted.
 func TestAdoptedCluster(t *testing.T) {
 	w := crossed()
 	at.EditGroup(w, func(g *fleet.Group) {
@@ -409,7 +413,8 @@ func TestAdoptedCluster(t *testing.T) {
 	}
 }
 
-// Who may read a cluster's folder alone comes to the same verdict, and the layout is in it once.
+// TestExcerptOfACluster checks that the per-group records yield the same assessment and contain the
+// layout only once.
 func TestExcerptOfACluster(t *testing.T) {
 	w := crossed()
 	at.StopSeat(w, at.Seat(w, 1, 1))

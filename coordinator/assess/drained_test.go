@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestADrainedNode is named, and where nobody can be promoted so is the way to take that back.
+// TestADrainedNode checks that a drained node is listed, and that undrain is suggested if no
+// replica can be promoted.
 func TestADrainedNode(t *testing.T) {
 	w := assesstest.Healthy(fleet.Sentinel, 3)
 	assesstest.Kill(w, "n1")

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDriftInAnUpgrade: each server is held against the engine of its own goal.
+// TestDriftInAnUpgrade checks that each server is compared with the engine in its own goal.
 func TestDriftInAnUpgrade(t *testing.T) {
 	t.Parallel()
 	w := operationtest.New(t, fleet.Sentinel, 3).W

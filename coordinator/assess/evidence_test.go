@@ -23,13 +23,13 @@ func agentGone(w fleet.World, nodes ...string) {
 	}
 }
 
-// loads is how an agent reports a server that loads its data.
+// loads marks the server on node as loading its data.
 func loads(w fleet.World, node string) {
 	i := at.Redis(w, node)
 	i.State, i.Reason, i.Redis.Loading = fleet.Held, "it is loading its data", true
 }
 
-// unreached: the nodes' own probes of a server get no answer.
+// unreached makes the probes of server from the given nodes time out.
 func unreached(w fleet.World, server string, by ...string) {
 	for _, node := range by {
 		peers := at.Redis(w, node).Redis.Peers
@@ -43,7 +43,6 @@ func demoteNobody(w fleet.World, node string) {
 	r.Role, r.Master, r.Link, r.Replicas = fleet.RoleMaster, fleet.Addr{}, "", nil
 }
 
-// TestVerdicts: what the records of a group that served say about it.
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -252,7 +251,7 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// killAgain shows the loss of one more machine in the reports of witnesses.
+// killAgain records the loss of another node in the reports of witnesses.
 func killAgain(w fleet.World, dead string, witnesses ...string) {
 	for _, n := range witnesses {
 		reported(w, n, 5*time.Second)
@@ -268,8 +267,7 @@ func killAgain(w fleet.World, dead string, witnesses ...string) {
 	}
 }
 
-// cutOff breaks the network between one node and the others in both directions;
-// all of them still report.
+// cutOff partitions node from others in both directions. All agents still report.
 func cutOff(w fleet.World, node string, others ...string) {
 	mine := at.SentinelOn(w, node).Sentinel
 	mine.MasterFlags = "master,s_down"
@@ -287,8 +285,8 @@ func cutOff(w fleet.World, node string, others ...string) {
 	}
 }
 
-// TestVouching: what makes a sentinel whose agent is gone, n3's, count as up or down.
-// In each case the reports of n1 and n2 are the later ones.
+// TestVouching checks when the sentinel on n3, whose agent is offline, counts as up or down. The
+// reports of n1 and n2 are always newer.
 func TestVouching(t *testing.T) {
 	t.Parallel()
 	const unvouched = "its agent is gone and no peer vouches for it"
@@ -372,8 +370,6 @@ func TestStatusLists(t *testing.T) {
 	}
 }
 
-// TestPromotionOfALivingGroupIsHealthy: a failover after which
-// all nodes live leaves nothing to complain about.
 func TestPromotionOfALivingGroupIsHealthy(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 3)
@@ -384,8 +380,8 @@ func TestPromotionOfALivingGroupIsHealthy(t *testing.T) {
 	}
 }
 
-// TestClocksDoNotOrderReports: what came later is told by Consul's index, however
-// far the nodes' clocks are apart.
+// TestClocksDoNotOrderReports checks that reports are ordered by Consul index, regardless of clock
+// skew.
 func TestClocksDoNotOrderReports(t *testing.T) {
 	t.Parallel()
 	for name, skew := range map[string]time.Duration{"the dead node's clock is ahead": 0, "the peers' clocks are behind": 3 * time.Minute} {
@@ -418,8 +414,8 @@ func TestClocksDoNotOrderReports(t *testing.T) {
 	}
 }
 
-// TestEverythingDied: no peer is left to tell, and the sessions still hold; the
-// checks in Consul do tell.
+// TestEverythingDied checks that Consul's health checks reveal the loss of all nodes before their
+// sessions expire.
 func TestEverythingDied(t *testing.T) {
 	t.Parallel()
 	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Replication} {
@@ -445,8 +441,8 @@ func TestEverythingDied(t *testing.T) {
 	}
 }
 
-// TestSilentAgents: what Consul's checks say of agents counts as far as nobody who is
-// heard knows better, and never makes a server that lives a dead one.
+// TestSilentAgents checks that peer reports override Consul's agent checks, which never cause a
+// live server to be reported dead.
 func TestSilentAgents(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -517,14 +513,15 @@ func TestSilentAgents(t *testing.T) {
 	}
 }
 
-// TestTheLastWord: of a group that nobody hears the newest reports tell who was the master.
+// TestTheLastWord checks that the newest reports identify the last master if all agents are
+// offline.
 func TestTheLastWord(t *testing.T) {
 	t.Parallel()
 	for _, next := range []string{"n1", "n2"} {
 		old := map[string]string{"n1": "n2", "n2": "n1"}[next]
 		w := at.Healthy(fleet.Sentinel, 3)
 		demoteNobody(w, old)
-		at.Promote(w, next, old) // whose last report is from before that
+		at.Promote(w, next, old) // old's last report predates the promotion
 		reported(w, next, 3*time.Second)
 		at.Silence(w, "n1", "n2", "n3")
 		want := "nobody of the group has been heard since the last report 3s ago (" + next + ": its agent does not answer Consul's check); " + next + " was the master then."
@@ -534,9 +531,8 @@ func TestTheLastWord(t *testing.T) {
 	}
 }
 
-// TestNotKnownToRun: of a server whose agent is silent, and of which no peer tells, nobody says
-// that it is gone, until its agent's session has ended. An entry in the catalog leads no
-// client there.
+// TestNotKnownToRun checks that a server with an unresponsive agent and no peer reports is unknown,
+// not down, until the agent's session expires. Its catalog entry routes no clients.
 func TestNotKnownToRun(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -568,8 +564,6 @@ func TestNotKnownToRun(t *testing.T) {
 	}
 }
 
-// TestChecksTellTheirAge: a check that rests on what an agent said before it fell silent
-// says so.
 func TestChecksTellTheirAge(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 3)

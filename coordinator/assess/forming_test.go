@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// inPhase is a healthy world whose group is still being brought up.
+// inPhase returns a healthy group in the given bootstrap phase.
 func inPhase(phase fleet.Phase) fleet.World {
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Services = nil
@@ -23,7 +23,7 @@ func inPhase(phase fleet.Phase) fleet.World {
 	return w
 }
 
-// lostRecords is a serving fleet whose Consul was emptied and got its spec again.
+// lostRecords returns a serving fleet whose spec was reapplied to an empty Consul.
 func lostRecords() fleet.World {
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Control, w.Groups, w.Goals = nil, nil, nil
@@ -87,8 +87,8 @@ func TestBringUp(t *testing.T) {
 	}
 }
 
-// TestLostGroupRecord: Consul still knows the fleet and not the group, while the
-// nodes carry its identity.
+// TestLostGroupRecord covers a group that the nodes still report, while Consul has the fleet but no
+// group record.
 func TestLostGroupRecord(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 3)

@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-// TestVerifyTable shows to a reader what operators get to read: a healthy group,
-// and the same one after the machine of its master was lost.
+// TestVerifyTable compares the check table that operators see with golden files, including after
+// the loss of the master's node.
 func TestVerifyTable(t *testing.T) {
 	t.Parallel()
 	lost := at.Healthy(fleet.Sentinel, 3)

@@ -13,8 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWhatAnOrphanDoes: the instances of a group that no spec names are told as
-// their agents see them.
+// TestWhatAnOrphanDoes checks that a group missing from the spec is shown as its agents report it.
 func TestWhatAnOrphanDoes(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 5)
@@ -23,7 +22,7 @@ func TestWhatAnOrphanDoes(t *testing.T) {
 	at.Redis(w, "n3").State = fleet.Held
 	at.Redis(w, "n4").Redis = nil
 	at.SentinelOn(w, "n2").State = fleet.Held
-	// Whatever else it carries, a sentinel is never the master.
+	// A sentinel is never the master, whatever its report contains.
 	at.SentinelOn(w, "n1").Redis = &fleet.RedisReport{Role: fleet.RoleMaster}
 	slices.Reverse(w.Reports["n1"].Report.Instances)
 	a := assess.Fleet(w)[0]
@@ -42,7 +41,6 @@ func TestWhatAnOrphanDoes(t *testing.T) {
 	}
 }
 
-// TestOrphanReasons: who reports the group, as a sentence.
 func TestOrphanReasons(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -69,7 +67,7 @@ func TestOrphanReasons(t *testing.T) {
 	}
 }
 
-// TestAGroupThatIsTakenDown is told as that, until the request for it is done.
+// TestAGroupThatIsTakenDown checks that a removal is shown until its operation completes.
 func TestAGroupThatIsTakenDown(t *testing.T) {
 	t.Parallel()
 	const removed, unnamed = "the group is being removed, and its data is kept; ", "the spec does not name group main"
@@ -96,7 +94,7 @@ func TestAGroupThatIsTakenDown(t *testing.T) {
 	}
 }
 
-// TestAGroupThatIsJustGone: its agents may not have said yet that they run nothing of it.
+// TestAGroupThatIsJustGone checks that agents have 3 s to stop reporting a removed group.
 func TestAGroupThatIsJustGone(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []fleet.RequestKind{fleet.RequestRemove, fleet.RequestRemake} {
@@ -112,8 +110,8 @@ func TestAGroupThatIsJustGone(t *testing.T) {
 	}
 }
 
-// TestFilesOfNoGroup: what a removed group left on the disks is no group any more; a server
-// that runs over such files is one.
+// TestFilesOfNoGroup checks that files left by a removed group are not listed as a group unless a
+// server uses them.
 func TestFilesOfNoGroup(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -131,7 +129,7 @@ func TestFilesOfNoGroup(t *testing.T) {
 			c.i.Group, c.i.Kind = "former", fleet.KindRedis
 			w := at.Healthy(fleet.Sentinel, 3)
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = append(r.Report.Instances, c.i) })
-			goal := w.Goals["n2"] // of another group, which was removed
+			goal := w.Goals["n2"] // add an instance of another, removed group
 			goal.Instances = append(slices.Clone(goal.Instances), fleet.InstanceGoal{ID: "redis-removed-6400", Removed: true})
 			w.Goals["n2"] = goal
 			if all := assess.Fleet(w); (len(all) == 2) != c.told {

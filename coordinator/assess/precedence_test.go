@@ -10,8 +10,6 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// TestWhatIsNamedFirst: where two things are wrong with the same one, the check
-// names that which explains the other, and it alone.
 func TestWhatIsNamedFirst(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -95,8 +93,8 @@ const (
 	lookAtSave = "look at its disk and at its memory (a save needs a fork); its log says which. Do not stop it before it can write again: it would refuse to end"
 )
 
-// TestWithoutAControlRecord: that it is missing is said once, and not of every
-// node that therefore took no goal.
+// TestWithoutAControlRecord checks that the missing record is reported once, not for every node
+// without a goal.
 func TestWithoutAControlRecord(t *testing.T) {
 	t.Parallel()
 	w := at.Healthy(fleet.Sentinel, 3)
@@ -107,8 +105,6 @@ func TestWithoutAControlRecord(t *testing.T) {
 	}
 }
 
-// TestANewGroupHasNoGoals: before its election nobody has taken a goal, and that
-// is no fault of a node.
 func TestANewGroupHasNoGoals(t *testing.T) {
 	t.Parallel()
 	w := at.Fresh(fleet.Sentinel, 3)
@@ -118,8 +114,8 @@ func TestANewGroupHasNoGoals(t *testing.T) {
 	}
 }
 
-// TestWhyAStopDoesNotEnd (hazard D2): Redis refuses to end while it cannot write
-// its data. A sentinel has none.
+// TestWhyAStopDoesNotEnd checks the message for a server that refuses to exit because it cannot
+// write its data (hazard D2). Sentinels have no data.
 func TestWhyAStopDoesNotEnd(t *testing.T) {
 	t.Parallel()
 	const refuses = " (it refuses to, since it cannot write its data: "

@@ -10,7 +10,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestReasonsInFull: the one sentence that an operator acts on, word for word.
 func TestReasonsInFull(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -105,7 +104,8 @@ func TestReasonsInFull(t *testing.T) {
 	}
 }
 
-// TestPlannedFailover: it is told as that for some seconds, while the old master's server runs.
+// TestPlannedFailover checks that a switchover is reported for 5 s, as long as the old master is
+// running.
 func TestPlannedFailover(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -126,7 +126,8 @@ func TestPlannedFailover(t *testing.T) {
 	}
 }
 
-// TestFailoverOfADrill: two masters in the reports right after one that went well lose no write.
+// TestFailoverOfADrill checks that two reported masters just after a successful drill are treated
+// as a switchover, not as lost writes.
 func TestFailoverOfADrill(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(fleet.World, *fleet.Request){
@@ -152,7 +153,7 @@ func TestFailoverOfADrill(t *testing.T) {
 	}
 }
 
-// promoteNobody: the master is down and no sentinel sees a replica to promote.
+// promoteNobody takes the master down and makes every replica ineligible for promotion.
 func promoteNobody(w fleet.World) {
 	at.Redis(w, "n1").State = fleet.Held
 	for node := range w.Reports {
@@ -162,7 +163,6 @@ func promoteNobody(w fleet.World) {
 	}
 }
 
-// TestWaitingInFull: what a group that starts waits for, with the agents' reasons.
 func TestWaitingInFull(t *testing.T) {
 	t.Parallel()
 	w := inPhase(fleet.PhaseStarting)
@@ -174,7 +174,7 @@ func TestWaitingInFull(t *testing.T) {
 	}
 }
 
-// TestWaitingForOneThing: where all instances wait for the same, it is said once.
+// TestWaitingForOneThing checks that a reason shared by all instances is shown once.
 func TestWaitingForOneThing(t *testing.T) {
 	t.Parallel()
 	w := inPhase(fleet.PhaseStarting)
@@ -196,8 +196,8 @@ func TestWaitingForOneThing(t *testing.T) {
 	}
 }
 
-// TestFirstMasterIsLost: a group whose first master went before the others had caught up
-// never served, and says all the same who could be promoted.
+// TestFirstMasterIsLost checks that a group that lost its master during bootstrap names the
+// replicas that could be promoted.
 func TestFirstMasterIsLost(t *testing.T) {
 	t.Parallel()
 	const kept = "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring the last master or a replica with its data back " +
@@ -237,8 +237,8 @@ func TestFirstMasterIsLost(t *testing.T) {
 	}
 }
 
-// TestAddresses: where no goal names an instance, its own report does, and before
-// it has been installed the node's address.
+// TestAddresses checks that an instance without a goal takes its address from its report or, before
+// installation, from its node.
 func TestAddresses(t *testing.T) {
 	t.Parallel()
 	own := fleet.Addr{Host: "192.168.0.1", Port: 7000}

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDriftOfChangedSentinelSettings: it fails from the apply until each sentinel that runs has them.
+// TestDriftOfChangedSentinelSettings checks that the drift check fails until every running sentinel
+// has the applied settings.
 func TestDriftOfChangedSentinelSettings(t *testing.T) {
 	ask := func(edit func(*fleet.Request, *fleet.SentinelSpec)) func(fleet.World) {
 		return func(w fleet.World) {
@@ -52,7 +53,8 @@ func TestDriftOfChangedSentinelSettings(t *testing.T) {
 	}
 }
 
-// TestAGroupThatIsToGrow is judged as what it is, until its record says otherwise.
+// TestAGroupThatIsToGrow checks that a group is assessed by the topology in its record, not in the
+// spec.
 func TestAGroupThatIsToGrow(t *testing.T) {
 	w := at.Healthy(fleet.Replication, 3)
 	w.Spec = at.Healthy(fleet.Sentinel, 3).Spec

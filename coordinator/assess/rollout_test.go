@@ -6,7 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestARolloutThatIsYetToCome: the check drift fails in a group from the moment at which its rollout is asked for.
+// TestARolloutThatIsYetToCome checks that a group's drift check fails as soon as its rollout is
+// requested.
 func TestARolloutThatIsYetToCome(t *testing.T) {
 	for name, tc := range map[string]struct {
 		phase    fleet.RequestPhase

@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestCredentialsDuringARotation: an instance may be behind while a rotation waits for it, and only then.
+// TestCredentialsDuringARotation checks that outdated credentials are tolerated only while a
+// rotation waits for the instance.
 func TestCredentialsDuringARotation(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBesideSharedSentinels: a shared one is no stranger until it has left, and a group forms while its own join, unless
-// a server is down.
+// TestBesideSharedSentinels checks that a shared sentinel is a valid peer until it leaves, and that
+// a group is forming while its own sentinels join, unless a server is down.
 func TestBesideSharedSentinels(t *testing.T) {
 	t.Parallel()
 	shared := fleet.Member{Node: "n1", Addr: fleet.Addr{Host: "192.0.2.99", Port: 26379}, ID: "shared"}

@@ -59,7 +59,8 @@ func TestVerdictsOnSites(t *testing.T) {
 	}
 }
 
-// TestWhichGroupsTellOfSites: one that has left the pair does for as long as it has no master.
+// TestWhichGroupsTellOfSites checks that an unpaired group keeps its site status until it has a
+// master.
 func TestWhichGroupsTellOfSites(t *testing.T) {
 	for name, tc := range map[string]struct {
 		state           fleet.SiteState
@@ -83,7 +84,8 @@ func TestWhichGroupsTellOfSites(t *testing.T) {
 	}
 }
 
-// TestLinksAtASite: a standby's link is up only while the other site's stream comes through it.
+// TestLinksAtASite checks that a standby's link is up only while it receives the other site's
+// replication stream.
 func TestLinksAtASite(t *testing.T) {
 	for name, tc := range map[string]struct {
 		state fleet.SiteState
@@ -107,7 +109,7 @@ func TestLinksAtASite(t *testing.T) {
 	}
 }
 
-// TestWritePathAtASite: only a group that never had a probe is spared the proof.
+// TestWritePathAtASite checks that the test write is skipped only if the group never had a probe.
 func TestWritePathAtASite(t *testing.T) {
 	for want, edit := range map[string]func(*fleet.Group){
 		"not tried: the group began as a standby": func(*fleet.Group) {},
@@ -122,7 +124,6 @@ func TestWritePathAtASite(t *testing.T) {
 	}
 }
 
-// TestAStandbyIsPromisedNoMaster before it is made.
 func TestAStandbyIsPromisedNoMaster(t *testing.T) {
 	for standby, want := range map[bool]string{true: "it is due to be made as a standby", false: "n1 is due to become the initial master"} {
 		w := assesstest.Fresh(fleet.Sentinel, 3)

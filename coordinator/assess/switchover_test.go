@@ -57,7 +57,8 @@ func TestSwitchoverIsNotASplit(t *testing.T) {
 	}
 }
 
-// TestShardFailoverIsNotAnOutage: the old master reports first. Two replicas that keep following each other are an outage.
+// TestShardFailoverIsNotAnOutage checks that two replicas following each other, as seen if the old
+// master reports first, are an outage only after 3 s.
 func TestShardFailoverIsNotAnOutage(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -85,7 +86,7 @@ func TestShardFailoverIsNotAnOutage(t *testing.T) {
 	}
 }
 
-// TestSlowMasterIsNotDown: it counts as down once another server no longer reaches it.
+// TestSlowMasterIsNotDown checks that a slow master is down only once a peer cannot reach it.
 func TestSlowMasterIsNotDown(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -108,7 +109,7 @@ func TestSlowMasterIsNotDown(t *testing.T) {
 		}
 	}
 	for flags, want := range map[string]fleet.GroupState{"master": fleet.GroupDegraded, "s_down,master": fleet.GroupDown, "": fleet.GroupDown} {
-		w := at.Healthy(fleet.Replication, 3) // has no sentinel that could vouch for the master
+		w := at.Healthy(fleet.Replication, 3) // no sentinel can confirm that the master is up
 		if flags != "" {
 			w = at.Healthy(fleet.Sentinel, 3)
 			at.SentinelOn(w, "n2").Sentinel.MasterFlags = flags
@@ -121,7 +122,8 @@ func TestSlowMasterIsNotDown(t *testing.T) {
 	}
 }
 
-// TestGapBetweenReports: the old owner of a slot has reported, and the new one has not. The slot maps then differ.
+// TestGapBetweenReports checks that a coverage gap is briefly tolerated if the slot maps differ
+// because only the slot's old owner has reported.
 func TestGapBetweenReports(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -145,7 +147,8 @@ func TestGapBetweenReports(t *testing.T) {
 	}
 }
 
-// TestNewerReportShowsTheDemotion: the master lists the other server as its replica. That counts only in the newer report.
+// TestNewerReportShowsTheDemotion checks that a second master counts as demoted only if a newer
+// report lists it as a replica.
 func TestNewerReportShowsTheDemotion(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -169,7 +172,7 @@ func TestNewerReportShowsTheDemotion(t *testing.T) {
 	}
 }
 
-// TestWhichUnreportedMasterIsExplained: the cases in which the reports fit more than one explanation, or prove none.
+// TestWhichUnreportedMasterIsExplained covers reports that fit several explanations or none.
 func TestWhichUnreportedMasterIsExplained(t *testing.T) {
 	t.Parallel()
 	const failedOver, slow = "has failed over", "slow or blocked"

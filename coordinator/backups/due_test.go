@@ -12,7 +12,7 @@ import (
 
 const hour = fleet.Period(time.Hour)
 
-// noon is a Sunday's.
+// noon returns noon on a Sunday.
 func noon() time.Time { return time.Date(2030, 1, 20, 12, 0, 0, 0, time.UTC) }
 
 func made(ago time.Duration) backup.Entry {
@@ -32,7 +32,7 @@ func bad(ago time.Duration) backup.Entry {
 	return e
 }
 
-// rested has just looked, and just removed.
+// rested returns the facts just after the store was listed and retention applied.
 func rested(own ...backup.Entry) facts {
 	return facts{spec: fleet.BackupSpec{To: "/b", Every: hour}, own: own, looked: noon(), expired: noon(), failed: map[task]failure{}}
 }
@@ -109,7 +109,8 @@ func TestOnlyItsOwnBackupsCount(t *testing.T) {
 	}
 }
 
-// TestTheRecordIsSeldomWritten goes through an hour of a followed log, whose store is away for twelve minutes with ever other words.
+// TestTheRecordIsSeldomWritten counts record writes during an hour of log archiving, in which the
+// store fails for 12 minutes with varying errors.
 func TestTheRecordIsSeldomWritten(t *testing.T) {
 	f := rested(proven(time.Minute))
 	f.spec.Log = true

@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// site is a master with a replica, and a folder for their backups.
+// site is a master, a replica and a backup directory.
 type site struct {
 	Group
 	t      *testing.T
@@ -65,7 +65,8 @@ func (s *site) write(kilobytes int) {
 	s.master.Do("WAIT", 1, 2500)
 }
 
-// lead is one term, which lasts until the record says something and the worker has had time for more.
+// lead runs one leadership term. It ends 300 ms after the record satisfies until, so that any
+// further work has time to run.
 func (s *site) lead(until func(fleet.Backups) bool) {
 	s.t.Helper()
 	var running sync.WaitGroup
@@ -97,7 +98,8 @@ func (s *site) stored() int {
 
 func isProven(b fleet.Backups) bool { return b.Proven != nil }
 
-// TestAnEmptyGroupDoesNotPushOutTheOldOnesBackups: the group is made anew, as after a disaster.
+// TestAnEmptyGroupDoesNotPushOutTheOldOnesBackups covers a group that is recreated after a
+// disaster.
 func TestAnEmptyGroupDoesNotPushOutTheOldOnesBackups(t *testing.T) {
 	s := newSite(t)
 	s.lead(isProven)
@@ -116,7 +118,7 @@ func TestAFolderThatLostItsBackupsIsNoNewStore(t *testing.T) {
 	there, away := s.Spec.Backup.To+"/f", t.TempDir()+"/f"
 	s.must(os.Rename(there, away))
 	s.lead(func(b fleet.Backups) bool { return strings.Contains(b.Error, "mount its disk") })
-	s.must(os.Rename(away, there)) // which fails where something was written
+	s.must(os.Rename(away, there)) // fails if anything was written there
 	s.lead(func(b fleet.Backups) bool { return b.Error == "" && b.Count == 1 })
 }
 
@@ -124,14 +126,15 @@ func TestAGapGetsANewBase(t *testing.T) {
 	s := newSite(t)
 	s.Spec.Backup.Log, s.Spec.Backup.Keep = true, 9
 	s.lead(func(b fleet.Backups) bool { return isProven(b) && b.Followed })
-	s.write(200) // more than the backlog, while nobody leads
+	s.write(200) // overflow the backlog while there is no leader
 	s.lead(func(b fleet.Backups) bool { return b.Count == 2 })
 	if s.stored() != 2 || !slices.Equal(s.told[2:], []string{"the log of its backups has a gap"}) {
 		t.Errorf("there are %d backups, and these events: %q", s.stored(), s.told)
 	}
 }
 
-// TestTheStoreIsTestedBeforeTheFirstBackup: no backup ever finishes, and a directory is in the way of the test file at first.
+// TestTheStoreIsTestedBeforeTheFirstBackup checks the write test while no backup can finish. A
+// directory initially blocks the test file.
 func TestTheStoreIsTestedBeforeTheFirstBackup(t *testing.T) {
 	s := newSite(t)
 	s.Servers = func() (shards.Servers, error) { return shards.Servers{}, os.ErrNotExist }

@@ -26,14 +26,14 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// office is a clerk under a lease, with a fleet of the groups main1 and main2.
+// office is a Clerk that holds the lease of a fleet with groups main1 and main2.
 type office struct {
 	*Clerk
 	t     *testing.T
 	stand *devconsul.Server
 	w     fleet.World
 	told  []consul.Entry
-	// cut, where set, is asked at each point of an effect.
+	// cut, if set, is called before and after each effect.
 	cut effect.Hook
 }
 
@@ -67,14 +67,14 @@ func inOffice(t *testing.T, do func(o *office)) {
 	}
 }
 
-// try has it work on the records as they are, as after a word of its watch.
+// try runs one round on the current records, as if the watch had fired.
 func (o *office) try() error {
 	o.Hand(Records{World: o.w, Entries: o.told})
 	o.changed = true
 	return o.round(o.t.Context())
 }
 
-// work does that, and gives the keys in the folders that were written or removed.
+// work calls try and returns the per-group keys that were written or deleted.
 func (o *office) work() (touched []string) {
 	o.t.Helper()
 	before := o.indexes()
@@ -118,7 +118,7 @@ func (o *office) put(ops ...consul.Op) {
 	}
 }
 
-// sameVerdict wants a group's folder to be judged as the records are.
+// sameVerdict checks that the per-group and fleet records yield the same assessment.
 func (o *office) sameVerdict(group string) fleet.Assessment {
 	o.t.Helper()
 	f, err := records.LoadFolder(o.t.Context(), o.Client, assesstest.Fleet, group, o.w.Now)
@@ -137,8 +137,8 @@ func (o *office) report(node string, edit func(*fleet.ReportRecord)) {
 	assesstest.Edit(o.w, node, edit)
 }
 
-// TestOnlyWhatChangesIsFiled: a folder is written where its group has something new to say, and is then
-// judged as the fleet's records are.
+// TestOnlyWhatChangesIsFiled checks that per-group records are written only when the group changes,
+// and yield the same assessment as the fleet records.
 func TestOnlyWhatChangesIsFiled(t *testing.T) {
 	t.Parallel()
 	one := []string{"main1/records"}
@@ -198,7 +198,8 @@ func TestOnlyWhatChangesIsFiled(t *testing.T) {
 	}
 }
 
-// TestAGroupThatFormsIsFiledSeldom, and at once where it serves, or its record says so no more.
+// TestAGroupThatFormsIsFiledSeldom checks that writes for a forming group are throttled, except on
+// entering or leaving the serving phase.
 func TestAGroupThatFormsIsFiledSeldom(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -220,7 +221,8 @@ func TestAGroupThatFormsIsFiledSeldom(t *testing.T) {
 	})
 }
 
-// TestAFolderTellsOfNoOtherGroup, also of none on the same machines, and has no password, not even sealed.
+// TestAFolderTellsOfNoOtherGroup checks that per-group records contain no passwords, even
+// encrypted, and nothing about other groups on the same nodes.
 func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -262,7 +264,8 @@ func TestAFolderTellsOfNoOtherGroup(t *testing.T) {
 	})
 }
 
-// TestFiledAgainAfterARestore, also where a write of its own comes before the watch can tell.
+// TestFiledAgainAfterARestore checks that records are rewritten after a Consul restore, even if the
+// clerk writes before its watch fires.
 func TestFiledAgainAfterARestore(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -284,7 +287,7 @@ func TestFiledAgainAfterARestore(t *testing.T) {
 	})
 }
 
-// TestNobodyKeepsAFolder: what a coordinator filed counts no longer than its lease.
+// TestNobodyKeepsAFolder checks that per-group records expire with the coordinator's lease.
 func TestNobodyKeepsAFolder(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -310,7 +313,8 @@ func TestNobodyKeepsAFolder(t *testing.T) {
 	})
 }
 
-// TestAGroupTooLargeForItsFolder says so there, and holds up no other.
+// TestAGroupTooLargeForItsFolder checks that an oversized group gets an error record and does not
+// block other groups.
 func TestAGroupTooLargeForItsFolder(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -323,7 +327,6 @@ func TestAGroupTooLargeForItsFolder(t *testing.T) {
 	})
 }
 
-// TestOneFolderHoldsUpNoOther, whatever lies in it or belongs there.
 func TestOneFolderHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -358,7 +361,7 @@ func TestOneFolderHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// TestAFolderIsNeverEmpty between two transactions, however they are cut by size.
+// TestAFolderIsNeverEmpty checks that no key is missing between the transactions of a large update.
 func TestAFolderIsNeverEmpty(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -380,7 +383,8 @@ func TestAFolderIsNeverEmpty(t *testing.T) {
 	})
 }
 
-// TestWhatIsAskedInAFolder becomes a failover of that group, once, or nothing.
+// TestWhatIsAskedInAFolder checks that a submission becomes exactly one failover of its own group,
+// or is discarded.
 func TestWhatIsAskedInAFolder(t *testing.T) {
 	t.Parallel()
 	const id = "7ZZZZZZZZZZZZZZZZZZZZZZZZZ"
@@ -408,7 +412,7 @@ func TestWhatIsAskedInAFolder(t *testing.T) {
 						Within: longestWithin, Groups: []string{"main1"}, Phase: fleet.RequestMade})
 				}
 				for _, r := range records.WorldOf(assesstest.Fleet, o.list(o.Keys.Prefix()), o.w.Now).Requests {
-					if r.ID < id { // else who asks would choose its place among all requests
+					if r.ID < id { // the submitter must not choose the position in the queue
 						r.ID = ""
 					}
 					got = append(got, r)
@@ -424,7 +428,8 @@ func TestWhatIsAskedInAFolder(t *testing.T) {
 	}
 }
 
-// TestOneAskAtATime: the next one waits in the folder, where who asked can take it back until the last moment.
+// TestOneAskAtATime checks that a second submission waits, and can be withdrawn until it is
+// accepted.
 func TestOneAskAtATime(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -443,7 +448,7 @@ func TestOneAskAtATime(t *testing.T) {
 		o.put(ask(first), ask(second))
 		work(1, 1)
 		work(1, 1)
-		o.w.Requests = nil // it is done
+		o.w.Requests = nil // the first operation completes
 		o.cut = func(_ context.Context, l effect.Label, at effect.Point) error {
 			if l == LabelTake && at == effect.Before {
 				o.put(consul.Delete(o.Keys.Ask("main1", second)))
@@ -454,7 +459,8 @@ func TestOneAskAtATime(t *testing.T) {
 	})
 }
 
-// TestClerkIsCut: cut before or after any of its writes, it goes on to the same end.
+// TestClerkIsCut checks that the result is the same after an interruption before or after any
+// write.
 func TestClerkIsCut(t *testing.T) {
 	t.Parallel()
 	for nth, cut := 1, true; cut; nth++ {

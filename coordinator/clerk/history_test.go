@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestMarksGiveWayInAFolder: where a group's events do not fit, redfleet's own stay, however old.
+// TestMarksGiveWayInAFolder checks that an oversized history drops Sentinel events and keeps
+// redfleet's own, however old.
 func TestMarksGiveWayInAFolder(t *testing.T) {
 	events := map[string]fleet.Event{"000": {What: "initial master is n1"}}
 	for i := 1; i <= 300; i++ {

@@ -14,7 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestARouteIsFiledAndKept: proxies lose a group with its route, so that goes only when the group does.
+// TestARouteIsFiledAndKept checks that a route is deleted only with its group, because proxies drop
+// a group that has no route.
 func TestARouteIsFiledAndKept(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

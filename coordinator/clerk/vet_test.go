@@ -27,14 +27,15 @@ func (o *office) set(key string, record any) {
 	o.put(consul.Set(key, value))
 }
 
-// asked gives the answer to an ask, and the records as they are then. A refusal must leave them alone.
+// asked submits ask and returns the answer and the resulting records. A refusal must not change the
+// records.
 func (o *office) asked(d fleet.Desk, ask fleet.Ask) (answer fleet.Answer, w fleet.World) {
 	o.t.Helper()
 	key, before := o.Keys.Desk(d)+ulid.Make().String(), o.list(o.Keys.Prefix())
 	ask.Format, ask.Term, ask.By = fleet.Format, o.Held.Session(), "ann"
 	o.set(key, ask)
 	o.work()
-	o.work() // an answer stays
+	o.work() // the answer must survive another round
 	if left := o.list(key); len(left) != 1 || json.Unmarshal(left[0].Value, &answer) != nil {
 		o.t.Fatalf("on the desk lies %v", left)
 	}
@@ -49,7 +50,8 @@ func desks() map[string]fleet.Desk {
 	return map[string]fleet.Desk{"fleet": {}, "operator": {Group: "main1"}, "admin": {Group: "main1", Admin: true}}
 }
 
-// TestEachDeskTakesItsKinds, and of each nothing but its own fields.
+// TestEachDeskTakesItsKinds checks which operation kinds each inbox accepts, and that unrelated
+// fields are dropped.
 func TestEachDeskTakesItsKinds(t *testing.T) {
 	t.Parallel()
 	how, one := fleet.Rollout{Again: true, Deadline: 1, MaxUnavailable: 1}, []string{"main1"}
@@ -110,7 +112,8 @@ func restartable(o *office) {
 	}
 }
 
-// TestAGroupHoldsItsOwnOperations alone, and cannot take itself out of one of several groups.
+// TestAGroupHoldsItsOwnOperations checks that a group operator can pause only the group's own
+// operations, and cannot opt out of a multi-group operation.
 func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 	t.Parallel()
 	inOffice(t, func(o *office) {
@@ -154,7 +157,8 @@ func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 	})
 }
 
-// TestTheSettingsOfAGroupsAdmin are written into the spec, in either form, and nothing else is.
+// TestTheSettingsOfAGroupsAdmin checks that only permitted settings are written to the spec, in
+// both storage formats.
 func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 	t.Parallel()
 	directive := func(name string, values ...string) func(*fleet.AskedSettings) {
@@ -209,7 +213,8 @@ func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 	}
 }
 
-// TestAPasswordIsSealedForItsGroup: what a viewer can read of another group's, a group's admin cannot have opened on their own servers.
+// TestAPasswordIsSealedForItsGroup checks that a group admin cannot get another group's encrypted
+// password, which viewers can read, decrypted on their own servers.
 func TestAPasswordIsSealedForItsGroup(t *testing.T) {
 	t.Parallel()
 	key, err := secret.GenerateKey()

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// leaderless is a Consul that answers again at a time, and notes when the lock was free.
+// leaderless is a fake Consul that has no leader until back. It records when the lock is released.
 type leaderless struct {
 	store
 	back, freed time.Time
@@ -40,8 +40,8 @@ func (l *leaderless) end(ctx context.Context) error {
 	return nil
 }
 
-// TestLockEndsWithoutLeader: the lock is free soon after Consul has a leader again, although the
-// session that holds it lives on.
+// TestLockEndsWithoutLeader checks that the lock is released soon after Consul regains a leader,
+// although its session stays alive.
 func TestLockEndsWithoutLeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		lease     string

@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// oneKey is a lock as Consul has it: the session that holds it gets it again, and gives it up at once.
+// oneKey is a fake Consul lock. The holding session can reacquire it, and a single release frees
+// it.
 type oneKey struct {
 	store
 	session string
@@ -34,7 +35,8 @@ func (k *oneKey) Get(context.Context, string) (consul.Entry, bool, error) {
 	return consul.Entry{Session: k.session}, true, nil
 }
 
-// TestFailoversShareTheLock: it is held until the last one ends, by one failover of each group, and not beside a drill.
+// TestFailoversShareTheLock checks that one failover per group can share the lock until the last
+// ends, and that a drill excludes them.
 func TestFailoversShareTheLock(t *testing.T) {
 	key, shared := &oneKey{session: "a drill"}, NewShared()
 	locked := func(group string, f func()) error {

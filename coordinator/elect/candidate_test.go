@@ -79,7 +79,8 @@ func TestWhyANodeIsOut(t *testing.T) {
 	}
 }
 
-// TestAnAgentThatKnowsNoSites would start a standby's server as a master. The first release tells no HTTP address.
+// TestAnAgentThatKnowsNoSites checks that a paired group rejects 0.1.0 agents, which would start a
+// standby as master. They report no HTTP address.
 func TestAnAgentThatKnowsNoSites(t *testing.T) {
 	t.Parallel()
 	pair := &fleet.SiteSpec{Servers: []string{"10.1.0.1"}}
@@ -115,8 +116,8 @@ func TestSentinelNodesNeedNoEngineOfTheirOwnButMustBeIn(t *testing.T) {
 	}
 }
 
-// TestNamesAndAddressesMeanOneNode: a state written while the group announced
-// names still names its master after it announces addresses (hazard S11).
+// TestNamesAndAddressesMeanOneNode checks that Sentinel state written with hostnames still
+// identifies the master after a switch to addresses (hazard S11).
 func TestNamesAndAddressesMeanOneNode(t *testing.T) {
 	t.Parallel()
 	reports := map[string]fleet.ReportRecord{}
@@ -142,9 +143,8 @@ func TestNamesAndAddressesMeanOneNode(t *testing.T) {
 	}
 }
 
-// TestWhatARemovedGroupLeft: what a machine that is away, or is no member, still has of a
-// group that was removed holds up no new group of that name. A member that lives gives the
-// folder free first.
+// TestWhatARemovedGroupLeft checks that a removed group's leftovers on offline or non-member nodes
+// do not block a new group of that name. A live member must release the directory first.
 func TestWhatARemovedGroupLeft(t *testing.T) {
 	t.Parallel()
 	own := fleet.InstanceReport{ID: "redis-main-6379", Group: "main", GroupID: "g7", Kind: fleet.KindRedis}
@@ -153,7 +153,7 @@ func TestWhatARemovedGroupLeft(t *testing.T) {
 		name    string
 		node    string
 		alive   bool
-		removed fleet.InstanceID // what its goal says to be of a group that is no more
+		removed fleet.InstanceID // the instance that the node's goal marks as removed
 		counts  bool
 	}{
 		{"a member that is away", "n3", false, own.ID, false},

@@ -76,7 +76,7 @@ func TestClusterIsRefused(t *testing.T) {
 	}
 }
 
-// Of several faults of one node, that is told which takes most to mend.
+// TestFirstFaultOfANode checks that the fault that is hardest to fix is reported.
 func TestFirstFaultOfANode(t *testing.T) {
 	w := at.FreshCluster(3, 3, 1)
 	g, r := w.Spec.Spec.Groups[0], w.Reports["n2"].Report

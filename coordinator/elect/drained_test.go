@@ -6,7 +6,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestADrainedMemberIsOut: and no other node.
 func TestADrainedMemberIsOut(t *testing.T) {
 	drained := fleet.Goal{Drained: &fleet.Drain{}}
 	w := fleet.World{Goals: map[string]fleet.Goal{"n1": {}, "n2": drained, "n3": drained, "n4": drained},

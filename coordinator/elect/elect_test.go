@@ -223,8 +223,8 @@ func TestOneServer(t *testing.T) {
 	}
 }
 
-// TestZoneOfTheVoters: the zone counts by who votes, which in topology
-// replication are the servers.
+// TestZoneOfTheVoters checks that the zone rule counts sentinels or, in the replication topology,
+// servers.
 func TestZoneOfTheVoters(t *testing.T) {
 	t.Parallel()
 	nodes := candidates(on("n1").in("a"), on("n2").in("b"), on("n3").in("b"), on("n4").in("a"), on("n5").in("a"))

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAVersionOfTheEngine: a node is in where it has the version, or is to fetch it.
+// TestAVersionOfTheEngine checks that a node is eligible if it has the version or will install it.
 func TestAVersionOfTheEngine(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ version, install, http, out string }{
@@ -26,7 +26,6 @@ func TestAVersionOfTheEngine(t *testing.T) {
 	}
 }
 
-// TestASentinelNeedsTheVersionToo: the machine's own engine will not do for it.
 func TestASentinelNeedsTheVersionToo(t *testing.T) {
 	t.Parallel()
 	g := group().WithEngine(fleet.EngineSpec{Name: "redis", Version: "8.2"})

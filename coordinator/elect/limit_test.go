@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDataOverTheLimit: nobody is elected who would evict what lies on its disk.
+// TestDataOverTheLimit checks that the election stops if maxmemory would evict existing data.
 func TestDataOverTheLimit(t *testing.T) {
 	t.Parallel()
 	const mb = 1 << 20

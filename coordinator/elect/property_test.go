@@ -61,7 +61,7 @@ func generateNode(t *rapid.T, n string, names []string, withState bool) elect.Ca
 	return b.Candidate
 }
 
-// TestNeverAnEmptyNodeOverData: promise data-wins, the operator's word included.
+// TestNeverAnEmptyNodeOverData checks promise data-wins, even against an operator override.
 func TestNeverAnEmptyNodeOverData(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -73,7 +73,7 @@ func TestNeverAnEmptyNodeOverData(t *testing.T) {
 	})
 }
 
-// TestOrderOfCandidatesDoesNotMatter: promise one-election needs one answer.
+// TestOrderOfCandidatesDoesNotMatter checks the determinism that promise one-election needs.
 func TestOrderOfCandidatesDoesNotMatter(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -89,8 +89,8 @@ func TestOrderOfCandidatesDoesNotMatter(t *testing.T) {
 	})
 }
 
-// TestKnownDifferentLineagesStop: without a sentinel state nothing connects two
-// replication ids.
+// TestKnownDifferentLineagesStop checks that different replication IDs stop the election if no
+// Sentinel state links them.
 func TestKnownDifferentLineagesStop(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -109,9 +109,8 @@ func TestKnownDifferentLineagesStop(t *testing.T) {
 	})
 }
 
-// TestNobodyIsPassedOverWithoutAConnection: whatever the rule, each other node
-// with data has the winner's id, or the states of a majority name one master and
-// mention it.
+// TestNobodyIsPassedOverWithoutAConnection checks that every loser with data has the winner's
+// replication ID or is linked to it by a majority of Sentinel states.
 func TestNobodyIsPassedOverWithoutAConnection(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -131,9 +130,8 @@ func TestNobodyIsPassedOverWithoutAConnection(t *testing.T) {
 	})
 }
 
-// connected says the same as the comment of vouched in other words: the master
-// that most states name is in the group, and c, or a node with c's id, is it or
-// names it.
+// connected reimplements vouched. It reports whether c, or a node with c's replication ID, is or
+// names the master that most Sentinel states name.
 func connected(w world, c elect.Candidate) bool {
 	votes, states := map[fleet.Addr]int{}, 0
 	for _, h := range w.all {
@@ -156,7 +154,8 @@ func connected(w world, c elect.Candidate) bool {
 	return false
 }
 
-// TestMostAdvancedOfOneLineageWins, unless the sentinels or the operator chose.
+// TestMostAdvancedOfOneLineageWins checks that the highest offset wins if there is no Sentinel
+// state or override.
 func TestMostAdvancedOfOneLineageWins(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

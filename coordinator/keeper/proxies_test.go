@@ -90,7 +90,8 @@ func checkMessages(t *testing.T, c *proxytest.Client, prefix string, feeds []*fe
 
 func TestPlannedChangesKeepMessages(t *testing.T) { testPlannedChangesKeepMessages(t) }
 
-// The channels b, c and a belong to the first, second and third shard; d is in another slot of the third.
+// testPlannedChangesKeepMessages uses channels b, c and a in shards 1, 2 and 3, and d in another
+// slot of shard 3.
 func testPlannedChangesKeepMessages(t *testing.T) {
 	t.Helper()
 	masters := proxytest.Cluster(t, 3)

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// scrape leaves out the comments, and the labels that all samples have.
+// scrape returns the metrics for w without comments and common labels.
 func scrape(t *testing.T, w fleet.World, age time.Duration, err error) string {
 	t.Helper()
 	answer := httptest.NewRecorder()

@@ -96,7 +96,8 @@ func filters(s *scene) {
 	moves.want("1", "4")
 }
 
-// onceFromTwo: also where one of them has a receiver of its own, and hands over in good order.
+// onceFromTwo checks that two coordinators deliver each event once, across a clean handover and
+// with an unshared receiver.
 func onceFromTwo(s *scene) {
 	both, own := newHook(s.t, "both"), newHook(s.t, "own")
 	first := s.start("c1", both.Receiver)
@@ -111,7 +112,7 @@ func onceFromTwo(s *scene) {
 	own.want(append(numbered(0, 20), "after")...)
 }
 
-// restart: in the middle of the events of one transaction.
+// restart restarts the sender midway through one transaction's events.
 func restart(s *scene) {
 	h := newHook(s.t, "chat")
 	h.answers(func(what string, _ http.ResponseWriter) int {
@@ -128,7 +129,8 @@ func restart(s *scene) {
 	h.want("e2", "e3", "meanwhile")
 }
 
-// senderKilled: the other one has all that waits, though the history has not.
+// senderKilled checks that the successor delivers pending events, even those pruned from the
+// history.
 func senderKilled(s *scene) {
 	h := newHook(s.t, "chat")
 	first := s.start("c1", h.Receiver)
@@ -175,7 +177,7 @@ func consulAway(s *scene) {
 	h.want("meanwhile", "back")
 }
 
-// overflow: the count outlasts the sender.
+// overflow checks that the count of dropped events survives a change of sender.
 func overflow(s *scene) {
 	h := newHook(s.t, "chat")
 	h.away()
@@ -210,7 +212,8 @@ func scrape(d *daemon) map[string]float64 {
 	return out
 }
 
-// unseen: and the next start, which has missed nothing, says nothing.
+// unseen checks that events pruned while no sender ran cause one notice, which the next start does
+// not repeat.
 func unseen(s *scene) {
 	h := newHook(s.t, "chat")
 	h.Groups = []string{"another"}
@@ -295,8 +298,8 @@ func removed(s *scene) {
 	}
 }
 
-// TestRestoredConsul: what waited is sent although Consul has forgotten it, and by another coordinator; what was sent
-// is not sent again. Then Consul is a new one, whose indexes are lower.
+// TestRestoredConsul checks that after a snapshot restore, another coordinator sends the pending
+// events and no duplicates. It then switches to a new Consul with lower indexes.
 func TestRestoredConsul(t *testing.T) {
 	t.Parallel()
 	s, h := newScene(t, consultest.StartReal(t)), newHook(t, "chat")
@@ -339,8 +342,8 @@ func TestRestoredConsul(t *testing.T) {
 	h.want("new", "newer")
 }
 
-// TestPolicies: under the first release's it goes on in memory, and says so once. The shipped one is enough,
-// and a change between them needs no restart.
+// TestPolicies checks that the 0.1.0 ACL policy causes in-memory operation and one warning, that
+// the shipped policy suffices, and that switching needs no restart.
 func TestPolicies(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)

@@ -34,14 +34,14 @@ func quick() *limits {
 	return l
 }
 
-// scene is a fleet of its own in a real Consul.
+// scene is an isolated fleet in a real Consul.
 type scene struct {
 	t      *testing.T
 	name   string
 	keys   fleet.Keys
 	addr   string
 	client *consul.Client
-	// token is the file with that of the daemons, and root the test's own.
+	// token is the daemons' token file, and root is the test's own token.
 	token, root string
 	limits      *limits
 }
@@ -82,7 +82,7 @@ func (s *scene) op(e fleet.Event) consul.Op {
 	return consul.Set(s.keys.Event(ulid.MustNew(ulid.Timestamp(e.At), ulid.DefaultEntropy()).String()), record)
 }
 
-// tell writes events in as few transactions as it takes.
+// tell writes events in as few transactions as possible.
 func (s *scene) tell(whats ...string) {
 	s.t.Helper()
 	var ops []consul.Op
@@ -92,7 +92,7 @@ func (s *scene) tell(whats ...string) {
 	s.txn(ops...)
 }
 
-// prune leaves the newest events, as the coordinator does.
+// prune keeps only the newest events, as the coordinator does.
 func (s *scene) prune() {
 	s.t.Helper()
 	keys, err := s.client.Keys(s.t.Context(), s.keys.Events())
@@ -131,7 +131,7 @@ func (s *scene) await(what string, holds func() bool) {
 	consultest.Eventually(s.t, patience, func() (bool, string) { return holds(), what })
 }
 
-// endSession is what Consul does a while after the sender of a receiver has died.
+// endSession simulates the expiry of a dead sender's session.
 func (s *scene) endSession(receiver string) {
 	s.t.Helper()
 	e, _, err := s.client.Get(s.t.Context(), s.keys.Receivers()+receiver+"/sender")
@@ -139,7 +139,8 @@ func (s *scene) endSession(receiver string) {
 	s.must(s.client.DestroySession(s.t.Context(), e.Session))
 }
 
-// daemon is one Run. It reaches Consul through a gate that the test can shut, or lead elsewhere.
+// daemon is one call of Run. It reaches Consul through a proxy that the test can disconnect or
+// redirect.
 type daemon struct {
 	s      *scene
 	counts Counts
@@ -195,7 +196,7 @@ func (d *daemon) lead(addr string) {
 
 func (d *daemon) cut() { d.lead(consultest.FreeAddr(d.s.t)) }
 
-// kill ends it without a last word to Consul.
+// kill stops d without letting it reach Consul.
 func (d *daemon) kill() { d.cut(); d.stop() }
 
 func (d *daemon) Write(p []byte) (int, error) {
@@ -210,7 +211,7 @@ func (d *daemon) log() string {
 	return d.logged.String()
 }
 
-// queue is that of its first receiver.
+// queue returns the first receiver's queue.
 func (d *daemon) queue() *queue { return (*d.counts.receivers.Load())[0].queue }
 
 func (d *daemon) awaitSending() {
@@ -221,7 +222,7 @@ func (d *daemon) awaitSending() {
 	})
 }
 
-// awaitLast waits until this event is the newest one in its queue; "" for an empty queue.
+// awaitLast waits until what is the newest queued event or, for "", until the queue is empty.
 func (d *daemon) awaitLast(what string) {
 	d.s.t.Helper()
 	d.s.await("its queue ends with "+what, func() bool {
@@ -235,12 +236,12 @@ func (d *daemon) awaitLast(what string) {
 	})
 }
 
-// hook is a webhook that keeps what it takes.
+// hook is a webhook that records the events it accepts.
 type hook struct {
 	t *testing.T
 	specfile.Receiver
 	mu sync.Mutex
-	// answer gives the status for an event.
+	// answer returns the HTTP status for an event.
 	answer func(what string, w http.ResponseWriter) int
 	whats  []string
 	bodies []map[string]any
@@ -281,7 +282,7 @@ func (h *hook) away() {
 
 func (h *hook) back() { h.answers(nil) }
 
-// want waits until it has taken exactly these since the last call, and gives their bodies.
+// want waits until h has accepted exactly whats since the last call, and returns their bodies.
 func (h *hook) want(whats ...string) (bodies []map[string]any) {
 	h.t.Helper()
 	consultest.Eventually(h.t, patience, func() (bool, string) {

@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// The secret of the example in Standard Webhooks' own tests.
+// exampleSecret comes from the Standard Webhooks test suite.
 const exampleSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
 func private(t *testing.T, text string) string {
@@ -60,7 +60,7 @@ func TestWebhooksSecrets(t *testing.T) {
 	}
 }
 
-// TestWebhooksThatFail: each error says why, and has no secret.
+// TestWebhooksThatFail checks that each error states its cause and leaks no secret.
 func TestWebhooksThatFail(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -125,7 +125,7 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-// TestCommandLeavesNothing: not at its time limit, and not where it ends well.
+// TestCommandLeavesNothing checks that child processes are killed after both timeout and success.
 func TestCommandLeavesNothing(t *testing.T) {
 	t.Parallel()
 	for then, want := range map[string]string{"wait": "has not ended within 1s", "true": "<nil>"} {
@@ -142,7 +142,7 @@ func TestCommandLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestWhatIsTriedAgain goes through two hours of one answer.
+// TestWhatIsTriedAgain checks the retry schedule for each error over two hours.
 func TestWhatIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -179,7 +179,6 @@ func TestWhatIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestMemoryIsBounded: by the events' size too, and that of the ids that were seen.
 func TestMemoryIsBounded(t *testing.T) {
 	t.Parallel()
 	f, q := feed{}, queue{limits: usualLimits(), wants: specfile.Receiver{}.Wants}

@@ -20,7 +20,8 @@ func ask(t *testing.T, method, path, etag string) *httptest.ResponseRecorder {
 	return w
 }
 
-// TestEachFile is served with its type and a tag of its own, makes no markup of a text, and names nothing by an absolute address.
+// TestEachFile checks that every file has a content type and a unique ETag, and uses no HTML
+// injection APIs or absolute URLs.
 func TestEachFile(t *testing.T) {
 	forbidden := regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write|document\.cookie|localStorage|https?://[^w]|(from ['"]|src=|href=|url\(|fetch\()["'\x60]?/`)
 	tags := map[string]string{}

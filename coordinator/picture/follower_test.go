@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWhoLooksAfterADozeGetsNoOldPicture: what was read while nobody looked saves time, and is not shown as it is.
+// TestWhoLooksAfterADozeGetsNoOldPicture checks that records cached while the follower was idle are
+// refreshed before they are served.
 func TestWhoLooksAfterADozeGetsNoOldPicture(t *testing.T) {
 	stand := devconsul.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())

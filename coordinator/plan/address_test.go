@@ -8,10 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestANodeAtAnotherAddress: a node's report names another address than the goals that
-// stand. While a fellow's sentinel reaches what runs at the old one it is a second
-// machine under the name (hazard M4), and nothing is planned; the
-// goals follow one that was replaced, or has moved.
+// TestANodeAtAnotherAddress checks that goals follow a node's new address only once no peer's
+// sentinel reaches the old one. Until then, two hosts share the name (hazard M4).
 func TestANodeAtAnotherAddress(t *testing.T) {
 	const elsewhere = "192.0.2.77"
 	counted := func(w fleet.World, nodes ...string) {
