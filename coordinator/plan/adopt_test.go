@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// TestAdoptionIsNoElection: a group that is marked to be adopted is never elected, also
-// while it is not as it was shown; what waits for it changes nothing.
+// TestAdoptionIsNoElection checks that a group marked for adoption gets no election and no goals
+// while it differs from what the operator confirmed.
 func TestAdoptionIsNoElection(t *testing.T) {
 	w := fleet.World{
 		Spec: &fleet.SpecRecord{
@@ -31,8 +31,8 @@ func TestAdoptionIsNoElection(t *testing.T) {
 	}
 }
 
-// TestAdoptedGoals: the goals of an adopted group say where each instance runs and keep
-// the sentinels' own ids; they carry no seed.
+// TestAdoptedGoals checks that the goals of an adopted group record each instance's origin, keep
+// the sentinel IDs and carry no seed.
 func TestAdoptedGoals(t *testing.T) {
 	marks := &fleet.Adoption{Instances: []fleet.AdoptedInstance{
 		{Node: "n1", Kind: fleet.KindRedis, From: fleet.Origin{Unit: "redis-server.service", Dir: "/var/lib/redis"}},
@@ -58,8 +58,8 @@ func TestAdoptedGoals(t *testing.T) {
 	}
 }
 
-// TestMovedForGood: once an adopted instance runs as redfleet's, its goal says so, for another
-// machine that may have the node's name one day.
+// TestMovedForGood checks that the goal records when an adopted instance runs under redfleet,
+// because another host may later take the node's name.
 func TestMovedForGood(t *testing.T) {
 	t.Parallel()
 	in := fleet.InstanceReport{GroupID: "g", Kind: fleet.KindRedis, State: fleet.Running, Moved: true}
@@ -92,7 +92,8 @@ func TestMovedForGood(t *testing.T) {
 	}
 }
 
-// TestAdoptionAwaitsItsTurn: no record is made past an operation that is paused or can be aborted.
+// TestAdoptionAwaitsItsTurn checks that no group is created while its adoption is paused or has not
+// begun.
 func TestAdoptionAwaitsItsTurn(t *testing.T) {
 	for name, tc := range map[string]struct {
 		kind          fleet.RequestKind
@@ -116,7 +117,7 @@ func TestAdoptionAwaitsItsTurn(t *testing.T) {
 	}
 }
 
-// TestAdoptionAwaitsItsOwnTurn: another operation that has begun does not let an adoption go.
+// TestAdoptionAwaitsItsOwnTurn checks that another group's operation does not unblock an adoption.
 func TestAdoptionAwaitsItsOwnTurn(t *testing.T) {
 	other := fleet.Request{Kind: fleet.RequestAdopt, Phase: fleet.RequestBegun, Groups: []string{"other"}}
 	own := fleet.Request{Kind: fleet.RequestAdopt, Phase: fleet.RequestBegun, Groups: []string{"main"}, Paused: "by an operator"}

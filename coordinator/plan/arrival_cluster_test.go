@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestArrivalInACluster: an instance at a new address waits for the nodes of other shards too.
+// TestArrivalInACluster checks that an instance at a new address also waits for other shards.
 func TestArrivalInACluster(t *testing.T) {
 	w := assesstest.HealthyCluster(6, 3, 1)
 	moved, other := assesstest.Seat(w, 1, 1).Node, assesstest.Seat(w, 2, 1).Node

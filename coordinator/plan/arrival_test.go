@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// backAt has nodes report from other addresses, with nothing running there: "n1=7" is n1 at 10.0.0.7.
+// backAt makes nodes report new addresses and no running instances. "n1=7" moves n1 to 10.0.0.7.
 func backAt(w fleet.World, moves string) {
 	for _, move := range strings.Fields(moves) {
 		node, last, _ := strings.Cut(move, "=")
@@ -31,7 +31,8 @@ func sessionsEnd(w fleet.World, nodes ...string) {
 	}
 }
 
-// TestWhoIsFollowed: want has the last numbers of the addresses of n1, n2 and n3.
+// TestWhoIsFollowed checks which address changes reach the goals. want holds the last octets of n1,
+// n2 and n3.
 func TestWhoIsFollowed(t *testing.T) {
 	stranger := func(at string) func(fleet.World) {
 		return func(w fleet.World) {
@@ -86,7 +87,7 @@ func TestWhoIsFollowed(t *testing.T) {
 	}
 }
 
-// TestArrival: n3 is at a new address, and each node has reported upon the goal that says so.
+// TestArrival checks when n3 may start at a new address that is already in every node's goal.
 func TestArrival(t *testing.T) {
 	later := func(by time.Duration, off ...string) func(*fleet.World) {
 		return func(w *fleet.World) { w.Now = w.Now.Add(by); sessionsEnd(*w, off...) }
@@ -156,7 +157,7 @@ func TestArrival(t *testing.T) {
 	}
 }
 
-// TestNoArrival: a group that forms goes by its seed.
+// TestNoArrival checks that a forming group relies on its seed after an address change.
 func TestNoArrival(t *testing.T) {
 	w := assesstest.Fresh(fleet.Sentinel, 3)
 	w = carryOut(w, plan.Next(w, counter()))
@@ -168,7 +169,8 @@ func TestNoArrival(t *testing.T) {
 	}
 }
 
-// TestOnDriftIsInTheGoals: as the spec says at once, and as it was where no spec names the group.
+// TestOnDriftIsInTheGoals checks that on_drift follows the spec, and is kept if the spec drops the
+// group.
 func TestOnDriftIsInTheGoals(t *testing.T) {
 	w := served(t)
 	is := func(want string) {

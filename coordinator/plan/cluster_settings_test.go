@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// withChange carries the next plan out, and names the seats whose goals have the first change of settings.
+// withChange applies the next plan and returns the shard members whose goals have settings change
+// 1.
 func withChange(w fleet.World) (seats []string) {
 	p := plan.Next(w, func() string { return "new" })
 	for _, g := range p.Goals {
@@ -26,7 +27,7 @@ func withChange(w fleet.World) (seats []string) {
 	return seats
 }
 
-// TestSettingsOnANodeWithBothRoles: each server has its own turn.
+// TestSettingsOnANodeWithBothRoles checks that settings are ordered per server, not per node.
 func TestSettingsOnANodeWithBothRoles(t *testing.T) {
 	masters, replicas := []string{"n1:6379", "n2:6379", "n3:6379"}, []string{"n1:6380", "n2:6380", "n3:6380"}
 	for masterFirst, first := range map[bool][]string{true: masters, false: replicas} {
@@ -49,7 +50,8 @@ func TestSettingsOnANodeWithBothRoles(t *testing.T) {
 	}
 }
 
-// TestANewSeatSharesItsNodesTurn: it does not begin with directives for which a rollout may have halted.
+// TestANewSeatSharesItsNodesTurn checks that a new shard member gets a rollout's directives only
+// when its node does, because they may have halted the rollout.
 func TestANewSeatSharesItsNodesTurn(t *testing.T) {
 	w := assesstest.HealthyCluster(3, 3, 1)
 	assesstest.EditGroup(w, func(g *fleet.Group) {

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rested carries out one plan, after which there must be nothing to do.
+// rested applies one plan and fails the test unless the next plan is empty.
 func rested(t *testing.T, w fleet.World) fleet.World {
 	t.Helper()
 	w = carryOut(w, plan.Next(w, counter()))
@@ -128,7 +128,7 @@ func TestClusterAnnouncesNames(t *testing.T) {
 	}
 }
 
-// A seat at a new address waits for the nodes of all shards.
+// TestSeatArrives checks that a shard member at a new address waits for the nodes of all shards.
 func TestSeatArrives(t *testing.T) {
 	w := rested(t, at.HealthyCluster(6, 3, 1))
 	seat, far := at.Seat(w, 1, 1), at.Seat(w, 3, 0)

@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDurabilityInGoals: the level stands in every server's goal as directives,
-// and in no sentinel's; a plan on top of these goals changes nothing more.
+// TestDurabilityInGoals checks that the durability level expands to directives in server goals
+// only, and that the next plan is empty.
 func TestDurabilityInGoals(t *testing.T) {
 	t.Parallel()
 	w := assesstest.Healthy(fleet.Sentinel, 3)
@@ -36,8 +36,8 @@ func TestDurabilityInGoals(t *testing.T) {
 	}
 }
 
-// TestOnCrashInGoals: only what is not the default stands there, so that the goals of
-// groups from before stay as they are.
+// TestOnCrashInGoals checks that goals omit the default, so that those of existing groups do not
+// change.
 func TestOnCrashInGoals(t *testing.T) {
 	t.Parallel()
 	for on, want := range map[string]string{fleet.OnCrashFailover: "", fleet.OnCrashRestart: fleet.OnCrashRestart} {

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// enginesIn words the goals of the servers, and then those of the sentinels.
+// enginesIn plans and formats the engines in the server goals, then in the sentinel goals.
 func enginesIn(to *operationtest.Town) string {
 	to.Plan()
 	var out []string
@@ -24,7 +24,8 @@ func enginesIn(to *operationtest.Town) string {
 	return strings.Join(out, " ")
 }
 
-// TestEngineInGoals: an instance gets another engine in its turn and keeps it, also where the record is lost.
+// TestEngineInGoals checks that an instance gets the new engine in its turn and keeps it if the
+// record is lost.
 func TestEngineInGoals(t *testing.T) {
 	t.Parallel()
 	to := operationtest.New(t, fleet.Sentinel, 3)
@@ -56,7 +57,7 @@ func TestEngineInGoals(t *testing.T) {
 	}
 }
 
-// TestEngineOfAnEarlierGroup: what a group of that name ran before says nothing.
+// TestEngineOfAnEarlierGroup checks that an earlier group of the same name is ignored.
 func TestEngineOfAnEarlierGroup(t *testing.T) {
 	t.Parallel()
 	to := operationtest.New(t, fleet.Sentinel, 3)
@@ -66,7 +67,7 @@ func TestEngineOfAnEarlierGroup(t *testing.T) {
 	}
 }
 
-// haltedUpgrade is a cluster of Redis 7.0 in which only the replica of shard 1 has 7.4.
+// haltedUpgrade returns a Redis 7.0 cluster in which only the replica of shard 1 runs 7.4.
 func haltedUpgrade(t *testing.T) (w fleet.World, old, canary fleet.Seat) {
 	t.Helper()
 	w = rested(t, at.HealthyCluster(6, 3, 1))
@@ -125,7 +126,8 @@ func TestEngineOfANewServerDuringAnUpgrade(t *testing.T) {
 	}
 }
 
-// TestEngineOfAStoppedReplica: one that could not read its master's data starts with that master's engine.
+// TestEngineOfAStoppedReplica checks that a stopped replica gets its master's engine if its own
+// cannot read the master's data.
 func TestEngineOfAStoppedReplica(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

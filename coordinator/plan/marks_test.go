@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// marksAfter writes the next plan with this request alone, and tells what the goals mark then.
+// marksAfter plans with r as the only operation and returns the drains and preferences in the
+// goals.
 func marksAfter(w fleet.World, r fleet.Request) string {
 	w.Requests = map[string]fleet.Request{"r": r}
 	for _, g := range plan.Next(w, func() string { return "new" }).Goals {
@@ -36,7 +37,7 @@ func marksAfter(w fleet.World, r fleet.Request) string {
 	return strings.Join(marks, ", ")
 }
 
-// TestMarks: a preference lasts as long as its operation, and a drain until an undrain.
+// TestMarks checks that a preference lasts as long as its operation, and a drain until an undrain.
 func TestMarks(t *testing.T) {
 	const drained = "n2 by ann, n2 drained redis, n2 drained sentinel"
 	w, main := assesstest.Healthy(fleet.Sentinel, 3), []string{assesstest.Group}
@@ -55,7 +56,7 @@ func TestMarks(t *testing.T) {
 		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n2", By: "bob"}, drained},
 		{fleet.Request{}, drained},
 		{fleet.Request{Kind: fleet.RequestUndrain, Phase: fleet.RequestBegun, Node: "n2"}, ""},
-		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n4", By: "ann"}, "n4 by ann"}, // it runs nothing
+		{fleet.Request{Kind: fleet.RequestDrain, Phase: fleet.RequestBegun, Node: "n4", By: "ann"}, "n4 by ann"}, // n4 runs nothing
 		{fleet.Request{}, "n4 by ann"},
 	} {
 		if got := marksAfter(w, step.r); got != step.want {
@@ -64,7 +65,8 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-// TestNoElectionBesideADrainedNode: a new group waits for it, and says so.
+// TestNoElectionBesideADrainedNode checks that a new group waits for a drained node and reports
+// why.
 func TestNoElectionBesideADrainedNode(t *testing.T) {
 	w := assesstest.Fresh(fleet.Sentinel, 3)
 	w.Goals["n2"] = fleet.Goal{Node: "n2", Drained: &fleet.Drain{}}
@@ -74,7 +76,8 @@ func TestNoElectionBesideADrainedNode(t *testing.T) {
 	}
 }
 
-// TestPurgeIsAskedFor where data of a group lies that the fleet does not have, and only while the operation is at work.
+// TestPurgeIsAskedFor checks that goals request a purge only on nodes with data of a removed group,
+// and only while the operation runs.
 func TestPurgeIsAskedFor(t *testing.T) {
 	for name, tc := range map[string]struct {
 		group string

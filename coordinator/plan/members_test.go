@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestMembersOfAChangedGroup: the record says who the members are, the goals follow it,
-// and the node that left is told to stay down, for good.
+// TestMembersOfAChangedGroup checks that goals follow the recorded membership, and that a removed
+// node's instances stay held.
 func TestMembersOfAChangedGroup(t *testing.T) {
 	w := served(t)
 	r := w.Reports["n2"].Report
@@ -56,7 +56,7 @@ func TestMembersOfAChangedGroup(t *testing.T) {
 	if p := plan.Next(w, counter()); !p.Empty() {
 		t.Errorf("it does not come to rest: %+v", p)
 	}
-	// It is a member again: what it was told before is no longer said.
+	// n3 rejoins, so its instances are no longer held.
 	assesstest.EditGroup(w, func(g *fleet.Group) {
 		m := *g.Members
 		m.Change, m.Retired, m.Forget = 2, []string{"n2"}, nil
@@ -73,7 +73,7 @@ func TestMembersOfAChangedGroup(t *testing.T) {
 	}
 }
 
-// TestARecordWithoutMembers: a membership that names nobody moves nothing.
+// TestARecordWithoutMembers checks that an empty membership changes no goal.
 func TestARecordWithoutMembers(t *testing.T) {
 	w := served(t)
 	assesstest.EditGroup(w, func(g *fleet.Group) { g.Members = &fleet.Membership{} })

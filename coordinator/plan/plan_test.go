@@ -13,13 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// counter mints ids in order.
+// counter returns a generator of sequential IDs.
 func counter() plan.Mint {
 	n := 0
 	return func() string { n++; return fmt.Sprintf("new-%d", n) }
 }
 
-// carryOut does to the records what a coordinator writes, all of it.
+// carryOut applies all of p to the records, as a coordinator would.
 func carryOut(w fleet.World, p plan.Plan) fleet.World {
 	if p.FleetID != "" {
 		w.Control = &fleet.Control{Format: fleet.Format, FleetID: p.FleetID}
@@ -38,7 +38,7 @@ func carryOut(w fleet.World, p plan.Plan) fleet.World {
 	return w
 }
 
-// served is a world in which the planner itself brought the group to serving.
+// served returns the state of a serving group for which the planner has nothing left to do.
 func served(t *testing.T) fleet.World {
 	t.Helper()
 	w := assesstest.Healthy(fleet.Sentinel, 3)
@@ -84,8 +84,8 @@ func TestElection(t *testing.T) {
 	}
 }
 
-// TestMastersAreSpread over machines: two groups begin on two of them, and where one
-// machine has all nodes, as in a lab, both begin on the first by name.
+// TestMastersAreSpread checks that two groups get masters on different hosts. If all nodes share a
+// host, both use the first node by name.
 func TestMastersAreSpread(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(*fleet.ReportRecord)
@@ -131,8 +131,7 @@ func TestServingTakesTheSeedAway(t *testing.T) {
 	}
 }
 
-// TestAFailoverChangesNoGoal is the promise sentinel-owns-master, seen from the
-// coordinator: whoever is master, it writes nothing.
+// TestAFailoverChangesNoGoal checks the coordinator's side of promise sentinel-owns-master.
 func TestAFailoverChangesNoGoal(t *testing.T) {
 	w := served(t)
 	assesstest.Promote(w, "n2")
@@ -145,7 +144,7 @@ func TestAFailoverChangesNoGoal(t *testing.T) {
 	}
 }
 
-// addForeign has a machine of another fleet report.
+// addForeign adds a report from a node of another fleet.
 func addForeign(w *fleet.World, alive bool) {
 	w.Reports["n9"] = fleet.ReportRecord{Alive: alive, Report: fleet.Report{Format: fleet.Format, Node: "n9", FleetID: "other"}}
 }
@@ -231,7 +230,7 @@ func TestEpochs(t *testing.T) {
 		}, []string{"n3"}, func(c uint64) uint64 { return c + 5 }},
 		"an agent that tells later that it is ahead is overtaken too": {func(w *fleet.World) {
 			ahead := w.Goals["n3"].Epoch + 1
-			for _, node := range []string{"n1", "n2"} { // written anew before n3 had reported
+			for _, node := range []string{"n1", "n2"} { // rewritten before n3 reported
 				g := w.Goals[node]
 				g.Epoch = ahead + 1
 				w.Goals[node] = g
@@ -259,8 +258,7 @@ func TestEpochs(t *testing.T) {
 	}
 }
 
-// TestASilentNodeKeepsItsAddress: a node whose report is gone stays in the goals
-// of the others.
+// TestASilentNodeKeepsItsAddress checks that a node without a report stays in its peers' goals.
 func TestASilentNodeKeepsItsAddress(t *testing.T) {
 	w := served(t)
 	delete(w.Reports, "n3")
@@ -269,10 +267,9 @@ func TestASilentNodeKeepsItsAddress(t *testing.T) {
 	}
 }
 
-// TestASilentNodesAddressComesFromItsGroup: a goal that was lost is written anew as
-// it was, though a server's node and a sentinel's are silent. Their addresses come
-// from the group's own goals: not from another group's, nor from what a goal keeps
-// down.
+// TestASilentNodesAddressComesFromItsGroup checks that a lost goal is recreated unchanged although
+// two nodes have no report. Their addresses must not come from another group or from held
+// instances.
 func TestASilentNodesAddressComesFromItsGroup(t *testing.T) {
 	w := assesstest.Healthy(fleet.Sentinel, 3)
 	w.Spec.Spec.Groups[0].Sentinel.Nodes = []string{"n1", "n2", "n4"}
@@ -307,7 +304,7 @@ func TestASilentNodesAddressComesFromItsGroup(t *testing.T) {
 	t.Error("the lost goal is not written anew")
 }
 
-// TestPhases: a group moves on as it is seen, over a phase too, and not before.
+// TestPhases checks that a group advances only as far as the reports justify, and can skip a phase.
 func TestPhases(t *testing.T) {
 	brokenLink := func(w fleet.World) { assesstest.Redis(w, "n2").Redis.Link = "down" }
 	for name, tc := range map[string]struct {
@@ -342,7 +339,7 @@ func TestPhases(t *testing.T) {
 	}
 }
 
-// TestAHaltedPlanIsEmpty, whatever else it holds: nobody may write it.
+// TestAHaltedPlanIsEmpty checks that a halted plan counts as empty, so it is never written.
 func TestAHaltedPlanIsEmpty(t *testing.T) {
 	for name, tc := range map[string]struct {
 		p    plan.Plan
@@ -358,8 +355,8 @@ func TestAHaltedPlanIsEmpty(t *testing.T) {
 	}
 }
 
-// TestAnEmptyListIsNone: a goal that Consul has with an empty list, as another release may write
-// it, is as it should be.
+// TestAnEmptyListIsNone checks that a goal stored with an empty list, as another version may write
+// it, is not rewritten.
 func TestAnEmptyListIsNone(t *testing.T) {
 	t.Parallel()
 	w := assesstest.Healthy(fleet.Sentinel, 3)

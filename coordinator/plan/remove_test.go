@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// heed has the agents of a world do what their goals say of a removed group; those of an
-// older release stop their instances and keep the folders.
+// heed simulates the agents stopping the instances of a removed group. The nodes in old run an
+// older version, which keeps the directories.
 func heed(w fleet.World, old ...string) {
 	for node := range w.Goals {
 		assesstest.Edit(w, node, func(r *fleet.ReportRecord) {
@@ -37,9 +37,9 @@ func heed(w fleet.World, old ...string) {
 	}
 }
 
-// TestRemoveAGroup: the master is stopped last; a node that is away is told for as long
-// as it takes, also when a group of that name is made anew; an agent of an older release
-// that keeps the folder holds up nothing but that.
+// TestRemoveAGroup checks that the master stops last, and that an offline node keeps its stop goal
+// even if the group is recreated. An older agent that keeps the directory blocks only the
+// recreation.
 func TestRemoveAGroup(t *testing.T) {
 	w := served(t)
 	assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
@@ -75,7 +75,7 @@ func TestRemoveAGroup(t *testing.T) {
 	if !running("n1", assesstest.ServerID()) || running("n2", assesstest.ServerID()) || running("n1", assesstest.SentinelID()) {
 		t.Fatalf("the master does not go last: %+v", w.Goals)
 	}
-	next() // it says what it waits for
+	next() // records what the operation waits for
 	heed(w, "n2")
 	w = carryOut(w, plan.Next(w, counter()))
 	if running("n1", assesstest.ServerID()) || len(w.Groups[assesstest.Group].Members.Retired) != 3 {
@@ -96,7 +96,7 @@ func TestRemoveAGroup(t *testing.T) {
 		t.Errorf("it does not come to rest: %+v", p)
 	}
 
-	// The same name again, on other nodes than the one that is away.
+	// Recreate the group without the offline node.
 	spec.Spec.Groups = []fleet.GroupSpec{{Name: assesstest.Group, Nodes: []string{"n1", "n2"}, Port: 7000}}
 	w.Spec = &spec
 	if p := plan.Next(w, counter()); len(p.Create) > 0 {
@@ -107,7 +107,7 @@ func TestRemoveAGroup(t *testing.T) {
 	if w.Groups[assesstest.Group].ID == "" || len(w.Goals["n3"].Instances) != 2 || !w.Goals["n3"].Instances[0].Removed || len(w.Goals["n2"].Instances) != 2 {
 		t.Fatalf("the group that is made anew: %+v, %+v", w.Groups, w.Goals)
 	}
-	// What n3 last said, and its folder of before, hold up nobody's start.
+	// The stale report and old directory of n3 must not block the start.
 	for _, node := range []string{"n1", "n2"} {
 		assesstest.Edit(w, node, func(r *fleet.ReportRecord) {
 			r.Report.Epoch = w.Goals[node].Epoch
@@ -125,8 +125,8 @@ func TestRemoveAGroup(t *testing.T) {
 	}
 }
 
-// TestLeaving: a group whose removal was asked for counts as leaving until that is done, and
-// by the request that has begun where there are two.
+// TestLeaving checks that a group counts as leaving until its removal is done, and that a running
+// operation wins over a queued one.
 func TestLeaving(t *testing.T) {
 	type asked struct {
 		kind  fleet.RequestKind
@@ -156,8 +156,8 @@ func TestLeaving(t *testing.T) {
 	}
 }
 
-// TestDown: what is to stay down is down when its agent, which knows of that, says so. One
-// that does not report is not waited for.
+// TestDown checks that an instance counts as stopped once its agent reports so for the current
+// goal, or if the agent is offline.
 func TestDown(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(*fleet.ReportRecord, *fleet.InstanceReport)
@@ -186,8 +186,8 @@ func TestDown(t *testing.T) {
 	}
 }
 
-// TestAGroupGoesInEachPhase: whatever phase another coordinator has put the request into, the
-// group is taken down. Else the request would wait without an end for a stop that nobody asks for.
+// TestAGroupGoesInEachPhase checks that the group is stopped in any phase that another coordinator
+// may have left a running removal in. Otherwise the operation would wait forever.
 func TestAGroupGoesInEachPhase(t *testing.T) {
 	for phase, stops := range map[fleet.RequestPhase]bool{
 		fleet.RequestMade: false, fleet.RequestBegun: true,
@@ -202,9 +202,9 @@ func TestAGroupGoesInEachPhase(t *testing.T) {
 	}
 }
 
-// TestTheRecordOfARemovedGroup: once all of its instances are told to stop it names their
-// nodes as those that left, once, for a coordinator of an older release. It says nothing of
-// the kind of a group that is made anew: an older one would keep that down as well.
+// TestTheRecordOfARemovedGroup checks that the record lists all nodes as retired, for older
+// coordinators, once every instance has a stop goal. A group being recreated is exempt, because an
+// older coordinator would keep it stopped.
 func TestTheRecordOfARemovedGroup(t *testing.T) {
 	all := []string{"n1", "n2", "n3"}
 	for name, tc := range map[string]struct {
@@ -239,9 +239,8 @@ func TestTheRecordOfARemovedGroup(t *testing.T) {
 	}
 }
 
-// TestWhatIsLeftOfAFormerGroup: a machine that is away is told to stop what it ran of a group
-// that was removed, also while another one is removed that got the name since. Who has given
-// its folder free is told no more.
+// TestWhatIsLeftOfAFormerGroup checks that an offline node keeps the stop goal of a removed group
+// while a later group of that name is removed. A node that has released its directory does not.
 func TestWhatIsLeftOfAFormerGroup(t *testing.T) {
 	w := served(t)
 	heed(w)
@@ -263,13 +262,13 @@ func TestWhatIsLeftOfAFormerGroup(t *testing.T) {
 	}
 }
 
-// TestRemoveAGroupWhoseRecordWasLost: its servers are in the goals still, and are stopped as
-// those of any other group. No record is made for it.
+// TestRemoveAGroupWhoseRecordWasLost checks that the instances are stopped as usual and no record
+// is created.
 func TestRemoveAGroupWhoseRecordWasLost(t *testing.T) {
 	w := served(t)
 	clear(w.Groups)
 	w.Requests = map[string]fleet.Request{"r1": {ID: "r1", Kind: fleet.RequestRemove, Groups: []string{assesstest.Group}, Phase: fleet.RequestBegun}}
-	for _, stopped := range []int{5, 6} { // the master goes last
+	for _, stopped := range []int{5, 6} { // the master stops last
 		p := plan.Next(w, counter())
 		if len(p.Create)+len(p.Update) > 0 {
 			t.Errorf("a record is written: %+v", p)

@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGoalsOfARollout: a server gets the directives in its turn, and a start only where they are other ones.
+// TestGoalsOfARollout checks that a server gets the directives in its turn, and restarts only if
+// they differ or a restart was requested.
 func TestGoalsOfARollout(t *testing.T) {
 	old, next := fleet.Directives{"io-threads": {"2"}, "hz": {"20"}}, fleet.Directives{"hz": {"30"}, "databases": {"32"}}
 	stands := fleet.InstanceGoal{Config: old, Settings: 3, Restart: 2, Unset: []string{"databases", "tcp-backlog"}}
@@ -41,7 +42,8 @@ func TestGoalsOfARollout(t *testing.T) {
 	}
 }
 
-// TestARolloutWhoseRecordWasLost: directives that not every server has had reach no other one, and leave the canary.
+// TestARolloutWhoseRecordWasLost checks that partly rolled out directives do not spread and are
+// reverted on the canary.
 func TestARolloutWhoseRecordWasLost(t *testing.T) {
 	old, next := fleet.Directives{"hz": {"20"}}, fleet.Directives{"io-threads": {"2"}}
 	for name, tc := range map[string]struct {

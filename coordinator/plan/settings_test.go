@@ -11,9 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWhoseTurnItIs: a larger maxmemory reaches the replicas first and a smaller one the
-// master, so that whoever is promoted meanwhile has room for the data. Nobody is waited for
-// who cannot take settings, and nobody for long.
+// TestWhoseTurnItIs checks that a larger maxmemory reaches the replicas first and a smaller one the
+// master, so the data fits on any server promoted meanwhile. The wait is bounded and skips
+// unavailable servers.
 func TestWhoseTurnItIs(t *testing.T) {
 	took := func(nodes ...string) func(*fleet.World) {
 		return func(w *fleet.World) {
@@ -29,7 +29,7 @@ func TestWhoseTurnItIs(t *testing.T) {
 	for name, tc := range map[string]struct {
 		masterFirst bool
 		edit        func(*fleet.World)
-		have        []string // whose goals have the new settings
+		have        []string // nodes whose goals have the new settings
 	}{
 		"more memory":                      {edit: func(*fleet.World) {}, have: replicas},
 		"more memory, one replica took it": {edit: took("n2"), have: replicas},
@@ -50,7 +50,7 @@ func TestWhoseTurnItIs(t *testing.T) {
 			assesstest.EditGroup(*w, func(g *fleet.Group) {
 				g.Members = &fleet.Membership{Change: 1, Servers: all[:2], Sentinels: all[:2], Quorum: 2, Retired: all[2:]}
 			})
-			*w = carryOut(*w, plan.Next(*w, counter())) // n3 runs still when n2 has taken them
+			*w = carryOut(*w, plan.Next(*w, counter())) // n3 still runs when n2 applies the settings
 			took("n2")(w)
 		}, have: all[:2]},
 	} {
@@ -89,8 +89,8 @@ func TestWhoseTurnItIs(t *testing.T) {
 	}
 }
 
-// TestARebuiltRecordKeepsTheSettings: a record that was made anew names no change of settings,
-// and the servers go on with those that they have.
+// TestARebuiltRecordKeepsTheSettings checks that servers keep their settings if the record has
+// none.
 func TestARebuiltRecordKeepsTheSettings(t *testing.T) {
 	w := planned(t, fleet.Sentinel)
 	for _, goal := range w.Goals {
@@ -105,8 +105,8 @@ func TestARebuiltRecordKeepsTheSettings(t *testing.T) {
 	}
 }
 
-// TestNextSettings: the number of a change is above all that were ever used for the group, or
-// a server would take it for one that it has.
+// TestNextSettings checks that a change number exceeds all that the group has used. Otherwise a
+// server would treat the change as applied.
 func TestNextSettings(t *testing.T) {
 	goal := func(w fleet.World, n int) { w.Goals["n2"].Instances[0].Settings = n }
 	report := func(w fleet.World, n int) { assesstest.Redis(w, "n3").Redis.Settings = n }

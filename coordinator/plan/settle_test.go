@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// looked is a world after the election in which every node has taken its goal and looked.
+// looked returns the state after an election, once every node has read its goal and inspected its
+// disk.
 func looked(t *testing.T) fleet.World {
 	t.Helper()
 	w := assesstest.Fresh(fleet.Sentinel, 3)
@@ -37,8 +38,8 @@ func edit(w fleet.World, node string, do func(*fleet.InstanceReport)) {
 	}
 }
 
-// TestSettle: nobody starts before every node has looked since the election; data that is
-// found then decides; and where somebody may have started the decision stands.
+// TestSettle checks that nothing starts until every node has reinspected its disk. Newly found data
+// changes the election, unless an instance may have started.
 func TestSettle(t *testing.T) {
 	elected := func(w fleet.World, node string) {
 		rec := w.Groups["main"]
@@ -48,7 +49,7 @@ func TestSettle(t *testing.T) {
 	data := func(in *fleet.InstanceReport) { in.Dataset = &fleet.Dataset{Present: true} }
 	for name, tc := range map[string]struct {
 		edit   func(fleet.World)
-		waits  string // part of what the goals say, empty where all may start
+		waits  string // substring of the reason in the goals; empty if all may start
 		master string
 		fresh  bool
 	}{
@@ -115,8 +116,8 @@ func TestSettle(t *testing.T) {
 	}
 }
 
-// TestSettleKeepsMastersApart: the second look counts the masters of other groups as the
-// first did, also where zones decide.
+// TestSettleKeepsMastersApart checks that confirming an election still counts other groups'
+// masters, even under the zone rule.
 func TestSettleKeepsMastersApart(t *testing.T) {
 	w := looked(t)
 	for node, zone := range map[string]string{"n1": "a", "n2": "a", "n3": "b"} {

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAMemberRunsLess: of a node that stays only what left is held.
+// TestAMemberRunsLess checks that only the removed instance of a remaining node is held.
 func TestAMemberRunsLess(t *testing.T) {
 	w := planned(t, fleet.Sentinel)
 	at.EditGroup(w, func(g *fleet.Group) {

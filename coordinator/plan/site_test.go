@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAGroupIsMadeAtASite: its very first goals say which site it is, and a standby waits for no master.
+// TestAGroupIsMadeAtASite checks that the first goals carry the site state, and that a standby
+// waits for no master.
 func TestAGroupIsMadeAtASite(t *testing.T) {
 	for name, tc := range map[string]struct {
 		standby bool
@@ -43,7 +44,8 @@ func TestAGroupIsMadeAtASite(t *testing.T) {
 	}
 }
 
-// TestGoalsKeepTheSite: they say where the group has come to, and name the other site when no spec does.
+// TestGoalsKeepTheSite checks that goals carry the current site state, and retain the other site if
+// the spec drops the group.
 func TestGoalsKeepTheSite(t *testing.T) {
 	promoted := fleet.Site{Epoch: 2, Turn: 1, State: fleet.SiteActive}
 	for name, spec := range map[string]*fleet.SiteSpec{

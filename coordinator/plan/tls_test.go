@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGoalsHaveTheLatestStage: that of the record, unless an instance of this very group has a later one.
+// TestGoalsHaveTheLatestStage checks that goals use the recorded TLS stage, unless an instance of
+// the group reports a later one.
 func TestGoalsHaveTheLatestStage(t *testing.T) {
 	both, on := fleet.Way{Stage: fleet.TLSBoth, Step: 2, Shift: 7}, fleet.Way{Stage: fleet.TLSOn, Step: 5, Shift: 7}
 	ready, back := fleet.Way{Stage: fleet.TLSReady, Step: 3, Shift: 7}, fleet.Way{Stage: fleet.TLSBoth, Step: 8, Shift: 7}
@@ -52,7 +53,8 @@ func TestGoalsHaveTheLatestStage(t *testing.T) {
 	}
 }
 
-// TestTLSAsMade: a spec keeps its own word, and without one the record tells.
+// TestTLSAsMade checks that TLS settings come from the spec, or from the record if there is no
+// spec.
 func TestTLSAsMade(t *testing.T) {
 	w := served(t)
 	rec := w.Groups[assesstest.Group]

@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAStageJoinsTheOtherUpdates: a plan writes each record once, and loses none.
+// TestAStageJoinsTheOtherUpdates checks that a plan writes each updated record exactly once.
 func TestAStageJoinsTheOtherUpdates(t *testing.T) {
 	on := fleet.Way{Stage: fleet.TLSOn, Step: 5}
 	report := fleet.Report{Instances: []fleet.InstanceReport{{GroupID: "g1", TLS: fleet.TLSReport{Way: on}}}}

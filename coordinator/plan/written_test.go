@@ -8,9 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestWrittenWhileForming: the goals of a fresh group say so as soon as a server of it
-// shows data while it forms, once, and never for redfleet's own probe, another group's
-// data, or a group that began with data (promise no-empty-master).
+// TestWrittenWhileForming checks that the goals record the first write to a forming group, once
+// (promise no-empty-master). The test write, another group's data and initial data do not count.
 func TestWrittenWhileForming(t *testing.T) {
 	shows := func(node string) func(fleet.World) {
 		return func(w fleet.World) { assesstest.Redis(w, node).Dataset = &fleet.Dataset{Present: true} }
@@ -54,8 +53,7 @@ func TestWrittenWhileForming(t *testing.T) {
 	}
 }
 
-// forming is a group between its first goals and the first check that all holds; its
-// reports show no data.
+// forming returns a group that has goals, is not yet verified and reports no data.
 func forming(t *testing.T, fresh bool) fleet.World {
 	t.Helper()
 	w := assesstest.Healthy(fleet.Sentinel, 3)
@@ -65,7 +63,7 @@ func forming(t *testing.T, fresh bool) fleet.World {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		assesstest.Redis(w, node).Dataset = &fleet.Dataset{}
 	}
-	assesstest.Redis(w, "n2").State = fleet.Prepared // so that it stays at that
+	assesstest.Redis(w, "n2").State = fleet.Prepared // keeps the group in this phase
 	w = carryOut(w, plan.Next(w, counter()))
 	if p := plan.Next(w, counter()); !p.Empty() {
 		t.Fatalf("a forming group does not come to rest: %+v", p)
@@ -73,7 +71,7 @@ func forming(t *testing.T, fresh bool) fleet.World {
 	return w
 }
 
-// gone takes a node's session: its agent does not report any more.
+// gone expires the session of node's agent.
 func gone(w fleet.World, node string) {
 	assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Alive = false })
 }

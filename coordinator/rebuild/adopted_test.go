@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAdoptionIsRebuilt: from the goals, with the ids that the sentinels keep.
+// TestAdoptionIsRebuilt checks that the adoption and its sentinel IDs are recovered from the goals.
 func TestAdoptionIsRebuilt(t *testing.T) {
 	goals := []fleet.Goal{{Node: "n1", Instances: []fleet.InstanceGoal{
 		{Group: "main", Kind: fleet.KindSentinel, Sentinels: []fleet.Member{{Node: "n1", ID: "own"}}, Adopted: &fleet.Origin{Unit: "redis-sentinel.service"}},

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTheWholeSecretIsRebuilt: an agent of an older release keeps one without its certificates.
+// TestTheWholeSecretIsRebuilt checks that certificates survive although older agents do not store
+// them.
 func TestTheWholeSecretIsRebuilt(t *testing.T) {
 	t.Parallel()
 	for version, want := range map[int]bool{1: true, 2: false} {

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// offering is what the agents of a world keep, once they have the goals that are due.
+// offering returns what the agents of w offer once they have the next plan's goals.
 func offering(w fleet.World) Found {
 	for _, g := range plan.Next(w, func() string { return "new" }).Goals {
 		w.Goals[g.Node] = g
@@ -23,7 +23,7 @@ func offering(w fleet.World) Found {
 	return f
 }
 
-// The seventh node has no seat, and so nothing to offer.
+// TestClusterIsRebuilt checks recovery with a seventh node that is in no shard and offers nothing.
 func TestClusterIsRebuilt(t *testing.T) {
 	w := at.HealthyCluster(7, 3, 1)
 	at.MoveMaster(w, at.Seat(w, 1, 1))
@@ -49,7 +49,8 @@ func TestClusterIsRebuilt(t *testing.T) {
 	}
 }
 
-// A node that the spec no longer names has a seat until the cluster has been scaled.
+// TestClusterMissesANodeThatLeaves checks that recovery needs a node that left the spec but is
+// still in a shard.
 func TestClusterMissesANodeThatLeaves(t *testing.T) {
 	w := at.HealthyCluster(6, 3, 1)
 	at.Layout(w).Nodes = at.Layout(w).Nodes[:5]

@@ -21,7 +21,8 @@ func commit(w fleet.World) {
 	}
 }
 
-// lose returns the offers of nodes that followed a later goal than the world's, in which edit has changed each instance.
+// lose returns the offers of nodes that followed a later goal than w has, with each instance
+// changed by edit.
 func lose(w fleet.World, edit func(node string, i *fleet.InstanceGoal)) map[string]fleet.Recovery {
 	commit(w)
 	offers := map[string]fleet.Recovery{}

@@ -20,7 +20,7 @@ func member(i int, port int, id string) fleet.Member {
 	return fleet.Member{Node: node, Addr: fleet.Addr{Host: "10.0.0.1" + string(rune('0'+i)), Port: port}, ID: id}
 }
 
-// instances are those of one group on one node of three.
+// instances returns the server and sentinel goals for one node of a three-node group.
 func instances(group, id string, node int, port int, seed *fleet.Seed) []fleet.InstanceGoal {
 	base := fleet.InstanceGoal{
 		Group: group, GroupID: id, Topology: fleet.Sentinel, Engine: fleet.EngineRedis, Service: "shop-" + group,
@@ -47,8 +47,8 @@ func sealed(group, id string, version int, text string) fleet.Secret {
 	return fleet.Secret{Format: fleet.Format, Group: group, GroupID: id, Version: version, Recipient: "age1", Sealed: text}
 }
 
-// found is a fleet of two groups on three nodes that lost its Consul at epoch 5;
-// the spec named zz before aa.
+// found returns a three-node fleet that lost its Consul data at epoch 5. Its spec listed the groups
+// zz and aa, in that order.
 func found() Found {
 	f := Found{Fleet: "shop", Now: now, Offers: map[string]fleet.Recovery{}, Reports: map[string]fleet.ReportRecord{}, Recipient: "age1"}
 	for i := 1; i <= 3; i++ {
@@ -73,8 +73,8 @@ func edit(f Found, node string, change func(*fleet.Recovery)) {
 	f.Offers[node] = o
 }
 
-// TestRebuiltIsWhatStood: the next plan of a coordinator upon the rebuilt records
-// has nothing to write, so no goal is replayed and no agent has anything to do.
+// TestRebuiltIsWhatStood checks that the first plan on the rebuilt records is empty, so agents have
+// nothing to do.
 func TestRebuiltIsWhatStood(t *testing.T) {
 	f := found()
 	for _, node := range []string{"n1", "n2", "n3"} { // one of the groups was changed
@@ -112,7 +112,7 @@ func TestRebuiltIsWhatStood(t *testing.T) {
 	}
 }
 
-// TestMake is the table of what is rebuilt from offers that differ.
+// TestMake checks what is rebuilt from differing offers.
 func TestMake(t *testing.T) {
 	seed := &fleet.Seed{Master: member(2, 6379, "").Addr, Probe: "p", Fresh: true, Written: true, Await: "look again"}
 	for name, tc := range map[string]struct {
@@ -210,12 +210,12 @@ func TestMake(t *testing.T) {
 				}
 			},
 		},
-		"a node that left offers nothing": { // the sentinels have to forget it all the same, and the next change is the third
+		"a node that left offers nothing": { // the sentinels must still forget the node; the next change is 3
 			func(f *Found) {
 				for i, node := range []string{"n1", "n2", "n3"} {
 					edit(*f, node, func(o *fleet.Recovery) {
 						for j := range 2 {
-							o.Goal.Instances[j].Change = min(i+1, 2) // n1 did not hear of the last one
+							o.Goal.Instances[j].Change = min(i+1, 2) // n1 missed the last change
 						}
 					})
 				}
@@ -229,7 +229,7 @@ func TestMake(t *testing.T) {
 			},
 		},
 		"a node's disk went after it had offered what it kept": {
-			func(f *Found) { // its agent is another one, which never followed a goal
+			func(f *Found) { // a new agent that never followed a goal
 				f.Reports["n2"] = fleet.ReportRecord{Alive: true, Report: fleet.Report{Format: fleet.Format, Node: "n2", Address: "10.0.0.12"}}
 			},
 			func(t *testing.T, p Plan) {
@@ -263,7 +263,7 @@ func TestMake(t *testing.T) {
 	}
 }
 
-// TestRefusals: each contradiction is refused, and told with what to do.
+// TestRefusals checks that each contradiction is refused with advice.
 func TestRefusals(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*Found)
@@ -333,8 +333,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestNewestOf: the first goal counts whatever its epoch, then the highest epoch, and
-// of two of one epoch the first.
+// TestNewestOf checks that the highest epoch wins, even if it is 0, and the first goal in a tie.
 func TestNewestOf(t *testing.T) {
 	goal := func(epoch uint64, service string) fleet.Goal {
 		return fleet.Goal{Epoch: epoch, Instances: []fleet.InstanceGoal{{Group: "zz", Service: service, Assigned: fleet.Running}}}
@@ -354,7 +353,7 @@ func TestNewestOf(t *testing.T) {
 	}
 }
 
-// TestGroupsThatNothingOrders are ordered by name.
+// TestGroupsThatNothingOrders checks that the order falls back to names.
 func TestGroupsThatNothingOrders(t *testing.T) {
 	goals := []fleet.Goal{{Instances: []fleet.InstanceGoal{{Group: "zz"}}}, {Instances: []fleet.InstanceGoal{{Group: "aa"}}}, {Instances: []fleet.InstanceGoal{{Group: "mm"}}}}
 	if got := groupOrder(goals); !slices.Equal(got, []string{"aa", "mm", "zz"}) {
@@ -362,8 +361,8 @@ func TestGroupsThatNothingOrders(t *testing.T) {
 	}
 }
 
-// TestReasonsOfDecisions: a group that served says whether anybody could tell its
-// master; one that was forming keeps the reason of its election.
+// TestReasonsOfDecisions checks that a serving group's decision states whether its master was
+// known, and that a forming group keeps its election.
 func TestReasonsOfDecisions(t *testing.T) {
 	f := found()
 	for _, node := range []string{"n1", "n2", "n3"} {
@@ -397,8 +396,8 @@ func TestReasonsOfDecisions(t *testing.T) {
 	}
 }
 
-// TestMembersOfASecondLook: recover looks once more before it writes, and again where a
-// run was cut off, and stops where it finds something else.
+// TestMembersOfASecondLook checks that the membership does not depend on the time. recover
+// recomputes it before writing and after an interruption, and stops if it differs.
 func TestMembersOfASecondLook(t *testing.T) {
 	f := found()
 	edit(f, "n2", func(o *fleet.Recovery) { o.Goal.Instances[0].Change = 2 })
@@ -409,7 +408,8 @@ func TestMembersOfASecondLook(t *testing.T) {
 	}
 }
 
-// unchanged: the members of a group of which no goal tells a change. Its sentinels are to forget a stranger all the same.
+// unchanged reports whether m is the rebuilt membership of a group that never changed. Its
+// sentinels must still forget unknown peers.
 func unchanged(m *fleet.Membership) bool {
 	return m != nil && m.Rebuilt && m.Change == 0 && len(m.Retired) == 0 && len(m.Servers) == 3
 }

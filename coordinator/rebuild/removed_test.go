@@ -6,9 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestARemovedGroupIsNotRebuilt: a node still has to stop what it ran of a group that was
-// removed, and of which another one has the name by now. Its goal goes on saying so, and
-// neither makes a record nor stands in the way of one.
+// TestARemovedGroupIsNotRebuilt checks that the stop goals of a removed group are kept, but neither
+// create a record nor block that of a new group with the same name.
 func TestARemovedGroupIsNotRebuilt(t *testing.T) {
 	f := found()
 	edit(f, "n3", func(o *fleet.Recovery) {

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestARotationIsRebuilt at the last step that a node has fetched, whatever the goals name.
+// TestARotationIsRebuilt checks that a rotation resumes at the last step that a node fetched,
+// regardless of the goals.
 func TestARotationIsRebuilt(t *testing.T) {
 	for _, fetched := range []int{1, 2} {
 		f := found()
@@ -23,7 +24,8 @@ func TestARotationIsRebuilt(t *testing.T) {
 	}
 }
 
-// TestARotatedGroupWithoutASecret: no version is named where there is none.
+// TestARotatedGroupWithoutASecret checks that the refusal reports a missing secret, not a missing
+// version.
 func TestARotatedGroupWithoutASecret(t *testing.T) {
 	f := found()
 	for _, node := range sorted(f.Offers) {

@@ -6,7 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSharingIsRebuilt as far as any node was told, with the master's alias.
+// TestSharingIsRebuilt checks that the most advanced state of shared sentinels and the master's
+// alias are recovered.
 func TestSharingIsRebuilt(t *testing.T) {
 	both := []string{"n1", "n2"}
 	steps := []*fleet.Shared{nil, {}, {Joined: both[:1]}, {Joined: both}, {Joined: both, Left: both[:1]}}

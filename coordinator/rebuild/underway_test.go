@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAChangeOfShapeOutlivesItsRecord: sentinels that have not started yet, or lack their settings, still get there.
+// TestAChangeOfShapeOutlivesItsRecord checks that pending sentinel starts and settings survive
+// recovery.
 func TestAChangeOfShapeOutlivesItsRecord(t *testing.T) {
 	for _, change := range []int{0, 1} {
 		f, monitor := found(), fleet.Monitor{}

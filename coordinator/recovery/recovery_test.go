@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// lost is a Consul without the fleet's records, where agents offer what they keep.
+// lost is a Consul that has the agents' offers but no fleet records.
 type lost struct {
 	t     *testing.T
 	stand *devconsul.Server
@@ -31,7 +31,7 @@ type lost struct {
 	keys  fleet.Keys
 }
 
-// empty starts a stand-in for Consul, with nothing in it.
+// empty starts an empty in-memory Consul.
 func empty(t *testing.T) *lost {
 	t.Helper()
 	l := &lost{t: t, stand: devconsul.New(devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1}), keys: fleet.KeysOf("shop")}
@@ -49,7 +49,7 @@ func empty(t *testing.T) *lost {
 	return l
 }
 
-// offer has n nodes offer a group without sentinels.
+// offer writes the offers of n nodes for a group without sentinels.
 func (l *lost) offer(n int) {
 	l.t.Helper()
 	password, err := secret.NewPassword("a-password-for-this-test")
@@ -69,7 +69,7 @@ func (l *lost) offer(n int) {
 	for i := range n {
 		all = append(all, fleet.Member{Node: node(i), Addr: fleet.Addr{Host: fmt.Sprintf("10.0.0.%d", i+1), Port: 6379}})
 	}
-	base.Servers = all[:min(n, 3)] // the group; a node beyond it is one that it has forgotten
+	base.Servers = all[:min(n, 3)] // any further nodes are former members
 	var ops []consul.Op
 	for i, m := range all {
 		inst := base
@@ -113,7 +113,7 @@ func (l *lost) look() Finding {
 	return f
 }
 
-// records are the rebuilt ones, by key, without the moment of their making.
+// records returns the rebuilt records by key, without timestamps.
 func (l *lost) records() map[string]string {
 	l.t.Helper()
 	entries, err := l.o.Client.List(l.t.Context(), l.keys.Prefix())
@@ -136,12 +136,12 @@ func (l *lost) records() map[string]string {
 	return out
 }
 
-// TestCuts ends a recovery before and after each of its effects: a run after it ends
-// with the same records, and nothing counts before the last one (resumable).
+// TestCuts interrupts a recovery before and after each effect. A second run must produce the same
+// records, and only the last effect commits them (promise resumable).
 func TestCuts(t *testing.T) {
 	t.Parallel()
 	want := map[int]map[string]string{}
-	for _, nodes := range []int{3, 70} { // 70 goals are more than one transaction has room for
+	for _, nodes := range []int{3, 70} { // 70 goals exceed one transaction
 		whole := empty(t)
 		whole.offer(nodes)
 		if err := Write(t.Context(), whole.o, whole.look()); err != nil {
@@ -164,7 +164,7 @@ func TestCuts(t *testing.T) {
 				if len(got) != nodes+4 {
 					t.Errorf("%d records, want a goal for each of %d nodes, group, secret, spec and control", len(got), nodes)
 				}
-				for _, key := range []string{l.keys.Secret("main"), l.keys.Control()} { // another key, another password's seal
+				for _, key := range []string{l.keys.Secret("main"), l.keys.Control()} { // each run has its own fleet key
 					delete(got, key)
 				}
 				for key, value := range got {
@@ -177,7 +177,7 @@ func TestCuts(t *testing.T) {
 	}
 }
 
-// cutAt cuts one run and makes another after it, unless the first had done all.
+// cutAt interrupts one run and then runs again, unless the first had committed.
 func cutAt(t *testing.T, l *lost, label effect.Label, at effect.Point) {
 	t.Helper()
 	errCut := errors.New("cut here")
@@ -207,8 +207,8 @@ func cutAt(t *testing.T, l *lost, label effect.Label, at effect.Point) {
 	}
 }
 
-// TestACoordinatorsPlanIsNotCrossed: a control record that appears between the look
-// and the writing refuses all of it.
+// TestACoordinatorsPlanIsNotCrossed checks that nothing is written if a control record appears
+// during recovery.
 func TestACoordinatorsPlanIsNotCrossed(t *testing.T) {
 	t.Parallel()
 	l := empty(t)
@@ -230,7 +230,7 @@ func TestACoordinatorsPlanIsNotCrossed(t *testing.T) {
 	}
 }
 
-// TestAnotherKey: who has another fleet's key rebuilds nothing.
+// TestAnotherKey checks that recovery with another fleet's key is refused.
 func TestAnotherKey(t *testing.T) {
 	t.Parallel()
 	l := empty(t)
@@ -245,8 +245,8 @@ func TestAnotherKey(t *testing.T) {
 	}
 }
 
-// TestGivenSpec: the operator's spec is written, with the sealed password that is in
-// use, where it says what the goals do; else each difference is named.
+// TestGivenSpec checks that the operator's spec is used, with the current encrypted password, if it
+// matches the goals. Otherwise each difference is reported.
 func TestGivenSpec(t *testing.T) {
 	t.Parallel()
 	l := empty(t)
@@ -272,7 +272,7 @@ func TestGivenSpec(t *testing.T) {
 	}
 }
 
-// TestOfferThatCannotBeRead: it must not count as missing.
+// TestOfferThatCannotBeRead checks that an unreadable offer is not treated as missing.
 func TestOfferThatCannotBeRead(t *testing.T) {
 	t.Parallel()
 	l := empty(t)
@@ -286,13 +286,14 @@ func TestOfferThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestASpecTooLargeForOneRecord is recovered by group, also after a cut.
+// TestASpecTooLargeForOneRecord checks that the spec is stored per group, even after an
+// interruption.
 func TestASpecTooLargeForOneRecord(t *testing.T) {
 	t.Parallel()
 	l := empty(t)
 	l.offer(3)
 	spec := l.look().Spec.Spec
-	spec.Groups[0].Password = fleet.PasswordSpec{File: strings.Repeat("x", largestWhole)} // which no goal tells
+	spec.Groups[0].Password = fleet.PasswordSpec{File: strings.Repeat("x", largestWhole)} // a field that goals do not carry
 	l.o.Spec = &spec
 	cutAt(t, l, LabelCommit, effect.Before)
 	entries, err := l.o.Client.List(t.Context(), l.keys.Spec())

@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGiveUpNamesTheMostSpecificCause: both limits are reached in each case.
+// TestGiveUpNamesTheMostSpecificCause checks the message when both retry limits are reached.
 func TestGiveUpNamesTheMostSpecificCause(t *testing.T) {
 	r := fleet.ClusterRequest{Failures: 5, Timeouts: mostTimeouts}
 	timeout := ErrTimeout.Error()

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// layout has the masters a, b and c, with the replicas A, B and C.
+// layout returns the masters a, b and c with the replicas A, B and C.
 func layout() *fleet.Layout {
 	l := &fleet.Layout{}
 	for i, id := range []string{"a", "b", "c"} {
@@ -26,7 +26,9 @@ func slots(text string) fleet.Slots {
 	return s
 }
 
-// view reads "a: a=0-9 b=10-19@2 A~a 3>b 4<c": whose it is, slots (with @ under a higher epoch), a replica, a slot that it migrates or imports.
+// view parses text such as "a: a=0-9 b=10-19@2 A~a 3>b 4<c". After the view's owner, = assigns
+// slots, @ raises the epoch, ~ names a replica's master, and > and < mark migrating and importing
+// slots.
 func view(text string) nodesconf.View {
 	myself, rest, _ := strings.Cut(text, ":")
 	v := nodesconf.View{Myself: myself, Migrating: map[int]string{}, Importing: map[int]string{}}

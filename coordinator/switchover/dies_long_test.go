@@ -13,10 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// TestDoerDiesLong ends whoever switches at each of its effects, as by kill -9. The writes
-// go on by themselves; until the sentinel is asked nothing is changed, and from the
-// moment the old master is a replica nothing is lost. In between the group becomes
-// whole under the new master, and what the old one took after the pause is counted.
+// TestDoerDiesLong kills a switchover at each effect, as kill -9 would, and checks that writes
+// resume. Nothing changes before the failover request, and nothing is lost after the demotion. In
+// between, the group recovers under the new master, and lost writes are only counted.
 func TestDoerDiesLong(t *testing.T) {
 	for i, label := range Labels() {
 		for _, at := range []effect.Point{effect.Before, effect.After} {
@@ -35,7 +34,7 @@ func TestDoerDiesLong(t *testing.T) {
 					if spreads := label == LabelFollow || label == LabelTell; !spreads || tries == 10 {
 						t.Fatal("it came to its end")
 					}
-					g.ready() // the sentinels were first to have the others follow, or to know
+					g.ready() // the sentinels did this step first; try again
 					began = g.rec.Now()
 					from, _ = g.look()
 				}
@@ -62,8 +61,7 @@ func TestDoerDiesLong(t *testing.T) {
 	}
 }
 
-// dies runs a planned failover whose goroutine ends in its hook, unless the run comes to
-// its end before.
+// dies runs a switchover and reports whether its hook ended the goroutine before it finished.
 func dies(o Options) bool {
 	ended := make(chan bool)
 	go func() {

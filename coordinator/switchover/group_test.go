@@ -30,7 +30,7 @@ const host = "127.0.0.163"
 
 const password = "correct-horse-battery"
 
-// downAfter of the groups, where nothing else is said: redfleet's default.
+// downAfter is redfleet's default.
 const downAfter = 5 * time.Second
 
 // group is a real master, two replicas and three sentinels, on nodes n1 to n3, and
@@ -41,9 +41,9 @@ type group struct {
 	servers   map[string]*redistest.Proc
 	sentinels map[string]*redistest.Proc
 	rec       *record.Recorder
-	// lines are what redis.conf has for the group's durability.
+	// lines are the redis.conf directives for the group's durability.
 	lines []string
-	// frozen are the pids of servers that were frozen.
+	// frozen maps nodes to the PIDs of frozen servers.
 	frozen map[string]int
 }
 
@@ -53,15 +53,14 @@ func newGroup(t *testing.T) *group {
 	return newGroupOf(t, fleet.Fast, downAfter)
 }
 
-// newPatientGroup is one whose writes can be held for as long as there is: on a busy
-// machine the replicas need their part of it to answer at all, and Sentinel two seconds
-// to name another master.
+// newPatientGroup starts a group with the longest write pause. On a busy host the replicas respond
+// slowly, and Sentinel needs two seconds to name a new master.
 func newPatientGroup(t *testing.T) *group {
 	t.Helper()
 	return newGroupOf(t, fleet.Fast, 2*downAfter)
 }
 
-// newGroupOf starts one with what redis.conf has for a durability.
+// newGroupOf starts a group, adding lines to each redis.conf.
 func newGroupOf(t *testing.T, durability fleet.Durability, downAfter time.Duration, lines ...string) *group {
 	t.Helper()
 	g := &group{t: t, servers: map[string]*redistest.Proc{}, sentinels: map[string]*redistest.Proc{}, frozen: map[string]int{},
@@ -95,7 +94,7 @@ func follow(master fleet.Member) string {
 	return fmt.Sprintf("replicaof %s %d", master.Addr.Host, master.Addr.Port)
 }
 
-// restart starts a server that has ended, as the fence does: as a replica.
+// restart starts an exited server as a replica, as the fence would.
 func (g *group) restart(node string, master fleet.Member) {
 	g.t.Helper()
 	for _, m := range g.target.Servers {
@@ -131,7 +130,7 @@ func freeAddr(t *testing.T) fleet.Addr {
 	return fleet.Addr{Host: host, Port: redistest.FreePort(t, host)}
 }
 
-// look is what the code under test sees.
+// look polls the group as the code under test does.
 func (g *group) look() (master fleet.Member, f facts) {
 	g.t.Helper()
 	e := open(redis.Network{}, g.target, g.password())
@@ -146,8 +145,7 @@ func (g *group) look() (master fleet.Member, f facts) {
 	return master, f
 }
 
-// whole waits until there is one master, both others follow it and every sentinel
-// names it.
+// whole waits for a single master that both replicas follow and every sentinel names.
 func (g *group) whole() (master fleet.Member) {
 	g.t.Helper()
 	until(g.t, 40*time.Second, func() string {
@@ -158,8 +156,7 @@ func (g *group) whole() (master fleet.Member) {
 	return master
 }
 
-// ready waits until every sentinel could promote both replicas of a group that is
-// whole.
+// ready waits until the group is healthy and every sentinel could promote either replica.
 func (g *group) ready() {
 	g.t.Helper()
 	until(g.t, 40*time.Second, func() string {
@@ -168,8 +165,8 @@ func (g *group) ready() {
 	})
 }
 
-// prefer has the sentinels choose a replica; they ask it for its priority every ten
-// seconds.
+// prefer makes node the preferred replica and waits for the sentinels, which poll priorities every
+// ten seconds.
 func (g *group) prefer(node string) {
 	g.t.Helper()
 	const first = 10
@@ -180,7 +177,6 @@ func (g *group) prefer(node string) {
 	})
 }
 
-// addr is where a node's server listens.
 func (g *group) addr(node string) fleet.Addr {
 	for _, m := range g.target.Servers {
 		if m.Node == node {
@@ -191,7 +187,7 @@ func (g *group) addr(node string) fleet.Addr {
 	return fleet.Addr{}
 }
 
-// notPreferred says which sentinel does not know yet that a replica has a priority.
+// notPreferred describes a sentinel that has not seen the replica's priority, or returns "".
 func (f facts) notPreferred(addr fleet.Addr, priority int) string {
 	for _, s := range f.sentinels {
 		if !slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == addr && r.Priority == priority }) {
@@ -201,14 +197,14 @@ func (f facts) notPreferred(addr fleet.Addr, priority int) string {
 	return ""
 }
 
-// facts are one look at a group.
+// facts is the result of one poll.
 type facts struct {
 	servers   []switchover.Server
 	sentinels []switchover.Sentinel
 	masters   int
 }
 
-// missing says what keeps the group from being whole.
+// missing returns why the group is unhealthy, or "".
 func (f facts) missing(master fleet.Member) string {
 	if f.masters != 1 {
 		return fmt.Sprintf("%d servers are master", f.masters)
@@ -226,8 +222,8 @@ func (f facts) missing(master fleet.Member) string {
 	return ""
 }
 
-// unready says what keeps the sentinels from another failover: they ask a new replica
-// for INFO every ten seconds.
+// unready returns why the sentinels cannot fail over yet, or "". They poll a new replica's INFO
+// only every ten seconds.
 func (f facts) unready() string {
 	for _, s := range f.sentinels {
 		n := 0
@@ -243,7 +239,7 @@ func (f facts) unready() string {
 	return ""
 }
 
-// until waits longer than redistest does: Sentinel takes its time to repair.
+// until polls until missing returns "". Sentinel's repairs take longer than redistest waits.
 func until(t *testing.T, limit time.Duration, missing func() string) {
 	t.Helper()
 	for end := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
@@ -265,8 +261,7 @@ func (g *group) password() secret.Password {
 	return p
 }
 
-// options of a planned failover from the master that is; the sentinel beside it is
-// asked.
+// options returns the options to switch over from the current master through its local sentinel.
 func (g *group) options(hook effect.Hook) Options {
 	master, _ := g.look()
 	o := Options{Target: g.target, Password: g.password(), Master: master, Effects: effect.New(hook), Tell: g.t.Logf}
@@ -278,7 +273,7 @@ func (g *group) options(hook effect.Hook) Options {
 	return o
 }
 
-// record has clients write until the test ends, each with a pause between two writes.
+// record starts clients that write until the test ends, pausing between writes.
 func (g *group) record(writers int, pause time.Duration) {
 	g.t.Helper()
 	o := record.Options{Group: "main", Durability: g.target.Durability, Password: password, Servers: map[string]string{}, Writers: writers,
@@ -297,15 +292,15 @@ func (g *group) record(writers int, pause time.Duration) {
 	g.writing(100)
 }
 
-// writing waits until so many more writes are acknowledged.
+// writing waits until n more writes are acknowledged.
 func (g *group) writing(n int) {
 	g.t.Helper()
 	had, _ := g.rec.Acknowledged()
 	redistest.Until(g.t, "writes", func() bool { has, _ := g.rec.Acknowledged(); return has >= had+n })
 }
 
-// judge compares what was acknowledged with what every server kept, by the times at
-// which something was done to the group.
+// judge compares the acknowledged writes with every server's data. It returns one result for the
+// initial period and one for each time in began.
 func (g *group) judge(began ...time.Duration) []history.Found {
 	g.t.Helper()
 	g.whole()
@@ -332,7 +327,7 @@ func (g *group) judge(began ...time.Duration) []history.Found {
 	return out
 }
 
-// signal signals a server, which answers, by its pid.
+// signal sends sig to node's server, which must be responsive to report its PID.
 func (g *group) signal(node string, sig syscall.Signal) {
 	g.t.Helper()
 	pid, err := strconv.Atoi(g.servers[node].Info("process_id"))
@@ -348,5 +343,5 @@ func (g *group) signal(node string, sig syscall.Signal) {
 	}
 }
 
-// thaw has a server that was frozen go on.
+// thaw resumes a frozen server.
 func (g *group) thaw(node string) { _ = syscall.Kill(g.frozen[node], syscall.SIGCONT) }

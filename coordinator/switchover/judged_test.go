@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// judged holds what clients saw of each switch, after the calm before the first one,
-// against the promise, and prints how long they waited.
+// judged logs the write gaps and fails the test if a write was lost or two masters accepted writes.
+// found[0] covers the time before the first switchover.
 func judged(t *testing.T, found []history.Found, outcomes []Outcome) {
 	t.Helper()
 	var gaps, held []time.Duration

@@ -13,8 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestProxiesAreToldFirst: no write is held before the one that answers has let go. One that is silent holds the
-// failover up for a moment only. Where nothing comes of it they are told to go on.
+// TestProxiesAreToldFirst checks that the master is paused only after a responsive proxy stops
+// writing, that a silent proxy delays this only briefly, and that proxies resume if the switchover
+// fails.
 func TestProxiesAreToldFirst(t *testing.T) {
 	t.Parallel()
 	g := newPatientGroup(t)

@@ -12,9 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// TestFrozenReplica: Sentinel could promote a replica that does not answer, and chooses
-// by offsets that it saw up to ten seconds ago. So nobody is asked, and no write is held, until it
-// has counted that one out.
+// TestFrozenReplica checks that writes are not paused until Sentinel marks a frozen replica down.
+// Sentinel chooses by offsets up to ten seconds old, so it could promote that replica.
 func TestFrozenReplica(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -34,7 +33,7 @@ func TestFrozenReplica(t *testing.T) {
 	g.writing(100)
 }
 
-// TestStoppedWhileItWaits: whoever asked for it gives up before any write was held.
+// TestStoppedWhileItWaits checks cancellation before writes are paused.
 func TestStoppedWhileItWaits(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -50,7 +49,7 @@ func TestStoppedWhileItWaits(t *testing.T) {
 	g.goesOn(out)
 }
 
-// unasked is the hook of a planned failover that must ask nobody.
+// unasked is a hook that fails the test if a failover is requested.
 func (g *group) unasked(_ context.Context, l effect.Label, at effect.Point) error {
 	if l == LabelAsk && at == effect.Before {
 		g.t.Error("a sentinel was asked")
@@ -58,7 +57,7 @@ func (g *group) unasked(_ context.Context, l effect.Label, at effect.Point) erro
 	return nil
 }
 
-// TestRefused: what does not let writes be held at all.
+// TestRefused checks the conditions that prevent even the write pause.
 func TestRefused(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -72,15 +71,14 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestHeldUp: whoever is frozen between its last word with the master and the request asks
-// nobody. The master can have crashed and been replaced meanwhile, and the new one would
-// have to give way in its turn, with nobody who holds its writes.
+// TestHeldUp checks that a run that stalls just before the failover request does not send it. The
+// master may have been replaced meanwhile, and its successor's writes are not paused.
 func TestHeldUp(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
 	g.record(1, time.Millisecond)
 	out, err := Run(t.Context(), g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
-		if l == LabelPause && at == effect.After { // also where the answer is what it had to wait for
+		if l == LabelPause && at == effect.After { // time spent waiting for the reply counts too
 			time.Sleep(askIn + 50*time.Millisecond)
 		}
 		return nil
@@ -91,8 +89,8 @@ func TestHeldUp(t *testing.T) {
 	g.goesOn(out)
 }
 
-// TestToldToEnd: a master that is told to end right before the request is left to its agent,
-// which asks for a failover too.
+// TestToldToEnd checks that a master that gets SIGTERM just before the request is left to its
+// agent, which also requests a failover.
 func TestToldToEnd(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -103,9 +101,9 @@ func TestToldToEnd(t *testing.T) {
 			return g.unasked(ctx, l, at)
 		}
 		if pauses++; pauses == 2 {
-			g.signal("n2", syscall.SIGSTOP) // for which it waits
+			g.signal("n2", syscall.SIGSTOP) // the master's shutdown waits for n2
 			g.signal("n1", syscall.SIGTERM)
-			time.Sleep(askIn * 3 / 4) // it looks ten times a second whether it is to end
+			time.Sleep(askIn * 3 / 4) // Redis checks for shutdown ten times a second
 		}
 		return nil
 	}))

@@ -17,9 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// TestPlannedLong switches the master three times, or as often as REDFLEET_ROUNDS
-// says, at each durability, and at the shortest down-after, while clients write as
-// fast as they get answers.
+// TestPlannedLong runs REDFLEET_ROUNDS switchovers (default 3) under full write load, at each
+// durability level and at the shortest down-after.
 func TestPlannedLong(t *testing.T) {
 	rounds := 3
 	if n, err := strconv.Atoi(os.Getenv("REDFLEET_ROUNDS")); err == nil {
@@ -42,8 +41,7 @@ func TestPlannedLong(t *testing.T) {
 	}
 }
 
-// TestLateReplicaLong: a replica that comes into step while the writes are held is waited
-// for.
+// TestLateReplicaLong checks that a replica may catch up during the write pause.
 func TestLateReplicaLong(t *testing.T) {
 	t.Parallel()
 	g := newPatientGroup(t)
@@ -66,9 +64,8 @@ func TestLateReplicaLong(t *testing.T) {
 	judged(t, g.judge(began), []Outcome{out})
 }
 
-// TestHeldUpLong: whoever switches is frozen itself until the pause is over. Before the
-// sentinel is asked nothing is changed; afterwards the switch is ended, and said to
-// have lost what the master took meanwhile.
+// TestHeldUpLong stalls a run until the pause expires. Before the failover request, nothing
+// changes. After it, the switchover completes and reports that writes may be lost.
 func TestHeldUpLong(t *testing.T) {
 	t.Parallel()
 	over := switchover.Pause(downAfter) + 100*time.Millisecond
@@ -108,8 +105,7 @@ func TestHeldUpLong(t *testing.T) {
 	}
 }
 
-// TestBlockedOutputLong: a terminal that takes no output holds up whoever switches, and
-// nobody is asked once the pause is over.
+// TestBlockedOutputLong checks that no failover is requested if blocked output outlasts the pause.
 func TestBlockedOutputLong(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -123,8 +119,8 @@ func TestBlockedOutputLong(t *testing.T) {
 	g.goesOn(out)
 }
 
-// TestFrozenBetweenLooksLong: whoever switches is frozen between two looks for so long
-// that Sentinel has made the old master a replica, and all looks well.
+// TestFrozenBetweenLooksLong checks that an expired pause is reported even if Sentinel demoted the
+// old master during the stall, so that the group looks healthy.
 func TestFrozenBetweenLooksLong(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -155,8 +151,8 @@ func TestFrozenBetweenLooksLong(t *testing.T) {
 	}
 }
 
-// TestFrozenOldMasterLong: one that stays silent until long after its pause may take the
-// writes that it holds, and the run says so. It ends in the time given.
+// TestFrozenOldMasterLong checks that the run ends in time and reports possible loss if the old
+// master stays frozen long past its pause.
 func TestFrozenOldMasterLong(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -181,11 +177,10 @@ func TestFrozenOldMasterLong(t *testing.T) {
 	}
 }
 
-// TestChosenFreezesLong: the replica that Sentinel chose freezes while it is told to take
-// over. The writes are held on past the pause, since it takes over as soon as it can. It
-// is back within down-after: later other sentinels, whose PUBLISH to the master the pause
-// holds up with all that they send on that link, can count the master as down and promote
-// the other replica, unless they have made that link anew (docs/operations/guarantees.md).
+// TestChosenFreezesLong checks that the pause is extended if the chosen replica freezes during
+// promotion, because it takes over as soon as it resumes. The freeze ends within down-after. The
+// pause blocks the sentinels' links to the master at their next PUBLISH, so unless they reconnect
+// they could later mark it down and promote the other replica (docs/operations/guarantees.md).
 func TestChosenFreezesLong(t *testing.T) {
 	t.Parallel()
 	g := newPatientGroup(t)
@@ -206,8 +201,7 @@ func TestChosenFreezesLong(t *testing.T) {
 	judged(t, g.judge(began), []Outcome{out})
 }
 
-// TestStoppedBeforeLong: where it is told to stop before the sentinel was asked, nothing
-// was changed.
+// TestStoppedBeforeLong checks that cancellation before the failover request changes nothing.
 func TestStoppedBeforeLong(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)

@@ -5,17 +5,14 @@ import (
 	"time"
 )
 
-// TestPlanned: clients write through the sentinels while the
-// master is switched; no acknowledged write is lost, and never do two servers take
-// writes (hazard S13). TestPlannedLong does it many times at each
-// durability, with clients that do not pause.
+// TestPlanned checks that a switchover loses no acknowledged write and that two servers never
+// accept writes at the same time (hazard S13).
 func TestPlanned(t *testing.T) {
 	t.Parallel()
 	planned(t, newPatientGroup(t), 1, time.Millisecond)
 }
 
-// planned switches the master of a group so many times, while each of its clients
-// pauses between two writes.
+// planned runs the given number of switchovers while clients write, pausing between writes.
 func planned(t *testing.T, g *group, rounds int, pause time.Duration) {
 	t.Helper()
 	g.record(4, pause)
@@ -39,7 +36,7 @@ func planned(t *testing.T, g *group, rounds int, pause time.Duration) {
 	judged(t, g.judge(began...), outcomes)
 }
 
-// goesOn: the master is who it was, it takes writes, and none was lost.
+// goesOn checks that the master is unchanged, accepts writes and has lost none.
 func (g *group) goesOn(out Outcome) {
 	g.t.Helper()
 	g.writing(100)

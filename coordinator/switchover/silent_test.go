@@ -16,9 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/switchover"
 )
 
-// TestOldMasterStalls: the old master lives, and is silent while another one is promoted
-// and named. Its writes are not let go on before it is a replica: none of those that
-// it holds is acknowledged and lost (hazard S13).
+// TestOldMasterStalls checks that a master that freezes during the promotion is demoted before it
+// is unpaused, so no blocked write is acknowledged and then lost (hazard S13).
 func TestOldMasterStalls(t *testing.T) {
 	t.Parallel()
 	g := newPatientGroup(t)
@@ -29,7 +28,7 @@ func TestOldMasterStalls(t *testing.T) {
 		switch {
 		case l == LabelAsk && at == effect.After:
 			g.signal(master.Node, syscall.SIGSTOP)
-		case l == LabelDemote || l == LabelUnpause: // most sentinels name another one
+		case l == LabelDemote || l == LabelUnpause: // most sentinels name the new master
 			g.thaw(master.Node)
 		}
 		return nil
@@ -40,8 +39,7 @@ func TestOldMasterStalls(t *testing.T) {
 	judged(t, g.judge(began), []Outcome{out})
 }
 
-// TestOldMasterDies: nothing is left to be done for one whose process has ended, and
-// nothing that it held was acknowledged.
+// TestOldMasterDies checks that a switchover completes without loss if the paused master exits.
 func TestOldMasterDies(t *testing.T) {
 	t.Parallel()
 	g := newPatientGroup(t)
@@ -62,8 +60,8 @@ func TestOldMasterDies(t *testing.T) {
 	judged(t, g.judge(began), []Outcome{out})
 }
 
-// TestClocks: a machine that was suspended sees it by the clock on the wall alone; one
-// whose wall clock was set back, by the other.
+// TestClocks checks that deadlines use both clocks. Only the wall clock advances during a suspend,
+// and only the monotonic clock cannot be set back.
 func TestClocks(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -75,8 +73,8 @@ func TestClocks(t *testing.T) {
 	}
 }
 
-// TestHeldOnFirst: the asked sentinel freezes right after a look that showed the promotion.
-// The writes are held on before it is asked for its vote, which takes as long as a look.
+// TestHeldOnFirst checks that the pause is extended before the sentinel is queried for its vote. If
+// the sentinel froze after the promotion, that query takes a full poll timeout.
 func TestHeldOnFirst(t *testing.T) {
 	t.Parallel()
 	frozen, err := net.Listen("tcp", host+":0")

@@ -97,7 +97,7 @@ func play(t *testing.T, start func() fleet.World, scenes []scene) {
 
 func watched() fleet.World { return at.Healthy(fleet.Sentinel, 3) }
 
-// backedUp gives the group a store, whose last proven backup has an age.
+// backedUp adds a backup store whose last verified backup has the given age.
 func backedUp(every, age time.Duration, failure string) edit {
 	return func(w fleet.World) {
 		g := w.Groups[at.Group]
