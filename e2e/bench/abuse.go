@@ -11,7 +11,7 @@ import (
 
 const largeKey, largeSize = "bench:large", 1 << 20
 
-// misuse is a client that has logged in, sends first, then more for as long as that is taken, and reads nothing.
+// misuse is an authenticated client that sends first, then repeats more, and never reads.
 type misuse struct {
 	name        string
 	first, more []byte
@@ -27,7 +27,7 @@ func misuses() []misuse {
 	}
 }
 
-// abuse has a new server and a new proxy for each misuse, so that the most memory which they ever had is its doing.
+// abuse runs each misuse against a new server and proxy, so their peak memory is attributable.
 func (b speedBench) abuse(ctx context.Context, m *machine) error {
 	for _, use := range misuses() {
 		err := m.withStand(ctx, func(s *stand) error {
@@ -40,7 +40,7 @@ func (b speedBench) abuse(ctx context.Context, m *machine) error {
 	return nil
 }
 
-// beside measures a client that asks for one small value after the other: alone, then beside the misuse.
+// beside measures a client's sequential small GETs, first alone and then alongside the misuse.
 func (b speedBench) beside(ctx context.Context, s *stand, proxy *endpoint, use misuse) error {
 	c := speedCase{pipeline: 1, conns: 1, size: 64, op: "get"}
 	for key, value := range map[string]string{c.key(): c.value(), largeKey: strings.Repeat("v", largeSize)} {
@@ -62,7 +62,7 @@ func (b speedBench) beside(ctx context.Context, s *stand, proxy *endpoint, use m
 		var sent atomic.Int64
 		var closed atomic.Bool
 		go func() {
-			time.Sleep(b.window / 10) // the other one is under way
+			time.Sleep(b.window / 10) // let the measured client start
 			for text := use.first; len(text) > 0 && !closed.Load(); text = use.more {
 				n, err := conn.Write(text)
 				sent.Add(int64(n))

@@ -25,19 +25,20 @@ import (
 )
 
 const (
-	// backupValue is the size of a value. It is random hex digits, which shrink to a half.
+	// backupValue is the value size in bytes. Values are random hex, which compresses to half.
 	backupValue   = 1000
 	backupClients = 8
 	// backupRest is how long the clients are timed alone, before and after each backup.
 	backupRest = 15 * time.Second
 )
 
-// backupBench is a group of three that holds gb of values, and clients that send GET and SET in turn, at each of loads a second.
+// backupBench backs up a three-node group holding gb gigabytes, while clients alternate GET and SET
+// at each rate in loads (commands per second).
 type backupBench struct {
 	gb     float64
 	rounds int
 	loads  []int
-	// shared: all runs on all cores. Else the replicas and the backup have theirs.
+	// Unless shared is set, the replicas and the backup are pinned to theirs.
 	shared bool
 	theirs unix.CPUSet
 
@@ -91,7 +92,7 @@ func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary
 
 func (b *backupBench) keys() int { return int(b.gb * 1e9 / backupValue) }
 
-// connect also has the servers keep nothing on disk: they would fork for that by themselves.
+// connect connects to the group and disables persistence, which would cause unrelated forks.
 func (b *backupBench) connect(ctx context.Context) (err error) {
 	if b.password, err = b.lab.password(ctx); err != nil {
 		return err
@@ -114,7 +115,7 @@ func (b *backupBench) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// part gives master and clients one half of the cores, as if they had a machine on which no backup runs.
+// part reserves half of the cores for the master and clients, as if they had their own host.
 func (b *backupBench) part(ctx context.Context) error {
 	if b.shared {
 		return unix.SchedGetaffinity(0, &b.theirs)
@@ -155,7 +156,7 @@ func (b *backupBench) fill(ctx context.Context) error {
 		if pipe.Len() < 5000 && key < b.keys()-1 {
 			continue
 		}
-		pipe.Do(ctx, "WAIT", len(b.shard.Replicas), 30_000) // else one could fall behind, and be synced anew
+		pipe.Do(ctx, "WAIT", len(b.shard.Replicas), 30_000) // a lagging replica could need a full sync
 		if _, err := pipe.Exec(ctx); err != nil {
 			return err
 		}
@@ -163,8 +164,8 @@ func (b *backupBench) fill(ctx context.Context) error {
 	return nil
 }
 
-// under gives how long f took, and how long each command took meanwhile. One counts from when it was due, where
-// that is before the last one was answered: one that is held up holds up those behind it.
+// under runs f under load and returns its duration and each command's latency. A command delayed by
+// its predecessor is timed from when it was due.
 func (b *backupBench) under(ctx context.Context, load int, f func() error) (took time.Duration, all []time.Duration, err error) {
 	clients, done := errgroup.Group{}, make(chan struct{})
 	times := make([][]time.Duration, backupClients)
@@ -235,7 +236,8 @@ func (b *backupBench) measure(ctx context.Context, load int) error {
 		}
 		return nil
 	}
-	// The commands of all rests count as one heap: in the median of short ones the machine's own pauses would be missing.
+	// Pool the latencies of all idle periods. A median over short periods would hide the host's own
+	// pauses.
 	took, commands := map[string][]time.Duration{}, map[string][]time.Duration{}
 	for range b.rounds {
 		for _, step := range []struct {

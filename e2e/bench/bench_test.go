@@ -32,8 +32,7 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-// TestCounterKnowsWhoAsks: requests count for the process that makes them, and
-// only within the window.
+// TestCounterKnowsWhoAsks checks that requests are counted per process, and only within the window.
 func TestCounterKnowsWhoAsks(t *testing.T) {
 	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer target.Close()
@@ -80,8 +79,8 @@ func TestUsageOfThisProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// By the process's own clock: on a busy machine 100 ms may go by without any work, and
-	// usageOf counts in hundredths of a second.
+	// Spin by CPU time: a busy host may not schedule this process for 100 ms, and usageOf counts in
+	// 10 ms ticks.
 	began := worked(t)
 	for worked(t)-began < 100*time.Millisecond {
 		_ = median([]time.Duration{1, 2, 3})
@@ -98,7 +97,7 @@ func TestUsageOfThisProcess(t *testing.T) {
 	}
 }
 
-// worked is how much processor time this process has had.
+// worked returns the CPU time of this process.
 func worked(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
@@ -108,8 +107,8 @@ func worked(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// TestWhatIsLeftIsEnded: a process that belongs to our folder is ended, by its
-// working directory or by an argument, and no other.
+// TestWhatIsLeftIsEnded checks that only processes with a working directory or argument under the
+// directory are killed.
 func TestWhatIsLeftIsEnded(t *testing.T) {
 	ours, other := t.TempDir(), t.TempDir()
 	start := func(dir string, args ...string) chan error {
@@ -150,7 +149,7 @@ func TestWhatIsLeftIsEnded(t *testing.T) {
 	}
 }
 
-// TestGoals: which results fail `make bench-clients`.
+// TestGoals checks which results fail `make bench-clients`.
 func TestGoals(t *testing.T) {
 	quick, slow, told := saw{gap: 400 * time.Millisecond}, saw{gap: 600 * time.Millisecond}, saw{errors: []string{"a", "b"}}
 	for _, c := range []struct {

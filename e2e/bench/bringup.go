@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// benchBringup measures each size in rounds, redfleet and both ways by hand in
-// turn, so that whatever the machine does meanwhile meets all of them.
+// benchBringup times the bring-up of each size. It alternates between redfleet and the two manual
+// methods, so background load affects all of them.
 func benchBringup(ctx context.Context, m *machine, sizes []int, rounds, plainRounds int) error {
 	for _, nodes := range sizes {
 		var ours, plain, seeded []time.Duration

@@ -21,8 +21,7 @@ type byHand struct {
 	dir string
 }
 
-// byHandUp runs bringup.sh and gives the seconds that it took by its own clock,
-// from the first process on.
+// byHandUp runs bringup.sh and returns the time that it reports, counted from its first process.
 func (m *machine) byHandUp(ctx context.Context, nodes int, kind string) (*byHand, time.Duration, error) {
 	b := &byHand{m: m, dir: filepath.Join(m.temp, "byhand")}
 	out, err := command(ctx, filepath.Join(m.scripts, "bringup.sh"), b.dir, strconv.Itoa(nodes), kind)
@@ -35,7 +34,7 @@ func (m *machine) byHandUp(ctx context.Context, nodes int, kind string) (*byHand
 
 func (b *byHand) down() error {
 	if _, err := os.Stat(filepath.Join(b.dir, "nodes")); err != nil {
-		return nil // never got so far
+		return nil // nothing was started
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupLimit)
 	defer cancel()
@@ -48,7 +47,7 @@ func (b *byHand) start(ctx context.Context, node int) error {
 	return err
 }
 
-// pids are the server and the sentinel of a node.
+// pids returns the PIDs of a node's server and sentinel.
 func (b *byHand) pids(node int) ([]int, error) {
 	var pids []int
 	for _, name := range []string{"redis", "sentinel"} {

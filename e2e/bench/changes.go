@@ -14,15 +14,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// change is one way in which the master moves, or takes no writes for a while.
+// change is an event that moves the master or interrupts its writes.
 type change struct {
 	name string
-	// do returns once it has begun, undo ends what does not pass by itself.
+	// do starts the event, and undo ends it if it does not end automatically.
 	do   func(ctx context.Context, l *lab, g *group, master int) error
 	undo func(l *lab, master int) error
-	// stays: no other server becomes the master.
+	// stays is set if the master does not move.
 	stays bool
-	// hangs is a client that goes on only after undo, and is left out of the result.
+	// hangs names a client that resumes only after undo and is omitted from the results.
 	hangs string
 }
 
@@ -50,12 +50,11 @@ func changes() []change {
 		{name: "sentinel-failover", do: func(ctx context.Context, _ *lab, g *group, _ int) error {
 			return g.sentinels[0].Failover(ctx, g.master)
 		}},
-		// A group with durability "bounded" or "acknowledged" does so while no replica follows.
+		// A "bounded" or "acknowledged" group refuses writes while it has no replica.
 		{name: "refusal", stays: true, do: refuseWrites},
-		// Server, sentinel and agent of the node answer nobody any more, and nobody can connect
-		// to them, as when its machine loses its power: no connection breaks. But its kernel does
-		// answer on those that there are, and so rueidis waits: it leaves a sentinel only when TCP
-		// gives the connection up.
+		// Simulate a power failure: the node stops responding and accepting connections, but none
+		// is reset. The kernel still acknowledges packets, so rueidis hangs: it leaves a sentinel
+		// only when TCP times out.
 		{name: "silence", do: func(ctx context.Context, l *lab, g *group, master int) error {
 			if err := node(syscall.SIGSTOP)(l, master); err != nil {
 				return err
@@ -76,7 +75,7 @@ func (l *lab) signalServer(node int, sig syscall.Signal) error {
 	return syscall.Kill(pid, sig)
 }
 
-// refuseWrites has the master answer NOREPLICAS for a second.
+// refuseWrites makes the master reply NOREPLICAS for a second.
 func refuseWrites(ctx context.Context, l *lab, g *group, master int) error {
 	password, err := l.password(ctx)
 	if err != nil {
@@ -96,8 +95,7 @@ func refuseWrites(ctx context.Context, l *lab, g *group, master int) error {
 	return client.ConfigSet(ctx, least, before[least]).Err()
 }
 
-// deafNode are connections that fill the queues of listeners which accept none, so that the
-// kernel leaves each further one without an answer.
+// deafNode fills the accept queues of frozen listeners, so the kernel ignores new connections.
 type deafNode struct{ held []net.Conn }
 
 func (d *deafNode) make(ctx context.Context, addrs ...fleet.Addr) error {

@@ -17,11 +17,9 @@ import (
 	"github.com/redfleet/redfleet/e2e/clients"
 )
 
-// writePause is between two writes of a client.
 const writePause = 10 * time.Millisecond
 
-// application is a program with one of the clients of docs/guides/clients.md, which writes all
-// the time and is never started anew.
+// application writes continuously with a client from docs/guides/clients.md. It is never restarted.
 type application struct {
 	client string
 	writer *clients.Writer
@@ -49,7 +47,7 @@ func (s saw) String() string {
 	return text
 }
 
-// write writes one number after the other until ctx ends.
+// write appends consecutive numbers until ctx is done.
 func (a *application) write(ctx context.Context) error {
 	for n := 0; ctx.Err() == nil; n++ {
 		a.mu.Lock()
@@ -63,7 +61,7 @@ func (a *application) write(ctx context.Context) error {
 			a.seen.errors, a.seen.failed = append(a.seen.errors, err.Error()), append(a.seen.failed, n)
 			a.mu.Unlock()
 		case ctx.Err() != nil:
-			return nil // it was ended
+			return nil
 		case err != nil:
 			return fmt.Errorf("%s: %w", a.client, err)
 		default:
@@ -78,7 +76,7 @@ func (a *application) acknowledged(key string, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	if !a.last.IsZero() { // the first one connects
+	if !a.last.IsZero() { // the first write includes connecting
 		a.seen.gap = max(a.seen.gap, now.Sub(a.last))
 	}
 	a.last, a.seen.acks = now, append(a.seen.acks, now)
@@ -87,7 +85,7 @@ func (a *application) acknowledged(key string, n int) {
 	}
 }
 
-// take gives what was seen since the last time.
+// take returns and resets the observations.
 func (a *application) take() saw {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -96,7 +94,7 @@ func (a *application) take() saw {
 	return seen
 }
 
-// begin has it write to another list from now on, and gives the one before.
+// begin switches to a new list and returns the previous key and its acknowledged writes.
 func (a *application) begin(key string) (before string, acked []int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -105,12 +103,11 @@ func (a *application) begin(key string) (before string, acked []int) {
 	return before, acked
 }
 
-// clientsBench moves the master again and again under applications that write all the
-// time, set as docs/guides/clients.md says.
+// clientsBench repeatedly moves the master while applications write, configured as in
+// docs/guides/clients.md.
 type clientsBench struct {
 	rounds int
-	// only are the changes, with the clients; lists with commas, of which an empty one
-	// names all.
+	// only and with are comma-separated lists of changes and clients. Empty means all.
 	only, with string
 	lab        []string // more flags of `redfleet lab up`
 	tell       func(result)
@@ -154,18 +151,17 @@ func (b clientsBench) run(ctx context.Context, m *machine) (err error) {
 	})
 }
 
-// among tells whether a list with commas names it; an empty one names all.
+// among reports whether a comma-separated list is empty or contains name.
 func among(list, name string) bool {
 	return list == "" || slices.Contains(strings.Split(list, ","), name)
 }
 
-// program is that of one client.
 type program struct {
 	client string
 	*clients.Program
 }
 
-// buildPrograms builds those of the clients that are among with.
+// buildPrograms builds the programs of the clients listed in with.
 func buildPrograms(names []string, with string, build func(name string) (*clients.Program, error)) ([]program, error) {
 	var programs []program
 	for _, name := range names {
@@ -182,7 +178,7 @@ func buildPrograms(names []string, with string, build func(name string) (*client
 	return programs, nil
 }
 
-// withApplications starts them, and ends them after f.
+// withApplications runs the programs for the duration of f.
 func withApplications(ctx context.Context, programs []program, f func(context.Context, []*application) error) error {
 	writing, stop := context.WithCancel(ctx)
 	all, writing := errgroup.WithContext(writing)
@@ -224,13 +220,13 @@ func (r result) String() string {
 		r.change, r.client, len(r.seen), errs, most, median(gaps).Milliseconds(), slices.Max(gaps).Milliseconds(), r.acked, r.lost)
 }
 
-// goals are the median times without a write that a change may cost an application. A server that
-// is given SHUTDOWN looks only ten times a second whether its replicas have all of its data.
+// goals returns the maximum median write gap for each change. After SHUTDOWN, a server checks only
+// ten times a second whether its replicas have caught up.
 func goals() map[string]time.Duration {
 	return map[string]time.Duration{"planned": 500 * time.Millisecond, "crash": 500 * time.Millisecond, "shutdown": 600 * time.Millisecond}
 }
 
-// misses says which goal the result misses; empty for none.
+// misses describes a target that r misses, or returns "".
 func (r result) misses() string {
 	errs := 0
 	var gaps []time.Duration
@@ -282,7 +278,7 @@ func (c change) rounds(ctx context.Context, l *lab, g *group, apps []*applicatio
 	return results, nil
 }
 
-// round is over when every application has written for a second after the change.
+// round applies the change once and waits until every application has written for a second.
 func (c change) round(ctx context.Context, l *lab, g *group, apps []*application) error {
 	master, err := g.awaitWhole(ctx)
 	if err != nil {
@@ -320,7 +316,7 @@ func writeOn(ctx context.Context, apps []*application) error {
 	return writeFor(ctx, apps, time.Second)
 }
 
-// writeFor is writeOn for another time.
+// writeFor is like writeOn with a delay of d.
 func writeFor(ctx context.Context, apps []*application, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -338,10 +334,10 @@ func writeFor(ctx context.Context, apps []*application, d time.Duration) error {
 	})
 }
 
-// tally says how often a list has each number.
+// tally counts the occurrences of each number in a list.
 type tally map[string]int
 
-// takeList reads a list at the master, and removes it.
+// takeList reads and deletes a list on the master.
 func takeList(ctx context.Context, master, password, key string) (tally, error) {
 	client := goredis.NewClient(&goredis.Options{Addr: master, Password: password})
 	defer func() { _ = client.Close() }()
@@ -356,7 +352,7 @@ func takeList(ctx context.Context, master, password, key string) (tally, error) 
 	return has, client.Del(ctx, key).Err()
 }
 
-// lacks counts those of the numbers that are not there.
+// lacks counts the numbers missing from t.
 func (t tally) lacks(numbers []int) (count int) {
 	for _, n := range numbers {
 		if t[strconv.Itoa(n)] == 0 {

@@ -10,10 +10,9 @@ import (
 	"github.com/redfleet/redfleet/e2e/clients"
 )
 
-// TestSnippetsOutlastFailoversLong: a program with each snippet of docs/guides/clients.md goes on
-// writing to the new master after a planned failover, a crash, a second in which the master
-// refuses writes, and a machine's silence that Sentinel needs 14 s to take for its end. None is started anew, and none sees more than
-// one error.
+// TestSnippetsOutlastFailoversLong checks that each snippet in docs/guides/clients.md keeps
+// writing, with no restart and at most one error, through a switchover, a crash, a second of
+// refused writes, and a silent node with a down-after of 14 s.
 func TestSnippetsOutlastFailoversLong(t *testing.T) {
 	seen := map[string][]string{}
 	b := clientsBench{rounds: 1, only: "planned,crash,refusal,silence", lab: []string{"--down-after", "14s"}, tell: func(r result) {

@@ -24,10 +24,11 @@ const (
 	clusterLimit = 5 * time.Minute
 )
 
-// clusterTimes are those of one side in one round.
+// clusterTimes holds one tool's results for one round.
 type clusterTimes struct{ create, reshard, p99 time.Duration }
 
-// benchCluster makes a cluster and moves slots, by redfleet and by redis-cli in turn, with the same redis.conf and the same keys.
+// benchCluster times cluster creation and resharding with redfleet and redis-cli, using the same
+// redis.conf and keys.
 func benchCluster(ctx context.Context, m *machine, rounds int) error {
 	var create, reshard, p99 [2][]time.Duration
 	for round := range rounds {
@@ -52,10 +53,10 @@ func benchCluster(ctx context.Context, m *machine, rounds int) error {
 	return nil
 }
 
-// benchedCluster is on the lab's addresses, whoever made it.
+// benchedCluster is a cluster on the lab's addresses, created by either tool.
 type benchedCluster struct {
 	m *machine
-	// confs are the files that redfleet wrote, password the one in them.
+	// confs are the files that redfleet wrote, and password is their password.
 	confs    []string
 	password string
 }
@@ -64,7 +65,7 @@ func (c *benchedCluster) addr(node int) fleet.Addr {
 	return fleet.Addr{Host: fleet.Host(c.m.host(node)), Port: clusterPort}
 }
 
-// byRedfleet counts from the start of `lab up`, before any of its processes, and of `cluster move`.
+// byRedfleet times `lab up`, including process startup, and `cluster move`.
 func (c *benchedCluster) byRedfleet(ctx context.Context) (t clusterTimes, err error) {
 	l := &lab{m: c.m, dir: filepath.Join(c.m.temp, "lab"), nodes: clusterNodes}
 	defer func() { err = errors.Join(err, l.down()) }()
@@ -105,7 +106,7 @@ func (c *benchedCluster) readConfs(dir string) error {
 	return nil
 }
 
-// byRedisCLI counts from the start of the first server, and of `redis-cli --cluster reshard`.
+// byRedisCLI times creation from the first server's start, and `redis-cli --cluster reshard`.
 func (c *benchedCluster) byRedisCLI(ctx context.Context) (t clusterTimes, err error) {
 	dir := filepath.Join(c.m.temp, "by-hand")
 	var servers []*daemon
@@ -160,7 +161,7 @@ func (c *benchedCluster) cli(ctx context.Context, args ...string) error {
 	return err
 }
 
-// timed runs a command to its end, and gives the time until what it is for was seen.
+// timed runs do to completion and returns the time until seen, run concurrently, returned.
 func timed(ctx context.Context, do, seen func(context.Context) error) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -177,11 +178,11 @@ func timed(ctx context.Context, do, seen func(context.Context) error) (time.Dura
 	return took, errors.Join(<-done, err)
 }
 
-// agreeEvery is how often the nodes are asked, on either side.
+// agreeEvery is the polling interval for both tools.
 const agreeEvery = 10 * time.Millisecond
 
-// agreed waits until all nodes serve, know the same owners and three replicas, have no slot open, and each replica has its link.
-// With an id, that master owns the slots that move.
+// agreed waits until all nodes serve, agree on the slot map and three connected replicas, and have
+// no open slot. If owner is set, that master must own the moved slots.
 func (c *benchedCluster) agreed(ctx context.Context, owner string) (first nodesconf.View, err error) {
 	var servers []*redis.Server
 	for node := 1; node <= clusterNodes; node++ {

@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// consulAgent is a real Consul of our own, alone on loopback.
+// consulAgent is a private single-node Consul on loopback.
 type consulAgent struct {
 	addr string // of its HTTP API
 	*daemon
-	// begin starts its process.
+	// begin starts the process.
 	begin func() (*daemon, error)
 }
 
-// startConsul takes the binary that .ci/consul finds or builds, and returns once
-// Consul takes writes. Without a folder for its data it keeps none over a restart.
+// startConsul starts the binary from .ci/consul and waits until it accepts writes. If data is
+// empty, nothing survives a restart.
 func startConsul(ctx context.Context, dir, data string) (*consulAgent, error) {
 	out, err := command(ctx, ".ci/consul")
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *consulAgent) request(ctx context.Context, method, path string) error {
 	return nil
 }
 
-// freePorts asks the kernel for TCP ports that nobody uses.
+// freePorts returns n unused TCP ports.
 func freePorts(n int) ([]int, error) {
 	var ports []int
 	for range n {
@@ -114,8 +114,7 @@ func freePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// poll asks until f has no error or the context ends, whose error then says what
-// was waited for and what stood in the way.
+// poll calls f until it succeeds or ctx is done. The error includes what and f's last error.
 func poll(ctx context.Context, every time.Duration, what string, f func() error) error {
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// halves parts the cores that this process may use, to stand for two machines.
+// halves splits the available cores in two, to simulate two hosts.
 func halves() (first, second unix.CPUSet, err error) {
 	var all unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &all); err != nil {
@@ -31,7 +31,7 @@ func halves() (first, second unix.CPUSet, err error) {
 	return first, second, nil
 }
 
-// keepOn keeps a process on some cores, with the threads and children that it makes from now on.
+// keepOn pins a process, including its future threads and children, to cores.
 func keepOn(cores unix.CPUSet, pid int) error {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	for _, thread := range threads {
@@ -43,7 +43,7 @@ func keepOn(cores unix.CPUSet, pid int) error {
 	return err
 }
 
-// startingOn has the programs that f starts run on some cores.
+// startingOn calls f so that the processes it starts are pinned to cores.
 func startingOn(cores unix.CPUSet, f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -17,24 +17,22 @@ import (
 	"time"
 )
 
-// tableReads is how often the kernel's table of connections is read to find one:
-// it is not written in one piece, so an entry can be passed over while others
-// come and go.
+// tableReads limits the attempts to find a socket in /proc/net/tcp. Reads are not atomic, so they
+// can miss an entry.
 const tableReads = 20
 
-// counter is a reverse proxy before Consul's HTTP API that counts requests by the
-// process that made them: by the owner of the connection's other end, so that
-// nothing has to be said by redfleet itself.
+// counter is a reverse proxy that counts Consul requests per process. It looks up the owner of each
+// client socket, so redfleet needs no instrumentation.
 type counter struct {
 	addr   string
 	server *http.Server
 
 	mu sync.Mutex
-	// owners is nil while nothing is counted; else the process of each connection.
+	// owners maps connections to PIDs. It is nil while not counting.
 	owners map[string]int
 	counts map[int]int
 	pids   []int
-	// lost is why a request could not be counted: the count is worth nothing then.
+	// lost records why a request was not attributed, which invalidates the counts.
 	lost error
 }
 
@@ -56,19 +54,18 @@ func startCounter(target string) (*counter, error) {
 	return c, nil
 }
 
-// proxyTo passes requests on to Consul's HTTP API.
 func proxyTo(target string, transport http.RoundTripper) *httputil.ReverseProxy {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: target})
 	proxy.Transport = transport
 	proxy.FlushInterval = -1 // blocking queries
-	// A client that goes away leaves its blocking query behind; that is no news.
+	// Do not log blocking queries that a client abandoned.
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	return proxy
 }
 
 func (c *counter) close() error { return c.server.Close() }
 
-// countUntil counts the requests that these processes begin before the end.
+// countUntil counts the requests per PID until end is closed. Other processes count under 0.
 func (c *counter) countUntil(ctx context.Context, end <-chan struct{}, pids []int) (map[int]int, error) {
 	c.mu.Lock()
 	c.owners, c.counts, c.pids, c.lost = map[string]int{}, map[int]int{}, pids, nil
@@ -106,8 +103,7 @@ func (c *counter) count(remote string) {
 	c.counts[pid]++
 }
 
-// connectionOwner finds which of the processes has the connection whose local end
-// this is (proc(5), /proc/net/tcp and /proc/<pid>/fd); 0 when none of them has.
+// connectionOwner returns which of pids owns the socket with the given local address, or 0.
 func connectionOwner(local string, pids []int) (int, error) {
 	inode, err := socketInode(local)
 	if err != nil {
@@ -134,7 +130,7 @@ func socketInode(local string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// The kernel writes the four bytes as one number of the machine's own order.
+	// The kernel prints the address as one number in host byte order.
 	b := addr.Addr().As4()
 	want := fmt.Sprintf("%02X%02X%02X%02X:%04X", b[3], b[2], b[1], b[0], addr.Port())
 	for range tableReads {
@@ -143,7 +139,7 @@ func socketInode(local string) (string, error) {
 			return "", err
 		}
 		for line := range strings.SplitSeq(string(table), "\n") {
-			// An inode of 0 has no owner (any more).
+			// Inode 0 means that the socket has no owner.
 			if fields := strings.Fields(line); len(fields) > 9 && fields[1] == want && fields[9] != "0" {
 				return fields[9], nil
 			}

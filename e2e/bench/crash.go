@@ -14,42 +14,37 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// What the figures are held to: the median of redfleet's gaps by the median of plain
-// Sentinel's.
+// Limits on the ratio of redfleet's median write gap to plain Sentinel's.
 const (
 	mostEvidence = 0.15
 	mostRestart  = 1.05
 )
 
-// stuckGroup is a second group of the lab, with on_crash = "restart"; its ports lie
-// above those of the first one.
+// stuckGroup is a second group with on_crash = "restart", and stuckAbove is its port offset.
 const (
 	stuckGroup = "stuck"
 	stuckAbove = 100
 )
 
-// crashSide is a group whose master's process is killed again and again.
+// crashSide is a group whose master is killed repeatedly.
 type crashSide struct {
 	name  string
 	group *group
-	// pid is the server's process on a node.
+	// pid returns the PID of a node's server.
 	pid func(node int) (int, error)
-	// spoil makes a start of the server on the node fail, mend undoes it; nil for a
-	// side whose server nobody starts.
+	// These make a node's server fail to start, and undo that. Both may be nil.
 	spoil, mend func(node int) error
-	// back starts the server of the node again; nil where somebody else does.
+	// back restarts a node's server. It is nil if an agent does that.
 	back func(ctx context.Context, node, master int) error
-	// tag tells whether Consul leads to a master on another node than this one; nil
-	// for a group that is in no Consul.
+	// tag reports whether Consul names a master other than dead. It is nil without Consul.
 	tag func(ctx context.Context, dead int) (bool, error)
 
 	gaps, tags, named []time.Duration
 	acked, lost       int
 }
 
-// benchCrash kills the process of each group's master and measures with the same
-// code until another server takes a write. The three groups stand side by side and
-// go through their rounds at the same time.
+// benchCrash kills the masters of three groups concurrently and measures the time until another
+// server accepts a write.
 func benchCrash(ctx context.Context, m *machine, rounds int) (err error) {
 	l, _, err := m.labUp(ctx, failoverNodes, m.consul.addr)
 	defer func() { err = errors.Join(err, l.down()) }()
@@ -90,7 +85,7 @@ func benchCrash(ctx context.Context, m *machine, rounds int) (err error) {
 	return report(ctx, evident, stuck, plain)
 }
 
-// report prints the figures and holds them to their bounds.
+// report prints the results and checks their limits.
 func report(ctx context.Context, evident, stuck, plain *crashSide) error {
 	downAfter, err := plain.group.downAfter(ctx)
 	if err != nil {
@@ -167,8 +162,8 @@ func (s *crashSide) round(ctx context.Context, round int) error {
 	return s.afterwards(ctx, dead, w)
 }
 
-// measure takes the times until another server takes a write, until a sentinel names
-// it, and until Consul leads to it.
+// measure records the times until another server accepts a write, and until a sentinel and Consul
+// name it.
 func (s *crashSide) measure(ctx context.Context, dead int, began time.Time) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.Go(func() error {
@@ -211,7 +206,7 @@ func (s *crashSide) afterwards(ctx context.Context, dead int, w *writer) error {
 	return err
 }
 
-// tellWhy shows why agents asked nobody, where they did not.
+// tellWhy prints the agents' reasons for not requesting a failover.
 func (l *lab) tellWhy() {
 	paths, _ := filepath.Glob(filepath.Join(l.dir, "n*", "log", "agent.log"))
 	for _, path := range paths {
@@ -224,7 +219,6 @@ func (l *lab) tellWhy() {
 	}
 }
 
-// crashSide is one of the lab's groups.
 func (l *lab) crashSide(ctx context.Context, name string, above int) (*crashSide, error) {
 	password, err := l.passwordOf(ctx, name)
 	if err != nil {
@@ -239,12 +233,12 @@ func (l *lab) crashSide(ctx context.Context, name string, above int) (*crashSide
 	return s, nil
 }
 
-// conf is the redis.conf of a group's server on a node.
+// conf returns the path of a server's redis.conf.
 func (l *lab) conf(group string, node, above int) string {
 	return filepath.Join(l.dir, nodeName(node), "data", fmt.Sprintf("redis-%s-%d", group, 6379+above), "redis.conf")
 }
 
-// spoiled is a line with which no server starts.
+// spoiled is an invalid directive.
 const spoiled = "no-such-directive-of-the-bench yes\n"
 
 func (l *lab) spoil(node int) error {
@@ -301,7 +295,7 @@ port = %d
 	return poll(ctx, 200*time.Millisecond, "both groups are verified", func() error { return l.verified(ctx) })
 }
 
-// crashSide is the group by hand: plain Sentinel, and nobody starts a dead server.
+// crashSide returns the plain Sentinel baseline, which has no automatic restart.
 func (b *byHand) crashSide() *crashSide {
 	s := &crashSide{name: "by hand", group: dialGroup(failoverNodes, byHandPassword, byHandHost)}
 	s.pid = func(node int) (int, error) {
@@ -318,7 +312,7 @@ func (b *byHand) crashSide() *crashSide {
 	return s
 }
 
-// runsIn finds the one process that works in a folder.
+// runsIn returns the PID of the only redis-server whose working directory is dir.
 func runsIn(dir string) (int, error) {
 	list, err := processes()
 	if err != nil {

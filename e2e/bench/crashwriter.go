@@ -12,17 +12,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// writer writes one key after the other to one server until that refuses one, and
-// knows which ones were acknowledged.
+// writer writes consecutive keys to one server until a write fails.
 type writer struct {
 	prefix string
 	stop   context.CancelFunc
 	ended  chan struct{}
-	acked  chan int // how many were acknowledged, at the end
+	acked  chan int // receives the final count
 	ready  chan struct{}
 }
 
-// startWriter begins to write, a key every 2 ms.
+// startWriter starts writing a key every 2 ms.
 func startWriter(ctx context.Context, server *redis.Server, prefix string) *writer {
 	ctx, stop := context.WithCancel(ctx)
 	w := &writer{prefix: prefix, stop: stop, ended: make(chan struct{}), acked: make(chan int, 1), ready: make(chan struct{})}
@@ -47,7 +46,7 @@ func startWriter(ctx context.Context, server *redis.Server, prefix string) *writ
 
 func (w *writer) key(i int) string { return fmt.Sprintf("%s:%d", w.prefix, i) }
 
-// warm waits until a good number is written.
+// warm waits for the first 50 writes.
 func (w *writer) warm(ctx context.Context) error {
 	select {
 	case <-w.ready:
@@ -61,8 +60,8 @@ func (w *writer) warm(ctx context.Context) error {
 
 func (w *writer) end() { w.stop(); <-w.ended }
 
-// count tells how many writes were acknowledged and how many of them a server lacks.
-// It removes them.
+// count stops w, counts the acknowledged writes and those missing from server, and deletes the
+// keys.
 func (w *writer) count(ctx context.Context, server *redis.Server) (acked, lost int, err error) {
 	w.end()
 	acked = <-w.acked
@@ -81,8 +80,7 @@ func (w *writer) count(ctx context.Context, server *redis.Server) (acked, lost i
 	return acked, lost, nil
 }
 
-// firstNamed gives how long after began a sentinel of another node first names
-// another master than the dead one.
+// firstNamed returns the time from began until another node's sentinel names a new master.
 func (g *group) firstNamed(ctx context.Context, dead int, began time.Time) (time.Duration, error) {
 	err := pollFor(ctx, "a sentinel names another master", func() (bool, error) {
 		var last error
@@ -101,7 +99,7 @@ func (g *group) firstNamed(ctx context.Context, dead int, began time.Time) (time
 	return time.Since(began), err
 }
 
-// masterBut finds the server that is master, the dead one left out.
+// masterBut waits for a master on a node other than dead and returns that node.
 func (g *group) masterBut(ctx context.Context, dead int) (int, error) {
 	master := 0
 	err := pollFor(ctx, "another server is master", func() (bool, error) {
@@ -118,7 +116,7 @@ func (g *group) masterBut(ctx context.Context, dead int) (int, error) {
 	return master, err
 }
 
-// pollFor asks every 10 ms until it is so.
+// pollFor polls every 10 ms until holds returns true.
 func pollFor(ctx context.Context, what string, holds func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -131,7 +129,7 @@ func pollFor(ctx context.Context, what string, holds func() (bool, error)) error
 	})
 }
 
-// tagged are the addresses to which Consul leads who asks for a service's master.
+// tagged returns the addresses of a service's passing instances with the master tag.
 func (c *consulAgent) tagged(ctx context.Context, service string) ([]string, error) {
 	at := "http://" + c.addr + "/v1/health/service/" + url.PathEscape(service) + "?passing=1&tag=master"
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)

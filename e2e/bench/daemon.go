@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// daemon is a process that runs beside the bench until stop.
+// daemon is a background process.
 type daemon struct {
 	cmd   *exec.Cmd
 	ended chan error
@@ -23,7 +23,7 @@ func startDaemon(logFile, program string, args ...string) (*daemon, error) {
 	defer func() { _ = log.Close() }()
 	d := &daemon{cmd: exec.Command(program, args...), ended: make(chan error, 1)}
 	d.cmd.Stdout, d.cmd.Stderr = log, log
-	// Not in the terminal's group: an interrupt must not end it before the rest.
+	// Use a new process group, so Ctrl-C does not stop the daemon before cleanup.
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := d.cmd.Start(); err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func startDaemon(logFile, program string, args ...string) (*daemon, error) {
 	return d, nil
 }
 
-// lives is an error where the process has ended by itself.
+// lives returns an error if the process has exited.
 func (d *daemon) lives() error {
 	select {
 	case err := <-d.ended:
@@ -43,8 +43,7 @@ func (d *daemon) lives() error {
 	}
 }
 
-// stop kills the process and waits for its end: what it holds is in memory, or in a
-// folder that goes too. It may be called again.
+// stop kills the process, whose state is disposable, and waits for it. It is idempotent.
 func (d *daemon) stop() error {
 	_ = d.cmd.Process.Kill()
 	select {

@@ -13,8 +13,7 @@ import (
 // failoverNodes is the size of both groups.
 const failoverNodes = 3
 
-// side is one of the two groups that are compared, with what differs between
-// them: which processes make a node, and how one is started again.
+// side is one of the two compared groups, with the means to find and restart a node's processes.
 type side struct {
 	name  string
 	group *group
@@ -23,9 +22,8 @@ type side struct {
 	took  []time.Duration
 }
 
-// benchFailover kills the master's machine, in turn on either side, and measures
-// with the same code until a new master takes a write. Both groups stand at the
-// same time, on addresses of their own; a round begins when both are whole.
+// benchFailover kills the master's node in each group in turn and measures the time until a new
+// master accepts a write. Each round starts when both groups are healthy.
 func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 	if rounds == 0 {
 		return nil
@@ -73,7 +71,7 @@ func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 	return nil
 }
 
-// sameDownAfter refuses to compare what cannot be compared.
+// sameDownAfter returns the groups' down-after, or an error if they differ.
 func sameDownAfter(ctx context.Context, ours, theirs *side) (time.Duration, error) {
 	a, err := ours.group.downAfter(ctx)
 	if err != nil {
@@ -102,8 +100,8 @@ func bothWhole(ctx context.Context, sides ...*side) error {
 	return g.Wait()
 }
 
-// failOver is one round of one side: kill, measure, start the dead node again.
-// The other side gets its turn while this one recovers.
+// failOver kills the master's node, measures the gap and restarts the node without waiting for
+// recovery.
 func (s *side) failOver(ctx context.Context) error {
 	master, err := s.group.awaitWhole(ctx)
 	if err != nil {

@@ -13,41 +13,40 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// gcPercent is GOGC while all agents share this process: it has more memory than time.
+// gcPercent is GOGC while all agents share this process, trading memory for CPU.
 const gcPercent = 800
 
 // fleetBench measures whole fleets of many agents.
 type fleetBench struct {
-	// window is how long the fleet at rest is looked at, limit how long its agents may take
-	// to report, its groups to serve, and a change to be carried out.
+	// window is how long the idle fleet is measured, and limit is the timeout of each step.
 	window, limit time.Duration
 }
 
-// fleetResult is what a fleet of one size has come to.
+// fleetResult holds the measurements for one fleet size.
 type fleetResult struct {
 	agents int
-	// missed is what did not happen in time; then the figures that follow are missing.
+	// missed describes the step that timed out. If it is set, the measurements are incomplete.
 	missed error
-	// took is the time from `apply` until the last group served, changed that from the
-	// request for other settings of one group until all its servers had them. woken are the
-	// agents outside that group that heard of it.
+	// took is the time from `apply` until the last group served, and changed the duration of one
+	// group's settings change. woken counts the agents outside that group that the change woke.
 	took, changed time.Duration
 	woken         int
 	bringup, idle spent
 	faults        fleetFaults
 }
 
-// spent is what the daemons used in some time.
+// spent is the daemons' resource usage over an interval.
 type spent struct {
 	took time.Duration
-	// consul is the traffic of agents and coordinator together, and read what the coordinator read of it.
+	// consul is the traffic of agents and coordinator, and read the bytes that the coordinator
+	// read.
 	consul traffic
 	read   int64
-	// coordinator is its processor time, and the most memory it ever had.
+	// coordinator holds CPU time and peak memory.
 	coordinator processUsage
 }
 
-// String is the line of a size.
+// String formats r as a result line.
 func (r fleetResult) String() string {
 	if r.missed != nil {
 		return fmt.Sprintf("fleet agents=%d not measured: %v", r.agents, r.missed)
@@ -62,8 +61,7 @@ func (r fleetResult) String() string {
 		100*r.idle.coordinator.cpu.Seconds()/r.idle.took.Seconds(), r.changed.Seconds(), r.faults)
 }
 
-// run measures one size after the other, each on a Consul of its own, and ends with the
-// first that does not come up in time.
+// run measures each size on a new Consul and stops at the first that times out.
 func (b fleetBench) run(ctx context.Context, binary string, sizes []int, tell func(fleetResult)) error {
 	for _, agents := range sizes {
 		var r fleetResult
@@ -104,7 +102,7 @@ func (b fleetBench) one(ctx context.Context, m *machine, agents int) (r fleetRes
 	return r, errors.Join(err, daemons.Wait())
 }
 
-// measure gives what was measured until something did not happen in time.
+// measure runs the steps in order until one times out.
 func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, err error) {
 	r.agents = len(f.nodes)
 	began := time.Now()
@@ -159,7 +157,7 @@ func (b fleetBench) change(ctx context.Context, f *modelFleet, spec fleet.Spec, 
 	if r.missed != nil || err != nil {
 		return r, err
 	}
-	if err := sleep(ctx, time.Second); err != nil { // what the last write woke
+	if err := sleep(ctx, time.Second); err != nil { // let watches see the last write
 		return r, err
 	}
 	for _, n := range f.nodes[perGroup:] {
@@ -170,12 +168,11 @@ func (b fleetBench) change(ctx context.Context, f *modelFleet, spec fleet.Spec, 
 	return r, nil
 }
 
-// await waits until f has no error. Where the time is over first, missed says what
-// stood in the way.
+// await polls f until it succeeds. A timeout is returned in missed rather than err.
 func (b fleetBench) await(ctx context.Context, what string, f func() error) (missed, err error) {
 	bounded, cancel := context.WithTimeout(ctx, b.limit)
 	defer cancel()
-	// Seldom, since f reads what the fleet waits for too; the records say when it was.
+	// Poll slowly, because f competes with the fleet for Consul. The records have the exact times.
 	err = poll(bounded, time.Second, what, f)
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("after %s: %w", b.limit, err), nil
@@ -183,8 +180,8 @@ func (b fleetBench) await(ctx context.Context, what string, f func() error) (mis
 	return nil, err
 }
 
-// spend tells what the daemons use while f runs. Who had the processor goes to the person
-// at the terminal: on a small machine that is what limits a large fleet.
+// spend returns the daemons' usage while do runs. It also prints each process's CPU time, which
+// limits a large fleet on a small host.
 func (f *modelFleet) spend(do func() error) (spent, error) {
 	agents, consul, coordinator := os.Getpid(), f.m.consul.cmd.Process.Pid, f.coordinator.cmd.Process.Pid
 	before, err := usages(agents, consul, coordinator)

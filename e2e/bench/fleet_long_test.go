@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestFleetLong: a fleet of seven agents comes up, and everything is measured.
+// TestFleetLong checks that a fleet of seven agents yields plausible measurements.
 func TestFleetLong(t *testing.T) {
 	var got []fleetResult
 	b := fleetBench{window: 2 * time.Second, limit: 2 * time.Minute}
@@ -29,7 +29,7 @@ func TestFleetLong(t *testing.T) {
 	}
 }
 
-// TestMastersLong: two groups lose their masters at once, and each has another that Consul names.
+// TestMastersLong checks that two groups replace masters that are killed simultaneously.
 func TestMastersLong(t *testing.T) {
 	err := withMachine(t.Context(), builtHere(t), func(m *machine) error {
 		r, err := benchMasters(t.Context(), m, 2)
@@ -43,7 +43,7 @@ func TestMastersLong(t *testing.T) {
 	}
 }
 
-// builtHere builds redfleet, and goes to the repository's root, where benches run.
+// builtHere changes to the repository root, where benchmarks run, and builds redfleet.
 func builtHere(t *testing.T) string {
 	t.Helper()
 	t.Chdir("../..")

@@ -32,7 +32,7 @@ func TestFleetLine(t *testing.T) {
 	}
 }
 
-// TestModelSpec: groups of three, no node in two of them, and nobody who is not there.
+// TestModelSpec checks that the groups are disjoint sets of three existing nodes.
 func TestModelSpec(t *testing.T) {
 	for agents, groups := range map[int]int{3: 1, 5: 1, 6: 2, 10: 3, 1000: 333} {
 		s := modelSpec(agents).WithDefaults()
@@ -89,8 +89,8 @@ func TestIsNews(t *testing.T) {
 	}
 }
 
-// TestOwnConsul: what an agent tells the Consul agent of its machine is in the catalog under
-// that machine, without checks; it is told of its own services; all else goes through.
+// TestOwnConsul checks that agent service calls become catalog calls for the node, without health
+// checks, and that other requests pass through.
 func TestOwnConsul(t *testing.T) {
 	type asked struct{ method, path, body string }
 	var got []asked
@@ -144,7 +144,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (r roundTrip) RoundTrip(req *http.Request) (*http.Response, error) { return r(req) }
 
-// TestMeter counts what goes through it, as does another process that uses it.
+// TestMeter checks that traffic is counted both as a transport and as a proxy.
 func TestMeter(t *testing.T) {
 	answer := strings.Repeat("x", 5000)
 	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer) }))

@@ -17,30 +17,29 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// killedOf: of so many masters one is killed, all at once.
+// One in killedOf masters is killed.
 const killedOf = 3
 
-// fleetFaults is what a fleet makes of two faults that touch much of it at once.
+// fleetFaults holds the measurements of a mass failover and a Consul restart.
 type fleetFaults struct {
-	// killed masters ended in one second. took is the time until each of their groups had
-	// another server that took writes, named until Consul and the coordinator told of it.
+	// killed counts the masters killed together. took is the time until all their groups accepted
+	// writes again, and named until Consul and the records showed the new masters.
 	killed      int
 	took, named time.Duration
-	// Consul was killed and started again. back is the time from when it took writes until every
-	// agent had an answer, worst the requests in the worst second of that, and touched are the
-	// instances that were started or stopped.
+	// back is the time from Consul's restart until every agent got a response. worst is the peak
+	// requests per second, and touched counts instance starts and stops.
 	back    time.Duration
 	worst   int64
 	touched int
 }
 
-// String is the end of a size's line.
+// String formats f as the end of a result line.
 func (f fleetFaults) String() string {
 	return fmt.Sprintf("masters_killed=%d killed_to_writes_s=%.2f killed_to_named_s=%.2f consul_back_s=%.2f consul_worst_rps=%d consul_touched=%d",
 		f.killed, f.took.Seconds(), f.named.Seconds(), f.back.Seconds(), f.worst, f.touched)
 }
 
-// keepData has the bench's Consul keep its data, in memory, until the folder is removed.
+// keepData restarts Consul with an in-memory data directory, which remove deletes.
 func (m *machine) keepData(ctx context.Context) (remove func() error, err error) {
 	data, err := os.MkdirTemp(sim.TempRoot(), "redfleet-bench-")
 	if err != nil {
@@ -53,7 +52,6 @@ func (m *machine) keepData(ctx context.Context) (remove func() error, err error)
 	return remove, err
 }
 
-// faults has both faults, one after the other.
 func (b fleetBench) faults(ctx context.Context, f *modelFleet, s fleet.Spec) (r fleetFaults, missed, err error) {
 	if missed, err = b.killMasters(ctx, f, s, &r); missed != nil || err != nil {
 		return r, missed, err
@@ -65,7 +63,6 @@ func (b fleetBench) faults(ctx context.Context, f *modelFleet, s fleet.Spec) (r 
 	return r, missed, err
 }
 
-// killMasters ends the masters of many groups at once.
 func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec, r *fleetFaults) (missed, err error) {
 	r.killed = max(1, len(s.Groups)/killedOf)
 	old := map[string]string{}
@@ -105,8 +102,7 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 	return missed, err
 }
 
-// told is an error until the records and the names in Consul lead to another master than the old
-// one, for each of these groups.
+// told returns an error unless the records and Consul's services name a new master for each group.
 func told(ctx context.Context, client *consul.Client, name string, groups []fleet.GroupSpec, old map[string]string) error {
 	w, err := records.LoadWorld(ctx, client, name, time.Now(), false)
 	if err != nil {
@@ -131,7 +127,7 @@ func told(ctx context.Context, client *consul.Client, name string, groups []flee
 	return nil
 }
 
-// verified is an error until every check of every group holds.
+// verified returns an error unless all checks of all groups pass.
 func (f *modelFleet) verified(ctx context.Context) error {
 	w, err := f.read(ctx, f.keys.Prefix())
 	if err != nil {
@@ -178,8 +174,8 @@ func (b fleetBench) restartConsul(ctx context.Context, f *modelFleet, r *fleetFa
 	return missed, err
 }
 
-// watchSeconds counts the requests of each second until the function that it gives is called,
-// which tells the most.
+// watchSeconds starts sampling the request rate. The returned function stops it and returns the
+// peak per second.
 func (f *modelFleet) watchSeconds(ctx context.Context) (worst func() int64) {
 	ctx, stop := context.WithCancel(ctx)
 	most := make(chan int64, 1)

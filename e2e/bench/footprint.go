@@ -11,15 +11,13 @@ import (
 )
 
 const (
-	// footprintNodes is the size of the group that is looked at.
 	footprintNodes = 3
 	// settle is how long the group serves before the window begins.
 	settle = 15 * time.Second
 )
 
-// benchFootprint looks at the agents of a serving group that nobody uses. Memory
-// and processor are those of the agent that uses most; requests are the mean of
-// all agents, since few of them fall into one window.
+// benchFootprint measures the agents of an idle group. It reports the maximum memory and CPU, but
+// the mean request rate, because few requests fall into one window.
 func benchFootprint(ctx context.Context, m *machine, window time.Duration) (err error) {
 	c, err := startCounter(m.consul.addr)
 	if err != nil {
@@ -95,8 +93,8 @@ func printFootprint(m *machine, agents map[int]int, before, after map[int]proces
 	return nil
 }
 
-// anonymous is the part of a process's resident memory that is its own (proc_pid_statm(5)). The
-// rest are pages of the program's file, which the kernel shares and can take back.
+// anonymous returns a process's private resident memory (proc_pid_statm(5)). It excludes the
+// binary's pages, which the kernel shares and can reclaim.
 func anonymous(pid int) (int64, error) {
 	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {

@@ -13,20 +13,20 @@ import (
 // masterName is the same on both sides.
 const masterName = "main"
 
-// group is a running Sentinel group, whoever built it, as a client sees it.
+// group holds clients for a running Sentinel group.
 type group struct {
-	// master is the name under which the sentinels watch it.
+	// master is the Sentinel master name.
 	master    string
 	servers   []*redis.Server
 	sentinels []*redis.SentinelClient
 }
 
-// dialGroup prepares clients of nodes 1 to n; host gives a node's address.
+// dialGroup creates clients for nodes 1 to n.
 func dialGroup(n int, password string, host func(node int) string) *group {
 	return dialPorts(masterName, n, password, host, 0)
 }
 
-// dialPorts is dialGroup for a group whose ports lie so far above the usual ones.
+// dialPorts is like dialGroup, but adds above to the default ports.
 func dialPorts(master string, n int, password string, host func(node int) string, above int) *group {
 	g := &group{master: master}
 	for node := 1; node <= n; node++ {
@@ -44,8 +44,7 @@ func (g *group) close() {
 	}
 }
 
-// awaitWhole waits until the group stands as it did after its bring-up, and gives
-// the number of the master's node.
+// awaitWhole waits until the group is healthy and returns the master's node.
 func (g *group) awaitWhole(ctx context.Context) (master int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
@@ -56,9 +55,9 @@ func (g *group) awaitWhole(ctx context.Context) (master int, err error) {
 	return master, err
 }
 
-// whole: one master, all others in sync with it, and every sentinel reaches all of
-// it and could promote a replica. It need not be each replica: the one that came
-// back last waits up to 10 s for the sentinels' next INFO.
+// whole returns the master's node if there is one master, all replicas are in sync, and every
+// sentinel reaches all instances and could promote a replica. One promotable replica is enough,
+// because a restarted replica waits up to 10 s for the next INFO.
 func (g *group) whole(ctx context.Context) (master int, err error) {
 	for i, s := range g.servers {
 		role, err := s.Role(ctx)
@@ -123,9 +122,9 @@ func (g *group) seenBy(ctx context.Context, i int, master fleet.Addr) error {
 	return nil
 }
 
-// freshPing waits for the moment in which a sentinel of another node has just had
-// an answer to its PING of the master. Down-after counts from the last answer, up
-// to a second ago: a kill at any moment would add that much noise to either side.
+// freshPing waits until another node's sentinel has just had a PING reply from the master.
+// Down-after counts from the last reply, so a kill at a random time would add up to a second of
+// noise.
 func (g *group) freshPing(ctx context.Context, master int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -142,14 +141,14 @@ func (g *group) freshPing(ctx context.Context, master int) error {
 	})
 }
 
-// downAfter is the setting that a sentinel really works with.
+// downAfter returns a sentinel's live down-after setting.
 func (g *group) downAfter(ctx context.Context) (time.Duration, error) {
 	seen, err := g.sentinels[0].Master(ctx, g.master)
 	return seen.DownAfter, err
 }
 
-// firstWrite tries a write on each server but the dead one every 10 ms and gives
-// how long after began the first one was taken.
+// firstWrite tries each server except dead every 10 ms and returns the time from began until one
+// accepts a write.
 func (g *group) firstWrite(ctx context.Context, dead int, began time.Time) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()

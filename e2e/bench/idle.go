@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// idleClients measures what a new proxy keeps for connections that have logged in, asked once and
-// say no more. The kernel's memory for their sockets is not in that.
+// idleClients measures a new proxy's memory for connections that idle after AUTH and one command.
+// Kernel socket memory is excluded.
 func (b speedBench) idleClients(ctx context.Context, s *stand) error {
 	line := fmt.Sprintf("proxy idle=%d", b.idle)
 	err := s.withProxy(ctx, func(e *endpoint) error {
@@ -29,7 +29,7 @@ func (b speedBench) idleClients(ctx context.Context, s *stand) error {
 	})
 }
 
-// hold gives the resident memory with that many connections, and by how much it grew for each.
+// hold returns the RSS with n idle connections, and its growth per connection.
 func (b speedBench) hold(ctx context.Context, s *stand, e *endpoint, n int) (rss, each int64, err error) {
 	before, err := usageOf(e.pid())
 	if err != nil {

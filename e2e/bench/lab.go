@@ -10,7 +10,6 @@ import (
 	"time"
 )
 
-// host is the address of a node of the lab.
 func (m *machine) host(node int) string { return fmt.Sprintf("%s.%d", m.net, 10+node) }
 
 // lab is a group that `redfleet lab` built.
@@ -21,8 +20,8 @@ type lab struct {
 	nodes  int
 }
 
-// labUp runs `redfleet lab up` against a Consul that runs already. The time is
-// that of the whole command, from its own start to its return, when verify holds.
+// labUp runs `redfleet lab up` against a running Consul and returns the time until it exits with
+// the group verified.
 func (m *machine) labUp(ctx context.Context, nodes int, consul string, more ...string) (*lab, time.Duration, error) {
 	l := &lab{m: m, dir: filepath.Join(m.temp, "lab"), consul: consul, nodes: nodes}
 	args := append([]string{"lab", "up", "--consul", consul, "--net", m.net, "--nodes", strconv.Itoa(nodes),
@@ -32,8 +31,7 @@ func (m *machine) labUp(ctx context.Context, nodes int, consul string, more ...s
 	return l, time.Since(began), err
 }
 
-// down ends the lab; one that never came up far enough is no error, since
-// withMachine ends what is left.
+// down stops the lab. A missing directory is not an error, because withMachine kills any leftovers.
 func (l *lab) down() error {
 	if _, err := os.Stat(l.dir); err != nil {
 		return nil
@@ -49,14 +47,13 @@ func (l *lab) start(ctx context.Context, node int) error {
 	return err
 }
 
-// ask runs a verb of redfleet in the lab's environment, as a person would.
+// ask runs a redfleet command in the lab's environment.
 func (l *lab) ask(ctx context.Context, args ...string) (string, error) {
 	words := append([]string{"-c", `. "$0" && exec "$@"`, filepath.Join(l.dir, "env"), l.m.redfleet}, args...)
 	return command(ctx, "bash", words...)
 }
 
-// verified asks `redfleet verify` once more: the group that was measured must be
-// one that stands.
+// verified runs `redfleet verify` to confirm that the measured group is healthy.
 func (l *lab) verified(ctx context.Context) error {
 	_, err := l.ask(ctx, "verify", "-o", "json")
 	return err
@@ -71,8 +68,7 @@ func (l *lab) passwordOf(ctx context.Context, group string) (string, error) {
 
 func nodeName(node int) string { return "n" + strconv.Itoa(node) }
 
-// pids are all processes of a node: its server, its sentinel, its agent, and a
-// coordinator where one runs there.
+// pids returns the PIDs of a node's server, sentinel, agent and any coordinator.
 func (l *lab) pids(node int) ([]int, error) {
 	list, err := processes()
 	if err != nil {
@@ -90,7 +86,7 @@ func (l *lab) pids(node int) ([]int, error) {
 	return pids, nil
 }
 
-// agents are the pids of the agents, by node.
+// agents returns the agents' PIDs by node.
 func (l *lab) agents() (map[int]int, error) {
 	list, err := processes()
 	if err != nil {

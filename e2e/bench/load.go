@@ -14,9 +14,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// load is connections of which each sends a pipeline, reads all its replies and sends the next.
-// One thread serves them, as in redis-benchmark, so that it takes little of the machine. Unlike that
-// it leaves connecting and logging in out of the figures, and compares each byte of each reply.
+// load is a set of connections that each send a pipeline, read its replies and repeat. Like
+// redis-benchmark it uses one thread to save CPU, but it excludes connection setup from the results
+// and verifies every reply.
 type load struct {
 	pipeline, replies []byte
 	epoll             int
@@ -24,29 +24,28 @@ type load struct {
 	events            []syscall.EpollEvent
 	buffer            []byte
 	open              int             // pipelines that wait for replies
-	waits             []time.Duration // of those that were answered
+	waits             []time.Duration // latencies of completed pipelines
 }
 
 type loadConn struct {
 	fd        int
 	sent, got int
-	full      bool // it waits for room to write
+	full      bool // the send buffer is full
 	began     time.Time
 }
 
-// loaded is what a load got done in some time.
+// loaded is the result of a run.
 type loaded struct {
 	took time.Duration
-	// waits are those of its pipelines, from the first byte sent to the last one read; sorted.
+	// waits are the sorted pipeline latencies, from first byte sent to last byte read.
 	waits []time.Duration
 }
 
-// quantile is the wait that this share of all did not exceed.
 func (l loaded) quantile(share float64) time.Duration {
 	return l.waits[int(share*float64(len(l.waits)-1))]
 }
 
-// withLoad connects, and closes all after f.
+// withLoad opens the connections for the duration of f.
 func withLoad(ctx context.Context, addr fleet.Addr, password string, conns int, pipeline, replies []byte, f func(*load) error) (err error) {
 	l := &load{pipeline: pipeline, replies: replies, events: make([]syscall.EpollEvent, conns), buffer: make([]byte, 256<<10)}
 	if l.epoll, err = syscall.EpollCreate1(syscall.EPOLL_CLOEXEC); err != nil {
@@ -71,7 +70,7 @@ func withLoad(ctx context.Context, addr fleet.Addr, password string, conns int, 
 	return f(l)
 }
 
-// bareSocket is a connection that has logged in, and for which Go's own poller does not wake up.
+// bareSocket returns an authenticated socket that is not registered with Go's poller.
 func bareSocket(ctx context.Context, addr fleet.Addr, password string) (fd int, err error) {
 	conn, err := logIn(ctx, addr, password)
 	if err != nil {
@@ -94,8 +93,8 @@ func (l *load) watch(op, i int) error {
 	return syscall.EpollCtl(l.epoll, op, l.conns[i].fd, &event)
 }
 
-// run begins pipelines for d, and twice as many as there are connections at least. It is over
-// when the last one is answered.
+// run sends pipelines for d, at least twice as many as there are connections, and waits for the
+// last reply.
 func (l *load) run(ctx context.Context, d time.Duration) (loaded, error) {
 	began := time.Now()
 	l.waits = make([]time.Duration, 0, 1<<17)

@@ -1,27 +1,21 @@
-// Command bench measures redfleet on this machine, beside the same thing done by
-// hand where there is one (e2e/byhand):
+// Command bench benchmarks redfleet on this host, against a manual setup (e2e/byhand) if there is
+// one:
 //
-//	bench bringup     from nothing to a verified group, and a failover
-//	bench crash       the master's process is killed: failover on evidence, a restart
-//	                  that fails, and plain Sentinel, side by side
-//	bench clients     the master moves, in each way that there is, under applications
-//	                  with the clients of docs/guides/clients.md
-//	bench footprint   what an agent at rest costs
-//	bench fleet       a fleet of 10, 100, 1,000 agents: the real daemons and a real
-//	                  Consul, with models of Redis and Sentinel
-//	bench masters     the masters of many groups of real servers are killed at once
-//	bench cluster     a cluster is made, and slots move under a client, beside redis-cli
-//	bench proxied     the master moves and proxies are replaced, under applications
-//	                  that know one address
-//	bench proxy       the proxy's speed and memory, beside HAProxy and no proxy
-//	bench backup      a backup under load, beside redis-cli --rdb
-//	bench tls         rates, p99, a bring-up and a failover with TLS, beside clear
-//	bench suite       Redis's own tests at a server and through a proxy
+//	bench bringup     time to a verified group, and failover time
+//	bench crash       master crash: immediate failover, failed restart, plain Sentinel
+//	bench clients     each kind of failover, with the clients of docs/guides/clients.md
+//	bench footprint   resource usage of an idle agent
+//	bench fleet       10, 100 and 1,000 real agents with Consul and simulated Redis
+//	bench masters     simultaneous master crashes in many groups of real servers
+//	bench cluster     cluster creation and resharding under load, against redis-cli
+//	bench proxied     failovers and proxy upgrades, with single-address clients
+//	bench proxy       proxy speed and memory, against HAProxy and no proxy
+//	bench backup      backup under load, against redis-cli --rdb
+//	bench tls         throughput, p99, bring-up and failover, TLS against plaintext
+//	bench suite       Redis's test suite, run directly and through a proxy
 //
-// It runs the built bin/redfleet, starts a real Consul of its own, and leaves
-// nothing behind: every process is ended by its pid and every folder removed,
-// after an interrupt or a failure too. Figures go to stdout, one line each;
-// progress goes to stderr.
+// It runs bin/redfleet and a private Consul, and removes its processes and directories even after
+// an interrupt or failure. Results go to stdout, one per line, and progress to stderr.
 package main
 
 import (
@@ -185,18 +179,18 @@ func parseSizes(flag, list string, least, most int) ([]int, error) {
 	return sizes, nil
 }
 
-// machine is what every bench works with.
+// machine is the environment shared by all benchmarks.
 type machine struct {
 	redfleet string // the binary, absolute
 	root     string // the repository, absolute
-	scripts  string // e2e/byhand there
-	net      string // first three numbers of the lab's addresses
-	temp     string // a folder of our own
+	scripts  string // e2e/byhand, absolute
+	net      string // first three octets of the lab's addresses
+	temp     string // private temporary directory
 	consul   *consulAgent
 }
 
-// withMachine prepares all, calls f, and cleans up whatever happens. What still
-// runs from the temporary folder at the end is ended too: it can only be ours.
+// withMachine sets up the environment, calls f and cleans up, killing any process still running
+// from the temporary directory.
 func withMachine(ctx context.Context, binary string, f func(*machine) error) (err error) {
 	m := &machine{net: "127.0.0"}
 	if m.redfleet, err = filepath.Abs(binary); err != nil {
@@ -223,7 +217,6 @@ func withMachine(ctx context.Context, binary string, f func(*machine) error) (er
 	return f(m)
 }
 
-// progress tells the person at the terminal what goes on.
 func progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, format+"\n", args...)
 }

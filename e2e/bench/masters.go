@@ -22,13 +22,12 @@ import (
 )
 
 const (
-	// mastersNodes are the machines over which the groups are spread.
 	mastersNodes = 9
 	mastersLimit = 5 * time.Minute
 )
 
-// mastersResult is how long after the end of every master each group took a write, and Consul's
-// names and the verdicts led to all the new ones.
+// mastersResult holds the times from the kill until each group accepted a write, and until Consul
+// and the health assessment named all new masters.
 type mastersResult struct {
 	writes []time.Duration
 	named  time.Duration
@@ -39,7 +38,7 @@ func (r mastersResult) String() string {
 		len(r.writes), fleet.DefaultDownAfter.Std().Seconds(), median(r.writes).Seconds(), slices.Max(r.writes).Seconds(), r.named.Seconds())
 }
 
-// benchMasters kills the masters of many groups of real servers at once.
+// benchMasters simultaneously kills the masters of many groups of real servers.
 func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult, err error) {
 	l, _, err := m.labUp(ctx, mastersNodes, m.consul.addr, "--sentinels", "3")
 	defer func() { err = errors.Join(err, l.down()) }()
@@ -89,7 +88,7 @@ func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult,
 	return r, err
 }
 
-// addGroups gives the lab more groups, and the records once those have served for a while.
+// addGroups adds n groups, lets them settle, and returns them with the current records.
 func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (added []fleet.GroupSpec, w fleet.World, err error) {
 	if w, err = records.LoadWorld(ctx, client, "lab", time.Now(), false); err != nil {
 		return nil, w, err
@@ -126,14 +125,14 @@ func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (adde
 	return added, w, err
 }
 
-// victim is a master's process, with the way to its replicas.
+// victim is a master to kill, with its replicas.
 type victim struct {
 	pid      int
 	password string
 	replicas []fleet.ReplicaStatus
 }
 
-// killAll ends them, after a look that each is the lab's.
+// killAll kills the victims, first checking that each belongs to the lab.
 func (l *lab) killAll(victims []victim) (began time.Time, err error) {
 	list, err := processes()
 	if err != nil {
@@ -151,7 +150,7 @@ func (l *lab) killAll(victims []victim) (began time.Time, err error) {
 	return began, nil
 }
 
-// awaitWrite returns when one of the replicas takes a write.
+// awaitWrite waits until a replica accepts a write.
 func (v victim) awaitWrite(ctx context.Context) error {
 	var clients []*goredis.Client
 	for _, r := range v.replicas {

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// meter carries requests to Consul and counts them as they begin, and the bytes of
-// their connections in both directions, as they are on the wire.
+// meter is a transport that counts started requests, and wire bytes in both directions.
 type meter struct {
 	transport               *http.Transport
 	requests, read, written atomic.Int64
@@ -18,7 +17,7 @@ type meter struct {
 func newMeter() *meter {
 	m := &meter{}
 	m.transport = &http.Transport{
-		// None is closed because others wait: each machine has connections of its own.
+		// Do not limit idle connections: real nodes would each have their own pool.
 		MaxIdleConnsPerHost: 100_000, IdleConnTimeout: 2 * time.Minute,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, network, addr)
@@ -31,16 +30,16 @@ func newMeter() *meter {
 	return m
 }
 
-// RoundTrip carries one request.
+// RoundTrip counts and sends req.
 func (m *meter) RoundTrip(req *http.Request) (*http.Response, error) {
 	m.requests.Add(1)
 	return m.transport.RoundTrip(req)
 }
 
-// count is what went to Consul and came back so far.
+// count returns the traffic so far.
 func (m *meter) count() traffic { return traffic{m.requests.Load(), m.read.Load(), m.written.Load()} }
 
-// serve has other processes use the meter, at the address that it gives.
+// serve starts a metered reverse proxy to target for other processes.
 func (m *meter) serve(target string) (addr string, server *http.Server, err error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -51,7 +50,7 @@ func (m *meter) serve(target string) (addr string, server *http.Server, err erro
 	return ln.Addr().String(), server, nil
 }
 
-// traffic is an amount of requests, and of bytes that were read from Consul and written to it.
+// traffic counts requests and the bytes read from and written to Consul.
 type traffic struct{ requests, read, written int64 }
 
 func (t traffic) bytes() int64 { return t.read + t.written }

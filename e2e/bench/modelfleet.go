@@ -29,11 +29,10 @@ const (
 	modelFleetName = "bench"
 	// perGroup is how many nodes a group has.
 	perGroup = 3
-	// patience is how long sentinels wait for a server: here one is late because of others.
+	// patience is the down-after, which is long because the models compete for CPU.
 	patience = fleet.Duration(time.Minute)
-	// looksPerCore is how often in a second the agents together may look at an instance, for
-	// each core. With more of them the models answer too late, agents take their instances
-	// for down, and there is ever more to do.
+	// looksPerCore limits all agents' polls per second and core. Above it the models respond late
+	// and agents consider them down, which adds even more load.
 	looksPerCore = 300
 )
 
@@ -44,15 +43,14 @@ type modelFleet struct {
 	dir   string
 	keys  fleet.Keys
 	nodes []*modelNode
-	// agents and coordinators count what each of them ask Consul. The bench's own client
-	// passes both by.
+	// agents and coordinators meter the daemons' Consul traffic. client bypasses both.
 	agents, coordinators *meter
 	client               *consul.Client
 	proxy                *http.Server
 	coordinator          *daemon
 }
 
-// modelSpec has as many groups as the agents are enough for.
+// modelSpec returns a spec with as many groups as the agents can fill.
 func modelSpec(agents int) fleet.Spec {
 	s := fleet.Spec{Fleet: fleet.FleetSpec{Name: modelFleetName}}
 	for first := 1; first+perGroup-1 <= agents; first += perGroup {
@@ -72,7 +70,7 @@ func (m *machine) newModelFleet(agents int) (f *modelFleet, err error) {
 			err = errors.Join(err, f.close())
 		}
 	}()
-	// In memory: each machine has a disk of its own, and here they would share one.
+	// Keep files in memory, because real nodes would not share one disk.
 	if f.dir, err = os.MkdirTemp(sim.TempRoot(), "redfleet-bench-"); err != nil {
 		return f, err
 	}
@@ -83,7 +81,7 @@ func (m *machine) newModelFleet(agents int) (f *modelFleet, err error) {
 	if err := key.WriteKey(f.keyFile()); err != nil {
 		return f, err
 	}
-	// A busy Consul is waited for, to tell how far a fleet came that is not there in time.
+	// Wait for a busy Consul, so a fleet that times out can still report its progress.
 	if f.client, err = consul.New(consul.Options{Address: m.consul.addr, Timeout: time.Minute}); err != nil {
 		return f, err
 	}
@@ -104,7 +102,7 @@ func (m *machine) newModelFleet(agents int) (f *modelFleet, err error) {
 
 func (f *modelFleet) keyFile() string { return filepath.Join(f.dir, "fleet.key") }
 
-// page is where the coordinator serves it.
+// page returns the address of the web UI.
 func (f *modelFleet) page() string { return fmt.Sprintf("%s.1:%d", f.m.net, fleet.PagePort) }
 
 func (f *modelFleet) startCoordinator() error {
@@ -122,12 +120,12 @@ func (f *modelFleet) startCoordinator() error {
 	return err
 }
 
-// startAgents runs all agents until ctx ends. Groups have nothing to do with each other,
-// so each has its own world of models.
+// startAgents runs all agents until ctx is done. Groups are independent, so each has its own model
+// world.
 func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
-	// Late ticks are left out, so that there are fewer looks where others use the cores.
+	// The ticker drops late ticks, so polling slows down when the cores are busy.
 	turns := time.NewTicker(time.Second / time.Duration(looksPerCore*runtime.NumCPU())).C
 	var world *redismodel.World
 	for i, n := range f.nodes {
@@ -137,7 +135,7 @@ func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 			world = w
 		}
 		n.world, n.units = world, newModelUnits(world, turns)
-		if i < perGroup { // the group that is changed, and whose time is measured
+		if i < perGroup { // do not throttle the group whose change is timed
 			n.units.turns = nil
 		}
 		daemons.Go(func() error { return n.run(ctx, agent.Options{Log: log}) })
@@ -158,7 +156,7 @@ func (f *modelFleet) close() (err error) {
 	return errors.Join(err, os.RemoveAll(f.dir))
 }
 
-// apply gives the fleet a spec as an operator does.
+// apply runs `redfleet apply` with s.
 func (f *modelFleet) apply(ctx context.Context, s fleet.Spec) error {
 	text, err := specfile.SpecText(s)
 	if err != nil {
@@ -172,13 +170,13 @@ func (f *modelFleet) apply(ctx context.Context, s fleet.Spec) error {
 	return err
 }
 
-// migrate has the spec kept by group, as that of a large fleet is.
+// migrate stores the spec per group, as a large fleet would.
 func (f *modelFleet) migrate(ctx context.Context) error {
 	_, err := command(ctx, f.m.redfleet, "fleet", "migrate", modelFleetName, "--yes", "--consul", f.m.consul.addr)
 	return err
 }
 
-// ready is an error until a coordinator leads and every agent has reported.
+// ready returns an error unless there is a leader and every agent has reported.
 func (f *modelFleet) ready(ctx context.Context) error {
 	w, err := f.read(ctx, f.keys.Lease())
 	if err != nil {
@@ -194,8 +192,7 @@ func (f *modelFleet) ready(ctx context.Context) error {
 	return err
 }
 
-// serving is an error until that many groups serve; then it gives the time at which the
-// last one began to.
+// serving returns when the last group began to serve, or an error if too few are serving.
 func (f *modelFleet) serving(ctx context.Context, groups int) (last time.Time, err error) {
 	w, err := f.read(ctx, f.keys.Groups())
 	if err != nil {
@@ -216,8 +213,7 @@ func (f *modelFleet) serving(ctx context.Context, groups int) (last time.Time, e
 	return last, err
 }
 
-// changed is an error until the coordinator has carried out the one request that there
-// is; then it gives how long that took.
+// changed returns the duration of the only operation, or an error if it is not done.
 func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 	w, err := f.read(ctx, f.keys.Requests())
 	if err != nil {
@@ -232,7 +228,7 @@ func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 	return 0, errors.New("there is no request")
 }
 
-// read reads a part of the records.
+// read loads the records under prefix.
 func (f *modelFleet) read(ctx context.Context, prefix string) (fleet.World, error) {
 	if err := f.coordinator.lives(); err != nil {
 		return fleet.World{}, err

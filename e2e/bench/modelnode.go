@@ -18,26 +18,25 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// modelNode is a machine with a real agent. Its Redis and Sentinel are models, and the
-// bench stands for the Consul agent that a machine has for itself.
+// modelNode is a node with a real agent and a simulated Redis, Sentinel and local Consul agent.
 type modelNode struct {
 	world  *redismodel.World
 	config specfile.AgentConfig
 	consul *meter
 	units  *modelUnits
-	// woken: a watch of the agent came back with news.
+	// woken is set when one of the agent's watches returns a change.
 	woken atomic.Bool
-	// heard: Consul has answered the agent, first at heardAt (Unix time in nanoseconds).
+	// heard is set at Consul's first response, and heardAt is its Unix time in nanoseconds.
 	heard   atomic.Bool
 	heardAt atomic.Int64
 }
 
-// modelHost is the loopback address of a node, from 1 on.
+// modelHost returns the loopback address of a node, numbered from 1.
 func modelHost(node int) string {
 	return fmt.Sprintf("127.60.%d.%d", (node-1)/250, 1+(node-1)%250)
 }
 
-// run is the agent, until ctx ends.
+// run runs the agent until ctx is done.
 func (n *modelNode) run(ctx context.Context, o agent.Options) error {
 	o.Config = n.config
 	o.Outside = agent.Outside{
@@ -55,13 +54,13 @@ func (n *modelNode) DialContext(ctx context.Context, network, addr string) (net.
 	return n.world.DialContext(ctx, n.config.Address, network, addr)
 }
 
-// Local: what the agent asks for is its own.
+// Local accepts every address as local.
 func (n *modelNode) Local(netip.Addr) error { return nil }
 
-// Owner: no stranger listens where an instance should.
+// Owner reports that no other process owns the port.
 func (n *modelNode) Owner(netip.AddrPort) (netport.Process, bool) { return netport.Process{}, false }
 
-// Listen takes a real address, for the role checks.
+// Listen opens a real listener for the role checks.
 func (n *modelNode) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, network, addr)
 }
@@ -79,7 +78,7 @@ func (n *modelNode) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// isNews: a blocking query was answered because something changed.
+// isNews reports whether a blocking query returned because of a change.
 func isNews(req *http.Request, resp *http.Response) bool {
 	waited, err := strconv.ParseUint(req.URL.Query().Get("index"), 10, 64)
 	return err == nil && waited > 0 && resp.StatusCode < http.StatusInternalServerError &&

@@ -14,14 +14,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// modelUnits runs the instances of one machine as models, as package internal/process
-// runs real ones.
+// modelUnits supervises a node's simulated instances, as internal/process does real ones.
 type modelUnits struct {
 	world *redismodel.World
-	// turns is where each look at an instance waits for its turn; nil where none does.
+	// turns throttles polling, unless it is nil.
 	turns <-chan time.Time
 	exits chan fleet.InstanceID
-	// touched is how often an instance was started or stopped.
+	// touched counts instance starts and stops.
 	touched atomic.Int64
 
 	mu    sync.Mutex
@@ -32,7 +31,7 @@ func newModelUnits(w *redismodel.World, turns <-chan time.Time) *modelUnits {
 	return &modelUnits{world: w, turns: turns, exits: make(chan fleet.InstanceID, 16), units: map[fleet.InstanceID]*redismodel.Process{}}
 }
 
-// Start starts a unit that does not run.
+// Start starts a unit unless it is running.
 func (m *modelUnits) Start(_ context.Context, u fleet.Unit) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -44,7 +43,7 @@ func (m *modelUnits) Start(_ context.Context, u fleet.Unit) error {
 		Exited: func(redismodel.Exit) {
 			select {
 			case m.exits <- u.Name:
-			default: // the agent is told already to look
+			default: // the agent already has a pending notification
 			}
 		},
 	})
@@ -56,7 +55,7 @@ func (m *modelUnits) Start(_ context.Context, u fleet.Unit) error {
 	return nil
 }
 
-// Stop asks a unit to end and waits for it.
+// Stop sends SIGTERM and waits for the unit to exit.
 func (m *modelUnits) Stop(ctx context.Context, id fleet.InstanceID) error {
 	m.mu.Lock()
 	p := m.units[id]
@@ -74,7 +73,7 @@ func (m *modelUnits) Stop(ctx context.Context, id fleet.InstanceID) error {
 	}
 }
 
-// server is the redis-server of the machine; nil where there is none.
+// server returns the node's redis-server, or nil.
 func (m *modelUnits) server() *redismodel.Process {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -86,10 +85,10 @@ func (m *modelUnits) server() *redismodel.Process {
 	return nil
 }
 
-// Retire is Stop: nobody else starts a unit.
+// Retire only stops the unit, because nothing else would start it.
 func (m *modelUnits) Retire(ctx context.Context, id fleet.InstanceID) error { return m.Stop(ctx, id) }
 
-// Status tells whether a unit runs, with which each look of an agent begins.
+// Status returns a unit's state. Every agent poll starts here, so it also throttles polling.
 func (m *modelUnits) Status(ctx context.Context, id fleet.InstanceID) (fleet.UnitStatus, error) {
 	if m.turns != nil {
 		select {
@@ -110,7 +109,7 @@ func (m *modelUnits) Status(ctx context.Context, id fleet.InstanceID) (fleet.Uni
 	}
 }
 
-// Exits tells of ends.
+// Exits returns the channel of exited units.
 func (m *modelUnits) Exits() <-chan fleet.InstanceID { return m.exits }
 
 // Close stops nothing.

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// ownConsul stands for the Consul agent that a machine has for itself, before the one Consul
-// that all machines share here. What such an agent keeps and brings to the catalog goes there
-// at once: thousands of services at one agent would cost it seconds for each. It makes no checks.
+// ownConsul emulates a node's local Consul agent by writing services directly to the shared
+// catalog, without health checks. One real agent with thousands of services would need seconds for
+// each.
 type ownConsul struct {
 	node, address string
 	consul        http.RoundTripper
 }
 
-// RoundTrip carries one request.
+// RoundTrip translates agent service calls and forwards other requests.
 func (o ownConsul) RoundTrip(req *http.Request) (*http.Response, error) {
 	switch path := req.URL.Path; {
 	case path == "/v1/agent/services":
@@ -39,7 +39,7 @@ func (o ownConsul) RoundTrip(req *http.Request) (*http.Response, error) {
 	return o.consul.RoundTrip(req)
 }
 
-// send has the catalog take what was meant for the agent.
+// send redirects req to a catalog endpoint with a new body.
 func (o ownConsul) send(req *http.Request, path string, body any) (*http.Response, error) {
 	if req.Body != nil {
 		_ = req.Body.Close()
@@ -54,7 +54,7 @@ func (o ownConsul) send(req *http.Request, path string, body any) (*http.Respons
 	return o.consul.RoundTrip(req)
 }
 
-// services are the node's own, as its agent lists them.
+// services lists the node's services in the agent API's format.
 func (o ownConsul) services(req *http.Request) (*http.Response, error) {
 	req = req.Clone(req.Context())
 	req.URL.Path = "/v1/catalog/node/" + o.node

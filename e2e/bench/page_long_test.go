@@ -22,8 +22,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestPageLong measures the page on a modelled fleet. It is a test, and no verb of the bench, since the browser is
-// driven as in the page's tests. `make bench-page` gives it 1,000 agents.
+// TestPageLong benchmarks the web UI on a simulated fleet. It is a test so that it can use the UI
+// tests' browser driver. `make bench-page` runs it with 1,000 agents.
 func TestPageLong(t *testing.T) {
 	agents, err := strconv.Atoi(cmp.Or(os.Getenv("REDFLEET_PAGE_AGENTS"), "9"))
 	if err != nil || agents < 3*perGroup {
@@ -71,7 +71,7 @@ func (b pageBench) bringUp(ctx context.Context) {
 func (b pageBench) look(ctx context.Context) {
 	b.rest(ctx, "closed")
 	address := "http://" + b.f.page() + "/"
-	p := pagetest.Open(b.t, "about:blank") // the browser's own start is not the page's
+	p := pagetest.Open(b.t, "about:blank") // exclude browser startup from the load time
 	load := func() float64 {
 		p.Visit(address)
 		shown := p.Expect(pagetest.Has("[data-group]"))()
@@ -91,7 +91,7 @@ func (b pageBench) look(ctx context.Context) {
 		len(b.f.nodes), first, again, delays[1].Milliseconds(), delays[2].Milliseconds())
 }
 
-// rest tells what the coordinator needs while nothing happens.
+// rest logs the idle coordinator's resource usage.
 func (b pageBench) rest(ctx context.Context, page string) {
 	s, err := b.f.spend(func() error { return sleep(ctx, b.window) })
 	b.must(err)
@@ -101,7 +101,8 @@ func (b pageBench) rest(ctx context.Context, page string) {
 		len(b.f.nodes), page, mb(now.rss), 100*s.coordinator.cpu.Seconds()/s.took.Seconds(), float64(s.read)/1e3/s.took.Seconds())
 }
 
-// killMaster gives the time from the new master's report in Consul until the page shows that report.
+// killMaster kills a master and returns the time from its successor's report until the web UI shows
+// it.
 func (b pageBench) killMaster(ctx context.Context, p *pagetest.Page, group int) time.Duration {
 	p.Go(fmt.Sprintf("#/group/g%d", group+1))
 	p.Await(pagetest.Has(`.pill[data-state="serving"]`))

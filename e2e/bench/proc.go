@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// cleanupLimit bounds each step of the cleaning up, which runs after an
-// interrupt too and so cannot use the context that was interrupted.
+// cleanupLimit bounds each cleanup step. Cleanup cannot use the main context, which an interrupt
+// cancels.
 const cleanupLimit = 30 * time.Second
 
-// command runs a program to its end. An interrupt reaches it as SIGTERM, and
-// SIGKILL ten seconds later. On an error the end of what it wrote is in there.
+// command runs a program to completion. Cancellation sends SIGTERM, then SIGKILL after ten seconds.
+// Errors include the end of the output.
 func command(ctx context.Context, name string, args ...string) (stdout string, err error) {
 	cmd := exec.CommandContext(ctx, name, args...)
-	// Out of the terminal's group: an interrupt there must not end the cleaning up.
+	// Use a new process group, so Ctrl-C cannot interrupt cleanup.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	// A daemon that it leaves behind may hold stderr open.
@@ -43,7 +43,7 @@ type process struct {
 	cwd  string
 }
 
-// processes lists all that this user can see. One that ends meanwhile is left out.
+// processes lists the visible processes, skipping those that exit meanwhile.
 func processes() ([]process, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -58,7 +58,7 @@ func processes() ([]process, error) {
 		dir := filepath.Join("/proc", e.Name())
 		argv, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 		if err != nil || len(argv) == 0 {
-			continue // ended, a zombie, or the kernel's own
+			continue // exited, zombie or kernel thread
 		}
 		p := process{pid: pid, argv: strings.Split(strings.TrimRight(string(argv), "\x00"), "\x00")}
 		p.exe, _ = os.Readlink(filepath.Join(dir, "exe"))
@@ -68,7 +68,7 @@ func processes() ([]process, error) {
 	return list, nil
 }
 
-// under tells whether the process works in dir or names it in its arguments.
+// under reports whether p's working directory or an argument is inside dir.
 func (p process) under(dir string) bool {
 	if inside(p.cwd, dir) {
 		return true
@@ -83,8 +83,8 @@ func (p process) under(dir string) bool {
 
 func inside(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// endAllUnder ends what still belongs to a folder of ours, and says so: the
-// regular way should have ended it.
+// endAllUnder kills the remaining processes under dir. It logs them, because normal shutdown should
+// leave none.
 func endAllUnder(dir string) error {
 	var left []string
 	deadline := time.Now().Add(cleanupLimit)
@@ -116,15 +116,13 @@ func endAllUnder(dir string) error {
 	return nil
 }
 
-// usage is what one process has used.
 type processUsage struct {
 	rss  int64         // bytes resident now
-	peak int64         // the most bytes that ever were
+	peak int64         // peak resident bytes
 	cpu  time.Duration // user and system time since its start
 }
 
-// ticks per second of the times in /proc/<pid>/stat (USER_HZ), 100 on every Linux
-// that Go runs on.
+// ticks is USER_HZ, the unit of /proc/<pid>/stat. It is 100 on every Linux that Go supports.
 const ticks = 100
 
 // usageOf reads /proc/<pid>/status and stat (proc(5)).
@@ -162,7 +160,6 @@ func usageOf(pid int) (processUsage, error) {
 	return u, nil
 }
 
-// usages gives that of each, by pid.
 func usages(pids ...int) (map[int]processUsage, error) {
 	all := map[int]processUsage{}
 	for _, pid := range pids {

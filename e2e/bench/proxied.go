@@ -16,10 +16,10 @@ import (
 // calm is how long all applications write before and after a change.
 const calm = 200 * time.Millisecond
 
-// proxiedBench changes a group and its proxies under applications that write all the time, know
-// no Sentinel and try nothing twice.
+// proxiedBench changes a group and its proxies while applications write without Sentinel support or
+// retries.
 type proxiedBench struct {
-	// rounds are those of each change; with 0 each has its own number.
+	// rounds overrides each change's round count if nonzero.
 	rounds int
 	// only and with are as in clientsBench.
 	only, with string
@@ -72,7 +72,7 @@ func (l *proxiedLab) rounds(ctx context.Context, c proxiedChange, rounds int) ([
 	for i, p := range l.programs {
 		results[i] = proxiedResult{change: c.name, client: p.client}
 	}
-	// A move leaves the applications at different proxies, so they begin anew for the next one.
+	// A move scatters the applications across proxies, so they restart for each round.
 	inOneLife := rounds
 	if c.together {
 		inOneLife = 1
@@ -97,7 +97,8 @@ func (l *proxiedLab) rounds(ctx context.Context, c proxiedChange, rounds int) ([
 	return results, nil
 }
 
-// placed are the programs, all at one node's proxy or spread from there over all.
+// placed points the programs at node's proxy, or spreads them over all proxies unless together is
+// set.
 func (l *proxiedLab) placed(node int, together bool) []program {
 	var programs []program
 	for _, p := range l.programs {
@@ -113,8 +114,8 @@ func (l *proxiedLab) placed(node int, together bool) []program {
 	return programs
 }
 
-// round adds to each result what its application saw since the round before, so that an error
-// between two changes counts too.
+// round applies c once and records everything since the previous round, so errors between changes
+// count too.
 func (l *proxiedLab) round(ctx context.Context, c proxiedChange, proxy int, apps []*application, results []proxiedResult) (err error) {
 	r := &proxiedRound{proxiedLab: l, proxy: proxy, apps: apps}
 	if r.master, err = l.group.awaitWhole(ctx); err != nil {
@@ -150,7 +151,7 @@ func (l *proxiedLab) round(ctx context.Context, c proxiedChange, proxy int, apps
 	return nil
 }
 
-// count holds what the applications were told from a round on against what the master has.
+// count compares the replies since round first with the master's data.
 func (l *proxiedLab) count(ctx context.Context, apps []*application, results []proxiedResult, first int) error {
 	master, err := l.group.awaitWhole(ctx)
 	if err != nil {

@@ -13,7 +13,7 @@ func TestTally(t *testing.T) {
 	}
 }
 
-// TestProxiedGoals: which results fail `make e2e-proxy`.
+// TestProxiedGoals checks which results fail `make e2e-proxy`.
 func TestProxiedGoals(t *testing.T) {
 	quick, slow := proxiedSaw{saw: saw{gap: 400 * time.Millisecond}}, proxiedSaw{saw: saw{gap: 600 * time.Millisecond}}
 	broken := proxiedSaw{saw: saw{errors: []string{"EOF"}}, reconnected: true}

@@ -16,26 +16,26 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// proxyPort takes the group's writes at each proxy.
+// proxyPort is the group's write port on each proxy.
 const proxyPort = fleet.DefaultPort + fleet.ProxyOffset
 
 // proxiedChange is something that happens to the master or to the proxies.
 type proxiedChange struct {
 	name   string
 	rounds int
-	// together: all applications begin at the same proxy.
+	// together starts all applications on the same proxy.
 	together bool
-	// do returns when it is over.
+	// do returns when the change is complete.
 	do func(context.Context, *proxiedRound) error
 }
 
-// proxiedRound is one time that it happens.
+// proxiedRound is one run of a change.
 type proxiedRound struct {
 	*proxiedLab
 	apps []*application
-	// master and proxy are nodes: the master's, and the one at which the first application began.
+	// master is the master's node, and proxy the node that the first application started on.
 	master, proxy int
-	// promoted is when, after a crash, a new master first took a write that went through no proxy.
+	// promoted is when a new master first accepted a direct write after a crash.
 	promoted time.Time
 }
 
@@ -51,7 +51,7 @@ func proxiedChanges() []proxiedChange {
 			_, err := r.ask(ctx, "undrain", nodeName(r.master))
 			return err
 		}},
-		// The gates that are passed over judge the machine, which all of this keeps busy.
+		// The skipped gates measure the host, which the benchmark keeps busy.
 		{name: "restart", rounds: 3, do: func(ctx context.Context, r *proxiedRound) error {
 			return r.movesMaster(ctx, "restart", masterName, "--yes", "--wait", "--soak", "1s", "--skip-gate", "fsync,latency", "--timeout", "3m")
 		}},
@@ -61,7 +61,7 @@ func proxiedChanges() []proxiedChange {
 	}
 }
 
-// movesMaster runs a verb after which another server has to be the master.
+// movesMaster runs a command that must move the master.
 func (r *proxiedRound) movesMaster(ctx context.Context, args ...string) error {
 	if _, err := r.ask(ctx, args...); err != nil {
 		return err
@@ -83,9 +83,9 @@ func crashMaster(ctx context.Context, r *proxiedRound) error {
 	return err
 }
 
-// upgradeProxies does what the package does, on all nodes at once.
+// upgradeProxies reloads all proxies simultaneously, as a package upgrade would.
 func upgradeProxies(ctx context.Context, r *proxiedRound) error {
-	// The kernel lays a program out anew at each exec, and this file has its addresses (proc_pid_auxv(5)).
+	// The addresses in auxv change with each exec (proc_pid_auxv(5)).
 	layout := func(pid int) ([]byte, error) { return os.ReadFile(fmt.Sprintf("/proc/%d/auxv", pid)) }
 	pids, before := make([]int, r.nodes), make([][]byte, r.nodes)
 	for i := range r.nodes {
@@ -119,7 +119,7 @@ func upgradeProxies(ctx context.Context, r *proxiedRound) error {
 	return nil
 }
 
-// moveProxy ends a proxy, and starts it again only when all write through others.
+// moveProxy stops a proxy and restarts it once all applications write through other proxies.
 func moveProxy(ctx context.Context, r *proxiedRound) error {
 	pid, err := r.proxyOn(r.proxy)
 	if err != nil {
@@ -144,7 +144,7 @@ func moveProxy(ctx context.Context, r *proxiedRound) error {
 	return awaitProxy(ctx, r.m.host(r.proxy))
 }
 
-// proxyOn is the pid of a node's proxy.
+// proxyOn returns the PID of a node's proxy.
 func (l *lab) proxyOn(node int) (int, error) {
 	list, err := processes()
 	if err != nil {
@@ -158,7 +158,7 @@ func (l *lab) proxyOn(node int) (int, error) {
 	return 0, fmt.Errorf("no proxy runs on %s", nodeName(node))
 }
 
-// awaitProxy waits until the proxy at an address says that it is ready.
+// awaitProxy waits until the proxy on host is ready.
 func awaitProxy(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()

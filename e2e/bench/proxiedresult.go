@@ -9,19 +9,20 @@ import (
 )
 
 const (
-	// waitGoal is the most that a planned change may keep an application waiting at the median, and
-	// that a waiting write may go on later than a new master is there.
+	// waitGoal limits the median write gap of a planned change, and the time to resume writes after
+	// a promotion.
 	waitGoal = 500 * time.Millisecond
-	// waitWish is the next goal for a planned failover.
+	// waitWish is the stretch target for a switchover.
 	waitWish = 300 * time.Millisecond
 )
 
 // proxiedSaw is what an application behind a proxy saw of one round.
 type proxiedSaw struct {
 	saw
-	// reconnected: a connection that it had before is gone.
+	// reconnected is set if an existing connection was closed.
 	reconnected bool
-	// resume is from a new master's first write after a crash to the application's.
+	// resume is the time from the first direct write after a crash to the application's first
+	// write.
 	resume time.Duration
 }
 
@@ -37,11 +38,11 @@ type proxiedResult struct {
 	change, client       string
 	seen                 []proxiedSaw
 	acked, lost, doubled int
-	// unanswered are the writes that were done, and for which the application got an error.
+	// unanswered counts the writes that were executed but returned an error.
 	unanswered int
 }
 
-// proxiedSum is that, summed up.
+// proxiedSum aggregates the rounds of a proxiedResult.
 type proxiedSum struct {
 	errors                  []string
 	mostErrors, reconnects  int
@@ -75,7 +76,7 @@ func (r proxiedResult) String() string {
 	return line
 }
 
-// wrong says what the application was promised and did not get, whatever the machine's speed; empty for nothing.
+// wrong describes a violated guarantee that does not depend on timing, or returns "".
 func (r proxiedResult) wrong() string {
 	s := r.sum()
 	allowed := 0
@@ -101,7 +102,7 @@ func (r proxiedResult) wrong() string {
 	return ""
 }
 
-// misses says which goal the result misses; empty for none.
+// misses describes a target that r misses, or returns "".
 func (r proxiedResult) misses() string {
 	s, why := r.sum(), r.wrong()
 	switch {

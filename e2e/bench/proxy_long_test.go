@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/fleettest"
 )
 
-// TestProxiedLong: behind a proxy, every client gets through each change as it was promised. The
-// times are left to `make e2e-proxy`.
+// TestProxiedLong checks the proxy's guarantees for every client and change. `make e2e-proxy` also
+// checks timing.
 func TestProxiedLong(t *testing.T) {
 	results := 0
 	onOwnNet(t, proxiedBench{rounds: 1, tell: func(r proxiedResult) {
@@ -29,7 +29,7 @@ func TestProxiedLong(t *testing.T) {
 	}
 }
 
-// TestProxySpeedLong: the shortest form of `make bench-proxy` has all kinds of lines, with figures.
+// TestProxySpeedLong checks that a minimal `make bench-proxy` prints every kind of result.
 func TestProxySpeedLong(t *testing.T) {
 	var lines []string
 	onOwnNet(t, speedBench{pipelines: []int{16}, conns: []int{5}, sizes: []int{16384}, rounds: 1, window: 100 * time.Millisecond, idle: 100,
@@ -41,12 +41,12 @@ func TestProxySpeedLong(t *testing.T) {
 	}
 }
 
-// TestProxySuiteLong: those of Redis's own tests that are about connections and their state.
+// TestProxySuiteLong runs the units of Redis's test suite that cover connection state.
 func TestProxySuiteLong(t *testing.T) {
 	onOwnNet(t, suiteBench{only: "unit/protocol,unit/multi,unit/quit,unit/pubsub,unit/tracking", tell: func(line string) { t.Log(line) }}.run)
 }
 
-// onOwnNet runs a bench on addresses that no other test has.
+// onOwnNet runs a benchmark on addresses that no other test uses.
 func onOwnNet(t *testing.T, bench func(context.Context, *machine) error) {
 	t.Helper()
 	binary := builtHere(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/clients"
 )
 
-// proxyBench reads the flags of the bench of the proxy that they are named after.
+// proxyBench parses args and returns the proxy benchmark that flags.Name selects.
 func proxyBench(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
 	switch flags.Name() {
 	case "proxied":
@@ -80,7 +80,7 @@ func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 	return b.run, errors.Join(append(errs[:], known("--only", b.only, speedParts()), known("--op", b.ops, speedOps()))...)
 }
 
-// known is an error where a flag's list has a word that is not one of the names.
+// known returns an error if a comma-separated list has an item that is not in names.
 func known(flag, list string, names []string) error {
 	for word := range strings.SplitSeq(list, ",") {
 		if list != "" && !slices.Contains(names, word) {

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// reshard fills the slots that move, has a client use them meanwhile, and wants every key back.
+// reshard fills the slots, times their move under client load, and verifies every key.
 func (c *benchedCluster) reshard(ctx context.Context, move func(ctx context.Context, from, to string) error) (took, p99 time.Duration, err error) {
 	v, err := c.agreed(ctx, "")
 	if err != nil {
@@ -84,7 +84,7 @@ func forKeys(ctx context.Context, client *goredis.ClusterClient, keys []string, 
 	return nil
 }
 
-// useKeys reads and writes keys in turn, one each millisecond, and gives the time that 99 of 100 took at most.
+// useKeys alternates writes and reads, one per millisecond, and returns the p99 latency.
 func useKeys(ctx context.Context, client *goredis.ClusterClient, keys []string) (time.Duration, error) {
 	const stride = 7919
 	var took []time.Duration

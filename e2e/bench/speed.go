@@ -12,10 +12,10 @@ import (
 // speedBench measures the same load at the server, through HAProxy and through redfleet's proxy.
 type speedBench struct {
 	pipelines, conns, sizes []int
-	// ops and only are lists with commas, of which an empty one names all: get and set, and speedParts.
+	// ops and only are comma-separated lists of speedOps and speedParts. Empty means all.
 	ops, only string
 	rounds    int
-	// window is how long one way is measured in one round.
+	// window is how long each endpoint is measured per round.
 	window time.Duration
 	idle   int
 	tell   func(line string)
@@ -31,7 +31,7 @@ type speedCase struct {
 	op                    string
 }
 
-// wire gives what a connection sends at once, and what it has to get for that. All use one key, which has a value of the size.
+// wire returns the encoded pipeline and its expected replies. All connections use the same key.
 func (c speedCase) wire() (pipeline, replies []byte) {
 	command, reply := request("GET", c.key()), bulk(c.value())
 	if c.op == "set" {
@@ -91,7 +91,7 @@ func (b speedBench) speed(ctx context.Context, s *stand) error {
 	})
 }
 
-// compare has the ways take turns, with another one first in each round.
+// compare measures the endpoints in turn, rotating their order each round.
 func (b speedBench) compare(ctx context.Context, s *stand, c speedCase, ways []*way) error {
 	if err := s.set(ctx, c.key(), c.value()); err != nil {
 		return err
@@ -107,12 +107,12 @@ func (b speedBench) compare(ctx context.Context, s *stand, c speedCase, ways []*
 	return nil
 }
 
-// way is what one endpoint did under one kind of load, by round.
+// way holds one endpoint's results for one load, by round.
 type way struct {
 	*endpoint
 	rates    []float64
 	p50, p99 []time.Duration
-	// requests and cpu are those of all rounds together, since the kernel counts in hundredths of a second.
+	// requests and cpu are totals over all rounds, because the kernel counts in 10 ms ticks.
 	requests int
 	cpu      time.Duration
 }
@@ -120,7 +120,7 @@ type way struct {
 func (w *way) measure(ctx context.Context, password string, c speedCase, window time.Duration) error {
 	pipeline, replies := c.wire()
 	return withLoad(ctx, w.addr, password, c.conns, pipeline, replies, func(l *load) error {
-		if _, err := l.run(ctx, window/10); err != nil { // buffers grow
+		if _, err := l.run(ctx, window/10); err != nil { // warm up the buffers
 			return err
 		}
 		before, err := usageOf(w.pid())

@@ -23,8 +23,8 @@ const (
 	haproxyConns = 9500
 )
 
-// stand is one plain server, with no replica, file or agent, and a route in Consul by which a proxy
-// finds it. So what differs between two ways to it is the way alone.
+// stand is a server without replicas, persistence or agent, plus its proxy route in Consul.
+// Measurements therefore differ only in the path to the server.
 type stand struct {
 	m        *machine
 	dir      string
@@ -32,7 +32,7 @@ type stand struct {
 	server   *endpoint
 }
 
-// endpoint is a process that takes commands for the stand's server.
+// endpoint is the server or a proxy in front of it.
 type endpoint struct {
 	name string
 	addr fleet.Addr
@@ -41,7 +41,7 @@ type endpoint struct {
 
 func (e *endpoint) pid() int { return e.cmd.Process.Pid }
 
-// withStand starts a new server, and ends it after f.
+// withStand runs a new server for the duration of f.
 func (m *machine) withStand(ctx context.Context, f func(*stand) error) (err error) {
 	s := &stand{m: m, password: rand.Text()}
 	if s.dir, err = os.MkdirTemp(m.temp, "stand-"); err != nil {
@@ -84,8 +84,8 @@ func (s *stand) fileRoute(ctx context.Context) error {
 	return err
 }
 
-// withProxy starts a new proxy of redfleet's with its defaults, and ends it after f. Each has a name
-// of its own, since the session of the one before still holds its record.
+// withProxy runs a redfleet proxy with default settings for the duration of f. Each gets a new
+// name, because the previous proxy's session still holds its record.
 func (s *stand) withProxy(ctx context.Context, f func(*endpoint) error) error {
 	state, err := os.MkdirTemp(s.dir, "p")
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *stand) withProxy(ctx context.Context, f func(*endpoint) error) error {
 	return s.with(ctx, "redfleet", proxyPort, config, []string{s.m.redfleet, "proxy", "--config"}, f)
 }
 
-// withHAProxy is withProxy for HAProxy with its own defaults: a thread for each core, and no log.
+// withHAProxy is like withProxy for HAProxy, which defaults to one thread per core and no log.
 func (s *stand) withHAProxy(ctx context.Context, f func(*endpoint) error) error {
 	config := fmt.Sprintf(`global
     maxconn %d
@@ -108,18 +108,18 @@ listen redis
     timeout server 1h
     server n1 %s
 `, haproxyConns, s.m.host(1), haproxyPort, s.server.addr)
-	// Debian has it in a folder that is not in every user's PATH.
+	// Debian installs HAProxy in /usr/sbin, which may not be in PATH.
 	argv := []string{"env", "PATH=" + os.Getenv("PATH") + ":/usr/sbin", "haproxy", "-db", "-f"}
 	return s.with(ctx, "haproxy", haproxyPort, config, argv, f)
 }
 
-// with runs a program, whose last argument is a file with config, and calls f once the server answers at its port.
+// with runs argv with a config file as its last argument, and calls f once port responds.
 func (s *stand) with(ctx context.Context, name string, port int, config string, argv []string, f func(*endpoint) error) (err error) {
 	file, log := filepath.Join(s.dir, name+".conf"), filepath.Join(s.dir, name+".log")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		return err
 	}
-	// Go gives a child the soft limit of open files with which it was started itself, often 1,024.
+	// Go restores the original soft limit on open files, often 1,024, in child processes.
 	raised := append([]string{"-c", `ulimit -n "$(ulimit -Hn)" && exec "$@"`, name}, argv...)
 	e := &endpoint{name: name, addr: fleet.Addr{Host: s.m.host(1), Port: port}}
 	if e.daemon, err = startDaemon(log, "bash", append(raised, file)...); err != nil {

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// median of an even number of values is the mean of the two in the middle; of
-// none it is 0.
+// median returns the middle value, the mean of the middle two, or 0 if values is empty.
 func median(values []time.Duration) time.Duration {
 	if len(values) == 0 {
 		return 0
@@ -19,5 +18,5 @@ func median(values []time.Duration) time.Duration {
 	return (s[half-1] + s[half]) / 2
 }
 
-// mb are megabytes of a million bytes.
+// mb converts bytes to decimal megabytes.
 func mb(bytes int64) float64 { return float64(bytes) / 1e6 }

@@ -17,7 +17,7 @@ var (
 	suiteLogin string
 )
 
-// suiteUnits are those of Redis's suite that have tests for a server which they did not start.
+// suiteUnits returns the units of Redis's test suite that support an external server.
 func suiteUnits() []string {
 	var units []string
 	for _, name := range strings.Fields(`dump protocol keyspace scan info-command type/string type/incr type/list
@@ -29,8 +29,8 @@ func suiteUnits() []string {
 	return units
 }
 
-// suiteBench runs Redis's own tests at a server and through a proxy, and fails on each test that
-// passes only at the server and is not in suite.txt.
+// suiteBench runs Redis's test suite directly and through a proxy. It fails if a test that is not
+// in suite.txt passes only directly.
 type suiteBench struct {
 	only string // the units, as in clientsBench
 	tell func(line string)
@@ -76,11 +76,11 @@ func (b suiteBench) run(ctx context.Context, m *machine) error {
 // exceptions are the tests of one unit in suite.txt.
 type exceptions struct {
 	why map[string]string
-	// notRun are left out through the proxy.
+	// notRun lists the tests skipped when using the proxy.
 	notRun []string
 }
 
-// readExceptions gives them by unit.
+// readExceptions parses suite.txt into exceptions by unit.
 func readExceptions(text string) map[string]exceptions {
 	units, why := map[string]exceptions{}, ""
 	for line := range strings.SplitSeq(text, "\n") {
@@ -103,7 +103,7 @@ func readExceptions(text string) map[string]exceptions {
 	return units
 }
 
-// copySuite makes the copy of the suite that logs in, and into which that may write.
+// copySuite makes a writable copy of the suite and patches its client to authenticate.
 func copySuite(ctx context.Context, dir string) error {
 	source, err := command(ctx, ".ci/redis-suite")
 	if err != nil {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestSuiteOutcome: a test is lost where it fails, hangs or is not reached, also beside another one of its name.
+// TestSuiteOutcome checks that failed, hung and unreached tests count as lost, even with duplicate
+// names.
 func TestSuiteOutcome(t *testing.T) {
 	direct := readOutcome(`Testing unit/multi
 [ok]: same name (0 ms)
@@ -35,7 +36,7 @@ sock55d => (IN PROGRESS) blocks (in MULTI)
 	}
 }
 
-// TestSuiteExceptions: each has a reason, and a unit that is run.
+// TestSuiteExceptions checks that each exception has a reason and names a unit that is run.
 func TestSuiteExceptions(t *testing.T) {
 	for unit, e := range readExceptions(suiteExceptions) {
 		for test, why := range e.why {

@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// outcome is what Redis's suite said of one unit.
+// outcome is the parsed output of one unit.
 type outcome struct {
-	// passed has a name as often as a test of that name passed.
+	// passed can contain duplicates, because test names are not unique.
 	passed []string
-	failed map[string]string // with what the suite said
-	// hung is the test in which the suite's time ran out, and broke what it said of an error outside of all tests.
+	failed map[string]string // failure message by test
+	// hung is the test that timed out, and broke is an error outside any test.
 	hung, broke string
 }
 
@@ -42,13 +42,13 @@ func readOutcome(text string) outcome {
 	return o
 }
 
-// short is the beginning of a text, in one line.
+// short collapses text to one line of at most 400 bytes.
 func short(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	return text[:min(len(text), 400)]
 }
 
-// lostIn are the tests that passed here and did not in the other.
+// lostIn returns the tests that passed in o but not in other.
 func (o outcome) lostIn(other outcome) (tests []string) {
 	left := map[string]int{}
 	for _, test := range other.passed {
@@ -62,7 +62,7 @@ func (o outcome) lostIn(other outcome) (tests []string) {
 	return tests
 }
 
-// why says what became of a test that did not pass.
+// why explains why test did not pass.
 func (o outcome) why(test string) string {
 	if said, is := o.failed[test]; is {
 		return said

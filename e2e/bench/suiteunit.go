@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// suiteSilence is after how many seconds without a word the suite takes a test for hung.
+	// suiteSilence is the suite's inactivity timeout, in seconds.
 	suiteSilence = 20
-	// suiteTries: some tests write on two connections and count on the order in which the server
-	// reads them, which no proxy keeps every time.
+	// suiteTries allows retries, because some tests depend on the order of writes across two
+	// connections, which no proxy guarantees.
 	suiteTries = 3
 )
 
@@ -28,7 +28,7 @@ type suiteUnit struct {
 	exceptions
 }
 
-// compare gives the tests that pass at the server and in no try through a proxy.
+// compare returns in differ the tests that pass directly but fail every try through a proxy.
 func (u suiteUnit) compare(ctx context.Context) (direct, proxied outcome, differ []string, err error) {
 	if direct, err = u.run(ctx, false); err != nil {
 		return direct, proxied, nil, err
@@ -55,8 +55,8 @@ func (u suiteUnit) compare(ctx context.Context) (direct, proxied outcome, differ
 	return direct, proxied, differ, err
 }
 
-// run has a new server, and a new proxy where it goes through one. A test that hangs ends
-// the unit, so that this is run again without it.
+// run runs the unit against a new server, and a new proxy if proxied. A hung test aborts the unit,
+// which is then rerun without it.
 func (u suiteUnit) run(ctx context.Context, proxied bool) (o outcome, err error) {
 	var skip, hung []string
 	if proxied {
@@ -89,16 +89,16 @@ func (u suiteUnit) run(ctx context.Context, proxied bool) (o outcome, err error)
 	return o, nil
 }
 
-// tcl gives what the suite printed. That tests fail is no error.
+// tcl runs the unit and returns its output. Failing tests are not an error.
 func (u suiteUnit) tcl(ctx context.Context, addr fleet.Addr, password string, skip []string) (string, error) {
 	port := strconv.Itoa(addr.Port)
 	args := []string{"tests/test_helper.tcl", "--host", addr.Host, "--port", port, "--single", u.name, "--durable", "--no-latency",
 		"--timeout", strconv.Itoa(suiteSilence),
-		// A proxy refuses SYNC, and leads to no server that was made a replica. RESET logs a connection out.
+		// A proxy refuses SYNC and does not route to a demoted server. RESET logs a connection out.
 		"--tags", "-needs:repl -needs:reset",
-		// These take minutes to try the server's own structures and timers.
+		// These take minutes and test only server internals.
 		"--tags", "-slow", "--skiptest", "/(?i)fuzz|stress|#4906|MIGRATE cached",
-		// It moves a server that is not at 127.0.0.1 to another port.
+		// This test changes the port of a server that is not on 127.0.0.1.
 		"--skiptest", "CONFIG SET rollback on apply error",
 	}
 	for _, test := range skip {

@@ -38,7 +38,7 @@ func tlsLoads() (all []tlsLoad) {
 	return all
 }
 
-// tlsSide is what the labs of one kind did, by round.
+// tlsSide holds the results with or without TLS, by round.
 type tlsSide struct {
 	flags             []string
 	bringup, failover []time.Duration
@@ -46,7 +46,7 @@ type tlsSide struct {
 	loads []way
 }
 
-// benchTLS brings up a lab in clear and one with TLS, in turns, and measures each with the same code.
+// benchTLS alternates between plaintext and TLS labs and measures both with the same code.
 func benchTLS(ctx context.Context, flags *flag.FlagSet, args []string, binary *string) error {
 	rounds := flags.Int("rounds", 5, "labs of each kind")
 	window := flags.Duration("window", time.Second, "how long each load is measured in each")
@@ -120,7 +120,7 @@ func (s *tlsSide) round(ctx context.Context, m *machine, window time.Duration) (
 	return s.crash(ctx, l, g)
 }
 
-// crash kills the master's process, and measures until another server takes a write.
+// crash kills the master and measures the time until another server accepts a write.
 func (s *tlsSide) crash(ctx context.Context, l *lab, g *group) error {
 	dead, err := g.awaitWhole(ctx)
 	if err != nil {
@@ -143,7 +143,7 @@ func (s *tlsSide) crash(ctx context.Context, l *lab, g *group) error {
 	return err
 }
 
-// way leads to all that a lab has, with a certificate where it has TLS.
+// way returns the lab's password and a network that uses a client certificate if the lab has TLS.
 func (l *lab) way(ctx context.Context) (via redis.Network, password string, err error) {
 	via.Dialer = &net.Dialer{Timeout: wireLimit}
 	client, err := consul.New(consul.Options{Address: l.consul})
@@ -165,7 +165,8 @@ func (l *lab) way(ctx context.Context) (via redis.Network, password string, err 
 	return via, password, errors.Join(errOpen, err)
 }
 
-// run has a goroutine for each connection, which looks at each reply: the load of the other benches knows no TLS.
+// run generates load with a goroutine per connection, because the load type does not support TLS.
+// It verifies every reply.
 func (c tlsLoad) run(ctx context.Context, via redis.Dialer, at fleet.Addr, password string, window time.Duration) (loaded, error) {
 	var conns []net.Conn
 	for range c.conns {
@@ -180,7 +181,7 @@ func (c tlsLoad) run(ctx context.Context, via redis.Dialer, at fleet.Addr, passw
 		conns = append(conns, conn)
 	}
 	pipeline, want := c.wire()
-	waits, from := make([][]time.Duration, len(conns)), time.Now().Add(window/10) // buffers grow
+	waits, from := make([][]time.Duration, len(conns)), time.Now().Add(window/10) // warm up the buffers
 	var all errgroup.Group
 	for i, conn := range conns {
 		_ = conn.SetDeadline(from.Add(window + wireLimit))

@@ -13,11 +13,11 @@ import (
 
 const (
 	replyOK = "+OK\r\n"
-	// wireLimit is how long a server or a proxy may be silent before a bench gives it up.
+	// wireLimit is the I/O timeout for servers and proxies.
 	wireLimit = 30 * time.Second
 )
 
-// request is a command as a client sends it.
+// request encodes a command in RESP.
 func request(words ...string) []byte {
 	out := fmt.Appendf(nil, "*%d\r\n", len(words))
 	for _, word := range words {
@@ -28,7 +28,7 @@ func request(words ...string) []byte {
 
 func bulk(text string) string { return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text) }
 
-// logIn gives a connection that has logged in, and from which nothing else was read.
+// logIn returns an authenticated, unbuffered connection.
 func logIn(ctx context.Context, addr fleet.Addr, password string) (*net.TCPConn, error) {
 	conn, err := (&net.Dialer{Timeout: wireLimit}).DialContext(ctx, "tcp", addr.String())
 	if err != nil {
@@ -40,7 +40,7 @@ func logIn(ctx context.Context, addr fleet.Addr, password string) (*net.TCPConn,
 	return conn.(*net.TCPConn), nil
 }
 
-// exchange sends a command, whose reply has to be this one.
+// exchange sends command and returns an error unless the reply is want.
 func exchange(conn net.Conn, command []byte, want string) error {
 	_ = conn.SetDeadline(time.Now().Add(wireLimit))
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
@@ -58,7 +58,7 @@ func exchange(conn net.Conn, command []byte, want string) error {
 	return nil
 }
 
-// set gives a key its value at the server itself.
+// set writes a key directly to the server.
 func (s *stand) set(ctx context.Context, key, value string) error {
 	conn, err := logIn(ctx, s.server.addr, s.password)
 	if err != nil {
