@@ -16,11 +16,10 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestAdopt: a group that was built by hand is adopted while clients are connected to
-// each of its instances. Nothing is restarted, no connection is lost, no file is
-// changed. Then each instance is restarted in another way, one after the other, and
-// moves: by an operator's restart, by a crash while the agent is dead, by an
-// operator's stop, by a power cut of the machine, and the master by a failover.
+// TestAdopt checks that adopting a manually built group restarts nothing, drops no connection and
+// changes no file. Each instance then moves to redfleet's unit in a different way: a manual
+// restart, a crash while the agent is down, a manual stop, a power failure and, for the master, a
+// failover.
 func TestAdopt(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
@@ -82,7 +81,8 @@ func TestAdopt(t *testing.T) {
 	ended(ctx, t, f)
 }
 
-// dryRun: the look says what there is, refuses another password, and changes nothing.
+// dryRun checks that a dry run describes the group, a wrong password is refused, and nothing
+// changes.
 func dryRun(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	n := f.Nodes[0]
@@ -112,7 +112,7 @@ func dryRun(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 }
 
-// applied: the group as adopt shows it is what a spec file has to say.
+// applied checks that applying the spec printed by adopt changes nothing.
 func applied(ctx context.Context, t *testing.T, f *machinetest.Fleet, out string) {
 	t.Helper()
 	_, group, found := strings.Cut(out, "[[group]]")
@@ -126,7 +126,7 @@ func applied(ctx context.Context, t *testing.T, f *machinetest.Fleet, out string
 	}
 }
 
-// crashWithoutAgent: systemd itself restarts the sentinel, and it moves.
+// crashWithoutAgent checks that a sentinel restarted by systemd alone moves to redfleet's unit.
 func crashWithoutAgent(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node) {
 	t.Helper()
 	machinetest.Run(ctx, t, n, "systemctl", "stop", "redfleet-agent")
@@ -137,7 +137,7 @@ func crashWithoutAgent(ctx context.Context, t *testing.T, f *machinetest.Fleet, 
 	machinetest.Run(ctx, t, n, "systemctl", "start", "redfleet-agent")
 }
 
-// waitMoved waits until so many instances have moved and the group is verified.
+// waitMoved waits until the given number of instances have moved and the group is verified.
 func waitMoved(ctx context.Context, t *testing.T, f *machinetest.Fleet, moved int) {
 	t.Helper()
 	start := time.Now()
@@ -154,8 +154,8 @@ func waitMoved(ctx context.Context, t *testing.T, f *machinetest.Fleet, moved in
 	t.Logf("%d moved and verified after %.1f s", moved, time.Since(start).Seconds())
 }
 
-// ended: all run as redfleet's, the distribution's units are masked, nothing that
-// holds data is where it was, and clients get in as ever.
+// ended checks that the distribution's units are masked, no data remains in their directory, and
+// clients connect as before.
 func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	for _, n := range f.Nodes {
@@ -177,7 +177,7 @@ func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 }
 
-// runs are the processes of the group as it was built.
+// runs returns the processes of the distribution's units.
 func runs(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]machinetest.Instance {
 	t.Helper()
 	out := map[string]machinetest.Instance{}
@@ -189,8 +189,7 @@ func runs(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]ma
 	return out
 }
 
-// files are the sums of the configuration files that nobody but an operator writes
-// while nothing fails over, and of the data files.
+// files returns the checksums of redis.conf and the distribution's unit files.
 func files(ctx context.Context, t *testing.T, f *machinetest.Fleet) string {
 	t.Helper()
 	var out strings.Builder
@@ -200,8 +199,7 @@ func files(ctx context.Context, t *testing.T, f *machinetest.Fleet) string {
 	return out.String()
 }
 
-// connected are connections that are never made anew, with the numbers that the
-// servers gave them.
+// connected holds connections that never reconnect, with their client IDs.
 type connected map[string]*held
 
 type held struct {

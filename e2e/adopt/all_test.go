@@ -17,15 +17,16 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// roleFleet is a fleet that a role has built, with redfleet on its machines.
+// roleFleet is a fleet built by byRole, with redfleet installed.
 type roleFleet struct {
 	*machinetest.Fleet
 	cache, queue watched
 }
 
-// TestAdoptAll: two masters under one set of sentinels are taken over while clients write. Nothing is restarted, and no
-// connection to a server is lost. A master fails while both sets of sentinels watch it, and they replace it once. Then
-// the shared ones are left, an old unit is restarted, and a master's machine dies.
+// TestAdoptAll checks that two masters with shared sentinels are adopted under write load, without
+// a restart or a dropped connection. A master that fails under both sets of sentinels must be
+// replaced once. The test then leaves the shared sentinels, restarts an old unit and powers off a
+// master.
 func TestAdoptAll(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := roleFleet{Fleet: machinetest.New(ctx, t, machinetest.Options{})}
@@ -68,13 +69,13 @@ func TestAdoptAll(t *testing.T) {
 	f.dies(ctx, t, n1, moved)
 }
 
-// dies: the machine of the first group's master loses its power, and the own sentinels alone replace it.
+// dies powers off the first group's master and checks that the group's own sentinels replace it.
 func (f roleFleet) dies(ctx context.Context, t *testing.T, n *machine.Node, wrote *application) {
 	t.Helper()
 	if err := n.PowerOff(ctx); err != nil {
 		t.Fatal(err)
 	}
-	f.Fleet = &machinetest.Fleet{Lab: f.Lab, Nodes: f.Others(n)} // a connection that is still tried would outlast the test
+	f.Fleet = &machinetest.Fleet{Lab: f.Lab, Nodes: f.Others(n)} // a pending dial would outlast the test
 	machinetest.Eventually(ctx, t, time.Minute, "the own sentinels name another master", func() bool {
 		views := f.views(ctx, f.cache, f.cache.own, "ip", "flags")
 		return allAre(views, views[0]) && strings.HasSuffix(views[0], " master") && !strings.Contains(views[0], n.Address.String()+" ")
@@ -84,7 +85,7 @@ func (f roleFleet) dies(ctx context.Context, t *testing.T, n *machine.Node, wrot
 	}
 }
 
-// asBuilt gives the processes of the role's units, and a connection to each server.
+// asBuilt returns the processes of the original units and a connection to each server.
 func (f roleFleet) asBuilt(ctx context.Context, t *testing.T) (map[string]machinetest.Instance, connected) {
 	t.Helper()
 	processes, clients := map[string]machinetest.Instance{}, connected{}
@@ -99,7 +100,7 @@ func (f roleFleet) asBuilt(ctx context.Context, t *testing.T) (map[string]machin
 	return processes, clients
 }
 
-// look: a dry run finds both groups, and gives each a port for its sentinels.
+// look checks that a dry run finds both groups and assigns each a sentinel port.
 func (f roleFleet) look(ctx context.Context, t *testing.T) {
 	t.Helper()
 	var r machine.Result
@@ -123,7 +124,8 @@ func (f roleFleet) look(ctx context.Context, t *testing.T) {
 	}
 }
 
-// adoptAll: a run that has one password adopts one group, the next one the other, and a third has nothing to do.
+// adoptAll checks that each run adopts the groups whose password it has, and that a third run does
+// nothing.
 func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n, command := f.Nodes[0], []string{"adopt", "--all", "--yes"}
@@ -155,7 +157,7 @@ func (f roleFleet) verified(ctx context.Context, t *testing.T) {
 	must(ctx, t, f.Fleet, f.Nodes[0], "verify", "--wait", "--timeout", "60s")
 }
 
-// views are what the sentinels on a port say of a master, a text for each.
+// views returns the given fields of master m, one string for each sentinel on port.
 func (f roleFleet) views(ctx context.Context, m watched, port int, fields ...string) (out []string) {
 	for _, n := range f.Nodes {
 		c := goredis.NewSentinelClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, port), Dialer: f.Lab.Dial})
@@ -174,9 +176,9 @@ func allAre(list []string, want string) bool {
 	return strings.Join(list, "") == strings.Repeat(want, len(list))
 }
 
-// failsWhileShared: a planned failover loses nothing of a client that asks the shared sentinels. Then the new master
-// stands still, and the six sentinels promote one server, as the one did that was asked before. Its end moves the old
-// master, which comes back as a replica.
+// failsWhileShared checks that a client of the shared sentinels loses no write in a switchover. It
+// then freezes the new master and checks that the six sentinels promote exactly one server. Once
+// killed, the frozen master returns as a replica under redfleet's unit.
 func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 	t.Helper()
 	m := f.queue
@@ -199,7 +201,7 @@ func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 	}
 }
 
-// successor waits until all six sentinels name one other master under one epoch.
+// successor waits until all six sentinels agree on a new master and its config epoch.
 func (f roleFleet) successor(ctx context.Context, t *testing.T, m watched, old *machine.Node) (master *machine.Node) {
 	t.Helper()
 	machinetest.Eventually(ctx, t, time.Minute, "both sets of sentinels name one new master", func() bool {
@@ -223,7 +225,8 @@ func (f roleFleet) promotions(ctx context.Context, t *testing.T) (lines int) {
 	return lines
 }
 
-// leave: in the end the shared sentinels watch nothing, and the own ones know each other alone.
+// leave runs --leave-shared and checks that the shared sentinels monitor nothing and each group's
+// sentinels know only each other.
 func (f roleFleet) leave(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n, start := f.Nodes[0], time.Now()
@@ -243,7 +246,8 @@ func (f roleFleet) leave(ctx context.Context, t *testing.T) {
 	f.verified(ctx, t)
 }
 
-// restart: a replica moves, its old unit is disabled, and its socket is there for the same users as before.
+// restart checks that a restarted replica moves, its old unit is disabled, and its socket keeps its
+// permissions.
 func (f roleFleet) restart(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	machinetest.Run(ctx, t, n, "systemctl", "restart", f.cache.unit())

@@ -20,7 +20,7 @@ const (
 	masterName       = "mymaster"
 )
 
-// sentinelConf is as articles write it: no password on the sentinel itself.
+// sentinelConf follows common tutorials: the sentinel itself has no password.
 const sentinelConf = `bind 0.0.0.0
 port 26379
 protected-mode no
@@ -35,8 +35,8 @@ sentinel failover-timeout mymaster 30000
 sentinel parallel-syncs mymaster 1
 `
 
-// byHand makes the group with the distribution's packages: the first machine is the
-// master. It holds keys before redfleet comes.
+// byHand builds a group from the distribution's packages and writes keys to it. The first node is
+// the master.
 func byHand(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	master := f.Nodes[0]
@@ -73,7 +73,7 @@ func byHand(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 
 const keys = 500
 
-// replicasOf are the addresses of the replicas that a machine's sentinel lists.
+// replicasOf returns the replica addresses that n's sentinel lists.
 func replicasOf(ctx context.Context, n *machine.Node) []string {
 	r, err := n.Run(ctx, "/bin/sh", "-c", "redis-cli -p 26379 SENTINEL REPLICAS "+masterName+" | grep -A1 '^ip$' | grep -v -e '^ip$' -e '^--$'")
 	if err != nil {
@@ -86,7 +86,7 @@ func replicasOf(ctx context.Context, n *machine.Node) []string {
 	return out
 }
 
-// count is how many keys a machine's server holds; -1 where it does not answer.
+// count returns the number of keys on n's server, or -1 on error.
 func count(ctx context.Context, f *machinetest.Fleet, t *testing.T, n *machine.Node) int64 {
 	t.Helper()
 	c := client(f, n, 6379)
@@ -107,7 +107,7 @@ func client(f *machinetest.Fleet, n *machine.Node, port int) *goredis.Client {
 	return goredis.NewClient(o)
 }
 
-// dial gives one connection, which is never made anew.
+// dial returns a connection that never reconnects.
 func dial(t *testing.T, f *machinetest.Fleet, n *machine.Node, port int) *goredis.Conn {
 	t.Helper()
 	c := client(f, n, port)
@@ -123,7 +123,7 @@ func write(ctx context.Context, t *testing.T, n *machine.Node, path, text string
 	}
 }
 
-// explain shows what the distribution's units said, when something went wrong.
+// explain logs the journals of the distribution's units if the test failed.
 func explain(t *testing.T, f *machinetest.Fleet) {
 	if !t.Failed() {
 		return

@@ -37,8 +37,9 @@ func clusterPorts() []int { return []int{7000, 7001} }
 
 func clusterUnit(port int) string { return fmt.Sprintf("redis-server@%d.service", port) }
 
-// TestAdoptCluster: what redis-cli made of two instances on each of three machines is refused while a replica is beside its
-// master, and then adopted without a restart. A replica moves by a restart, a master by a crash, and the rest by boots.
+// TestAdoptCluster checks that a cluster created by redis-cli is refused while a replica shares a
+// node with its master, and then adopted without a restart. Its instances move to redfleet's units
+// by a restart, a crash and reboots.
 func TestAdoptCluster(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})

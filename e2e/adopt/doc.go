@@ -1,3 +1,3 @@
-// Package adopt tests, on machines, that a group which was built by hand with the
-// distribution's packages is taken over as it runs.
+// Package adopt tests the adoption of running groups that were built manually from the
+// distribution's packages.
 package adopt

@@ -16,17 +16,17 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// watched is one master of a fleet that a role has built, with its replicas.
+// watched describes a master and its replicas for byRole.
 type watched struct {
-	// name is what the sentinels call it, group what redfleet will.
+	// name is the Sentinel master name, and group the name in redfleet.
 	name, group string
 	port        int
-	// own is the port that its own sentinels are to get.
+	// own is the expected port of the group's own sentinels.
 	own      int
 	password string
-	// master is the number of its first master's machine.
+	// master is the index of the initial master's node.
 	master int
-	// kind is its unit's Type, conf what its file has besides the usual.
+	// kind is the unit's Type, and conf holds extra directives.
 	kind, conf string
 }
 
@@ -42,7 +42,7 @@ func roleMasters() (cache, queue watched) {
 		watched{"Job_Queue", "job-queue", 6380, 26381, "queue-Secret.2", 1, "notify", "supervised systemd\nappendonly yes\n"}
 }
 
-// roleUnit is a unit as roles write it: in /etc, with a program under /opt, a user of its own and a sandbox.
+// roleUnit is a typical Ansible unit, with a binary under /opt, its own user and a sandbox.
 const roleUnit = `[Unit]
 After=network.target
 
@@ -65,8 +65,8 @@ ReadWriteDirectories=-/srv/kv/%[1]s -/etc/kv -/run/%[1]s
 WantedBy=multi-user.target
 `
 
-// byRole builds a fleet as an Ansible role does: servers of each master on all machines, one sentinel on each for all
-// of them, and host names in replicaof and monitor.
+// byRole builds a fleet as an Ansible role would. Each node runs one server per master and one
+// shared sentinel, and replicaof and monitor use host names.
 func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...watched) {
 	t.Helper()
 	hosts, monitors := "", "daemonize yes\nprotected-mode no\nsentinel resolve-hostnames yes\n"
@@ -105,14 +105,14 @@ func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...
 	}
 }
 
-// direct is a client of one instance, with one connection.
+// direct returns a single-connection client for one instance.
 func direct(t *testing.T, f *machinetest.Fleet, n *machine.Node, port int, password string) *goredis.Client {
 	c := goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, port), Password: password, Dialer: f.Lab.Dial, PoolSize: 1, MaxRetries: -1})
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-// application writes to one master all the time, each key once, and finds it by the sentinels on one port.
+// application continuously writes unique keys to a master that it finds through Sentinel.
 type application struct {
 	client  *goredis.Client
 	prefix  string
@@ -164,7 +164,7 @@ func (a *application) stop() {
 	}
 }
 
-// lost counts the acknowledged writes that the master lacks which the group's own sentinels name.
+// lost counts the acknowledged writes missing from the master that the group's own sentinels name.
 func (a *application) lost(ctx context.Context, t *testing.T, f *machinetest.Fleet, m watched) int {
 	t.Helper()
 	first := fmt.Sprintf("%s:%d", f.Nodes[0].Address, m.own)

@@ -18,25 +18,26 @@ import (
 )
 
 const (
-	// fullVariable has all of it happen to one fleet of 100 groups.
+	// fullVariable, if set, runs all stages on one fleet of 100 groups.
 	fullVariable = "REDFLEET_ALERTS_FULL"
-	// within is how soon a fault has to have its alert.
+	// within is the deadline for a fault's alert.
 	within = 30 * time.Second
 
-	// The nodes 1 to 4 stay up, and are shared. Who takes a machine down has one of its own, from 6 on.
+	// Nodes 1 to 4 are shared and stay up. Tests that stop a node use their own, from 6 up.
 	spare   = 5
 	proxies = 2
 )
 
-// stage is something that is done to a fleet, with the groups that it needs.
+// stage is a scenario and the groups that it needs.
 type stage struct {
 	name   string
 	groups []*group
 	play   func(*testing.T, *site)
 }
 
-// TestAlertsLong: no planned operation raises an alert. Each fault raises its own and no other, in time, and what the
-// alert says to do ends it. At the small size each stage has a fleet of its own, and they run side by side.
+// TestAlertsLong checks that planned operations raise no alert, that each fault raises only its
+// own, in time, and that the suggested remedy clears it. By default the stages run in parallel on
+// separate fleets.
 func TestAlertsLong(t *testing.T) {
 	program, nets, score := filepath.Join(t.TempDir(), "redfleet"), &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
@@ -62,8 +63,9 @@ func TestAlertsLong(t *testing.T) {
 	t.Logf("alerts faults=%d right=%d false=%d", score.faults, score.right, len(score.seen))
 }
 
-// hundred fills the stages' groups up. Each ninth has three servers and three sentinels, and the others one server:
-// with more, the processes at rest take the two cores that they share with Consul and Prometheus.
+// hundred pads the stages' groups to 100. Every ninth added group has three servers and sentinels,
+// and the rest one server. More idle processes would saturate the two cores shared with Consul and
+// Prometheus.
 func hundred(stages []stage) (groups []*group) {
 	for _, st := range stages {
 		groups = append(groups, st.groups...)
@@ -86,7 +88,7 @@ func sharded(name string, nodes ...int) *group {
 	return &group{name: name, topology: fleet.Cluster, nodes: nodes, more: "shards = 3\nreplicas = 1\ninstances = 2"}
 }
 
-// together runs subtests at once, whatever -parallel says: they mostly wait.
+// together runs subtests concurrently regardless of -parallel, because they mostly wait.
 func together(t *testing.T, tests map[string]func(*testing.T)) {
 	var all sync.WaitGroup
 	for name, test := range tests {
@@ -99,7 +101,7 @@ type score struct {
 	t             *testing.T
 	mu            sync.Mutex
 	faults, right int
-	// seen are the false alerts.
+	// seen is the set of false alerts.
 	seen map[string]bool
 }
 
@@ -120,18 +122,19 @@ func (s *score) count(right bool) {
 	}
 }
 
-// fault is something that goes wrong, with the alert that it is to raise.
+// fault is a failure and the alert that it must raise.
 type fault struct {
 	name, alert string
 	// group is nil for a fault of the whole fleet.
 	group *group
-	// prepare is done before the time counts.
+	// prepare runs before timing starts.
 	prepare func(*testing.T, *site, *group)
-	// inject gives the nodes or proxies that the alert is to name, and how it is ended.
+	// inject causes the fault and returns the nodes or proxies that the alert must name, and the
+	// remedy.
 	inject func(*testing.T, *site, *group) ([]string, remedy)
 }
 
-// remedy ends a fault by its alert, and says what it did.
+// remedy fixes the fault behind an alert and describes what it did.
 type remedy func(alert) string
 
 func (f fault) try(t *testing.T, s *site) {
@@ -171,7 +174,8 @@ func (f fault) try(t *testing.T, s *site) {
 	right = true
 }
 
-// paste runs a command of the alert. It is given --yes in the place of the answer that a person types.
+// paste returns a remedy that runs the command in an alert's annotation, with yes appended to skip
+// the prompt.
 func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy {
 	return func(a alert) string {
 		s.spec.Lock()
@@ -181,12 +185,13 @@ func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy
 	}
 }
 
-// byHand is a remedy that is no verb of redfleet. Where the alert names a verb that tells the cause, that has to say so.
+// byHand returns a manual remedy. The alert's advice, or its output if it is a redfleet command,
+// must contain says.
 func (s *site) byHand(t *testing.T, says, what string, mend func(alert)) remedy {
 	return func(a alert) string {
 		do := a.Annotations["do"]
 		if strings.HasPrefix(do, "redfleet ") {
-			do, _ = s.shell(t.Context(), do) // its exit code says that the group is not well
+			do, _ = s.shell(t.Context(), do) // exits nonzero because the group is unhealthy
 		}
 		if !strings.Contains(do, says) {
 			t.Errorf("%q is missing in: %s", says, do)

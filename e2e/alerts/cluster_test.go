@@ -20,7 +20,8 @@ func (s *site) shards(t *testing.T, g *group) []health.Shard {
 	return assess.Cluster(w, g.name).Shards
 }
 
-// shardHangs stops both copies. The verb can only offer to give their keys up, so they are brought back.
+// shardHangs freezes both servers of a shard. The remedy resumes them, because the suggested
+// command can only offer to discard their keys.
 func shardHangs(t *testing.T, s *site, g *group) ([]string, remedy) {
 	servers := s.shards(t, g)[0].Servers
 	all := func(signal syscall.Signal) {
@@ -32,7 +33,8 @@ func shardHangs(t *testing.T, s *site, g *group) ([]string, remedy) {
 	return nil, s.byHand(t, "--give-up 1", "bring the shard back", func(alert) { all(syscall.SIGCONT) })
 }
 
-// slotLeftOpen is half a move by hand, with one key on both sides: the coordinator does not choose between them.
+// slotLeftOpen abandons a manual slot migration with a key on both sides, which the coordinator
+// does not resolve.
 func slotLeftOpen(t *testing.T, s *site, g *group) ([]string, remedy) {
 	const key, slot = "b", 3300 // in the first third
 	shards := s.shards(t, g)

@@ -1,3 +1,3 @@
-// Package alerts holds the shipped alert rules to a real Prometheus that watches a real fleet: no planned
-// operation raises an alert, and each fault raises its own and no other. `make e2e-alerts` runs it.
+// Package alerts tests the shipped alert rules with a real Prometheus and fleet. Planned operations
+// must raise no alert, and each fault only its own. Run it with `make e2e-alerts`.
 package alerts

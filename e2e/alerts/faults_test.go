@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// groupFaults happen at once, each to a group of its own.
+// groupFaults returns a stage of concurrent faults, each in its own group.
 func groupFaults() stage {
 	pair := func(name string, nodes ...int) *group {
 		return &group{name: name, topology: fleet.Replication, nodes: nodes}
@@ -46,7 +46,7 @@ func groupFaults() stage {
 		{"slot-left-open", "SlotsOpen", sharded("open", 1, 2, 3), nil, slotLeftOpen},
 	}
 	st := stage{name: "groups", play: func(t *testing.T, s *site) {
-		// Two cores have no time for all of them at once, beside the other fleets or 100 groups.
+		// Two cores cannot run all faults alongside the other fleets or 100 groups.
 		const atOnce = 7
 		for some := range slices.Chunk(faults, atOnce) {
 			all := map[string]func(*testing.T){}
@@ -65,7 +65,7 @@ func groupFaults() stage {
 
 type injection = func(*testing.T, *site, *group) ([]string, remedy)
 
-// machineOff takes the master with it, which the sentinels replace.
+// machineOff powers off the master's node, causing a failover.
 func machineOff(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.powerOff(t, g.nodes[0])
 	return names(g.nodes[:1]), s.byHand(t, "restart redfleet-agent", "start the machine", func(alert) { s.startAgent(t, g.nodes[0]) })
@@ -95,7 +95,7 @@ func replicaHangs(t *testing.T, s *site, g *group) ([]string, remedy) {
 	return names(g.nodes[1:]), s.byHand(t, fleet.NotReachable, "restart the unit", func(a alert) { s.restart(t, a) })
 }
 
-// sentinelsHang has the last ones stand still. Each gets an alert.
+// sentinelsHang freezes the last count sentinels. Each raises an alert.
 func sentinelsHang(count int) injection {
 	return func(t *testing.T, s *site, g *group) ([]string, remedy) {
 		nodes := g.nodes[len(g.nodes)-count:]
@@ -126,7 +126,7 @@ func replicaSlow(t *testing.T, s *site, g *group) ([]string, remedy) {
 	return names(g.nodes[1:]), s.byHand(t, "MiB behind", "let the replica work again", func(alert) { replica("CLIENT", "UNPAUSE") })
 }
 
-// snapshotFails has a folder lie where the master's snapshot is to go.
+// snapshotFails puts a directory in place of the master's snapshot file.
 func snapshotFails(t *testing.T, s *site, g *group) ([]string, remedy) {
 	master := s.connect(t, g, g.nodes[0], g.port)
 	dump := filepath.Join(strings.Trim(strings.Fields(master("CONFIG", "GET", "dir"))[1], "]"), "dump.rdb")
@@ -156,7 +156,7 @@ func setByHand(nth int, directive, value string) injection {
 	}
 }
 
-// canaryDies leaves a rollout that soaks, so nothing can be played after its stage.
+// canaryDies leaves a rollout soaking, so its stage must run last.
 func canaryDies(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.spec.Lock()
 	s.run(t, "restart", g.name, "--soak 1h --yes")

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// fleetFaults are those of the whole fleet, one after the other.
+// fleetFaults returns a stage of sequential fleet-wide faults.
 func fleetFaults() stage {
 	faults := []fault{
 		{"consul-away", "ConsulAway", nil, nil, consulAway},
@@ -34,10 +34,10 @@ func consulAway(t *testing.T, s *site, _ *group) ([]string, remedy) {
 	return nil, s.byHand(t, "consul", "bring Consul back", func(alert) { shut(false) })
 }
 
-// noLease is as if the coordinators' token had lost its right to sessions.
+// noLease simulates a coordinator token that lost its session permission.
 func noLease(t *testing.T, s *site, _ *group) ([]string, remedy) {
 	s.coordinators.noSessions.Store(true)
-	// The other coordinator can have a session from before, and lead with it once the lock's delay of a second is over.
+	// The other coordinator may take the lease with an existing session after the 1 s lock delay.
 	for free := time.Now(); time.Since(free) < 2*time.Second; time.Sleep(100 * time.Millisecond) {
 		lease, _, err := s.Client.Get(t.Context(), s.Keys.Lease())
 		if err == nil && lease.Session != "" {

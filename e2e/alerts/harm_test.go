@@ -43,7 +43,6 @@ func (s *site) units(t *testing.T, node int) *process.Supervisor {
 	return units
 }
 
-// signal goes to an instance's process.
 func (s *site) signal(t *testing.T, i instance, signal syscall.Signal) {
 	t.Helper()
 	status, err := s.units(t, i.node).Status(t.Context(), i.id)
@@ -55,7 +54,7 @@ func (s *site) signal(t *testing.T, i instance, signal syscall.Signal) {
 	}
 }
 
-// powerOff ends all that runs on a node, without a word.
+// powerOff kills a node's agent and instances.
 func (s *site) powerOff(t *testing.T, node int) {
 	t.Helper()
 	s.end(name(node), syscall.SIGKILL)
@@ -71,7 +70,7 @@ func (s *site) powerOff(t *testing.T, node int) {
 	}
 }
 
-// takePort ends a server and takes its port, before its agent has started it again.
+// takePort kills a server and takes its port before the agent can restart it.
 func (s *site) takePort(t *testing.T, g *group, node int) (free func(alert)) {
 	t.Helper()
 	s.mu.Lock()
@@ -100,14 +99,15 @@ func listen(t *testing.T, host string, port int) (free func(alert)) {
 	return func(alert) { _ = l.Close() }
 }
 
-// restart stands for systemd, which these machines lack: it ends the unit that an alert names, which its agent starts again.
+// restart emulates systemctl restart: it kills the unit that an alert names, and the agent starts
+// it again.
 func (s *site) restart(t *testing.T, a alert) {
 	t.Helper()
 	id := strings.Replace(strings.TrimPrefix(a.Labels["unit"], "redfleet-"), "@", "-", 1)
 	s.signal(t, instance{number(a.Labels["node"]), fleet.InstanceID(id)}, syscall.SIGKILL)
 }
 
-// connect gives a way to send commands to a server over one connection. Each has to succeed.
+// connect returns a function that sends commands over one connection and fails the test on error.
 func (s *site) connect(t *testing.T, g *group, node, port int) func(command ...any) string {
 	t.Helper()
 	c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(s.Host(node), strconv.Itoa(port)), Password: s.run(t, "credentials show", g.name),

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// planned makes every planned operation once. No alert is wanted, so each one that fires is false.
+// planned returns a stage that runs every planned operation once and expects no alert.
 func planned() stage {
 	moved, grows, rebooted, replaced := watched("moved", 1, 2, 3), watched("grows", 2, 3, 4), watched("rebooted", 6, 1, 2), watched("replaced", 3, 4, 7)
 	slots := sharded("scaled", 1, 2, 3, 4)
@@ -91,7 +91,7 @@ func planned() stage {
 	}}
 }
 
-// rotateKey goes as docs/security/keys.md says, with a restart of each daemon.
+// rotateKey follows docs/security/keys.md, restarting each daemon.
 func (s *site) rotateKey(t *testing.T) {
 	t.Helper()
 	s.run(t, "key new both.key")

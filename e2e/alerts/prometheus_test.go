@@ -27,10 +27,10 @@ type alert struct {
 
 func (a alert) is() wanted { return wanted{a.Labels["alertname"], a.Labels["group"]} }
 
-// wanted is the alert of a fault that lasts.
+// wanted identifies the alert expected for an active fault.
 type wanted struct{ name, group string }
 
-// watcher sees each alert that a Prometheus fires. One that is not wanted then is false.
+// watcher polls Prometheus and scores each unexpected alert as false.
 type watcher struct {
 	addr  string
 	score *score
@@ -40,7 +40,7 @@ type watcher struct {
 	firing []alert
 }
 
-// watch starts a Prometheus with the shipped rules as they are, and the interval that the docs name.
+// watch starts Prometheus with the shipped rules and the documented scrape interval.
 func watch(t *testing.T, s *site, score *score) *watcher {
 	t.Helper()
 	w := &watcher{addr: consultest.FreeAddr(t), score: score, wanted: map[wanted]bool{}}
@@ -120,7 +120,7 @@ func (w *watcher) sees(t *testing.T, query string) {
 	})
 }
 
-// quiet waits until Prometheus has seen the fleet as it is now, and has nothing that may yet fire.
+// quiet waits until Prometheus has a fresh scrape and no pending or firing alert.
 func (w *watcher) quiet(t *testing.T) {
 	t.Helper()
 	w.sees(t, fmt.Sprintf("redfleet:newest > %d unless on () ALERTS", time.Now().Unix()+1))
@@ -132,7 +132,8 @@ func (w *watcher) want(alert wanted, now bool) {
 	w.wanted[alert] = now
 }
 
-// await waits until an alert fires, and gives each of that name and group; or until none does.
+// await waits until alerts matching want fire and returns them. If fires is false, it waits for
+// them to clear.
 func (w *watcher) await(t *testing.T, want wanted, fires bool) (found []alert) {
 	t.Helper()
 	consultest.Eventually(t, 90*time.Second, func() (bool, string) {

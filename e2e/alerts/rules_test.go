@@ -19,7 +19,8 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// TestAlertRulesLong: promtool takes the rules, and they pass its tests. Each kind of trouble has a rule, and each rule a row in the docs.
+// TestAlertRulesLong checks that the rules pass promtool, each trouble kind has a rule, and each
+// rule is documented.
 func TestAlertRulesLong(t *testing.T) {
 	for _, args := range [][]string{{"check", "rules", rules}, {"test", "rules", "testdata/rules.yml"}} {
 		if out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput(); err != nil {

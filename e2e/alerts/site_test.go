@@ -29,11 +29,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// group is one of the spec, with Sentinel's and the cluster's times left as they are by default.
+// group is a spec entry with default Sentinel and cluster timeouts.
 type group struct {
 	name     string
 	topology fleet.Topology
-	// nodes begin with the first master.
+	// nodes lists the initial master first.
 	nodes []int
 	port  int
 	more  string
@@ -56,16 +56,16 @@ func names(nodes []int) (out []string) {
 	return out
 }
 
-// site is a fleet whose daemons are processes of the program itself, with a real Consul and a Prometheus.
+// site is a fleet of redfleet processes with a real Consul and Prometheus.
 type site struct {
 	*fleettest.Fleet
 	*watcher
 	program string
 	nodes   []int
-	// agents and coordinators reach Consul each through a gate.
+	// agents and coordinators reach Consul through separate gates.
 	agents, coordinators *gate
 
-	// spec is held by whoever writes the fleet's spec, which groups follow.
+	// spec guards writes to the fleet's spec and to groups, which mirrors it.
 	spec   sync.Mutex
 	groups []*group
 
@@ -106,7 +106,8 @@ func newSite(t *testing.T, nets *fleettest.Nets, program string, score *score, g
 	for _, g := range groups {
 		s.settled(t, g)
 	}
-	// Not before: while 300 servers start at once on its two cores, Consul is away indeed. The planned stage makes a group too.
+	// Start Prometheus late: Consul really is unresponsive while 300 servers start on two cores.
+	// The planned stage covers group creation.
 	s.watcher = watch(t, s, score)
 	s.sees(t, fmt.Sprintf(`count(redfleet_group_state{state="serving"} == 1 and on (coordinator) redfleet:newest) == %d`, len(groups)))
 	s.sees(t, fmt.Sprintf(`count(up{job="redfleet-agent"} == 1) == %d`, len(s.nodes)))
@@ -130,7 +131,8 @@ func (s *site) start(t *testing.T, daemon string, argv ...string) {
 	}
 	defer out.Close()
 	cmd := exec.Command(argv[0], argv[1:]...)
-	// A session of its own, as each server has: the kernel shares the processor out by sessions, and all daemons in one would starve.
+	// The kernel divides CPU time by session and each server has its own, so daemons sharing one
+	// would starve.
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -177,7 +179,7 @@ func (s *site) startAgent(t *testing.T, node int) {
 		c.Node, c.Address, c.HTTP, c.KeyFile, c.DataDir, c.StateDir, c.Supervisor))
 }
 
-// startProxy runs the proxy p<n> for one group, on a machine that is no node.
+// startProxy runs proxy p<n> for one group, at an address that no node uses.
 func (s *site) startProxy(t *testing.T, n int, g *group) {
 	t.Helper()
 	proxy := fmt.Sprint("p", n)
@@ -186,7 +188,7 @@ func (s *site) startProxy(t *testing.T, n int, g *group) {
 
 func (s *site) proxyHost(n int) string { return s.Host(100 + n) }
 
-// shell runs a line as an operator would who has pasted it.
+// shell runs line in bash, as if an operator had pasted it.
 func (s *site) shell(ctx context.Context, line string, env ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "bash", "-c", line)
 	cmd.Dir, cmd.Env = s.Dir, slices.Concat(os.Environ(), env, []string{"PATH=" + filepath.Dir(s.program) + ":" + os.Getenv("PATH"), "TMPDIR=" + s.Dir,
@@ -195,7 +197,7 @@ func (s *site) shell(ctx context.Context, line string, env ...string) (string, e
 	return strings.TrimSpace(string(out)), err
 }
 
-// insist runs a line that has to succeed, and again where it says that somebody else was quicker.
+// insist runs a line that must succeed, retrying after a conflict (exit code 5).
 func (s *site) insist(t *testing.T, line string, env ...string) string {
 	t.Helper()
 	for end := time.Now().Add(within); ; time.Sleep(time.Second) {
@@ -209,13 +211,13 @@ func (s *site) insist(t *testing.T, line string, env ...string) string {
 	}
 }
 
-// run types a verb, which has to succeed.
+// run runs a redfleet command that must succeed.
 func (s *site) run(t *testing.T, words ...string) string {
 	t.Helper()
 	return s.insist(t, "redfleet "+strings.Join(words, " ")+" --fleet "+s.Name)
 }
 
-// change types a verb that writes the spec; edit does the same to the site's own.
+// change runs a command that writes the spec. edit makes the same change to s.groups.
 func (s *site) change(t *testing.T, edit func(), words ...string) {
 	t.Helper()
 	s.spec.Lock()
@@ -234,7 +236,7 @@ func (s *site) apply(t *testing.T, edit func(), flags ...string) {
 	s.change(t, edit, append([]string{"apply", "spec.toml"}, flags...)...)
 }
 
-// until waits for something in the records.
+// until polls the records until holds returns true.
 func (s *site) until(t *testing.T, holds func(fleet.World) (bool, string)) {
 	t.Helper()
 	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
@@ -266,10 +268,10 @@ func (s *site) settled(t *testing.T, g *group) {
 	})
 }
 
-// gate stands between daemons and Consul.
+// gate is a proxy between the daemons and Consul.
 type gate struct {
 	*httptest.Server
-	// shut lets nothing through, noSessions all but what keeps a lease.
+	// shut blocks all requests, and noSessions only session requests.
 	shut, noSessions atomic.Bool
 }
 

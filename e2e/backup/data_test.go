@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/keycopy/keytest"
 )
 
-// client is an application's, for the test's length: of a cluster, or of a Sentinel group, whose master it follows.
+// client returns a Cluster or Sentinel client that is closed when the test ends.
 func (r *rig) client(group string) goredis.UniversalClient {
 	r.t.Helper()
 	servers := r.servers(group)
@@ -30,20 +30,20 @@ func (r *rig) client(group string) goredis.UniversalClient {
 	return c
 }
 
-// server speaks to one server of a group, for the test's length.
+// server returns a client for one server that is closed when the test ends.
 func (r *rig) server(group string, addr fleet.Addr) *goredis.Client {
 	c := goredis.NewClient(&goredis.Options{Addr: addr.String(), Password: r.PasswordOf(group), Protocol: 2, DisableIdentity: true})
 	r.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-// fill writes so many keys of all types whose names begin with a prefix.
+// fill writes the given number of keys, of all types, under prefix.
 func (r *rig) fill(group, prefix string, keys int) {
 	r.t.Helper()
 	keytest.Fill(r.t, r.client(group), prefix, keys)
 }
 
-// contents are all keys of a group's database 0, read by plain commands.
+// contents reads all keys in a group's database 0 with ordinary commands.
 func (r *rig) contents(group string) keytest.Contents {
 	r.t.Helper()
 	var masters []*goredis.Client
@@ -51,11 +51,11 @@ func (r *rig) contents(group string) keytest.Contents {
 		masters = append(masters, r.server(group, sh.Master))
 	}
 	all := keytest.Read(r.t, masters...)
-	maps.DeleteFunc(all, func(name, _ string) bool { return strings.HasSuffix(name, "}:probe") }) // a new group has it for a moment
+	maps.DeleteFunc(all, func(name, _ string) bool { return strings.HasSuffix(name, "}:probe") }) // exists briefly in a new group
 	return all
 }
 
-// differing is the number of keys that are missing, extra or different. It fails the test for them, and names some.
+// differing counts the missing, extra and changed keys, and reports the first five as test errors.
 func differing(t *testing.T, want, got keytest.Contents) int {
 	t.Helper()
 	all := keytest.Differing(want, got)

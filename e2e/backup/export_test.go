@@ -87,7 +87,7 @@ func TestExportLong(t *testing.T) {
 		t.Errorf("a single shard is not named as a server expects it:\n%s", out)
 	}
 
-	// The last shard is damaged, so the first two must not stay as if they were all.
+	// Corrupt the last shard. The first two must not be left looking like a complete export.
 	pieces, _ := filepath.Glob(filepath.Join(r.store, r.Name, "main", "backups", "*", "2.base.00000"))
 	piece, _ := os.ReadFile(pieces[0])
 	piece[len(piece)-20] ^= 1

@@ -58,7 +58,8 @@ func (i importing) says(words string) {
 	i.t.Fatalf("the import has ended without %q: %q", words, all)
 }
 
-// cutOver gives for how long writes were held. A machine that is busy with other tests can need longer than the pause.
+// cutOver cuts over and returns the write pause in milliseconds. It tries up to five times, because
+// a busy host can exceed --pause.
 func (i importing) cutOver(group string) int64 {
 	i.t.Helper()
 	for try := 1; ; try++ {
@@ -75,7 +76,8 @@ func (i importing) cutOver(group string) int64 {
 	}
 }
 
-// busyClients write until the source refuses them. Each notes its last acknowledged number, and uses commands whose keys lie in several slots where the source takes such.
+// busyClients starts clients that write until the source refuses them, and records each one's last
+// acknowledged counter. Commands span slots unless oneSlot is set.
 func busyClients(t *testing.T, c goredis.UniversalClient, oneSlot bool) (refused func() (last []int64, writes int64)) {
 	ctx, stop := context.WithCancel(t.Context())
 	last := make([]int64, 4)
@@ -123,7 +125,7 @@ func busyClients(t *testing.T, c goredis.UniversalClient, oneSlot bool) (refused
 	}
 }
 
-// lostSince counts the acknowledged numbers of busyClients that a group lacks.
+// lostSince counts the acknowledged increments of busyClients that group lacks.
 func (r *rig) lostSince(group, pattern string, last []int64) (lost int) {
 	c := r.client(group)
 	for w, want := range last {
@@ -133,7 +135,8 @@ func (r *rig) lostSince(group, pattern string, last []int64) (lost int) {
 	return lost
 }
 
-// TestImportLong: a Sentinel group moves into a cluster, and that into another Sentinel group, over a failover on each side.
+// TestImportLong imports a Sentinel group into a cluster, then the cluster into another Sentinel
+// group with a switchover on each side.
 func TestImportLong(t *testing.T) {
 	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
 	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(clusterGroup("wide", 7000, 3)), patient(sentinelGroup("back", 6401)))

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// untilOperations waits until the list of open operations is as wanted.
+// untilOperations waits until wanted accepts the list of open operations.
 func (r *rig) untilOperations(what string, wanted func(list string) bool) {
 	r.t.Helper()
 	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(250 * time.Millisecond) {
@@ -27,7 +27,8 @@ func (r *rig) untilOperations(what string, wanted func(list string) bool) {
 
 func noneOpen(list string) bool { return !strings.Contains(list, `"id"`) }
 
-// TestImportBesideOperationsLong: a failover goes ahead, and a rotation waits for the cut-over.
+// TestImportBesideOperationsLong checks that a switchover runs during an import, but a rotation
+// waits.
 func TestImportBesideOperationsLong(t *testing.T) {
 	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
 	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(sentinelGroup("new", 6401)))
@@ -51,7 +52,8 @@ func TestImportBesideOperationsLong(t *testing.T) {
 	report(t, "import-beside-operations", differing(t, r.contents("old"), r.contents("new")), "keys=500")
 }
 
-// TestRestoreBesideScalingLong: a restore is refused while slots move, and succeeds once its advice is followed.
+// TestRestoreBesideScalingLong checks that a restore is refused while slots move, and succeeds once
+// the move is paused.
 func TestRestoreBesideScalingLong(t *testing.T) {
 	r := newRig(t, sentinelGroup("old", 6400), clusterGroup("wide", 7000, 3))
 	r.fill("old", "k", 500)

@@ -25,7 +25,7 @@ func (r *rig) exportShards(group string) (dir string, shards []string) {
 	return dir, shards
 }
 
-// TestRestoreFromShardFilesLong gives the files of a cluster in each way that the command line allows.
+// TestRestoreFromShardFilesLong checks each way to pass a cluster's files on the command line.
 func TestRestoreFromShardFilesLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, clusterGroup("three", 7000, 3), sentinelGroup("main", 6379))
@@ -77,7 +77,7 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 	}
 }
 
-// TestRestoreIntoANewGroupLong runs where the password files that the spec names do not exist.
+// TestRestoreIntoANewGroupLong checks that the password files named in the spec need not exist.
 func TestRestoreIntoANewGroupLong(t *testing.T) {
 	t.Parallel()
 	const password = "Long-enough-password-1"

@@ -26,7 +26,7 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// repoOf is what the rig's store has of a group.
+// repoOf opens a group's repository in the rig's store.
 func (r *rig) repoOf(group string) *backup.Repo {
 	r.t.Helper()
 	s, err := store.Open(r.t.Context(), r.store, store.Access{})
@@ -37,7 +37,7 @@ func (r *rig) repoOf(group string) *backup.Repo {
 	return backup.Open(s, r.Name, group, r.Key)
 }
 
-// exits types a command, which has to end with a code and say some words.
+// exits runs a command that must exit with code and print words.
 func (r *rig) exits(code int, words string, args ...string) {
 	r.t.Helper()
 	out, said, err := r.try(args...)
@@ -47,7 +47,8 @@ func (r *rig) exits(code int, words string, args ...string) {
 	}
 }
 
-// TestRestoreToTheSecondLong: each write is a key of its own, and its writer notes when it was sent and answered.
+// TestRestoreToTheSecondLong checks point-in-time recovery against the send and reply times of
+// writes to unique keys.
 func TestRestoreToTheSecondLong(t *testing.T) {
 	t.Parallel()
 	for name, group := range map[string]string{"group": strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"4s"`, 1), "cluster": clusterGroup("main", 6379, 3)} {
@@ -73,7 +74,7 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 					writes = append(writes, w)
 				}
 			})
-			// seconds waits until the log has so many after a moment.
+			// seconds waits for n restorable seconds after the given time, and returns a random n.
 			seconds := func(after time.Time, n int) (all []time.Time) {
 				for until := time.Now().Add(2 * time.Minute); len(all) < n; time.Sleep(300 * time.Millisecond) {
 					l, err := repo.List(ctx)
@@ -126,7 +127,8 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 	}
 }
 
-// TestVerifyUnderWritesLong: keys come, go and expire all the time, and no good backup is called bad.
+// TestVerifyUnderWritesLong checks that backups verify while keys are written, deleted and
+// expiring.
 func TestVerifyUnderWritesLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, clusterGroup("three", 7000, 3))
@@ -151,7 +153,7 @@ func TestVerifyUnderWritesLong(t *testing.T) {
 	report(t, "proofs-under-writes", bad, "proofs=%d", proofs)
 }
 
-// TestRestoreAcrossTopologiesLong: the same data goes round, and each group is backed up for the next.
+// TestRestoreAcrossTopologiesLong passes the same data from group to group by backup and restore.
 func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	t.Parallel()
 	r, keys := newRig(t, clusterGroup("three", 7000, 3), clusterGroup("four", 7010, 4), sentinelGroup("main", 6379)), sized(3000, 200000)
@@ -204,7 +206,7 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	report(t, "main-into-new", differing(t, want, r.contents("new")), "keys=%d", keys)
 }
 
-// TestRestoreRefusesLong: each restore has the group's name, and would remove its keys.
+// TestRestoreRefusesLong checks that a refused restore deletes no keys despite --overwrite.
 func TestRestoreRefusesLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sentinelGroup("main", 6379), sentinelGroup("small", 6400)+"config = { maxmemory = \"16mb\", repl-backlog-size = \"1mb\" }\n", clusterGroup("three", 7000, 3))
@@ -219,7 +221,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 		r.exits(1, words, append([]string{"restore", group, "--overwrite", group}, args...)...)
 		report(t, "refused-"+name, differing(t, before, r.contents(group)), "keys=%d", len(before))
 	}
-	// folder is a copy of a backup's files as a server has them.
+	// folder unpacks the backup and returns its AOF directory.
 	found, err := r.repoOf("main").Find(t.Context(), "", time.Time{})
 	folder := func() string {
 		dir := t.TempDir()
@@ -294,7 +296,8 @@ func mustFind(t *testing.T, repo *backup.Repo) backup.Found {
 	return found
 }
 
-// TestRestoreIsCutLong: at each labelled step, by kill -9, and by the end of the group's master.
+// TestRestoreIsCutLong interrupts a restore at each effect, with kill -9, and by killing the
+// master.
 func TestRestoreIsCutLong(t *testing.T) {
 	t.Parallel()
 	r, keys := newRig(t, clusterGroup("three", 7000, 3), sentinelGroup("main", 6379)), sized(3000, 50000)
@@ -338,7 +341,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 	}
 	report(t, "restore-cut", lost, "cuts=%d", cuts)
 
-	// Into an empty group the command needs no name, nor does it the second time.
+	// An empty group needs no --overwrite, even when the restore is rerun.
 	client.FlushAll(t.Context())
 	cmd := r.command(again...)
 	if err := cmd.Start(); err != nil {
@@ -371,7 +374,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 		t.Errorf("a client's write: %+v, %v", done, err)
 	}
 
-	// The replicas get nothing of the first shard, so the one that is promoted lacks keys that were acknowledged.
+	// The replicas miss the first shard, so the promoted replica lacks acknowledged keys.
 	copies := 0
 	_, err = hooked(true, func(ctx context.Context, l effect.Label, at effect.Point) error {
 		if l != restore.LabelCopy {

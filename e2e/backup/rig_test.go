@@ -17,7 +17,7 @@ import (
 
 var (
 	nets fleettest.Nets
-	// program is the binary that all tests type their commands to.
+	// program is the path of the redfleet binary.
 	program string
 )
 
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// sized is a number for CI, or for `make e2e-backup`.
+// sized returns full under `make e2e-backup`, and small otherwise.
 func sized(small, full int) int {
 	if os.Getenv("REDFLEET_BACKUP_FULL") != "" {
 		return full
@@ -42,7 +42,7 @@ func sized(small, full int) int {
 	return small
 }
 
-// report prints the line of a case, and fails where anything was lost.
+// report logs a result line and fails the test if anything was lost.
 func report(t *testing.T, name string, lost int, format string, args ...any) {
 	t.Helper()
 	t.Logf("backup case=%s lost=%d %s", name, lost, fmt.Sprintf(format, args...))
@@ -51,24 +51,25 @@ func report(t *testing.T, name string, lost int, format string, args ...any) {
 	}
 }
 
-// rig is a fleet on the nodes n1 to n3, and n4 where a group has it, an empty folder for its backups, and its operator.
+// rig is a fleet on n1 to n3, plus n4 if a group needs it, with a backup directory and a CLI.
 type rig struct {
 	*fleettest.Fleet
 	t           *testing.T
 	store       string
 	coordinator *fleettest.Daemon
 	agents      map[int]*fleettest.Daemon
-	// temp is the commands' TMPDIR, and their home.
+	// temp is the commands' TMPDIR and HOME.
 	temp string
 }
 
-// sentinelGroup is a group for a spec. Keys of the group, and then tables such as [group.config], can be appended.
+// sentinelGroup returns a spec entry. Callers can append keys, then tables such as [group.config].
 func sentinelGroup(name string, port int) string {
 	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\nsentinel = { port = %d, down_after = \"2s\", failover_timeout = \"5s\" }\n",
 		name, port, port+20000)
 }
 
-// clusterGroup has three or four shards on as many nodes, each with a replica. It takes this port and the next.
+// clusterGroup returns a spec entry for three or four shards with one replica each, on as many
+// nodes. It uses port and port+1.
 func clusterGroup(name string, port, shards int) string {
 	nodes := strings.Join([]string{`"n1"`, `"n2"`, `"n3"`, `"n4"`}[:shards], ", ")
 	return fmt.Sprintf("[[group]]\nname = %q\ntopology = \"cluster\"\nnodes = [%s]\nport = %d\nshards = %d\ninstances = 2\ncluster = { node_timeout = \"2s\" }\n",
@@ -90,7 +91,7 @@ func newRig(t *testing.T, groups ...string) *rig {
 	return r
 }
 
-// apply gives the fleet a spec of these groups, and waits until they are verified.
+// apply applies a spec with these groups and waits until they are verified.
 func (r *rig) apply(groups ...string) {
 	r.t.Helper()
 	file := filepath.Join(r.Dir, "spec.toml")
@@ -100,14 +101,14 @@ func (r *rig) apply(groups ...string) {
 	r.run("apply", file, "--yes", "--wait", "--timeout", "2m")
 }
 
-// command is one that has not begun. It is killed at the test's end.
+// command returns an unstarted command that is killed when the test ends.
 func (r *rig) command(args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(r.t.Context(), program, append(args, "--fleet", r.Name, "--consul", r.Consul)...)
 	cmd.Env = append(os.Environ(), "REDFLEET_KEY_FILE="+r.KeyFile(), "TMPDIR="+r.temp, "HOME="+r.temp, "XDG_CACHE_HOME="+r.temp, "TZ=UTC")
 	return cmd
 }
 
-// try types a command. With REDFLEET_BACKUP_SHOW set, the test's log has it with all that it wrote.
+// try runs a command, and logs it with its output if REDFLEET_BACKUP_SHOW is set.
 func (r *rig) try(args ...string) (out, said string, err error) {
 	cmd := r.command(args...)
 	var stderr strings.Builder
@@ -119,7 +120,7 @@ func (r *rig) try(args ...string) (out, said string, err error) {
 	return string(b), stderr.String(), err
 }
 
-// run types a command, which has to succeed.
+// run runs a command that must succeed.
 func (r *rig) run(args ...string) string {
 	r.t.Helper()
 	out, said, err := r.try(args...)
@@ -130,7 +131,7 @@ func (r *rig) run(args ...string) string {
 	return out
 }
 
-// refused types a command, which has to fail with some words.
+// refused runs a command that must fail and print words.
 func (r *rig) refused(words string, args ...string) {
 	r.t.Helper()
 	if out, said, err := r.try(args...); err == nil || !strings.Contains(out+said, words) {
@@ -138,7 +139,7 @@ func (r *rig) refused(words string, args ...string) {
 	}
 }
 
-// servers is the way to a group, with its password.
+// servers returns a group's addresses and password.
 func (r *rig) servers(group string) shards.Servers {
 	r.t.Helper()
 	w, err := r.World(r.t.Context())
@@ -148,7 +149,7 @@ func (r *rig) servers(group string) shards.Servers {
 	return shards.Of(w, group, r.PasswordOf(group))
 }
 
-// shards are a group's masters and replicas, once that is clear.
+// shards waits until a group's masters and replicas are known and returns them.
 func (r *rig) shards(group string) []shards.Shard {
 	r.t.Helper()
 	for until := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {

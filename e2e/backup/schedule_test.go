@@ -23,7 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/store/storetest"
 )
 
-// scheduled is a rig whose coordinators are processes, which can be killed, and have the keys of a store.
+// scheduled is a rig whose coordinators are killable processes with store credentials.
 type scheduled struct {
 	*rig
 	access store.Access
@@ -77,7 +77,7 @@ func (s scheduled) until(what string, ok func() bool) {
 	}
 }
 
-// standing waits until the verdict on the group main says something of its backups.
+// standing waits until ok accepts the backup status of group main.
 func (s scheduled) standing(what string, ok func(fleet.BackupStatus) bool) (b fleet.BackupStatus) {
 	s.t.Helper()
 	s.until(what, func() bool {
@@ -114,13 +114,13 @@ func (s scheduled) metrics(i int) string {
 	return string(text)
 }
 
-// masterIs tells the master's process, and how often it has forked.
+// masterIs returns the master's run ID and fork count.
 func (s scheduled) masterIs() string {
 	c := s.server("main", s.shards("main")[0].Master)
 	return c.InfoMap(s.t.Context()).Item("Server", "run_id") + " " + c.InfoMap(s.t.Context()).Item("Stats", "total_forks")
 }
 
-// TestScheduleLong: backups are made, proven and removed in S3, which is away for a while.
+// TestScheduleLong checks that backups in S3 are taken, verified and expired across an outage.
 func TestScheduleLong(t *testing.T) {
 	s3 := storetest.S3(t, t.TempDir())
 	main, copied := sentinelGroup("main", 6379), sentinelGroup("copy", 6380)
@@ -160,7 +160,7 @@ func TestScheduleLong(t *testing.T) {
 		t.Errorf("the master and its forks were %s, and are %s; without the store %+v was known", master, is, away)
 	}
 
-	// Without a schedule nothing is removed any more, and what commands do counts.
+	// Without a schedule nothing expires, and manual backups count.
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\n", s3.Where), copied)
 	s.standing("the schedule has ended", func(b fleet.BackupStatus) bool {
 		w, err := s.World(t.Context())
@@ -171,7 +171,7 @@ func TestScheduleLong(t *testing.T) {
 	typed := time.Now()
 	s.run("backup", "main")
 	s.run("backup", "verify", "main")
-	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // or it would look within a minute
+	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // avoids waiting up to a minute for the next poll
 	s.standing("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
 	s.apply(main, copied)
 	s.until("the record tells of no backups", func() bool {
@@ -180,12 +180,13 @@ func TestScheduleLong(t *testing.T) {
 	})
 }
 
-// TestScheduleLosesMachinesLong: the first backup, by ssh, loses its source and then its coordinator. The log goes on over a failover
-// and over the loss of another coordinator.
+// TestScheduleLosesMachinesLong checks that a first backup over SSH survives losing its source and
+// then its coordinator. The log must continue across a switchover and the loss of another
+// coordinator.
 func TestScheduleLosesMachinesLong(t *testing.T) {
 	folder := t.TempDir()
 	ssh := storetest.SSH(t, folder)
-	main, copied := strings.NewReplacer(`"2s"`, `"5s"`, `"5s"`, `"10s"`).Replace(sentinelGroup("main", 6379)), sentinelGroup("copy", 6380) // as a planned failover needs it
+	main, copied := strings.NewReplacer(`"2s"`, `"5s"`, `"5s"`, `"10s"`).Replace(sentinelGroup("main", 6379)), sentinelGroup("copy", 6380) // long enough for a switchover
 	s := newScheduled(t, ssh.Access, main, copied)
 	killFirst := s.startCoordinator(2)
 	client := s.client("main")

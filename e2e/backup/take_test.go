@@ -23,7 +23,7 @@ import (
 
 func TestTakingBackupsLong(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"5s"`, 1)) // a planned failover needs that long
+	r := newRig(t, strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"5s"`, 1)) // long enough for a switchover
 	r.fill("main", "k", 2000)
 	listed := func() (l backup.Listing) {
 		t.Helper()
@@ -38,7 +38,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	forks := func() string { return master.InfoMap(t.Context(), "stats").Item("Stats", "total_forks") }
 	before := forks()
 
-	// The command is killed while it sends, and the next one sends the rest.
+	// Kill the command during the upload. The next run uploads the rest.
 	slow := r.command("backup", "main", "--to", r.store, "--rate", "1KB")
 	if err := slow.Start(); err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestTakingBackupsLong(t *testing.T) {
 
 	r.wellWhileFollowed(listed)
 
-	// Nothing of the fleet is needed but its name and its key, which may be an old one by then.
+	// Listing needs only the fleet's name and key, even a key that has been rotated since.
 	newer, err := secret.GenerateKey()
 	if err == nil {
 		err = newer.WriteKey(filepath.Join(r.temp, "new.key"))
@@ -82,7 +82,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	}
 }
 
-// wellWhileFollowed has the group verified, failed over and restarted while its log is kept, which goes on from one backup.
+// wellWhileFollowed checks that the log continues through verify, a switchover and a restart.
 func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 	t := r.t
 	s, err := store.Open(t.Context(), r.store, store.Access{})

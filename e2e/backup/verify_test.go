@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/store"
 )
 
-// TestApplyWaitsForTheStoreLong: a spec is not verified while its backups cannot be written, and the group can still be operated.
+// TestApplyWaitsForTheStoreLong checks that an unwritable store fails verification while the group
+// keeps serving.
 func TestApplyWaitsForTheStoreLong(t *testing.T) {
 	main := sentinelGroup("main", 6379)
 	s := newScheduled(t, store.Access{}, main)
