@@ -13,12 +13,11 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// daemons are redfleet's own units.
 func daemons() []string {
 	return []string{"redfleet-agent.service", "redfleet-coordinator.service"}
 }
 
-// do runs a command on a node that has to succeed.
+// do runs a command on n and treats a nonzero exit status as an error.
 func do(ctx context.Context, n *machine.Node, argv ...string) error {
 	r, err := n.Run(ctx, argv...)
 	if err == nil && r.Code != 0 {
@@ -27,8 +26,8 @@ func do(ctx context.Context, n *machine.Node, argv ...string) error {
 	return err
 }
 
-// allBootAlone: neither Consul nor an agent starts at this boot, so that systemd
-// and the boot fence alone bring the group back (promise fail-static).
+// allBootAlone checks that systemd and the fence recover the group after a boot without Consul or
+// agents (promise fail-static).
 func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 	was := g.Settled(ctx, t, g.password)
 	g.Each(t, g.Nodes, func(n *machine.Node) error {
@@ -50,8 +49,8 @@ func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 				t.Errorf("%s runs on %s, so this boot showed nothing", unit, n.Name)
 			}
 		}
-		// A master whose machine boots seconds later than two others finds sentinels that
-		// may have counted it out, and a replica promoted that had started as its own.
+		// If the master boots a few seconds late, the sentinels may already have promoted a server
+		// that started as its replica.
 		role := "starts as a replica of " + was.Address.String()
 		if n == was {
 			role = "starts as the master"
@@ -70,15 +69,14 @@ func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 	})
 }
 
-// fenceSaid is what the unit of the node's server wrote since the node booted.
+// fenceSaid returns the server unit's journal since boot.
 func fenceSaid(ctx context.Context, t *testing.T, n *machine.Node) string {
 	t.Helper()
 	return machinetest.Run(ctx, t, n, "journalctl", "--no-pager", "--quiet", "--boot", "--output=cat", "--unit="+machinetest.RedisUnit())
 }
 
-// bootsCutOff: the others have elected another master while it was off, and it
-// cannot know. It must not start as what its file says, and follows once it can
-// ask.
+// bootsCutOff checks that a replaced master that boots into a partition does not start from its
+// stale configuration, and becomes a replica once the partition heals.
 func bootsCutOff(ctx context.Context, t *testing.T, g *group) {
 	old := g.Settled(ctx, t, g.password)
 	must(t, old.PowerOff(ctx))
@@ -98,12 +96,12 @@ func bootsCutOff(ctx context.Context, t *testing.T, g *group) {
 	if again := g.Settled(ctx, t, g.password); again != now {
 		t.Errorf("the master moved from %s to %s", now.Name, again.Name)
 	}
-	// A Consul server that booted alone takes minutes until it tries its peers again.
+	// A Consul server that booted in isolation waits minutes before retrying its peers.
 	must(t, do(ctx, old, "systemctl", "restart", "consul.service"))
 }
 
-// masterKilled: systemd starts the server again after a second; it must wait for
-// the failover instead of being a second master (hazards S20, D1).
+// masterKilled checks that a killed master, which systemd restarts after a second, waits for the
+// failover instead of becoming a second master (hazards S20, D1).
 func masterKilled(ctx context.Context, t *testing.T, g *group) {
 	old := g.Settled(ctx, t, g.password)
 	w := g.StartWriter(ctx, t)
@@ -117,15 +115,14 @@ func masterKilled(ctx context.Context, t *testing.T, g *group) {
 	}
 	writes := w.Stop()
 	g.Keeps(ctx, t, writes, safe)
-	// With failover on evidence another is master before systemd starts the old one
-	// again; else the fence waits for Sentinel's own failover first.
+	// Either the agent's failover finishes before the restart, or the fence waits for Sentinel's.
 	if said := fenceSaid(ctx, t, old); !strings.Contains(said, "by the rule follow") {
 		t.Errorf("the fence of %s did not make it a replica:\n%s", old.Name, said)
 	}
 	t.Logf("no write was acknowledged for %.1f s; %d acknowledged, %d errors", writes.Gap.Seconds(), len(writes.Acknowledged), len(writes.Failed))
 }
 
-// agentsGone: no server or sentinel notices that the agents are killed and frozen.
+// agentsGone checks that killing and freezing the agents affects no server or sentinel.
 func agentsGone(ctx context.Context, t *testing.T, g *group) {
 	g.Settled(ctx, t, g.password)
 	before := g.Runs(ctx, t)

@@ -11,16 +11,15 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// group is three machines that serve, and all writes that must outlive what
-// happens to them.
+// group is a serving three-node group and the writes that it must keep.
 type group struct {
 	*machinetest.Fleet
 	password string
 	kept     machinetest.Writes
 }
 
-// TestBoots takes one group through one boot after the other. After each it has
-// to be whole, with one master that all sentinels name, and with every write.
+// TestBoots runs boot scenarios on one group. After each, the group must be healthy, agree on one
+// master and have every write.
 func TestBoots(t *testing.T) {
 	ctx := machinetest.Context(t, 10*time.Minute)
 	g := &group{Fleet: machinetest.New(ctx, t, machinetest.Options{})}
@@ -48,12 +47,12 @@ func TestBoots(t *testing.T) {
 			g.Keeps(ctx, t, g.kept, g.kept.Acknowledged[len(g.kept.Acknowledged)-1])
 		})
 		if !ok {
-			return // what follows builds on it
+			return // later scenarios need a healthy group
 		}
 	}
 }
 
-// write writes for a moment and waits until each server has it all, on disk too.
+// write writes briefly and waits until every server has the data, also on disk.
 func (g *group) write(ctx context.Context, t *testing.T) {
 	t.Helper()
 	w := g.StartWriter(ctx, t)
@@ -71,8 +70,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// eachRebooted reboots one machine after the other in good order, the master's
-// too: it hands over, and comes back as a replica.
+// eachRebooted cleanly reboots each node in turn. The master hands over and returns as a replica.
 func eachRebooted(ctx context.Context, t *testing.T, g *group) {
 	for _, n := range g.Nodes {
 		was := g.Settled(ctx, t, g.password)
@@ -86,7 +84,7 @@ func eachRebooted(ctx context.Context, t *testing.T, g *group) {
 	}
 }
 
-// twoLosePower: the one that stays is a minority, and must not become master.
+// twoLosePower power-cycles the master and a replica, leaving a minority that must not take over.
 func twoLosePower(ctx context.Context, t *testing.T, g *group) {
 	master := g.Settled(ctx, t, g.password)
 	off := []*machine.Node{master, g.Others(master)[0]}
@@ -95,8 +93,7 @@ func twoLosePower(ctx context.Context, t *testing.T, g *group) {
 	g.Settled(ctx, t, g.password)
 }
 
-// allLosePower: everything comes back at once, and the old master goes on, since
-// nobody can have been elected meanwhile.
+// allLosePower power-cycles all nodes together, so no failover can happen while they are down.
 func allLosePower(ctx context.Context, t *testing.T, g *group) {
 	was := g.Settled(ctx, t, g.password)
 	g.Each(t, g.Nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })

@@ -1,3 +1,3 @@
-// Package boot has the tests in which machines of a group are rebooted or lose
-// their power: one, two or all of them, with Consul and the agents there or not.
+// Package boot tests reboots and power failures of one, two or all nodes, with and without Consul
+// and the agents.
 package boot

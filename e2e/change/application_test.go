@@ -16,14 +16,14 @@ import (
 
 const connections = 16
 
-// application writes and reads through the sentinels, with go-redis as it comes, and knows nothing of redfleet.
+// application writes and reads through Sentinel with unmodified go-redis.
 type application struct {
 	t       *testing.T
 	options goredis.FailoverOptions
 	client  atomic.Pointer[goredis.Client]
 
 	mu sync.Mutex
-	// acked are the keys whose write was acknowledged, of which told were counted in a line already.
+	// acked lists the acknowledged keys, and told counts those already reported.
 	acked  []string
 	told   int
 	errors []error
@@ -42,12 +42,12 @@ func startApplication(t *testing.T, master string, sentinels []string, password 
 	return a
 }
 
-// logIn goes on with new connections, as an application does that is deployed anew.
+// logIn switches to new connections, as a redeployed application would.
 func (a *application) logIn(password string) {
 	o := a.options
 	o.Password, o.SentinelPassword = password, password
 	if old := a.client.Swap(goredis.NewFailoverClient(&o)); old != nil {
-		time.Sleep(time.Second) // for what is under way
+		time.Sleep(time.Second) // let in-flight commands finish
 		_ = old.Close()
 	}
 }
@@ -72,7 +72,7 @@ func (a *application) work(ctx context.Context, writer int) {
 	}
 }
 
-// during prints what the application saw of a change. Lost is any write since its start that is not there afterwards.
+// during runs change and logs its impact. It fails if any write acknowledged so far is missing.
 func (a *application) during(kind string, change func()) {
 	a.t.Helper()
 	began := time.Now()

@@ -25,7 +25,7 @@ const (
 	four  = `["n1", "n2", "n3", "n4"]`
 )
 
-// group is what the spec says of one, as TOML.
+// group holds a group's spec values as TOML.
 type group struct {
 	name                             string
 	port                             int
@@ -33,7 +33,7 @@ type group struct {
 	downAfter                        string
 }
 
-// site is a fleet of two groups, and its operator.
+// site is a fleet of two groups and its CLI.
 type site struct {
 	*fleettest.Fleet
 	t           *testing.T
@@ -61,7 +61,7 @@ func newSite(t *testing.T, engines ...string) *site {
 	return s
 }
 
-// run types a command, which has to succeed.
+// run runs a command that must succeed.
 func (s *site) run(args ...string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
@@ -74,7 +74,7 @@ func (s *site) run(args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// apply saves a plan for the groups as they are written now, applies that, and wants nothing to be left to do.
+// apply saves and applies a plan for the current groups, then checks that no changes remain.
 func (s *site) apply() {
 	s.t.Helper()
 	text := fmt.Sprintf("[fleet]\nname = %q\n", s.Name)
@@ -99,7 +99,7 @@ func (s *site) application(g *group) *application {
 	return startApplication(s.t, g.name, []string{s.addr(1, 20000+g.port), s.addr(2, 20000+g.port), s.addr(3, 20000+g.port)}, s.password(g))
 }
 
-// ask gives an instance's own answer, or its error.
+// ask sends a command directly to an instance and formats the reply and error.
 func (s *site) ask(node, port int, password string, command ...any) string {
 	c := goredis.NewClient(&goredis.Options{Addr: s.addr(node, port), Password: password, Protocol: 2, MaxRetries: -1, DialerRetries: 1})
 	defer c.Close()
@@ -107,7 +107,7 @@ func (s *site) ask(node, port int, password string, command ...any) string {
 	return fmt.Sprint(answer, err)
 }
 
-// says wants the instances of a port on some nodes to have a text in their answer.
+// says checks that the instance on each given node includes text in its reply.
 func (s *site) says(on []int, port int, password, text string, command ...any) {
 	s.t.Helper()
 	for _, node := range on {
@@ -117,7 +117,8 @@ func (s *site) says(on []int, port int, password, text string, command ...any) {
 	}
 }
 
-// TestChangeEverythingLong: no acknowledged write is lost by any change, and the servers themselves say that it was made.
+// TestChangeEverythingLong checks that every kind of change reaches the servers and loses no
+// acknowledged write.
 func TestChangeEverythingLong(t *testing.T) {
 	s := newSite(t, "redis-8.8.0", "valkey-9.1.0")
 	all, password, app := []int{1, 2, 3}, s.password(s.main), s.application(s.main)

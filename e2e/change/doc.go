@@ -1,3 +1,3 @@
-// Package change takes one fleet through every kind of change, one after the other and by the verbs that an operator
-// types, while an application writes and reads. Its test has the build tag long; `make e2e-change` runs it.
+// Package change applies every kind of change to one fleet through the CLI while an application
+// writes and reads. The test needs the build tag long; `make e2e-change` runs it.
 package change

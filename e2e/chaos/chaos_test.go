@@ -19,8 +19,8 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
-// TestChaos breaks a fleet FAULTS times (12), by the schedule of SEED (1), or by the
-// kinds that KINDS names, one after the other.
+// TestChaos injects FAULTS faults (default 12) scheduled from SEED (default 1), or the kinds listed
+// in KINDS.
 func TestChaos(t *testing.T) {
 	seed, count := uint64(number(t, "SEED", 1)), number(t, "FAULTS", 12)
 	list := schedule(rand.New(rand.NewPCG(seed, seed)), kindsOf(t), count)
@@ -33,9 +33,9 @@ func TestChaos(t *testing.T) {
 	faults(t, seed, "chaos", list)
 }
 
-// figures are the sums of a run: lost_planned is what was lost where nothing may be,
-// dual_master_ms the longest of any fault and group, and cut_bounded_ms the longest
-// that a server that was cut from its peers went on where that is bounded.
+// figures formats a run's totals. lost_planned counts losses that no claim allows, dual_master_ms
+// is the longest time with two masters, and cut_bounded_ms is the longest that an isolated master
+// with a claimed bound accepted writes.
 func figures(base string, seed uint64, h history.History, r history.Result, took time.Duration) string {
 	var cut time.Duration
 	for _, k := range r.Kinds() {
@@ -50,7 +50,7 @@ func figures(base string, seed uint64, h history.History, r history.Result, took
 		cut.Milliseconds(), r.Total.Unasked, proxyFigures(r), len(r.Violations), seed, took.Seconds())
 }
 
-// history ends the recording.
+// history stops recording and returns the history.
 func (r *run) history(title string) history.History {
 	h := history.History{Title: title, Faults: r.faults, Units: r.units}
 	for _, n := range r.Nodes {
@@ -63,7 +63,7 @@ func (r *run) history(title string) history.History {
 	return h
 }
 
-// write leaves the tables with the figures, the history and the timeline in dist/.
+// write saves the tables, history and timeline in the results directory.
 func (r *run) write(base, figures string, h history.History, result history.Result) {
 	dir := r.results()
 	for name, write := range map[string]func(*bufio.Writer) error{
@@ -98,10 +98,10 @@ func tables(w io.Writer, figures string, result history.Result) error {
 	return err
 }
 
-// results is the folder for what a run leaves.
+// results returns the directory for a run's output.
 func (r *run) results() string { return cmp.Or(os.Getenv("CHAOS_DIR"), r.t.TempDir()) }
 
-// journals leaves what every machine logged beside the history.
+// journals saves each running node's journal in the results directory.
 func (r *run) journals(ctx context.Context, base string) {
 	for _, n := range r.Nodes {
 		if !n.On() {

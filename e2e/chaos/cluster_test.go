@@ -16,18 +16,19 @@ import (
 )
 
 const (
-	// nodeTimeout is the cluster's: the faults are held for as long as they are for Sentinel.
+	// nodeTimeout equals down-after, so faults last equally long in both topologies.
 	nodeTimeout = downAfter
-	// minorityEnds is when a master that is cut off stops taking writes: the node timeout after a ping, which it
-	// sends to each peer at least each half of that. Its timer, which turns each 100 ms, has to see both.
+	// minorityEnds bounds how long an isolated master accepts writes: up to half a node timeout
+	// until its next ping, then a full one, plus a 100 ms timer tick for each.
 	minorityEnds = nodeTimeout*3/2 + 200*time.Millisecond + countsLate
-	// deafEnds is that for one that still hears its peers. Each pings it once more, up to half a node timeout and a turn
-	// after the cut, and tells when it has heard of the others. The master takes that for an answer of theirs, and so
-	// puts its own ping off (clusterProcessGossipSection; TestCutOffInACluster in e2e/redismodel).
+	// deafEnds is the bound for a master that can receive but not send. Each peer pings it once
+	// more, up to half a node timeout and a tick into the partition. The master treats the gossip
+	// as pongs from other nodes and delays its own ping (clusterProcessGossipSection;
+	// TestCutOffInACluster in e2e/redismodel).
 	deafEnds = minorityEnds + nodeTimeout/2 + 100*time.Millisecond
 )
 
-// clustered tells whether TOPOLOGY asks for a cluster.
+// clustered reports whether TOPOLOGY selects a cluster.
 func clustered(t *testing.T) bool {
 	topology := os.Getenv("TOPOLOGY")
 	if !slices.Contains([]string{"", "sentinel", "cluster"}, topology) {
@@ -43,8 +44,8 @@ func kindsOf(t *testing.T) []kind {
 	return kinds()
 }
 
-// clusterKinds are those of the groups that need no sentinel, and some more. What those do to the master of each
-// group they do to all masters of the cluster at once, so that none is left to vote.
+// clusterKinds returns the faults that need no sentinel, plus cluster-specific ones. The shared
+// master faults hit all masters simultaneously, leaving none to vote.
 func clusterKinds() []kind {
 	common := slices.DeleteFunc(kinds(), func(k kind) bool {
 		return slices.Contains([]string{"kill sentinel", "freeze sentinel", "corrupt sentinel.conf"}, k.name)
@@ -73,7 +74,7 @@ func clusterKinds() []kind {
 		kind{"bus of a machine blocked", sometimes, func(_ context.Context, r *run) (*fault, error) { return busBlocked(r.aNode()), nil }})
 }
 
-// busBlocked: clients, replication and Consul get through, and the cluster bus does not (hazard R3).
+// busBlocked blocks n's cluster bus, but not clients, replication or Consul (hazard R3).
 func busBlocked(n *machine.Node) *fault {
 	const ports = "tcp dport 16379-16380 drop;"
 	hold := minorityEnds + 2*time.Second
@@ -97,7 +98,7 @@ func clusterSpec(f *machinetest.Fleet) string {
 	return f.ClusterSpec(fmt.Sprintf("[group.cluster]\nnode_timeout = \"%s\"\n", nodeTimeout))
 }
 
-// shards are those of the cluster that serves. No slot moves, so each keeps its tag.
+// shards returns the serving cluster's shards. No slot moves, so each keeps its hash tag.
 func (r *run) shards(ctx context.Context) (all []group) {
 	keys := machinetest.SlotKeys()
 	for _, s := range r.WaitServing(ctx, r.t).Shards {

@@ -19,8 +19,8 @@ import (
 // tagsLimit is how soon after Consul is back its tags must name the right master.
 const tagsLimit = 5 * time.Second
 
-// antiEntropy is how long services may be missing in a restored catalog that had none:
-// each Consul agent compares its own with the catalog each one to two minutes.
+// antiEntropy is how long services may be missing from a restored catalog. Consul agents sync
+// theirs every one to two minutes.
 const antiEntropy = 150 * time.Second
 
 func consulKinds() []kind {
@@ -40,9 +40,8 @@ func consulKinds() []kind {
 	}
 }
 
-// consulStopped stops Consul on machines for a time, and kills processes meanwhile.
-// With Consul back the tags must be right soon, and no agent may have gone back to an
-// older goal.
+// consulStopped returns a fault that stops Consul on nodes and kills processes meanwhile.
+// Afterwards the tags must be correct within tagsLimit, and the committed epoch unchanged.
 func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []place, claim func(group) history.Claim) *fault {
 	f := &fault{target: nodeNames(nodes), hold: hold, claim: claim, touches: touchesOf(killed)}
 	if len(killed) > 0 {
@@ -56,8 +55,8 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 		if epoch, err = r.committed(ctx); err != nil {
 			return err
 		}
-		// Killed, so that it is gone: a Consul server (1.20.1) that is asked to end was
-		// seen to go on without a leader until systemd killed it 90 s later.
+		// Use SIGKILL: on a graceful stop, Consul 1.20.1 can keep running without a leader until
+		// systemd kills it after 90 s.
 		gone := "systemctl kill --kill-who=all --signal=KILL " + consulUnit + "; systemctl stop " + consulUnit
 		if err := each(nodes, func(n *machine.Node) error { return shell(ctx, n, gone) }); err != nil {
 			return err
@@ -75,8 +74,8 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 		if err != nil {
 			return err
 		}
-		// Until the servers agree on a master there is none to name: Sentinel's second try
-		// at a failover comes later than the limit.
+		// Wait for a master first, because Sentinel's second failover attempt comes after
+		// tagsLimit.
 		for _, g := range r.groups {
 			if why := r.await(ctx, wholeLimit, func() string { _, why := g.oneMaster(ctx, r.Nodes); return why }); why != "" {
 				return fmt.Errorf("group %s: %s", g.name, why)
@@ -102,7 +101,6 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 	return f
 }
 
-// consulLeader is the machine whose Consul leads.
 func (r *run) consulLeader(ctx context.Context) (*machine.Node, error) {
 	leader, err := r.Nodes[0].WaitConsulLeader(ctx)
 	if err != nil {
@@ -116,7 +114,7 @@ func (r *run) consulLeader(ctx context.Context) (*machine.Node, error) {
 	return nil, fmt.Errorf("Consul's leader %s is no machine of the fleet", leader)
 }
 
-// committed is the epoch of the last committed plan.
+// committed returns the epoch of the last committed plan.
 func (r *run) committed(ctx context.Context) (uint64, error) {
 	text, err := r.Consul(ctx, r.Nodes[0], http.MethodGet, "/v1/kv/"+fleet.KeysOf("e2e").Control(), nil)
 	if err != nil {
@@ -139,8 +137,8 @@ func (r *run) committed(ctx context.Context) (uint64, error) {
 	return control.Committed, nil
 }
 
-// tagsObjection says which service's tags do not name the master that the servers
-// agree on, and it alone, as passing.
+// tagsObjection describes a service whose passing master tag is not on exactly the agreed master,
+// or returns "".
 func (r *run) tagsObjection(ctx context.Context) string {
 	for _, g := range r.groups {
 		master, why := g.oneMaster(ctx, r.Nodes)
@@ -166,8 +164,8 @@ func (r *run) tagsObjection(ctx context.Context) string {
 	return ""
 }
 
-// takeSnapshot keeps Consul's state for restore: as soon as the first goals count, so
-// while the groups form.
+// takeSnapshot saves Consul's state once the first goals are committed, while the groups are
+// forming.
 func (r *run) takeSnapshot(ctx context.Context) {
 	why := r.await(ctx, bringUpLimit, func() string {
 		var err error
@@ -184,7 +182,7 @@ func (r *run) takeSnapshot(ctx context.Context) {
 	}
 }
 
-// restore puts Consul back to the snapshot.
+// restore restores the Consul snapshot.
 func (r *run) restore(ctx context.Context) error {
 	_, err := r.Consul(ctx, r.Nodes[0], http.MethodPut, "/v1/snapshot", r.snapshot)
 	return err

@@ -14,13 +14,12 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// alone are the units that do not come back by themselves in a boot without Consul.
+// alone returns the units to mask for a boot without Consul.
 func alone() []string { return []string{agentUnit, coordinatorUnit} }
 
-// dark takes the power of all machines at once and gives it back in this order. With
-// no Consul, neither Consul nor redfleet's daemons start: systemd and the boot fence
-// alone bring the groups back (promise fail-static), and only then the rest is
-// started.
+// dark returns a fault that powers off all nodes and boots them in order. If consul is false,
+// Consul and the daemons start only after systemd and the fence have recovered the groups (promise
+// fail-static).
 func (r *run) dark(order []*machine.Node, consul bool) *fault {
 	f := off(order, 0, crash)
 	f.target += ", with Consul"
@@ -53,9 +52,8 @@ func (r *run) dark(order []*machine.Node, consul bool) *fault {
 	return f
 }
 
-// TestPowerOrders: all machines lose their power at once and start in each order,
-// with and without Consul. A short run (FAULTS below the number of kinds) takes one
-// order, with or without Consul, by its seed.
+// TestPowerOrders checks every boot order after a total power failure, with and without Consul. A
+// short run (FAULTS below the number of kinds) picks one combination by its seed.
 func TestPowerOrders(t *testing.T) {
 	seed := number(t, "SEED", 1)
 	var list []kind
@@ -73,9 +71,9 @@ func TestPowerOrders(t *testing.T) {
 	faults(t, uint64(seed), "power", list)
 }
 
-// TestConsulGoneForLong: Consul is gone for 5 minutes (10 s in a short run), and the
-// masters crash meanwhile. Sentinel fails over, the tags are right within 5 s after
-// Consul is back, and no goal is replayed.
+// TestConsulGoneForLong crashes the masters during a Consul outage of 5 minutes (10 s in a short
+// run). Sentinel must fail over, the tags must be correct 5 s after Consul returns, and no goal may
+// be rewritten.
 func TestConsulGoneForLong(t *testing.T) {
 	hold := 10 * time.Second
 	if long(t) {
@@ -87,11 +85,10 @@ func TestConsulGoneForLong(t *testing.T) {
 	}}})
 }
 
-// long tells whether this is a run of all kinds.
+// long reports whether the run covers all kinds.
 func long(t *testing.T) bool { return number(t, "FAULTS", 12) >= len(kindsOf(t)) }
 
-// faults does a list of faults, one after the other, to a fleet of its own, and
-// judges them.
+// faults injects the listed faults into a new fleet in order and validates the history.
 func faults(t *testing.T, seed uint64, name string, list []kind) (history.History, history.Result) {
 	ctx := machinetest.Context(t, 9*time.Minute+time.Duration(len(list))*30*time.Second)
 	began := time.Now()

@@ -1,11 +1,11 @@
-// Package chaos breaks a fleet on machines, one fault after the other, while clients
-// write and read all the time, and judges what they saw (package history).
+// Package chaos injects a sequence of faults into a fleet while clients write and read, and
+// validates what they observed with package history.
 //
-// Three machines run Consul, redfleet and three groups side by side, one for each
-// durability. `make chaos` runs a schedule that comes from a seed:
+// Three nodes run Consul, redfleet and one group per durability level. The schedule is derived from
+// a seed:
 //
 //	SEED=7 FAULTS=60 make chaos
 //
-// and leaves the table, the history as JSON and a timeline as SVG in dist/. With TOPOLOGY=cluster
-// the machines run one Redis Cluster, two instances each, and each shard is judged as a group.
+// A run writes a table, a JSON history and an SVG timeline to dist/. With TOPOLOGY=cluster, the
+// nodes run one Redis Cluster with two instances each, and each shard is validated as a group.
 package chaos

@@ -17,85 +17,79 @@ import (
 type kind struct {
 	name string
 	when when
-	// make chooses its target from the fleet as it is now, which is whole.
+	// make chooses a target in the currently healthy fleet.
 	make func(ctx context.Context, r *run) (*fault, error)
 }
 
-// when tells which runs a kind is in.
+// when selects the runs that include a kind.
 type when int
 
 const (
-	// always: in every run, however short.
+	// always marks kinds for every run.
 	always when = iota
-	// sometimes: in a run with room for all kinds, and in some of the short ones.
+	// sometimes marks kinds for full runs and some short ones.
 	sometimes
-	// longOnly: only in a run with room for all kinds, since it takes its time: a
-	// frozen sentinel is in TILT for 30 s after it goes on.
+	// longOnly marks slow kinds, for full runs only. A thawed sentinel stays in TILT for 30 s.
 	longOnly
 )
 
-// fault is what is done to the fleet. start and heal may take their time; between
-// them it is held.
+// fault is one injected failure. It lasts for hold between start and heal, which may both block.
 type fault struct {
 	target string
 	start  func(ctx context.Context) error
 	hold   time.Duration
-	// during looks while it is held, and says what does not hold; nil for nothing.
+	// during, if set, returns violations found while the fault is active.
 	during func(ctx context.Context) []string
 	heal   func(ctx context.Context) error
-	// after looks when everything is whole again.
+	// after, if set, returns violations found after recovery.
 	after func(ctx context.Context) []string
-	// seen is what start and heal measured, in words.
+	// seen describes what start and heal measured.
 	seen []string
-	// within is how long it may take until everything is whole; 0 for wholeLimit.
+	// within limits the recovery time. Zero means wholeLimit.
 	within  time.Duration
 	touches []history.Touch
-	// takes are machines whose proxies it takes away, besides those that it touches as a whole.
+	// takes lists nodes that lose their proxy, besides the entire nodes in touches.
 	takes    []string
 	isolated string
 	claim    func(g group) history.Claim
 }
 
-// nothing is for what needs no healing.
 func nothing(context.Context) error { return nil }
 
 const (
-	// wholeLimit is how long the fleet may take until it is whole after a fault is
-	// healed: most of it is for a busy host. Sentinel's own repair of an old master
-	// takes ten seconds, its TILT after a freeze thirty.
+	// wholeLimit bounds recovery after a fault is healed, with a wide margin for a busy host.
+	// Sentinel needs 10 s to demote an old master and 30 s to leave TILT.
 	wholeLimit = 75 * time.Second
-	// healthyGap is how long clients may be without a master where nothing that they
-	// need is touched: one call that times out, and one more.
+	// healthyGap is the write gap allowed for a harmless fault: one timed-out call and one more.
 	healthyGap = 1500 * time.Millisecond
-	// sentinelRepair is how long Sentinel leaves an old master alone that it does not
-	// take for down: it waits 8 s for others to say so, and asks for INFO each 1 s.
+	// sentinelRepair bounds the time until Sentinel demotes a reachable old master. It waits 8 s
+	// for updates from its peers, and polls INFO every second.
 	sentinelRepair = 12 * time.Second
-	// countsLate is what a busy host adds to L + 1 s as it is measured: a server counts its
-	// replicas by a timer of its own, each turn of which waits for a core, and a write is
-	// noted when its answer was read. 3.94 s of 4 were seen.
+	// countsLate is the margin on maxLag + 1 s for a busy host, which delays both the timer that
+	// counts replicas and the reading of replies. Runs have used 3.94 s of the 4 s.
 	countsLate = 100 * time.Millisecond
 )
 
-// harmless: no client may notice.
+// harmless claims that no client notices the fault.
 func harmless(g group) history.Claim {
 	return history.Claim{Group: g.name, Gap: healthyGap, Isolated: history.Unclaimed, Unnoticed: true, Reason: "nothing that clients need is touched"}
 }
 
-// planned: what is done in good order loses nothing, but takes a failover.
+// planned claims that a graceful stop loses no write, although it needs a failover.
 func planned(g group) history.Claim {
 	return history.Claim{Group: g.name, Gap: history.Unclaimed, Isolated: history.Unclaimed, Unnoticed: true,
 		Reason: "a server that is stopped in order hands over all writes first"}
 }
 
-// crash: replication is asynchronous, so a plain write may be lost, and one that was
-// waited for may not. The fence lets no old master start as one.
+// crash claims that no write confirmed by WAIT is lost, and that the fence prevents a second
+// master. Other writes may be lost, because replication is asynchronous.
 func crash(g group) history.Claim {
 	return history.Claim{Group: g.name, Lost: history.Unclaimed, Gap: history.Unclaimed, Isolated: history.Unclaimed,
 		Reason: "the fence starts an old master as a replica only"}
 }
 
-// stalled: an old master that was frozen goes on as one when it thaws, until Sentinel
-// has made it a replica, or until it counts its replicas, which it does each second.
+// stalled claims that a thawed master accepts writes only until Sentinel demotes it or, with
+// bounded loss, until it recounts its replicas, which it does every second.
 func stalled(g group) history.Claim {
 	c := crash(g)
 	c.Dual, c.Reason = sentinelRepair, "until Sentinel has made it a replica"
@@ -108,10 +102,10 @@ func stalled(g group) history.Claim {
 	return c
 }
 
-// parted: an old master that clients reach and its replicas do not takes writes as
-// long as that lasts, and until Sentinel has made it a replica; where the group
-// bounds its losses it ends L + 1 s after the cut, and the new one cannot be there
-// before down-after. Through a proxy it ends with the proxy's lease, of which a cluster has none.
+// parted returns the claim for a master that clients can reach but replicas cannot. It accepts
+// writes until the partition heals and Sentinel demotes it. With bounded loss it stops after maxLag
+// + 1 s, and has no successor before down-after. Proxied writes stop when the write lease expires,
+// but a cluster has no lease.
 func parted(hold time.Duration) func(g group) history.Claim {
 	return func(g group) history.Claim {
 		c := crash(g)
@@ -129,11 +123,9 @@ func parted(hold time.Duration) func(g group) history.Claim {
 	}
 }
 
-// deaf: an old master whose packets are lost still hears its replicas acknowledge,
-// and Redis counts acknowledgements that come, not what they confirm. But TCP itself
-// gets no confirmation at the replicas: what they send within the first retransmission
-// timeout (0.2 s) arrives, and nothing new after it. They acknowledge each second, so
-// one acknowledgement may come after the cut, up to 1 s later.
+// deaf is like parted for a master whose outgoing packets are dropped. Redis counts any replica
+// acknowledgement, whatever its offset. Replicas send one per second, and their data arrives until
+// the first TCP retransmission timeout (0.2 s), so one can arrive up to 1 s into the partition.
 func deaf(hold time.Duration) func(g group) history.Claim {
 	return func(g group) history.Claim {
 		c := parted(hold)(g)
@@ -149,7 +141,7 @@ func deaf(hold time.Duration) func(g group) history.Claim {
 	}
 }
 
-// inject does one fault from start to whole, and says whether the fleet is whole.
+// inject starts and heals one fault, and reports whether the fleet recovered.
 func (r *run) inject(ctx context.Context, number int, k kind) bool {
 	if err := r.sampleUnits(ctx); err != nil {
 		r.t.Fatal(err)
@@ -203,7 +195,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 	return h.Whole > 0
 }
 
-// master is the machine with the group's master; the fleet is whole.
+// master returns the node of g's master. The fleet must be healthy.
 func (r *run) master(ctx context.Context, g *watched) (*machine.Node, error) {
 	n, why := g.oneMaster(ctx, r.Nodes)
 	if why != "" {
@@ -212,7 +204,7 @@ func (r *run) master(ctx context.Context, g *watched) (*machine.Node, error) {
 	return n, nil
 }
 
-// masters are the machines with the masters, one for each group.
+// masters returns the node of each group's master.
 func (r *run) masters(ctx context.Context) ([]*machine.Node, error) {
 	var all []*machine.Node
 	for _, g := range r.groups {
@@ -225,13 +217,13 @@ func (r *run) masters(ctx context.Context) ([]*machine.Node, error) {
 	return all, nil
 }
 
-// aMaster is a machine that carries the master of some group, chosen at random.
+// aMaster returns the master's node of a random group.
 func (r *run) aMaster(ctx context.Context) (*machine.Node, error) {
 	return r.master(ctx, r.groups[r.random.IntN(len(r.groups))])
 }
 
-// aBoundedMaster is a machine that carries the master of a group that bounds its
-// losses, as each shard does: what is isolated is one whose bound is seen.
+// aBoundedMaster is like aMaster for shards and groups with bounded loss, so that isolating the
+// node tests the bound.
 func (r *run) aBoundedMaster(ctx context.Context) (*machine.Node, error) {
 	var bounded []*watched
 	for _, g := range r.groups {
@@ -242,10 +234,10 @@ func (r *run) aBoundedMaster(ctx context.Context) (*machine.Node, error) {
 	return r.master(ctx, bounded[r.random.IntN(len(bounded))])
 }
 
-// aNode is any machine.
+// aNode returns a random node.
 func (r *run) aNode() *machine.Node { return r.Nodes[r.random.IntN(len(r.Nodes))] }
 
-// other is a machine that is not this one.
+// other returns a random node other than n.
 func (r *run) other(n *machine.Node) *machine.Node {
 	others := r.Others(n)
 	return others[r.random.IntN(len(others))]
