@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// garbage is what a damaged file has. It begins with a zero byte, as a file that lost
-// its blocks: Sentinel takes such a file for an empty one.
+// garbage is the content of a damaged file. It starts with a zero byte, like a file that lost its
+// blocks. Sentinel treats such a file as empty.
 const garbage = "\\000 this is no file of anybody \\377"
 
 func diskKinds() []kind {
@@ -42,15 +42,14 @@ func diskKinds() []kind {
 	}
 }
 
-// unwritable: a master that cannot write its disk answers PING with an error, so
-// Sentinel fails over; once it can write again it is an old master that goes on.
+// unwritable returns the claim for a master that cannot write to disk. PING fails, so Sentinel
+// fails over, and the old master resumes once the disk is writable.
 func unwritable(g group) history.Claim { return stalled(g) }
 
-// fullDisk: a server that keeps every write on disk (appendfsync always), and any
-// replica, ends itself when it cannot write, and systemd starts it again. An operator
-// then has each server write its append-only file anew, as the operations page says: a
-// Redis 7.0 that was synced since its start cuts it at the wrong place after a short
-// write, and would not start again (hazard D2).
+// fullDisk returns a fault that fills n's disk. Replicas and servers with appendfsync always exit,
+// and systemd restarts them. Healing rewrites every AOF, as the manual advises: a Redis 7.0 that
+// has synced since it started truncates its AOF at the wrong offset after a short write, and would
+// not start again (hazard D2).
 func (r *run) fullDisk(n *machine.Node) *fault {
 	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(r.serversOn(n)),
 		start: func(ctx context.Context) error { return n.FillDisk(ctx, dataDir) },
@@ -74,10 +73,10 @@ func (r *run) fullDisk(n *machine.Node) *fault {
 		}}
 }
 
-// rewritten has a server write its append-only file anew, and says why it has not.
+// rewritten runs BGREWRITEAOF to completion and returns the reason for failure, or "".
 func rewritten(ctx context.Context, server *goredis.Client) string {
 	if err := server.BgRewriteAOF(ctx).Err(); err != nil {
-		return err.Error() // loading, or a rewrite is under way
+		return err.Error() // loading, or already rewriting
 	}
 	for {
 		info, err := server.InfoMap(ctx, "persistence").Result()
@@ -97,10 +96,9 @@ func rewritten(ctx context.Context, server *goredis.Client) string {
 	}
 }
 
-// notWritable takes the right to make files in the folders of all instances of a
-// machine from them, which are not root: nothing can be saved or rewritten, while
-// files that are open go on. A replica whose save fails then ends itself ("Replica was
-// unable to write command to disk"), as on a full disk.
+// notWritable returns a fault that makes n's instance directories read-only. The instances are not
+// root, so saves and rewrites fail, but open files stay writable. A replica whose save fails exits
+// ("Replica was unable to write command to disk"), as on a full disk.
 func (r *run) notWritable(n *machine.Node) *fault {
 	servers, folders := r.serversOn(n), ""
 	for _, p := range servers {
@@ -114,11 +112,9 @@ func (r *run) notWritable(n *machine.Node) *fault {
 		heal:  func(ctx context.Context) error { return shell(ctx, n, "chmod u+w"+folders) }}
 }
 
-// readOnlyDisk has the disk turn read-only under open files, as a file system does on
-// an error below it. What was not synced there is lost. An operator takes the power of
-// the machine, has the disk checked, starts it again, and moves an append-only file
-// away that Redis finds damaged, as the operations page says: the blocks of its end may
-// be zeros.
+// readOnlyDisk returns a fault that turns n's disk read-only while files are open, as after an I/O
+// error. Unsynced data is lost. Healing follows the manual: power off, check the disk, boot, and
+// move aside any damaged AOF, whose last blocks may be zeros.
 func (r *run) readOnlyDisk(n *machine.Node) *fault {
 	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: allOf([]*machine.Node{n}),
 		start: func(context.Context) error { return n.BreakDisk(dataDir) },
@@ -141,14 +137,14 @@ func (r *run) readOnlyDisk(n *machine.Node) *fault {
 		}}
 }
 
-// damagedAOFAway gives a server some seconds to start; where it does not, and its
-// append-only file is damaged, that is moved away.
+// damagedAOFAway returns a shell command that moves a damaged AOF aside if the server does not
+// start within 5 s.
 func damagedAOFAway(p place) string {
 	return fmt.Sprintf("for i in $(seq 50); do systemctl --quiet is-active %s && exit 0; sleep 0.1; done; cd %s && "+
 		"{ redis-check-aof appendonlydir/appendonly.aof.manifest >&2 || mv appendonlydir appendonlydir.damaged.$$; }", p.unit, p.folder)
 }
 
-// lostData takes the whole folder of servers away and kills them.
+// lostData returns a fault that deletes the servers' directories and kills the servers.
 func lostData(places []place, claim func(group) history.Claim) *fault {
 	f := killed(places, claim)
 	f.start = func(ctx context.Context) error {
@@ -183,7 +179,6 @@ func fileKinds() []kind {
 	}
 }
 
-// filesOf is the file of this name in the folder of each.
 func filesOf(places []place, name string) (files []string) {
 	for _, p := range places {
 		files = append(files, p.folder+"/"+name)
@@ -191,9 +186,9 @@ func filesOf(places []place, name string) (files []string) {
 	return files
 }
 
-// corrupted writes garbage over a file of each process and kills the process, so that
-// it is read. Where nobody mends the file within its hold, an operator does what status
-// and the operations page say: the file is moved away, a sentinel's folder removed.
+// corrupted returns a fault that overwrites a file of each process and kills the process, so that
+// it reads the file. If the file is not repaired automatically, healing follows the manual: it
+// moves the file aside, or removes the sentinel's directory.
 func corrupted(places []place, files []string, claim func(group) history.Claim) *fault {
 	f := killed(places, claim)
 	f.hold = 4 * time.Second
@@ -209,7 +204,7 @@ func corrupted(places []place, files []string, claim func(group) history.Claim) 
 	f.heal = func(ctx context.Context) error {
 		for i, p := range places {
 			mend := fmt.Sprintf("mv %[1]s %[1]s.damaged", file(i))
-			if strings.HasSuffix(file(i), "/sentinel.conf") { // as status says
+			if strings.HasSuffix(file(i), "/sentinel.conf") { // as status advises
 				mend = fmt.Sprintf("{ systemctl stop %s; rm -r %s; }", p.unit, path.Dir(file(i)))
 			}
 			if err := shell(ctx, p.node, fmt.Sprintf("! grep -q 'this is no file' %s || %s", file(i), mend)); err != nil {

@@ -13,26 +13,26 @@ import (
 )
 
 const (
-	// downAfter is short, so that a run holds many faults; the usual one is 5 s. Below
-	// 3 s there are no failovers on evidence and no planned ones.
+	// downAfter is below the default of 5 s so that more faults fit in a run. Evidence-based
+	// failovers and switchovers need at least 3 s.
 	downAfter = 3 * time.Second
-	// failoverTimeout bounds how long a sentinel goes on with a failover (hazard S22).
+	// failoverTimeout limits how long a sentinel pursues a failover (hazard S22).
 	failoverTimeout = 10 * time.Second
-	// maxLag is L of the groups that bound their losses.
+	// maxLag is the max_lag of the groups with bounded loss.
 	maxLag = 3 * time.Second
 )
 
 // group is one of the fleet's groups, or a shard of its cluster.
 type group struct {
-	name           string // a group's is also its durability
+	name           string // for a group, also its durability level
 	port, sentinel int
-	// A shard has a number, the ports of its seats by node, and a hash tag.
+	// Shards only: the number, the ports by node, and a hash tag.
 	shard int
 	seats map[string]int
 	tag   string
 }
 
-// groups are one for each durability, on all machines.
+// groups returns one group per durability level.
 func groups() []group {
 	return []group{{name: "fast", port: 6379, sentinel: 26379}, {name: "bounded", port: 6380, sentinel: 26380}, {name: "acknowledged", port: 6381, sentinel: 26381}}
 }
@@ -46,7 +46,7 @@ func (g group) durability() string {
 	return g.name
 }
 
-// inSpec is the name that the spec knows it by.
+// inSpec returns the group's name in the spec.
 func (g group) inSpec() string {
 	if g.shard > 0 {
 		return machinetest.GroupName
@@ -54,10 +54,10 @@ func (g group) inSpec() string {
 	return g.name
 }
 
-// portOn is 0 on a machine where it has no server.
+// portOn returns the port of the group's server on n, or 0 if there is none.
 func (g group) portOn(n *machine.Node) int { return cmp.Or(g.port, g.seats[n.Name]) }
 
-// on is its server on a machine.
+// on returns the group's server on n.
 func (g group) on(n *machine.Node) place {
 	id := fmt.Sprintf("%s-%d", g.inSpec(), g.portOn(n))
 	return place{node: n, unit: "redfleet-redis@" + id + ".service", folder: dataDir + "/redis-" + id}
@@ -71,8 +71,8 @@ func (g group) sentinelFolder() string {
 	return fmt.Sprintf("%s/sentinel-%s-%d", dataDir, g.name, g.sentinel)
 }
 
-// dataDir has all that redfleet keeps on a machine. Here it is a small disk of its
-// own, which can be filled and can break.
+// dataDir holds a node's redfleet data. It is a small separate disk so that tests can fill or break
+// it.
 const (
 	dataDir     = "/var/lib/redfleet"
 	dataDirSize = 192 << 20

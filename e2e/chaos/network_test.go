@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// isolatedFor is longer than a bounded group's old master may go on for.
+// isolatedFor is longer than a bounded group's isolated master may accept writes.
 const isolatedFor = maxLag + 3*time.Second
 
 func networkKinds() []kind {
@@ -68,7 +68,7 @@ func (r *run) cutTo(ctx context.Context, n *machine.Node) (err error) {
 	return err
 }
 
-// flap cuts and heals a link for some seconds.
+// flap takes n's link down and up for about 4 s.
 func flap(ctx context.Context, n *machine.Node) (err error) {
 	for range 6 {
 		err = errors.Join(err, n.Cut(ctx), pause(ctx, 400*time.Millisecond), n.Heal(ctx), pause(ctx, 300*time.Millisecond))
@@ -76,8 +76,8 @@ func flap(ctx context.Context, n *machine.Node) (err error) {
 	return err
 }
 
-// disturbed: a slow or lossy line is no reason to lose a write; it may be one for a
-// failover, which Sentinel decides.
+// disturbed returns a fault that makes n's link slow or lossy. That alone loses no write, but
+// Sentinel may decide to fail over.
 func disturbed(n *machine.Node, line machine.Line) *fault {
 	return &fault{target: n.Name, hold: 5 * time.Second, heal: n.Heal, claim: func(g group) history.Claim { return stalled(g) },
 		start: func(ctx context.Context) error { return n.Disturb(ctx, line) }}

@@ -29,8 +29,7 @@ func nodeNames(nodes []*machine.Node) string {
 	return strings.Join(names, ", ")
 }
 
-// off takes the power of machines at once, and gives it back in the order given, each
-// after the one before has started to boot.
+// off returns a fault that powers off the nodes simultaneously, then boots them in order.
 func off(nodes []*machine.Node, hold time.Duration, claim func(group) history.Claim) *fault {
 	return &fault{target: nodeNames(nodes), touches: allOf(nodes), hold: hold, claim: claim,
 		start: func(ctx context.Context) error {
@@ -39,7 +38,7 @@ func off(nodes []*machine.Node, hold time.Duration, claim func(group) history.Cl
 		heal: func(ctx context.Context) error { return bootInOrder(ctx, nodes) }}
 }
 
-// bootStagger is between two machines that get their power back.
+// bootStagger is the delay between powering on two nodes.
 const bootStagger = 500 * time.Millisecond
 
 func bootInOrder(ctx context.Context, nodes []*machine.Node) error {
@@ -60,7 +59,7 @@ func bootInOrder(ctx context.Context, nodes []*machine.Node) error {
 	return all
 }
 
-// shuffled are the machines in any order.
+// shuffled returns the nodes in random order.
 func (r *run) shuffled() []*machine.Node {
 	var nodes []*machine.Node
 	for _, i := range r.random.Perm(len(r.Nodes)) {
@@ -126,13 +125,13 @@ func frozenNode(n *machine.Node, hold time.Duration, claim func(group) history.C
 	return &fault{target: n.Name, hold: hold, claim: claim, start: n.Freeze, heal: n.Thaw}
 }
 
-// plannedFailover is the operator's: it holds the master's writes until it is a
-// replica of the new one (hazard S13), so that none is lost, and never two servers take
-// writes. The drill's own clients find out too.
+// plannedFailover returns a fault that runs a switchover drill. Writes are paused until the old
+// master is a replica (hazard S13), so none is lost and only one server accepts writes at a time.
+// The drill's own clients check this too.
 func (r *run) plannedFailover(g group) *fault {
 	within := wholeLimit
 	if g.shard > 0 {
-		within += time.Minute // for so long a cluster's masters stay where an operator put them
+		within += time.Minute // a cluster's masters stay in place this long after a switchover
 	}
 	return &fault{target: g.name, heal: nothing, within: within,
 		claim: func(of group) history.Claim {
@@ -160,8 +159,8 @@ func (r *run) plannedFailover(g group) *fault {
 		}}
 }
 
-// reinstall installs the package again on all machines, as an upgrade does: the
-// daemons are restarted, and no instance.
+// reinstall returns a fault that reinstalls the package on all nodes. Like an upgrade, it restarts
+// the daemons but no instances.
 func (r *run) reinstall() *fault {
 	f := &fault{target: "all machines", claim: func(g group) history.Claim { return harmless(g) }, heal: nothing,
 		start: func(ctx context.Context) error {
@@ -173,8 +172,8 @@ func (r *run) reinstall() *fault {
 	return f
 }
 
-// saysWhy: with a minority left, nobody may call a group good, and status gives a
-// reason, or says that Consul cannot be asked.
+// saysWhy checks that status fails with an explanation while only a minority of the nodes is up. It
+// returns the violations.
 func (r *run) saysWhy(ctx context.Context) (broken []string) {
 	n, err := r.asked()
 	if err != nil {

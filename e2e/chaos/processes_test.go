@@ -13,11 +13,11 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// place is a unit on a machine.
+// place is a systemd unit on a node.
 type place struct {
 	node *machine.Node
 	unit string
-	// folder is an instance's.
+	// folder is the instance's directory, if any.
 	folder string
 }
 
@@ -25,7 +25,7 @@ func (p place) signal(ctx context.Context, signal string) error {
 	return do(ctx, p.node, "systemctl", "kill", "--kill-who=main", "--signal="+signal, p.unit)
 }
 
-// atOnce does the same with several units at once.
+// atOnce calls do for all places concurrently.
 func atOnce(places []place, do func(place) error) error {
 	errs := make(chan error, len(places))
 	for _, p := range places {
@@ -58,13 +58,13 @@ func namesOf(places []place) string {
 	return strings.Join(names, ", ")
 }
 
-// killed ends processes with SIGKILL, which systemd starts again.
+// killed returns a fault that sends SIGKILL. systemd restarts the processes.
 func killed(places []place, claim func(group) history.Claim) *fault {
 	return &fault{target: namesOf(places), touches: touchesOf(places), claim: claim, heal: nothing,
 		start: func(ctx context.Context) error { return signalAll(ctx, places, "KILL") }}
 }
 
-// frozen stops processes for a while, which then go on.
+// frozen returns a fault that suspends the processes for hold.
 func frozen(places []place, hold time.Duration, claim func(group) history.Claim) *fault {
 	return &fault{target: namesOf(places), hold: hold, claim: claim,
 		start: func(ctx context.Context) error { return signalAll(ctx, places, "STOP") },
@@ -79,7 +79,7 @@ func (r *run) masterPlaces(ctx context.Context) (places []place, err error) {
 	return places, err
 }
 
-// replicaPlaces is one replica of each group.
+// replicaPlaces returns a random replica of each group.
 func (r *run) replicaPlaces(ctx context.Context) (places []place, err error) {
 	nodes, err := r.masters(ctx)
 	for i, n := range nodes {
@@ -114,7 +114,7 @@ func (r *run) everywhere(unit string) (places []place) {
 	return places
 }
 
-// longer than down-after, so that Sentinel has failed over.
+// frozenFor exceeds down-after so that Sentinel fails over.
 const frozenFor = downAfter + 2*time.Second
 
 func processKinds() []kind {
@@ -162,8 +162,8 @@ func processKinds() []kind {
 	}
 }
 
-// restarted restarts units in good order, all at once, and waits until they run again: a
-// master first hands over, which the fleet does for one group after the other.
+// restarted returns a fault that restarts the units gracefully and concurrently, and waits for
+// them. Masters switch over first, one group at a time.
 func restarted(places []place) *fault {
 	return &fault{target: namesOf(places), touches: touchesOf(places), claim: planned, heal: nothing,
 		start: func(ctx context.Context) error {

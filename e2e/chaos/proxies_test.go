@@ -14,12 +14,12 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// joinProxies has each machine run a proxy.
+// joinProxies starts a proxy on each node.
 func (r *run) joinProxies(ctx context.Context) {
 	r.Each(r.t, r.Nodes, func(n *machine.Node) error { return do(ctx, n, "redfleet", "join", "--proxy") })
 }
 
-// proxyOn is where a machine's proxy takes the group's writes; all shards have one port.
+// proxyOn returns the group's write address on n's proxy. All shards share one port.
 func (g group) proxyOn(n *machine.Node) string {
 	port := g.port
 	if g.shard > 0 {
@@ -28,7 +28,8 @@ func (g group) proxyOn(n *machine.Node) string {
 	return fmt.Sprintf("%s:%d", n.Address, port+fleet.ProxyOffset)
 }
 
-// proxyKinds: clients of a proxy that is killed lose their connections. All others notice nothing but a wait.
+// proxyKinds returns the proxy faults. Killing a proxy disconnects its clients. The other faults
+// only delay them.
 func proxyKinds() []kind {
 	return []kind{
 		{"kill proxy", sometimes, func(_ context.Context, r *run) (*fault, error) {
@@ -60,7 +61,7 @@ func proxyKinds() []kind {
 	}
 }
 
-// taken are the machines whose proxies a fault takes from their clients.
+// taken returns the nodes whose proxies the fault takes down.
 func (f *fault) taken() []string {
 	nodes := f.takes
 	for _, t := range f.touches {
@@ -71,8 +72,9 @@ func (f *fault) taken() []string {
 	return nodes
 }
 
-// proxyFigures are the sums of the writers through proxies. Those with "planned" count where no error, or no loss, is
-// claimed; proxy_cut_ms is the longest that the proxy of a machine that was cut from its peers acknowledged writes.
+// proxyFigures formats the totals of the writers that use proxies. The "planned" figures cover
+// faults that claim no errors or no loss. proxy_cut_ms is the longest time that a partitioned
+// node's proxy acknowledged writes.
 func proxyFigures(r history.Result) string {
 	var longest time.Duration
 	for _, k := range r.Kinds() {

@@ -28,7 +28,7 @@ type run struct {
 	groups []*watched
 	units  []history.Unit
 	faults []history.Fault
-	// snapshot is Consul's state when the groups formed, with the epoch of then.
+	// snapshot is Consul's state when the groups formed, at snapshotEpoch.
 	snapshot      []byte
 	snapshotEpoch uint64
 }
@@ -41,7 +41,8 @@ type watched struct {
 	sentinels []*goredis.SentinelClient // in the order of the fleet's nodes; a shard has none
 }
 
-// start brings three machines with three groups, or a cluster, to verified, gives each a proxy, and starts to record.
+// start brings up three nodes with proxies and either three groups or a cluster, and starts
+// recording once they are verified.
 func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) {
 		o.BlockDisks = map[string]int64{dataDir: dataDirSize}
@@ -99,7 +100,7 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 		r.t.Fatal(err)
 	}
 	w.recorder = recorder
-	r.t.Cleanup(func() { // also where the test has failed
+	r.t.Cleanup(func() { // also if the test failed
 		recorder.Stop()
 		for _, s := range w.servers {
 			_ = s.Close()
@@ -112,10 +113,10 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 	return w
 }
 
-// now is the history's time.
+// now returns the time since recording began.
 func (r *run) now() time.Duration { return time.Since(r.epoch) }
 
-// do runs a command on a node that has to succeed.
+// do runs a command on n. A nonzero exit status is an error.
 func do(ctx context.Context, n *machine.Node, argv ...string) error {
 	_, err := output(ctx, n, argv...)
 	return err
@@ -129,12 +130,11 @@ func output(ctx context.Context, n *machine.Node, argv ...string) (string, error
 	return result.Stdout, err
 }
 
-// shell runs a line of sh on a node.
 func shell(ctx context.Context, n *machine.Node, line string) error {
 	return do(ctx, n, "/bin/sh", "-c", line)
 }
 
-// each does the same with several nodes at once.
+// each calls do for all nodes concurrently.
 func each(nodes []*machine.Node, do func(*machine.Node) error) error {
 	errs := make(chan error, len(nodes))
 	for _, n := range nodes {
@@ -147,7 +147,7 @@ func each(nodes []*machine.Node, do func(*machine.Node) error) error {
 	return all
 }
 
-// await asks until there is no objection any more, and returns the last one.
+// await polls objection until it returns "" or limit expires, and returns its last result.
 func (r *run) await(ctx context.Context, limit time.Duration, objection func() string) string {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -162,7 +162,7 @@ func (r *run) await(ctx context.Context, limit time.Duration, objection func() s
 	}
 }
 
-// pause waits, or less where ctx ends.
+// pause sleeps for d or until ctx is done.
 func pause(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

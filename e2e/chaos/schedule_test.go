@@ -13,14 +13,12 @@ import (
 	"time"
 )
 
-// kinds are all there are.
 func kinds() []kind {
 	return slices.Concat(processKinds(), powerKinds(), networkKinds(), diskKinds(), fileKinds(), consulKinds(), proxyKinds())
 }
 
-// schedule is which kinds come in a run, in which order: each at least once where
-// there is room for all, else those that are always there and of the others as many as
-// fit, others with each seed.
+// schedule returns the fault kinds of a run in order. A run that is long enough has every kind. A
+// shorter run favors the kinds marked always and is filled with a random selection of the others.
 func schedule(random *rand.Rand, all []kind, faults int) (list []kind) {
 	var first, rest []kind
 	for _, k := range all {
@@ -45,7 +43,7 @@ func schedule(random *rand.Rand, all []kind, faults int) (list []kind) {
 	return list
 }
 
-// named are the kinds of a list of names with commas between them, in its order.
+// named returns the kinds in a comma-separated list of names, in order.
 func named(names string, all []kind) (list []kind, err error) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(all, func(k kind) bool { return k.name == strings.TrimSpace(name) })
@@ -64,9 +62,9 @@ func namesOfKinds(kinds []kind) (names []string) {
 	return names
 }
 
-// TestSchedule: a long run has every kind, a short one is of as many kinds as it has
-// faults, the same seed gives the same, every kind that does not take its time
-// comes in some short run, and each can be asked for by its name.
+// TestSchedule checks that a long run has every kind, and that short runs repeat none, are
+// determined by the seed and together cover all but the longOnly kinds. It also checks selection by
+// name.
 func TestSchedule(t *testing.T) {
 	names := func(seed uint64, faults int) []string {
 		return namesOfKinds(schedule(rand.New(rand.NewPCG(seed, seed)), kinds(), faults))
@@ -100,7 +98,7 @@ func TestSchedule(t *testing.T) {
 
 func distinct(names []string) int { return len(slices.Compact(slices.Sorted(slices.Values(names)))) }
 
-// number is a setting of the environment.
+// number returns an integer environment variable, or usual if it is unset.
 func number(t *testing.T, name string, usual int) int {
 	text := os.Getenv(name)
 	if text == "" {
@@ -113,5 +111,5 @@ func number(t *testing.T, name string, usual int) int {
 	return n
 }
 
-// consulGone is for how long Consul is gone altogether in a fault of the schedule.
+// consulGone returns the duration of a scheduled total Consul outage.
 func consulGone() time.Duration { return 5 * time.Second }

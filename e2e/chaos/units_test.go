@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// Units that are not a group's.
+// Units that belong to no group.
 const (
 	agentUnit       = "redfleet-agent.service"
 	coordinatorUnit = "redfleet-coordinator.service"
@@ -21,7 +21,7 @@ const (
 	consulUnit      = "consul.service"
 )
 
-// sampleUnits looks at all units of redfleet, and Consul's, on the machines that run.
+// sampleUnits records the state of the redfleet and Consul units on running nodes.
 func (r *run) sampleUnits(ctx context.Context) error {
 	var mu sync.Mutex
 	return each(r.Nodes, func(n *machine.Node) error {
@@ -32,7 +32,7 @@ func (r *run) sampleUnits(ctx context.Context) error {
 		for _, p := range append(r.serversOn(n), r.sentinelsOn(n)...) {
 			argv = append(argv, p.unit)
 		}
-		// A systemd that is just reading its files again may refuse the question.
+		// systemd may refuse the query during a daemon-reload.
 		var at time.Duration
 		var out string
 		if why := r.await(ctx, 10*time.Second, func() string {

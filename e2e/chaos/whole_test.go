@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// whole says what is not in order in the fleet; empty where everything is: every
-// group has one master, its replicas in sync, all sentinels name it and none fails
-// over, clients write, also through each proxy, `redfleet verify` holds, and every server has all that was
-// acknowledged until now (or it is recorded as lost).
+// whole returns why the fleet is unhealthy, or "". In a healthy fleet, every group has one master
+// that all sentinels agree on, replicas in sync and no failover in progress. Clients write directly
+// and through each proxy, `redfleet verify` passes, and every acknowledged write is on every server
+// or recorded as lost.
 func (r *run) whole(ctx context.Context, since time.Duration) string {
 	objections := make([]string, len(r.groups))
 	var all sync.WaitGroup
@@ -41,7 +41,7 @@ func (r *run) whole(ctx context.Context, since time.Duration) string {
 	return ""
 }
 
-// verified is what `redfleet verify` finds wrong.
+// verified returns the first failure of `redfleet verify`, or "".
 func (r *run) verified(ctx context.Context) string {
 	n, err := r.asked()
 	if err != nil {
@@ -68,7 +68,7 @@ func (r *run) redfleet(ctx context.Context, n *machine.Node, args ...string) (ma
 	return n.Run(ctx, append([]string{"env", "REDFLEET_FLEET=e2e", "redfleet"}, args...)...)
 }
 
-// asked is a machine that runs.
+// asked returns a running node.
 func (r *run) asked() (*machine.Node, error) {
 	for _, n := range r.Nodes {
 		if n.On() {
@@ -78,7 +78,7 @@ func (r *run) asked() (*machine.Node, error) {
 	return nil, errors.New("every machine is off")
 }
 
-// whole says what is not in order in one group, by its servers and sentinels alone.
+// whole returns why the group is unhealthy, or "", without consulting redfleet.
 func (w *watched) whole(ctx context.Context, nodes []*machine.Node, since time.Duration) string {
 	master, why := w.oneMaster(ctx, nodes)
 	if why != "" {
@@ -104,7 +104,8 @@ func (w *watched) whole(ctx context.Context, nodes []*machine.Node, since time.D
 	return ""
 }
 
-// oneMaster is the group's master, and why it has not one with all others as its linked replicas.
+// oneMaster returns the master if all other servers are its connected replicas, and otherwise the
+// problem.
 func (w *watched) oneMaster(ctx context.Context, nodes []*machine.Node) (*machine.Node, string) {
 	var master *machine.Node
 	following := map[string]string{}

@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// newPython is a redis-py that hears a proxy's notifications, which Debian's is too old for.
+// newPython is a redis-py that supports the proxy's notifications. Debian's is too old.
 const newPython = "redis-py-7"
 
-// PlainNames are the clients that have a program for one address.
+// PlainNames returns the clients that BuildPlain supports.
 func PlainNames() []string {
 	names := Names()
 	return slices.Insert(names, slices.Index(names, "redis-py")+1, newPython)
 }
 
-// Hears tells whether a client goes where a proxy that ends sends it.
+// Hears reports whether a client follows the redirect from a stopping proxy.
 func Hears(client string) bool {
 	return client == "go-redis" || client == "node-redis" || client == newPython
 }
 
-// BuildPlain is Build for a program that knows no Sentinel and tries each write once. Its code
-// is in programs/plain, and not in the page. At tells it where to write.
+// BuildPlain is like Build, but the program does not use Sentinel and never retries a write. Its
+// code comes from programs/plain. Use At to set its address.
 func BuildPlain(ctx context.Context, root, dir, client, password string) (*Program, error) {
 	p := &Program{dir: filepath.Join(dir, client), env: []string{"REDIS_PASSWORD=" + password}}
 	library := client
@@ -41,7 +41,7 @@ func BuildPlain(ctx context.Context, root, dir, client, password string) (*Progr
 		return nil, fmt.Errorf("there is no program for the client %s; there are %s", client, strings.Join(PlainNames(), ", "))
 	}
 	own := filepath.Join("plain", strings.Replace(k.source, library, client, 1))
-	// Go has no imports to spare, so there the file is the whole program.
+	// Go rejects unused imports, so a Go file is the complete program.
 	if filepath.Ext(k.file) == ".go" {
 		k.source = own
 	}
@@ -52,16 +52,15 @@ func BuildPlain(ctx context.Context, root, dir, client, password string) (*Progr
 	return p, p.build(ctx, root, k, string(code))
 }
 
-// At is the program for the first of these proxies. A client that does not hear of a move goes to
-// the others when its connection breaks.
+// At returns a copy of p that connects to the proxy on the first host. Clients without
+// notifications try the other hosts when the connection breaks.
 func (p *Program) At(port int, hosts ...string) *Program {
 	at := *p
 	at.env = append(slices.Clone(p.env), "REDIS_HOSTS="+strings.Join(hosts, ","), "REDIS_PORT="+strconv.Itoa(port))
 	return &at
 }
 
-// Sockets names those that the program has open. They show a connection that its library
-// made anew without a word.
+// Sockets returns the program's open sockets, which reveal a silent reconnect by its library.
 func (w *Writer) Sockets() []string {
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", w.cmd.Process.Pid))
 	var sockets []string

@@ -12,17 +12,17 @@ import (
 	"strings"
 )
 
-// kind is how a client's program is made and run.
+// kind describes how to build and run a client's program.
 type kind struct {
 	client string
-	source string // in programs
-	file   string // what it is called where it is built
+	source string // in programs/
+	file   string // name in the build directory
 	build  []string
 	run    []string
 }
 
 var (
-	// As `make build` does, so that the standard library is compiled once for both.
+	// The flags match `make build`, so that the standard library is compiled only once.
 	goBuild = []string{"env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-o", "program", "."}
 	built   = []string{"./program"}
 )
@@ -31,7 +31,7 @@ func kinds() []kind {
 	return []kind{
 		{"go-redis", "go-redis.go.txt", "main.go", goBuild, built},
 		{"rueidis", "rueidis.go.txt", "main.go", goBuild, built},
-		// Debian's Python, for which Debian's packages are.
+		// Debian's packages need Debian's Python.
 		{"redis-py", "redis-py.py", "main.py", nil, []string{"/usr/bin/python3", "main.py"}},
 		{"ioredis", "ioredis.mjs", "main.mjs", nil, []string{"node", "main.mjs"}},
 		{"node-redis", "node-redis.mjs", "main.mjs", nil, []string{"node", "main.mjs"}},
@@ -41,7 +41,7 @@ func kinds() []kind {
 	}
 }
 
-// Names are the clients that have a program, in the page's order.
+// Names returns the clients that have a program, in the guide's order.
 func Names() []string {
 	var names []string
 	for _, k := range kinds() {
@@ -66,7 +66,7 @@ type Program struct {
 	env []string
 }
 
-// Build makes the program of a client in a folder below dir. root is the repository's.
+// Build builds a client's program in a subdirectory of dir. root is the repository root.
 func Build(ctx context.Context, root, dir, client string, site Site) (*Program, error) {
 	k, found := kindOf(client)
 	if !found {
@@ -84,7 +84,7 @@ func Build(ctx context.Context, root, dir, client string, site Site) (*Program, 
 	return p, p.build(ctx, root, k, code)
 }
 
-// build puts code in the place that the program's source has for it.
+// build replaces SNIPPET in the program's source with code and builds the result.
 func (p *Program) build(ctx context.Context, root string, k kind, code string) error {
 	p.run = k.run
 	here := filepath.Join(root, "e2e", "clients")
@@ -132,7 +132,7 @@ func command(ctx context.Context, dir string, words ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// Writer is a program that runs.
+// Writer is a running Program.
 type Writer struct {
 	cmd     *exec.Cmd
 	log     string
@@ -140,7 +140,7 @@ type Writer struct {
 	answers *bufio.Scanner
 }
 
-// Start runs the program. It ends with Close, or with whoever started it.
+// Start starts the program, which runs until Close is called or its parent exits.
 func (p *Program) Start() (*Writer, error) {
 	cmd := exec.Command(p.run[0], p.run[1:]...)
 	cmd.Dir, cmd.Env = p.dir, append(os.Environ(), p.env...)
@@ -161,15 +161,15 @@ func (p *Program) Start() (*Writer, error) {
 	return &Writer{cmd: cmd, log: log.Name(), input: input, answers: bufio.NewScanner(output)}, cmd.Start()
 }
 
-// Refused is what the client library told the application.
+// Refused is an error returned by the client library.
 type Refused string
 
 func (r Refused) Error() string { return string(r) }
 
-// Append has the program add a value to the list at key. The error is Refused where the
-// application got one, and another one where the program is gone.
+// Append appends value to the list at key. It returns a Refused if the client library failed, and
+// another error if the program has exited.
 func (w *Writer) Append(key string, value int) error {
-	_, _ = fmt.Fprintln(w.input, key, value) // a program that is gone does not answer
+	_, _ = fmt.Fprintln(w.input, key, value) // Scan detects an exited program
 	if !w.answers.Scan() {
 		said, _ := os.ReadFile(w.log)
 		return fmt.Errorf("%s ended: %s", strings.Join(w.cmd.Args, " "), said)
@@ -184,9 +184,9 @@ func (w *Writer) Append(key string, value int) error {
 	return nil
 }
 
-// Close ends the program, in the middle of a write too.
+// Close kills the program, even during a write.
 func (w *Writer) Close() error {
 	_ = w.cmd.Process.Kill()
-	_ = w.cmd.Wait() // says that it was killed
+	_ = w.cmd.Wait() // only reports the kill
 	return nil
 }

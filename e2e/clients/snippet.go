@@ -6,19 +6,18 @@ import (
 	"strings"
 )
 
-// Site is a group that stands in for the example's.
+// Site describes the group that replaces the guide's example group.
 type Site struct {
-	// Hosts are those of the nodes n1 to n3.
+	// Hosts are the addresses of nodes n1 to n3.
 	Hosts      [3]string
 	MasterName string
 	Password   string
 }
 
-// block is a piece of code in a page.
+// block matches a fenced code block.
 var block = regexp.MustCompile("(?ms)^```\\w+\n(.*?)^```$")
 
-// snippet takes a client's code out of the page, with the site's names in the place of the
-// example's.
+// snippet extracts a client's code from page and substitutes the site's hosts and master name.
 func snippet(page, client string, site Site) (string, error) {
 	for _, part := range strings.Split(page, "\n### ")[1:] {
 		title, text, _ := strings.Cut(part, "\n")

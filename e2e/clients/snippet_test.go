@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestEachSnippetHasAProgram: code for a client in docs/guides/clients.md is run by a program, or
-// the page says that it is not tested.
+// TestEachSnippetHasAProgram checks that each snippet in docs/guides/clients.md has a program or is
+// marked as not tested.
 func TestEachSnippetHasAProgram(t *testing.T) {
 	page, err := os.ReadFile("../../docs/guides/clients.md")
 	if err != nil {

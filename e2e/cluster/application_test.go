@@ -29,7 +29,7 @@ const (
 	kinds
 )
 
-// entry is a key with what its writer knows: the version that was acknowledged last, and the last one that was sent.
+// entry is a key with its last acknowledged and last sent versions.
 type entry struct {
 	sync.Mutex
 	name        string
@@ -37,7 +37,7 @@ type entry struct {
 	acked, sent int
 }
 
-// value is another one for each key and version.
+// value returns a value unique to the key and version.
 func (e *entry) value(version int) string {
 	word := fmt.Sprintf("%d %s ", version, e.name)
 	return strings.Repeat(word, 1+e.size/len(word))
@@ -59,7 +59,7 @@ func (e *entry) write(ctx context.Context, c goredis.Cmdable) error {
 	}
 }
 
-// read gives the value, and nothing where it or a part of it is not there.
+// read returns the value, or "" if any part of it is missing.
 func (e *entry) read(ctx context.Context, c goredis.Cmdable) (string, error) {
 	both := func(values []any, err error) (string, error) {
 		if err != nil || values[0] != values[1] {
@@ -91,23 +91,24 @@ func (e *entry) read(ctx context.Context, c goredis.Cmdable) (string, error) {
 	return value, err
 }
 
-// holds: it is what was acknowledged last, or what was sent since.
+// holds reports whether value is the last acknowledged version or one sent later.
 func (e *entry) holds(value string) bool {
 	first, _, _ := strings.Cut(value, " ")
 	version, _ := strconv.Atoi(first)
 	return version >= e.acked && version <= e.sent && value == e.value(version)
 }
 
-// application has a go-redis cluster client that nobody tuned. It reads each key before it writes it, so that no loss is written over.
+// application is a workload on a default go-redis cluster client. It reads each key before writing,
+// so that no write hides a loss.
 type application struct {
 	t       *testing.T
 	client  *goredis.ClusterClient
 	entries []*entry
-	// pause is between two writes of a writer.
+	// pause is the delay between a writer's writes.
 	pause time.Duration
 }
 
-// startApplication writes so many keys, and beside them some of a large size.
+// startApplication writes the given numbers of small and large keys.
 func startApplication(t *testing.T, addrs []string, password string, keys, large, size int, pause time.Duration) *application {
 	a := &application{t: t, client: goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: addrs, Password: password}), pause: pause}
 	t.Cleanup(func() { _ = a.client.Close() })
@@ -140,7 +141,7 @@ func (a *application) each(do func(*entry) error) {
 	}
 }
 
-// tally is what the writers saw.
+// tally accumulates the writers' results.
 type tally struct {
 	sync.Mutex
 	acked, errors int
@@ -149,7 +150,8 @@ type tally struct {
 	stall         time.Duration
 }
 
-// during has the writers at work all through a change, compares each value after it, and prints the line. pick chooses among the entries.
+// during runs the writers throughout change, then checks every value and logs the totals. pick
+// selects the entry to write.
 func (a *application) during(kind string, pick func(n int) int, change func()) {
 	a.t.Helper()
 	seen := &tally{lost: map[string]bool{}}
@@ -171,7 +173,7 @@ func (a *application) during(kind string, pick func(n int) int, change func()) {
 	}()
 	a.each(func(e *entry) error {
 		value, err := e.read(a.t.Context(), a.client)
-		for try := 0; err != nil && try < 5; try++ { // it can still know of an instance that has left
+		for try := 0; err != nil && try < 5; try++ { // the client may still use a removed instance
 			time.Sleep(time.Second)
 			value, err = e.read(a.t.Context(), a.client)
 		}

@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestClusterEveryChangeLong: no acknowledged write is lost by any change, and the servers themselves say that it was made.
+// TestClusterEveryChangeLong checks that every change takes effect on the servers and loses no
+// acknowledged write.
 func TestClusterEveryChangeLong(t *testing.T) {
 	t.Parallel()
 	keys, large, size, pause := 5000, 2, 1<<20, 5*time.Millisecond
@@ -72,7 +73,8 @@ func TestClusterEveryChangeLong(t *testing.T) {
 	})
 }
 
-// TestClusterNodesComeAndGoLong: out to a new node, a dead machine replaced, one shard emptied and taken out; and what is refused.
+// TestClusterNodesComeAndGoLong checks scaling out, replacing a dead node, removing a shard, and
+// refusing invalid changes.
 func TestClusterNodesComeAndGoLong(t *testing.T) {
 	t.Parallel()
 	const group = `nodes = ["n1", "n2", "n3"]` + "\ninstances = 2\ncluster = { node_timeout = \"2s\" }\n"
@@ -99,7 +101,7 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 	s.WaitFor(time.Minute, "masters elsewhere", func(a fleet.Assessment) bool {
 		return a.State == fleet.GroupDegraded && !slices.ContainsFunc(a.Shards, func(s fleet.ShardStatus) bool { return s.Master == nil || s.Master.Node == "n3" })
 	})
-	app.client.ReloadState(t.Context()) // by itself it asks a machine that refuses it again for up to a minute
+	app.client.ReloadState(t.Context()) // otherwise the client retries the dead node for up to a minute
 	app.during("replace-dead", anyKey, func() { s.do("node remove n3 --replace-with n5") })
 	s.has(8, 4)
 

@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// site is a fleet with the cluster "main", and its operator.
+// site is a fleet with the cluster "main", driven through the CLI.
 type site struct {
 	*fleettest.Fleet
 	t       *testing.T
@@ -29,7 +29,7 @@ type site struct {
 	agents  map[int]*fleettest.Daemon
 }
 
-// newSite starts so many agents, and makes a cluster of what a spec says beside its name.
+// newSite starts the agents and creates a cluster from the spec lines in group.
 func newSite(t *testing.T, agents int, group string) *site {
 	_, consul := fleettest.StandIn(t)
 	s := &site{Fleet: fleettest.New(t, &nets, consul), t: t, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}}
@@ -51,7 +51,7 @@ var nets fleettest.Nets
 
 func full() bool { return os.Getenv("REDFLEET_CLUSTER_FULL") != "" }
 
-// spec writes a file with the cluster.
+// spec writes the cluster's spec file and returns its path.
 func (s *site) spec(group string) string {
 	file := filepath.Join(s.Dir, "spec.toml")
 	if err := os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n[[group]]\nname = \"main\"\ntopology = \"cluster\"\n%s\n", s.Name, group), 0o600); err != nil {
@@ -71,7 +71,7 @@ func (s *site) try(args ...string) (out, said string, err error) {
 	return string(b), stderr.String(), err
 }
 
-// run types a command, which has to succeed.
+// run runs a command that must succeed.
 func (s *site) run(args ...string) string {
 	s.t.Helper()
 	out, said, err := s.try(args...)
@@ -82,13 +82,13 @@ func (s *site) run(args ...string) string {
 	return out
 }
 
-// do types a command that makes an operation, and waits for its end.
+// do runs a command and waits for its operation to finish.
 func (s *site) do(line string) string {
 	s.t.Helper()
 	return s.run(append(strings.Fields(line), "--yes", "--wait", "--timeout", "4m")...)
 }
 
-// refused types a command, which has to fail with some words.
+// refused runs a command that must fail with words in its output.
 func (s *site) refused(words string, args ...string) {
 	s.t.Helper()
 	if out, said, err := s.try(args...); err == nil || !strings.Contains(out+said, words) {
@@ -104,7 +104,7 @@ func (s *site) application(keys, large, size int, pause time.Duration) *applicat
 	return startApplication(s.t, addrs, s.Password(), keys, large, size, pause)
 }
 
-// view is what a server itself says.
+// view returns the server's own view of the cluster.
 func (s *site) view(i *health.Instance) nodesconf.View {
 	s.t.Helper()
 	v, _, err := s.At(i.Addr).Cluster(s.t.Context())
@@ -114,7 +114,8 @@ func (s *site) view(i *health.Instance) nodesconf.View {
 	return v
 }
 
-// has wants each server to know so many instances, and masters with these numbers of slots, give or take one.
+// has checks that every server knows the given numbers of instances and masters, with the slots
+// divided evenly.
 func (s *site) has(instances, masters int) {
 	s.t.Helper()
 	s.run("verify", "--wait")
@@ -130,7 +131,7 @@ func (s *site) has(instances, masters int) {
 	}
 }
 
-// powerOff ends a node's agent and its instances, once their replicas have all that was written.
+// powerOff stops a node's agent and kills its instances once all replicas are in sync.
 func (s *site) powerOff(node int) {
 	s.t.Helper()
 	now := s.Cluster()
@@ -149,7 +150,7 @@ func (s *site) powerOff(node int) {
 	}
 }
 
-// runs tells each server's process from the next one.
+// runs returns the run ID of each server.
 func (s *site) runs() map[fleet.Addr]string {
 	s.t.Helper()
 	out := map[fleet.Addr]string{}

@@ -13,7 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestCutOffWithTheUsualTimeout: TestSixNodes has the same with a short one.
+// TestCutOffWithTheUsualTimeout runs cutOff with the default node timeout. TestSixNodes uses a
+// short one.
 func TestCutOffWithTheUsualTimeout(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 6})
@@ -23,9 +24,9 @@ func TestCutOffWithTheUsualTimeout(t *testing.T) {
 	c.Fill(ctx, t)
 }
 
-// cutOff parts a master's machine from all others, while a client still reaches it and writes. The master goes on
-// until the pings that it sent have had no answer for the node timeout; it sends one at least each half of that. What it
-// acknowledged since the cut is lost, and nothing from before.
+// cutOff returns a step that partitions a master from its peers while a client keeps writing to it.
+// The master accepts writes until a ping goes unanswered for the node timeout, and it pings at
+// least every half timeout. Only writes acknowledged after the partition may be lost.
 func cutOff(timeout time.Duration) func(context.Context, *testing.T, *machinetest.Cluster) {
 	return func(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 		shard := lastMachine(c)
@@ -43,7 +44,7 @@ func cutOff(timeout time.Duration) func(context.Context, *testing.T, *machinetes
 		part(ctx, t, old.Node, c.Others(old.Node))
 		cut := time.Now()
 		acked, took := 0, time.Duration(0)
-		bound := timeout*3/2 + time.Second // the second is for a busy host
+		bound := timeout*3/2 + time.Second // 1 s of slack for a busy host
 		pace := time.NewTicker(5 * time.Millisecond)
 		defer pace.Stop()
 		var err error
@@ -73,7 +74,8 @@ func cutOff(timeout time.Duration) func(context.Context, *testing.T, *machinetes
 	}
 }
 
-// lastMachine is the shard whose master is on the last machine that has one: where it can be, none of Consul's servers.
+// lastMachine returns the shard whose master is on the highest-numbered node, to avoid Consul
+// servers if possible.
 func lastMachine(c *machinetest.Cluster) (shard int) {
 	for i, seats := range c.Shards {
 		if seats[0].Node.Name > c.Shards[shard][0].Node.Name {
@@ -83,7 +85,7 @@ func lastMachine(c *machinetest.Cluster) (shard int) {
 	return shard
 }
 
-// part drops all between a machine and its peers, in one instant.
+// part atomically blocks all traffic between n and peers.
 func part(ctx context.Context, t *testing.T, n *machine.Node, peers []*machine.Node) {
 	t.Helper()
 	var set string

@@ -1,4 +1,4 @@
-// Package clustered takes a Redis Cluster on machines through its life, in both layouts: six machines, and
-// three with two instances each. It is made from the package, under systemd and the boot fence; masters are
-// killed and cut off, and machines lose their power.
+// Package clustered tests the life cycle of a Redis Cluster on six nodes, and on three nodes with
+// two instances each. The cluster is installed from the package and runs under systemd and the boot
+// fence. The tests kill and partition masters and power off nodes.
 package clustered

@@ -14,10 +14,11 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// nodeTimeout is short: a shard that has failed over cannot do so again for four of them (hazard R4).
+// nodeTimeout is short because a shard cannot fail over again for four node timeouts (hazard R4).
 const nodeTimeout = 2 * time.Second
 
-// step is one part of a cluster's life. It finds the cluster verified, and must leave it so that it becomes that again by itself.
+// step is a subtest that starts with a verified cluster and must leave it able to recover
+// automatically.
 type step struct {
 	name string
 	test func(context.Context, *testing.T, *machinetest.Cluster)
@@ -41,7 +42,8 @@ func TestThreeNodesWithTwoInstances(t *testing.T) {
 		step{"all boot without Consul and without an agent", allBootAlone})
 }
 
-// live makes the cluster and takes it through the steps. After each one every slot has its key, and takes a write.
+// live creates the cluster and runs the steps. After each step, every slot must have its key and
+// accept a write.
 func live(ctx context.Context, t *testing.T, f *machinetest.Fleet, steps ...step) {
 	c := create(ctx, t, f, nodeTimeout)
 	for _, s := range steps {
@@ -50,7 +52,7 @@ func live(ctx context.Context, t *testing.T, f *machinetest.Fleet, steps ...step
 			spread(ctx, t, c)
 			c.Fill(ctx, t)
 		}) {
-			return // what follows builds on it
+			return // later steps depend on this one
 		}
 	}
 }
@@ -71,8 +73,8 @@ func create(ctx context.Context, t *testing.T, f *machinetest.Fleet, timeout tim
 	return c
 }
 
-// spread waits until the cluster is verified, and the instances themselves have the masters that status names,
-// on three machines, each with its replica on another one.
+// spread waits until the cluster is verified and status shows the actual masters. The masters must
+// be on three nodes, each apart from its replica.
 func spread(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	t.Helper()
 	machinetest.Eventually(ctx, t, machinetest.ServingLimit, "status names the masters that there are", func() bool {
@@ -106,7 +108,8 @@ func eachKilled(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	}
 }
 
-// losesPower: while the machine is off every slot is served, and what is written then is there when it is back.
+// losesPower returns a step that checks that all slots are served while a node is off, and that
+// those writes survive its return.
 func losesPower(node int) func(context.Context, *testing.T, *machinetest.Cluster) {
 	return func(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 		n := c.Nodes[node]
@@ -122,7 +125,7 @@ func losesPower(node int) func(context.Context, *testing.T, *machinetest.Cluster
 	}
 }
 
-// allBootAlone: systemd and the boot fence alone bring the cluster back (promise fail-static).
+// allBootAlone checks that the cluster boots with only systemd and the fence (promise fail-static).
 func allBootAlone(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	const daemons = "redfleet-agent.service redfleet-coordinator.service"
 	for _, n := range c.Nodes {
@@ -146,7 +149,7 @@ func allBootAlone(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	}
 }
 
-// fenceSaid is what the unit of an instance wrote since its machine booted.
+// fenceSaid returns the instance's journal for the current boot.
 func fenceSaid(ctx context.Context, t *testing.T, s machinetest.Seat) string {
 	t.Helper()
 	return machinetest.Run(ctx, t, s.Node, "journalctl", "--no-pager", "--quiet", "--boot", "--output=cat", "--unit="+s.Unit())

@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// testPreflight: before anything has joined, a bus port that does not work is found (hazard R3). A firewall lets
-// answers through, so each direction is found by the machine that connects.
+// testPreflight checks that an unusable bus port is detected before any node joins (hazard R3).
+// Firewalls pass replies, so only the connecting node detects a blocked direction.
 func testPreflight(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2 := f.Nodes[0], f.Nodes[1]
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
@@ -44,7 +44,7 @@ func testPreflight(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	finds(ctx, t, f, n1, "ports", preflight.OK, bus)
 }
 
-// finds runs a preflight, and looks at one of its checks.
+// finds runs preflight and asserts the result of the named check.
 func finds(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node, name string, status preflight.Status, found string) {
 	t.Helper()
 	args := []string{"preflight", "-o", "json", "--spec", "/root/fleet.toml", "--address", n.Address.String()}

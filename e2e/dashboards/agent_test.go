@@ -18,7 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAgentInTroubleLong: what an agent tells without Consul, also after its restart, and beside a server that hangs.
+// TestAgentInTroubleLong checks an agent's metrics without Consul, after a restart, and while a
+// server hangs.
 func TestAgentInTroubleLong(t *testing.T) {
 	var nets fleettest.Nets
 	consul, addr := fleettest.StandIn(t)
@@ -57,13 +58,13 @@ func TestAgentInTroubleLong(t *testing.T) {
 	consul.SetError(0)
 	tells("redfleet_agent_consul_up", "1")
 
-	if err := syscall.Kill(int(pid), syscall.SIGSTOP); err != nil { // the fleet's end kills it
+	if err := syscall.Kill(int(pid), syscall.SIGSTOP); err != nil { // killed by the fleet's cleanup
 		t.Fatal(err)
 	}
 	var scrapes sync.WaitGroup
 	defer scrapes.Wait()
 	for range 8 {
-		scrapes.Go(func() { _, _ = get(url + "/metrics") }) // those beyond four are refused
+		scrapes.Go(func() { _, _ = get(url + "/metrics") }) // the limit is four concurrent scrapes
 	}
 	for began := time.Now(); time.Since(began) < 2*time.Second; time.Sleep(50 * time.Millisecond) {
 		asked := time.Now()
@@ -74,6 +75,6 @@ func TestAgentInTroubleLong(t *testing.T) {
 	tells(`redis_up.*kind="redis"`, "0")
 	tells(`redis_up.*kind="sentinel"`, "1")
 	consul.SetError(http.StatusInternalServerError)
-	consul.LoseAll() // ends the watches
+	consul.LoseAll() // closes the watches
 	tells("redfleet_agent_consul_up", "0")
 }

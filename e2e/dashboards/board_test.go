@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// board is what a Grafana dashboard asks.
+// board holds the queries of a Grafana dashboard.
 type board struct {
 	Panels, Rows []panel
 	Templating   struct{ List []variable }
@@ -29,7 +29,7 @@ type target struct{ Expr string }
 type variable struct {
 	Name, Type, AllValue string
 	Multi, IncludeAll    bool
-	// Query is a text, or has one as its "query".
+	// Query is a string, or an object with a "query" field.
 	Query any
 }
 
@@ -53,8 +53,8 @@ func (p panel) queries() (all []string) {
 	return all
 }
 
-// open does what Grafana does: it fills each variable from its query, and sends each panel's queries with them.
-// A variable has the value that is chosen, else all where it takes several, else the first.
+// open resolves the variables and runs the panels' queries as Grafana does. A variable that is not
+// in chosen gets all its options if it is multi-valued, and otherwise the first.
 func (b board) open(p prometheus, chosen map[string]string) (queries int, empty []string) {
 	values := map[string]string{"__interval": interval.String(), "__rate_interval": (4 * interval).String(), "__range": "2m"}
 	for _, v := range b.Templating.List {
@@ -94,7 +94,8 @@ func (v variable) options(p prometheus, values map[string]string) (options []str
 	return options, err
 }
 
-// format gives a variable that takes several values as a regular expression within a string.
+// format returns the variable's value. Multiple values become a regular expression escaped for a
+// string.
 func (v variable) format(options []string) string {
 	switch {
 	case v.IncludeAll && v.AllValue != "":

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// TestDashboardsLong: Prometheus finds each daemon once, in both ways; then dashboards are opened on it.
-// REDFLEET_DASHBOARDS names the files of more of them.
+// TestDashboardsLong checks that static and Consul discovery find each daemon once, and that the
+// dashboards have data. REDFLEET_DASHBOARDS lists additional dashboard files.
 func TestDashboardsLong(t *testing.T) {
 	contrib := filepath.Join(exporterModule(t), "contrib")
 	s := newSite(t)
@@ -31,7 +31,7 @@ agent_prefix "" { policy = "read" }`)
 		s.run("credentials", "rotate", group, "--password-file", write(t, "password", password), "--grace", "0", "--yes", "--wait")
 	}
 	s.load()
-	// Two scrapes since, so that the last was begun after the old password was gone.
+	// Wait for a scrape that started after the old password was removed.
 	static.await(t, fmt.Sprintf("count(timestamp(redis_up) > %d)", time.Now().Add(interval).Unix()), nil, "12")
 	static.await(t, "count(min_over_time(redis_up[10m]) == 1)", nil, "12")
 	s.run("failover", "main", "--yes")
@@ -49,7 +49,7 @@ agent_prefix "" { policy = "read" }`)
 	}
 }
 
-// findsAll waits until a Prometheus has each agent, proxy and instance, with its labels.
+// findsAll waits until p has every agent, proxy and instance with the right labels.
 func (s *site) findsAll(p prometheus) {
 	s.t.Helper()
 	var daemons, instances []string
@@ -66,7 +66,7 @@ func (s *site) findsAll(p prometheus) {
 	p.await(s.t, "count by (group) (redfleet_proxy_astray)", []string{"group"}, "main 3", "carts 3")
 }
 
-// hasData waits until each query of a dashboard has: rates need some scrapes.
+// hasData waits until every query of a dashboard returns data. Rates need several scrapes.
 func hasData(t *testing.T, p prometheus, file string, chosen map[string]string) {
 	t.Helper()
 	b, deadline := readBoard(t, file), time.Now().Add(10*interval)

@@ -1,6 +1,6 @@
-// Package dashboards holds the agents' and proxies' metrics to what reads them: real Prometheus with the
-// shipped scrape configurations, the queries of Grafana dashboards, and redis_exporter on the same servers.
+// Package dashboards tests agent and proxy metrics against real Prometheus with the shipped scrape
+// configurations, Grafana dashboard queries, and redis_exporter on the same servers.
 //
-// The exporter is github.com/oliver006/redis_exporter (MIT licence), in the version of .ci/exportermod.
-// Two of the dashboards are those in its module. There is nothing here to import.
+// The exporter is github.com/oliver006/redis_exporter (MIT licence), at the version in
+// .ci/exportermod. Two of the dashboards come from its module. This package exports nothing.
 package dashboards

@@ -29,21 +29,21 @@ func goForExporter(t *testing.T, args ...string) string {
 	return output(t, []string{"GOWORK=off", "CGO_ENABLED=0"}, "go", append([]string{"-C", root + "/.ci/exportermod"}, args...)...)
 }
 
-// exporterModule is the folder of its source.
+// exporterModule returns the exporter's source directory.
 func exporterModule(t *testing.T) string { return goForExporter(t, "list", "-f", "{{.Dir}}", exporter) }
 
-// What docs/reference/metrics.md gives as the differences.
+// The differences listed in docs/reference/metrics.md.
 const (
 	onlyTheirs = `^redis_(exporter_(build_info|scrape|last_scrape_connect)|target_scrape_|last_key_groups_|db_keys_cached|commandlog_|search_|json_|bf_)`
 	onlyOurs   = `^redis_(latest_fork_usec|memory_fragmentation_ratio)`
-	// noSentinelHas databases, but the exporter tells of 16.
+	// Sentinels have no databases, but the exporter reports 16.
 	noSentinelHas = `^redis_db_keys`
 )
 
 const (
-	// byScrapes are series that come and go with the times of a scrape's own commands.
+	// byScrapes matches series that depend on the latency of a scrape's own commands.
 	byScrapes = `^redis_(commands_latencies|latency_percentiles)_usec`
-	// unsteady values go up and down by themselves, as the hz of a sentinel, or by being asked for.
+	// unsteady matches values that fluctuate, like a sentinel's hz, or that scraping changes.
 	unsteady = `^redis_(exporter_|hz|instantaneous_|client_recent_|io_threads_active|allocator_(frag|rss|muzzy)|mem_clients|mem_fragmentation_bytes|` +
 		`sentinel_master_last_ok|master_last_io|connected_slave_lag|db_avg_ttl|memory_used_dataset)`
 	// Memory in use is roughly the same; the exporter's own connection and its clock make two values differ by one.
@@ -51,14 +51,14 @@ const (
 	byOne   = `^redis_(connected_clients|start_time)`
 )
 
-// TestSameAsTheExporterLong: of the same instances both give the same series with the same types, and the
-// exporter's values lie between those of our scrapes before and after it.
+// TestSameAsTheExporterLong checks that redfleet and redis_exporter produce the same series and
+// types, and that the exporter's values fall between those of two surrounding redfleet scrapes.
 func TestSameAsTheExporterLong(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "redis_exporter")
 	goForExporter(t, "build", "-trimpath", "-buildvcs=false", "-o", program, exporter)
 	master := proxytest.Start(t, "appendonly yes", "maxmemory 100mb", "latency-monitor-threshold 10", "slowlog-log-slower-than 30000")
 	instances := map[string]proxytest.Server{"master": master, "replica": proxytest.Start(t).Follow(t, master), "sentinel": proxytest.Sentinel(t, master)}
-	if !strings.HasPrefix(master.Info("redis_version"), "6.") { // it runs no cluster of redfleet's
+	if !strings.HasPrefix(master.Info("redis_version"), "6.") { // redfleet does not support clusters on Redis 6
 		instances["cluster"] = proxytest.Cluster(t, 1)[0]
 	}
 	instances["sentinel"].Do("SENTINEL", "SET", "main", "auth-pass", proxytest.Password)
@@ -119,7 +119,7 @@ func compare(t *testing.T, program string, s proxytest.Server, sentinel bool) {
 
 func is(pattern, series string) bool { return regexp.MustCompile(pattern).MatchString(series) }
 
-// scrape gives the values of Redis's series, each by its name, the labels that both sides have, and its type.
+// scrape returns the redis_* values, keyed by name, shared labels and type.
 func scrape(t *testing.T, url string) map[string]float64 {
 	t.Helper()
 	text, err := get(url)

@@ -18,13 +18,14 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
-// interval is how often the tests' Prometheus scrapes. A scrape may take no longer.
+// interval is the scrape interval and timeout.
 const interval = 3 * time.Second
 
-// prometheus is the address of a real one.
+// prometheus is the address of a Prometheus server.
 type prometheus string
 
-// startPrometheus runs one with a shipped file, in which each of some texts is replaced by the next, as a user would.
+// startPrometheus starts Prometheus with a shipped configuration file. edits are old, new string
+// pairs.
 func startPrometheus(t *testing.T, program, file string, edits ...string) prometheus {
 	t.Helper()
 	config := fmt.Sprintf("global: {scrape_interval: %s}\n", interval) + strings.NewReplacer(edits...).Replace(read(t, root+"/packaging/prometheus/"+file))
@@ -57,7 +58,8 @@ func (p prometheus) ask(path string, query url.Values, data any) error {
 	return json.Unmarshal([]byte(body), &struct{ Data any }{data})
 }
 
-// await waits until a query gives these series now, each as the values of some labels and its own value.
+// await waits until an instant query returns want. Each series is formatted as its label values
+// followed by its value.
 func (p prometheus) await(t *testing.T, query string, labels []string, want ...string) {
 	t.Helper()
 	slices.Sort(want)
@@ -85,7 +87,7 @@ func (p prometheus) await(t *testing.T, query string, labels []string, want ...s
 	})
 }
 
-// draws tells why a graph of the last minutes would be empty. Neither NaN nor infinity is a point.
+// draws returns an error if query has no finite data point in the last two minutes.
 func (p prometheus) draws(query string) error {
 	var data struct{ Result []struct{ Values [][2]any } }
 	now := time.Now().Unix()

@@ -21,10 +21,10 @@ import (
 
 const root = "../.."
 
-// password is the one that the test gives to both groups.
+// password is set on both groups by the test.
 const password = "the-password-after-the-rotation"
 
-// output runs a command, which has to succeed. It runs in a test's cleanup too.
+// output runs a command that must succeed. It also works during test cleanup.
 func output(t *testing.T, env []string, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), program, args...)
@@ -37,7 +37,7 @@ func output(t *testing.T, env []string, program string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// background runs a command until the test ends, and shows what it said where that failed.
+// background runs a command until the test ends, and logs its output if the test failed.
 func background(t *testing.T, env []string, program string, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -112,7 +112,7 @@ func (s *site) run(args ...string) {
 	output(s.t, s.env, s.program, args...)
 }
 
-// at is a port of node n<i>.
+// at returns the address of port on node n<i>.
 func (s *site) at(i, port int) string { return fmt.Sprintf("%s%d:%d", s.net, 10+i, port) }
 
 // load writes and reads in both groups, through a proxy, until the test ends.
@@ -123,7 +123,7 @@ func (s *site) load() {
 		clients.Go(func() {
 			ctx, c := s.t.Context(), goredis.NewClient(&goredis.Options{Addr: s.at(1, port), Password: password})
 			defer func() { _ = c.Close() }()
-			for i := 0; ctx.Err() == nil; i++ { // where these fail, queries have no data
+			for i := 0; ctx.Err() == nil; i++ { // errors show up as queries without data
 				key := fmt.Sprint("key", i)
 				c.Set(ctx, key, "value", time.Duration(i%2)*time.Second)
 				c.Get(ctx, key)

@@ -17,10 +17,9 @@ import (
 
 const server, sentinel = "redis-server.service", "redis-sentinel.service"
 
-// TestDistributionsUnits: the package's own Redis runs on all machines before
-// redfleet comes. Where it is empty and unused it is stopped and masked, also one
-// with a password. Where it holds a key it is left alone, nothing of redfleet is
-// installed, and the message leads on; nothing is lost on the way.
+// TestDistributionsUnits checks nodes that already run the distribution's Redis. An empty, unused
+// server is stopped and masked, even if it has a password. A server with a key is left alone and
+// blocks installation, with instructions that lose no data.
 func TestDistributionsUnits(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
@@ -66,7 +65,7 @@ func TestDistributionsUnits(t *testing.T) {
 		t.Errorf("an instance was installed beside it")
 	}
 
-	// What the message says: save it, and free the port.
+	// Follow the instructions: save, and free the port.
 	machinetest.Run(ctx, t, used, "redis-cli", "SAVE")
 	machinetest.Run(ctx, t, used, "systemctl", "disable", "--quiet", "--now", server)
 	sum := machinetest.Run(ctx, t, used, "sha256sum", "/var/lib/redis/dump.rdb")
@@ -74,11 +73,11 @@ func TestDistributionsUnits(t *testing.T) {
 	if now := machinetest.Run(ctx, t, used, "sha256sum", "/var/lib/redis/dump.rdb"); now != sum {
 		t.Errorf("the data file was %s, is %s", sum, now)
 	}
-	machinetest.Run(ctx, t, empty, "systemctl", "unmask", "--quiet", server) // as the message says
+	machinetest.Run(ctx, t, empty, "systemctl", "unmask", "--quiet", server) // as the message instructs
 	machinetest.Run(ctx, t, empty, "systemctl", "start", server)
 }
 
-// TestValkeysUnits: Debian's Valkey has units and files of its own names.
+// TestValkeysUnits checks that preflight knows the unit and file names of Debian's Valkey.
 func TestValkeysUnits(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 1, Suite: "trixie"})
@@ -94,7 +93,7 @@ func TestValkeysUnits(t *testing.T) {
 	}
 }
 
-// preflightOf is what `redfleet preflight` finds of the distribution's units.
+// preflightOf returns the result of the "distribution" preflight check.
 func preflightOf(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node) preflight.Result {
 	t.Helper()
 	r := f.Redfleet(ctx, t, n, "preflight", "-o", "json")
@@ -111,8 +110,8 @@ func preflightOf(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *mac
 	return preflight.Result{}
 }
 
-// masked: the unit is masked and has no process. A machine whose systemd is just
-// reading its files again may refuse the question; then the answer is no.
+// masked reports whether the unit is masked and stopped. It returns false if systemd refuses the
+// query, as it may during a daemon-reload.
 func masked(ctx context.Context, n *machine.Node, unit string) bool {
 	r, err := n.Run(ctx, "systemctl", "show", "--value", "--property=UnitFileState,MainPID", unit)
 	return err == nil && slices.Contains(strings.Fields(r.Stdout), "masked") && slices.Contains(strings.Fields(r.Stdout), "0")

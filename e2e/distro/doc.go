@@ -1,3 +1,3 @@
-// Package distro has the tests in which redfleet meets the distribution's own
-// Redis and Valkey on real machines (hazard E2).
+// Package distro tests redfleet on hosts that have the distribution's own Redis and Valkey (hazard
+// E2).
 package distro

@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// TestLateKey: somebody writes a key between the look and the stop. The stop saves
-// it, and the unit is brought back as it was, with the key.
+// TestLateKey checks that a key written between the emptiness check and the stop is saved, and that
+// the unit is restored with it.
 func TestLateKey(t *testing.T) {
 	if machinetest.Inside() {
 		lateKey(t)

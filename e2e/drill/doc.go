@@ -1,3 +1,3 @@
-// Package drill rehearses an isolation on machines: the cut, and that it ends with
-// nobody's help. Its tests need real machines: build tag e2e.
+// Package drill tests that the isolation drill partitions a node and that the partition ends
+// automatically. Its tests need real hosts (build tag e2e).
 package drill

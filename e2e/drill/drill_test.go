@@ -17,13 +17,13 @@ import (
 	"github.com/redfleet/redfleet/internal/drill"
 )
 
-// cut is how long the master's machine is isolated: long enough for a failover.
+// cut is how long the master's node is isolated, which is enough for a failover.
 const cut = 12 * time.Second
 
-// maxLag is that of the group with durability "bounded".
+// maxLag is the max_lag of the bounded group.
 const maxLag = 3 * time.Second
 
-// bounded is a second group, on the same machines.
+// bounded is a second group on the same nodes.
 const bounded = `
 [[group]]
 name = "bounded"
@@ -36,12 +36,11 @@ max_lag = "3s"
 port = 27000
 `
 
-// TestDrillIsolate isolates the master's machine of a group by a drill that runs on the
-// operator's machine, which reaches all others: another server becomes master, the
-// command that made the cut has long ended when the cut does, nothing of it is left,
-// and the group is whole. The report shows what the group's durability makes of it: with
-// "fast" the isolated master takes writes as long as clients believe in it, and they
-// are lost; with "bounded" it stops, and clients see a gap instead.
+// TestDrillIsolate runs the drill from an operator's host that reaches all nodes. Another server
+// must become master, the partition must clean up after itself long after the command that created
+// it has exited, and the group must recover. With durability "fast", the report must show that the
+// isolated master accepted and lost writes. With "bounded", it stops accepting them and clients see
+// a gap.
 func TestDrillIsolate(t *testing.T) {
 	ctx := machinetest.Context(t, 6*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) { o.NetAdmin = true }})
@@ -53,7 +52,7 @@ func TestDrillIsolate(t *testing.T) {
 		t.Errorf("an isolated master that clients reach took no writes, or kept them: %+v", fast)
 	}
 	tight := o.isolate(ctx, t, "bounded")
-	// A tenth of a second for a busy host, whose server counts its replicas by its own timer.
+	// Allow 100 ms for a busy host, since the server counts its replicas on a timer.
 	if limit := maxLag + 1100*time.Millisecond; tight.AfterCutMS > limit.Milliseconds() {
 		t.Errorf("with max_lag %s the isolated master took a write %d ms after the cut", maxLag, tight.AfterCutMS)
 	}
@@ -63,7 +62,7 @@ func TestDrillIsolate(t *testing.T) {
 	f.Whole(ctx, t)
 }
 
-// isolate runs a drill and looks at what every one has to show, and at what it leaves.
+// isolate runs a drill, and checks its cleanup and the results common to all durability levels.
 func (o *operator) isolate(ctx context.Context, t *testing.T, group string) drill.Report {
 	t.Helper()
 	r, err := o.f.Lab.Run(ctx, o.binary, "drill", "isolate", group, "--yes", "--for", cut.String(), "--via", o.via+" {address}",
@@ -91,16 +90,16 @@ func (o *operator) isolate(ctx context.Context, t *testing.T, group string) dril
 	return report
 }
 
-// operator is a person's machine in the lab's network.
+// operator is an operator's host on the lab network.
 type operator struct {
 	f                *machinetest.Fleet
 	binary, key, via string
 }
 
-// remotePort is where remoteShell listens on each machine.
+// remotePort is the port of each node's remote-shell unit.
 const remotePort = 7777
 
-// remoteShell stands for sshd, and viaScript for ssh: the machines have neither.
+// viaScript replaces ssh, and the remote-shell unit replaces sshd. The nodes have neither.
 const viaScript = `#!/bin/bash
 exec 3<>"/dev/tcp/$1/7777"; shift
 printf 'export PATH=/usr/sbin:/usr/bin\n%s 2>&1\necho "status $?"\nexit\n' "$*" >&3
@@ -128,7 +127,7 @@ func newOperator(ctx context.Context, t *testing.T, f *machinetest.Fleet) *opera
 	return o
 }
 
-// gone: no node has a table or a timer of a cut.
+// gone waits until no node has the drill's nftables table or timer.
 func gone(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	for _, n := range f.Nodes {

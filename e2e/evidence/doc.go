@@ -1,5 +1,4 @@
-// Package evidence has the test in which the master's process is killed under systemd,
-// again and again: the agent beside it asks a sentinel for a failover, the old master is
-// started again at moments around the request, or the claim cannot be had. What
-// clients saw of it is recorded and judged (package history).
+// Package evidence tests evidence-based failover by repeatedly killing the master under systemd.
+// The local agent requests a failover while the old master restarts after various delays, or the
+// claim is unavailable. Package history checks what clients observed.
 package evidence

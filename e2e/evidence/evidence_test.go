@@ -13,23 +13,22 @@ import (
 	"github.com/redfleet/redfleet/internal/history"
 )
 
-// downAfter is the group's: how long Sentinel alone waits before it acts.
+// downAfter is how long the group's sentinels wait before failing over unprompted.
 const downAfter = 5 * time.Second
 
 // crash is one kill -9 of the master's process, with what happens around it.
 type crash struct {
 	name string
-	// before is done before the kill, after once the group is whole; nil for nothing.
+	// before runs before the kill, and after once a new master is agreed. Either may be nil.
 	before, after func(context.Context, *scene) error
-	// again starts the unit so long after the kill; systemd does it after a second
-	// by itself where it is negative.
+	// again is the delay from the kill to starting the unit. If negative, systemd restarts it after
+	// 1 s.
 	again time.Duration
-	// must is how many requests to a sentinel there have to be, or anyNumber.
+	// must is the expected number of failover requests, or anyNumber.
 	must int
 }
 
-// anyNumber: agent and boot fence race, and either may be first. More than one request
-// is never right.
+// anyNumber allows zero or one request, for cases in which the agent and the boot fence race.
 const anyNumber = -1
 
 func crashes() []crash {
@@ -42,23 +41,22 @@ func crashes() []crash {
 		crash{name: "the claim cannot be had: Consul is gone", before: stopConsul, after: startConsul, again: -1})
 }
 
-// TestEvidence kills the master's process with SIGKILL, once for each crash. Whatever
-// happens around it, two servers never take writes at once, no write is lost that every
-// replica had, at most one sentinel is asked, once, and the group is whole again by
-// itself (hazards S18, S20). With a request clients write again before down-after is
-// over; without, Sentinel's own failover does it.
+// TestEvidence checks that in every crash scenario only one server accepts writes at a time, no
+// fully replicated write is lost, at most one failover is requested, and the group recovers
+// automatically (hazards S18, S20). With a request, writes must resume within down-after. Without
+// one, Sentinel fails over as usual.
 func TestEvidence(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	s := start(ctx, t)
 	for i, c := range crashes() {
 		if !t.Run(c.name, func(t *testing.T) { s.crash(ctx, t, i+1, c) }) {
-			break // what follows builds on it
+			break // later cases depend on this one
 		}
 	}
 	s.judge(t)
 }
 
-// crash makes one crash and waits until the group is whole again.
+// crash runs one scenario and waits for the group to recover.
 func (s *scene) crash(ctx context.Context, t *testing.T, number int, c crash) {
 	old := s.Settled(ctx, t, s.password)
 	s.WaitServing(ctx, t)
@@ -80,22 +78,22 @@ func (s *scene) crash(ctx context.Context, t *testing.T, number int, c crash) {
 	if requests > 1 || c.must != anyNumber && requests != c.must {
 		t.Errorf("%d requests to a sentinel for one crash\n%s", requests, s.said(ctx, t, old))
 	}
-	if requests == 0 { // Sentinel has to see it first
+	if requests == 0 { // Sentinel must detect the crash first
 		f.Claims[0].Gap = history.Unclaimed
 	}
 	s.faults, s.requests = append(s.faults, f), append(s.requests, requests)
 	t.Logf("%s took over from %s; %d requests; whole %.1f s after the kill", now.Name, old.Name, requests, (f.Whole - f.Start).Seconds())
 }
 
-// claim is what a crash is held to. There are two writers, each with one write on its
-// way: no more can have been acknowledged and not sent on (S20 would lose thousands).
+// claim returns the limits for a crash. Each writer has one write in flight, so no more can be
+// acknowledged but unreplicated (S20 would lose thousands).
 func claim() history.Claim {
 	return history.Claim{Group: machinetest.GroupName, Lost: writers, LostWaited: 0, Dual: 0, Isolated: history.Unclaimed, Gap: downAfter,
 		Reason: "one server at a time is let start as the master, and one sentinel is asked, once"}
 }
 
-// kill ends the process and starts its unit again after this time, in one command of
-// the machine's own, so that the moment is kept.
+// kill kills the server and starts its unit after the delay again. One shell command does both, to
+// keep the timing accurate.
 func kill(ctx context.Context, n *machine.Node, again time.Duration) error {
 	line := "systemctl kill --kill-who=main --signal=KILL " + machinetest.RedisUnit()
 	if again >= 0 {
@@ -104,7 +102,7 @@ func kill(ctx context.Context, n *machine.Node, again time.Duration) error {
 	return do(ctx, n, "/bin/sh", "-c", line)
 }
 
-// judge holds what the clients saw against the claims, and prints it.
+// judge checks the clients' history against the claims and prints it.
 func (s *scene) judge(t *testing.T) {
 	h := history.History{Title: "kill -9 of the master", Groups: []history.Group{s.recorder.Stop()}, Faults: s.faults, Length: s.recorder.Now()}
 	result := history.Check(h)

@@ -18,19 +18,18 @@ import (
 	"github.com/redfleet/redfleet/internal/history/record"
 )
 
-// writers is how many clients write: one that asks WAIT for every replica, one that
-// does not.
+// writers is the number of clients. One uses WAIT for all replicas and the other does not.
 const writers = 2
 
-// lookLimit is how long replicas may take to have what the master has.
+// lookLimit is how long replicas may take to catch up.
 const lookLimit = 20 * time.Second
 
-// scene is three machines with a group, and clients that record what they see.
+// scene is a three-node group with clients that record what they see.
 type scene struct {
 	*machinetest.Fleet
 	password string
 	recorder *record.Recorder
-	session  string // of the other asker, while there is one
+	session  string // of the competing claim holder, if any
 	faults   []history.Fault
 	requests []int // to sentinels, for each fault
 }
@@ -53,8 +52,8 @@ func start(ctx context.Context, t *testing.T) *scene {
 	return s
 }
 
-// other waits until the group has one master and its sentinels agree on it. The one
-// that crashed must not be it: the boot fence leaves it to a replica.
+// other returns the master once the sentinels agree on it. It must not be old, because the boot
+// fence lets a replica take over.
 func (s *scene) other(ctx context.Context, t *testing.T, old *machine.Node) *machine.Node {
 	t.Helper()
 	now := s.Settled(ctx, t, s.password)
@@ -64,12 +63,12 @@ func (s *scene) other(ctx context.Context, t *testing.T, old *machine.Node) *mac
 	return now
 }
 
-// whole waits until verify holds, no claim is held and every server has everything.
+// whole waits until verify passes, the claim is released and all servers are in sync.
 func (s *scene) whole(ctx context.Context, t *testing.T) {
 	t.Helper()
 	s.WaitServing(ctx, t)
 	machinetest.Eventually(ctx, t, time.Minute, "the claim is given up", func() bool { return s.holder(ctx) == "" })
-	// More than a call's limit long, so that the one that waits for replicas writes too.
+	// Outlast one call's timeout, so that the WAIT client also writes.
 	seen, _ := s.recorder.Acknowledged()
 	machinetest.Eventually(ctx, t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > seen+100 })
 	ctx, cancel := context.WithTimeout(ctx, lookLimit)
@@ -84,7 +83,7 @@ func (s *scene) ready(ctx context.Context, do func(context.Context, *scene) erro
 	return do(ctx, s)
 }
 
-// said is what the node's agent wrote about failovers.
+// said returns the journal of n's agent.
 func (s *scene) said(ctx context.Context, t *testing.T, n *machine.Node) string {
 	t.Helper()
 	journal, err := n.Journal(ctx, "redfleet-agent.service")
@@ -102,8 +101,7 @@ func claimPath() string {
 	return "/v1/kv/" + fleet.KeysOf(machinetest.FleetName).Claim(machinetest.GroupName)
 }
 
-// holder is the session that holds the group's claim; empty for none, and something
-// else where that cannot be told.
+// holder returns the session that holds the group's claim, "" if none does, or an error message.
 func (s *scene) holder(ctx context.Context) string {
 	text, err := s.Consul(ctx, s.Nodes[0], http.MethodGet, claimPath(), nil)
 	if err != nil {
@@ -116,7 +114,7 @@ func (s *scene) holder(ctx context.Context) string {
 	return found[0].Session
 }
 
-// holdClaim has somebody else take the claim on the group.
+// holdClaim acquires the group's claim with a new session.
 func holdClaim(ctx context.Context, s *scene) error {
 	n := s.Nodes[0]
 	text, err := s.Consul(ctx, n, http.MethodPut, "/v1/session/create", []byte(`{"Name": "another asker"}`))
@@ -154,7 +152,7 @@ func startConsul(ctx context.Context, s *scene) error {
 	})
 }
 
-// everywhere does the same on each machine at once.
+// everywhere calls do for all nodes concurrently.
 func (s *scene) everywhere(do func(*machine.Node) error) error {
 	errs := make(chan error, len(s.Nodes))
 	for _, n := range s.Nodes {
@@ -169,7 +167,7 @@ func (s *scene) everywhere(do func(*machine.Node) error) error {
 	return first
 }
 
-// do runs a command on a node that has to succeed.
+// do runs a command on n. A nonzero exit status is an error.
 func do(ctx context.Context, n *machine.Node, argv ...string) error {
 	r, err := n.Run(ctx, argv...)
 	if err == nil && r.Code != 0 {
