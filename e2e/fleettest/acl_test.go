@@ -17,9 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// TestUnderShippedPolicies: with Consul denying by default, both daemons under
-// exactly the shipped policies bring a group to serving and live through a failover,
-// and Consul refuses them nothing. A viewer sees the same verdict as who may do all.
+// TestUnderShippedPolicies checks that the shipped policies suffice for bootstrap and a failover
+// when Consul denies by default. A viewer must see the same status as a management token.
 func TestUnderShippedPolicies(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -39,7 +38,7 @@ func TestUnderShippedPolicies(t *testing.T) {
 	}
 
 	viewer := acl.Client(t, policy.Viewer(f.Name).HCL())
-	eventually(t, servingIn, "a viewer sees the group serve", func() bool { // as WaitServing does, which asks again too
+	eventually(t, servingIn, "a viewer sees the group serve", func() bool { // polls, like WaitServing
 		w, err := records.LoadWorld(t.Context(), viewer, f.Name, time.Now(), true)
 		if err != nil {
 			t.Fatalf("a viewer cannot read the fleet: %v", err)
@@ -52,16 +51,15 @@ func TestUnderShippedPolicies(t *testing.T) {
 	}
 }
 
-// TestEachRightOfADaemonIsNeeded takes each rule of the agent's and of the
-// coordinator's policy away, and sees that Consul then refuses something for want of
-// just that right: no rule is there for nothing.
+// TestEachRightOfADaemonIsNeeded removes each rule of the agent and coordinator policies in turn,
+// and checks that Consul denies a request for lack of that permission.
 func TestEachRightOfADaemonIsNeeded(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	for _, p := range []policy.Policy{policy.Agent("x", consulNode(1)), policy.Coordinator("x", consulNode(0))} {
 		for i, rule := range p.Rules {
 			if rule.Resource == "agent" || rule.Name == fleet.KeysOf("x").Audit() {
-				continue // for redfleet join, and for what runs beside the coordinator: internal/join and cmd/redfleet test them
+				continue // for join and the coordinator's side services; tested in internal/join and cmd/redfleet
 			}
 			t.Run(p.Role+" without "+strings.ReplaceAll(rule.String(), "/", "."), func(t *testing.T) {
 				t.Parallel()
@@ -71,7 +69,7 @@ func TestEachRightOfADaemonIsNeeded(t *testing.T) {
 	}
 }
 
-// A claim is for groups with sentinels only.
+// withoutRule tests a role without its rule i. Only the claim rule needs sentinels.
 func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinels bool) {
 	t.Helper()
 	name := fmt.Sprintf("%s-%d", role[:1], i)
@@ -90,7 +88,7 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 	})})
 	f.StartCoordinator(1, nil)
 	f.StartAgent(1, nil)
-	if strings.Contains(dropped.Name, "/request/") { // one that the coordinator can only end
+	if strings.Contains(dropped.Name, "/request/") { // an operation that the coordinator can only close
 		putRecord(t, f, f.Keys.Request("1"), fleet.Request{Format: fleet.Format, ID: "1", Kind: fleet.RequestReplace, Node: "n9", Phase: fleet.RequestMade})
 	}
 	if dropped.Name == f.Keys.Drill() {
@@ -100,7 +98,7 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 	}
 	killed, asked := false, false
 	eventually(t, servingIn, "a refusal for want of "+dropped.String(), func() bool {
-		// An agent has something to tell once an instance came back.
+		// Restarting an instance makes the agent write an event.
 		if a, err := f.Assessment(t.Context()); err == nil && a.State == fleet.GroupServing && !killed {
 			kill(t, f, 1, fleet.KindRedis)
 			killed = true
@@ -117,7 +115,7 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 	})
 }
 
-// askForSettings is what the admin of the group does.
+// askForSettings submits a settings change as the group's admin.
 func askForSettings(t *testing.T, f *Fleet) {
 	t.Helper()
 	w, err := f.World(t.Context())
@@ -138,7 +136,7 @@ func loseControl(t *testing.T, f *Fleet) {
 	}
 }
 
-// told is what the agents report as the reasons of their instances.
+// told returns the raw agent reports, which include the instances' errors.
 func told(t *testing.T, f *Fleet) string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Reports())
@@ -152,7 +150,7 @@ func told(t *testing.T, f *Fleet) string {
 	return b.String()
 }
 
-// refused are the rights that a log names as missing.
+// refused returns the permissions that log reports as missing.
 func refused(log string) []consul.Right {
 	var out []consul.Right
 	for line := range strings.Lines(strings.ReplaceAll(log, `\"`, `"`)) {

@@ -20,11 +20,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// renumbering is a group of three whose machines get other addresses.
+// renumbering is a three-node group whose addresses change.
 type renumbering struct {
 	*story
 	t *testing.T
-	// at has for each node the number of its address, as Fleet.Host takes it.
+	// at maps each node to its address number for Fleet.Host.
 	at sync.Map
 	// master, one and other are the nodes by their roles.
 	master, one, other int
@@ -59,7 +59,7 @@ func (r *renumbering) host(node int) int {
 	return at.(int)
 }
 
-// on starts the agent of a node with this address in its file.
+// on starts a node's agent with the address number host.
 func (r *renumbering) on(node, host int) *mortal {
 	r.at.Store(node, host)
 	o := agent.Options{Config: r.f.AgentConfig(node), Log: r.f.Logger(fmt.Sprintf("agent n%d", node))}
@@ -72,7 +72,7 @@ func (r *renumbering) on(node, host int) *mortal {
 	})
 }
 
-// silence ends agents, and their sessions as time would.
+// silence stops agents and destroys their sessions, as if they had expired.
 func (r *renumbering) silence(nodes ...int) {
 	for _, i := range nodes {
 		stopAgent(r.t, r.f, i)
@@ -90,7 +90,7 @@ func (r *renumbering) freeName(i int) {
 	}
 }
 
-// off ends all that runs on machines.
+// off stops everything on the nodes.
 func (r *renumbering) off(nodes ...int) {
 	r.silence(nodes...)
 	for _, kind := range []fleet.Kind{fleet.KindSentinel, fleet.KindRedis} {
@@ -100,7 +100,8 @@ func (r *renumbering) off(nodes ...int) {
 	}
 }
 
-// whole waits until every check holds at the addresses of now, under this master and with the sentinels' epoch and the data kept.
+// whole waits until all checks pass at the current addresses. The master, config epoch and data
+// must be unchanged.
 func (r *renumbering) whole() {
 	r.t.Helper()
 	defer func() {
@@ -131,7 +132,7 @@ func (r *renumbering) whole() {
 	}
 }
 
-// failedOver has the sentinels replace the master, whose machine is off afterwards; it gives that node.
+// failedOver stops the master's node, waits for a failover and returns the stopped node.
 func (r *renumbering) failedOver() int {
 	old := r.master
 	r.off(old)
@@ -141,11 +142,12 @@ func (r *renumbering) failedOver() int {
 	return old
 }
 
-// renumberQuickly is a down-after with which a failover is soon over, and young sentinels still let a master start.
+// renumberQuickly sets a down-after that allows a quick failover but still lets the young-sentinels
+// rule start a master.
 func renumberQuickly(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(8 * time.Second) }
 
-// TestChangeAddressOfAReplicaLong: its machine comes back at another address, and a stranger without a password has the old
-// one. Whoever does a step is killed at it.
+// TestChangeAddressOfAReplicaLong restarts a replica at a new address while an unrelated server
+// without a password has the old one. The acting daemon is killed at each step.
 func TestChangeAddressOfAReplicaLong(t *testing.T) {
 	t.Parallel()
 	r := newRenumbering(t, calm)
@@ -169,8 +171,9 @@ func TestChangeAddressOfAReplicaLong(t *testing.T) {
 	}
 }
 
-// TestChangeAddressOfTheMasterLong: back before the sentinels have counted it out, it is the master again. Then it swaps
-// addresses with a replica, so that the one that stays follows an address at which another member is.
+// TestChangeAddressOfTheMasterLong checks that a master that returns within down-after stays
+// master. It then swaps addresses with a replica, which leaves the other replica pointing at the
+// wrong member.
 func TestChangeAddressOfTheMasterLong(t *testing.T) {
 	t.Parallel()
 	r := newRenumbering(t, calm)
@@ -189,8 +192,8 @@ func TestChangeAddressOfTheMasterLong(t *testing.T) {
 	}
 }
 
-// TestChangeAddressOfAllLong: the first master comes back at another address after a failover. Then all come back at new
-// ones, the master last, and once more, each at the address that another one had.
+// TestChangeAddressOfAllLong moves the old master to a new address after a failover, then moves all
+// nodes with the master last, and finally rotates their addresses.
 func TestChangeAddressOfAllLong(t *testing.T) {
 	t.Parallel()
 	r := newRenumbering(t, renumberQuickly)
@@ -199,7 +202,7 @@ func TestChangeAddressOfAllLong(t *testing.T) {
 	r.off(1, 2, 3)
 	r.on(r.one, 5)
 	r.on(r.other, 6)
-	time.Sleep(10 * time.Second) // after which sentinels that ran would have promoted another
+	time.Sleep(10 * time.Second) // long enough for running sentinels to fail over
 	r.on(r.master, 7)
 	r.whole()
 	r.off(1, 2, 3)
@@ -210,14 +213,14 @@ func TestChangeAddressOfAllLong(t *testing.T) {
 	r.whole()
 }
 
-// TestChangeAddressWithoutSentinelsLong: a clone stays out while the first lives. The master's machine gets a new address
-// while it runs; then all change places.
+// TestChangeAddressWithoutSentinelsLong checks that a clone is kept out, then changes the address
+// of a running master, and finally rotates all addresses.
 func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 	t.Parallel()
 	r := newRenumbering(t, bothTopologies()["replication"])
 	r.cloneStaysOut()
 	r.silence(r.master)
-	cli(t, r.f, r.master, redisPort, "CONFIG SET bind "+r.f.Host(8)) // it runs on, and its address is gone
+	cli(t, r.f, r.master, redisPort, "CONFIG SET bind "+r.f.Host(8)) // keeps running without its old address
 	r.on(r.master, 7)
 	r.whole()
 	r.off(1, 2, 3)
@@ -227,13 +230,14 @@ func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 	r.whole()
 }
 
-// TestChangeAddressOfACloneLong: with sentinels too.
+// TestChangeAddressOfACloneLong checks that a clone is kept out of a Sentinel group.
 func TestChangeAddressOfACloneLong(t *testing.T) {
 	t.Parallel()
 	newRenumbering(t, calm).cloneStaysOut()
 }
 
-// cloneStaysOut: a copy of the master's machine has the name, while the agent of the first is away and its servers run.
+// cloneStaysOut checks that a clone of the master's node starts nothing while the original's agent
+// is stopped and its servers run.
 func (r *renumbering) cloneStaysOut() {
 	const clone = 9
 	t, f := r.t, r.f
@@ -254,7 +258,7 @@ func (r *renumbering) cloneStaysOut() {
 		all := w.Reports[node(r.master)].Report.Instances
 		return len(all) > 0 && strings.Contains(all[0].Reason, "this machine is at "+f.Host(clone))
 	})
-	time.Sleep(3 * time.Second) // several plans and looks
+	time.Sleep(3 * time.Second) // several planning and polling rounds
 	started, _ := f.Units(clone).List()
 	if w, _ := f.World(t.Context()); w.Control.Committed != before.Control.Committed || len(started) > 0 {
 		t.Errorf("goals were written for the clone, or it has started %v", started)

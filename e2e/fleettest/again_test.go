@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/uninstalled"
 )
 
-// TestSetUpAgain: a fleet is uninstalled, with its key and its data, and Consul keeps its
-// records. Once they are removed, a new fleet comes up under the same name.
+// TestSetUpAgain checks that an uninstalled fleet's name can be reused once its records are removed
+// from Consul.
 func TestSetUpAgain(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -32,7 +32,7 @@ func TestSetUpAgain(t *testing.T) {
 	}
 }
 
-// uninstall ends all that runs on the machines, and waits for no session to end by itself.
+// uninstall stops all processes and destroys their Consul sessions.
 func uninstall(t *testing.T, f *Fleet) {
 	t.Helper()
 	f.mu.Lock()

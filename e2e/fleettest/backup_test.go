@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestStartWithABackup does what docs/operations/disaster-recovery.md says: the group is removed, its folders are
-// moved away, and one of its machines gets an RDB file.
+// TestStartWithABackup follows docs/operations/disaster-recovery.md: remove the group, move its
+// directories aside, and put an RDB file on one node.
 func TestStartWithABackup(t *testing.T) {
 	t.Parallel()
 	backup := snapshot(t)

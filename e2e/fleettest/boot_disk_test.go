@@ -17,16 +17,16 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// TestBootFromAStrangeDisk: what the fence cannot rely on it refuses, says what
-// to do, and leaves every file as it is.
+// TestBootFromAStrangeDisk checks that the fence rejects missing or inconsistent state, explains
+// the fix and changes no file.
 func TestBootFromAStrangeDisk(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 5*time.Second)
-	replica := others(master)[0] // which would start without anybody's answer
+	replica := others(master)[0] // a replica needs no peer's reply to start
 	state := f.AgentConfig(replica).StateDir
 	goal := filepath.Join(state, "goal.json")
 	for name, tc := range map[string]struct {
-		spoil func(t *testing.T, c *specfile.AgentConfig) string // the file to write, with its new text
+		spoil func(t *testing.T, c *specfile.AgentConfig) string // returns the file to overwrite with text
 		text  string
 		id    fleet.InstanceID
 		want  []string
@@ -81,11 +81,11 @@ func TestBootFromAStrangeDisk(t *testing.T) {
 			}
 		})
 	}
-	start, err := fenceOn(t, f, replica, 0) // the table itself broke nothing
+	start, err := fenceOn(t, f, replica, 0) // the cases left no damage
 	startsAs(t, start, err, addrOf(f, master), "as-it-was")
 }
 
-// TestBootBesideARunningServer: a fence that somebody runs by hand touches nothing.
+// TestBootBesideARunningServer checks that running the fence manually changes nothing.
 func TestBootBesideARunningServer(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm) // a failover would change the file too
@@ -97,11 +97,11 @@ func TestBootBesideARunningServer(t *testing.T) {
 	}
 }
 
-// TestBootOfAUnitThatNeverRan: a unit that somebody starts before the agent ever
-// did goes by the rule of a first start, and does not pass for one that ran.
+// TestBootOfAUnitThatNeverRan checks that the first-start rule applies to a unit that the agent has
+// never started.
 func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second) // sentinels are young for long
+	f, master := dark(t, 30*time.Second) // keeps the sentinels young
 	for _, path := range []string{memoryFile(f, master), confFile(f, master)} {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
@@ -114,15 +114,15 @@ func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	}
 	startUnit(t, f, 1, sentinelID)
 	startUnit(t, f, 2, sentinelID)
-	start, err := fenceOn(t, f, master, servingIn) // its data is there still
+	start, err := fenceOn(t, f, master, servingIn) // it still has its data
 	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
 	if !strings.Contains(read(t, memoryFile(f, master)), `"started": true`) {
 		t.Error("the start was not remembered")
 	}
 }
 
-// TestBootOverARoleThatIsOutdated: whatever role stands in the file, written by
-// whoever was cut before the start, the fence decides anew.
+// TestBootOverARoleThatIsOutdated checks that the fence does not trust a role left in redis.conf by
+// an interrupted start.
 func TestBootOverARoleThatIsOutdated(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 5*time.Second)
@@ -147,7 +147,7 @@ func TestBootOverARoleThatIsOutdated(t *testing.T) {
 	}
 }
 
-// passOver leaves a snapshot alone in a server's folder.
+// passOver replaces a server's AOF with a snapshot.
 func passOver(t *testing.T, dir string) {
 	t.Helper()
 	if err := os.RemoveAll(filepath.Join(dir, "appendonlydir")); err != nil {
@@ -158,8 +158,8 @@ func passOver(t *testing.T, dir string) {
 	}
 }
 
-// TestBootThatIsCut: a fence that dies at any of its effects has started nothing,
-// and the next one decides the same.
+// TestBootThatIsCut checks that a fence interrupted at any effect starts nothing, and that the next
+// run makes the same decision.
 func TestBootThatIsCut(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 30*time.Second)
@@ -167,15 +167,15 @@ func TestBootThatIsCut(t *testing.T) {
 	reached := map[effect.Label]int{}
 	for _, label := range boot.Labels() {
 		for _, at := range []effect.Point{effect.Before, effect.After} {
-			// A role to be written, with sentinels that can tell it.
+			// Force a rewrite of the file once the sentinels report the role.
 			conf := strings.ReplaceAll(read(t, confFile(f, master)), "\nreplica-read-only yes\n", "\nreplica-read-only no\n")
 			if err := os.WriteFile(confFile(f, master), []byte(conf), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if label == apply.LabelBegin { // data that the server would pass over
+			if label == apply.LabelBegin { // data that the server would ignore
 				passOver(t, folder(f, master, fleet.KindRedis))
 			}
-			wait := servingIn // for sentinels that come up
+			wait := servingIn // for the sentinels to start
 			if label == boot.LabelDown {
 				wait = time.Second
 			} else if reached[boot.LabelDown] == 2 && reached[boot.LabelClear] == 0 && at == effect.Before {

@@ -18,11 +18,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBootOnAMinority: a node that comes back alone never starts as a master,
-// whatever its files say, and starts at once when a second sentinel is there.
+// TestBootOnAMinority checks that a lone node never starts as master, whatever its files contain,
+// until a second sentinel is up.
 func TestBootOnAMinority(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second) // the first sentinel is young for long
+	f, master := dark(t, 30*time.Second) // keeps the first sentinel young
 	before := read(t, confFile(f, master))
 	_, err := fenceOn(t, f, master, 0)
 	heldBy(t, err, "no-majority")
@@ -37,8 +37,8 @@ func TestBootOnAMinority(t *testing.T) {
 	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
 }
 
-// TestBootThatStoodStill: a fence that stood still after the answers by which a server
-// starts as the master asks again before it lets it (hazard S20).
+// TestBootThatStoodStill checks that a fence that stalls after deciding to start a master queries
+// its peers again (hazard S20).
 func TestBootThatStoodStill(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 30*time.Second)
@@ -49,7 +49,7 @@ func TestBootThatStoodStill(t *testing.T) {
 		Config: f.AgentConfig(master), Instance: redisID, Wait: servingIn,
 		Tell: func(h boot.Held) {
 			if rules = append(rules, h.Rule); noted > 0 && h.Rule != "stale-answers" {
-				most++ // on a busy machine a sentinel can be too late for an answer: the next start is another one
+				most++ // a sentinel can reply late on a busy host, which causes another start attempt
 			}
 		},
 		Hook: func(_ context.Context, l effect.Label, at effect.Point) error {
@@ -58,7 +58,7 @@ func TestBootThatStoodStill(t *testing.T) {
 			}
 			if still && noted == 1 {
 				still = false
-				time.Sleep(2100 * time.Millisecond) // as a process that is stopped; the bound is 2 s
+				time.Sleep(2100 * time.Millisecond) // simulates a frozen process; the limit is 2 s
 			}
 			return nil
 		},
@@ -69,8 +69,8 @@ func TestBootThatStoodStill(t *testing.T) {
 	}
 }
 
-// TestBootOfAReplicaAlone: a replica harms nobody and starts as what it was, so
-// that reads go on and a later failover finds it.
+// TestBootOfAReplicaAlone checks that a lone replica starts as a replica. That is safe, and keeps
+// it available for reads and a later failover.
 func TestBootOfAReplicaAlone(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 5*time.Second)
@@ -78,11 +78,10 @@ func TestBootOfAReplicaAlone(t *testing.T) {
 	startsAs(t, start, err, addrOf(f, master), "as-it-was")
 }
 
-// TestBootOfAStaleMaster: the others failed over while it was off; it comes back
-// with a file that says master, and follows.
+// TestBootOfAStaleMaster checks that a master that was replaced while offline starts as a replica.
 func TestBootOfAStaleMaster(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 2*time.Second) // so short that young sentinels vouch for nobody
+	f, master := dark(t, 2*time.Second) // too short for the young-sentinels rule
 	for _, i := range others(master) {
 		withoutFailover(t, f, i)
 		startUnit(t, f, i, sentinelID)
@@ -110,9 +109,8 @@ func TestBootOfAStaleMaster(t *testing.T) {
 	}
 }
 
-// withoutFailover has the sentinel of node n<i>, which is down, ask for more votes than
-// there are, until withFailover: however slow the machine is, no failover comes before
-// the fence was seen to wait for it.
+// withoutFailover sets an unreachable quorum on the stopped sentinel of node n<i> until
+// withFailover is called. Even on a slow host, a test can then see the fence wait for the failover.
 func withoutFailover(t *testing.T, f *Fleet, i int) {
 	t.Helper()
 	path := filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")
@@ -135,7 +133,7 @@ func withFailover(t *testing.T, f *Fleet, nodes ...int) {
 	}
 }
 
-// newMaster is the node of an address, which must not be the old master's.
+// newMaster returns the node at addr, which must not be old.
 func newMaster(t *testing.T, f *Fleet, old int, addr fleet.Addr) int {
 	t.Helper()
 	for _, i := range others(old) {
@@ -147,8 +145,8 @@ func newMaster(t *testing.T, f *Fleet, old int, addr fleet.Addr) int {
 	return 0
 }
 
-// TestBootWithoutItsData: a master whose data files are gone is held while others
-// have the data, and comes back as a replica that cannot be promoted before it has caught up (no-empty-master, S19).
+// TestBootWithoutItsData checks that a master that lost its data is held while others have it, and
+// returns as a replica that cannot be promoted until it has synced (no-empty-master, S19).
 func TestBootWithoutItsData(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 5*time.Second)
@@ -157,7 +155,7 @@ func TestBootWithoutItsData(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The agent's memory is lost too, so that only the others' answers tell.
+	// Reset the agent's state too, so that only the peers reveal the loss.
 	if err := os.WriteFile(memoryFile(f, master), []byte(`{"started": true, "served": true, "replid": "1"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -189,8 +187,8 @@ func TestBootWithoutItsData(t *testing.T) {
 	whole(t, f, now, master)
 }
 
-// TestBootWaitsOverSeveralRuns: systemd runs the fence again and again; how long
-// the server is down is counted over all runs, not from each run's own start.
+// TestBootWaitsOverSeveralRuns checks that the server's downtime accumulates across systemd's
+// repeated runs of the fence.
 func TestBootWaitsOverSeveralRuns(t *testing.T) {
 	t.Parallel()
 	const downAfter = 2 * time.Second
@@ -221,12 +219,11 @@ func TestBootWaitsOverSeveralRuns(t *testing.T) {
 	if took := time.Since(began); took < downAfter+3*time.Second-500*time.Millisecond {
 		t.Errorf("it started as the master after %v, before a sentinel can have been sure", took)
 	}
-	heldSoon(t, f, master, "await-verdict") // else the count goes on after a start
+	heldSoon(t, f, master, "await-verdict") // a start must reset the downtime
 }
 
-// TestBootAsksEachPeerOnce: where the peers answer it is one round, with one
-// connection to each (its time is logged, and is a busy machine's affair), and
-// with peers that are silent the wait has its end.
+// TestBootAsksEachPeerOnce checks that the fence opens one connection to each responsive peer and
+// times out on silent peers. The normal duration depends on load and is only logged.
 func TestBootAsksEachPeerOnce(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 30*time.Second)
@@ -245,8 +242,8 @@ func TestBootAsksEachPeerOnce(t *testing.T) {
 	for _, i := range others(master) {
 		eventually(t, servingIn, "the replicas answer", func() bool { return f.Redis(i).Ping(t.Context()) == nil })
 	}
-	// Sentinels connect to each other and to the servers now and then too, which
-	// can only add to a count; whatAnswers itself adds one connection to each.
+	// The sentinels' own occasional connections can only raise the count. whatAnswers adds one per
+	// instance.
 	const own = 4
 	eventually(t, servingIn, "a fence makes one connection to each of the others' 2 servers and 2 sentinels", func() bool {
 		before := whatAnswers()
@@ -274,7 +271,7 @@ func TestBootAsksEachPeerOnce(t *testing.T) {
 	}
 }
 
-// connections is how many a server or sentinel of node n<i> has ever taken.
+// connections returns total_connections_received of an instance on node n<i>.
 func connections(t *testing.T, f *Fleet, i, port int) int {
 	t.Helper()
 	for line := range strings.Lines(cli(t, f, i, port, "INFO stats")) {
@@ -299,7 +296,7 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-// redacted leaves the passwords out of a file that a failure shows.
+// redacted removes the passwords from conf, for failure messages.
 func redacted(conf string) string {
 	var b strings.Builder
 	for line := range strings.Lines(conf) {

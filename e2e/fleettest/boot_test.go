@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The instances of node n<i>, as its systemd would start them.
+// The instances on each node.
 const (
 	redisID    fleet.InstanceID = "redis-main-6379"
 	sentinelID fleet.InstanceID = "sentinel-main-26379"
@@ -54,15 +54,14 @@ func startUnit(t *testing.T, f *Fleet, i int, id fleet.InstanceID, args ...strin
 	}
 }
 
-// darken ends the agents, the coordinator and everything that they started, and
-// leaves the files: a power loss, after which only systemd is there.
+// darken simulates a power loss: it stops all daemons and instances and keeps their files.
 func darken(t *testing.T, f *Fleet) {
 	t.Helper()
 	f.stopDaemons(3)
 	f.killAll()
 }
 
-// dark is a group that served, of which only files are left, and its master.
+// dark brings up a group with data, calls darken, and returns the fleet and its last master.
 func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 	t.Helper()
 	f = bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
@@ -86,9 +85,8 @@ func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 	return f, master
 }
 
-// onDisk waits until what the server of node n<i> holds is in its append-only file,
-// where the end of its process leaves it: the file's first rewrite, after the first
-// sync, can come late, and a disk that is slow to sync keeps writes waiting for 2 s.
+// onDisk waits until the data of node n<i> is in its AOF and would survive a kill. The rewrite
+// after the first sync can be late, and a slow fsync delays writes by 2 s.
 func onDisk(t *testing.T, f *Fleet, i int) {
 	t.Helper()
 	eventually(t, servingIn, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
@@ -105,10 +103,10 @@ func confFile(f *Fleet, i int) string {
 	return filepath.Join(folder(f, i, fleet.KindRedis), "redis.conf")
 }
 
-// addrOf is the server of node n<i>.
+// addrOf returns the server address of node n<i>.
 func addrOf(f *Fleet, i int) fleet.Addr { return fleet.Addr{Host: f.Host(i), Port: redisPort} }
 
-// heldBy checks that a fence refused by a rule.
+// heldBy checks that the fence held the server under one of the rules.
 func heldBy(t *testing.T, err error, rules ...string) {
 	t.Helper()
 	var held *boot.Held
@@ -117,9 +115,8 @@ func heldBy(t *testing.T, err error, rules ...string) {
 	}
 }
 
-// heldSoon is heldBy for a fence that asks once, again and again: others that started
-// just now are not there yet, and one that a busy machine makes late by 0.4 s counts as
-// silent, for which the server is held by another rule. Never may it start meanwhile.
+// heldSoon reruns the fence until it holds the server under one of the rules. Another rule can
+// apply while peers are starting or take over 0.4 s to reply. The fence must never allow a start.
 func heldSoon(t *testing.T, f *Fleet, i int, rules ...string) {
 	t.Helper()
 	var held *boot.Held
@@ -132,8 +129,8 @@ func heldSoon(t *testing.T, f *Fleet, i int, rules ...string) {
 	})
 }
 
-// startsAs checks that a fence let the server start in a role, by one of these
-// rules; zero is the master.
+// startsAs checks that the fence allowed a start under one of the rules, as a replica of follow or
+// as master if follow is zero.
 func startsAs(t *testing.T, start boot.Start, err error, follow fleet.Addr, rules ...string) {
 	t.Helper()
 	if err != nil || start.Follow != follow || !slices.Contains(rules, start.Rule) {
@@ -141,8 +138,7 @@ func startsAs(t *testing.T, start boot.Start, err error, follow fleet.Addr, rule
 	}
 }
 
-// whole waits until the servers that run have the data, one master and the
-// others linked to it.
+// whole waits until the given servers have the data and the replicas are connected to master.
 func whole(t *testing.T, f *Fleet, master int, replicas ...int) {
 	t.Helper()
 	for _, i := range append([]int{master}, replicas...) {
@@ -161,8 +157,8 @@ func whole(t *testing.T, f *Fleet, master int, replicas ...int) {
 	}
 }
 
-// TestBootAfterPowerLoss: all nodes come back at once, with neither agent nor
-// Consul. The old master serves its data again at once, and no failover happens.
+// TestBootAfterPowerLoss boots all nodes together without agents or Consul. The old master must
+// serve its data immediately, without a failover.
 func TestBootAfterPowerLoss(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, 30*time.Second)
@@ -183,7 +179,7 @@ func TestBootAfterPowerLoss(t *testing.T) {
 	for range 3 {
 		r := <-results
 		t.Logf("n%d after %v: %v", r.node, time.Since(began).Round(time.Millisecond), r.start)
-		want, rules := addrOf(f, master), []string{"follow", "as-it-was"} // sentinels may come later
+		want, rules := addrOf(f, master), []string{"follow", "as-it-was"} // sentinels may start later
 		if r.node == master {
 			want, rules = fleet.Addr{}, []string{"young-sentinels"}
 		}

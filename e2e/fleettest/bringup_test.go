@@ -13,9 +13,8 @@ import (
 )
 
 const (
-	// servingIn bounds a bring-up, most of it for a machine under load: a sentinel that
-	// stands still for 2 s, as for a sync of its file, is in TILT for 30 s, in which the
-	// group is not verified.
+	// servingIn is the timeout for bootstrap. It allows for a busy host: a sentinel that stalls for
+	// 2 s, as in an fsync, enters TILT for 30 s, which delays verification.
 	servingIn = 45 * time.Second
 	// failoverIn bounds a failover at down-after 2 s and the rejoin after it. A
 	// busy machine can stall a server for down-after and so cause a second one,
@@ -23,11 +22,11 @@ const (
 	failoverIn = 60 * time.Second
 )
 
-// nets are the one thing that tests share.
+// nets is the only state that tests share.
 var nets Nets //nolint:gochecknoglobals // see above
 
-// calm is for a test in which nobody is to be promoted: at the down-after of Spec a
-// busy machine that stalls the master for 2 s has another one promoted.
+// calm raises down-after for tests that expect no failover. With Spec's 2 s, a stall on a busy host
+// can cause one.
 func calm(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(30 * time.Second) }
 
 // bring starts a coordinator and n agents, and waits until the group serves.
@@ -71,7 +70,7 @@ func TestBringUp(t *testing.T) {
 		f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Announce = fleet.AnnounceHostname })})
 		f.StartCoordinator(1, nil)
 		for i := range 3 {
-			// No name of these addresses is to be had everywhere; their text is one.
+			// These addresses have no portable host names, so use the address as the name.
 			f.StartAgent(i+1, func(o *agent.Options) { o.Config.AnnounceHostname = f.Host(i + 1) })
 		}
 		f.WaitServing(servingIn)
@@ -91,8 +90,8 @@ func TestBringUp(t *testing.T) {
 	})
 }
 
-// checkReplication does what an operator does with redis-cli: a write on the
-// master is read on each replica, a write on a replica is refused.
+// checkReplication checks that every replica receives the master's writes and rejects direct
+// writes.
 func checkReplication(t *testing.T, f *Fleet, n int) {
 	t.Helper()
 	a := f.WaitServing(servingIn)
@@ -118,14 +117,14 @@ func checkReplication(t *testing.T, f *Fleet, n int) {
 		}
 	}
 	if _, found, err := f.Redis(master).Get(t.Context(), fleet.ProbeKey("main")); found || err != nil {
-		eventually(t, servingIn, "the probe key is gone", func() bool { // a step that failed is tried again a second later
+		eventually(t, servingIn, "the probe key is gone", func() bool { // a failed step is retried after a second
 			_, found, err := f.Redis(master).Get(t.Context(), fleet.ProbeKey("main"))
 			return err == nil && !found
 		})
 	}
 }
 
-// checkReportSizes: reports stay small, since a coordinator reads them all.
+// checkReportSizes checks that reports stay small, since a coordinator reads them all.
 func checkReportSizes(t *testing.T, f *Fleet) {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Reports())

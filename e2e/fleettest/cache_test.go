@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSmallCache: a cache of 48 MB keeps 20 MB of values however often they are
-// written anew. The replication backlog counts against its memory.
+// TestSmallCache checks that a 48 MB cache keeps 20 MB of repeatedly overwritten values, although
+// the replication backlog counts against maxmemory.
 func TestSmallCache(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
@@ -23,11 +23,11 @@ func TestSmallCache(t *testing.T) {
 	})
 	c := f.client(t, index(t, f.WaitServing(servingIn).Master.Node))
 	const values = 2000
-	for round := range 5 { // 100 MB: more than any backlog that a server gets by itself
+	for round := range 5 { // 100 MB, more than any default backlog
 		if err := fillCache(t, c, 0, values); err != nil {
 			t.Fatalf("round %d: a write was refused: %v", round+1, err)
 		}
-		if n, err := c.DBSize(t.Context()).Result(); err != nil || n < values { // one more is redfleet's own, for a moment
+		if n, err := c.DBSize(t.Context()).Result(); err != nil || n < values { // the probe key may add one
 			t.Fatalf("round %d: %d keys are left of %d (%v)", round+1, n, values, err)
 		}
 	}
@@ -43,8 +43,8 @@ func TestSmallCache(t *testing.T) {
 	}
 }
 
-// TestFullMemory: a master that has no memory for a write and may evict nothing refuses
-// every one. The verdict says so, and so does one event, and one its end.
+// TestFullMemory checks that a full master with noeviction is reported in the status, with one
+// event at the start and one at the end.
 func TestFullMemory(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
@@ -53,7 +53,7 @@ func TestFullMemory(t *testing.T) {
 	})
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	c := f.client(t, master)
-	for size, n := 10_000, 0; size > 0; size /= 10 { // one by one: what a client sends at once counts too
+	for size, n := 10_000, 0; size > 0; size /= 10 { // no pipelining, since client buffers count too
 		for c.Set(t.Context(), fmt.Sprintf("k%d", n), strings.Repeat("x", size), 0).Err() == nil {
 			if n++; n > 20_000 {
 				t.Fatal("a memory of 16 MB is never full")
@@ -76,7 +76,7 @@ func TestFullMemory(t *testing.T) {
 	})
 }
 
-// fill writes so many values of 10 kB; the error is the first refusal.
+// fillCache writes 10 kB values and returns the first error.
 func fillCache(t *testing.T, c *goredis.Client, first, values int) error {
 	t.Helper()
 	text := strings.Repeat("x", 10_000)
@@ -88,7 +88,7 @@ func fillCache(t *testing.T, c *goredis.Client, first, values int) error {
 	return err
 }
 
-// eventsOf counts the events that say something.
+// eventsOf counts the events that contain what.
 func eventsOf(t *testing.T, f *Fleet, what string) int {
 	t.Helper()
 	events, err := f.Client.List(t.Context(), f.Keys.Events())

@@ -22,16 +22,15 @@ const (
 	sentinelPort = 26379
 )
 
-// cli runs the real redis-cli against node n<i>, as an operator does. The
-// password goes in by AUTH on standard input, never by an argument or the
-// environment (promise secrets-stay-secret). A line that is refused fails the
-// test.
+// cli runs redis-cli against node n<i> and fails the test if a command is rejected. It sends the
+// password with AUTH on stdin, never in an argument or the environment (promise
+// secrets-stay-secret).
 func cli(t *testing.T, f *Fleet, i, port int, lines ...string) string {
 	t.Helper()
 	return cliWith(t, f, i, port, f.Password(), lines...)
 }
 
-// cliWith is cli with a password of its own.
+// cliWith is like cli with an explicit password.
 func cliWith(t *testing.T, f *Fleet, i, port int, password string, lines ...string) string {
 	t.Helper()
 	out := cliTry(t, f, i, port, password, lines...)
@@ -45,7 +44,7 @@ func cliWith(t *testing.T, f *Fleet, i, port int, password string, lines ...stri
 	return out
 }
 
-// cliTry is cliWith where a refusal is an answer too.
+// cliTry is like cliWith but allows error replies.
 func cliTry(t *testing.T, f *Fleet, i, port int, password string, lines ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -60,8 +59,8 @@ func cliTry(t *testing.T, f *Fleet, i, port int, password string, lines ...strin
 	return string(out)
 }
 
-// foreign starts a server or a sentinel that belongs to no group, with the
-// group's password; it ends with the test. host is the last number of its address.
+// foreign runs an unmanaged server or sentinel with the group's password until the test ends. host
+// is the last octet of its address.
 func foreign(t *testing.T, f *Fleet, host int, port int, conf string, args ...string) fleet.Addr {
 	t.Helper()
 	addr := fleet.Addr{Host: fmt.Sprintf("%s%d", f.Net, host), Port: port}
@@ -94,8 +93,7 @@ func signal(t *testing.T, f *Fleet, i int, kind fleet.Kind, sig syscall.Signal) 
 	}
 }
 
-// restartAgent ends the agent of node n<i> and starts it again: it then looks
-// at everything anew, which saves a test the wait for the next look.
+// restartAgent restarts the agent of node n<i>, which forces an immediate full poll.
 func restartAgent(t *testing.T, f *Fleet, i int) {
 	t.Helper()
 	stopAgent(t, f, i)
@@ -112,7 +110,7 @@ func stopAgent(t *testing.T, f *Fleet, i int) {
 	}
 }
 
-// folder is the folder of an instance on node n<i>.
+// folder returns the directory of an instance on node n<i>.
 func folder(f *Fleet, i int, kind fleet.Kind) string {
 	port := redisPort
 	if kind == fleet.KindSentinel {

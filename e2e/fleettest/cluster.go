@@ -9,7 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// ClusterSpec is a spec of the cluster "main" on the nodes n1..n<nodes>: three shards with one replica each.
+// ClusterSpec returns a spec of the cluster "main" on n1..n<nodes>, with three shards of one
+// replica each.
 func (f *Fleet) ClusterSpec(nodes int, edit func(*fleet.GroupSpec)) fleet.Spec {
 	return f.Spec(nodes, func(g *fleet.GroupSpec) {
 		g.Topology, g.Sentinel, g.Cluster.NodeTimeout = fleet.Cluster, fleet.SentinelSpec{}, fleet.Duration(2*time.Second)
@@ -19,7 +20,7 @@ func (f *Fleet) ClusterSpec(nodes int, edit func(*fleet.GroupSpec)) fleet.Spec {
 	})
 }
 
-// Cluster is the cluster "main" as the reports have it.
+// Cluster returns the reported state of the cluster "main".
 func (f *Fleet) Cluster() health.Group {
 	f.t.Helper()
 	w, err := f.World(f.t.Context())
@@ -29,7 +30,7 @@ func (f *Fleet) Cluster() health.Group {
 	return assess.Cluster(w, "main")
 }
 
-// At connects to a server, for the test's length.
+// At connects to a server until the test ends.
 func (f *Fleet) At(addr fleet.Addr) *redis.Server {
 	c := redis.DialTimeout(addr, f.Password(), answersIn)
 	f.t.Cleanup(func() { _ = c.Close() })

@@ -34,15 +34,15 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// changing is a cluster of three nodes with two instances each, whose daemons can be cut.
+// changing is a cluster of three nodes with two instances each, whose daemons can be interrupted.
 type changing struct {
 	*story
 	t *testing.T
-	// spec is the last one that was applied.
+	// spec is the last applied spec.
 	spec fleet.Spec
 }
 
-// newChanging has these engines beside the machine's own.
+// newChanging starts a cluster with the named engines installed alongside the host's.
 func newChanging(t *testing.T, beside ...string) *changing {
 	t.Helper()
 	_, addr := StandIn(t)
@@ -63,7 +63,7 @@ func newChanging(t *testing.T, beside ...string) *changing {
 	return c
 }
 
-// plan is what apply makes of the spec with an edit.
+// plan returns the edited spec and the plan that apply would compute for it.
 func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, change.Plan) {
 	next, own := c.spec, enginetest.Installed(c.t)
 	next.Groups = slices.Clone(next.Groups)
@@ -78,7 +78,7 @@ func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, change.Plan) {
 	return next, p
 }
 
-// apply wants the edit to take an operation of this kind, and asks for that.
+// apply checks that the edit needs an operation of the given kind, and submits it.
 func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) string {
 	c.t.Helper()
 	next, p := c.plan(edit)
@@ -94,12 +94,12 @@ func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) st
 func (c *changing) ask(kind fleet.RequestKind) string {
 	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1,
-		SkipGates: []fleet.Gate{fleet.GateLatency, fleet.GateFsync}} // here they would measure the tests that run beside this one
+		SkipGates: []fleet.Gate{fleet.GateLatency, fleet.GateFsync}} // these would measure the parallel tests
 	putRecord(c.t, c.f, c.f.Keys.Request(r.ID), r)
 	return r.ID
 }
 
-// comes waits until an operation is so.
+// comes waits until an operation satisfies so.
 func (c *changing) comes(id string, so func(fleet.Request) bool) (r fleet.Request) {
 	c.t.Helper()
 	last := ""
@@ -117,7 +117,7 @@ func (c *changing) comes(id string, so func(fleet.Request) bool) (r fleet.Reques
 	return r
 }
 
-// ends waits for an operation, and then until every check holds.
+// ends waits until an operation is done and all checks pass.
 func (c *changing) ends(id string) {
 	c.t.Helper()
 	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused })
@@ -129,7 +129,8 @@ func (c *changing) verified() {
 	c.f.WaitFor(failoverIn, "verified", assess.Verified)
 }
 
-// starts counts them for each instance, by its log. None may have been stopped as a master.
+// starts returns the sorted start counts from the instances' logs, and checks that no master was
+// stopped.
 func (c *changing) starts() (counts []int) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
@@ -155,7 +156,7 @@ func (c *changing) started(want ...int) {
 	}
 }
 
-// have wants a directive on each instance, and in its file.
+// have checks a directive's value in each instance and its redis.conf.
 func (c *changing) have(name, want string) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
@@ -171,7 +172,7 @@ func (c *changing) have(name, want string) {
 	}
 }
 
-// run wants each instance to say itself that it runs the version.
+// run checks that each instance reports version in INFO.
 func (c *changing) run(version string) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
@@ -181,7 +182,7 @@ func (c *changing) run(version string) {
 	}
 }
 
-// oneDown looks until the test's end that one instance of each shard listens.
+// oneDown checks, until the test ends, that every shard has a listening instance.
 func (c *changing) oneDown() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var work sync.WaitGroup
@@ -203,8 +204,8 @@ func (c *changing) oneDown() {
 	})
 }
 
-// write has an application write with the defaults of go-redis, which logs in anew all the time with the password that use
-// gave last. done ends that, and looks for each write that was acknowledged.
+// write starts go-redis writers that keep reconnecting with the password last passed to use. done
+// stops them and checks that every acknowledged write exists.
 func (c *changing) write(kind string) (use func(string), done func()) {
 	var password atomic.Value
 	password.Store(c.f.Password())
@@ -262,8 +263,9 @@ func (c *changing) write(kind string) (use func(string), done func()) {
 	}
 }
 
-// TestClusterRolloutLong: a directive that only a start brings comes to each instance by one start, as a replica, while
-// whoever does a step is killed at it. Afterwards the masters are apart.
+// TestClusterRolloutLong checks that a restart-only directive restarts each instance once, as a
+// replica, although the acting daemon is killed at each step. The masters must end on separate
+// nodes.
 func TestClusterRolloutLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t)
@@ -281,14 +283,14 @@ func TestClusterRolloutLong(t *testing.T) {
 	}
 }
 
-// TestClusterRolloutHaltsLong: a directive with which no server starts touches one node, and the spec from before brings
-// that one back.
+// TestClusterRolloutHaltsLong checks that a directive that prevents startup affects only one node,
+// which the previous spec restores.
 func TestClusterRolloutHaltsLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t)
 	_, done := c.write("revert")
 	c.oneDown()
-	c.spec.Groups[0].Config = fleet.Directives{"databases": {"0"}} // past apply, which would ask the engine
+	c.spec.Groups[0].Config = fleet.Directives{"databases": {"0"}} // bypasses apply's validation
 	putRecord(t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: c.spec})
 	id := c.ask(fleet.RequestRollout)
 	if r := c.comes(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
@@ -301,7 +303,8 @@ func TestClusterRolloutHaltsLong(t *testing.T) {
 	}
 }
 
-// TestClusterSettingsLong: directives and the node timeout change without a start, and what a hand changes is told, or set back.
+// TestClusterSettingsLong checks that directives and the node timeout change without a restart, and
+// that drift is reported or reverted.
 func TestClusterSettingsLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t)
@@ -336,8 +339,8 @@ func TestClusterSettingsLong(t *testing.T) {
 	c.started(1, 1, 1, 1, 1, 1)
 }
 
-// TestClusterRotationLong: the password changes while slots move, and then the fleet's key. A master that is killed
-// afterwards comes back with both.
+// TestClusterRotationLong rotates the password while slots move, and then the fleet key. A master
+// killed afterwards must restart with both.
 func TestClusterRotationLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t)
@@ -378,7 +381,7 @@ func TestClusterRotationLong(t *testing.T) {
 	c.give(both.For(both.Newest()).Alone())
 	master := f.Cluster().Shards[0].Master
 	killSeat(t, f, master)
-	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { // as a replica, or as the master again to bring them apart
+	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { // as a replica, or as master again to spread the masters
 		return wholeCluster(a) && slices.ContainsFunc(f.Cluster().Servers, func(i *health.Instance) bool {
 			return i.Addr == master.Addr && i.Up && i.Report.Unit.Invocation != master.Report.Unit.Invocation
 		})
@@ -396,7 +399,7 @@ func changingSlots(t *testing.T, text string) fleet.Slots {
 	return slots
 }
 
-// give starts all daemons anew with a key.
+// give restarts all daemons with a new fleet key.
 func (c *changing) give(key secret.Key) {
 	c.f.stopDaemons(3)
 	c.f.Key = key
@@ -410,7 +413,8 @@ func (c *changing) give(key secret.Key) {
 	c.verified()
 }
 
-// TestClusterUpgradeLong: each instance gets a newer Redis by one start. The way back is refused then.
+// TestClusterUpgradeLong checks that an upgrade restarts each instance once, and that a downgrade
+// is refused.
 func TestClusterUpgradeLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t, "redis-8.8.0")
@@ -425,7 +429,8 @@ func TestClusterUpgradeLong(t *testing.T) {
 	}
 }
 
-// TestClusterEngineLong: the first node goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
+// TestClusterEngineLong switches one node to Valkey and back, despite files that Redis cannot read,
+// and then switches all nodes.
 func TestClusterEngineLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t, "valkey-9.1.0")
@@ -444,8 +449,8 @@ func TestClusterEngineLong(t *testing.T) {
 	c.started(2, 2, 2, 2, 4, 4)
 }
 
-// TestClusterRemoveLong: a cluster whose second port is taken on one node never serves, and is corrected. Then it is
-// removed, which keeps each write; it is created again over that data, and empty after a purge.
+// TestClusterRemoveLong corrects a cluster that cannot form because a port is in use. It then
+// removes the cluster, recreates it with all its data, and recreates it empty after a purge.
 func TestClusterRemoveLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)

@@ -29,7 +29,8 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// fenced is a cluster with keys, whose instances are asked directly: a report can be from before the harm.
+// fenced is a cluster with keys. Its instances are queried directly, because a report can predate
+// the fault.
 type fenced struct {
 	*Fleet
 	t      *testing.T
@@ -57,7 +58,7 @@ func (c *fenced) readLayout() {
 	c.layout = w.Cluster("main")
 }
 
-// amiss says what keeps the instances from being one whole cluster; empty where nothing does.
+// amiss returns why the instances do not form one healthy cluster, or "".
 func (c *fenced) amiss() string {
 	maps, masters := map[string]bool{}, 0
 	for _, seat := range c.layout.Seats() {
@@ -96,7 +97,7 @@ func (c *fenced) agree(limit time.Duration, after string) {
 	c.kept()
 }
 
-// whole waits until the instances agree, with every key, and their reports say so.
+// whole waits until the instances agree, have every key, and are reported healthy.
 func (c *fenced) whole(after string) {
 	c.t.Helper()
 	c.agree(2*failoverIn, after)
@@ -108,7 +109,7 @@ func (c *fenced) whole(after string) {
 	})
 }
 
-// pair is the master of a shard, from 0, and its replica.
+// pair returns the master and replica of a zero-based shard.
 func (c *fenced) pair(shard int) (master, replica *health.Instance) {
 	s := c.Cluster().Shards[shard]
 	return s.Master, s.Servers[slices.IndexFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master })]
@@ -119,7 +120,7 @@ func (c *fenced) say(i *health.Instance, lines ...string) string {
 	return cli(c.t, c.Fleet, seatNode(i), i.Addr.Port, lines...)
 }
 
-// dark kills instances while their agents are away, harms their folders, and has the agents back.
+// dark kills instances and calls harm on their directories while their agents are stopped.
 func (c *fenced) dark(harm func(dir string) error, all ...*health.Instance) {
 	c.t.Helper()
 	var nodes []int
@@ -155,7 +156,7 @@ func (c *fenced) onDisk() {
 	}
 }
 
-// fenceHolds waits until a node reports that an instance stays down, in such words.
+// fenceHolds waits until a node reports an instance as down with words in the reason.
 func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
 	t.Helper()
 	eventually(t, servingIn, fmt.Sprintf("n%d says %q", n, words), func() bool {
@@ -166,7 +167,7 @@ func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
 	})
 }
 
-// TestClusterFormsWithCutsLong: an agent is killed before and after each effect of the bring-up.
+// TestClusterFormsWithCutsLong kills an agent before and after each effect of bootstrap.
 func TestClusterFormsWithCutsLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -185,7 +186,7 @@ func TestClusterFormsWithCutsLong(t *testing.T) {
 	fencedOn(t, f).whole("the cuts")
 }
 
-// TestClusterFormsOnceLong: while the cluster forms, its first master loses all that its machine had.
+// TestClusterFormsOnceLong wipes the first master's node while the cluster forms.
 func TestClusterFormsOnceLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -222,7 +223,8 @@ func TestClusterFormsOnceLong(t *testing.T) {
 	}
 }
 
-// TestClusterMeetsAgainLong: what an operator can make instances forget, and a stranger that they were told of.
+// TestClusterMeetsAgainLong checks recovery from CLUSTER RESET, CLUSTER FORGET and a MEET with a
+// foreign node.
 func TestClusterMeetsAgainLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, nil)
@@ -250,7 +252,7 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 	ghost.Stop(syscall.SIGKILL)
 	c.whole("a ghost")
 
-	// From Redis 7.2 on the instances tell each other whom to forget, for a minute.
+	// Since Redis 7.2, a FORGET is gossiped for a minute.
 	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
 		return
 	}
@@ -259,7 +261,8 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 	c.agree(time.Minute+failoverIn, "FORGET")
 }
 
-// TestClusterLosesMostLong: two of three masters at once; then all instances; then all, and every nodes.conf.
+// TestClusterLosesMostLong kills two of three masters, then all instances, then all instances with
+// their nodes.conf lost.
 func TestClusterLosesMostLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, nil)
@@ -286,7 +289,8 @@ func TestClusterLosesMostLong(t *testing.T) {
 	c.whole("every nodes.conf was lost or cut short")
 }
 
-// TestClusterWithoutAOFLong: a master comes back empty, and then with an old snapshot. Its replica has the keys.
+// TestClusterWithoutAOFLong checks that no key is lost when a master restarts empty or with an old
+// snapshot.
 func TestClusterWithoutAOFLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, func(g *fleet.GroupSpec) {
@@ -313,7 +317,8 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	c.whole("a master with an old snapshot")
 }
 
-// TestClusterUnheardEpochLong: a master ends with an epoch in its file of which nobody has heard, as when it was just given a slot.
+// TestClusterUnheardEpochLong kills a master whose nodes.conf has an epoch that no peer has seen,
+// as just after it received a slot.
 func TestClusterUnheardEpochLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, nil)
@@ -330,8 +335,9 @@ func TestClusterUnheardEpochLong(t *testing.T) {
 	}
 }
 
-// TestClusterCrashAfterFailoversLong: a master ends right after it took over from a replica that was elected a moment before.
-// Asked for an election, that one would count its old votes, and lose the slots again for its old epoch (hazard R4).
+// TestClusterCrashAfterFailoversLong kills a master right after it took over from a recently
+// elected replica. In another election, that replica would count its old votes and then lose the
+// slots because of its old epoch (hazard R4).
 func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(15 * time.Second) })
@@ -355,7 +361,8 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	}
 }
 
-// TestClusterSourceWithoutAOFLong: the replica that takes over from a source knows the open slot, and sends clients on for a key that has moved.
+// TestClusterSourceWithoutAOFLong checks that a replica that replaces a migration source knows the
+// open slot and redirects clients for a moved key.
 func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"appendonly": {"no"}} })
@@ -373,7 +380,8 @@ func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	}
 }
 
-// TestClusterHoldsLong: an instance stays down for a taken bus port and for another cluster's files, and starts when that is over.
+// TestClusterHoldsLong checks that an instance is held only while its bus port is in use or it has
+// another cluster's files.
 func TestClusterHoldsLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, nil)
@@ -410,7 +418,7 @@ func TestClusterHoldsLong(t *testing.T) {
 	c.whole("the files were moved away")
 }
 
-// TestClusterWithoutReplicasLong: a master comes back with its own data, and not without it.
+// TestClusterWithoutReplicasLong checks that a master restarts only with its data.
 func TestClusterWithoutReplicasLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 3, func(g *fleet.GroupSpec) { g.Replicas = new(int) })
@@ -428,7 +436,8 @@ func TestClusterWithoutReplicasLong(t *testing.T) {
 	c.whole("its disk is back")
 }
 
-// TestClusterNamesLong: clients are sent to names, and Consul has each shard's master and replica, also after a failover.
+// TestClusterNamesLong checks that redirects use host names and that Consul tags each shard's
+// master and replica after a failover.
 func TestClusterNamesLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -464,7 +473,8 @@ func TestClusterNamesLong(t *testing.T) {
 	}
 }
 
-// TestClusterBootFenceLong: with neither agents nor a coordinator, all come back after a loss of power, and then two masters without their data.
+// TestClusterBootFenceLong checks recovery without daemons from a power loss, and then from two
+// masters losing their data.
 func TestClusterBootFenceLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 6, nil)
@@ -507,7 +517,8 @@ func TestClusterBootFenceLong(t *testing.T) {
 	c.agree(failoverIn, "two masters lost their data")
 }
 
-// TestClusterNewAddressesLong: all machines come back at new addresses; then each at another one's; then two swap while one runs on.
+// TestClusterNewAddressesLong moves all nodes to new addresses, rotates the addresses, and swaps
+// two while the third node keeps running.
 func TestClusterNewAddressesLong(t *testing.T) {
 	t.Parallel()
 	c := newFenced(t, 3, nil)
@@ -530,15 +541,16 @@ func TestClusterNewAddressesLong(t *testing.T) {
 			return !slices.ContainsFunc(c.layout.Seats(), func(s fleet.Seat) bool { return to[index(t, s.Node)] > 0 && s.Host != c.Host(to[index(t, s.Node)]) })
 		})
 		kept := c.kept
-		c.kept = func() {} // its client goes by the reports
+		c.kept = func() {} // its client relies on the reports
 		c.whole(fmt.Sprint("the move ", to))
 		c.kept = kept
 		kept()
 	}
 }
 
-// TestClusterShardWithoutSlotsLong: a shard whose slots were all taken gets its own master again. When that imports
-// its first slot and is killed, without AOF, its replica keeps the key that has come.
+// TestClusterShardWithoutSlotsLong checks that a shard that lost all its slots regains its own
+// master. If that master is killed without AOF while importing its first slot, its replica must
+// keep the imported key.
 func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	t.Parallel()
 	f := bringCluster(t, 4, func(g *fleet.GroupSpec) { g.Shards, g.Config = 4, fleet.Directives{"appendonly": {"no"}} })

@@ -51,7 +51,7 @@ func (r *moveRig) restartAgent(id string) {
 	r.agents[seat.Node] = r.StartAgent(n, nil)
 }
 
-// failOver gives a master's shard to its replica.
+// failOver promotes the replica of master.
 func (r *moveRig) failOver(master string) {
 	r.t.Helper()
 	heir := slotmove.Followers(r.keeper(nil).Look(r.t.Context()), master)[0]
@@ -64,7 +64,8 @@ func (r *moveRig) failOver(master string) {
 	})
 }
 
-// TestClusterMoveCutLong: at each step the job ends, or the agents of both masters do, while a client writes.
+// TestClusterMoveCutLong interrupts the job or restarts both masters' agents at each step, while a
+// client writes.
 func TestClusterMoveCutLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		r := newMoveRig(t, engine, 10_000)
@@ -99,7 +100,8 @@ func TestClusterMoveCutLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveKilledLong: the source or the target gets SIGKILL after each step, and its agent does what it does.
+// TestClusterMoveKilledLong kills the source or the target after each step and leaves recovery to
+// its agent.
 func TestClusterMoveKilledLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		for i, who := range []string{"source", "target"} {
@@ -121,7 +123,7 @@ func TestClusterMoveKilledLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveHalfwayLong: a job is cut, and something else happens before the next one.
+// TestClusterMoveHalfwayLong interrupts a job and disturbs the cluster before the next one.
 func TestClusterMoveHalfwayLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		r := newMoveRig(t, engine, 10_000)
@@ -175,7 +177,7 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 			r.finish(request, nil)
 		}
 
-		// MoveKeys takes open slots on, or back.
+		// MoveKeys completes or reverts open slots.
 		for _, back := range []bool{false, true} {
 			request, from, to := r.next(10)
 			hook, _ := moveAt(keeper.LabelSlotKeys, effect.After, func() error { return errMoveCut })
@@ -192,7 +194,8 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveRefusedLong: keys that cannot be moved stay within reach, and move once the way on was taken.
+// TestClusterMoveRefusedLong checks that keys that cannot be moved stay reachable, and move after
+// the suggested fix.
 func TestClusterMoveRefusedLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		r := newMoveRig(t, engine, 10_000)
@@ -200,13 +203,13 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 			r.must(agent.Stop()) // they would undo the settings
 		}
 		for _, s := range r.layout.Shards {
-			r.must(r.client.Del(t.Context(), fleet.ProbeKey(s.Probe)).Err()) // and had not removed these yet
+			r.must(r.client.Del(t.Context(), fleet.ProbeKey(s.Probe)).Err()) // the agents had not removed these yet
 		}
 		noise := make([]byte, 2<<20)
 		_, _ = rand.Read(noise)
 		for _, c := range []struct {
 			setting, low, high string
-			// late: it is set when the slots are open.
+			// late applies the setting once the slots are open.
 			late bool
 			says string
 		}{
@@ -246,7 +249,8 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveEmptiesLong: all slots of a shard go, at first under a throttle, with a value of 50 MB and a function.
+// TestClusterMoveEmptiesLong moves all slots of a shard, throttled at first, including a 50 MB
+// value and a function.
 func TestClusterMoveEmptiesLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		r := newMoveRig(t, engine, 10_000)
@@ -286,7 +290,8 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveBusyLong: a client writes 50,000 times a second and more into the slots that move, or as fast as the machine lets it.
+// TestClusterMoveBusyLong moves slots under at least 50,000 writes per second, or as many as the
+// host allows.
 func TestClusterMoveBusyLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		keys, slots, rate := 20_000, 1024, 50_000
@@ -307,7 +312,8 @@ func TestClusterMoveBusyLong(t *testing.T) {
 	})
 }
 
-// TestClusterMoveWholeLong: the engines that move whole slots do, open none, and are left for the old way where they fail.
+// TestClusterMoveWholeLong checks that atomic slot migration is used if the engine has it, opens no
+// slots, and falls back to moving keys if it fails.
 func TestClusterMoveWholeLong(t *testing.T) {
 	t.Parallel()
 	for _, engine := range []string{"redis-8.8.0", "valkey-9.1.0"} {
@@ -334,17 +340,17 @@ func TestClusterMoveWholeLong(t *testing.T) {
 			if os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
 				return
 			}
-			// A snapshot that takes an hour holds up the fork that each task needs.
+			// An hour-long snapshot blocks the fork that each task needs.
 			_, from, _ := r.next(1)
 			r.must(r.say(from.Myself, "CONFIG", "SET", "rdb-key-save-delay", 1_000_000, ";", "BGSAVE").Err())
-			defer r.say(from.Myself, "FLUSHALL") // which ends its child; a kill would leave that
+			defer r.say(from.Myself, "FLUSHALL") // stops the child, which a kill would orphan
 			run("tasks that never end", true, func(_, _ nodesconf.View) error { return nil })
 		})
 	}
 }
 
-// TestClusterMoveCoordinatorsLong: one operation is carried by seven coordinators, of which each but the last gets SIGKILL after
-// another step, while a client writes.
+// TestClusterMoveCoordinatorsLong runs one operation across seven coordinators while a client
+// writes. All but the last are killed, each after a different step.
 func TestClusterMoveCoordinatorsLong(t *testing.T) {
 	t.Parallel()
 	r := newMoveRig(t, "", 10_000)

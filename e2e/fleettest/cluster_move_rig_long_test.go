@@ -28,7 +28,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// moveRig is a cluster with its agents. The test does the coordinator's jobs, so that no repair hides what they leave.
+// moveRig is a cluster with agents. The test runs the coordinator's jobs itself, so that no repair
+// hides their results.
 type moveRig struct {
 	*Fleet
 	t      *testing.T
@@ -36,11 +37,11 @@ type moveRig struct {
 	pw     secret.Password
 	agents map[string]*Daemon
 	client *goredis.ClusterClient
-	// want are all keys with their values.
+	// want holds all expected keys and values.
 	want map[string]string
 }
 
-// newMoveRig runs the installed engine, or one that .ci/engines has fetched.
+// newMoveRig starts a cluster on an engine from .ci/engines, or on the host's if engine is "".
 func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
 	t.Helper()
 	_, addr := StandIn(t)
@@ -112,7 +113,7 @@ func (r *moveRig) until(what string, ok func() error) {
 	}
 }
 
-// masters waits until each has its replica, and all serve.
+// masters returns the masters once all of them serve and have a replica.
 func (r *moveRig) masters() (masters slotmove.Masters) {
 	r.t.Helper()
 	k := r.keeper(nil)
@@ -133,7 +134,7 @@ func (r *moveRig) masters() (masters slotmove.Masters) {
 	return masters
 }
 
-// say sends commands that ";" keeps apart to one instance, and gives the last reply.
+// say sends one command, or two separated by ";", to an instance and returns the last reply.
 func (r *moveRig) say(id string, args ...any) *goredis.Cmd {
 	seat, _, _ := r.layout.Seat(id)
 	c := goredis.NewClient(&goredis.Options{Addr: seat.Addr().String(), Password: r.pw.Reveal(), Protocol: 2, MaxRetries: -1, PoolSize: 1, DisableIdentity: true})
@@ -145,7 +146,7 @@ func (r *moveRig) say(id string, args ...any) *goredis.Cmd {
 	return c.Do(r.t.Context(), args...)
 }
 
-// job is one; the request takes up its progress.
+// job runs one move job and stores its progress in request.
 func (r *moveRig) job(ctx context.Context, request *fleet.ClusterRequest, hook effect.Hook) error {
 	k := r.keeper(hook)
 	defer k.Close()
@@ -154,7 +155,7 @@ func (r *moveRig) job(ctx context.Context, request *fleet.ClusterRequest, hook e
 	return err
 }
 
-// finish does jobs until all slots have moved, and checks what came of it.
+// finish runs jobs until all slots have moved, and checks the result.
 func (r *moveRig) finish(request *fleet.ClusterRequest, hook effect.Hook) {
 	r.t.Helper()
 	r.jobs(request, hook)
@@ -223,7 +224,8 @@ func (r *moveRig) reachable() {
 	}
 }
 
-// next is a move of n slots from shard 1 to 2 or the other way: to the one with the lower epoch, which has to raise it.
+// next returns a move of n slots between shards 1 and 2. The target is the shard with the lower
+// epoch, which forces an epoch bump.
 func (r *moveRig) next(n int) (request *fleet.ClusterRequest, from, to nodesconf.View) {
 	masters, m := r.masters(), fleet.SlotMove{From: 1, To: 2}
 	if masters[1].Self().Epoch < masters[2].Self().Epoch {
@@ -233,7 +235,7 @@ func (r *moveRig) next(n int) (request *fleet.ClusterRequest, from, to nodesconf
 	return &fleet.ClusterRequest{Moves: []fleet.SlotMove{m}, ByKeys: true}, masters[m.From], masters[m.To]
 }
 
-// moveKeys makes n names of keys in these slots.
+// moveKeys returns n key names that hash to slots.
 func moveKeys(prefix string, slots fleet.Slots, n int) (keys []string) {
 	for i := 0; len(keys) < n; i++ {
 		if key := prefix + strconv.Itoa(i); slots.Has(fleet.SlotOf(key)) {
@@ -243,7 +245,8 @@ func moveKeys(prefix string, slots fleet.Slots, n int) (keys []string) {
 	return keys
 }
 
-// count has an untuned client count keys of the slots up, so many in one pipeline, at a rate. A write that is lost shows in the sum.
+// count increments keys in slots with a default client, in pipelines of atOnce commands. Lost
+// writes show up in the sums.
 func (r *moveRig) count(slots fleet.Slots, atOnce, perSecond int) (stop func() (rate float64)) {
 	const writers = 2
 	keys := moveKeys("count-", slots, writers*atOnce*4)
@@ -291,7 +294,7 @@ func (r *moveRig) count(slots fleet.Slots, atOnce, perSecond int) (stop func() (
 	}
 }
 
-// moveAt is a hook that does something at one place, the first time.
+// moveAt returns a hook that calls do the first time it reaches label and point.
 func moveAt(label effect.Label, point effect.Point, do func() error) (hook effect.Hook, reached *bool) {
 	reached = new(bool)
 	return func(_ context.Context, l effect.Label, at effect.Point) error {

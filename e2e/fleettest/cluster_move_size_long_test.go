@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestClusterMoveSizesLong: a move causes neither a failover nor evictions. It is refused while it is planned, before
-// its first key moves, and when the cause appears later.
+// TestClusterMoveSizesLong checks that a move that would cause a failover or evictions is refused
+// during planning, before its first key, and in later batches.
 func TestClusterMoveSizesLong(t *testing.T) {
 	r := newMoveRig(t, "", 1000)
 	for _, agent := range r.agents {

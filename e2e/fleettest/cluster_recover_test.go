@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestClusterRecoverLong: Consul loses everything, and one command brings the cluster's records back: the same layout,
-// goals and password, and no process touched. Afterwards it outlives a master as before.
+// TestClusterRecoverLong checks that recover restores a cluster's layout, goals and password after
+// a total Consul loss without restarting a process, and that failover still works.
 func TestClusterRecoverLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)

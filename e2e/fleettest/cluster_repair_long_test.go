@@ -42,7 +42,7 @@ func mendAsk(t *testing.T, f *Fleet, r fleet.Request) {
 	}
 }
 
-// mendAwait gives the first request that is done and is such a one.
+// mendAwait waits for a completed operation that satisfies such.
 func mendAwait(t *testing.T, f *Fleet, what string, such func(fleet.Request) bool) (found fleet.Request) {
 	t.Helper()
 	var all map[string]fleet.Request
@@ -63,7 +63,8 @@ func mendAwait(t *testing.T, f *Fleet, what string, such func(fleet.Request) boo
 	return found
 }
 
-// TestClusterSpreadLong: each master is killed in turn; a replica takes over, it comes back, and the masters are apart again.
+// TestClusterSpreadLong kills each master in turn and checks that the masters end up on separate
+// nodes again.
 func TestClusterSpreadLong(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 6} {
@@ -99,7 +100,8 @@ func TestClusterSpreadLong(t *testing.T) {
 	}
 }
 
-// TestClusterShardFailoverLong: every shard fails over while a client writes, and the coordinator is cut after it has asked one.
+// TestClusterShardFailoverLong fails over every shard while a client writes. The coordinator is
+// interrupted after its first request.
 func TestClusterShardFailoverLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -160,7 +162,8 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	}
 }
 
-// TestClusterMendsItselfLong: what can lose no data is mended without anybody asking, also beside a paused operation that moves slots.
+// TestClusterMendsItselfLong checks that repairs that cannot lose data run automatically, even
+// while a reshard is paused.
 func TestClusterMendsItselfLong(t *testing.T) {
 	t.Parallel()
 	f := bringCluster(t, 3, nil)
@@ -182,7 +185,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	send := func(from, to int, key string) {
 		say(from, `MIGRATE %s %d "" 0 5000 AUTH %s KEYS %s`, ms[to].Addr.Host, ms[to].Addr.Port, f.Password(), key)
 	}
-	var keys []string // of shard 1, each in a slot of its own
+	var keys []string // in distinct slots of shard 1
 	for n := 0; len(keys) < 5; n++ {
 		if key := "kept-" + strconv.Itoa(n); fleet.SlotOf(key) < 5000 {
 			keys = append(keys, key)
@@ -213,7 +216,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	}
 	mended("nobody owns")
 
-	// Gossip mends a wrong owner within a second where the bus works, so the job is done at once, from here.
+	// Gossip corrects a wrong owner within a second, so run the repair job directly.
 	w, err := f.World(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +240,8 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	kept()
 }
 
-// TestClusterYieldLong: what is run before a master of a cluster is stopped waits until a replica has taken over.
+// TestClusterYieldLong checks that a cluster master's pre-stop hook waits for a replica to take
+// over.
 func TestClusterYieldLong(t *testing.T) {
 	t.Parallel()
 	f := bringCluster(t, 3, nil)

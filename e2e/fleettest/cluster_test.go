@@ -35,7 +35,7 @@ func bringCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	return f
 }
 
-// clusterClient is an application's, with the defaults of go-redis.
+// clusterClient returns a go-redis cluster client with default options.
 func clusterClient(t *testing.T, f *Fleet) *goredis.ClusterClient {
 	t.Helper()
 	o := &goredis.ClusterOptions{Password: f.Password()}
@@ -47,7 +47,7 @@ func clusterClient(t *testing.T, f *Fleet) *goredis.ClusterClient {
 	return c
 }
 
-// fillCluster writes n keys, which their replicas have when it returns. The function that it gives wants all of them back.
+// fillCluster writes n keys and waits for their replication. kept checks that they all still exist.
 func fillCluster(t *testing.T, f *Fleet, n int) (kept func()) {
 	t.Helper()
 	c := clusterClient(t, f)
@@ -81,7 +81,7 @@ func fillCluster(t *testing.T, f *Fleet, n int) (kept func()) {
 	}
 }
 
-// seatNode is i of an instance on n<i>.
+// seatNode returns the number of the instance's node.
 func seatNode(i *health.Instance) int {
 	n, _ := strconv.Atoi(strings.TrimPrefix(i.Node, "n"))
 	return n
@@ -91,7 +91,7 @@ func seatDir(f *Fleet, i *health.Instance) string {
 	return apply.Dir(f.AgentConfig(seatNode(i)).DataDir, i.Report.ID)
 }
 
-// killSeat is kill -9 of an instance of a cluster.
+// killSeat sends SIGKILL to a cluster instance.
 func killSeat(t *testing.T, f *Fleet, i *health.Instance) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -101,7 +101,7 @@ func killSeat(t *testing.T, f *Fleet, i *health.Instance) {
 	}
 }
 
-// wholeCluster: every check holds but that of where the masters are.
+// wholeCluster reports whether all checks pass, ignoring master placement.
 func wholeCluster(a fleet.Assessment) bool {
 	return a.State != fleet.GroupDown && !slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return !c.OK && c.Name != cluster.CheckMasters })
 }
@@ -127,7 +127,8 @@ func TestClusterBringUp(t *testing.T) {
 	}
 }
 
-// TestClusterComesBack: a master is killed, and lacks one thing more each time.
+// TestClusterComesBack kills a master with intact files, one with a corrupt nodes.conf, and one
+// without its directory.
 func TestClusterComesBack(t *testing.T) {
 	t.Parallel()
 	f := bringCluster(t, 6, nil)

@@ -12,8 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestOnRealConsul is the whole path on a real Consul: bring-up, the names in
-// DNS, a failover that they follow.
+// TestOnRealConsul checks the DNS names on a real Consul after bootstrap and after a failover.
 func TestOnRealConsul(t *testing.T) {
 	t.Parallel()
 	addr, dns := consultest.StartRealDNS(t)
@@ -41,7 +40,7 @@ func others(master int) []int {
 	return out
 }
 
-// names waits until a name of Consul's DNS leads to just these nodes.
+// names waits until a Consul DNS name resolves to exactly these nodes.
 func names(t *testing.T, f *Fleet, dns, name string, nodes []int) {
 	t.Helper()
 	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {

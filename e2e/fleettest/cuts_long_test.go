@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// TestCutsLong is the other half of TestCuts: the cut comes right before each effect.
+// TestCutsLong is like TestCuts, but interrupts before each effect.
 func TestCutsLong(t *testing.T) {
 	t.Parallel()
 	cutEach(t, effect.Before)

@@ -13,33 +13,30 @@ import (
 )
 
 const (
-	// cutsAtOnce bounds the fleets that run side by side: most of each one's
-	// time is waiting, so it is more than the machine has cores.
+	// cutsAtOnce limits the concurrent fleets. They mostly wait, so it exceeds the core count.
 	cutsAtOnce = 4
-	// cutTTL is the coordinators' lease: short, since a third of these tests wait
-	// for it to end, and long enough to be renewed on a machine under load, within a
-	// quarter of it. A lease whose renewals come too late is lost, which takes the
-	// answer from a write that is on its way: a decision that stands is not made
-	// again, and so nobody is cut after it. After each loss the lock-delay of 1 s runs:
-	// with a session that is hardly longer nobody leads for long enough to see a
-	// group's state change, which is the only time that this is told.
+	// cutTTL is the coordinators' lease TTL. It is short because a third of these tests wait for it
+	// to expire, but a busy host must be able to renew within a quarter of it.
+	//
+	// Losing the lease discards the reply to a write in flight. The stored decision is not
+	// repeated, so the cut after it never happens. Each loss also starts the 1 s lock-delay. With a
+	// TTL near that, no leader lasts long enough to see a group's state change and write its event.
 	cutTTL = 3 * time.Second
-	// cutDownAfter is longer than it takes to start a daemon again, so that no
-	// sentinel has cause to fail over while the group forms.
+	// cutDownAfter exceeds a daemon's restart time, so that no sentinel fails over during
+	// bootstrap.
 	cutDownAfter = 5 * time.Second
 )
 
-// TestCuts ends an agent or a coordinator, as by kill -9, right after each
-// labelled effect of a bring-up, when it is done and nobody knows, starts it again,
-// and wants the very result of a bring-up without a cut (promises resumable and
-// one-election). What is cut right before an effect is close to what is cut after
-// the one before it: TestCutsLong has that half.
+// TestCuts kills and restarts an agent or coordinator right after each labelled effect of
+// bootstrap, before the effect is recorded. The result must match an uninterrupted bootstrap
+// (promises resumable and one-election). Interrupting before each effect is nearly equivalent, and
+// is left to TestCutsLong.
 func TestCuts(t *testing.T) {
 	t.Parallel()
 	cutEach(t, effect.After)
 }
 
-// cutEach cuts every label once, at this point.
+// cutEach interrupts every label once at the given point.
 func cutEach(t *testing.T, at effect.Point) {
 	var done cutLog
 	var workers errgroup.Group
@@ -61,7 +58,7 @@ func cutEach(t *testing.T, at effect.Point) {
 	t.Run("every label", func(t *testing.T) { done.check(t) })
 }
 
-// cutLog counts the cuts that were made.
+// cutLog counts interruptions by label.
 type cutLog struct {
 	mu   sync.Mutex
 	seen map[effect.Label]int
@@ -76,7 +73,7 @@ func (c *cutLog) add(l effect.Label) {
 	c.seen[l]++
 }
 
-// check wants every label of the agent and the coordinator cut.
+// check fails unless every agent and coordinator label was interrupted.
 func (c *cutLog) check(t *testing.T) {
 	t.Helper()
 	cuts := 0
@@ -89,7 +86,7 @@ func (c *cutLog) check(t *testing.T) {
 	t.Logf("cut %d labels: %d cuts", len(c.seen), cuts)
 }
 
-// runCut is one bring-up with one cut in it.
+// runCut runs one bootstrap with one interruption.
 func runCut(t *testing.T, s scene, label effect.Label, at effect.Point) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)

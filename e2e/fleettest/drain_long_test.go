@@ -21,7 +21,8 @@ func drainAsk(t *testing.T, s *story, kind fleet.RequestKind, node int) fleet.Re
 	return switchAsk(t, s, kind, func(r *fleet.Request) { r.Node = fmt.Sprintf("n%d", node) })
 }
 
-// drainNode drains one, ends its processes as a reboot would, and wants it back as a replica that nobody promotes.
+// drainNode drains a node, kills its instances like a reboot, and checks that it returns as a
+// replica with priority 0.
 func drainNode(t *testing.T, s *story, node int) {
 	t.Helper()
 	if r := drainAsk(t, s, fleet.RequestDrain, node); r.Refused {
@@ -53,8 +54,8 @@ func drainEnd(t *testing.T, s *story, node int) {
 	switchPriorities(t, s, "100", "100", "100")
 }
 
-// TestChangeDrainLong: each node in turn is drained, goes down and is taken back, while an application writes. Beside
-// a drained node no second one is drained, and no failover leads to it.
+// TestChangeDrainLong drains, restarts and undrains each node under writes. Draining a second node
+// and switching over to a drained node must be refused.
 func TestChangeDrainLong(t *testing.T) {
 	t.Parallel()
 	f, s := switchStory(t)
@@ -73,8 +74,8 @@ func TestChangeDrainLong(t *testing.T) {
 	t.Log("change kind=drain", done())
 }
 
-// TestChangeDrainCutsLong: the master's node is drained and taken back, where coordinator and agent are killed at
-// their steps.
+// TestChangeDrainCutsLong drains and undrains the master's node, killing the coordinator and agent
+// at their steps.
 func TestChangeDrainCutsLong(t *testing.T) {
 	t.Parallel()
 	f, s := switchStory(t)

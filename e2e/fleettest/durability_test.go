@@ -17,9 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestBoundedMaster: with durability "bounded" a master whose replicas do not
-// answer stops taking writes within max_lag and a second, the verdict says that
-// and why, and it takes them again when a replica is back.
+// TestBoundedMaster checks that a "bounded" master with unresponsive replicas rejects writes within
+// max_lag plus 1 s, that the status explains why, and that writes resume when a replica returns.
 func TestBoundedMaster(t *testing.T) {
 	t.Parallel()
 	const lag = 3 * time.Second
@@ -32,8 +31,7 @@ func TestBoundedMaster(t *testing.T) {
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGSTOP)
 	}
-	// A server that does not run does not count its second either: what a try takes
-	// beyond the usual, here or there, is the machine's.
+	// A stalled server's timers stall too, so subtract any latency above usual as host load.
 	const usual = 50 * time.Millisecond
 	cut, last := time.Now(), time.Now()
 	var stood time.Duration
@@ -54,7 +52,7 @@ func TestBoundedMaster(t *testing.T) {
 		time.Sleep(2 * time.Millisecond)
 	}
 	t.Logf("the last write was taken %s after the cut; the machine stood still for %s of it", last.Sub(cut), stood)
-	if over := last.Sub(cut) - stood - lag - time.Second; over > 250*time.Millisecond { // its timers drift, and each try is its own look
+	if over := last.Sub(cut) - stood - lag - time.Second; over > 250*time.Millisecond { // slack for timer drift and polling
 		t.Errorf("the last write was taken %s later than max_lag and a second", over)
 	}
 	refuses := node(master) + ` refuses writes (NOREPLICAS): 0 replicas answered in time and durability = "bounded" wants 1`
@@ -70,8 +68,8 @@ func TestBoundedMaster(t *testing.T) {
 	checkReplication(t, f, 3)
 }
 
-// TestAcknowledgedWritesSurvive: with durability "acknowledged" no write that WAIT
-// confirmed on every replica is lost when the master is killed.
+// TestAcknowledgedWritesSurvive checks that killing an "acknowledged" master loses no write that
+// WAIT confirmed on every replica.
 func TestAcknowledgedWritesSurvive(t *testing.T) {
 	t.Parallel()
 	killMasters(t, 1)
@@ -89,7 +87,7 @@ func killMasters(t *testing.T, rounds int) {
 		enough := l.confirmed() + 50
 		w := l.start(t, f, old, fmt.Sprint(round))
 		eventually(t, failoverIn, "confirmed writes", func() bool {
-			if w.writing.Load() == 0 { // a busy machine can stall a server for down-after: another one is master
+			if w.writing.Load() == 0 { // a stall on a busy host caused a failover
 				w.stop()
 				old = index(t, f.WaitServing(failoverIn).Master.Node)
 				w = l.start(t, f, old, fmt.Sprintf("%s-again", w.name))
@@ -105,8 +103,8 @@ func killMasters(t *testing.T, rounds int) {
 	t.Logf("%d masters killed, %d writes confirmed by WAIT, %d taken and not confirmed", rounds, l.confirmed(), len(l.written)-l.confirmed())
 }
 
-// waitEpoch waits until the group is whole again under another master than
-// n<old>, or under that one after more failovers; was is the epoch of before.
+// waitEpoch waits until the group is healthy with a config epoch above was, and returns its master.
+// After several failovers, that can be n<old> again.
 func waitEpoch(t *testing.T, f *Fleet, old int, was uint64) int {
 	t.Helper()
 	a := f.WaitFor(failoverIn, fmt.Sprintf("whole again after a failover from n%d", old), func(a fleet.Assessment) bool {
@@ -128,7 +126,7 @@ func highestEpoch(t *testing.T, f *Fleet) uint64 {
 	return epoch(w)
 }
 
-// client is one connection to the server of node n<i>.
+// client returns a single-connection client for the server of node n<i>.
 func (f *Fleet) client(t *testing.T, i int) *goredis.Client {
 	c := goredis.NewClient(&goredis.Options{
 		Addr: net.JoinHostPort(f.Host(i), "6379"), Password: f.Password(), Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1,
@@ -137,8 +135,7 @@ func (f *Fleet) client(t *testing.T, i int) *goredis.Client {
 	return c
 }
 
-// ledger is what writers were told: each key that was taken, and whether WAIT
-// confirmed it on both replicas.
+// ledger records each acknowledged key, and whether WAIT confirmed it on both replicas.
 type ledger struct {
 	mu      sync.Mutex
 	written map[string]bool
@@ -156,14 +153,14 @@ func (l *ledger) confirmed() int {
 	return n
 }
 
-// writers write to one server until stop, or until it takes no more.
+// writers write to one server until stop is called or a write fails.
 type writers struct {
 	name    string
 	writing atomic.Int32
 	stop    func()
 }
 
-// start has four clients write to the server of node n<i>.
+// start starts four writers on the server of node n<i>.
 func (l *ledger) start(t *testing.T, f *Fleet, i int, name string) *writers {
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
@@ -179,7 +176,7 @@ func (l *ledger) start(t *testing.T, f *Fleet, i int, name string) *writers {
 	return w
 }
 
-// write writes until ctx ends or the server does not answer any more.
+// write writes until ctx is done or a command fails.
 func (l *ledger) write(ctx context.Context, c *goredis.Client, name string) {
 	for n := 0; ctx.Err() == nil; n++ {
 		key := fmt.Sprintf("%s-%d", name, n)
@@ -196,7 +193,7 @@ func (l *ledger) write(ctx context.Context, c *goredis.Client, name string) {
 	}
 }
 
-// check looks for every confirmed write.
+// check fails if a confirmed write is missing.
 func (l *ledger) check(t *testing.T, c *goredis.Client) {
 	t.Helper()
 	l.mu.Lock()

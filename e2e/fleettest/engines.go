@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// PutEngine lays an engine that .ci/engines has fetched, such as redis-8.8.0, beside the own one of node n<i>.
+// PutEngine installs an additional engine from .ci/engines, such as redis-8.8.0, on node n<i>.
 func (f *Fleet) PutEngine(i int, name string) {
 	f.t.Helper()
 	cache, err := os.UserCacheDir()

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestEvidenceCutsLong ends the agent before and after each effect.
+// TestEvidenceCutsLong kills the agent before and after each effect.
 func TestEvidenceCutsLong(t *testing.T) {
 	t.Parallel()
 	var all []cutPlace
@@ -26,7 +26,7 @@ func TestEvidenceCutsLong(t *testing.T) {
 	cutCrashes(t, all...)
 }
 
-// TestEvidenceLong has what else can be missing for a request.
+// TestEvidenceLong checks the remaining preconditions of a failover request.
 func TestEvidenceLong(t *testing.T) {
 	t.Parallel()
 	t.Run("Consul is out", func(t *testing.T) {
@@ -72,10 +72,9 @@ func TestEvidenceLong(t *testing.T) {
 	})
 }
 
-// TestEvidenceAndRestartsLong: the old master is started again by its unit, through the
-// boot fence, at moments around the request. It is let start as the master before
-// the request, which is then never made, or it comes back as a replica. Its agent may
-// start it while the fence holds the unit, by the same rule.
+// TestEvidenceAndRestartsLong restarts the old master through the boot fence around the time of the
+// failover request. It must either start as master, with no request made, or return as a replica.
+// The same applies if its agent starts it while the fence holds the unit.
 func TestEvidenceAndRestartsLong(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []time.Duration{0, 20 * time.Millisecond, 50 * time.Millisecond, 300 * time.Millisecond, time.Second} {
@@ -83,7 +82,7 @@ func TestEvidenceAndRestartsLong(t *testing.T) {
 			t.Parallel()
 			s := newCrash(t, nil, evident)
 			kill(t, s.Fleet, s.old, fleet.KindRedis)
-			time.Sleep(delay) // what is tested is that moment
+			time.Sleep(delay) // the timing under test
 			asMaster := s.startAgain()
 			if asMaster && s.asked.Load() > 0 {
 				t.Error("it started as the master although a sentinel was asked for a failover")
@@ -93,9 +92,8 @@ func TestEvidenceAndRestartsLong(t *testing.T) {
 	}
 }
 
-// startAgain starts the old master as its unit would, and tells whether it started as
-// the master. Where its agent was faster there is nothing left to be started: the fence
-// finds the port taken by the very process, and would be held for as long as it runs.
+// startAgain starts the old master as its unit would, and reports whether it started as master. If
+// the agent started it first, the fence would wait for the port forever, so it is canceled.
 func (s *crashScene) startAgain() (asMaster bool) {
 	s.t.Helper()
 	ctx, cancel := context.WithCancelCause(s.t.Context())
@@ -121,8 +119,7 @@ func (s *crashScene) startAgain() (asMaster bool) {
 	return start.Follow == (fleet.Addr{})
 }
 
-// startedByAgent wants the old master to run as its agent's unit, and tells whether it
-// is the master.
+// startedByAgent waits for the agent to run the old master, and reports whether it is master.
 func (s *crashScene) startedByAgent() (asMaster bool) {
 	s.t.Helper()
 	units, server := s.Units(s.old), s.Redis(s.old)

@@ -19,8 +19,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// evident gives a group a down-after that leaves an agent time to ask on a machine
-// that is busy, and after which Sentinel's own failover comes where it did not.
+// evident sets a down-after that leaves an agent on a busy host time to request a failover before
+// Sentinel starts its own.
 func evident(g *fleet.GroupSpec) {
 	g.Sentinel.DownAfter, g.Sentinel.FailoverTimeout = fleet.Duration(12*time.Second), fleet.Duration(10*time.Second)
 }
@@ -30,18 +30,18 @@ type crashScene struct {
 	*Fleet
 	t      *testing.T
 	consul *devconsul.Server
-	// faults are Consul's while a crash is met.
+	// faults are injected into Consul while a crash is handled.
 	faults devconsul.Faults
 	// old is the node of the master that dies.
 	old int
 	rec *record.Recorder
 	// asked counts the requests to sentinels.
 	asked atomic.Int32
-	// stall is for how long an agent stands still right before it would ask.
+	// stall is how long an agent sleeps just before its request.
 	stall atomic.Int64
 }
 
-// newCrash brings a group up and waits until a crash of its master would be met.
+// newCrash brings up a group that is ready for an evidence-based failover.
 func newCrash(t *testing.T, c *cut, edit func(*fleet.GroupSpec)) *crashScene {
 	t.Helper()
 	server, addr := StandIn(t)
@@ -60,7 +60,7 @@ func newCrash(t *testing.T, c *cut, edit func(*fleet.GroupSpec)) *crashScene {
 	return s
 }
 
-// ready waits until a crash of the master would be met.
+// ready waits for the preconditions of an evidence-based failover.
 func (s *crashScene) ready() {
 	t := s.t
 	t.Helper()
@@ -73,13 +73,12 @@ func (s *crashScene) ready() {
 		in, err := s.Redis(s.old).Observe(t.Context())
 		return err == nil && len(in.Replicas) == 2 && !slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State != "online" })
 	})
-	time.Sleep(masterLook) // its agent has seen that too
+	time.Sleep(masterLook) // let its agent see that too
 }
 
-// crash kills the master, until that is met. On a busy machine the agent can stand still
-// for too long, or not get an answer in time, of a sentinel, a replica or Consul, and
-// then asks nobody (TestEvidenceLong); when the group is whole after that the master is
-// killed again, twice at most.
+// crash kills the master up to three times, until met returns true. On a busy host, the agent can
+// stall or time out on a sentinel, a replica or Consul, and then requests no failover
+// (TestEvidenceLong). The group recovers between attempts.
 func (s *crashScene) crash(met func() bool) {
 	s.t.Helper()
 	const nobody = "asks nobody for a failover"
@@ -97,14 +96,14 @@ func (s *crashScene) crash(met func() bool) {
 		said := s.Log.String()
 		said, _, _ = strings.Cut(said[strings.LastIndex(said, nobody):], "\n")
 		s.t.Logf("the master is killed again: the agent %s", said)
-		s.asked.Store(asked) // it is counted right before the agent's last look at its clock
+		s.asked.Store(asked) // the hook counts before the agent's last deadline check
 		s.answer()
 		s.ready()
 	}
 	s.t.Fatal("the agent asked nobody three times")
 }
 
-// answer waits until all servers do.
+// answer waits until all servers reply to PING.
 func (s *crashScene) answer() {
 	s.t.Helper()
 	for i := 1; i <= 3; i++ {
@@ -112,12 +111,12 @@ func (s *crashScene) answer() {
 	}
 }
 
-// masterLook is above the second in which an agent looks at a server that runs.
+// masterLook exceeds the agent's 1 s poll interval.
 const masterLook = 1500 * time.Millisecond
 
-// promotable: the master's agent and every sentinel have seen both replicas in step.
-// One that looked while they still synced knows better only with its next look, for a
-// sentinel 10 s later, and until then nobody is asked for a failover.
+// promotable reports whether the master's agent and every sentinel have seen both replicas in sync.
+// No failover is requested until then, and a sentinel that polled during the sync takes 10 s to
+// poll again.
 func (s *crashScene) promotable() bool {
 	w, err := s.World(s.t.Context())
 	if err != nil {
@@ -145,7 +144,7 @@ func (s *crashScene) count(_ context.Context, l effect.Label, at effect.Point) e
 	}
 	if d := time.Duration(s.stall.Load()); d > 0 {
 		time.Sleep(d)
-		return nil // whether it asks then is told by what it says
+		return nil // the log shows whether it still sends the request
 	}
 	s.asked.Add(1)
 	return nil
@@ -166,11 +165,11 @@ func (s *crashScene) record() {
 	eventually(s.t, servingIn, "clients write", func() bool { n, _ := s.rec.Acknowledged(); return n > 5 })
 }
 
-// whole waits until the group is whole and no claim is held, and checks what the
-// clients saw: never two masters, and no more lost than was on its way at the crash.
+// whole waits until the group is healthy and the claim is released. Clients must not have seen two
+// masters, or lost more than the write in flight.
 func (s *crashScene) whole() (master int) {
 	s.t.Helper()
-	s.answer() // an assessment may still rest on reports from before
+	s.answer() // the assessment may still use old reports
 	master = index(s.t, s.WaitServing(failoverIn).Master.Node)
 	ctx, cancel := context.WithTimeout(s.t.Context(), failoverIn)
 	defer cancel()
@@ -201,13 +200,13 @@ func (s *crashScene) judge() {
 	}
 }
 
-// says waits until the daemons' log has a text.
+// says waits until the daemons' log contains text.
 func (s *crashScene) says(text string) {
 	s.t.Helper()
 	eventually(s.t, failoverIn, "the log says "+text, func() bool { return strings.Contains(s.Log.String(), text) })
 }
 
-// hold has another session take the claim on the group.
+// hold acquires the group's claim with another session.
 func (s *crashScene) hold() {
 	s.t.Helper()
 	session, err := s.Client.CreateSession(s.t.Context(), "another asker", time.Minute, 0)
@@ -220,9 +219,8 @@ func (s *crashScene) hold() {
 	s.t.Cleanup(func() { _ = s.Client.DestroySession(context.Background(), session) })
 }
 
-// TestEvidence: the master's process is killed, and another one takes writes long
-// before a sentinel misses the first. Where something is missing for that, nobody is
-// asked (hazards S18 and S20).
+// TestEvidence checks that a killed master is replaced well within down-after, and that no failover
+// is requested if a precondition is missing (hazards S18 and S20).
 func TestEvidence(t *testing.T) {
 	t.Parallel()
 	t.Run("a crash is met at once", func(t *testing.T) {
@@ -262,7 +260,8 @@ func TestEvidence(t *testing.T) {
 	})
 }
 
-// notAsked: nobody was asked. What the log said before comes after all that could ask.
+// notAsked checks that no failover was requested. Callers first wait for a log line that comes
+// after any request.
 func (s *crashScene) notAsked() {
 	s.t.Helper()
 	if n := s.asked.Load(); n > 0 {
@@ -270,7 +269,7 @@ func (s *crashScene) notAsked() {
 	}
 }
 
-// tagged waits until Consul leads to a master that is not the old one.
+// tagged waits until Consul tags a new master.
 func tagged(t *testing.T, s *crashScene) {
 	t.Helper()
 	eventually(t, failoverIn, "Consul leads to another master", func() bool {
@@ -281,22 +280,21 @@ func tagged(t *testing.T, s *crashScene) {
 	})
 }
 
-// crashLabels are the effects of a failover on evidence, in their order.
+// crashLabels returns the effects of an evidence-based failover, in order.
 func crashLabels() []effect.Label {
 	return []effect.Label{agent.LabelGiveUp, publish.LabelClaim, agent.LabelAsking, agent.LabelAsk, publish.LabelRelease, agent.LabelTakeUp, agent.LabelFollow, agent.LabelTell}
 }
 
-// cutPlace is where an agent is cut.
+// cutPlace is a point at which an agent is killed.
 type cutPlace struct {
 	label effect.Label
 	at    effect.Point
 }
 
-// TestEvidenceCuts ends the agent beside the crashed master, as by kill -9, at
-// effects of a failover on evidence, and starts it again: there are never two
-// masters, and the group becomes whole by itself (promise resumable). The places are
-// those where most is half-done: the marker without a claim, the note without a
-// request, the request without a word of it; TestEvidenceCutsLong has all.
+// TestEvidenceCuts kills and restarts the crashed master's agent during an evidence-based failover.
+// There must never be two masters, and the group must recover automatically (promise resumable). It
+// covers the points with the most partial state: a marker without a claim, a recorded but unsent
+// request, and a sent but unannounced request. TestEvidenceCutsLong covers all.
 func TestEvidenceCuts(t *testing.T) {
 	t.Parallel()
 	cutCrashes(t, cutPlace{agent.LabelGiveUp, effect.After}, cutPlace{agent.LabelAsking, effect.After}, cutPlace{agent.LabelAsk, effect.After})
@@ -311,15 +309,15 @@ func cutCrashes(t *testing.T, places ...cutPlace) {
 			if p.label == agent.LabelTakeUp {
 				s.hold()
 			}
-			// On a busy machine the effect itself can fail, and the point after it never comes;
-			// then nothing is cut any more.
+			// On a busy host the effect itself can fail, so the point after it is never reached and
+			// the cut is skipped.
 			s.crash(func() bool {
 				return len(c.victim) > 0 || holds(s.Log.String(), "leaves the rest of the failover to the sentinels")
 			})
 			if !c.taken.CompareAndSwap(false, true) {
 				c.wait(t, s.Fleet, cutServingIn).again()
 			}
-			if p.label == agent.LabelTakeUp { // the other asker keeps its claim
+			if p.label == agent.LabelTakeUp { // the other session keeps its claim
 				s.WaitServing(failoverIn)
 				s.judge()
 				return

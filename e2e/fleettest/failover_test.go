@@ -18,7 +18,7 @@ func index(t *testing.T, node string) int {
 	return i
 }
 
-// kill ends an instance of node n<i> with SIGKILL.
+// kill sends SIGKILL to an instance of node n<i>.
 func kill(t *testing.T, f *Fleet, i int, kind fleet.Kind) {
 	t.Helper()
 	port := 6379
@@ -32,7 +32,7 @@ func kill(t *testing.T, f *Fleet, i int, kind fleet.Kind) {
 	}
 }
 
-// masterTagged waits until Consul leads to exactly one master, on that node.
+// masterTagged waits until node is the only passing master in Consul.
 func masterTagged(t *testing.T, f *Fleet, node int) {
 	t.Helper()
 	want := fleet.Addr{Host: f.Host(node), Port: 6379}
@@ -53,9 +53,8 @@ func masterTagged(t *testing.T, f *Fleet, node int) {
 	})
 }
 
-// waitMaster waits until Sentinel has failed over from n<old> and the group is
-// whole again, and gives its master. On a machine that is busy enough to stall a
-// server for down-after, that can be n<old> again, after a second failover.
+// waitMaster waits until the group is healthy after a failover from n<old>, and returns its master.
+// That can be n<old> again if a stall on a busy host caused a second failover.
 func waitMaster(t *testing.T, f *Fleet, old int) int {
 	t.Helper()
 	a := f.WaitFor(failoverIn, fmt.Sprintf("whole again after a failover from n%d", old), func(a fleet.Assessment) bool {
@@ -68,8 +67,7 @@ func waitMaster(t *testing.T, f *Fleet, old int) int {
 	return index(t, a.Master.Node)
 }
 
-// epoch is the highest configuration epoch that a sentinel reports: 0 until the
-// first failover.
+// epoch returns the sentinels' highest config epoch, which is 0 until the first failover.
 func epoch(w fleet.World) uint64 {
 	var highest uint64
 	for _, r := range w.Reports {
@@ -158,7 +156,7 @@ func TestFailover(t *testing.T) {
 	})
 }
 
-// pids gives the invocation of each process that runs, by instance and node.
+// pids returns the invocation ID of each running process, by node and instance.
 func pids(t *testing.T, f *Fleet, n int) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -178,7 +176,7 @@ func pids(t *testing.T, f *Fleet, n int) map[string]string {
 	return out
 }
 
-// changed counts the processes that are other ones than before.
+// changed counts the processes that have stopped or restarted.
 func changed(before, now map[string]string) int {
 	n := 0
 	for name, inv := range before {

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// extraFaults add an instance that the group does not have.
+// extraFaults returns faults that add an unmanaged sentinel.
 func extraFaults() []fault {
 	return []fault{
 		{
@@ -26,7 +26,7 @@ func extraFaults() []fault {
 	}
 }
 
-// foreignFaults bring in a server that the group does not have.
+// foreignFaults returns faults that add an unmanaged server.
 func foreignFaults() []fault {
 	return []fault{
 		{
@@ -43,7 +43,7 @@ func foreignFaults() []fault {
 	}
 }
 
-// misledFaults let an instance of the group follow somebody else.
+// misledFaults returns faults that point an instance at an unmanaged master.
 func misledFaults() []fault {
 	return []fault{
 		{
@@ -53,7 +53,7 @@ func misledFaults() []fault {
 				cli(t, g.Fleet, g.one, redisPort, fmt.Sprintf("REPLICAOF %s %d", m.Host, m.Port))
 			},
 			names: oneReplica,
-			// Its role names the foreign master; its link is down while it copies.
+			// ROLE names the foreign master, and the link is down during the sync.
 			may: []string{assess.CheckRoles, assess.CheckLinks},
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, redisPort, "REPLICAOF "+g.Host(g.master)+" 6379")
@@ -67,14 +67,14 @@ func misledFaults() []fault {
 					fmt.Sprintf("SENTINEL MONITOR main %s %d 2", m.Host, m.Port), "SENTINEL SET main auth-pass "+g.Password())
 			},
 			names: func(g *group) []string { return []string{node(g.one) + " names " + g.Net + "94:6379"} },
-			// It starts over: with nobody known it reaches no quorum, and its times are the engine's.
+			// The sentinel starts over with no peers, no quorum and default timeouts.
 			may: []string{sentinel.CheckPeers, sentinel.CheckReplicas, sentinel.CheckReach,
 				sentinel.CheckQuorum, sentinel.CheckPromotable, assess.CheckDrift},
 		},
 	}
 }
 
-// stoppedFaults stop processes. A stopped sentinel comes back in TILT, for 30 s.
+// stoppedFaults returns faults that freeze processes. A sentinel resumes in TILT for 30 s.
 func stoppedFaults() []fault {
 	stop := func(t *testing.T, g *group, i int, kind fleet.Kind) {
 		signal(t, g.Fleet, i, kind, syscall.SIGSTOP)
@@ -84,7 +84,7 @@ func stoppedFaults() []fault {
 			check: assess.CheckInstances, what: "a replica that hangs",
 			do:    func(t *testing.T, g *group) { stop(t, g, g.one, fleet.KindRedis) },
 			names: func(g *group) []string { return []string{"redis-main-6379 on " + node(g.one)} },
-			// Peers that try it get no answer; Consul's check needs three misses.
+			// Peer checks time out, and Consul's check needs three misses.
 			may:  []string{assess.CheckPeerAuth, assess.CheckServices},
 			heal: func(t *testing.T, g *group) { signal(t, g.Fleet, g.one, fleet.KindRedis, syscall.SIGCONT) },
 		},
@@ -101,8 +101,8 @@ func stoppedFaults() []fault {
 	}
 }
 
-// stuckFaults leave a failover under way: a sentinel in TILT takes the request and
-// carries it out only 30 s later.
+// stuckFaults returns faults that leave a failover in progress. A sentinel in TILT accepts the
+// request but runs it 30 s later.
 func stuckFaults() []fault {
 	return []fault{
 		{
@@ -124,7 +124,7 @@ func stuckFaults() []fault {
 				signal(t, g.Fleet, g.one, fleet.KindSentinel, syscall.SIGSTOP)
 				time.Sleep(2500 * time.Millisecond) // TILT comes after 2 s
 				signal(t, g.Fleet, g.one, fleet.KindSentinel, syscall.SIGCONT)
-				eventually(t, servingIn, "SENTINEL FAILOVER is taken", func() bool { // once it has heard of the replicas again
+				eventually(t, servingIn, "SENTINEL FAILOVER is taken", func() bool { // once it has seen the replicas again
 					return g.Sentinel(g.one).Failover(t.Context(), "main") == nil
 				})
 			},

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/sentinel"
 )
 
-// recordFaults are wrong in Consul alone.
+// recordFaults returns faults that affect only Consul.
 func recordFaults() []fault {
 	return []fault{
 		{
@@ -42,7 +42,7 @@ func recordFaults() []fault {
 			do: func(t *testing.T, g *group) {
 				stopAgent(t, g.Fleet, g.one)
 				e, _, err := g.Client.Get(t.Context(), g.Keys.Report(node(g.one)))
-				if err == nil { // instead of waiting for its end
+				if err == nil { // instead of waiting for expiry
 					err = g.Client.DestroySession(t.Context(), e.Session)
 				}
 				if err != nil {
@@ -50,13 +50,13 @@ func recordFaults() []fault {
 				}
 			},
 			names: func(g *group) []string { return []string{node(g.one) + ": its agent is gone"} },
-			may:   []string{assess.CheckServices}, // its role checks are answered by nobody
+			may:   []string{assess.CheckServices}, // its role checks get no response
 			heal:  func(t *testing.T, g *group) { g.StartAgent(g.one, nil) },
 		},
 	}
 }
 
-// editGroup changes the group's record in Consul by hand.
+// editGroup edits the group's record directly in Consul.
 func editGroup(t *testing.T, g *group, edit func(*fleet.Group)) {
 	t.Helper()
 	e, _, err := g.Client.Get(t.Context(), g.Keys.Group("main"))
@@ -77,7 +77,7 @@ func editGroup(t *testing.T, g *group, edit func(*fleet.Group)) {
 	}
 }
 
-// sentinelFaults are single settings of a sentinel.
+// sentinelFaults returns faults that each change one sentinel setting.
 func sentinelFaults() []fault {
 	return []fault{
 		{
@@ -119,7 +119,7 @@ func sentinelFaults() []fault {
 			names: func(g *group) []string {
 				return []string{node(g.one) + " does not reach " + node(g.master), node(g.one) + " does not reach " + node(g.other)}
 			},
-			may: []string{sentinel.CheckQuorum}, // it cannot count votes that it does not hear
+			may: []string{sentinel.CheckQuorum}, // it cannot receive votes
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, sentinelPort, "SENTINEL CONFIG SET sentinel-pass "+g.Password())
 			},
@@ -127,8 +127,8 @@ func sentinelFaults() []fault {
 	}
 }
 
-// priorities sets replica-priority on both replicas, and lets the sentinels ask
-// for it every second instead of every ten.
+// priorities sets replica-priority on both replicas, and shortens the sentinels' INFO period from
+// 10 s to 500 ms.
 func priorities(t *testing.T, g *group, priority int) {
 	for i := 1; i <= 3; i++ {
 		cli(t, g.Fleet, i, sentinelPort, "SENTINEL DEBUG info-period 500")

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// settingFaults are single settings of a server, changed by hand.
+// settingFaults returns faults that each change one server setting.
 func settingFaults() []fault {
 	return []fault{
 		{
@@ -81,7 +81,7 @@ func settingFaults() []fault {
 			},
 		},
 		{
-			// Its commands wait, the master's among them, and it answers all that writes nothing.
+			// The pause blocks writes, including the master's, but not reads.
 			check: assess.CheckOffsets, what: "a replica far behind",
 			do: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, redisPort, "CLIENT PAUSE 60000 WRITE")
@@ -110,12 +110,11 @@ func flood(t *testing.T, g *group) {
 		`EVAL "for i=1,20 do redis.call('SET',KEYS[1],string.rep('x',1048576)) end" 1 redfleet-test`)
 }
 
-// snapshotFile is the file of a replica's snapshot.
 func snapshotFile(g *group) string {
 	return filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "dump.rdb")
 }
 
-// blockRewrite puts a folder where redis.conf was: not even root can write that.
+// blockRewrite replaces redis.conf with a directory, which even root cannot overwrite.
 func blockRewrite(t *testing.T, g *group) {
 	conf := filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
 	if err := os.Rename(conf, conf+".aside"); err != nil {
@@ -136,14 +135,14 @@ func unblockRewrite(t *testing.T, g *group) {
 	}
 }
 
-// slowFaults are seen by looks that the agent takes more rarely.
+// slowFaults returns faults that only the agent's infrequent checks detect.
 func slowFaults() []fault {
 	return []fault{
 		{
 			check: assess.CheckPeerAuth, what: "a server with another password",
 			do: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, redisPort, "CONFIG SET requirepass another")
-				restartAgent(t, g.Fleet, g.master) // a running agent tries its peers every 10 s
+				restartAgent(t, g.Fleet, g.master) // a running agent checks its peers every 10 s
 				restartAgent(t, g.Fleet, g.other)
 			},
 			names: func(g *group) []string {

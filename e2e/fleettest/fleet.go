@@ -1,7 +1,5 @@
-// Package fleettest brings up a fleet for tests: real agents and coordinators
-// in this process, real redis-server and redis-sentinel processes on loopback
-// addresses, and a Consul, real or the stand-in, at an address that the test
-// gives.
+// Package fleettest runs a fleet for tests: real agents and coordinators in this process, real
+// servers and sentinels on loopback addresses, and a real or in-memory Consul supplied by the test.
 package fleettest
 
 import (
@@ -35,12 +33,12 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// Nets hands out loopback networks: each fleet of a test binary gets one of its
-// own, so that all can use the standard ports. A test binary makes one.
+// Nets allocates a loopback network to each fleet, so that all can use the standard ports. Use one
+// Nets per test binary.
 type Nets struct{ next atomic.Int32 }
 
-// Take gives the first two thirds of an address, as "127.31.4.". The network is
-// the test's alone until its end, among the test binaries that run now too.
+// Take returns a network prefix such as "127.31.4.". It is reserved until the test ends, also
+// against other test binaries.
 func (n *Nets) Take(t *testing.T) string {
 	t.Helper()
 	for range 250 {
@@ -66,12 +64,12 @@ type Fleet struct {
 	Client *consul.Client
 	Log    *Log
 	Keys   fleet.Keys
-	// LeaseTTL of the coordinators; the stand-in takes short ones.
+	// LeaseTTL is the coordinators' lease TTL. StandIn accepts short values.
 	LeaseTTL time.Duration
-	// ForgetGap of the coordinators; 0 is the usual one.
+	// ForgetGap is passed to the coordinators. Zero means the default.
 	ForgetGap time.Duration
 
-	// token makes the token file of a role; nil where Consul asks for none.
+	// token creates a token file for a policy. It is nil without ACLs.
 	token func(policy.Policy) string
 
 	mu      sync.Mutex
@@ -85,7 +83,7 @@ type Daemon struct {
 	err    error
 }
 
-// Log keeps what the daemons log, for searches.
+// Log collects the daemons' log output.
 type Log struct {
 	mu sync.Mutex
 	b  strings.Builder
@@ -97,14 +95,14 @@ func (l *Log) Write(p []byte) (int, error) {
 	return l.b.Write(p)
 }
 
-// String is all that was logged.
+// String returns everything logged so far.
 func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.String()
 }
 
-// StandIn starts a stand-in for Consul with short session times.
+// StandIn starts an in-memory Consul that allows short session TTLs.
 func StandIn(t *testing.T) (*devconsul.Server, string) {
 	t.Helper()
 	s := devconsul.New(devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1, MinInterval: 50 * time.Millisecond})
@@ -113,7 +111,7 @@ func StandIn(t *testing.T) (*devconsul.Server, string) {
 	return s, strings.TrimPrefix(h.URL, "http://")
 }
 
-// New prepares a fleet; nothing runs yet. All that it starts ends with the test.
+// New prepares a fleet without starting it. Its processes are stopped when the test ends.
 func New(t *testing.T, nets *Nets, consulAddr string) *Fleet {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "redfleet-test-")
@@ -137,13 +135,13 @@ func New(t *testing.T, nets *Nets, consulAddr string) *Fleet {
 	return f
 }
 
-// KeyFile is the fleet's key.
+// KeyFile returns the path of the fleet key.
 func (f *Fleet) KeyFile() string { return filepath.Join(f.Dir, "fleet.key") }
 
-// Host is the address of node n<i>.
+// Host returns the address of node n<i>.
 func (f *Fleet) Host(i int) string { return fmt.Sprintf("%s%d", f.Net, 10+i) }
 
-// Logger writes to the fleet's log.
+// Logger returns a logger that writes to f.Log.
 func (f *Fleet) Logger(who string) logrus.FieldLogger {
 	l := logrus.New()
 	l.SetOutput(f.Log)
@@ -152,7 +150,7 @@ func (f *Fleet) Logger(who string) logrus.FieldLogger {
 	return l.WithField("who", who)
 }
 
-// AgentConfig is the configuration of node n<i>.
+// AgentConfig returns the configuration of node n<i>.
 func (f *Fleet) AgentConfig(i int) specfile.AgentConfig {
 	node := filepath.Join(f.Dir, fmt.Sprintf("n%d", i))
 	return specfile.AgentConfig{
@@ -200,14 +198,14 @@ func (f *Fleet) run(name string, do func(context.Context) error) *Daemon {
 	return d
 }
 
-// Stop ends a daemon and gives its error.
+// Stop stops the daemon and returns its error.
 func (d *Daemon) Stop() error {
 	d.cancel()
 	<-d.done
 	return d.err
 }
 
-// Wait gives the error of a daemon that ends by itself.
+// Wait waits for the daemon to exit and returns its error.
 func (d *Daemon) Wait(t *testing.T, limit time.Duration) error {
 	t.Helper()
 	select {
@@ -219,7 +217,7 @@ func (d *Daemon) Wait(t *testing.T, limit time.Duration) error {
 	}
 }
 
-// Spec is a spec of one group "main" on nodes n1..n<nodes>.
+// Spec returns a spec with one group, "main", on nodes n1..n<nodes>.
 func (f *Fleet) Spec(nodes int, edit func(*fleet.GroupSpec)) fleet.Spec {
 	g := fleet.GroupSpec{Name: "main", Engine: enginetest.Installed(f.t).Name, Topology: fleet.Sentinel, Sentinel: fleet.SentinelSpec{
 		DownAfter: fleet.Duration(2 * time.Second), FailoverTimeout: fleet.Duration(5 * time.Second),
@@ -251,7 +249,7 @@ func (f *Fleet) World(ctx context.Context) (fleet.World, error) {
 	return records.LoadWorld(ctx, f.Client, f.Name, time.Now(), true)
 }
 
-// Assessment is the verdict on group main.
+// Assessment returns the status of group main.
 func (f *Fleet) Assessment(ctx context.Context) (fleet.Assessment, error) {
 	w, err := f.World(ctx)
 	if err != nil {
@@ -260,7 +258,7 @@ func (f *Fleet) Assessment(ctx context.Context) (fleet.Assessment, error) {
 	return assess.Group(w, "main"), nil
 }
 
-// WaitFor polls the verdict until ok likes it; the test fails with the last one.
+// WaitFor polls the status until ok returns true, and fails the test after limit.
 func (f *Fleet) WaitFor(limit time.Duration, what string, ok func(fleet.Assessment) bool) fleet.Assessment {
 	f.t.Helper()
 	deadline := time.Now().Add(limit)
@@ -276,7 +274,7 @@ func (f *Fleet) WaitFor(limit time.Duration, what string, ok func(fleet.Assessme
 	}
 }
 
-// WaitServing waits until every check of verify holds.
+// WaitServing waits until the group is serving and all checks pass.
 func (f *Fleet) WaitServing(limit time.Duration) fleet.Assessment {
 	f.t.Helper()
 	return f.WaitFor(limit, "serving and verified", func(a fleet.Assessment) bool {
@@ -299,10 +297,10 @@ func tail(s string) string {
 	return strings.Join(lines[max(0, len(lines)-40):], "\n")
 }
 
-// Password is that of group main.
+// Password returns the password of group main.
 func (f *Fleet) Password() string { return f.PasswordOf("main") }
 
-// PasswordOf opens a group's password with the fleet's key.
+// PasswordOf decrypts a group's password with the fleet key.
 func (f *Fleet) PasswordOf(group string) string {
 	f.t.Helper()
 	e, found, err := f.Client.Get(f.t.Context(), f.Keys.Secret(group))
@@ -320,19 +318,18 @@ func (f *Fleet) PasswordOf(group string) string {
 	return p.Reveal()
 }
 
-// answersIn bounds one answer to a test's own client. The agent's second is for
-// whoever asks again a second later: a test often asks once, and a server or the test
-// itself can stand still for that long on a busy machine.
+// answersIn is the reply timeout of test clients. The agent's 1 s is too short, because tests often
+// do not retry and a busy host can stall that long.
 const answersIn = 10 * time.Second
 
-// Redis connects to the server of node n<i>, for the test's length.
+// Redis connects to the server of node n<i> until the test ends.
 func (f *Fleet) Redis(i int) *redis.Server {
 	c := redis.DialTimeout(fleet.Addr{Host: f.Host(i), Port: 6379}, f.Password(), answersIn)
 	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
-// Sentinel connects to the sentinel of node n<i>, for the test's length.
+// Sentinel connects to the sentinel of node n<i> until the test ends.
 func (f *Fleet) Sentinel(i int) *redis.SentinelClient {
 	c := redis.DialSentinelTimeout(fleet.Addr{Host: f.Host(i), Port: 26379}, f.Password(), answersIn)
 	f.t.Cleanup(func() { _ = c.Close() })
@@ -361,14 +358,14 @@ func (f *Fleet) close() {
 	}
 	err := os.RemoveAll(f.Dir)
 	for until := time.Now().Add(answersIn); err != nil && time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
-		err = os.RemoveAll(f.Dir) // a child that saves a server's data outlives the server's end by kill -9
+		err = os.RemoveAll(f.Dir) // a background save outlives its killed server
 	}
 	if err != nil {
 		f.t.Error(err)
 	}
 }
 
-// killAll ends every process that the fleet's agents started.
+// killAll kills every process that the fleet's agents started.
 func (f *Fleet) killAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()

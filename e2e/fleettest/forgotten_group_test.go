@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestGroupThatConsulForgot: Consul was restored to a state from before the group. The coordinator
-// recovers it from the agents, and nothing is restarted.
+// TestGroupThatConsulForgot checks that a group missing from a restored Consul is recovered from
+// the agents without restarts.
 func TestGroupThatConsulForgot(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -36,8 +36,8 @@ func TestGroupThatConsulForgot(t *testing.T) {
 	allHold(t, f, 2) // undisturbed writes a key too
 }
 
-// TestLostRecordOfAGroup: Consul lost a group's record alone. The way that verify names ends with
-// a group that serves its data.
+// TestLostRecordOfAGroup checks that verify's instructions for a lost group record restore the
+// group with its data.
 func TestLostRecordOfAGroup(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)

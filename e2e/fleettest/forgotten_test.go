@@ -12,10 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestForgottenNode: Consul forgets a node with its sessions and services, as its
-// autopilot does with a server that failed (K5). Its own agent would bring the
-// services back in one to two minutes; the fleet's agents do when they find their
-// session gone, and nothing changes on the nodes.
+// TestForgottenNode deregisters a node with its sessions and services, as Consul's autopilot does
+// with a failed server (K5). The Consul agent would restore the services in one to two minutes. The
+// redfleet agents must do so on noticing the lost session, without changing anything on the nodes.
 func TestForgottenNode(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
@@ -28,10 +27,10 @@ func TestForgottenNode(t *testing.T) {
 	}
 	body := fmt.Sprintf(`{"Node": %q, "Address": %q}`, services[0].Node, services[0].Address)
 	at := epochs(t, f)
-	for _, verb := range []string{"deregister", "register"} { // the node alone comes back, as when gossip finds it
+	for _, verb := range []string{"deregister", "register"} { // only the node returns, as through gossip
 		askConsul(t, http.MethodPut, addr, "/v1/catalog/"+verb, strings.NewReader(body))
 	}
-	// A new plan has the agents report.
+	// A new plan makes the agents report.
 	lost := []consul.Op{consul.Delete(f.Keys.Goal("n1")), consul.Delete(f.Keys.Goal("n2")), consul.Delete(f.Keys.Goal("n3"))}
 	if _, err := f.Client.Txn(t.Context(), lost...); err != nil {
 		t.Fatal(err)
@@ -49,8 +48,8 @@ func TestForgottenNode(t *testing.T) {
 	same()
 }
 
-// TestEndedSession: the sessions of all agents end while Consul is out. The agents
-// ask when it answers again, not at the next renewal, which can be 40 s later.
+// TestEndedSession checks that agents replace sessions lost in a Consul outage as soon as Consul
+// returns, rather than at the next renewal.
 func TestEndedSession(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
@@ -66,7 +65,7 @@ func TestEndedSession(t *testing.T) {
 		}
 	}
 	s.SetError(http.StatusInternalServerError)
-	for _, node := range []string{"n1", "n2", "n3"} { // by that each learns that Consul was out
+	for _, node := range []string{"n1", "n2", "n3"} { // this is how each agent notices the outage
 		eventually(t, toldIn, "the watches of "+node+" fail", func() bool { return holds(f.Log.String(), "watching redfleet/test/goal/"+node+" failed") })
 	}
 	s.SetError(0)

@@ -12,14 +12,13 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// takeover bounds how long a real Consul may take to end the session of a
-// frozen holder: twice the TTL of 10 s (hazard K1), and the lock-delay.
+// takeover is how long a real Consul may take to expire a frozen holder's session: twice the 10 s
+// TTL (hazard K1), plus the lock-delay.
 const takeover = 30 * time.Second
 
-// TestFrozenCoordinator is the promise fenced-leader on a real Consul: a
-// coordinator sleeps through the end of its lease while another one forms the
-// group; awake again it writes nothing and stands by. That Consul refuses a
-// write that was already in its hands is shown by the lease's own tests.
+// TestFrozenCoordinator checks promise fenced-leader on a real Consul. A coordinator is frozen past
+// its lease while another forms the group. Once resumed, it must write nothing and stand by. The
+// lease's own tests cover writes already in flight.
 func TestFrozenCoordinator(t *testing.T) {
 	t.Parallel()
 	f := New(t, &nets, consultest.StartReal(t))
@@ -83,7 +82,7 @@ func TestFrozenCoordinator(t *testing.T) {
 	}
 }
 
-// written is the group's record as it stands.
+// written returns the group's raw record.
 func written(t *testing.T, f *Fleet) string {
 	t.Helper()
 	e, found, err := f.Client.Get(t.Context(), f.Keys.Group("main"))

@@ -24,7 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// gatesAwait reads one operation until it is as it should be.
+// gatesAwait polls an operation until ok returns true.
 func gatesAwait(t *testing.T, f *Fleet, id string, limit time.Duration, ok func(fleet.Request) bool) (r fleet.Request) {
 	t.Helper()
 	for until := time.Now().Add(limit); time.Now().Before(until); time.Sleep(100 * time.Millisecond) {
@@ -51,7 +51,7 @@ type gatesScene struct {
 	done   func() string
 }
 
-// newGatesScene has hook asked at the effects of the canary's agent.
+// newGatesScene starts the group with hook installed in the canary's agent.
 func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
 	t.Helper()
 	_, addr := StandIn(t)
@@ -65,7 +65,7 @@ func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
 	return gatesScene{Fleet: f, t: t, before: pids(t, f, 3), done: application(t, f)}
 }
 
-// ask has a soak that no test waits out.
+// ask starts a rollout whose soak outlasts the test.
 func (s gatesScene) ask(deadline time.Duration) string {
 	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Hour), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
@@ -81,7 +81,8 @@ func (s gatesScene) soaks(id string) {
 	}
 }
 
-// halts for that reason, with one server touched, and the master takes writes.
+// halts checks that the rollout halts for the given reason, with one server restarted and the
+// master writable.
 func (s gatesScene) halts(id, why string) {
 	s.t.Helper()
 	r := gatesAwait(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Halted })
@@ -94,7 +95,7 @@ func (s gatesScene) halts(id, why string) {
 	s.started(2)
 }
 
-// started: the canary was, so often in all, and no other process was touched.
+// started checks the canary's total start count, and that no other process was restarted.
 func (s gatesScene) started(times int) {
 	s.t.Helper()
 	if n, starts := changed(s.before, pids(s.t, s.Fleet, 3)), serverStarts(s.t, s.Fleet, 2); n != min(1, times-1) || starts != times {
@@ -102,7 +103,7 @@ func (s gatesScene) started(times int) {
 	}
 }
 
-// reverts goes back to the first spec, after which nothing is measured any more.
+// reverts rolls back to the original spec and checks that measurements stop.
 func (s gatesScene) reverts(kind string) {
 	s.t.Helper()
 	if r := gatesAwait(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
@@ -127,8 +128,8 @@ func (s gatesScene) reverts(kind string) {
 	})
 }
 
-// TestChangeCanarySlowDiskLong: from the canary's restart on each write that its agent times takes 1.5 s longer. Making a
-// device slow takes root, so the delay is put in at that effect. The disk is slow still when the change is taken back.
+// TestChangeCanarySlowDiskLong adds 1.5 s to each fsync probe from the canary's restart on,
+// including during the rollback. A hook injects the delay, because slowing a device needs root.
 func TestChangeCanarySlowDiskLong(t *testing.T) {
 	t.Parallel()
 	var slow atomic.Bool
@@ -148,8 +149,7 @@ func TestChangeCanarySlowDiskLong(t *testing.T) {
 	s.reverts("canary-slow-disk")
 }
 
-// TestChangeCanaryCutOffLong: the canary's machine falls silent in the soak: its agent is gone, and its server and sentinel
-// answer nobody.
+// TestChangeCanaryCutOffLong stops the canary's agent and freezes its instances during the soak.
 func TestChangeCanaryCutOffLong(t *testing.T) {
 	t.Parallel()
 	s := newGatesScene(t, nil)
@@ -167,7 +167,8 @@ func TestChangeCanaryCutOffLong(t *testing.T) {
 	s.reverts("canary-cut-off")
 }
 
-// TestChangeCanaryWorseLong: a canary that answers late halts the soak. With that gate passed over, so do its errors.
+// TestChangeCanaryWorseLong checks that the canary's latency halts the soak, and that its errors do
+// if the latency gate is skipped.
 func TestChangeCanaryWorseLong(t *testing.T) {
 	t.Parallel()
 	s := newGatesScene(t, nil)
@@ -181,7 +182,7 @@ func TestChangeCanaryWorseLong(t *testing.T) {
 		defer func() { stop(); work.Wait() }()
 		work.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(pause) {
-				_ = c.Do(ctx, command...).Err() // what comes of it is for the gate to see
+				_ = c.Do(ctx, command...).Err() // the gate observes the result
 			}
 		})
 		s.halts(id, why)
@@ -196,7 +197,7 @@ func TestChangeCanaryWorseLong(t *testing.T) {
 	t.Log("change kind=canary-worse", s.done())
 }
 
-// TestChangeWaitsForASaveLong: nothing is restarted while the master writes a snapshot.
+// TestChangeWaitsForASaveLong checks that nothing restarts while the master writes a snapshot.
 func TestChangeWaitsForASaveLong(t *testing.T) {
 	t.Parallel()
 	s := newGatesScene(t, nil)

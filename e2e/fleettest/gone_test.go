@@ -9,9 +9,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestPromotedMachineIsGone: a replica is promoted, and its machine is lost for good before
-// the other one follows it. The sentinel that promoted it would wait for it without an end,
-// and without its vote there is no majority for another (hazard S22).
+// TestPromotedMachineIsGone checks recovery when a promoted replica's node is lost permanently
+// before the other replica follows it. The sentinel leading that failover would wait forever, and
+// another failover needs its vote (hazard S22).
 func TestPromotedMachineIsGone(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -25,7 +25,7 @@ func TestPromotedMachineIsGone(t *testing.T) {
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	gone, stays := old%3+1, (old+1)%3+1
 
-	cli(t, f, stays, redisPort, "CONFIG SET masterauth wrong") // it follows nobody new
+	cli(t, f, stays, redisPort, "CONFIG SET masterauth wrong") // cannot follow a new master
 	cli(t, f, gone, redisPort, "CONFIG SET replica-priority 10")
 	cli(t, f, old, sentinelPort, "SENTINEL DEBUG info-period 100")
 	eventually(t, servingIn, "the sentinel would take the one that is to go", func() bool {

@@ -9,10 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// Guarded prepares a fleet of this name on a Consul that denies what no policy
-// allows. Each daemon gets a token under the shipped policy of its role, as edit
-// gives it back; nil leaves it as it is shipped. The test's own client may do
-// everything.
+// Guarded prepares a fleet on a Consul that denies by default. Each daemon gets a token with its
+// role's shipped policy, modified by edit if not nil. The test's own client has full access.
 func Guarded(t *testing.T, nets *Nets, acl *consultest.ACL, name string, edit func(policy.Policy) policy.Policy) *Fleet {
 	t.Helper()
 	f := New(t, nets, acl.Addr)
@@ -27,12 +25,12 @@ func Guarded(t *testing.T, nets *Nets, acl *consultest.ACL, name string, edit fu
 	return f
 }
 
-// consulNode is node n<i> as Consul knows it: in a test all speak to one agent.
+// consulNode returns the policy identity of node n<i>. All nodes share one Consul agent.
 func consulNode(i int) policy.Node {
 	return policy.Node{Name: fmt.Sprintf("n%d", i), Consul: consultest.NodeName}
 }
 
-// agentToken is the token file of node n<i>'s agent; empty where Consul asks for none.
+// agentToken returns the token file of node n<i>'s agent, or "" without ACLs.
 func (f *Fleet) agentToken(i int) string {
 	if f.token == nil {
 		return ""

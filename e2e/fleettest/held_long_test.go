@@ -55,7 +55,8 @@ func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string
 	}
 }
 
-// TestSyncLoopLong: a replica that cannot store its master's snapshot is stopped, and status has the engine's reason.
+// TestSyncLoopLong checks that a replica that cannot store its master's snapshot is stopped, and
+// that status shows the engine's error.
 func TestSyncLoopLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -88,7 +89,8 @@ func TestSyncLoopLong(t *testing.T) {
 	}
 }
 
-// TestForcedStartLong: the last node of a group serves its data again after an override of no-majority.
+// TestForcedStartLong checks that a group's last node serves its data after no-majority is
+// overridden.
 func TestForcedStartLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)

@@ -13,13 +13,13 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// history keeps every decision, secret and fleet identity that ever stood in
-// Consul: one of each, or one-election does not hold.
+// history records every decision, secret and fleet ID ever stored in Consul. Promise one-election
+// allows one of each.
 type history struct {
 	mu                         sync.Mutex
 	decisions, secrets, fleets map[string]bool
 	problems                   []string
-	// losable: the test empties Consul, and what stood before that counts no more.
+	// losable is set if the test will wipe Consul, which resets the history.
 	losable, lost bool
 	last          fleet.Group
 }
@@ -28,7 +28,7 @@ func newHistory() *history {
 	return &history{decisions: map[string]bool{}, secrets: map[string]bool{}, fleets: map[string]bool{}}
 }
 
-// watchHistory reads along until the test ends.
+// watchHistory records the fleet's history until the test ends.
 func watchHistory(t *testing.T, f *Fleet) *history {
 	t.Helper()
 	h := newHistory()
@@ -42,8 +42,7 @@ func watchHistory(t *testing.T, f *Fleet) *history {
 	return h
 }
 
-// mayEnd says whether Consul is going to be emptied; ended that it was, since when
-// the history begins anew.
+// mayEnd sets whether the test will wipe Consul. ended reports whether it has.
 func (h *history) mayEnd(may bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,8 +55,7 @@ func (h *history) ended() bool {
 	return h.lost
 }
 
-// read notes what stands. The index at which a key was made tells one that was
-// deleted and made again between two looks.
+// read records the entries. CreateIndex reveals a key that was recreated between two reads.
 func (h *history) read(keys fleet.Keys, entries []consul.Entry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,11 +96,10 @@ func noted[T any](h *history, e consul.Entry) (T, bool) {
 	return v, err == nil
 }
 
-// check fails the test where more than one of a kind ever stood, and gives the
-// group.
+// check fails the test unless there was exactly one value of each kind, and returns the group.
 func (h *history) check(t *testing.T) fleet.Group {
 	t.Helper()
-	eventually(t, servingIn, "the history has read the records", func() bool { // whoever asks Consul itself may be faster
+	eventually(t, servingIn, "the history has read the records", func() bool { // the watch can lag behind direct reads
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return len(h.decisions) > 0 && len(h.secrets) > 0 && len(h.fleets) > 0
@@ -115,7 +112,7 @@ func (h *history) check(t *testing.T) fleet.Group {
 	return h.last
 }
 
-// faults is for a caller that holds mu.
+// faults returns the violations. The caller must hold mu.
 func (h *history) faults() []string {
 	out := slices.Clone(h.problems)
 	for kind, seen := range map[string]map[string]bool{"decision": h.decisions, "secret": h.secrets, "fleet identity": h.fleets} {
@@ -126,7 +123,7 @@ func (h *history) faults() []string {
 	return out
 }
 
-// TestHistoryNotices is the history's own control: it finds what was planted.
+// TestHistoryNotices checks that history detects injected violations.
 func TestHistoryNotices(t *testing.T) {
 	t.Parallel()
 	keys := fleet.KeysOf("test")

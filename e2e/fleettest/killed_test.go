@@ -19,16 +19,15 @@ import (
 )
 
 const (
-	// killRounds bring-ups are made with processes that are killed.
+	// killRounds is the number of bootstraps.
 	killRounds = 6
-	// killedAtOnce of them run side by side: each has four Go processes.
+	// killedAtOnce limits concurrent rounds, since each has four Go processes.
 	killedAtOnce = 2
-	// seedVariable repeats a run: its value is the seed that the test printed.
+	// seedVariable reproduces a run when set to its logged seed.
 	seedVariable = "REDFLEET_TEST_SEED"
 )
 
-// everyAgents are the effects that a bring-up has on every node, coordinators'
-// the ones that it has in the coordinator.
+// everyAgents returns the bootstrap effects that occur on every node.
 func everyAgents() []effect.Label {
 	return []effect.Label{
 		agent.LabelNode, agent.LabelGoal, agent.LabelSecret, agent.LabelMemory,
@@ -43,9 +42,8 @@ func coordinators() []effect.Label {
 	}
 }
 
-// TestKilledProcesses is the sample of TestCuts on real processes: each agent
-// and the coordinator is a process of its own, which gets SIGKILL at a random
-// effect while the group forms, and is started again.
+// TestKilledProcesses runs a sample of TestCuts on real processes. Each daemon gets SIGKILL at a
+// random effect of bootstrap and is restarted.
 func TestKilledProcesses(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())

@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// line is one daemon's way to Consul. Once it is cut, not a byte gets through:
-// what the daemon still says while it ends, such as giving up its lease, is
-// never heard, as after kill -9.
+// line is a TCP proxy from one daemon to Consul. Cutting it simulates kill -9 by blocking the
+// daemon's shutdown requests, such as releasing its lease.
 type line struct {
 	to       string
 	listener net.Listener
@@ -34,7 +33,7 @@ func newLine(t *testing.T, to string) *line {
 	return p
 }
 
-// Addr is where the daemon finds its Consul.
+// Addr returns the Consul address for the daemon.
 func (p *line) Addr() string { return p.listener.Addr().String() }
 
 func (p *line) accept() {
@@ -56,7 +55,7 @@ func (p *line) accept() {
 	}
 }
 
-// keep remembers the two ends of a connection; false when the line is cut.
+// keep tracks conns. If the line is cut, it closes them and returns false.
 func (p *line) keep(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -79,7 +78,7 @@ func (p *line) pipe(from, to net.Conn) {
 	delete(p.conns, from)
 }
 
-// cut ends all connections and takes no new ones.
+// cut closes the listener and all connections.
 func (p *line) cut() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,10 +16,11 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// liveSetting is another value than a server has, as it is given and as CONFIG GET then answers.
+// liveSetting is a new value for a directive, as given to CONFIG SET and as read by CONFIG GET.
 type liveSetting struct{ name, given, reads string }
 
-// liveGuesses are values to try for a directive. The table has those that cannot be guessed, or whose guess would stop the test.
+// liveGuesses returns values to try for a directive. The table covers directives for which a guess
+// would fail or break the test.
 func liveGuesses(name, is string) []string {
 	if value, known := map[string]string{
 		"maxmemory": "2gb", "maxmemory-clients": "1gb", "timeout": "3600", "maxclients": "500", "save": "900 2 300 20", "notify-keyspace-events": "Ex",
@@ -35,7 +36,8 @@ func liveGuesses(name, is string) []string {
 	return []string{"yes", "no", "other"}
 }
 
-// liveSettings asks a server of its own for each directive that a spec may set and CONFIG SET can change.
+// liveSettings probes a temporary server for the directives that a spec may set and CONFIG SET can
+// change.
 func liveSettings(t *testing.T, f *Fleet) (all []liveSetting) {
 	scratch := redis.DialTimeout(foreign(t, f, 99, redisPort, ""), f.Password(), answersIn)
 	defer scratch.Close()
@@ -70,7 +72,7 @@ names:
 	return all
 }
 
-// liveLacks names the settings that a server does not answer with.
+// liveLacks describes the server's settings that differ from want.
 func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lacks []string) {
 	is, _ := server.ConfigGet(t.Context(), "*")
 	for name, value := range want {
@@ -90,8 +92,8 @@ func liveAwait(t *testing.T, server *redis.Server, want map[string]string) {
 	}
 }
 
-// TestChangeLiveOneByOneLong: each directive that CONFIG SET can change is set by the spec and read, without a restart, and
-// read again after one.
+// TestChangeLiveOneByOneLong checks that each directive that CONFIG SET can change is applied
+// without a restart, and survives one.
 func TestChangeLiveOneByOneLong(t *testing.T) {
 	t.Parallel()
 	config, want := fleet.Directives{}, map[string]string{}
@@ -115,7 +117,8 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 	t.Logf("%d directives", len(want))
 }
 
-// TestChangeLiveLong: all of them come to a group while an application writes, and a start keeps them without the agent.
+// TestChangeLiveLong applies all live directives together under writes, and checks that they
+// survive a restart without the agent.
 func TestChangeLiveLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -138,8 +141,9 @@ func TestChangeLiveLong(t *testing.T) {
 	liveAwait(t, f.Redis(replica), want)
 }
 
-// TestChangeDriftLong: whatever is set by hand on a server or a sentinel is shown and left. With on_drift = "revert" it is set
-// back, each with an event, but for what would cost keys and what is set again and again.
+// TestChangeDriftLong checks that manual changes to a server or sentinel are reported and kept.
+// With on_drift = "revert", each is reverted with an event, unless that would evict keys or the
+// change keeps recurring.
 func TestChangeDriftLong(t *testing.T) {
 	t.Parallel()
 	spec := func(policy string) func(*fleet.GroupSpec) {
@@ -154,7 +158,7 @@ func TestChangeDriftLong(t *testing.T) {
 	server, was := f.Redis(replica), map[string]string{}
 	is, _ := server.ConfigGet(t.Context(), "*")
 	for _, s := range liveSettings(t, f) {
-		if s.name == "crash-memcheck-enabled" { // a server of the first release has another value
+		if s.name == "crash-memcheck-enabled" { // servers of version 0.1.0 have another value
 			continue
 		}
 		if was[s.name] = is[s.name]; server.ConfigSet(t.Context(), s.name, s.given) != nil {
@@ -182,7 +186,7 @@ func TestChangeDriftLong(t *testing.T) {
 		t.Errorf("its file says hz %s, and the events are\n%s", hz, toldEvents(t, f))
 	}
 
-	// More data than the spec's limit holds, and a script that insists.
+	// Exceed the spec's maxmemory, and keep changing hz as a script would.
 	cli(t, f, master, redisPort, "MULTI", "CONFIG SET maxmemory 100mb", "SETRANGE large 30000000 x", "EXEC")
 	eventually(t, 2*servingIn, "the agent gives up", func() bool {
 		cli(t, f, master, redisPort, "CONFIG SET hz 77")

@@ -24,11 +24,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// manyVariable has TestChangeManyGroupsLong run at its full size.
+// manyVariable, if set, runs TestChangeManyGroupsLong at full size.
 const manyVariable = "REDFLEET_CHANGE_FULL"
 
-// TestChangeManyGroupsLong: many groups take a change that needs restarts, with their masters in one window. An observer
-// that knows nothing of the records sees each server end once, never two of a group at a time, and when the masters switch.
+// TestChangeManyGroupsLong rolls out a change to many groups. An independent observer checks that
+// each server restarts once, one per group at a time, and that all masters switch within one
+// window.
 func TestChangeManyGroupsLong(t *testing.T) {
 	groups, nodes, most, limit := 4, 5, 2, rolloutIn
 	if os.Getenv(manyVariable) == "" {
@@ -89,7 +90,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		done(), groups, nodes, acked, most, atOnce, r.Since.Sub(r.At).Seconds(), win.Span.Std().Milliseconds(), span.Milliseconds())
 }
 
-// manySpec has the group main on n1 to n3, and each further one on the next three nodes.
+// manySpec places group main on n1 to n3, and each further group on the next three nodes.
 func manySpec(f *Fleet, groups, nodes int, config fleet.Directives) fleet.Spec {
 	spec := f.Spec(3, withConfig(config))
 	for i := 1; i < groups; i++ {
@@ -104,7 +105,7 @@ func manySpec(f *Fleet, groups, nodes int, config fleet.Directives) fleet.Spec {
 	return spec
 }
 
-// manyServe waits until each group was seen verified, and gives the nodes of their masters.
+// manyServe waits until each group has been verified, and returns the masters' nodes.
 func manyServe(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
 	t.Helper()
 	masters, why := map[string]string{}, ""
@@ -149,15 +150,16 @@ func manyPassword(t *testing.T, f *Fleet, group string) string {
 type manyServer struct {
 	group, password string
 	addr            fleet.Addr
-	// master: it was that at first. cut is when it first ended its clients, as a master does that is demoted.
+	// master is set for an initial master. cut is when it first disconnected its clients, as on
+	// demotion.
 	master bool
 	cut    time.Time
-	// outages last from the end of a process until the next one is in step.
+	// outages last from a process's exit until its successor is in sync.
 	outages   [][2]time.Time
 	databases string
 }
 
-// watch holds a connection, whose end tells of the server's at once: no outage is too short to be seen.
+// watch records outages by keeping a connection open, so that it misses none.
 func (s *manyServer) watch(ctx context.Context) {
 	c := redis.DialTimeout(s.addr, s.password, answersIn)
 	defer func() { _ = c.Close() }()
@@ -172,7 +174,7 @@ func (s *manyServer) watch(ctx context.Context) {
 			if run != "" && run != info.RunID {
 				s.outages = append(s.outages, [2]time.Time{lost, time.Now()})
 			}
-			values, _ := c.ConfigGet(ctx, "databases") // else it is found wrong
+			values, _ := c.ConfigGet(ctx, "databases") // manyJudge catches a missing value
 			run, s.databases = info.RunID, values["databases"]
 			release := context.AfterFunc(ctx, func() { _ = line.Close() })
 			_, _ = io.Copy(io.Discard, line)
@@ -185,7 +187,8 @@ func (s *manyServer) watch(ctx context.Context) {
 	}
 }
 
-// manyJudge gives how many servers were down at once, and the time from the first master's switch to the last one's.
+// manyJudge returns the most servers down simultaneously, and the time from the first switchover to
+// the last.
 func manyJudge(t *testing.T, servers []*manyServer, win fleet.Window) (atOnce int, span time.Duration) {
 	t.Helper()
 	var switched []time.Time
@@ -245,7 +248,7 @@ func (w *manyWriter) write(ctx context.Context) {
 	}
 }
 
-// kept looks for each write that was acknowledged, and counts them.
+// kept checks that all acknowledged writes exist, and returns their number.
 func (w *manyWriter) kept(t *testing.T) int {
 	t.Helper()
 	if there, err := w.c.Exists(t.Context(), w.acked...).Result(); err != nil || int(there) != len(w.acked) {

@@ -23,10 +23,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// reshapeIn is how long a change of a group's shape may take here.
+// reshapeIn is the timeout for a reshape operation.
 const reshapeIn = 3 * time.Minute
 
-// reshapeStory is a group that serves, beside so many agents, all of which can be cut.
+// reshapeStory starts a serving group and the given number of agents, all interruptible.
 func reshapeStory(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *story) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
@@ -59,8 +59,8 @@ func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	return r.ID
 }
 
-// reshaped waits for the end of an operation, and wants each cut made by then. Each sentinel asks its master for the
-// replicas often, so that the test need not wait 10 s for each that learns them.
+// reshaped waits for an operation to finish and checks that every armed cut occurred. It shortens
+// the sentinels' INFO period so that discovering replicas does not take 10 s.
 func (s *story) reshaped(t *testing.T, id string) (outcome string) {
 	t.Helper()
 	var r fleet.Request
@@ -103,8 +103,8 @@ func reshapeSentinelConf(t *testing.T, f *Fleet, i int) string {
 	return string(b)
 }
 
-// TestChangeSentinelSettingsLong: the sentinels get their settings while they run and write them down, one that is away
-// when it is back, and a failover goes by them.
+// TestChangeSentinelSettingsLong checks that sentinel settings are applied live, persisted,
+// delivered to a sentinel that was offline, and used in a failover.
 func TestChangeSentinelSettingsLong(t *testing.T) {
 	t.Parallel()
 	f, s := reshapeStory(t, 3, calm)
@@ -160,8 +160,9 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 	})
 }
 
-// TestChangeMembersLong: a replica and two sentinels come, one of them alone on its node. Then the master's server leaves, and
-// the sentinels of two nodes, one of which keeps its replica. A second operator's spec takes over from the first one's.
+// TestChangeMembersLong adds a replica and two sentinels, one on a node of its own, with a spec
+// that supersedes one in progress. It then removes the master's server and two sentinels, one from
+// a node that keeps its replica.
 func TestChangeMembersLong(t *testing.T) {
 	t.Parallel()
 	on := func(servers, sentinels []string) func(*fleet.GroupSpec) {
@@ -203,7 +204,8 @@ func TestChangeMembersLong(t *testing.T) {
 	t.Log("change kind=members", done())
 }
 
-// TestChangeGrowLong: a group without failover gets sentinels, no server ends for that, and it outlives its master then.
+// TestChangeGrowLong checks that a replication group gains sentinels without a restart, and then
+// survives losing its master.
 func TestChangeGrowLong(t *testing.T) {
 	t.Parallel()
 	f, s := reshapeStory(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
@@ -211,7 +213,7 @@ func TestChangeGrowLong(t *testing.T) {
 	before, server := pids(t, f, 3), f.Redis(master)
 	stop, written := make(chan struct{}), make(chan string)
 	var acked []string
-	go func() { // its clients know of no sentinel yet
+	go func() { // clients do not use Sentinel yet
 		var errs int
 		var stall time.Duration
 		for last := time.Now(); ; {

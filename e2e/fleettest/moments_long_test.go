@@ -15,21 +15,19 @@ import (
 )
 
 const (
-	// fileTakes is how long a server takes to write manyKeys into a file, and a little more,
-	// so that the last kills fall after its end.
+	// fileTakes slightly exceeds the time to save manyKeys, so that the last kills come after the
+	// save.
 	fileTakes = 1300 * time.Millisecond
-	// staleFor is how long a verdict may be good after a server has lost its data or its life:
-	// an agent looks each second.
+	// staleFor is how long verify may still pass after a server dies or loses data. Agents poll
+	// every second.
 	staleFor = 2 * time.Second
-	// goodIn is how long verify may take to say that all is well once every server has every
-	// key and follows the one master.
+	// goodIn is how long verify may take to pass once all servers are in sync with one master.
 	goodIn = 5 * time.Second
 )
 
-// TestKilledAtEachMomentLong kills servers while they write their first append-only file,
-// while one syncs in full, and while they rewrite: each round a little later in the file, in
-// both topologies. Every key stays, `verify` is never good while one is missing somewhere, and
-// it is good soon after. Three kills a round; 204 of them with
+// TestKilledAtEachMomentLong kills servers during their first AOF write, a full sync and an AOF
+// rewrite, in both topologies and slightly later each round. No key may be lost. `verify` must fail
+// while a server lacks keys, and pass soon after. Each round has three kills. For 204 kills, run
 //
 //	REDFLEET_ROUNDS=34 go test -race -tags long -parallel=4 -timeout=60m ./e2e/fleettest -run TestKilledAtEachMomentLong
 func TestKilledAtEachMomentLong(t *testing.T) {
@@ -48,7 +46,7 @@ func TestKilledAtEachMomentLong(t *testing.T) {
 	}
 }
 
-// moment is a group whose servers are killed so long after they began to write a file.
+// moment is a group whose servers are killed a fixed delay after they start writing a file.
 type moment struct {
 	*Fleet
 	after time.Duration
@@ -59,8 +57,7 @@ func (m *moment) firstFile(t *testing.T) {
 	m.killAndSee(t, []int{1}, "x")
 }
 
-// sync has a replica miss more than the backlog holds, and kills it, its master or all of
-// them while it gets everything anew.
+// sync forces a full sync, and kills the replica, the master or all servers during it.
 func (m *moment) sync(t *testing.T, round int) {
 	master := index(t, m.WaitServing(failoverIn).Master.Node)
 	late := others(master)[round%2]
@@ -79,7 +76,7 @@ func (m *moment) sync(t *testing.T, round int) {
 	m.killAndSee(t, victims(round, late, master), value)
 }
 
-// rewrite has every server write its append-only file anew, and kills one or all.
+// rewrite starts an AOF rewrite on every server, and kills one or all.
 func (m *moment) rewrite(t *testing.T, round int) {
 	master := index(t, m.WaitServing(failoverIn).Master.Node)
 	value, _, err := m.Redis(master).Get(t.Context(), "k0")
@@ -87,7 +84,7 @@ func (m *moment) rewrite(t *testing.T, round int) {
 		t.Fatal(err)
 	}
 	for i := 1; i <= 3; i++ {
-		_ = m.Redis(i).RewriteAOF(t.Context()) // one that still writes the file of its sync says so
+		_ = m.Redis(i).RewriteAOF(t.Context()) // fails during the rewrite after a sync
 	}
 	m.killAndSee(t, victims(round+1, others(master)[0], master), value)
 }
@@ -96,8 +93,8 @@ func victims(round, replica, master int) []int {
 	return [][]int{{replica}, {master}, {1, 2, 3}}[round%3]
 }
 
-// killAndSee kills servers after the moment, and waits until every server has every key, and
-// the first one's value, while verify is asked all the time.
+// killAndSee kills servers after the delay, and polls verify until every server has all keys, with
+// value at the first.
 func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 	t.Helper()
 	time.Sleep(m.after)
@@ -131,8 +128,8 @@ func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 		return false
 	})
 	eventually(t, 2*failoverIn, "two replicas follow the one master", func() bool { return follow(t, servers) })
-	// Where a machine that is busy let a failover happen, the sentinel that leads it ends it when
-	// it has asked each replica once more, and until then verify says so.
+	// If a busy host caused a failover, verify fails until the leading sentinel has polled each
+	// replica again.
 	eventually(t, 2*failoverIn, "no sentinel carries a failover out", func() bool {
 		return !slices.ContainsFunc([]int{1, 2, 3}, func(i int) bool {
 			return strings.Contains(cliTry(t, m.Fleet, i, 26379, m.Password(), "SENTINEL MASTER main"), "failover_in_progress")
@@ -150,7 +147,7 @@ func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 	}
 }
 
-// follow: two of the servers are replicas whose link is up, and the third has both in sync.
+// follow reports whether the servers are a master and two replicas in sync.
 func follow(t *testing.T, servers []*redis.Server) bool {
 	t.Helper()
 	linked, served := 0, 0

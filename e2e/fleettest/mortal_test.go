@@ -15,11 +15,10 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// errCut is what a daemon hears where it is cut, and at each effect that one of
-// its goroutines still tries after that.
+// errCut is returned for the interrupted effect and all of the daemon's later effects.
 var errCut = errors.New("the daemon was cut here")
 
-// cut is one place at which the first daemon that gets there ends.
+// cut is an interruption point. It kills the first daemon that reaches it.
 type cut struct {
 	label  effect.Label
 	at     effect.Point
@@ -31,7 +30,7 @@ func newCut(label effect.Label, at effect.Point) *cut {
 	return &cut{label: label, at: at, victim: make(chan *mortal, 1)}
 }
 
-// wait gives the daemon that was cut, once it has ended.
+// wait returns the interrupted daemon once it has exited.
 func (c *cut) wait(t *testing.T, f *Fleet, limit time.Duration) *mortal {
 	t.Helper()
 	select {
@@ -46,8 +45,8 @@ func (c *cut) wait(t *testing.T, f *Fleet, limit time.Duration) *mortal {
 	}
 }
 
-// mortal is a daemon in this process that can end as by kill -9: from one moment
-// on it changes nothing on its node and nothing in Consul, and gives no goodbye.
+// mortal is an in-process daemon that can simulate kill -9. Once dead, it changes nothing on its
+// node or in Consul, not even to clean up.
 type mortal struct {
 	line   *line
 	dead   atomic.Bool
@@ -55,18 +54,18 @@ type mortal struct {
 	daemon *Daemon
 	// node is the number of an agent's node; 0 for a coordinator.
 	node int
-	// again starts it anew, as its own successor.
+	// again restarts the daemon.
 	again func() *mortal
 }
 
-// die is kill -9.
+// die simulates kill -9.
 func (m *mortal) die() {
 	m.dead.Store(true)
 	m.line.cut()
 	m.cancel()
 }
 
-// hook refuses every effect of a dead daemon, and lets it die at the cut.
+// hook returns a hook that kills the daemon at c and rejects all later effects.
 func (m *mortal) hook(c *cut) effect.Hook {
 	return func(_ context.Context, l effect.Label, at effect.Point) error {
 		if m.dead.Load() {
@@ -91,7 +90,6 @@ func (f *Fleet) mortalAgent(i int, c *cut) *mortal {
 	})
 }
 
-// coordinatorConfig is the configuration of coordinator c<i>.
 func (f *Fleet) coordinatorConfig(i int) specfile.CoordinatorConfig {
 	return specfile.CoordinatorConfig{
 		Fleet: f.Name, Name: fmt.Sprintf("c%d", i), KeyFile: f.KeyFile(),

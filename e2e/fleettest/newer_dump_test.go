@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNewerDump: a snapshot of an engine that is newer than this one lies in a folder.
-// What the engine says of it is in the report, and its many starts are one event.
+// TestNewerDump checks that a snapshot from a newer engine puts the engine's error in the report,
+// and that the crash loop produces one event.
 func TestNewerDump(t *testing.T) {
 	t.Parallel()
 	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
@@ -45,7 +45,7 @@ func TestNewerDump(t *testing.T) {
 		}
 		return false
 	})
-	time.Sleep(4 * time.Second) // in which it would start twenty times
+	time.Sleep(4 * time.Second) // twenty starts without backoff
 	log, err := os.ReadFile(filepath.Join(dir, "redis.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func TestNewerDump(t *testing.T) {
 		t.Fatal(err)
 	}
 	series, after := 0, []string{}
-	for _, e := range entries { // in the order of their time
+	for _, e := range entries { // oldest first
 		switch text := string(e.Value); {
 		case !strings.Contains(text, `"agent n2"`) || !strings.Contains(text, string(id)):
 		case strings.Contains(text, "ends at each start"):

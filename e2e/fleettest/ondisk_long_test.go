@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// dataRounds is how often what depends on chance is tried (which replica is promoted, and
-// where a kill falls): three times, or as REDFLEET_ROUNDS says.
+// dataRounds returns REDFLEET_ROUNDS, or 3. Tests repeat because the promoted replica and the
+// timing of a kill vary.
 func dataRounds() int {
 	if n, err := strconv.Atoi(os.Getenv("REDFLEET_ROUNDS")); err == nil {
 		return n

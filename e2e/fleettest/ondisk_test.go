@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// bothTopologies are edits of a group's spec.
+// bothTopologies returns the spec edits for the non-cluster topologies.
 func bothTopologies() map[string]func(*fleet.GroupSpec) {
 	return map[string]func(*fleet.GroupSpec){
 		"sentinel":    nil,
@@ -27,9 +27,9 @@ func bothTopologies() map[string]func(*fleet.GroupSpec) {
 	}
 }
 
-// TestRestoredDump: a backup that is put into a node's folder right before `apply` counts,
-// though the election goes by reports of before: every node looks again before the first
-// start (promises data-wins, one-election).
+// TestRestoredDump checks that a backup placed just before `apply` wins the election despite older
+// reports, because nodes inspect their disks again before the first start (promises data-wins,
+// one-election).
 func TestRestoredDump(t *testing.T) {
 	t.Parallel()
 	dump := snapshot(t)
@@ -63,7 +63,7 @@ func TestRestoredDump(t *testing.T) {
 	}
 }
 
-// manyKeys take keyDelay each to be written into a file, so that a kill can hit a rewrite.
+// Saving manyKeys takes keyDelay per key, so that a kill can hit a rewrite.
 const (
 	manyKeys = 2000
 	keyDelay = "500" // µs
@@ -87,7 +87,7 @@ func keysAt(t *testing.T, f *Fleet, i int) int64 {
 	return info.Keys
 }
 
-// allHold waits until every server has exactly this many keys and the group is whole.
+// allHold waits until every server has exactly want keys and the group is healthy.
 func allHold(t *testing.T, f *Fleet, want int64) {
 	t.Helper()
 	eventually(t, 2*failoverIn, fmt.Sprintf("%d keys on every server", want), func() bool {
@@ -101,8 +101,8 @@ func allHold(t *testing.T, f *Fleet, want int64) {
 	f.WaitServing(failoverIn)
 }
 
-// TestKilledInTheFirstRewrite: a group is made over a snapshot, and its master is killed at
-// once, and again when it is back: all keys stay, in both topologies.
+// TestKilledInTheFirstRewrite checks that a group created from a snapshot keeps all keys if its
+// master is killed immediately, and again after restarting.
 func TestKilledInTheFirstRewrite(t *testing.T) {
 	t.Parallel()
 	for name, edit := range bothTopologies() {
@@ -123,7 +123,7 @@ func killedInTheFirstRewrite(t *testing.T, edit func(*fleet.GroupSpec)) {
 	allHold(t, f, manyKeys)
 }
 
-// keysDump makes the snapshot of a server with manyKeys.
+// keysDump returns an RDB file with manyKeys keys.
 func keysDump(t *testing.T) []byte {
 	t.Helper()
 	source := bring(t, 1, func(g *fleet.GroupSpec) {
@@ -143,8 +143,7 @@ func keysDump(t *testing.T) []byte {
 	return dump
 }
 
-// overKeys has a group of three decided upon whose n1 has the snapshot; each file that its
-// servers write takes long.
+// overKeys starts a three-node group with slow saves and dump on n1, and waits for the election.
 func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
 	_, addr := StandIn(t)
@@ -173,9 +172,8 @@ func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 	return f
 }
 
-// TestAppendOnlyTurnedOff: the append-only file is turned off on a group that serves, and all
-// servers end before there is a snapshot. They come back with what it holds, and without one
-// that goes on.
+// TestAppendOnlyTurnedOff disables AOF and kills all servers before any snapshot. They must restart
+// with the AOF's data and with AOF disabled.
 func TestAppendOnlyTurnedOff(t *testing.T) {
 	t.Parallel()
 	spec := func(appendonly string) func(*fleet.GroupSpec) {
@@ -210,9 +208,8 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 	eventually(t, servingIn, "it is off again", off)
 }
 
-// TestKilledAfterASync: a replica has had a full sync and still writes its new append-only
-// file when all machines lose their power; the last master's comes back late. Whichever
-// replica is promoted, every key is there.
+// TestKilledAfterASync powers off all nodes while a replica rewrites its AOF after a full sync. The
+// master returns late. No key may be lost, whichever replica is promoted.
 func TestKilledAfterASync(t *testing.T) {
 	t.Parallel()
 	killedAfterASync(t)
@@ -238,7 +235,7 @@ func killedAfterASync(t *testing.T) {
 	fill(t, f.Redis(master), "k")
 	f.StartAgent(one, nil)
 	dir := folder(f, one, fleet.KindRedis)
-	// Valkey 9.1 has it at once: it takes the snapshot that it was sent.
+	// Valkey 9.1 needs no rewrite, since it reuses the received snapshot.
 	atOnce := enginetest.Installed(t).Name == fleet.EngineValkey
 	eventually(t, failoverIn, "the replica writes its new append-only file", func() bool {
 		return (atOnce || isRewriting(t, dir)) && keysAt(t, f, one) == manyKeys+1
@@ -255,7 +252,7 @@ func killedAfterASync(t *testing.T) {
 	}
 	f.StartAgent(one, nil)
 	f.StartAgent(other, nil)
-	time.Sleep(6 * time.Second) // the sentinels count the master out and promote a replica, if any may be
+	time.Sleep(6 * time.Second) // let the sentinels promote a replica, if one is eligible
 	f.StartAgent(master, nil)
 	eventually(t, failoverIn, "the replica saves at full speed again, as its settings say", func() bool {
 		r := f.Redis(one)
@@ -264,8 +261,8 @@ func killedAfterASync(t *testing.T) {
 	allHold(t, f, manyKeys+1)
 }
 
-// isRewriting: the server writes an append-only file that is not in use yet, or was killed at
-// that. Before Redis 7.0 it has another name and place.
+// isRewriting reports whether dir has an unfinished AOF rewrite. The file's path changed in Redis
+// 7.0.
 func isRewriting(t *testing.T, dir string) bool {
 	t.Helper()
 	for _, pattern := range []string{"appendonlydir/temp-appendonly.aof.incr", "temp-rewriteaof-*"} {
@@ -280,8 +277,8 @@ func isRewriting(t *testing.T, dir string) bool {
 	return false
 }
 
-// TestSyncedWhileItRan: a replica that lost its place in the backlog gets everything anew. Its
-// files are those of before meanwhile, so it is not to be promoted if it ends now.
+// TestSyncedWhileItRan checks that a replica in a full sync would restart ineligible for promotion,
+// because its files are outdated.
 func TestSyncedWhileItRan(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
@@ -302,7 +299,7 @@ func TestSyncedWhileItRan(t *testing.T) {
 	eventually(t, servingIn, "it may be promoted again", func() bool { return !memory(t, f, late).RaisePriority })
 }
 
-// memory is what an agent keeps about its server.
+// memory returns the agent's stored state for its server.
 func memory(t *testing.T, f *Fleet, i int) (m converge.Memory) {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(f.AgentConfig(i).StateDir, "instances", "redis-main-6379.json"))

@@ -20,17 +20,17 @@ import (
 )
 
 const (
-	// cutNodes is the size of the fleets that are cut.
+	// cutNodes is the fleet size in interruption tests.
 	cutNodes = 3
-	// cutServingIn leaves room for Sentinel, which may learn of a replica or of
-	// its new priority only with its next INFO, 10 s later, and after a TILT of 30 s.
+	// cutServingIn allows for a 30 s TILT, plus the 10 s until Sentinel's next INFO shows a new
+	// replica or priority.
 	cutServingIn = 60 * time.Second
 )
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// identities reads what says on disk who is who: each agent's own id, and the
-// group's id in each instance's folder. What is not there yet is left out.
+// identities returns the IDs on disk so far: each agent's ID, and the group ID in each instance
+// directory.
 func identities(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -82,8 +82,8 @@ func starts(t *testing.T, f *Fleet) map[string]int {
 	return out
 }
 
-// checkOutcome is what a bring-up must end with, cut or not. more says which
-// instances were started more often than once, by their node and id.
+// checkOutcome checks the final state of a bootstrap. more has the expected restart counts, by node
+// and instance.
 func checkOutcome(t *testing.T, f *Fleet, h *history, before map[string]string, more map[string]int) {
 	t.Helper()
 	a := f.WaitServing(cutServingIn)
@@ -115,8 +115,8 @@ func checkOutcome(t *testing.T, f *Fleet, h *history, before map[string]string, 
 	}
 }
 
-// checkRoles asks each server: the decided one is the master, the others follow
-// it, and redfleet's own key is on none of them.
+// checkRoles checks that master is the master, the other servers follow it, and none has the probe
+// key.
 func checkRoles(t *testing.T, f *Fleet, master fleet.Addr) {
 	t.Helper()
 	for i := 1; i <= cutNodes; i++ {
@@ -134,7 +134,7 @@ func checkRoles(t *testing.T, f *Fleet, master fleet.Addr) {
 		if role.Role != want.Role || role.Master != want.Master {
 			t.Errorf("n%d is %s of %s, want %s of %s", i, role.Role, role.Master, want.Role, want.Master)
 		}
-		eventually(t, servingIn, fmt.Sprintf("the probe key is gone from n%d", i), func() bool { // a step that failed is tried again a second later
+		eventually(t, servingIn, fmt.Sprintf("the probe key is gone from n%d", i), func() bool { // a failed step is retried after a second
 			_, found, err := server.Get(t.Context(), fleet.ProbeKey("main"))
 			return err == nil && !found
 		})

@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// orderVariable makes this test binary a daemon: it names the file of its order.
+// orderVariable names an order file. If it is set, the test binary runs as a daemon.
 const orderVariable = "REDFLEET_TEST_ORDER"
 
 func TestMain(m *testing.M) {
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// order is what a daemon in a process of its own is and where it gets SIGKILL.
+// order configures a daemon subprocess and the point at which it gets SIGKILL.
 type order struct {
 	Agent       *specfile.AgentConfig
 	Coordinator *specfile.CoordinatorConfig
@@ -50,8 +50,8 @@ func (o order) who() string {
 	return "coordinator " + o.Coordinator.Name
 }
 
-// obey runs the daemon of an order, until it is killed or the test that started
-// it is gone, which closes its standard input.
+// obey runs the daemon of an order file until it is killed, or the parent test exits and so closes
+// stdin.
 func obey(path string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -75,7 +75,7 @@ func obey(path string) error {
 	return coordinator.Run(ctx, coordinator.Options{Config: *o.Coordinator, Log: log.WithField("who", o.who()), Hook: o.hook})
 }
 
-// hook sends this very process SIGKILL at the ordered place.
+// hook sends SIGKILL to the current process at the order's point.
 func (o order) hook(_ context.Context, l effect.Label, at effect.Point) error {
 	if l != o.Label || at != o.At {
 		return nil
@@ -83,23 +83,21 @@ func (o order) hook(_ context.Context, l effect.Label, at effect.Point) error {
 	if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
 		return err
 	}
-	select {} // the signal is on its way
+	select {} // wait for the signal
 }
 
-// killed is a daemon in a process of its own. It gets SIGKILL at an effect, and
-// is started again at once, this time to stay.
+// killed is a daemon subprocess that gets SIGKILL once, at an effect, and is restarted immediately.
 type killed struct {
 	f     *Fleet
 	order order
 	// pid is the first process.
 	pid int
-	// restarted tells that it was killed and runs again, or what went wrong.
+	// restarted receives nil after the restart, or an error.
 	restarted chan error
 	ctx       context.Context
 }
 
-// startKilled starts the process of an order; it and its successor end with the
-// test at the latest.
+// startKilled starts an order's daemon, which is stopped when the test ends.
 func startKilled(t *testing.T, f *Fleet, o order) *killed {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -130,7 +128,7 @@ func startKilled(t *testing.T, f *Fleet, o order) *killed {
 	return k
 }
 
-// start runs this test binary with an order; the end of k.ctx is its SIGKILL.
+// start runs this test binary with an order. Canceling k.ctx kills it.
 func (k *killed) start(o order) (*exec.Cmd, error) {
 	b, err := json.Marshal(o)
 	if err != nil {
@@ -143,7 +141,7 @@ func (k *killed) start(o order) (*exec.Cmd, error) {
 	cmd := exec.CommandContext(k.ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), orderVariable+"="+path)
 	cmd.Stdout, cmd.Stderr = k.f.Log, k.f.Log
-	if _, err := cmd.StdinPipe(); err != nil { // closed with the test's process, at the latest
+	if _, err := cmd.StdinPipe(); err != nil { // closes when the test process exits
 		return nil, err
 	}
 	return cmd, cmd.Start()
@@ -157,7 +155,7 @@ func wantKilled(err error) error {
 	return fmt.Errorf("it ended by itself: %w", err)
 }
 
-// wait returns once the process was killed and runs again.
+// wait waits until the process has been killed and restarted.
 func (k *killed) wait(t *testing.T, limit time.Duration) {
 	t.Helper()
 	select {

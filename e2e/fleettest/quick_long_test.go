@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestQuickRestartLong: with on_crash = "restart" a master whose process is killed is the
-// master again before a sentinel counts it as down; nobody is asked, and nothing is lost.
+// TestQuickRestartLong checks that with on_crash = "restart" a killed master resumes within
+// down-after, with no failover request or data loss.
 func TestQuickRestartLong(t *testing.T) {
 	t.Parallel()
 	const downAfter = 8 * time.Second
@@ -19,7 +19,7 @@ func TestQuickRestartLong(t *testing.T) {
 		evident(g)
 		g.Sentinel.DownAfter, g.OnCrash = fleet.Duration(downAfter), fleet.OnCrashRestart
 	})
-	for i := 1; i <= 3; i++ { // young ones let it start in any case
+	for i := 1; i <= 3; i++ { // young sentinels would allow the start anyway
 		eventually(t, failoverIn, fmt.Sprintf("the sentinel on n%d has run for down-after", i), func() bool {
 			v, err := s.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && v.Uptime > downAfter

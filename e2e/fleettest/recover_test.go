@@ -18,15 +18,14 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 )
 
-// recoverer is `redfleet recover` on this fleet.
+// recoverer returns the options of `redfleet recover` for f.
 func recoverer(f *Fleet, hook effect.Hook) recovery.Options {
 	return recovery.Options{
 		Client: f.Client, Fleet: f.Name, Key: f.Key, Who: "the test's recover", Effects: effect.New(hook), Now: time.Now,
 	}
 }
 
-// offered waits until every agent offers what it keeps and nothing speaks against a
-// recovery.
+// offered waits until every agent offers its state and recovery is possible.
 func offered(t *testing.T, f *Fleet, o recovery.Options) recovery.Finding {
 	t.Helper()
 	var found recovery.Finding
@@ -38,8 +37,7 @@ func offered(t *testing.T, f *Fleet, o recovery.Options) recovery.Finding {
 	return found
 }
 
-// standing is what must come back just as it was: each node's goal, the sealed
-// passwords and the fleet's identity.
+// standing returns the records that recovery must restore unchanged: goals, secrets and control.
 func standing(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())
@@ -56,7 +54,7 @@ func standing(t *testing.T, f *Fleet) map[string]string {
 	return out
 }
 
-// goneAgain waits until the coordinator has removed what was offered.
+// goneAgain waits until the coordinator has removed the offers.
 func goneAgain(t *testing.T, f *Fleet) {
 	t.Helper()
 	eventually(t, toldIn, "what was offered is removed", func() bool {
@@ -65,7 +63,7 @@ func goneAgain(t *testing.T, f *Fleet) {
 	})
 }
 
-// settled waits until all nodes follow what is committed.
+// settled waits until all nodes follow the committed epoch.
 func settled(t *testing.T, f *Fleet) {
 	t.Helper()
 	eventually(t, toldIn, "all nodes follow the last plan", func() bool {
@@ -74,8 +72,8 @@ func settled(t *testing.T, f *Fleet) {
 	})
 }
 
-// TestRecover: Consul loses everything, and one command brings the fleet back: the
-// same identities, passwords and goals, no process touched, no client disturbed.
+// TestRecover checks that recover restores the same IDs, passwords and goals after a total Consul
+// loss, without disturbing processes or clients.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
@@ -87,7 +85,7 @@ func TestRecover(t *testing.T) {
 	if found, err := recovery.Look(t.Context(), o); err != nil || !holds(strings.Join(found.Refused, "\n"), "Consul is not empty") {
 		t.Errorf("a Consul that is whole: %v, refused %q", err, found.Refused)
 	}
-	for range 2 { // a second loss is offered anew
+	for range 2 { // agents offer again after a second loss
 		s.LoseAll()
 		found := offered(t, f, o)
 		if m := found.Plan.Masters["main"]; m.Node == "" {
@@ -106,8 +104,8 @@ func TestRecover(t *testing.T) {
 	}
 }
 
-// TestRecoverRefuses: what is there already is never written over, another key and
-// another run are noticed.
+// TestRecoverRefuses checks that recover never overwrites records, and detects a wrong key or a
+// concurrent run.
 func TestRecoverRefuses(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
@@ -176,9 +174,8 @@ func TestRecoverRefuses(t *testing.T) {
 	same()
 }
 
-// TestRecoverUnderShippedPolicies: on a real Consul that denies by default and lost
-// the fleet's records, the recovery's own policy is enough, and each right of it is
-// needed.
+// TestRecoverUnderShippedPolicies checks on a real default-deny Consul that the recovery policy is
+// sufficient and has no unneeded rule.
 func TestRecoverUnderShippedPolicies(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -199,7 +196,7 @@ func TestRecoverUnderShippedPolicies(t *testing.T) {
 		p := shipped
 		p.Rules = slices.Delete(slices.Clone(p.Rules), i, i+1)
 		o.Client = acl.Client(t, p.HCL())
-		// The lease tries on where Consul refuses the lock: a person would stop it.
+		// The lease retries forever if Consul denies the lock.
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		_, err := recovery.Look(ctx, o)
 		if err == nil {
@@ -212,7 +209,7 @@ func TestRecoverUnderShippedPolicies(t *testing.T) {
 		if _, there, err := f.Client.Get(t.Context(), f.Keys.Control()); err != nil || there {
 			t.Fatalf("without %v the control record was written (%v)", rule.Right, err)
 		}
-		found = offered(t, f, recoverer(f, nil)) // what a refused run has written stays
+		found = offered(t, f, recoverer(f, nil)) // a denied run's writes remain
 	}
 	o.Client = acl.Client(t, shipped.HCL())
 	if err := recovery.Write(t.Context(), o, found); err != nil {

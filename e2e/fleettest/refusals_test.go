@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// toldIn bounds how long a refusal may take to show.
+// toldIn is the timeout for a refusal to be reported.
 const toldIn = 15 * time.Second
 
 // form starts a coordinator and three agents; edit may change node n2's options.
@@ -44,8 +44,8 @@ func program(t *testing.T, script string) string {
 	return path
 }
 
-// TestNodeThatCannotServe: a node that cannot run its part keeps the group from
-// forming, and status names the node and the reason.
+// TestNodeThatCannotServe checks that a node without a usable engine blocks bootstrap, and that
+// status names the node and the reason.
 func TestNodeThatCannotServe(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -85,8 +85,8 @@ func holds(text string, parts ...string) bool {
 	return true
 }
 
-// TestPortInUse: status names the process that has the port, the group goes on
-// when it is gone, and an instance's own earlier process is not called another's.
+// TestPortInUse checks that status names the process holding a port, that bootstrap resumes once
+// the port is free, and that an instance's own earlier process is recognized.
 func TestPortInUse(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -112,7 +112,7 @@ func TestPortInUse(t *testing.T) {
 	}
 	f.WaitServing(servingIn)
 
-	// The records of the supervisor get lost: the process that runs on is ours.
+	// Lose the supervisor's records while the instance keeps running.
 	stopAgent(t, f, 2)
 	run := filepath.Join(f.AgentConfig(2).StateDir, "run")
 	keep := f.Units(2)
@@ -130,7 +130,7 @@ func TestPortInUse(t *testing.T) {
 		t.Errorf("instances were restarted: %v, were %v", now, before)
 	}
 	_ = keep.Close()
-	if err := os.RemoveAll(run); err != nil { // so that the test's end finds the processes
+	if err := os.RemoveAll(run); err != nil { // so that cleanup finds the processes
 		t.Fatal(err)
 	}
 	if err := os.Rename(run+".lost", run); err != nil {
@@ -138,8 +138,8 @@ func TestPortInUse(t *testing.T) {
 	}
 }
 
-// TestFleetKey: an agent or a coordinator without a key that it may use does not
-// start; one with another key starts nothing and says why.
+// TestFleetKey checks that a daemon refuses to start without a usable key. With the wrong key, it
+// must start no instance and report why.
 func TestFleetKey(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -194,8 +194,8 @@ func standInAddr(t *testing.T) string {
 	return addr
 }
 
-// TestTwoAgents: a second agent under a name or at an address that is taken is
-// refused with both sides named, and the first one is left in peace.
+// TestTwoAgents checks that an agent with a duplicate name or address fails with an error naming
+// both sides, without disturbing the first agent.
 func TestTwoAgents(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -205,7 +205,7 @@ func TestTwoAgents(t *testing.T) {
 		w, err := f.World(t.Context())
 		return err == nil && w.Reports["n1"].Alive
 	})
-	// A clone of the machine: everything on disk is the same, the address is not.
+	// A clone has the same files but another address.
 	clone := filepath.Join(f.Dir, "clone")
 	if out, err := exec.CommandContext(t.Context(), "cp", "-a", filepath.Join(f.Dir, "n1"), clone).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -238,8 +238,8 @@ func TestTwoAgents(t *testing.T) {
 	}
 }
 
-// TestConsulRefuses: with Consul unreachable, or refusing the token, agent and
-// coordinator go on trying, say so once, and serve as soon as they can.
+// TestConsulRefuses checks that the daemons warn once and keep retrying while Consul is unreachable
+// or rejects the token.
 func TestConsulRefuses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -263,7 +263,7 @@ func TestConsulRefuses(t *testing.T) {
 			for _, who := range []string{"agent n1", "agent n2", "agent n3", "coordinator c1"} {
 				eventually(t, toldIn, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
 			}
-			time.Sleep(2500 * time.Millisecond) // time for repetitions, which must not come
+			time.Sleep(2500 * time.Millisecond) // time for unwanted repeats
 			if got := pids(t, f, 3); len(got) > 0 {
 				t.Errorf("something was started: %v", got)
 			}
@@ -278,7 +278,7 @@ func TestConsulRefuses(t *testing.T) {
 	}
 }
 
-// warnings counts the log lines of a daemon that are warnings with a text.
+// warnings counts a daemon's logged warnings that contain text.
 func warnings(f *Fleet, who, text string) int {
 	n := 0
 	for line := range strings.Lines(f.Log.String()) {

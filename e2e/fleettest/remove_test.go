@@ -20,13 +20,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// removeLabels are the effects that the removal of a group has; LabelRelease is its own.
+// removeLabels returns the effects of removing a group. Only LabelRelease is unique to it.
 func removeLabels() []effect.Label {
 	return []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRetire, apply.LabelRelease}
 }
 
-// correct applies a spec as `redfleet apply` does, and gives the id of the request that
-// takes down what never served.
+// correct applies a spec like `redfleet apply`, and returns the ID of the operation that tears down
+// the groups that never served.
 func correct(t *testing.T, f *Fleet, next fleet.Spec) string {
 	t.Helper()
 	w, err := f.World(t.Context())
@@ -48,7 +48,7 @@ func correct(t *testing.T, f *Fleet, next fleet.Spec) string {
 	return take(t, f, rec, fleet.RequestRemake, groups...)
 }
 
-// take has groups taken down, with the spec that goes with it.
+// take writes the spec, submits an operation that tears down groups, and returns its ID.
 func take(t *testing.T, f *Fleet, rec fleet.SpecRecord, kind fleet.RequestKind, groups ...string) string {
 	t.Helper()
 	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, groups)
@@ -64,15 +64,14 @@ func isDone(t *testing.T, f *Fleet, id string) func() bool {
 	}
 }
 
-// TestCorrectUnderCuts: a group whose port is taken on every node never serves. Its spec
-// is corrected, and whatever is cut while it is made anew, it serves; nothing of the old
-// shape runs on or stands in the way.
+// TestCorrectUnderCuts corrects the spec of a group whose port is in use on every node. Despite
+// interruptions, the recreated group must serve and no old instance may remain.
 func TestCorrectUnderCuts(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Port = 6480 })}) // the agents' own
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Port = 6480 })}) // the agents' port
 	s := newStory(f, removeLabels())
 	s.arm(nil)
 	s.coordinator(1)
@@ -112,9 +111,9 @@ func TestCorrectUnderCuts(t *testing.T) {
 	}
 }
 
-// TestRemoveAndMakeAgain: a group that served is removed while things are cut. All of it
-// is stopped, its services go and its data stays; made again on other ports it has that
-// data, and its old sentinels' state troubles nobody.
+// TestRemoveAndMakeAgain checks that an interrupted removal stops a group's instances and services
+// but keeps its data. Recreated on other ports, the group must have the data and be unaffected by
+// the old sentinel state.
 func TestRemoveAndMakeAgain(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)

@@ -26,31 +26,31 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// replaceLabels are the effects that only a change of a group's members has.
+// replaceLabels returns the effects unique to a membership change.
 func replaceLabels() []effect.Label {
 	return []effect.Label{coordinator.LabelRequest, apply.LabelRetire, apply.LabelQuorum, apply.LabelForget}
 }
 
-// story is a run in which each of several cuts is made once; the daemon that it ends
-// is started again, and the cuts that are left hold for it too.
+// story is a run in which each armed cut occurs once. A killed daemon is restarted and is subject
+// to the remaining cuts.
 type story struct {
 	f       *Fleet
 	victims chan *mortal
-	down    atomic.Int32 // daemons that were cut and not started again yet
-	mu      sync.Mutex   // for cuts, which the daemons' hooks read
+	down    atomic.Int32 // killed daemons awaiting restart
+	mu      sync.Mutex   // guards cuts
 	cuts    []*cut
-	// strandedFor is the agents' own of that name.
+	// strandedFor sets agent.Options.StrandedFor.
 	strandedFor time.Duration
 }
 
 func newStory(f *Fleet, labels []effect.Label) *story {
-	// There is room for those of cuts that are armed later: a daemon that waited for a test which has failed would never end.
+	// Buffer enough for cuts armed later, or a daemon would block forever after the test fails.
 	s := &story{f: f, victims: make(chan *mortal, 1024)}
 	s.arm(labels)
 	return s
 }
 
-// arm has the daemons cut at these labels, and at no others any more.
+// arm replaces the cuts with one before and one after each label.
 func (s *story) arm(labels []effect.Label) {
 	var cuts []*cut
 	for _, l := range labels {
@@ -106,7 +106,7 @@ func (s *story) coordinator(i int) *mortal {
 	})
 }
 
-// until starts each daemon that was cut again, until ok and all run.
+// until restarts killed daemons until ok returns true and all are running.
 func (s *story) until(t *testing.T, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
 	eventually(t, limit, what, func() bool {
@@ -121,7 +121,6 @@ func (s *story) until(t *testing.T, limit time.Duration, what string, ok func() 
 	})
 }
 
-// putRecord writes a record.
 func putRecord(t *testing.T, f *Fleet, key string, record any) {
 	t.Helper()
 	b, err := records.Encode(record)
@@ -133,7 +132,7 @@ func putRecord(t *testing.T, f *Fleet, key string, record any) {
 	}
 }
 
-// replaceNode asks for another node in the place of one, as `redfleet node remove` does.
+// replaceNode submits a node replacement like `redfleet node remove`.
 func replaceNode(t *testing.T, f *Fleet, node, with string) string {
 	t.Helper()
 	w, err := f.World(t.Context())
@@ -150,7 +149,7 @@ func replaceNode(t *testing.T, f *Fleet, node, with string) string {
 	return r.ID
 }
 
-// resets counts how often a node's sentinel was told to forget.
+// resets counts the SENTINEL RESETs on node n<i>.
 func resets(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.log"))
@@ -160,16 +159,15 @@ func resets(t *testing.T, f *Fleet, i int) int {
 	return bytes.Count(b, []byte("+reset-master master main"))
 }
 
-// TestReplaceUnderCuts: another node takes the place of a replica's node. Whatever is
-// cut meanwhile, and started again, the outcome is the same: verified, no ghost left,
-// nothing of the others restarted, the data on the newcomer, the files of the one that
-// left kept and its processes down (promises resumable and data-wins, hazards S4, S5).
+// TestReplaceUnderCuts replaces a replica's node despite interruptions. The group must end
+// verified, with no stale sentinel entries, no other restarts and the data on the new node. The old
+// node must be stopped with its files kept (promises resumable and data-wins, hazards S4, S5).
 func TestReplaceUnderCuts(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
-	// Who left has to count as down before it is forgotten; the master must not meanwhile.
+	// The removed node must count as down before the reset, but the master must not.
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * time.Second) })})
 	s := newStory(f, replaceLabels())
 	s.coordinator(1)
@@ -178,7 +176,7 @@ func TestReplaceUnderCuts(t *testing.T) {
 	}
 	leaving := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
 	for i := range 3 {
-		cli(t, f, i+1, sentinelPort, "SENTINEL DEBUG info-period 200") // else a sentinel may need 10 s to learn its replicas again
+		cli(t, f, i+1, sentinelPort, "SENTINEL DEBUG info-period 200") // or rediscovering replicas may take 10 s
 	}
 	if err := f.Redis(index(t, f.WaitServing(servingIn).Master.Node)).Set(t.Context(), "kept", "value"); err != nil {
 		t.Fatal(err)
@@ -193,7 +191,7 @@ func TestReplaceUnderCuts(t *testing.T) {
 		if err == nil && w.Requests[id].Phase == fleet.RequestDone {
 			return true
 		}
-		if quick == nil { // the newcomer's sentinel too, once it is there
+		if quick == nil { // the new sentinel too, once it runs
 			quick = f.Sentinel(4)
 		}
 		if quick.Ping(t.Context()) == nil && !quickened {
@@ -217,7 +215,7 @@ func TestReplaceUnderCuts(t *testing.T) {
 	}
 }
 
-// checkReplaced: what must be true after n4 took the place of a node.
+// checkReplaced checks the state after n4 replaced a node.
 func checkReplaced(t *testing.T, f *Fleet, a fleet.Assessment, leaving int) {
 	t.Helper()
 	left := fmt.Sprintf("n%d", leaving)

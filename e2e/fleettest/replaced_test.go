@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestReplacedMasterIsTold: the agent of a replaced master has it follow the new one, and an
-// event tells why. By then Consul leads nobody to it, where its own sentinel told.
+// TestReplacedMasterIsTold checks that an agent demotes its replaced master and writes an event
+// with the reason. With a local sentinel, the master must lose its Consul tag first.
 func TestReplacedMasterIsTold(t *testing.T) {
 	t.Parallel()
 	t.Run("a sentinel beside it", func(t *testing.T) {
@@ -47,8 +47,7 @@ func replaced(t *testing.T, nodes int, edit func(*fleet.GroupSpec), hook func(f 
 	eventually(t, failoverIn, told, func() bool { return strings.Contains(toldEvents(t, f), told) })
 }
 
-// untagged waits, before a node's agent has its master follow another one, until Consul
-// leads nobody to that any more.
+// untagged returns a hook that delays the demotion until the node has lost its master tag.
 func (f *Fleet) untagged(node int) effect.Hook {
 	return func(ctx context.Context, l effect.Label, at effect.Point) error {
 		if l != agent.LabelDepose || at != effect.Before {

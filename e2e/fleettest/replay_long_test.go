@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// TestReplayOfACrashLong: the agent sees the process end and asks a sentinel.
+// TestReplayOfACrashLong checks the replay of an evidence-based failover.
 func TestReplayOfACrashLong(t *testing.T) {
 	t.Parallel()
 	c := newCrash(t, nil, evident)
@@ -40,7 +40,8 @@ func TestReplayOfACrashLong(t *testing.T) {
 	}
 }
 
-// TestReplayWithoutConsulLong: a node is lost while Consul is away. What the others saw comes later, with its own times.
+// TestReplayWithoutConsulLong checks that a failover during a Consul outage is recorded later with
+// its original times.
 func TestReplayWithoutConsulLong(t *testing.T) {
 	t.Parallel()
 	server, addr := StandIn(t)
@@ -65,7 +66,8 @@ func TestReplayWithoutConsulLong(t *testing.T) {
 	}
 }
 
-// TestReplayOfAPlannedFailoverLong has who asked, and the hold.
+// TestReplayOfAPlannedFailoverLong checks that a switchover's replay shows the requester and the
+// write pause.
 func TestReplayOfAPlannedFailoverLong(t *testing.T) {
 	t.Parallel()
 	c := newCrash(t, nil, evident)
@@ -86,7 +88,7 @@ func TestReplayOfAPlannedFailoverLong(t *testing.T) {
 	}
 }
 
-// TestClusterReplayLong: a shard's master stands still, and later the shard is moved back as planned.
+// TestClusterReplayLong checks the replays of a frozen shard master and of the switchover back.
 func TestClusterReplayLong(t *testing.T) {
 	t.Parallel()
 	f := bringCluster(t, 6, nil)

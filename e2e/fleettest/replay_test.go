@@ -20,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/replay"
 )
 
-// scribe writes to each of some servers all the time, and so finds a new master as soon as any client can.
+// scribe writes to all servers continuously, so it finds a new master as soon as any client can.
 type scribe struct {
 	mu sync.Mutex
 	// first and last are the times of each server's acknowledgements.
@@ -55,7 +55,7 @@ func newScribe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr
 	return s
 }
 
-// other waits until another server than that of a node takes a write.
+// other waits until a node other than old accepts a write, and returns it.
 func (s *scribe) other(t *testing.T, old int) (master int) {
 	t.Helper()
 	eventually(t, failoverIn, "another server takes a write", func() bool {
@@ -75,10 +75,10 @@ func threeServers(f *Fleet) map[string]fleet.Addr {
 	return map[string]fleet.Addr{"n1": addrOf(f, 1), "n2": addrOf(f, 2), "n3": addrOf(f, 3)}
 }
 
-// unhurried is what the scribe's pace and a busy machine can add to a time.
+// unhurried is the slack for the scribe's write interval and a busy host.
 const unhurried = 300 * time.Millisecond
 
-// felt holds the replay's gap to the scribe's, and wants it no wider than two of an agent's looks make it.
+// felt checks that the replay's gap matches the scribe's, to within two agent polls.
 func (s *scribe) felt(t *testing.T, r replay.Replay) {
 	t.Helper()
 	s.mu.Lock()
@@ -100,7 +100,8 @@ func retold(r replay.Replay) string {
 	return fmt.Sprint(b.String(), r.Summary, r.Unknown)
 }
 
-// replayed waits until the newest failover has a gap, and steps with these words. It reads what a group's token may.
+// replayed waits until the latest replay has a gap and steps with these words. It reads only what a
+// group token can.
 func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
 	t.Helper()
 	for began := time.Now(); time.Since(began) < failoverIn; time.Sleep(100 * time.Millisecond) {
@@ -123,7 +124,7 @@ func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
 	return r
 }
 
-// decidedAsLogged holds who decided, in which epoch and with whose votes, to the sentinels' own logs.
+// decidedAsLogged checks the replay's leader, epoch and votes against the sentinels' logs.
 func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 	t.Helper()
 	if r.Decided == nil {
@@ -151,7 +152,8 @@ func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 	}
 }
 
-// TestReplayOfAFrozenMaster: the sentinels decide by themselves, and the old master comes back.
+// TestReplayOfAFrozenMaster checks the replay of Sentinel's own failover and the old master's
+// return.
 func TestReplayOfAFrozenMaster(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)

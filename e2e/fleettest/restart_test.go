@@ -18,8 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// stopAgents ends the agents of n nodes and the coordinator, as a kill would:
-// nothing that they started ends with them.
+// stopDaemons stops n agents and the coordinator, leaving the instances running.
 func (f *Fleet) stopDaemons(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -33,8 +32,7 @@ func (f *Fleet) stopDaemons(n int) {
 	}
 }
 
-// TestFailStatic is the promise fail-static: the daemons come and go, and no
-// Redis notices.
+// TestFailStatic checks that restarting the daemons affects no instance (promise fail-static).
 func TestFailStatic(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -46,7 +44,7 @@ func TestFailStatic(t *testing.T) {
 	id := clientID(t, client)
 	before := pids(t, f, 3)
 	f.stopDaemons(3)
-	// Consul can have missed an agent already, and nobody's word counts then.
+	// If Consul's checks have already failed, the reports no longer count.
 	last := fmt.Sprintf("n%d was the master then", master)
 	if a, err := f.Assessment(t.Context()); err != nil || a.Master == nil && !strings.Contains(a.Reason, last) {
 		t.Errorf("without any daemon the verdict shows no master: %+v, %v", a, err)
@@ -66,7 +64,6 @@ func TestFailStatic(t *testing.T) {
 	}
 }
 
-// clientID is the server's number of this very connection.
 func clientID(t *testing.T, c *redis.Server) string {
 	t.Helper()
 	id, err := c.ClientID(t.Context())
@@ -76,9 +73,8 @@ func clientID(t *testing.T, c *redis.Server) string {
 	return id
 }
 
-// TestStateSurvivesTheAgent is the promise sentinel-state-kept: after a failover
-// and a restart of the agents both files still hold what Redis and Sentinel
-// wrote there.
+// TestStateSurvivesTheAgent checks that what Redis and Sentinel wrote to their files in a failover
+// survives an agent restart (promise sentinel-state-kept).
 func TestStateSurvivesTheAgent(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
@@ -124,7 +120,7 @@ func TestStateSurvivesTheAgent(t *testing.T) {
 
 func redact(line string) string { return strings.SplitN(line, " ", 2)[0] + " …" }
 
-// confs reads what Redis and Sentinel keep on disk, but for comments.
+// confs returns every instance's configuration file, by path.
 func confs(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -142,13 +138,13 @@ func confs(t *testing.T, f *Fleet) map[string]string {
 	return out
 }
 
-// TestPowerLoss ends everything at once and starts it again. The right node must be master with the data that was on its disk.
+// TestPowerLoss checks that the master and its data survive killing and restarting everything.
 func TestPowerLoss(t *testing.T) {
 	t.Parallel()
 	for name, withConsul := range map[string]bool{"with a coordinator": true, "with the agents alone": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := bring(t, 3, calm) // the sentinels are young, and vouch for the master, for as long as its agent takes to come up
+			f := bring(t, 3, calm) // keeps the sentinels young until the master's agent is up
 			master := index(t, f.WaitServing(servingIn).Master.Node)
 			if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
 				t.Fatal(err)
@@ -176,9 +172,9 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// TestEmptyGroupAfterAFullStop: a group without a key has append-only files that
-// are not empty, since redfleet's own probe was set and deleted. Whoever Sentinel
-// makes master after a full stop, data-wins must not hold the old one for good.
+// TestEmptyGroupAfterAFullStop checks that data-wins does not hold an empty group's old master
+// forever after a full stop and failover. Its AOF is not empty, because the probe key was set and
+// deleted.
 func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
@@ -208,7 +204,7 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	waitMaster(t, f, old)
 }
 
-// lastAppend is when a server last wrote to its append-only files.
+// lastAppend returns the latest modification time of a server's AOF files.
 func lastAppend(t *testing.T, f *Fleet, i int) (last time.Time) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(folder(f, i, fleet.KindRedis), "appendonly*", "*"))
@@ -223,8 +219,8 @@ func lastAppend(t *testing.T, f *Fleet, i int) (last time.Time) {
 	return last
 }
 
-// TestFilesOfAServerWithoutAOF: append-only files that a server with AOF off has
-// left behind hold what they held, however empty the server itself is.
+// TestFilesOfAServerWithoutAOF checks that leftover AOF files are not marked empty when a server
+// with AOF disabled is flushed.
 func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 1, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
@@ -241,7 +237,7 @@ func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	}
 }
 
-// boots tells which run of each agent wrote its report.
+// boots returns the boot ID in each agent's report.
 func boots(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
 	w, err := f.World(t.Context())
@@ -255,8 +251,8 @@ func boots(t *testing.T, f *Fleet) map[string]string {
 	return out
 }
 
-// reportAnew waits until the next run of each agent reports: before that an assessment
-// rests on what the one before it said.
+// reportAnew waits until each restarted agent has reported. Until then, assessments use old
+// reports.
 func reportAnew(t *testing.T, f *Fleet, before map[string]string) {
 	t.Helper()
 	eventually(t, servingIn, "every agent reports again", func() bool {
@@ -265,8 +261,8 @@ func reportAnew(t *testing.T, f *Fleet, before map[string]string) {
 	})
 }
 
-// TestNoEmptyMaster is the promise no-empty-master: a master whose folder was
-// wiped while it was down does not serve while a replica holds the data.
+// TestNoEmptyMaster checks that a wiped master does not serve while a replica has the data (promise
+// no-empty-master).
 func TestNoEmptyMaster(t *testing.T) {
 	t.Parallel()
 	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Replication} {
@@ -285,7 +281,7 @@ func TestNoEmptyMaster(t *testing.T) {
 				b, _ := os.ReadFile(filepath.Join(f.AgentConfig(master).StateDir, "instances", "redis-main-6379.json"))
 				return strings.Contains(string(b), `"had_data": true`)
 			})
-			// Replication is asynchronous: a master that dies at once may take the write along.
+			// Replication is asynchronous, so an immediate kill could lose the write.
 			eventually(t, servingIn, "every replica has the data", func() bool {
 				for i := 1; i <= 3; i++ {
 					if got, _, err := f.Redis(i).Get(t.Context(), "kept"); err != nil || got != "yes" {
@@ -319,9 +315,9 @@ func TestNoEmptyMaster(t *testing.T) {
 	}
 }
 
-// TestLostFolder: an instance whose folder is lost while the agent still knows
-// that it ran comes back by itself: a replica finds its master, also where no
-// sentinel names it, and a sentinel learns the master from its peers.
+// TestLostFolder checks that an instance recovers from losing its directory if the agent's state
+// survives. A replica finds its master even without sentinels, and a sentinel learns it from its
+// peers.
 func TestLostFolder(t *testing.T) {
 	t.Parallel()
 	for id, topology := range map[fleet.InstanceID]fleet.Topology{
@@ -355,8 +351,7 @@ func wipe(t *testing.T, f *Fleet, i int) {
 	wipeInstance(t, f, i, "redis-main-6379")
 }
 
-// wipeInstance stops the daemon and an instance of a node, removes the
-// instance's folder and starts the daemon again.
+// wipeInstance kills an instance and removes its directory while its agent is stopped.
 func wipeInstance(t *testing.T, f *Fleet, i int, id fleet.InstanceID) {
 	t.Helper()
 	f.mu.Lock()

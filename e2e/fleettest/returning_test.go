@@ -14,9 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestStaleReplicaIsNotPromoted: a replica that comes back and has not caught up is
-// not made master when the master goes away at that moment, though Sentinel would
-// take it: what was written meanwhile stays (hazard S19).
+// TestStaleReplicaIsNotPromoted checks that a returning replica is not promoted if the master fails
+// before it has synced. Sentinel alone would promote it and lose writes (hazard S19).
 func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
@@ -31,7 +30,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, servingIn, "a fence that the master has answered", func() bool { // a busy machine can be too late for one
+	eventually(t, servingIn, "a fence that the master has answered", func() bool { // the reply can be late on a busy host
 		start, err := fenceOn(t, f, one, 5*time.Second)
 		startsAs(t, start, err, addrOf(f, master), "follow", "as-it-was")
 		return strings.Contains(read(t, confFile(f, one)), "\nreplica-priority 0\n")
@@ -73,9 +72,8 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	f.WaitServing(failoverIn)
 }
 
-// TestForeignDataIsHeld: a replica whose files were exchanged for another group's
-// stays down, with the reason, and the files stay as they are; without them it
-// starts and is synced (hazard S14, promise data-wins).
+// TestForeignDataIsHeld checks that a replica with another group's data files is held with a reason
+// and its files untouched, and syncs once they are removed (hazard S14, promise data-wins).
 func TestForeignDataIsHeld(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -94,7 +92,7 @@ func TestForeignDataIsHeld(t *testing.T) {
 		return err == nil && found
 	})
 	eventually(t, servingIn, "the agent has noted the lineage", func() bool {
-		_, noted, _ := strings.Cut(read(t, memoryFile(f, one)), `"lineages": "`) // its own of before the sync is the first
+		_, noted, _ := strings.Cut(read(t, memoryFile(f, one)), `"lineages": "`) // the first is its own ID from before the sync
 		noted, _, _ = strings.Cut(noted, `"`)
 		return strings.Contains(noted, info.ReplID)
 	})
@@ -128,8 +126,8 @@ func TestForeignDataIsHeld(t *testing.T) {
 	checkReplication(t, f, 3)
 }
 
-// TestTroublesAreTold: a redis.conf that cannot be written any more is an event
-// within seconds, and so is its end (hazard S15).
+// TestTroublesAreTold checks that events promptly report when redis.conf becomes unwritable and
+// writable again (hazard S15).
 func TestTroublesAreTold(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)

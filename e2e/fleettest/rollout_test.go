@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rolloutIn is how long a rollout over three servers may take here.
+// rolloutIn is the timeout for a rollout over three servers.
 const rolloutIn = 3 * time.Minute
 
 func withConfig(config fleet.Directives) func(*fleet.GroupSpec) {
@@ -40,8 +40,8 @@ func rollOut(t *testing.T, f *Fleet, config fleet.Directives) string {
 	return r.ID
 }
 
-// application writes through the sentinels, as one that knows nothing of redfleet. done ends that, looks for each
-// write that was acknowledged, and says what it saw.
+// application starts writers on an ordinary Sentinel client. done stops them, checks that every
+// acknowledged write exists, and returns a summary.
 func application(t *testing.T, f *Fleet) (done func() string) {
 	o := &goredis.FailoverOptions{MasterName: "main", Password: f.Password(), SentinelPassword: f.Password(), DisableIdentity: true}
 	for i := range 3 {
@@ -82,7 +82,7 @@ func application(t *testing.T, f *Fleet) (done func() string) {
 	}
 }
 
-// serverStarts counts them by the log of the server on node n<i>.
+// serverStarts counts the starts in the server log of node n<i>.
 func serverStarts(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindRedis), "redis.log"))
@@ -92,8 +92,8 @@ func serverStarts(t *testing.T, f *Fleet, i int) int {
 	return strings.Count(string(b), "Server initialized")
 }
 
-// TestRollout: a directive that only a start brings comes to each server by one start, and one that is taken out
-// goes, while an application writes and whoever does a step is killed at it.
+// TestRollout checks that adding and removing restart-only directives restarts each server once,
+// under writes and with the acting daemon killed at each step.
 func TestRollout(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -130,8 +130,8 @@ func TestRollout(t *testing.T) {
 	}
 }
 
-// TestRolloutHalts: a directive with which no server starts touches one, the group serves, and the spec from before
-// brings that one back.
+// TestRolloutHalts checks that a directive that prevents startup affects only one server, which the
+// previous spec restores. The group keeps serving.
 func TestRolloutHalts(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, withConfig(nil))

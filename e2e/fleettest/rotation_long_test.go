@@ -31,7 +31,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// rotationIn is how long one step of a rotation may take here.
+// rotationIn is the timeout for one step of a rotation.
 const rotationIn = 90 * time.Second
 
 const rotationGrace = fleet.Duration(time.Hour)
@@ -44,7 +44,7 @@ func rotationAsk(t *testing.T, f *Fleet, kind fleet.RequestKind, how fleet.Rotat
 	return r.ID
 }
 
-// rotationBegin asks for a new password.
+// rotationBegin starts a password rotation.
 func rotationBegin(t *testing.T, f *Fleet, grace fleet.Duration) (id, password string) {
 	t.Helper()
 	p, err := secret.GeneratePassword(rand.Reader)
@@ -67,7 +67,8 @@ func rotationWorld(t *testing.T, f *Fleet) fleet.World {
 	return w
 }
 
-// rotationAt tells whether an operation is in a phase, and waits for something with these words.
+// rotationAt returns a function that reports whether an operation is in phase, with waits in its
+// wait reason.
 func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, waits string) func() bool {
 	last := ""
 	return func() bool {
@@ -90,8 +91,8 @@ func rotationFinish(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Request {
 	return rotationWorld(t, f).Requests[id]
 }
 
-// rotationClients are 16 writers that go through the sentinels, each with a new client for each write, so
-// that they log in all the time, with the password that use gave last.
+// rotationClients starts 16 Sentinel writers that reconnect for each write, with the password last
+// passed to use.
 func rotationClients(t *testing.T, f *Fleet, open bool) (use func(string), done func() string) {
 	var password atomic.Value
 	password.Store(f.Password())
@@ -109,7 +110,7 @@ func rotationClients(t *testing.T, f *Fleet, open bool) (use func(string), done 
 	var work sync.WaitGroup
 	t.Cleanup(func() { cancel(); work.Wait() })
 	var mu sync.Mutex
-	var using sync.RWMutex // by who has a client
+	var using sync.RWMutex // read-locked while a client is open
 	var acked []string
 	var errs, wrong int
 	var stall time.Duration
@@ -152,7 +153,8 @@ func rotationClients(t *testing.T, f *Fleet, open bool) (use func(string), done 
 	}
 }
 
-// rotationNobodyFailed asks the instances themselves, which know of replicas, sentinels and agents too.
+// rotationNobodyFailed checks ACL LOG for failed logins, including those of replicas, sentinels and
+// agents.
 func rotationNobodyFailed(t *testing.T, f *Fleet, ports ...int) {
 	t.Helper()
 	for i := 1; i <= 3; i++ {
@@ -164,8 +166,8 @@ func rotationNobodyFailed(t *testing.T, f *Fleet, ports ...int) {
 	}
 }
 
-// rotationOnly wants one password alone, live and in the files. A sentinel writes the requirepass
-// that it was started with until it ends; the line of its user goes before that one.
+// rotationOnly checks that only password is valid, live and in the files. A sentinel keeps writing
+// its initial requirepass until it exits, but its user line takes precedence.
 func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
 	t.Helper()
 	if f.Password() != password {
@@ -196,8 +198,8 @@ func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
 	}
 }
 
-// TestChangeRotationLong is the promise never-locked-out: nobody's login fails while the password changes and whoever
-// does a step is killed at it.
+// TestChangeRotationLong checks that no login fails during a rotation, with the acting daemon
+// killed at each step (promise never-locked-out).
 func TestChangeRotationLong(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -244,8 +246,8 @@ func TestChangeRotationLong(t *testing.T) {
 	}
 }
 
-// TestChangeRotationBackLong: within the grace the master moves and the old password comes back, in a group whose
-// sentinels ask for none. Who still has the other one is named.
+// TestChangeRotationBackLong runs a switchover and a rollback during the grace period, with
+// passwordless sentinels. A client that still uses the new password must be reported.
 func TestChangeRotationBackLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) { calm(g); g.Sentinel.Open = true })
@@ -279,8 +281,8 @@ func TestChangeRotationBackLong(t *testing.T) {
 	rotationOnly(t, f, old, password, true)
 }
 
-// TestChangeRotationDarkLong: at each step, which one node has heard of and not made, all machines lose their power, and come back with
-// neither Consul nor agents.
+// TestChangeRotationDarkLong powers off all nodes at each step, while one node has received but not
+// applied it. They boot without Consul or agents.
 func TestChangeRotationDarkLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -288,7 +290,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
 		t.Fatal(err)
 	}
-	var steps atomic.Int32 // that the master's node may still make
+	var steps atomic.Int32 // remaining for the master's node
 	held := func(o *agent.Options) {
 		o.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
 			if l == agent.LabelSecret && at == effect.Before && !steps.CompareAndSwap(1, 0) {
@@ -346,8 +348,8 @@ func TestChangeRotationDarkLong(t *testing.T) {
 	rotationOnly(t, f, password, old, false)
 }
 
-// TestChangeRotationAwayLong: the master's machine is lost in the first step. The group fails over, the rotation waits, and then goes on
-// without it. It comes back with files that know the old password alone.
+// TestChangeRotationAwayLong loses the master's node in the first step. The group fails over, and
+// the rotation waits and then continues without the node, which returns with only the old password.
 func TestChangeRotationAwayLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
@@ -373,7 +375,8 @@ func TestChangeRotationAwayLong(t *testing.T) {
 	rotationOnly(t, f, password, old, false)
 }
 
-// TestChangeRotationLostLong: Consul goes back to a time before a rotation, and then loses everything within its grace.
+// TestChangeRotationLostLong checks that a rotation resumes after a Consul restore and a total
+// Consul loss during its grace period.
 func TestChangeRotationLostLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
@@ -436,7 +439,8 @@ func TestChangeKeyLostLong(t *testing.T) {
 	}
 }
 
-// TestChangeKeyLong: the fleet's key is rotated within the grace of a password's rotation. One node is away, and comes back with the new key alone.
+// TestChangeKeyLong rotates the fleet key during a password rotation's grace period. An offline
+// node returns with only the new key.
 func TestChangeKeyLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)

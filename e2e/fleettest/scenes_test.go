@@ -24,29 +24,25 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// scene is a bring-up in which certain effects occur.
+// scene is a bootstrap scenario that triggers certain effects.
 type scene struct {
 	name string
-	// labels are cut in this scene, each at both points.
+	// labels are the effects to interrupt.
 	labels []effect.Label
-	// coordinators run side by side; where there are two, the one that is cut
-	// is not started again.
+	// coordinators is the number to run. With two, the killed one is not restarted.
 	coordinators int
-	// prepare makes what is there before the bring-up; spec adds to the spec.
+	// prepare sets up the state before bootstrap, and spec edits the spec.
 	prepare func(t *testing.T, f *Fleet)
 	spec    func(*fleet.Spec)
-	// then makes the effect occur once the group serves, and says which
-	// instances are started once more by that.
+	// then triggers the effect once the group serves, and returns the restarts that it causes.
 	then func(t *testing.T, f *Fleet) map[string]int
-	// rebuild, where then has emptied Consul, has the records made anew once the
-	// daemon that was cut is back.
+	// rebuild recovers the records after the killed daemon restarts, if then wiped Consul.
 	rebuild func(t *testing.T, f *Fleet)
-	// check looks at what is special to the scene, at the end.
+	// check makes the scene's own final assertions.
 	check func(t *testing.T, f *Fleet)
 }
 
-// scenes are all bring-ups that are cut. The first one has every label that no
-// other one names.
+// scenes returns all scenarios. The first covers every label that the others do not.
 func scenes(t *testing.T) []scene {
 	t.Helper()
 	special := []scene{
@@ -68,24 +64,24 @@ func scenes(t *testing.T) []scene {
 	return append([]scene{fresh, pair}, special...)
 }
 
-// allLabels are those of a bring-up; a change of a group's members has its own
-// (TestReplaceUnderCuts), and so have the removal of a group (TestCorrectUnderCuts), a
-// crash of the master (TestEvidenceCuts), its end (the simulation), one that was replaced (TestReplacedMasterGivesWay)
-// and a replica that no sentinel knows (TestStrandedUnderCuts).
+// allLabels returns the effects of bootstrap. Other tests cover those of membership changes
+// (TestReplaceUnderCuts), group removal (TestCorrectUnderCuts), a master's crash
+// (TestEvidenceCuts), shutdown (the simulation) and demotion (TestReplacedMasterGivesWay), and
+// stranded replicas (TestStrandedUnderCuts).
 func allLabels() []effect.Label {
 	others := slices.Concat(replaceLabels(), crashLabels(), strandedLabels(), replacedLabels(), []effect.Label{apply.LabelRelease, apply.LabelSettings, agent.LabelHold})
 	return slices.DeleteFunc(append(agent.Labels(), coordinator.Labels()...), func(l effect.Label) bool { return slices.Contains(others, l) })
 }
 
-// duringData are labels of a fresh bring-up that are worth a cut over existing
-// data too: those around a start from a snapshot.
+// duringData returns the effects around a server start, which are interrupted both with and without
+// existing data.
 func duringData() []effect.Label {
 	return []effect.Label{apply.LabelRedis, apply.LabelRemember, apply.LabelStart}
 }
 
 const keptKey, keptValue = "kept", "from before redfleet"
 
-// overData: one node has a snapshot from a Redis of the time before redfleet.
+// overData returns a scene in which one node already has a snapshot.
 func overData(t *testing.T) scene {
 	dump := snapshot(t)
 	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
@@ -104,8 +100,8 @@ func overData(t *testing.T) scene {
 	}
 }
 
-// checkData: the node with data became master, each node has the data, AOF is
-// on everywhere and each replica can be promoted.
+// checkData checks that the node with data became master, and that every node has the data, has AOF
+// enabled and can be promoted.
 func checkData(t *testing.T, f *Fleet) {
 	if a := f.WaitServing(servingIn); a.Master.Node != "n2" {
 		t.Errorf("the master is %s, not n2, which had the data", a.Master.Node)
@@ -121,7 +117,7 @@ func checkData(t *testing.T, f *Fleet) {
 	}
 }
 
-// snapshot makes the RDB file of a Redis with one key.
+// snapshot returns an RDB file with one key.
 func snapshot(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
@@ -137,7 +133,7 @@ func snapshot(t *testing.T) []byte {
 	return b
 }
 
-// lostState: an agent reported, was killed and lost its state folder.
+// lostState returns a scene in which an agent lost its state directory after reporting.
 func lostState() scene {
 	return scene{
 		name: "lost state folder", coordinators: 1, labels: []effect.Label{publish.LabelTakeOver},
@@ -156,8 +152,7 @@ func lostState() scene {
 	}
 }
 
-// leftService: Consul still lists an instance that an earlier run of the agent
-// had and no goal asks for.
+// leftService returns a scene in which Consul has a stale service from an earlier agent run.
 func leftService() scene {
 	return scene{
 		name: "left service", coordinators: 1, labels: []effect.Label{publish.LabelDeregister},
@@ -179,7 +174,7 @@ func leftService() scene {
 	}
 }
 
-// crashed: a replica's process ends and is started again, which is an event.
+// crashed returns a scene in which a replica crashes, causing an event.
 func crashed() scene {
 	return scene{
 		name: "crashed replica", coordinators: 1, labels: []effect.Label{publish.LabelEvents},
@@ -191,7 +186,7 @@ func crashed() scene {
 	}
 }
 
-// manyEvents: there is more history than is kept.
+// manyEvents returns a scene with enough events to be pruned.
 func manyEvents() scene {
 	const before, kept = 360, 300
 	return scene{
@@ -225,7 +220,7 @@ func eventOps(t *testing.T, f *Fleet, n int) []consul.Op {
 	return ops
 }
 
-// spareNode: a node reports that no group asks for.
+// spareNode returns a scene with a node that is in no group.
 func spareNode() scene {
 	return scene{
 		name: "spare node", coordinators: 1, labels: []effect.Label{coordinator.LabelKeys},
@@ -239,8 +234,8 @@ func spareNode() scene {
 	}
 }
 
-// lostRecords: Consul loses all that it held, an agent is cut while it offers what
-// it keeps, and the operator has the records rebuilt.
+// lostRecords returns a scene in which Consul loses all records and an agent is killed while
+// offering its state.
 func lostRecords() scene {
 	return scene{
 		name: "lost records", coordinators: 1, labels: []effect.Label{publish.LabelRecovery},
@@ -248,17 +243,17 @@ func lostRecords() scene {
 	}
 }
 
-// lateOffers: what agents offer comes when the records are there again, one after
-// the other, so that a removal whose answer was lost is not the only one.
+// lateOffers returns a scene in which offers arrive after the records are back. There are several,
+// in case the reply to one removal is lost.
 func lateOffers() scene {
 	return scene{
 		name: "late offers", coordinators: 1, labels: []effect.Label{coordinator.LabelOffered},
 		then: func(t *testing.T, f *Fleet) map[string]int {
 			for i := range 5 {
 				put(t, f, f.Keys.Recovery(fmt.Sprintf("late%d", i)), "{}")
-				// Nobody watches the offers: they are read along with other records, or within 10 minutes.
+				// Offers are not watched. They are read with other records, or within 10 minutes.
 				put(t, f, f.Keys.Event(fmt.Sprintf("late%d", i)), "{}")
-				time.Sleep(400 * time.Millisecond) // two of the rests between its looks
+				time.Sleep(400 * time.Millisecond) // two coordinator poll intervals
 			}
 			return nil
 		},
@@ -283,7 +278,7 @@ func loseRecords(t *testing.T, f *Fleet) map[string]int {
 	return nil
 }
 
-// rebuild is the operator's redfleet recover.
+// rebuild runs the equivalent of `redfleet recover`.
 func rebuild(t *testing.T, f *Fleet) {
 	o := recoverer(f, nil)
 	if err := recovery.Write(t.Context(), o, offered(t, f, o)); err != nil {
@@ -291,8 +286,8 @@ func rebuild(t *testing.T, f *Fleet) {
 	}
 }
 
-// largePlan: a second group has more nodes than one transaction has goals. They
-// only report; the group with the agents must come up beside it.
+// largePlan returns a scene with more goals than fit in one transaction. The second group's nodes
+// only report, and the first group must still come up.
 func largePlan() scene {
 	var names []string
 	for i := range 65 {
@@ -308,7 +303,7 @@ func largePlan() scene {
 	}
 }
 
-// checkGoals: each node has a goal, all of one decision and all committed.
+// checkGoals checks that each node has a committed goal from the same decision.
 func checkGoals(t *testing.T, f *Fleet, names []string) {
 	w, err := f.World(t.Context())
 	if err != nil {

@@ -18,9 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// TestSecretsStaySecret is the promise of that name: a known password is
-// nowhere to be found but in the engines' own 0600 files. Each place is searched
-// by a function that a control shows to find what is planted there.
+// TestSecretsStaySecret checks that the password appears only in the engines' 0600 files (promise
+// secrets-stay-secret). Each search is validated with a planted value.
 func TestSecretsStaySecret(t *testing.T) {
 	t.Parallel()
 	const password = "planted-Pa55word-0123456789"
@@ -72,8 +71,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 }
 
-// provokeErrors makes the daemons log what goes wrong with a password: a wrong
-// masterauth, a server that refuses, and a crash.
+// provokeErrors causes errors whose logs could leak a password: a wrong masterauth and a crash.
 func provokeErrors(t *testing.T, f *Fleet, master int) {
 	t.Helper()
 	replica := f.Redis(master%3 + 1)
@@ -89,7 +87,7 @@ func provokeErrors(t *testing.T, f *Fleet, master int) {
 	kill(t, f, master, fleet.KindRedis)
 }
 
-// place is one kind of place where a secret could stand.
+// place is a location to which a secret could leak.
 type place struct {
 	name   string
 	search func(word string) []string
@@ -158,7 +156,7 @@ func (s searcher) plantService(word string) {
 	}
 }
 
-// processes searches every process that names the fleet's folder or is this one.
+// processes searches the arguments and environment of every readable process.
 func (s searcher) processes(word string) (hits []string) {
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
 	for _, dir := range dirs {

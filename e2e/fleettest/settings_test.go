@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// setting gives what each server of a group of three answers, and has written down.
+// setting returns a directive's live value and its value in redis.conf on node n<i>.
 func setting(t *testing.T, f *Fleet, i int, name string) (live, file string) {
 	t.Helper()
 	values, err := f.Redis(i).ConfigGet(t.Context(), name)
@@ -47,10 +47,9 @@ func changeSettings(t *testing.T, f *Fleet, spec fleet.Spec) string {
 	return r.ID
 }
 
-// TestChangeSettings: a changed maxmemory comes to all servers while they run, whatever is
-// cut meanwhile, to one that was down when it is back, and outlives restarts. What somebody
-// set by hand ends with the process; what he wrote down stays until the next change, which
-// takes back the rest too.
+// TestChangeSettings checks that a new maxmemory is applied live despite interruptions, reaches a
+// server that was down, and survives restarts. A manual CONFIG SET lasts until a restart, unless
+// saved with CONFIG REWRITE. The next change reverts it either way.
 func TestChangeSettings(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -100,16 +99,16 @@ func TestChangeSettings(t *testing.T) {
 		t.Errorf("%d processes were started anew", n)
 	}
 
-	// By hand: hz for the moment, maxmemory written down.
+	// Change maxmemory persistently and hz temporarily.
 	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 96mb", "CONFIG REWRITE", "CONFIG SET hz 77")
 	eventually(t, servingIn, "redfleet has tried CONFIG REWRITE since", func() bool {
 		_, hz := setting(t, f, replica, "hz")
 		return hz != "77"
 	})
-	if err := os.Chmod(confFile(f, replica), 0o640); err != nil { // has it tried at once
+	if err := os.Chmod(confFile(f, replica), 0o640); err != nil { // triggers an immediate rewrite
 		t.Fatal(err)
 	}
-	time.Sleep(3 * time.Second) // several looks, in which nothing may be made permanent
+	time.Sleep(3 * time.Second) // several polls, none of which may persist hz
 	if _, hz := setting(t, f, replica, "hz"); hz == "77" {
 		t.Error("redfleet wrote down what was set for the moment")
 	}
@@ -130,7 +129,7 @@ func TestChangeSettings(t *testing.T) {
 		t.Errorf("replica-serve-stale-data is %s", live)
 	}
 
-	// Taken out of the spec, a directive is again as on a new server, also after the next start.
+	// A directive removed from the spec returns to its default, also after a restart.
 	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 0")
 	id = changeSettings(t, f, f.Spec(3, nil))
 	s.until(t, servingIn, "the request is done", isDone(t, f, id))
@@ -144,8 +143,7 @@ func TestChangeSettings(t *testing.T) {
 	})
 }
 
-// TestSetForTheMoment: what somebody sets by CONFIG SET on a master is not written down by a
-// planned failover.
+// TestSetForTheMoment checks that a switchover does not persist a manual CONFIG SET on the master.
 func TestSetForTheMoment(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)

@@ -20,8 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestShutdownByHand: a master that somebody has end takes no more writes, and waits for its
-// replicas. Another one takes over long before down-after, and has all that was confirmed.
+// TestShutdownByHand sends SIGTERM to a master, which stops accepting writes and waits for its
+// replicas. A replica with all confirmed writes must take over.
 func TestShutdownByHand(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -49,7 +49,7 @@ func TestShutdownByHand(t *testing.T) {
 	}
 }
 
-// hurried is an agent's network, which tells whom it has asked to acknowledge.
+// hurried is an agent network that records the recipients of GETACK.
 type hurried struct {
 	observe.Machine
 	asked sync.Map
@@ -81,9 +81,9 @@ func (c tapped) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestShutdownHurriesReplicas: left alone, a master that is ending waits for what its replicas acknowledge
-// once a second. How long that takes depends on where in that second it was told, so no time is judged here:
-// one replica stands still, the master waits on, and its agent has to ask the other.
+// TestShutdownHurriesReplicas checks that a stopping master's agent prompts the replicas to
+// acknowledge, which they otherwise do once a second. The time saved varies, so the test instead
+// freezes one replica to keep the master waiting, and expects a GETACK to the other.
 func TestShutdownHurriesReplicas(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -111,8 +111,8 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 	eventually(t, failoverIn, "n2 is asked to acknowledge", asked)
 }
 
-// TestShutdownThatFails: a master that cannot write its data down goes on after all, though
-// another one may have taken its place by then. It takes no write that is lost.
+// TestShutdownThatFails checks that no write is lost when a master fails to save on SHUTDOWN and
+// keeps running, even if it has been replaced.
 func TestShutdownThatFails(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)

@@ -12,13 +12,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// strandedLabels are the effects that only a replica has that no sentinel knows.
+// strandedLabels returns the effects of repairing a replica that no sentinel knows.
 func strandedLabels() []effect.Label { return []effect.Label{apply.LabelStranded} }
 
-// TestStrandedUnderCuts: a replica follows another replica, and no sentinel knows of
-// it, so that none will ever put that right. Its agent does, whatever is cut
-// meanwhile: it is a replica of the master again, in every sentinel's list, and nothing
-// else was restarted (hazard S1, promise resumable).
+// TestStrandedUnderCuts makes a replica follow another replica, unknown to all sentinels. Despite
+// interruptions, its agent must return it to the master and the sentinels' lists without restarts
+// (hazard S1, promise resumable).
 func TestStrandedUnderCuts(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -63,7 +62,7 @@ func TestStrandedUnderCuts(t *testing.T) {
 	}
 }
 
-// strand has a replica follow another one, and every sentinel forget it.
+// strand makes lost a replica of other, and resets every sentinel.
 func (s *story) strand(t *testing.T, lost, other, master int) {
 	t.Helper()
 	if err := s.f.Redis(lost).ReplicaOf(t.Context(), fleet.Addr{Host: s.f.Host(other), Port: 6379}); err != nil {

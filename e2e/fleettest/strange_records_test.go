@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// put writes a key as a hand would, past all rules.
+// put writes a raw Consul key without validation.
 func put(t *testing.T, f *Fleet, key, value string) {
 	t.Helper()
 	if _, err := f.Client.Txn(t.Context(), consul.Set(key, []byte(value))); err != nil {
@@ -29,8 +29,8 @@ func put(t *testing.T, f *Fleet, key, value string) {
 	}
 }
 
-// undisturbed remembers the processes and a client's connection to the master;
-// the function that it gives fails the test when any of them is another one.
+// undisturbed returns a function that fails the test if a process has restarted or a client's
+// connection to the master has broken.
 func undisturbed(t *testing.T, f *Fleet) func() {
 	t.Helper()
 	master := index(t, f.WaitServing(servingIn).Master.Node)
@@ -57,7 +57,7 @@ func stopCoordinator(f *Fleet) {
 	_ = d.Stop()
 }
 
-// newer is a goal as a redfleet of the future may write it.
+// newer returns the node's goal in a future format.
 func newer(t *testing.T, f *Fleet, node string) string {
 	t.Helper()
 	e, _, err := f.Client.Get(t.Context(), f.Keys.Goal(node))
@@ -76,8 +76,8 @@ func newer(t *testing.T, f *Fleet, node string) string {
 	return string(b)
 }
 
-// TestStrangeRecords: a record that cannot be read is refused and reported, what
-// was known before stays in force, and no Redis notices.
+// TestStrangeRecords checks that an unreadable record is rejected and reported, while the previous
+// state stays in effect and no instance is disturbed.
 func TestStrangeRecords(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -85,7 +85,7 @@ func TestStrangeRecords(t *testing.T) {
 	t.Run("a corrupted report", func(t *testing.T) {
 		var a fleet.Assessment
 		eventually(t, toldIn, "told that n2's report cannot be read", func() bool {
-			put(t, f, f.Keys.Report("n2"), "{half a rep") // anew: its agent writes over it when it has news, as of the key above
+			put(t, f, f.Keys.Report("n2"), "{half a rep") // repeated, since the agent overwrites it on any change
 			var err error
 			a, err = f.Assessment(t.Context())
 			return err == nil && holds(failing(a), "n2: its report cannot be read")
@@ -96,7 +96,7 @@ func TestStrangeRecords(t *testing.T) {
 		if holds(failing(a), "n1: its report") || holds(failing(a), "n3: its report") {
 			t.Errorf("the others' reports are not read either:\n%s", failing(a))
 		}
-		cli(t, f, 2, redisPort, "CONFIG SET replica-priority 90") // the next change is reported over it
+		cli(t, f, 2, redisPort, "CONFIG SET replica-priority 90") // triggers a new report
 		f.WaitFor(toldIn, "reported again", func(a fleet.Assessment) bool { return !holds(failing(a), "n2: its report") })
 	})
 	t.Run("a goal that cannot be read, without a coordinator", func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestStrangeRecords(t *testing.T) {
 		eventually(t, toldIn, "the coordinator says why it writes nothing", func() bool {
 			return holds(f.Log.String(), "nothing is written: "+f.Keys.Control()+": the record cannot be read")
 		})
-		for _, node := range []string{"n1", "n2", "n3"} { // whose agents look at it when their goal changes
+		for _, node := range []string{"n1", "n2", "n3"} { // agents read control when their goal changes
 			goal, _, err := f.Client.Get(t.Context(), f.Keys.Goal(node))
 			if err != nil {
 				t.Fatal(err)
@@ -164,8 +164,8 @@ func TestStrangeRecords(t *testing.T) {
 	})
 }
 
-// TestStrangeDisk: a file that cannot be read, or that belongs to another group,
-// is named, left as it is, and stops nothing that runs.
+// TestStrangeDisk checks that a damaged file or another group's file is reported and left
+// unchanged, and stops no running instance.
 func TestStrangeDisk(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, calm)
@@ -197,7 +197,7 @@ func TestStrangeDisk(t *testing.T) {
 		same()
 	}
 
-	// A replica's folder comes from another group: it is not started again.
+	// A replica with another group's directory is not restarted.
 	stopAgent(t, f, 2)
 	identity := filepath.Join(folder(f, 2, fleet.KindRedis), "identity")
 	if err := os.WriteFile(identity, []byte("another-group"), 0o600); err != nil {
@@ -217,8 +217,8 @@ func TestStrangeDisk(t *testing.T) {
 	}
 }
 
-// damage cuts a file; the function that it gives checks that nobody touched the
-// damaged file, and puts the old content back.
+// damage replaces a file with truncated JSON. restore checks that it is unchanged and restores the
+// original.
 func damage(t *testing.T, path string) (restore func()) {
 	t.Helper()
 	good, err := os.ReadFile(path)
@@ -239,8 +239,8 @@ func damage(t *testing.T, path string) (restore func()) {
 	}
 }
 
-// TestEmptiedConsul: Consul comes back with nothing in it. Nothing changes on the
-// nodes, status says what it sees, and no new group is formed over the old one.
+// TestEmptiedConsul checks that a total Consul loss is reported, changes nothing on the nodes, and
+// forms no new group over the old one.
 func TestEmptiedConsul(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
@@ -273,8 +273,8 @@ func TestEmptiedConsul(t *testing.T) {
 	same()
 }
 
-// TestRolledBackConsul: Consul is restored from an old snapshot. The coordinator
-// goes on above the highest epoch that any node saw; nothing is restarted.
+// TestRolledBackConsul checks that after a snapshot restore the coordinator continues above every
+// node's epoch, without restarts.
 func TestRolledBackConsul(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
@@ -284,9 +284,9 @@ func TestRolledBackConsul(t *testing.T) {
 	})
 }
 
-// TestRolledBackRealConsul is the same with a snapshot of a real Consul, restored
-// while it runs. Its catalog has no service, which Consul's own agent would mend in one
-// to two minutes: the fleet's agents do at once.
+// TestRolledBackRealConsul restores a snapshot without services into a running real Consul. The
+// redfleet agents must register them immediately, whereas the Consul agent would take one to two
+// minutes.
 func TestRolledBackRealConsul(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
@@ -308,7 +308,7 @@ func TestRolledBackRealConsul(t *testing.T) {
 	})
 }
 
-// askConsul is a request that a real Consul has to carry out.
+// askConsul sends Consul an HTTP request that must succeed.
 func askConsul(t *testing.T, method, addr, path string, body io.Reader) []byte {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, body)
@@ -327,7 +327,7 @@ func askConsul(t *testing.T, method, addr, path string, body io.Reader) []byte {
 	return answer
 }
 
-// rollBack brings a group up, keeps a snapshot, has a newer plan made, and restores.
+// rollBack starts a group, takes a snapshot, forces a newer plan, and restores the snapshot.
 func rollBack(t *testing.T, addr string, snapshot func() (restore func())) {
 	t.Helper()
 	f := bringOn(t, addr, 3, calm)
@@ -357,8 +357,7 @@ func rollBack(t *testing.T, addr string, snapshot func() (restore func())) {
 	}
 }
 
-// span is the lowest and the highest epoch that the nodes follow, and what
-// Consul has committed.
+// span holds the nodes' lowest and highest epochs, and the committed epoch.
 type span struct{ lowest, highest, committed uint64 }
 
 func epochs(t *testing.T, f *Fleet) span {
@@ -375,7 +374,7 @@ func epochs(t *testing.T, f *Fleet) span {
 	return out
 }
 
-// TestTwoFleetsOnOneConsul: both serve, and neither sees anything of the other.
+// TestTwoFleetsOnOneConsul checks that both fleets serve and are isolated.
 func TestTwoFleetsOnOneConsul(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)

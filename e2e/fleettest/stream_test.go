@@ -11,13 +11,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// streamsIn bounds the way of a write to a replica, in time that the test itself was
-// awake. A stream that has not begun takes up to a second.
+// streamsIn is the replication delay allowed, excluding stalls of the test. A stream that has not
+// started takes up to a second.
 const streamsIn = 100 * time.Millisecond
 
-// TestFirstWriteAfterVerified: what is written right after a group was verified is on
-// each replica at once, when the group is new and when a replica came back without its
-// data, which is a full sync each time.
+// TestFirstWriteAfterVerified checks that the first write after verification is replicated
+// immediately, following the full sync of a new group or a wiped replica.
 func TestFirstWriteAfterVerified(t *testing.T) {
 	t.Parallel()
 	for round := range 4 {
@@ -33,7 +32,7 @@ func TestFirstWriteAfterVerified(t *testing.T) {
 	}
 }
 
-// arrives writes to the master and looks for it on its replicas.
+// arrives checks that a write reaches each replica within streamsIn.
 func arrives(t *testing.T, f *Fleet, master int, key string) {
 	t.Helper()
 	if err := f.client(t, master).Set(t.Context(), key, "x", 0).Err(); err != nil {

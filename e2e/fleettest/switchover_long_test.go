@@ -23,16 +23,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// switchIn is how long a failover to a node may take here, with the coordinators that die over it.
+// switchIn is the timeout for a switchover, including coordinator restarts.
 const switchIn = 2 * time.Minute
 
-// switchStory is a group of three whose daemons can be cut.
+// switchStory starts a three-node group with interruptible daemons.
 func switchStory(t *testing.T) (*Fleet, *story) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.LeaseTTL = cutTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
-	s := newStory(f, switchover.Labels()) // for the room that its victims need
+	s := newStory(f, switchover.Labels()) // disarmed below
 	s.arm(nil)
 	s.coordinator(1)
 	for i := range 3 {
@@ -42,7 +42,7 @@ func switchStory(t *testing.T) (*Fleet, *story) {
 	return f, s
 }
 
-// switchAsk makes an operation, and gives it when it is done.
+// switchAsk submits an operation and returns it once it is done.
 func switchAsk(t *testing.T, s *story, kind fleet.RequestKind, edit func(*fleet.Request)) fleet.Request {
 	t.Helper()
 	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, nil)
@@ -63,7 +63,8 @@ func switchTo(t *testing.T, s *story, node int) fleet.Request {
 	return switchAsk(t, s, fleet.RequestFailover, func(r *fleet.Request) { r.Groups, r.To = []string{"main"}, fmt.Sprintf("n%d", node) })
 }
 
-// switchLeads wants the master on a node, and each priority as ever, in the server and in its file.
+// switchLeads switches over to node and checks that all priorities are restored, live and in the
+// files.
 func switchLeads(t *testing.T, s *story, node int) {
 	t.Helper()
 	if r := switchTo(t, s, node); r.Refused {
@@ -96,8 +97,8 @@ func switchAllCut(t *testing.T, s *story) {
 	}
 }
 
-// switchGaps writes without a rest through the sentinels. Each call of what it returns gives the longest time
-// between two acknowledged writes since the call before.
+// switchGaps writes continuously through the sentinels. longest returns the longest gap between
+// acknowledged writes since its last call.
 func switchGaps(t *testing.T, f *Fleet) (longest func() time.Duration) {
 	o := &goredis.FailoverOptions{MasterName: "main", Password: f.Password(), SentinelPassword: f.Password(), DisableIdentity: true}
 	for i := range 3 {
@@ -126,7 +127,7 @@ func switchGaps(t *testing.T, f *Fleet) (longest func() time.Duration) {
 	}
 }
 
-// TestChangeSwitchoverLong: the master goes to each node in turn, both ways round, while an application writes.
+// TestChangeSwitchoverLong moves the master around all nodes in both directions, under writes.
 func TestChangeSwitchoverLong(t *testing.T) {
 	t.Parallel()
 	f, s := switchStory(t)
@@ -141,7 +142,7 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	slices.Sort(gaps)
 	median := gaps[len(gaps)/2]
 	t.Log("change kind=switchover", done(), fmt.Sprintf("median_gap_ms=%d", median.Milliseconds()))
-	if t.Log("gaps:", gaps); gaps[0] >= time.Second { // a busy machine makes any of them longer
+	if t.Log("gaps:", gaps); gaps[0] >= time.Second { // the shortest, since a busy host can lengthen any gap
 		t.Error("each gap is as long as where the sentinels have to hear of it by themselves")
 	}
 	if r := switchTo(t, s, a); r.Refused || !strings.Contains(r.Outcome, "did not move it") {
@@ -155,8 +156,8 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	}
 }
 
-// TestChangeSwitchoverCutsLong: it leads there all the same, and leaves no priority behind, where coordinator
-// and agent are killed at their steps.
+// TestChangeSwitchoverCutsLong checks that a switchover completes and restores priorities when the
+// coordinator and agent are killed at their steps.
 func TestChangeSwitchoverCutsLong(t *testing.T) {
 	t.Parallel()
 	f, s := switchStory(t)

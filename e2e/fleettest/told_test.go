@@ -15,12 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// knownIn is how old a word may be that a verdict rests on.
+// knownIn is how outdated a status may be.
 const knownIn = 10 * time.Second
 
-// TestPowerLossIsKnown: all machines of a group lose their power at once. No session ends
-// for minutes, and no verdict claims after knownIn that anybody serves, the one of the
-// coordinator that lives included.
+// TestPowerLossIsKnown powers off all nodes. Although their sessions last for minutes, no status
+// may show the group serving after knownIn, including the surviving coordinator's.
 func TestPowerLossIsKnown(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -58,8 +57,8 @@ func TestPowerLossIsKnown(t *testing.T) {
 	})
 }
 
-// TestFrozenAgentIsNoDeadServer: an agent that stands still, or is ended, is missed within
-// knownIn, and its server goes on as the master.
+// TestFrozenAgentIsNoDeadServer checks that an unresponsive agent is detected within knownIn while
+// its server is still shown as master.
 func TestFrozenAgentIsNoDeadServer(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -88,7 +87,8 @@ func TestFrozenAgentIsNoDeadServer(t *testing.T) {
 	f.WaitServing(servingIn)
 }
 
-// TestTwoMastersAreTold: a master that was frozen over a failover wakes and takes writes.
+// TestTwoMastersAreTold checks that two masters are reported when a frozen master resumes after a
+// failover.
 func TestTwoMastersAreTold(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
@@ -107,13 +107,13 @@ func TestTwoMastersAreTold(t *testing.T) {
 		told = told || err == nil && strings.Contains(a.Reason, says)
 		return r.Role == fleet.RoleReplica
 	})
-	if !told && !strings.Contains(f.Log.String(), "most sentinels have replaced this master") { // which can be sooner
+	if !told && !strings.Contains(f.Log.String(), "most sentinels have replaced this master") { // the demotion can come first
 		t.Error("nobody said that there were two masters")
 	}
 }
 
-// TestMovesAreTold: each move of the master is one event, with from, to and why, and no
-// coordinator is needed for it.
+// TestMovesAreTold checks that each failover writes one event with both masters and the reason,
+// even without a coordinator.
 func TestMovesAreTold(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -145,7 +145,7 @@ func TestMovesAreTold(t *testing.T) {
 	}
 }
 
-// toldEvents is a line for each event.
+// toldEvents returns one line per event.
 func toldEvents(t *testing.T, f *Fleet) string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Events())
@@ -161,9 +161,9 @@ func toldEvents(t *testing.T, f *Fleet) string {
 	return b.String()
 }
 
-// TestReplacedMasterGivesWay: after SENTINEL FAILOVER by hand the old master takes writes
-// that are lost until it is a replica. Its agent sees to that within seconds; Sentinel
-// waits for 8 s and more (hazard S12).
+// TestReplacedMasterGivesWay checks that the agent demotes the old master within seconds of a
+// manual SENTINEL FAILOVER. Sentinel takes at least 8 s, during which writes to it are lost (hazard
+// S12).
 func TestReplacedMasterGivesWay(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
@@ -192,5 +192,5 @@ func TestReplacedMasterGivesWay(t *testing.T) {
 	checkReplication(t, f, 3)
 }
 
-// replacedLabels are those of a master that gives way, which no bring-up has.
+// replacedLabels returns the effects of demoting a replaced master.
 func replacedLabels() []effect.Label { return []effect.Label{agent.LabelDepose} }
