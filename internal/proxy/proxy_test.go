@@ -59,7 +59,7 @@ func addressOf(c specfile.ProxyConfig) string {
 	return fmt.Sprint(c.Address, ":", c.Group["main"].Port)
 }
 
-// run gives the two ways to end it.
+// run starts a proxy and returns functions that stop or replace it.
 func (s site) run(c specfile.ProxyConfig, inherited *os.File) (stop, replace func() *os.File) {
 	ctx, cancel := context.WithCancel(context.Background())
 	replaced, left := make(chan struct{}), make(chan *os.File, 1)
@@ -91,7 +91,7 @@ func (s site) awaitReady(c specfile.ProxyConfig) {
 	redistest.Until(s.t, "the proxy is ready", func() bool { status, _ := get(c, "/ready/main"); return status == http.StatusOK })
 }
 
-// await waits until a proxy's report and its services are so.
+// await waits until the summary of a proxy's report and services starts with want.
 func (s site) await(name, want string) {
 	s.t.Helper()
 	var got string
@@ -129,7 +129,7 @@ func TestALifeOfAProxy(t *testing.T) {
 	}
 
 	var many []*proxytest.Client
-	for range 300 { // more than one message of the parcel takes
+	for range 300 { // more than fit in one handover message
 		many = append(many, proxytest.LogIn(t, addressOf(config)))
 	}
 	left := replace()
@@ -144,12 +144,12 @@ func TestALifeOfAProxy(t *testing.T) {
 		c.Want("GET n", "3")
 	}
 
-	left = stop() // as by systemctl restart
+	left = stop() // like systemctl restart
 	s.await("p1", "stopped, held false, 0 services")
 	stop, _ = s.run(config, left)
 	c.Want("INCR n", ":4")
 	s.await("p1", "serving, held true, 2 services, main leads")
-	_ = stop().Close() // as by systemctl stop
+	_ = stop().Close() // like systemctl stop
 	c.Gets("closed")
 
 	config.Consul.Address = fmt.Sprint(proxytest.Host, ":", redistest.FreePort(t, proxytest.Host))
@@ -212,7 +212,8 @@ func TestWhatKeepsAProxyFromServing(t *testing.T) {
 	}
 }
 
-// TestTwoOfOneName: the second serves, and leaves the first one's report alone.
+// TestTwoOfOneName checks that a second proxy with the same name serves without touching the first
+// one's report.
 func TestTwoOfOneName(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -15,7 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// TestReportThatCameLate: a write that had timed out in a cut reaches Consul after a newer one.
+// TestReportThatCameLate covers a write that times out in a partition and reaches Consul after a
+// newer one.
 func TestReportThatCameLate(t *testing.T) {
 	stand := devconsul.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// commandsOf reads input as it comes in pieces of a size.
+// commandsOf parses input in chunks of size bytes.
 func commandsOf(input []byte, size int, stranger bool) (out []string, err error) {
 	var c Commands
 	for from, to := 0, 0; ; {
@@ -76,7 +76,8 @@ func replies() []string {
 		"|1\r\n+ttl\r\n:3\r\n+value\r\n", "*2\r\n|1\r\n+a\r\n+b\r\n:1\r\n:2\r\n", ">2\r\n+invalidate\r\n*1\r\n+k\r\n", "*2\r\n:1\r\n>1\r\n+pushed\r\n:2\r\n"}
 }
 
-// lengthsOf reads input as it comes in pieces of a size. With forget it keeps as little as it may.
+// lengthsOf parses input in chunks of size bytes and returns the reply lengths. If forget is set,
+// it buffers as little as possible.
 func lengthsOf(input []byte, size int, forget bool) (out []int, err error) {
 	var r Replies
 	for began, from, to := 0, 0, 0; ; {
@@ -132,7 +133,7 @@ func TestReadingAReply(t *testing.T) {
 	}
 }
 
-// FuzzCommands: however input is cut into pieces, it is the same commands.
+// FuzzCommands checks that the chunk size does not affect the parsed commands.
 func FuzzCommands(f *testing.F) {
 	f.Add([]byte("*2\r\n$3\r\nGET\r\n$1\r\na\r\nset a \"b\"\n*0\r\n"), uint8(3))
 	f.Fuzz(func(t *testing.T, input []byte, size uint8) {
@@ -144,7 +145,8 @@ func FuzzCommands(f *testing.F) {
 	})
 }
 
-// FuzzReplies is that for replies, each of which can then be taken apart.
+// FuzzReplies checks that the chunk size does not affect framing and that each reply can be
+// decoded.
 func FuzzReplies(f *testing.F) {
 	f.Add([]byte(strings.Join(replies(), "")), uint8(3))
 	f.Fuzz(func(t *testing.T, input []byte, size uint8) {

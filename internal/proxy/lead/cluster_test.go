@@ -8,7 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// viewOf has n1 with the upper slots and the replicas n3 and n2, n4 with the lower ones, and n5 with none.
+// viewOf returns a view in which n1 (replicas n3 and n2) owns the upper slots, n4 the lower ones
+// and n5 none.
 func viewOf(ms int, edits ...func(*View)) View {
 	v := View{Answer: Answer{Asked: at(ms)}, Serves: true}
 	v.Nodes = []nodesconf.Node{{ID: "1", Addr: addr(1), Epoch: 2, Slots: fleet.Slots{{First: 9, Last: 16383}}}, {ID: "3", Addr: addr(3), Replica: true, Follows: "1"},

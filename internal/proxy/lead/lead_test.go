@@ -17,7 +17,7 @@ func at(ms int) time.Time { return time.Unix(1e9, 0).Add(time.Duration(ms) * tim
 
 func addr(n int) fleet.Addr { return fleet.Addr{Host: fmt.Sprint("n", n), Port: 6379} }
 
-// whole is a group of three whose master is that one, as all have answered just now.
+// whole returns the facts of a healthy three-node group with the given master, polled at ms.
 func whole(master, ms int) Facts {
 	f := Facts{Now: at(ms)}
 	for n := 1; n <= 3; n++ {
@@ -62,7 +62,7 @@ func last(offset int64, replID string) func(*Facts) {
 	return func(f *Facts) { f.Last = Server{Answer: Answer{Asked: at(0)}, ReplID: replID, Offset: offset} }
 }
 
-// said is a verdict in a few words.
+// said summarizes a Verdict.
 func said(m Memory, v Verdict) string {
 	words := []string{v.Why}
 	if v.Why == "" {
@@ -178,8 +178,8 @@ func TestReplicas(t *testing.T) {
 	}
 }
 
-// TestTwoProxiesNeverWriteToTwoMasters, whatever each hears and however late, while sentinels go over to a new
-// master one by one and the old one goes on as a master.
+// TestTwoProxiesNeverWriteToTwoMasters delays replies at random while the sentinels switch to a new
+// master one by one and the old master keeps its role.
 func TestTwoProxiesNeverWriteToTwoMasters(t *testing.T) {
 	opened := 0
 	rapid.Check(t, func(t *rapid.T) {

@@ -16,13 +16,13 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// closeInDoubt replaces the relay with one that has in_doubt = "close".
+// closeInDoubt starts a new relay with in_doubt = "close".
 func (r *rig) closeInDoubt(limits relay.Limits) {
 	r.Relay = proxytest.Run(r.t, relay.Options{Watcher: r, Limits: limits, CloseInDoubt: true})
 	r.lead(r.master, relay.Open)
 }
 
-// useProxyUser leaves the relay only the login that a proxy gets from its key.
+// useProxyUser makes the relay log in as the proxy user, without the group password.
 func (r *rig) useProxyUser(topology fleet.Topology, servers ...proxytest.Server) {
 	user, password := fleet.ForProxy.Login(proxytest.Password)
 	command := []any{"ACL", "SETUSER", user}
@@ -36,7 +36,8 @@ func (r *rig) useProxyUser(topology fleet.Topology, servers ...proxytest.Server)
 	r.Follow(r.route)
 }
 
-// TestACrashClosesClientsInDoubt after the replies that are certain. Nothing behind the lost command is sent.
+// TestACrashClosesClientsInDoubt checks that earlier replies are delivered before the close, and
+// that no command after the lost one is sent.
 func TestACrashClosesClientsInDoubt(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -64,7 +65,6 @@ func TestACrashClosesClientsInDoubt(t *testing.T) {
 	}
 }
 
-// TestALongOutageClosesClients, as a server that is down does.
 func TestALongOutageClosesClients(t *testing.T) {
 	t.Parallel()
 	limits := relay.Limits{Wait: 300 * time.Millisecond}
@@ -88,7 +88,8 @@ func TestALongOutageClosesClients(t *testing.T) {
 	}
 }
 
-// TestAReloadCancelsBlockedCommands whose link has TLS. Closing the link could lose an element.
+// TestAReloadCancelsBlockedCommands checks that a reload unblocks commands on TLS links, because
+// closing the link could lose an element.
 func TestAReloadCancelsBlockedCommands(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
@@ -112,7 +113,7 @@ func TestAReloadCancelsBlockedCommands(t *testing.T) {
 	plain.Gets("closed")
 }
 
-// TestWaitOfANamedUser needs neither the group password nor more permissions than WAIT.
+// TestWaitOfANamedUser checks that WAIT needs neither the group password nor extra permissions.
 func TestWaitOfANamedUser(t *testing.T) {
 	t.Parallel()
 	t.Run("sentinel", func(t *testing.T) {
@@ -154,7 +155,8 @@ func TestWaitOfANamedUser(t *testing.T) {
 	})
 }
 
-// TestARefusedProxyLoginClosesNoClient: only a client's own password decides whether it stays logged in.
+// TestARefusedProxyLoginClosesNoClient checks that a client's login depends only on its own
+// password.
 func TestARefusedProxyLoginClosesNoClient(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -195,7 +197,8 @@ func TestANamedUserStaysLoggedInAfterARotation(t *testing.T) {
 	blocked.Gets("closed")
 }
 
-// TestOneLargeReplyFailsOnlyItsClient where the server limits client buffers, on the port for writes and that for reads.
+// TestOneLargeReplyFailsOnlyItsClient exceeds the server's client-output-buffer-limit through both
+// the write port and the read port.
 func TestOneLargeReplyFailsOnlyItsClient(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})

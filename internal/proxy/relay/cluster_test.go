@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// The keys b, c and a are of the first, second and third of three masters.
+// newCluster starts a relay and three masters, which own the keys b, c and a in that order.
 func newCluster(t *testing.T) (*rig, []proxytest.Server) {
 	t.Helper()
 	r, servers := &rig{t: t}, proxytest.Cluster(t, 3)
@@ -27,7 +27,8 @@ func newCluster(t *testing.T) (*rig, []proxytest.Server) {
 	return r, servers
 }
 
-// TestClusterAsOneServer, for a client that knows none. No command is sent to the wrong master first.
+// TestClusterAsOneServer checks that a client without cluster support works and that no command
+// needs a redirect.
 func TestClusterAsOneServer(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
@@ -69,7 +70,7 @@ func TestClusterAsOneServer(t *testing.T) {
 	}
 }
 
-// TestClusterSlotMoves key by key, and the route is never told.
+// TestClusterSlotMoves migrates a slot key by key without updating the route.
 func TestClusterSlotMoves(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
@@ -89,7 +90,7 @@ func TestClusterSlotMoves(t *testing.T) {
 	c.Send("INCR a", "INCR {a}x", "GET a", "MULTI", "INCR a", "EXEC", "INCR {a}new", "INCR a")
 	c.Gets(":1", ":1", "1", "+OK", "+QUEUED", "[:2]", ":1", ":3")
 
-	c.Send("MGET a {a}x", "INCR {a}x") // the second has passed the first, which is therefore not tried again
+	c.Send("MGET a {a}x", "INCR {a}x") // INCR overtakes MGET, so MGET is not retried
 	c.Gets("-TRYAGAIN…", ":2")
 	c.Send("MGET a {a}x")
 	c.Waits()
@@ -107,12 +108,13 @@ func TestClusterSlotMoves(t *testing.T) {
 	popper.Gets("[{a}l 1]")
 	r.AwaitListeners(redistest.Patience)
 	c.Want("SPUBLISH a 1", ":1")
-	subscriber.Gets("[smessage a 1]") // one at a time: two masters' messages have no order
+	subscriber.Gets("[smessage a 1]") // one at a time: messages from two masters are unordered
 	c.Want("SPUBLISH c 2", ":1")
 	subscriber.Gets("[smessage c 2]")
 }
 
-// TestAScriptCannotLeadTheRelayAstray, where it would show the password.
+// TestAScriptCannotLeadTheRelayAstray checks that a forged MOVED does not make the relay send the
+// password to an unknown server.
 func TestAScriptCannotLeadTheRelayAstray(t *testing.T) {
 	t.Parallel()
 	r, _ := newCluster(t)
@@ -125,7 +127,8 @@ func TestAScriptCannotLeadTheRelayAstray(t *testing.T) {
 	}
 }
 
-// TestAValueComesBeforeItsEnd: the word that a key has changed waits with the reply that has its old value.
+// TestAValueComesBeforeItsEnd checks that an invalidation never overtakes the reply with the old
+// value.
 func TestAValueComesBeforeItsEnd(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)

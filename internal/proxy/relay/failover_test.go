@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestAPlannedFailover: each kind of client is in the middle of its thing.
+// TestAPlannedFailover performs a switchover while clients of every kind are active.
 func TestAPlannedFailover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -55,7 +55,8 @@ func TestAPlannedFailover(t *testing.T) {
 	pipeline.Want("LRANGE l 0 -1", "[b]")
 }
 
-// TestAFailoverThatNobodyToldOf: what the old master refuses goes to the new one, and so do the reads after it.
+// TestAFailoverThatNobodyToldOf checks that writes rejected by the old master, and the reads after
+// them, are retried on the new one.
 func TestAFailoverThatNobodyToldOf(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -71,13 +72,13 @@ func TestAFailoverThatNobodyToldOf(t *testing.T) {
 	c.Gets(":1", "1", "+OK", "+QUEUED", "[:2]", "2", ":3", "3")
 }
 
-// TestAPause: all of a long pipeline is answered after it (hazard E5).
+// TestAPause checks that a long pipeline is fully answered after CLIENT PAUSE (hazard E5).
 func TestAPause(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
 	for round := range 3 {
-		if round > 0 { // by now it may have many commands on their way
+		if round > 0 { // the client may now have many commands in flight
 			r.master.Do("CLIENT", "PAUSE", 200, "WRITE")
 		}
 		c.Send(slices.Repeat([]string{"SET a " + strings.Repeat("x", 100)}, 1000)...)
@@ -85,7 +86,8 @@ func TestAPause(t *testing.T) {
 	}
 }
 
-// TestACrash: what was sent is in doubt and goes nowhere else, what was not waits. A blocked client is closed.
+// TestACrash checks that sent commands fail with INDOUBT and are not retried, unsent commands wait,
+// and blocked clients are closed.
 func TestACrash(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -107,7 +109,7 @@ func TestACrash(t *testing.T) {
 	unsent.Send("INCR u", "INCR u")
 	impatient.Send("INCR i")
 	impatient.Waits()
-	_ = impatient.Close() // as a library does that then sends it again
+	_ = impatient.Close() // like a client library before a retry
 	redistest.Until(t, "the client is gone", func() bool { return r.Stats().Clients == 4 })
 	r.replica.Do("REPLICAOF", "NO", "ONE")
 	r.route.Lineage++
@@ -116,7 +118,7 @@ func TestACrash(t *testing.T) {
 	sent.Want("MGET n i", "[nil nil]")
 
 	proxytest.Start(t).Follow(t, r.replica)
-	waiter.Want("WAIT 1 9000", ":0") // its write may be lost, whatever the new master's replicas have
+	waiter.Want("WAIT 1 9000", ":0") // the write may be lost, even with replicas in sync
 	waiter.Want("SET v 2", "+OK")
 	waiter.Want("WAIT 1 9000", ":1")
 	if stats := r.Stats(); stats.InDoubt != 4 {
@@ -124,12 +126,13 @@ func TestACrash(t *testing.T) {
 	}
 }
 
-// TestWaitCountsWritesOnASharedLink: on a new link a server from 7.2 on would wait for nothing.
+// TestWaitCountsWritesOnASharedLink exists because from Redis 7.2 on, WAIT on a new link has no
+// writes to wait for.
 func TestWaitCountsWritesOnASharedLink(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	c, other := r.client(), r.client()
-	r.replica.Do("CLIENT", "PAUSE", 20000, "WRITE") // it takes nothing of its master either
+	r.replica.Do("CLIENT", "PAUSE", 20000, "WRITE") // also pauses replication
 	c.Want("SET a 1", "+OK")
 	c.Send("WAIT 1 300")
 	other.Want("PING", "+PONG")
@@ -156,7 +159,7 @@ func TestNoMasterInTime(t *testing.T) {
 	c.Gets(":1")
 }
 
-// TestARouteEnds: with its time, although nobody says so.
+// TestARouteEnds checks that a route expires without an update.
 func TestARouteEnds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -174,8 +177,8 @@ func TestARouteEnds(t *testing.T) {
 	c.Gets(":2")
 }
 
-// TestNothingArrivesLate: what the master's machine has not taken when the route ends is dropped, and not delivered
-// when it goes on.
+// TestNothingArrivesLate checks that data the master's host has not received when the route expires
+// is never delivered.
 func TestNothingArrivesLate(t *testing.T) {
 	t.Parallel()
 	if lead.Lease+relay.Late > lead.Fence {
@@ -186,7 +189,7 @@ func TestNothingArrivesLate(t *testing.T) {
 	c.Want("PING", "+PONG")
 	pid, _ := strconv.Atoi(r.master.Info("process_id"))
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
-	c.Send("SET a "+strings.Repeat("x", 900<<10), "SET late 1") // more than its kernel takes
+	c.Send("SET a "+strings.Repeat("x", 900<<10), "SET late 1") // exceeds the server's socket buffer
 	c.Waits()
 	r.route.Until = time.Now()
 	r.lead(r.master, relay.Open)
@@ -198,7 +201,8 @@ func TestNothingArrivesLate(t *testing.T) {
 	}
 }
 
-// TestABlockedCommandKeepsItsLimit: its client's own timeout goes by that.
+// TestABlockedCommandKeepsItsLimit checks that a resent command gets only its remaining timeout, on
+// which the client's own timeout relies.
 func TestABlockedCommandKeepsItsLimit(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -219,7 +223,7 @@ func TestABlockedCommandKeepsItsLimit(t *testing.T) {
 	}
 }
 
-// TestABlockedClientThatLeaves takes nothing.
+// TestABlockedClientThatLeaves checks that disconnecting cancels a blocked command.
 func TestABlockedClientThatLeaves(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -230,7 +234,8 @@ func TestABlockedClientThatLeaves(t *testing.T) {
 	r.awaitBlocked(r.master, 0)
 }
 
-// TestAClientThatDoesNotWait for its replies is served, as by a server.
+// TestAClientThatDoesNotWait checks that commands run even if the client disconnects before the
+// replies, as in Redis.
 func TestAClientThatDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -249,7 +254,7 @@ func TestThePasswordChanges(t *testing.T) {
 	redistest.Until(t, "the watcher hears of it", func() bool { return r.refusals.Load() > 0 })
 	r.route.Password = "new"
 	r.lead(r.master, relay.Open)
-	c.Gets(":1") // who is logged in stays so
+	c.Gets(":1") // authenticated clients stay logged in
 	proxytest.Connect(t, r.Writes).Want("AUTH "+proxytest.Password, "-WRONGPASS…")
 	r.route.Locked = true
 	r.lead(r.master, relay.Closed)
@@ -280,7 +285,7 @@ func TestNotifications(t *testing.T) {
 		if _, err := fmt.Sscanf(c.Next(), ">[MOVING :%d :60 "+endpoint+"]", &moves); err != nil || begins == 0 || ends <= begins || moves <= ends {
 			t.Errorf("%s: notices %d, %d and %d: %v", endpoint, begins, ends, moves, err)
 		}
-		c.Want("PING", "+PONG") // it is served until it has gone
+		c.Want("PING", "+PONG") // served until it disconnects
 	}
 	late := hears("internal-ip")
 	late.Gets(">[MOVING…")

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 )
 
-// TestWhatClientsFelt are the commands that waited for a master, and not those that block by themselves.
+// TestWhatClientsFelt checks that Felt counts commands that waited for a master, but not blocking
+// commands.
 func TestWhatClientsFelt(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// replace has another relay go on, as the next run of a proxy does.
+// replace hands the connections over to a new relay, as a proxy reload does.
 func (r *rig) replace(limit time.Duration, meanwhile func()) {
 	r.t.Helper()
 	var note bytes.Buffer
@@ -46,7 +46,8 @@ func (r *rig) replace(limit time.Duration, meanwhile func()) {
 	r.lead(r.master, relay.Open)
 }
 
-// TestHandingOver: each kind of client is in the middle of its thing, and no link of its own ends.
+// TestHandingOver checks that active clients of every kind survive a handover and keep their
+// dedicated links.
 func TestHandingOver(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -94,7 +95,7 @@ func TestHandingOver(t *testing.T) {
 	waiter.Gets(":1", "after")
 }
 
-// TestHandingOverWithoutAnswers: each command still gets one reply, which is true.
+// TestHandingOverWithoutAnswers checks that each pending command gets exactly one accurate reply.
 func TestHandingOverWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})

@@ -19,7 +19,8 @@ import (
 
 const mb = 1 << 20
 
-// TestAClientThatNeverReads is held up, then closed, and costs no more than its limit.
+// TestAClientThatNeverReads checks that the client is throttled and then closed at its buffer
+// limit.
 func TestAClientThatNeverReads(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 8 * mb})
@@ -38,7 +39,7 @@ func TestAClientThatNeverReads(t *testing.T) {
 	}
 }
 
-// TestAStrangerThatNeverReads is closed long before that.
+// TestAStrangerThatNeverReads checks the much lower limit for unauthenticated clients.
 func TestAStrangerThatNeverReads(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -51,7 +52,7 @@ func TestAStrangerThatNeverReads(t *testing.T) {
 	}
 }
 
-// TestALongPipeline whose client reads only when it has written all, of replies that are far more than its limit.
+// TestALongPipeline writes all commands before reading replies that far exceed the buffer limit.
 func TestALongPipeline(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 8 * mb})
@@ -77,7 +78,7 @@ func TestTooLarge(t *testing.T) {
 	other.Want("PING", "+PONG")
 }
 
-// TestTheLargestClientGoes where all together take too much.
+// TestTheLargestClientGoes checks which client is evicted when the group's buffer is full.
 func TestTheLargestClientGoes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 4 * mb, GroupBuffer: 4 * mb})
@@ -111,14 +112,14 @@ func TestTLSIsToldFromClear(t *testing.T) {
 	}
 }
 
-// TestNoHerd: of 200 clients that each need a link, few make one at a time.
+// TestNoHerd checks that the number of concurrent dials is limited.
 func TestNoHerd(t *testing.T) {
 	t.Parallel()
 	var dials atomic.Int32
 	open := make(chan struct{})
 	r := &rig{t: t, master: proxytest.Start(t), route: relay.Route{Password: proxytest.Password}}
 	r.Relay = proxytest.Run(t, relay.Options{Watcher: r, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-		if dials.Add(1) > 1 { // the first has passwords judged
+		if dials.Add(1) > 1 { // the first link checks passwords
 			<-open
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)

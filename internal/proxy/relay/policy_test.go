@@ -53,7 +53,7 @@ func (r replicatedCluster) speaking(protocol string) *proxytest.Client {
 	return c
 }
 
-// reached counts for each server how often a command has arrived there.
+// reached returns each server's call count for a command.
 func (r replicatedCluster) reached(name string) (counts []int) {
 	for _, s := range r.servers {
 		counts = append(counts, calls(s, name))
@@ -61,7 +61,7 @@ func (r replicatedCluster) reached(name string) (counts []int) {
 	return counts
 }
 
-// sampleArguments are those of the commands with a request policy that need some.
+// sampleArguments returns the required arguments of commands with a request policy.
 func sampleArguments() map[string]string {
 	return map[string]string{
 		"acl|setuser": "somebody", "acl|deluser": "somebody", "config|set": "maxmemory-samples 6", "keys": "*",
@@ -243,7 +243,7 @@ func (r replicatedCluster) checkMonitor(t *testing.T) {
 	}
 }
 
-// checkNewCommands covers those that Redis 7.0 lacks.
+// checkNewCommands covers commands that Redis 7.0 lacks.
 func (r replicatedCluster) checkNewCommands(t *testing.T) {
 	t.Helper()
 	c := r.client()
@@ -274,7 +274,8 @@ func (r replicatedCluster) checkNewCommands(t *testing.T) {
 	}
 }
 
-// checkLostServers: reports leave out a server that is gone, while commands about the data wait for its shard.
+// checkLostServers checks that reports omit an offline server, while data commands wait for its
+// shard.
 func (r replicatedCluster) checkLostServers(t *testing.T) {
 	t.Helper()
 	c := r.client()
@@ -290,7 +291,8 @@ func (r replicatedCluster) checkLostServers(t *testing.T) {
 	c.Waits()
 }
 
-// TestClusterWithoutCommandTable: servers that refuse COMMAND still look like one server for data and scripts.
+// TestClusterWithoutCommandTable checks that data and script commands still span all shards if the
+// servers refuse COMMAND.
 func TestClusterWithoutCommandTable(t *testing.T) {
 	t.Parallel()
 	r, _ := newCluster(t)

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// conversation draws commands of all kinds in any order, but for those that a relay refuses inside MULTI.
+// conversation generates random commands, avoiding those that the relay refuses inside MULTI.
 func conversation(t *rapid.T) (all []byte) {
 	anywhere := []string{"INCR a", "INCR a", "GET a", "RPUSH l x", "BLPOP l 0.001", "nosuch", "GET", "PING", "MULTI", "EXEC", "EXEC", "DISCARD", "WATCH a", "UNWATCH",
 		"SELECT 1", "SELECT 0", "SELECT 99", "WAIT 0 0", "CLIENT GETNAME", "HGETALL h", "RESET"}
@@ -35,11 +35,12 @@ func conversation(t *rapid.T) (all []byte) {
 	return append(all, resp.Command("QUIT")...)
 }
 
-// TestAnyConversation, in any pieces, has the replies that a server gives.
+// TestAnyConversation checks that random commands in random chunks get the same replies as from a
+// server.
 func TestAnyConversation(test *testing.T) {
 	test.Parallel()
 	r := newRig(test, relay.Limits{})
-	r.master.Do("CONFIG", "SET", "hz", 500) // so that it ends a short wait soon
+	r.master.Do("CONFIG", "SET", "hz", 500) // makes short timeouts fire promptly
 	rapid.Check(test, func(t *rapid.T) {
 		input, hello, size := conversation(t), rapid.SampledFrom([]string{"HELLO 2", "HELLO 3"}).Draw(t, "hello"), rapid.IntRange(10, 400).Draw(t, "size")
 		replies := func(address string) string {
@@ -53,7 +54,7 @@ func TestAnyConversation(test *testing.T) {
 			}
 			_ = c.SetReadDeadline(time.Now().Add(redistest.Patience))
 			all, _ := io.ReadAll(c)
-			return regexp.MustCompile(`-(ERR|EXECABORT .*because of:) .*`).ReplaceAllString(string(all), "-ERR") // of two faults it may name the other
+			return regexp.MustCompile(`-(ERR|EXECABORT .*because of:) .*`).ReplaceAllString(string(all), "-ERR") // either of two errors may be reported
 		}
 		if want, got := replies(r.master.Addr.String()), replies(r.Writes); got != want {
 			t.Fatalf("\n got %q\nwant %q", got, want)
@@ -61,7 +62,7 @@ func TestAnyConversation(test *testing.T) {
 	})
 }
 
-// BenchmarkPipeline counts what a command allocates in the relay: the client here allocates nothing.
+// BenchmarkPipeline measures the relay's allocations. The client allocates nothing.
 func BenchmarkPipeline(b *testing.B) {
 	r := &rig{master: proxytest.Start(b), route: relay.Route{Password: proxytest.Password}}
 	r.Relay = proxytest.Run(b, relay.Options{Watcher: r})

@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// rig is a relay before real servers, whose routes the test gives.
+// rig is a relay in front of real servers, with routes set by the test.
 type rig struct {
 	proxytest.Relay
 	t               *testing.T
@@ -41,7 +41,7 @@ func newRig(t *testing.T, limits relay.Limits) *rig {
 	return r
 }
 
-// newPair has a replica too.
+// newPair returns a rig with a master and a replica.
 func newPair(t *testing.T) *rig {
 	t.Helper()
 	r := newRig(t, relay.Limits{})
@@ -63,7 +63,7 @@ func commandsOf(t *testing.T, s proxytest.Server) map[string]redis.Command {
 func (r *rig) lead(master proxytest.Server, gate relay.Gate, replicas ...fleet.Addr) {
 	r.route.Shards, r.route.Gate, r.route.Login = []relay.Shard{{Master: master.Addr, Replicas: replicas}}, gate, master.Addr
 	r.Follow(r.route)
-	r.Stats() // so it has come
+	r.Stats() // waits until the route is applied
 }
 
 func (r *rig) client() *proxytest.Client {
@@ -71,7 +71,7 @@ func (r *rig) client() *proxytest.Client {
 	return proxytest.LogIn(r.t, r.Writes)
 }
 
-// swap does to the servers what a planned failover does, with something more while the old master's writes are held.
+// swap exchanges the servers' roles and calls meanwhile while writes are paused.
 func (r *rig) swap(meanwhile func()) {
 	r.t.Helper()
 	old := r.master
@@ -84,7 +84,7 @@ func (r *rig) swap(meanwhile func()) {
 	r.master, r.replica = r.replica, old
 }
 
-// failOver is a planned failover of which the relay is told.
+// failOver performs a switchover and notifies the relay.
 func (r *rig) failOver(meanwhile func()) {
 	r.t.Helper()
 	r.lead(r.master, relay.Closed)
@@ -106,7 +106,7 @@ func (r *rig) awaitBlocked(s proxytest.Server, n int) {
 	redistest.Until(r.t, fmt.Sprint(n, " clients are blocked"), func() bool { return s.Info("blocked_clients") == fmt.Sprint(n) })
 }
 
-// calls is how often a server has carried a command out.
+// calls returns how often a server has executed command.
 func calls(s proxytest.Server, command string) (n int) {
 	_, rest, _ := strings.Cut(fmt.Sprint(s.Do("INFO", "commandstats")), "cmdstat_"+command+":")
 	_, _ = fmt.Sscanf(rest, "calls=%d", &n)

@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// conversations have their commands between semicolons. One with a number before it has so many replies.
+// conversations returns semicolon-separated commands. A leading digit is the command's number of
+// replies.
 func conversations() map[string]string {
 	return map[string]string{
 		"data of all kinds": `SET a 1; INCR a; GET a; GET none; HSET h f v; HGETALL h; SADD s x; SMEMBERS s; ZADD z 1.5 m; ZSCORE z m; ` +
@@ -41,7 +42,7 @@ func conversations() map[string]string {
 	}
 }
 
-// talk gives all replies as they came.
+// talk sends a conversation and returns the raw replies.
 func talk(t *testing.T, address, conversation string, protocol int, pipelined bool) (all []string) {
 	t.Helper()
 	c := proxytest.LogIn(t, address)
@@ -75,13 +76,13 @@ func talk(t *testing.T, address, conversation string, protocol int, pipelined bo
 	return all
 }
 
-// TestAsAServerWould: the relay's replies are those of a server, byte for byte.
+// TestAsAServerWould checks that the relay's replies match a server's byte for byte.
 func TestAsAServerWould(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	for name, conversation := range conversations() {
 		for _, protocol := range []int{2, 3} {
-			for _, pipelined := range []bool{false, true} { // a server is asked one by one (hazard E6)
+			for _, pipelined := range []bool{false, true} { // never pipelined to the server (hazard E6)
 				want, got := talk(t, r.master.Addr.String(), conversation, protocol, false), talk(t, r.Writes, conversation, protocol, pipelined)
 				for i := range want {
 					if got[i] != want[i] {
@@ -107,7 +108,7 @@ func TestASubscriberChangesItsProtocol(t *testing.T) {
 	c.Gets("[message a 1]")
 }
 
-// TestClientsShareALink: what one of them makes of its connection is nothing to the others.
+// TestClientsShareALink checks that one client's connection state does not affect the others.
 func TestClientsShareALink(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -127,7 +128,7 @@ func TestClientsShareALink(t *testing.T) {
 			c.Gets(fmt.Sprint(i), fmt.Sprint(":", round+1))
 		}
 	}
-	if links := r.Stats().Links; links != 2 { // and one that has passwords judged
+	if links := r.Stats().Links; links != 2 { // the second link checks passwords
 		t.Errorf("50 clients have %d links", links)
 	}
 	for _, rude := range []string{"POST / HTTP/1.1\r\n", "*1\r\n$01\r\nx\r\n", "QUIT\r\nINCR n\r\n"} {
@@ -148,7 +149,7 @@ func TestClientsShareALink(t *testing.T) {
 	}
 }
 
-// TestAStrangerGetsNothing: the link that others have logged in on is not its.
+// TestAStrangerGetsNothing checks that an unauthenticated client cannot use a shared link.
 func TestAStrangerGetsNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -165,7 +166,7 @@ func TestAStrangerGetsNothing(t *testing.T) {
 	c.Want("HGETALL none", "%0")
 }
 
-// TestLoginsAtOnce: each gets the answer to its own password (hazard E6).
+// TestLoginsAtOnce checks that concurrent logins each get their own result (hazard E6).
 func TestLoginsAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -185,8 +186,8 @@ func TestLoginsAtOnce(t *testing.T) {
 	}
 }
 
-// TestUsersWithFewRights: what the relay asks of a server on their behalf needs none that they lack, and leaves a
-// link that they share as it was.
+// TestUsersWithFewRights checks that commands the relay sends on a user's behalf need no extra
+// permissions and leave a shared link unchanged.
 func TestUsersWithFewRights(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -229,7 +230,8 @@ func TestUsersWithFewRights(t *testing.T) {
 	a.Want("GET n", "closed")
 }
 
-// TestNobodyGetsAtASharedLink by its id, or by a name that only a server knows for a command.
+// TestNobodyGetsAtASharedLink checks that a client cannot affect a shared link through its ID or a
+// command name containing NUL.
 func TestNobodyGetsAtASharedLink(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -268,7 +270,7 @@ func TestMonitorAndTracking(t *testing.T) {
 	cache.Want("CLIENT TRACKING ON OPTIN", "+OK")
 	cache.Want("CLIENT CACHING YES", "+OK")
 	r.failOver(func() {})
-	cache.Gets(">[invalidate nil]") // the new master knows nothing of what it has read
+	cache.Gets(">[invalidate nil]") // the new master has no tracking state
 	cache.Want("GET a", "nil")
 	writer.Want("SET a 1", "+OK")
 	cache.Gets(">[invalidate [a]]")
@@ -279,7 +281,8 @@ func TestMonitorAndTracking(t *testing.T) {
 	}
 }
 
-// TestThePortThatReads: no write gets through it, also where the master has to stand in.
+// TestThePortThatReads checks that the read port rejects writes, even when it falls back to the
+// master.
 func TestThePortThatReads(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)

@@ -80,7 +80,7 @@ func TestEachScriptIsLoadedOncePerServer(t *testing.T) {
 	for range 10 {
 		for _, c := range []*proxytest.Client{r.client(), r.addUser("app")} {
 			c.Want(fmt.Sprintf(`EVAL "return %d" 0`, len(clients)%2), fmt.Sprint(":", len(clients)%2))
-			c.Want("BLPOP none 0.01", "nil") // so it has a link of its own
+			c.Want("BLPOP none 0.01", "nil") // forces a dedicated link
 			clients = append(clients, c)
 		}
 	}
@@ -97,7 +97,8 @@ func TestEachScriptIsLoadedOncePerServer(t *testing.T) {
 	}
 }
 
-// TestAnEvictedScriptClosesItsClient before any command of the transaction runs.
+// TestAnEvictedScriptClosesItsClient checks that the client is closed before any command of the
+// transaction runs.
 func TestAnEvictedScriptClosesItsClient(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -124,12 +125,13 @@ func TestScriptsOnOtherServers(t *testing.T) {
 	if n := calls(r.replica, "evalsha_ro"); n != 1 {
 		t.Errorf("the replica ran it %d times", n)
 	}
-	proxytest.LogIn(t, r.Reads).Want("SCRIPT FLUSH", "+OK") // which does not concern the master's clients
+	proxytest.LogIn(t, r.Reads).Want("SCRIPT FLUSH", "+OK") // must not affect the master's clients
 	r.failOver(func() {})
 	r.client().Want("EVALSHA "+hashOf("return 1")+" 0", ":1")
 }
 
-// TestAScriptOfAnEarlierLogin runs where it was loaded, and closes its client once the master has changed.
+// TestAScriptOfAnEarlierLogin checks that a script loaded as another user runs until the master
+// changes, and then closes the client.
 func TestAScriptOfAnEarlierLogin(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -141,7 +143,8 @@ func TestAScriptOfAnEarlierLogin(t *testing.T) {
 	c.Want(call, "closed")
 }
 
-// TestAFlushBehindTheProxy leaves no transaction of a cluster failing silently.
+// TestAFlushBehindTheProxy checks that a direct SCRIPT FLUSH does not make a cluster transaction
+// fail silently.
 func TestAFlushBehindTheProxy(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)

@@ -43,12 +43,13 @@ func (r securedRig) secured() *proxytest.Client {
 	return c
 }
 
-// inClear counts the server's connections at its own port, but for the one that asks.
+// inClear counts the server's plaintext connections, except the test's own.
 func (r securedRig) inClear() int {
 	return strings.Count(fmt.Sprint(r.master.Do("CLIENT", "LIST")), fmt.Sprintf("laddr=%s ", r.master.Addr)) - 1
 }
 
-// TestTLSCarriesAll: sizes around a record and a read, and more than the kernel takes while nobody reads.
+// TestTLSCarriesAll uses values near the TLS record and read sizes, and larger than the socket
+// buffers.
 func TestTLSCarriesAll(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
@@ -75,7 +76,7 @@ func TestTLSCarriesAll(t *testing.T) {
 	clients[0].Want("QUIT", "+OK", "closed")
 }
 
-// TestTLSToABusyServer: a command that the kernel takes only in parts arrives whole, and once.
+// TestTLSToABusyServer checks that a command arrives intact and once despite partial writes.
 func TestTLSToABusyServer(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
@@ -102,7 +103,7 @@ func TestTLSRefuses(t *testing.T) {
 		proxytest.Connect(t, r.Writes).Secure(config).Want("AUTH "+proxytest.Password, "closed")
 	}
 	redistest.Until(t, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
-	if n := calls(r.master, "auth"); n > 2 { // those of the test's own connections
+	if n := calls(r.master, "auth"); n > 2 { // the test's own logins
 		t.Errorf("the server has judged %d passwords", n)
 	}
 
@@ -111,14 +112,14 @@ func TestTLSRefuses(t *testing.T) {
 	proxytest.Connect(t, r.Writes).Want("PING", "-ERR redfleet proxy: this port takes TLS alone", "closed")
 	r.secured().Want("PING", "+PONG")
 
-	for n := range 2 { // who never ends a handshake counts as a client
+	for n := range 2 { // an unfinished handshake counts as a client
 		_, _ = proxytest.Connect(t, r.Writes).Write([]byte{0x16})
 		redistest.Until(t, "it has begun", func() bool { return r.Stats().Encrypted == 4+n })
 	}
 	proxytest.Connect(t, r.Writes).Gets("-ERR max number of clients reached")
 }
 
-// TestAServerOfAnotherGroupIsShownNoPassword, and none in clear either.
+// TestAServerOfAnotherGroupIsShownNoPassword also rules out a fallback to plaintext.
 func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{Wait: 200 * time.Millisecond})
@@ -134,7 +135,7 @@ func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
 	}
 }
 
-// TestLinksChangeBetweenClearAndTLS under a client that writes, one that blocks, one that watches and a subscriber.
+// TestLinksChangeBetweenClearAndTLS switches links while clients write, block, watch and subscribe.
 func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
@@ -171,8 +172,8 @@ func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
 	writes("they are in clear again", func() bool { return r.inClear() >= 2 })
 }
 
-// TestHandingOverWithTLS: its state stays behind, so such a client ends between two commands. Others stay. Messages wait
-// for the subscribers of both kinds.
+// TestHandingOverWithTLS checks that only TLS clients are closed, between commands, because TLS
+// state is not handed over. Messages wait for both kinds of subscriber.
 func TestHandingOverWithTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
@@ -188,7 +189,8 @@ func TestHandingOverWithTLS(t *testing.T) {
 	writer.Gets(":2")
 }
 
-// TestAReloadInOneProcessKeepsTLS on both sides, also with a command that has only partly arrived.
+// TestAReloadInOneProcessKeepsTLS covers client and server connections, and a partly received
+// command.
 func TestAReloadInOneProcessKeepsTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})

@@ -10,7 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestItsOwnUser leads clients that are all users, hears notices, and is fallen back on when the group's password is out of date.
+// TestItsOwnUser checks that the proxy user suffices to route named users and receive notices, and
+// is the fallback for an outdated group password.
 func TestItsOwnUser(t *testing.T) {
 	t.Parallel()
 	server := proxytest.Start(t)
@@ -65,7 +66,7 @@ func TestItsOwnUser(t *testing.T) {
 	root.Want("AUTH missed", "+OK")
 	root.Want("INCR n", ":3")
 
-	// Where its own is out of date too, a client cures it.
+	// If the proxy user's password is outdated too, a client login restores routing.
 	p.SetOwn([]string{own[:len(own)-4] + "gone"})
 	server.Do("ACL", "SETUSER", "default", "resetpass", ">third")
 	server.Do("CLIENT", "KILL", "USER", "default")

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// proxy is a relay with its watcher, which can be cut off from instances.
+// proxy is a relay and watcher that can be partitioned from instances.
 type proxy struct {
 	proxytest.Relay
 	*watch.Watcher
@@ -98,7 +98,7 @@ func newGroup(t *testing.T) group {
 	return g
 }
 
-// promote has two of the sentinels name the replica.
+// promote promotes the replica and points two of the sentinels at it.
 func (g group) promote() {
 	g.replica.Do("REPLICAOF", "NO", "ONE")
 	g.sentinels[1].Name(g.replica)
@@ -133,7 +133,8 @@ func TestAPartition(t *testing.T) {
 	}
 }
 
-// TestACrash needs no wait for other proxies. The new master is one that the route does not know.
+// TestACrash checks that the proxy switches to a master missing from its route without waiting for
+// other proxies.
 func TestACrash(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -153,7 +154,7 @@ func TestACrash(t *testing.T) {
 	c.Want("WAIT 1 9000", ":0")
 }
 
-// TestTheNoticeOfAPlannedFailover, given up once and then carried out.
+// TestTheNoticeOfAPlannedFailover covers aborted and completed switchovers.
 func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -196,7 +197,7 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	if writer.Send("PING"); writer.Within(2*time.Second) != "+PONG" {
 		t.Fatal("somebody without the password has held the proxy")
 	}
-	hold(time.Second) // by somebody who then dies
+	hold(time.Second) // never released, as if the holder died
 	writer.Gets(":2")
 
 	hold(time.Minute)
@@ -209,7 +210,7 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	writer.Want("WAIT 1 9000", ":1")
 }
 
-// TestARotation is followed without any client that shows the new password.
+// TestARotation checks that the proxy learns a rotated password before any client sends it.
 func TestARotation(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
@@ -229,7 +230,7 @@ func TestARotation(t *testing.T) {
 	redistest.Until(t, "its links have ended", func() bool { return p.Stats().Links == 0 })
 	c.Want("INCR n", ":2")
 
-	// One that is changed by hand it cannot know. Its clients log in anew, and show it.
+	// The proxy learns a manually changed password only when clients log in again.
 	for _, s := range all {
 		s.Do("ACL", "SETUSER", "default", "resetpass", ">by-hand")
 		s.Do("CLIENT", "KILL", "TYPE", "normal")
@@ -253,7 +254,7 @@ func TestReplicasAreRead(t *testing.T) {
 	reader.Want("SET a 2", "-READONLY…")
 }
 
-// TestABusyMaster gets SCRIPT KILL.
+// TestABusyMaster checks that SCRIPT KILL reaches a busy master.
 func TestABusyMaster(t *testing.T) {
 	t.Parallel()
 	master := proxytest.Start(t, "lua-time-limit 1500")
@@ -265,7 +266,8 @@ func TestABusyMaster(t *testing.T) {
 	looper.Gets("-ERR…")
 }
 
-// TestACluster is found through one of its servers, and goes on for the shards that are there.
+// TestACluster checks that the proxy discovers a cluster from one server and keeps serving the
+// surviving shards.
 func TestACluster(t *testing.T) {
 	t.Parallel()
 	servers := proxytest.Cluster(t, 3)
