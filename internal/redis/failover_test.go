@@ -16,7 +16,7 @@ func (underTLS) DialContext(ctx context.Context, network, addr string) (net.Conn
 	return tls.Client(c, &tls.Config{MinVersion: tls.VersionTLS12}), err
 }
 
-// TestResetsUnderTLS: see hazard S18.
+// TestResetsUnderTLS checks that Close sends a TCP reset (hazard S18).
 func TestResetsUnderTLS(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -8,8 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// FuzzInfo: whatever INFO says is read to an end, and never into a role or a
-// number that there is not.
+// FuzzInfo checks that parsing INFO never yields an invalid role or a negative uptime or key count.
 func FuzzInfo(f *testing.F) {
 	for _, seed := range []string{
 		"# Server\r\nredis_version:7.0.15\r\nrun_id:abc\r\nuptime_in_seconds:12\r\n",
@@ -40,8 +39,8 @@ func FuzzInfo(f *testing.F) {
 	})
 }
 
-// FuzzSentinelEntry: an entry of SENTINEL MASTER, REPLICAS or SENTINELS, with
-// fields that are missing, cut or of another kind, never looks better than it is.
+// FuzzSentinelEntry checks that missing, truncated or mistyped fields never make an entry of
+// SENTINEL MASTER, REPLICAS or SENTINELS look healthier.
 func FuzzSentinelEntry(f *testing.F) {
 	for _, seed := range []string{
 		"name\nmain\nip\n10.0.0.1\nport\n6379\nflags\nmaster\nlast-ok-ping-reply\n12\nnum-slaves\n2\nquorum\n2\nconfig-epoch\n7",

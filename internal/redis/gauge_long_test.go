@@ -17,7 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestClusterGaugeLong: each way of measuring finds the slot that has ten times the other's memory and load.
+// TestClusterGaugeLong checks that each measuring method finds the slot with ten times the memory
+// and load.
 func TestClusterGaugeLong(t *testing.T) {
 	cache, _ := os.UserCacheDir()
 	for engine, counts := range map[string]string{"installed": "", "redis-8.8.0": "load memory", "valkey-9.1.0": "load"} {

@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestParseInfo covers replies of engines that are not installed where the
-// tests run; the fields are those of their INFO.
+// TestParseInfo covers INFO replies of engines that are not installed on the test host.
 func TestParseInfo(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -101,7 +100,7 @@ func TestAsksFor(t *testing.T) {
 	}
 }
 
-// TestBarred has the forms of Redis 6.2, and of later ones and Valkey.
+// TestBarred covers the ACL GETUSER formats of Redis 6.2, later versions and Valkey.
 func TestBarred(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

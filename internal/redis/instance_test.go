@@ -78,8 +78,8 @@ func TestPromotableRule(t *testing.T) {
 	}
 }
 
-// TestWaitsFor: a sentinel waits only for the server that it promoted, once that is down and
-// the replicas are being reconfigured (scripts "a promoted server that is gone").
+// TestWaitsFor checks that a sentinel waits only for a promoted server that is down during replica
+// reconfiguration (scripts "a promoted server that is gone").
 func TestWaitsFor(t *testing.T) {
 	t.Parallel()
 	at := fleet.Addr{Host: "10.0.0.2", Port: 6379}

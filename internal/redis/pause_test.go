@@ -10,15 +10,14 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestPause: a write is held, a read is not, and the write that is held is refused by a
-// server that was made a replica meanwhile; a later pause that is shorter ends nothing
-// (hazard S13).
+// TestPause checks that a pause blocks only writes, that a blocked write fails if the server is
+// demoted, and that a second, shorter pause does not end the first (hazard S13).
 func TestPause(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
 	r := replicaOf(t, m)
 	ctx := t.Context()
-	// As long as the test may wait for the replica: the pause ends by Unpause.
+	// Outlasts the wait for the replica, so only Unpause ends the pause.
 	const pause = time.Minute
 	old, other := dial(t, m.addr, password), redis.DialTimeout(m.addr, password, pause)
 	t.Cleanup(func() { _ = other.Close() })
@@ -40,7 +39,7 @@ func TestPause(t *testing.T) {
 	case <-time.After(50 * time.Millisecond):
 	}
 	replica := dial(t, r.addr, password)
-	// Its master calls it online while it still loads what it was sent.
+	// The master reports a replica as online while it is still loading.
 	until(t, "the replica is in step", func() bool {
 		in, err := replica.Observe(ctx)
 		return err == nil && !in.Loading && in.LinkUp && in.Offset >= held.Offset

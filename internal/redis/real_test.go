@@ -20,7 +20,6 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// password of every group in these tests.
 const password = "planted-password-0123456789"
 
 // host keeps these tests' ports apart from those of other packages.
@@ -39,8 +38,8 @@ func freeAddr(t *testing.T) fleet.Addr {
 	return fleet.Addr{Host: host, Port: redistest.FreePort(t, host)}
 }
 
-// launch starts a program with these lines of configuration and waits until it
-// answers; the log of a test that fails has the program's own.
+// launch starts a server or sentinel and waits until it answers. Its log is printed if the test
+// fails.
 func launch(t *testing.T, kind string, addr fleet.Addr, lines ...string) *process {
 	t.Helper()
 	p := &process{addr: addr, dir: t.TempDir(), kind: kind}
@@ -76,8 +75,8 @@ func (p *process) start(t *testing.T) {
 	until(t, p.kind+" answers", func() bool { return answers(p.addr) })
 }
 
-// answers tells whether a server's loop serves clients, be it with an error: the
-// kernel takes connections before that.
+// answers reports whether a server replies to PING, even with an error. The kernel accepts
+// connections before the server is ready.
 func answers(addr fleet.Addr) bool {
 	c, err := net.DialTimeout("tcp", addr.String(), time.Second)
 	if err != nil {
@@ -94,7 +93,7 @@ func answers(addr fleet.Addr) bool {
 	return err == nil && n > 0
 }
 
-// kill ends this very process, and waits for it.
+// kill kills the process and waits for it.
 func (p *process) kill() {
 	if p.cmd.ProcessState == nil {
 		_ = p.cmd.Process.Signal(syscall.SIGKILL)
@@ -107,7 +106,7 @@ func server(t *testing.T, lines ...string) *process {
 	return launch(t, "redis-server", freeAddr(t), append([]string{`save ""`, "repl-diskless-sync-delay 0"}, lines...)...)
 }
 
-// secured is a server as redfleet sets one up.
+// secured starts a server with requirepass and masterauth.
 func secured(t *testing.T, lines ...string) *process {
 	t.Helper()
 	return server(t, append([]string{"requirepass " + password, "masterauth " + password}, lines...)...)
@@ -127,8 +126,8 @@ func dialSentinel(t *testing.T, addr fleet.Addr) *redis.SentinelClient {
 	return c
 }
 
-// until waits for what may take several of Sentinel's rounds: it makes itself known
-// every 2 s, and who hears of it answers in a round of its own.
+// until polls a condition. The limit allows for several rounds of Sentinel hellos, which are sent
+// every 2 s.
 func until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	const limit = 30 * time.Second
@@ -139,7 +138,7 @@ func until(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// replicaOf starts a replica and waits until its master feeds it.
+// replicaOf starts a replica and waits until it is online.
 func replicaOf(t *testing.T, master *process, lines ...string) *process {
 	t.Helper()
 	r := secured(t, append(lines, fmt.Sprintf("replicaof %s %d", master.addr.Host, master.addr.Port),

@@ -16,22 +16,21 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// downAfter is longer than any process here has to wait for a core: nobody is taken for
-// down who is not.
+// downAfter is long enough that CPU contention never causes s_down.
 const downAfter = 30 * time.Second
 
-// soonDown is for a test that waits for s_down.
+// soonDown is the down-after time for tests that wait for s_down.
 const soonDown = 300 * time.Millisecond
 
-// looksSoon is the line of a sentinel for such a test; later lines win.
+// looksSoon returns the directive that overrides downAfter with soonDown.
 func looksSoon() string {
 	return fmt.Sprintf("sentinel down-after-milliseconds main %d", soonDown.Milliseconds())
 }
 
-// id is a sentinel's myid.
+// id returns the myid of sentinel n.
 func id(n int) string { return fmt.Sprintf("%040x", 0xabc0+n) }
 
-// sentinel starts a sentinel that watches main on a master.
+// sentinel starts a sentinel that monitors master as "main".
 func sentinel(t *testing.T, n int, master fleet.Addr, lines ...string) *process {
 	t.Helper()
 	addr := freeAddr(t)
@@ -47,7 +46,7 @@ func sentinel(t *testing.T, n int, master fleet.Addr, lines ...string) *process 
 	}, lines...)...)
 }
 
-// knows is the line of a seeded peer.
+// knows returns a known-sentinel directive.
 func knows(peer fleet.Addr, n int) string {
 	return fmt.Sprintf("sentinel known-sentinel main %s %d %s", peer.Host, peer.Port, id(n))
 }
@@ -71,8 +70,8 @@ func peer(v redis.View, addr fleet.Addr) fleet.SeenInstance {
 	return fleet.SeenInstance{}
 }
 
-// TestHello: sentinels that know nothing of each other do so, and have answered
-// each other, as soon as they are told; and nothing else changes.
+// TestHello checks that Hello makes sentinels discover and reach each other, and changes nothing
+// else.
 func TestHello(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
@@ -111,7 +110,7 @@ func TestHello(t *testing.T) {
 			return len(v.Report.Peers) == 2
 		})
 	}
-	// By the sentinels' own hello it takes up to 2 s (hazard S1).
+	// Sentinel's own hellos take up to 2 s (hazard S1).
 	t.Logf("each ordered pair reached after %v", time.Since(begin).Round(time.Millisecond))
 	for n, c := range clients {
 		after := observe(t, c, true)
@@ -144,17 +143,17 @@ func TestHelloIsRefused(t *testing.T) {
 	}
 }
 
-// TestReachedIsAnAnswer: hazard S21. Peers are seeded, so they are known from
-// the start; only an answered PING makes one reached.
+// TestReachedIsAnAnswer checks that a seeded peer counts as reached only after it answers a PING
+// (hazard S21).
 func TestReachedIsAnAnswer(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
-		// lines of the sentinel that looks.
+		// lines configures the observing sentinel.
 		lines []string
-		// frozen: the peer accepts connections and answers nothing.
+		// frozen makes the peer accept connections but never reply.
 		frozen bool
-		// silent: nothing listens at the peer's address.
+		// silent leaves the peer's address without a listener.
 		silent bool
 		want   bool
 	}{
@@ -178,15 +177,15 @@ func TestReachedIsAnAnswer(t *testing.T) {
 			if c.want {
 				until(t, "the peer is reached", func() bool { return peer(observe(t, looks, false), addr).Reached })
 			}
-			// Long enough for two PINGs, and at no look otherwise.
+			// The result must hold at every poll over two PING periods.
 			looked := 0
 			for end := time.Now().Add(2 * soonDown); time.Now().Before(end); looked++ {
 				v := observe(t, looks, false)
 				if peer(v, addr).Reached == c.want {
 					continue
 				}
-				// A sentinel that loses its core between the two ages that it writes
-				// shows what is not so; the next look cannot.
+				// A sentinel preempted between computing the two ages reports a wrong result once,
+				// so poll again.
 				if v := observe(t, looks, false); peer(v, addr).Reached != c.want {
 					t.Fatalf("look %d: %+v", looked, v.Report.Peers)
 				}
@@ -202,8 +201,8 @@ func TestReachedIsAnAnswer(t *testing.T) {
 	}
 }
 
-// TestReachedAfterThaw: what was not reached is, once it answers; and stays so
-// when it dies, while its flags tell that it is down.
+// TestReachedAfterThaw checks that a peer is reached once it answers, and stays reached after it
+// dies and is flagged s_down.
 func TestReachedAfterThaw(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
@@ -330,9 +329,8 @@ func TestFailover(t *testing.T) {
 	})
 }
 
-// TestHelloLeadsToTheMaster: a sentinel that began to watch a master which ended then
-// knows nobody, and nobody knows it; once a peer is made known to it, it learns from
-// that one who took over.
+// TestHelloLeadsToTheMaster checks that an isolated sentinel monitoring a dead master learns the
+// new master once Hello introduces a peer.
 func TestHelloLeadsToTheMaster(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
@@ -378,8 +376,8 @@ func TestSentinelPassword(t *testing.T) {
 	}
 }
 
-// TestReset: a sentinel forgets whom it knew and stays with its master; a name that is
-// a pattern means itself; and its quorum is its own (hazards S5, S7).
+// TestReset checks that Reset drops peers, keeps the master and takes glob patterns literally, and
+// that the quorum is set per sentinel (hazards S5, S7).
 func TestReset(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
@@ -391,7 +389,7 @@ func TestReset(t *testing.T) {
 	}
 	until(t, "the peer is known", func() bool { return len(observe(t, c, false).Report.Peers) == 1 })
 	before := observe(t, c, false)
-	b.kill() // else it makes itself known again at once
+	b.kill() // or it would announce itself again
 	for _, pattern := range []string{"*", "m?in", "[m]ain", "other"} {
 		if err := c.Reset(t.Context(), pattern); !errors.Is(err, redis.ErrNoMaster) {
 			t.Errorf("RESET of %q gave %v", pattern, err)

@@ -161,7 +161,7 @@ func TestConfig(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), "maxmemory 64mb") {
 		t.Errorf("after CONFIG REWRITE: %v\n%s", err, text)
 	}
-	// Hazard S15: the folder is gone, as one that cannot be written is for all but root.
+	// Hazard S15. Remove the directory, because root could write to a read-only one.
 	if err := os.RemoveAll(m.dir); err != nil {
 		t.Fatal(err)
 	}
@@ -173,8 +173,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestPasswords: what is refused, what is not asked for, and that no error
-// repeats a password.
+// TestPasswords covers wrong, missing and unneeded passwords, and checks that no error contains
+// one.
 func TestPasswords(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -233,7 +233,8 @@ func TestConfigSetNeverRepeatsAValue(t *testing.T) {
 	}
 }
 
-// TestUnreachable: nothing listens; then it does, and the very next call works.
+// TestUnreachable checks that calls fail while a server is down and that the first call after its
+// restart succeeds.
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -262,7 +263,7 @@ func TestTimeLimits(t *testing.T) {
 	m := secured(t, "enable-debug-command yes")
 	sleeper := redis.DialTimeout(m.addr, password, 300*time.Millisecond)
 	defer func() { _ = sleeper.Close() }()
-	// Its limit is short for a busy machine.
+	// Retry, because the timeout is short for a busy host.
 	until(t, "an answer within the limit", func() bool { return sleeper.Ping(t.Context()) == nil })
 	stop(t, m)
 	defer cont(t, m)
@@ -270,8 +271,8 @@ func TestTimeLimits(t *testing.T) {
 	if !errors.Is(first, redis.ErrUnreachable) || fmt.Sprint(first) != fmt.Sprint(again) {
 		t.Errorf("own limit: %v, then %v", first, again)
 	}
-	// Once is enough to show that it is not the client's own limit that ends it: a busy
-	// machine lets this test wait as long.
+	// One fast return shows that the context ended the call. A busy host can delay any single
+	// attempt.
 	until(t, "the context's deadline of 20 ms ends a call before the client's own limit", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
@@ -283,8 +284,7 @@ func TestTimeLimits(t *testing.T) {
 	})
 }
 
-// TestLoading: a server that loads its dataset is seen as such, and is no
-// failure.
+// TestLoading checks that Observe reports a loading server without an error.
 func TestLoading(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -335,8 +335,8 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
-// TestRefusedValue: a value for which there is no memory leaves room behind, and INFO counts
-// that it was refused.
+// TestRefusedValue checks that INFO counts OOM errors, since a rejected value leaves memory below
+// the limit.
 func TestRefusedValue(t *testing.T) {
 	t.Parallel()
 	c := dial(t, secured(t, "maxmemory 8mb", `save ""`).addr, password)
@@ -353,7 +353,7 @@ func TestRefusedValue(t *testing.T) {
 	}
 }
 
-// TestBarredByHand: what ACL SETUSER took from clients is seen on a real server.
+// TestBarredByHand checks that ACL restrictions are detected on a real server.
 func TestBarredByHand(t *testing.T) {
 	t.Parallel()
 	for rules, want := range map[string]string{"~* +@all": "", "~* +@all -@write": "+@all -@write", "~app:* +@all": "~app:*"} {
@@ -364,7 +364,7 @@ func TestBarredByHand(t *testing.T) {
 	}
 }
 
-// TestFunctionsAreData: a library of functions counts where a server holds no key.
+// TestFunctionsAreData checks that a function library counts as a key.
 func TestFunctionsAreData(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
@@ -385,7 +385,7 @@ func TestFunctionsAreData(t *testing.T) {
 	}
 }
 
-// TestRejectedClient: INFO counts a client for which there is no room.
+// TestRejectedClient checks that INFO counts clients rejected by maxclients.
 func TestRejectedClient(t *testing.T) {
 	t.Parallel()
 	m := secured(t, "maxclients 1")

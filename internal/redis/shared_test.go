@@ -17,7 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// TestOnePeerIsForgotten: for one master, also in the file. The other peer, the replica and the other master stay.
+// TestOnePeerIsForgotten checks that ForgetPeer removes only one peer of one master, in memory and
+// in sentinel.conf.
 func TestOnePeerIsForgotten(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -56,7 +57,8 @@ func TestOnePeerIsForgotten(t *testing.T) {
 	}
 }
 
-// TestAnEarIsNoAsker: it hears what it listens to, and does not count as an application.
+// TestAnEarIsNoAsker checks that the event subscriber receives events and is not counted as an
+// application.
 func TestAnEarIsNoAsker(t *testing.T) {
 	t.Parallel()
 	p := launch(t, "redis-sentinel", freeAddr(t), "requirepass "+password, fmt.Sprintf("sentinel monitor one %s %d 2", host, freeAddr(t).Port))
@@ -92,7 +94,7 @@ func TestAnEarIsNoAsker(t *testing.T) {
 	<-ended
 }
 
-// TestAskers: an application counts, and a look of redfleet does not.
+// TestAskers checks that Askers counts applications but not redfleet's own polls.
 func TestAskers(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// A replica that is asked to acknowledge does it now, and not within a second; a master
-// that sends a pulse knows who gets its stream, and holds no key more.
+// TestAcknowledge checks that Acknowledge and Pulse make a replica report its offset before the
+// once-a-second ACK, without adding a key.
 func TestAcknowledge(t *testing.T) {
 	t.Parallel()
 	m := secured(t)

@@ -2,7 +2,7 @@ package redis
 
 import "testing"
 
-// A full cache that evicts takes writes; one that has nothing to evict does not.
+// TestFull checks that a server above maxmemory is full only if it cannot evict.
 func TestFull(t *testing.T) {
 	t.Parallel()
 	over := Info{UsedMemory: 110, MaxMemory: 100, Keys: 5, Expiring: 2}

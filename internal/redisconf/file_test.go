@@ -75,7 +75,7 @@ func TestParseNamesTheLineAndNoContent(t *testing.T) {
 	}
 }
 
-// fileText draws files of directives, comments, blanks and odd line ends.
+// fileText generates files with directives, comments, blank lines and mixed line endings.
 func fileText() *rapid.Generator[string] {
 	line := rapid.OneOf(
 		rapid.SampledFrom([]string{"", "  ", "# a comment", "\t# 'open", "port 6379", "save \"\"", "user default on nopass", "sentinel", "\v"}),
@@ -132,9 +132,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzMerge: whatever the engine wrote and whatever is rendered, what redfleet
-// owns is as rendered, what it does not own stays, and a second merge changes
-// nothing (hazard S3, promise sentinel-state-kept).
+// FuzzMerge checks that Merge keeps directives that redfleet does not own and is idempotent (hazard
+// S3, promise sentinel-state-kept).
 func FuzzMerge(f *testing.F) {
 	for _, seed := range [][2]string{
 		{"port 1\nmaxmemory 5\nreplicaof h 1\n", "port 2\n"},
@@ -164,7 +163,7 @@ func FuzzMerge(f *testing.F) {
 			t.Fatalf("%q and %q give %q, which cannot be read: %v", disk, render, merged.Bytes(), err)
 		}
 		if again.Empty() {
-			return // nothing is left that the engine wrote: the next merge is a first one
+			return // merging into an empty file counts as a first render
 		}
 		if twice, changed := Merge(again, rendered, owned); string(twice.Bytes()) != string(merged.Bytes()) {
 			t.Errorf("merged twice: %q, then %q (%v)", merged.Bytes(), twice.Bytes(), changed)

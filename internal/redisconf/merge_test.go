@@ -115,7 +115,6 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// Whatever is on disk and not owned is there after a merge, in the same order.
 func TestMergeKeepsWhatIsNotOwned(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {

@@ -2,7 +2,7 @@ package redisconf
 
 import "testing"
 
-// TestCanonical: names that only newer engines than the installed one have.
+// TestCanonical covers directive names of engines newer than the installed one.
 func TestCanonical(t *testing.T) {
 	for name, want := range map[string]string{
 		"set-max-listpack-entries":                  "set-max-listpack-entries", // Redis 7.2; no engine has set-max-ziplist-entries

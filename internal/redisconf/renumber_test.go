@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// TestRenumber: n1 and n2 have swapped the addresses a and b, and n3 has moved from c to d, which one had that left. The master is n2.
+// TestRenumber swaps the addresses a and b of n1 and n2, and moves n3 from c to d, the address of a
+// removed node. The master is n2.
 func TestRenumber(t *testing.T) {
 	g := fleet.InstanceGoal{Addr: fleet.Addr{Host: "b", Port: 2}, Monitor: &fleet.Monitor{MasterName: "m"}}
 	for i, host := range []string{"b", "a", "d"} {

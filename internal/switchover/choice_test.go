@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestLedToANode: the sentinel is asked only where what it has read and what the replicas say both lead there.
+// TestLedToANode checks that a failover is requested only if the sentinel's cached priorities and
+// the live ones both select the target.
 func TestLedToANode(t *testing.T) {
 	t.Parallel()
 	read := func(f *Facts, n int) *fleet.SeenInstance { return &f.Sentinels[1].Report.Replicas[n-2] }
@@ -39,7 +40,7 @@ func TestLedToANode(t *testing.T) {
 	}
 }
 
-// TestLedToTheFirst: the first of each list is found too.
+// TestLedToTheFirst covers a target at index 0 of each list.
 func TestLedToTheFirst(t *testing.T) {
 	t.Parallel()
 	c, f := course(), inStep()

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestWhichReasonIsTold: of two reasons the one that explains the other, and that all
-// are in step counts however late it is.
+// TestWhichReasonIsTold checks that the underlying cause of two is reported, and that replicas may
+// catch up at the last moment.
 func TestWhichReasonIsTold(t *testing.T) {
 	t.Parallel()
 	late := func(f *Facts) { f.Late, f.Since = true, CatchUp(downAfter) }

@@ -24,7 +24,7 @@ func course() Course {
 	return Course{DownAfter: downAfter, Master: at(1), Ask: at(2), Epoch: 7, ReplID: lineage, Offset: offset}
 }
 
-// inStep are facts upon which the sentinel is asked.
+// inStep returns facts in which all replicas are in sync, so Next returns Ask.
 func inStep() Facts {
 	f := Facts{Left: Pause(downAfter)}
 	for n := 1; n <= 3; n++ {
@@ -39,7 +39,7 @@ func inStep() Facts {
 	return f
 }
 
-// promoted are facts after n2 was promoted and two sentinels name it.
+// promoted returns facts in which n2 is promoted and two sentinels name it.
 func promoted() Facts {
 	f := inStep()
 	f.Asked, f.SinceAsked = true, time.Second
@@ -50,7 +50,7 @@ func promoted() Facts {
 	return f
 }
 
-// busy are facts while the asked sentinel carries its failover out.
+// busy returns facts in which the requested failover is in progress.
 func busy() Facts {
 	f := inStep()
 	f.Asked, f.SinceAsked = true, time.Second
@@ -58,7 +58,8 @@ func busy() Facts {
 	return f
 }
 
-// TestReplicaThatJustCrashed: it holds the switchover up until the sentinel counts it as down.
+// TestReplicaThatJustCrashed checks that the switchover waits until the sentinel marks the replica
+// as down.
 func TestReplicaThatJustCrashed(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]Action{"slave,disconnected": Wait, "s_down,slave,disconnected": Ask, "slave": Ask} {
@@ -73,8 +74,8 @@ func TestReplicaThatJustCrashed(t *testing.T) {
 	}
 }
 
-// TestInVain: a replica that could be promoted and is cut off from the master speaks against
-// holding writes; one that says of itself that it cannot, or does not answer, does not.
+// TestInVain checks that writes are not paused while a replica that Sentinel could promote is
+// disconnected or unresponsive.
 func TestInVain(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -95,8 +96,8 @@ func TestInVain(t *testing.T) {
 	}
 }
 
-// TestNextBeforeAsking: nobody is asked unless every replica that Sentinel could
-// promote has all that the master acknowledged and its writes are held (hazard S13).
+// TestNextBeforeAsking checks that a failover is requested only while writes are paused and every
+// promotable replica has all acknowledged writes (hazard S13).
 func TestNextBeforeAsking(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -156,14 +157,13 @@ func TestNextBeforeAsking(t *testing.T) {
 		if got.Do != tt.want || !strings.Contains(got.Why, tt.says) || got.Why == "" {
 			t.Errorf("%s: %+v, want %s and %q", name, got, tt.want, tt.says)
 		}
-		if got.Hold != f.Servers[0].Ending { // its agent holds its writes too, and an end of this pause would end that
+		if got.Hold != f.Servers[0].Ending { // unpausing would also end the agent's pause
 			t.Errorf("%s: holds its writes: %v", name, got.Hold)
 		}
 	}
 }
 
-// TestAskAnyOfThem: each sentinel of the group can be the one that is asked, and nobody
-// else.
+// TestAskAnyOfThem checks that the request can go to any sentinel of the group, but no other.
 func TestAskAnyOfThem(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int]Action{1: Ask, 2: Ask, 3: Ask, 4: Wait} {
@@ -180,8 +180,8 @@ func TestAskAnyOfThem(t *testing.T) {
 	}
 }
 
-// TestNextAfterAsking: the old master is made a replica of nobody but who was promoted
-// with all that it acknowledged, says master, and is named by most sentinels under a
+// TestNextAfterAsking checks that the old master is demoted only if its successor has all
+// acknowledged writes, reports the master role, and is named by a majority of sentinels with a
 // higher epoch (promise sentinel-owns-master).
 func TestNextAfterAsking(t *testing.T) {
 	t.Parallel()
@@ -253,10 +253,11 @@ func TestNextAfterAsking(t *testing.T) {
 	}
 }
 
-// TestNeverALoss: over facts of all kinds, whoever is asked leaves no replica that lacks
-// an acknowledged write and could be promoted, nobody is demoted to a server that
-// lacks one or that a minority names, and it is done only where the old master was seen
-// as a replica: until then its writes are not let go on once another was promoted.
+// TestNeverALoss checks these invariants on random facts:
+//
+//   - No failover is requested while a promotable replica lacks an acknowledged write.
+//   - The successor has every such write and a majority of the sentinels.
+//   - After a promotion, Done and unpausing require that the old master is a replica.
 func TestNeverALoss(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
@@ -295,7 +296,7 @@ func TestNeverALoss(t *testing.T) {
 	}
 }
 
-// generated changes some of what facts of a good course say.
+// generated returns the facts of a successful switchover with random changes.
 func generated(random *rand.Rand) Facts {
 	f := []func() Facts{inStep, promoted, busy}[random.IntN(3)]()
 	f.Since, f.Left = time.Duration(random.Int64N(int64(downAfter))), time.Duration(random.Int64N(int64(Pause(downAfter)*2)))-Pause(downAfter)/2
@@ -337,8 +338,8 @@ func generated(random *rand.Rand) Facts {
 	return f
 }
 
-// TestBounds: whoever holds the writes and dies leaves them held for less than
-// down-after, however late the sentinel was asked. TestRuns has it happen.
+// TestBounds checks that writes stay paused for less than down-after if the runner dies, however
+// late it requested the failover. TestRuns simulates this.
 func TestBounds(t *testing.T) {
 	t.Parallel()
 	for _, d := range []time.Duration{ShortestDownAfter, downAfter, 30 * time.Second, time.Hour} {
@@ -348,8 +349,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestHoldOn: the pause is begun anew when half of it is over, and before the asking not
-// at all.
+// TestHoldOn checks that the pause is renewed halfway, and only after the failover request.
 func TestHoldOn(t *testing.T) {
 	t.Parallel()
 	half := Pause(downAfter) / 2

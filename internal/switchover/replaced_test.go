@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestReplaced: a master follows another one only where most sentinels name that one under
-// the highest epoch, and it was promoted out of the same history.
+// TestReplaced checks that a master yields only to a server promoted from the same history that a
+// majority of sentinels name with the highest epoch.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
 	promotedTwice := func(p *told) {

@@ -9,16 +9,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestRuns carries many planned failovers out on a simulated group, in virtual time:
-// servers and sentinels stall and so does who runs it, the old master dies, replicas
-// and Sentinel are late or never come. Whatever happens:
+// TestRuns simulates switchovers in virtual time. Servers, sentinels and the runner stall, the old
+// master dies, and replicas and Sentinel respond late or never. It checks that:
 //
-//   - a run that says nothing was lost has left the old master a replica or dead, and
-//     never did it take a write after it was held;
-//   - no write is let go on at a master that another one has replaced, as far as any
-//     look showed;
-//   - whoever dies leaves the writes held for less than down-after, until a promotion
-//     shows that holding on leads somewhere.
+//   - if a run reports no loss, the old master is a replica or dead and accepted no write after the
+//     first pause;
+//   - writes never resume on a master that any poll showed to be replaced;
+//   - until a promotion is seen, a runner that dies leaves writes paused for less than down-after.
 func TestRuns(t *testing.T) {
 	t.Parallel()
 	ended := map[string]int{}
@@ -38,41 +35,40 @@ func TestRuns(t *testing.T) {
 	t.Logf("%v", ended)
 }
 
-// seeds are as many as make each end come.
+// seeds is large enough to reach every outcome.
 const seeds = 2000
 
 const (
 	ms = time.Millisecond
-	// aLook is how long a look waits for who is silent, aCall one command.
+	// aLook and aCall are the timeouts of a poll and a command.
 	aLook, aCall = 400 * ms, time.Second
 	never        = time.Hour
 )
 
-// stall is a time in which somebody does not run.
+// stall is an interval in which a process does not run.
 type stall struct{ from, to time.Duration }
 
 func (s stall) at(t time.Duration) bool { return t >= s.from && t < s.to }
 
-// simulated is a group of three and a run on it. Times are from the first hold on.
+// simulated is a switchover in a three-node group. Times count from the first pause.
 type simulated struct {
 	random *rand.Rand
 	c      Course
-	// now is the time; inStep when the replicas have everything.
-	now, inStep time.Duration
-	// servers, sentinels and runner stall.
+	// inStep is when the replicas catch up.
+	now, inStep        time.Duration
 	servers, sentinels [3]stall
 	runner             stall
-	// asked, promoted, named and given (Sentinel's own demotion) are when that
-	// happens; dies is when the old master's process does.
+	// Event times. given is when Sentinel itself demotes the old master, and dies is when that
+	// master exits.
 	asked, promoted, named, given, dies time.Duration
 
-	// until is to when the old master is paused, demoted when it was made a replica.
+	// until is when the old master's pause ends, and demoted is when it becomes a replica.
 	until, demoted time.Duration
-	// tried: the run wanted to ask.
+	// tried is set once Next returns Ask.
 	tried bool
 	seen  Seen
-	// leaked: it took a write after it was first held. shown: a look showed that
-	// another server was promoted.
+	// leaked is set if the old master accepted a write after the first pause, and shown if a poll
+	// saw a promotion.
 	leaked, shown bool
 }
 
@@ -102,13 +98,13 @@ func newSimulated(seed uint64) *simulated {
 
 func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
 
-// someStall is short mostly, and sometimes longer than all bounds.
+// someStall returns a random stall, which sometimes exceeds every timeout.
 func someStall(r *rand.Rand) stall {
 	from := upTo(r, 4*time.Second)
 	return stall{from, from + upTo(r, []time.Duration{500 * ms, 3 * time.Second, 15 * time.Second, 40 * time.Second}[r.IntN(4)])}
 }
 
-// run is what the doer does, with calls that take their time.
+// run simulates the runner's loop and returns the outcome and any violation.
 func (g *simulated) run() (how, bad string) {
 	for {
 		f := g.facts()
@@ -138,7 +134,7 @@ func (g *simulated) run() (how, bad string) {
 	}
 }
 
-// pass lets time go by, and the runner's stall with it.
+// pass advances the clock by d and past any stall of the runner.
 func (g *simulated) pass(d time.Duration) {
 	g.now += d
 	if g.runner.at(g.now) {
@@ -148,17 +144,18 @@ func (g *simulated) pass(d time.Duration) {
 
 func (g *simulated) left() time.Duration { return g.until - g.now }
 
-// lives, and master: the old master.
+// lives and master report the old master's state.
 func (g *simulated) lives() bool  { return g.now < g.dies }
 func (g *simulated) master() bool { return g.now < g.demoted }
 
-// called is one command to the old master: whether it answered, and when it took it.
+// called simulates a command to the old master and returns whether it replied and when it ran the
+// command.
 func (g *simulated) called() (answered bool, took time.Duration) {
 	switch {
 	case !g.lives():
 		return false, never
 	case g.servers[0].at(g.now):
-		took = g.servers[0].to // it lies in its socket until then
+		took = g.servers[0].to // buffered in the socket until then
 		g.pass(aCall)
 		return false, took
 	}
@@ -167,7 +164,7 @@ func (g *simulated) called() (answered bool, took time.Duration) {
 	return true, took
 }
 
-// leaks notes that the old master was a master and not held until a time.
+// leaks sets leaked if the old master was writable before until.
 func (g *simulated) leaks(until time.Duration) {
 	until = min(until, g.dies, g.demoted)
 	if g.until < until {
@@ -190,7 +187,7 @@ func (g *simulated) pause() bool {
 	return answered
 }
 
-// ask: Sentinel promotes and names in its time, or not at all.
+// ask schedules Sentinel's failover steps, which may never happen.
 func (g *simulated) ask() {
 	g.asked = g.now
 	if g.random.IntN(10) == 0 {
@@ -224,7 +221,7 @@ func (g *simulated) demote() {
 	}
 }
 
-// facts is one look, which takes as long as who is silent makes it.
+// facts simulates one poll, which takes aLook if an instance is stalled.
 func (g *simulated) facts() Facts {
 	f := inStep()
 	silent := func(s stall) bool { return s.at(g.now) }
@@ -245,7 +242,7 @@ func (g *simulated) facts() Facts {
 			s.Offset--
 		}
 	}
-	for i, later := range []time.Duration{30 * ms, 0, 60 * ms} { // the asked one knows first
+	for i, later := range []time.Duration{30 * ms, 0, 60 * ms} { // the failover leader knows first
 		s := &f.Sentinels[i]
 		switch {
 		case silent(g.sentinels[i]):
@@ -265,7 +262,7 @@ func (g *simulated) facts() Facts {
 	return g.seen.Add(g.c, f)
 }
 
-// end holds what the run says against what is.
+// end checks the run's result against the simulated state.
 func (g *simulated) end(step Step) (how, bad string) {
 	how = string(step.Do)
 	if g.seen.Lapsed && (step.Do == Done || step.Do == Gone || step.Do == Lapse) {

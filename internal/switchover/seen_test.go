@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSeen: that the old master could take writes is not forgotten, also where nobody
-// looked while it could, and is not said of one that could not.
+// TestSeen checks that Lapsed is set, and stays set, exactly if the old master could accept writes,
+// even between polls.
 func TestSeen(t *testing.T) {
 	t.Parallel()
 	replica := func(f *Facts) { f.Servers[0].Role, f.Servers[0].Master = fleet.RoleReplica, at(2).Addr }
@@ -46,8 +46,8 @@ func TestSeen(t *testing.T) {
 	}
 }
 
-// TestLate: a pause that ran out between two looks counts, unless the old master was
-// made a replica before.
+// TestLate checks that a pause expiring between polls is a lapse unless the old master was already
+// demoted.
 func TestLate(t *testing.T) {
 	t.Parallel()
 	over := promoted()
@@ -73,8 +73,8 @@ func TestLate(t *testing.T) {
 	}
 }
 
-// TestSilent: how long the asked sentinel is silent counts from its last answer, and from
-// the asking where it has not answered since. Who was promoted is not forgotten.
+// TestSilent checks that the sentinel's silence counts from its last reply or the failover request,
+// whichever is later, and that Promoted stays set.
 func TestSilent(t *testing.T) {
 	t.Parallel()
 	var s Seen
@@ -104,8 +104,8 @@ func TestSilent(t *testing.T) {
 	}
 }
 
-// TestPromotedIsKept: whom a server or a sentinel once showed as promoted stays so, also
-// where all fall silent. A name under the old epoch, or of the old master, is none.
+// TestPromotedIsKept checks that a promotion is remembered once a server or sentinel reports it.
+// Reports with the old epoch or the old master do not count.
 func TestPromotedIsKept(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -129,8 +129,8 @@ func TestPromotedIsKept(t *testing.T) {
 	}
 }
 
-// TestHeirs: of servers that are promoted one after the other each has what the old master
-// acknowledged, if the one before it had.
+// TestHeirs checks that in a chain of promotions, a server has the acknowledged writes only if its
+// predecessor had them.
 func TestHeirs(t *testing.T) {
 	t.Parallel()
 	promotion := func(replID, of string, second int64) Facts {

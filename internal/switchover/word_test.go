@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// told is a group whose sentinel on n3 was asked, and has just promoted n2.
+// told is a group whose sentinel on n3 has just promoted n2 on request.
 type told struct {
 	a         Asked
 	v         Vote
@@ -45,15 +45,15 @@ func promotion() told {
 
 func (t told) spread() Word { return Spread(t.a, t.v, t.servers, t.sentinels) }
 
-// follows has n3 follow the promoted server.
+// follows makes n3 a replica of the promoted server.
 func (t *told) follows() { t.servers[2].Master = t.servers[1].Addr }
 
-// hears has a sentinel name the promoted server.
+// hears makes sentinel i name the promoted server.
 func (t *told) hears(i int) {
 	t.sentinels[i].Report.Master, t.sentinels[i].Report.ConfigEpoch = t.servers[1].Addr, 8
 }
 
-// TestSpread: who is told what, and where nobody is.
+// TestSpread checks which instances are notified of a promotion.
 func TestSpread(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -110,9 +110,9 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// TestOnlyWhatWasDecided: over generated answers nobody hears of a master but of the one
-// that the asked sentinel chose and that says so itself, under that sentinel's own epoch,
-// and the asked sentinel hears nothing (hazard S18).
+// TestOnlyWhatWasDecided checks that Spread announces only the leading sentinel's choice, with that
+// sentinel's epoch, once the server reports the master role, and never to that sentinel itself
+// (hazard S18).
 func TestOnlyWhatWasDecided(t *testing.T) {
 	t.Parallel()
 	said := map[Action]int{}
@@ -167,7 +167,7 @@ func TestOnlyWhatWasDecided(t *testing.T) {
 	}
 }
 
-// TestGreet: the asked sentinel gets a peer's own word, and only when it has nothing left to do.
+// TestGreet checks that the leading sentinel is sent a peer's hello only when it has no work left.
 func TestGreet(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(*told)

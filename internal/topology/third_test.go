@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestAThirdTopology: a topology is one package and one case in known.go. The one in
-// testdata is there for the Go command alone, by an overlay, and the code as it is plans,
-// fences and assesses its groups.
+// TestAThirdTopology checks that a new topology needs only a package and a case in known.go. It
+// adds testdata/toy through a build overlay and tests planning, fencing and assessment.
 func TestAThirdTopology(t *testing.T) {
 	here, err := filepath.Abs(".")
 	if err != nil {

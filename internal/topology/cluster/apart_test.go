@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestApart: each word is a shard, with the machine of its master first.
+// TestApart writes each shard as a word with one letter per node, master first.
 func TestApart(t *testing.T) {
 	for shards, want := range map[string]string{
 		"":                    "",
@@ -32,7 +32,7 @@ func TestApart(t *testing.T) {
 	}
 }
 
-// TestSpreads: a seat in capitals leaves.
+// TestSpreads marks leaving members with capital letters.
 func TestSpreads(t *testing.T) {
 	for shards, want := range map[string]bool{
 		"a b c": true, "ab ab ac": true, "ab ab ba": false, "a a b c": false, "a a b c d": true, "a b aC": false, "a b c A": true, "abcd abcd abcd abcd": true,

@@ -15,12 +15,12 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// In these tests a seat's id is its shard's letter and a number, and so is its host.
+// A member's ID and host are both its shard's letter plus a number.
 const (
 	slotsA, slotsB, slotsC = "0-99", "100-199", "200-16383"
-	// others are the shards b and c as they were made.
+	// others is the initial state of shards b and c.
 	others = " b1:2=" + slotsB + " b2>b1 c1:3=" + slotsC + " c2>c1"
-	// asMade is the whole cluster so, failedOver after a2 has replaced a1.
+	// asMade is the initial cluster. In failedOver, a2 has replaced a1.
 	asMade     = "a1:1=" + slotsA + " a2>a1" + others
 	failedOver = "a1>a2 a2:4=" + slotsA + others
 )
@@ -35,7 +35,8 @@ func slotsFrom(text string) fleet.Slots {
 
 func at(id string) fleet.Addr { return fleet.Addr{Host: id, Port: 6379} }
 
-// seatGoal has the shards a, b and c of two seats each, and more seats, in these shards or in d.
+// seatGoal returns a goal with two members each in shards a, b and c. more adds members to these or
+// to shard d.
 func seatGoal(own string, more ...string) *fleet.ClusterGoal {
 	g := &fleet.ClusterGoal{ID: own}
 	g.Cluster.NodeTimeout = fleet.DefaultNodeTimeout
@@ -49,8 +50,8 @@ func seatGoal(own string, more ...string) *fleet.ClusterGoal {
 	return g
 }
 
-// sees reads a view: master:epoch=slots, replica>master, [slot>to, [slot<from. After a node ? is failing, ! failed,
-// ~ in a handshake and # without an address.
+// sees parses a view: master:epoch=slots, replica>master, [slot>to, [slot<from. The node suffixes
+// are ? (failing), ! (failed), ~ (handshake) and # (no address).
 func sees(myself, text string) nodesconf.View {
 	v := nodesconf.View{Myself: myself, Migrating: map[int]string{}, Importing: map[int]string{}}
 	for word := range strings.FieldsSeq(text) {
@@ -71,7 +72,7 @@ func sees(myself, text string) nodesconf.View {
 	return v
 }
 
-// written is a view as sees reads it.
+// written formats a view in the syntax of sees.
 func written(v nodesconf.View) string {
 	var words []string
 	for _, n := range v.Nodes {
@@ -100,7 +101,8 @@ func written(v nodesconf.View) string {
 
 type change = func(*fence.Case)
 
-// downCase is an instance that ran, has its data and this file, and to which nobody answers until a change says so.
+// downCase describes a stopped instance with data and the given nodes.conf. By default, no peer
+// answers.
 func downCase(goal *fleet.ClusterGoal, file string, changes ...change) fence.Case {
 	c := fence.Case{Self: fence.Self{Addr: at(goal.ID), Ran: true, HasData: true, HadData: true}, Cluster: &fence.Cluster{Goal: goal}}
 	if file != "" {
@@ -118,7 +120,7 @@ func downCase(goal *fleet.ClusterGoal, file string, changes ...change) fence.Cas
 	return c
 }
 
-// answer has instances say this; those of the own shard have keys and are in step.
+// answer makes instances report view. Those in the same shard have keys and are in sync.
 func answer(view string, ids ...string) change {
 	return func(c *fence.Case) {
 		for _, id := range ids {
@@ -185,7 +187,7 @@ func TestClusterFence(t *testing.T) {
 	for name, c := range map[string]struct {
 		fence.Case
 		first bool
-		// want is the rule, and whom it follows or has promoted; nodes is the file that it starts with.
+		// want is the rule and the node to follow or promote; nodes is the resulting nodes.conf.
 		want, nodes string
 	}{
 		"the first master":                       {downCase(a1, "", never, forming), true, "seed", asMade},
@@ -305,7 +307,7 @@ func TestClusterFence(t *testing.T) {
 	}
 }
 
-// TestClusterKnown: whose word counts for a slot.
+// TestClusterKnown checks how conflicting reports of slot ownership are resolved.
 func TestClusterKnown(t *testing.T) {
 	t.Parallel()
 	const rest = " b2>b1 c1:3=" + slotsC + " c2>c1"

@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
 
-// placeSite is a spec on the nodes n1 …, each with room for its share. zones has a letter for each node, or is empty.
+// placeSite returns a spec and nodes n1, n2, ... with capacity for their share. zones is empty or
+// has one letter per node.
 func placeSite(nodes, shards, replicas int, zones string) (fleet.GroupSpec, []cluster.Machine) {
 	g := fleet.GroupSpec{Name: "main", Topology: fleet.Cluster, Port: 7000, Shards: shards, Replicas: &replicas}
 	machines := make([]cluster.Machine, nodes)
@@ -26,7 +27,8 @@ func placeSite(nodes, shards, replicas int, zones string) (fleet.GroupSpec, []cl
 	return g, machines
 }
 
-// drawn is a layout as in "1: n1 n2:1 -n3": a port is counted from 7000, and what leaves has a minus.
+// drawn formats a layout like "1: n1 n2:1 -n3". Ports are relative to 7000, and a minus means
+// leaving.
 func drawn(l *fleet.Layout) string {
 	var shards []string
 	minus := map[bool]string{true: "-"}
@@ -179,12 +181,13 @@ func TestRelayNamesAnew(t *testing.T) {
 	}
 }
 
-// TestPlacementHolds: whatever a spec may say can be placed, and reached from the size before it.
+// TestPlacementHolds checks that every valid size can be placed, both from scratch and from the
+// previous layout.
 func TestPlacementHolds(t *testing.T) {
 	for _, zones := range []string{"aaaaaaaa", "abababab", "abcabcab", "aabbccdd", "abbbbbbb"} {
 		var last *fleet.Layout
 		for size := range 6 * 5 * 3 {
-			size = size * 37 % 90 // so that it grows and shrinks in each way
+			size = size * 37 % 90 // shuffle, so that each dimension grows and shrinks
 			g, machines := placeSite(3+size%6, 3+size/6%5, size/30, zones)
 			if _, why := g.Unplaceable(); why != "" {
 				continue

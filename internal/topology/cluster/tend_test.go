@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTendWithAnOutdatedGoal does not empty a replica whose master joined the shard after the goal was written.
+// TestTendWithAnOutdatedGoal checks that a replica is not reset if its master joined the shard
+// after the goal was written.
 func TestTendWithAnOutdatedGoal(t *testing.T) {
 	t.Parallel()
 	for view, want := range map[string]string{

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDecide: without anybody who fails over a server returns as what it was, but for one
-// that would be a second master, or an empty one beside the data.
+// TestDecide checks that a server restarts in its previous role, unless that would create a second
+// master or wipe data.
 func TestDecide(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	full := fence.Self{Addr: me, HasData: true, HadData: true, ReplID: "L1"}
@@ -53,7 +53,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestNobodyKnows: what to do depends on whether another server answers.
+// TestNobodyKnows checks the reason for blocking a server whose role is unknown.
 func TestNobodyKnows(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	for answers, want := range map[bool]string{false: "no other server answers", true: "0 of the other servers answer as master"} {
@@ -65,8 +65,8 @@ func TestNobodyKnows(t *testing.T) {
 	}
 }
 
-// TestOnlyServer: the server of a group of one has nobody to ask what it was. It starts, but
-// not empty where it held data: its disk may not be mounted.
+// TestOnlyServer checks that a group's only server starts unless its data is missing, since its
+// disk may not be mounted.
 func TestOnlyServer(t *testing.T) {
 	me := fleet.Addr{Host: "n1", Port: 6379}
 	for name, tc := range map[string]struct {
@@ -85,8 +85,8 @@ func TestOnlyServer(t *testing.T) {
 	}
 }
 
-// TestLossIsTold: a master that keeps snapshots comes back, since nobody else can be master, and
-// says what is lost by that.
+// TestLossIsTold checks that a master restarts from an outdated snapshot, since nothing can replace
+// it, and reports the loss.
 func TestLossIsTold(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	for offset, told := range map[int64]bool{10: false, 11: true} {
@@ -98,7 +98,8 @@ func TestLossIsTold(t *testing.T) {
 	}
 }
 
-// TestFirst: the seed counts while the group forms, later the only master does.
+// TestFirst checks that a first start follows the seed during bootstrap, and the only master
+// afterwards.
 func TestFirst(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
 	for name, tc := range map[string]struct {

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAMasterThatIsBehindItsSync was promoted right after a full sync, and crashed before its append-only
-// file was whole. The master before is back as its replica, with more than this one's files have.
+// TestAMasterThatIsBehindItsSync covers a master that was promoted right after a full sync and
+// crashed with an incomplete AOF. The previous master is now its replica and has more data.
 func TestAMasterThatIsBehindItsSync(t *testing.T) {
 	me, other := addr("n1"), addr("n2")
 	for name, c := range map[string]struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// crashed is a master of three sentinels that crashed a moment ago.
+// crashed describes a master that just crashed, with three sentinels.
 func crashed(edit func(*fence.Case)) fence.Case {
 	c := fence.Case{
 		Self:      fence.Self{Addr: addr("n1"), HasData: true, HadData: true, ReplID: "L1"},
@@ -19,8 +19,8 @@ func crashed(edit func(*fence.Case)) fence.Case {
 	return c
 }
 
-// TestGaveWay: an instance whose agent gave the master's role up starts as a master
-// only when no failover can come of that any more (hazard S20).
+// TestGaveWay checks that an instance whose agent gave up the master role restarts as master only
+// once no failover can result (hazard S20).
 func TestGaveWay(t *testing.T) {
 	young := func(c *fence.Case) {
 		c.Self.GaveUp = true
@@ -62,8 +62,8 @@ func TestGaveWay(t *testing.T) {
 	}
 }
 
-// TestQuickRestart: with on_crash = "restart" a crashed master starts again while no
-// sentinel can have begun a failover before it answers.
+// TestQuickRestart checks that on_crash = "restart" applies only if the master will answer before
+// any sentinel can start a failover.
 func TestQuickRestart(t *testing.T) {
 	unsynced := func(c *fence.Case) {
 		c.Restart = false

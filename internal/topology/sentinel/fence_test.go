@@ -12,7 +12,7 @@ import (
 
 func addr(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }
 
-// names builds n answering sentinels that name a master and have run for long.
+// names returns n long-running sentinels that report master.
 func names(master fleet.Addr, n int, edit func(*fence.SentinelView)) []fence.SentinelView {
 	var out []fence.SentinelView
 	for i := range n {
@@ -31,7 +31,7 @@ func canPromote(a fleet.Addr) func(*fence.SentinelView) {
 	return func(v *fence.SentinelView) { v.Promotable = []fleet.Addr{a} }
 }
 
-// emptied is a master that answers and holds nothing of a known lineage.
+// emptied returns an empty master with an unrelated replication ID.
 func emptied(a fleet.Addr) []fence.ServerView {
 	return []fence.ServerView{{Addr: a, Answered: true, Role: fleet.RoleMaster, ReplID: "L9"}}
 }
@@ -56,7 +56,7 @@ func TestDecide(t *testing.T) {
 	ranFor := func(d time.Duration) func(*fence.SentinelView) { return func(v *fence.SentinelView) { v.Uptime = d } }
 	seed := &fleet.Seed{Master: me}
 	fresh := &fleet.Seed{Master: me, Fresh: true}
-	brought := fence.Self{Addr: me, HasData: true, Lineage: "X"} // files in a folder in which nothing ever ran
+	brought := fence.Self{Addr: me, HasData: true, Lineage: "X"} // data files, but the server never ran
 	noted := brought
 	noted.Lineages = []string{"L5"}
 	unnoted := brought
@@ -306,8 +306,8 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestKeysAreToldOfAServerThatLoads: what it has got already says more than that it
-// is not done.
+// TestKeysAreToldOfAServerThatLoads checks that the reason prefers a peer's key count to its
+// loading state.
 func TestKeysAreToldOfAServerThatLoads(t *testing.T) {
 	d := fence.Return(Topology{}, fence.Case{Self: fence.Self{Addr: addr("n1")}, Sentinels: names(addr("n1"), 3, nil),
 		Servers: []fence.ServerView{{Addr: addr("n2"), Answered: true, Keys: 7, Loading: true}}})
@@ -316,7 +316,7 @@ func TestKeysAreToldOfAServerThatLoads(t *testing.T) {
 	}
 }
 
-// TestTheFirstOfANewerEpochIsTold: of two sentinels that know of one failover.
+// TestTheFirstOfANewerEpochIsTold checks which of two sentinels the reason names.
 func TestTheFirstOfANewerEpochIsTold(t *testing.T) {
 	me, other := addr("n1"), addr("n2")
 	d := fence.Return(Topology{}, fence.Case{Self: fence.Self{Addr: me, HasData: true}, Sentinels: append(names(me, 3, nil),
@@ -407,16 +407,15 @@ func TestFirst(t *testing.T) {
 	}
 }
 
-// TestDataInAFreshGroup: no node held data when the group was elected. A replica that holds some
-// at its first start follows the elected master only where that one has the same data: a sync
-// would wipe it (data-wins).
+// TestDataInAFreshGroup checks that a replica with data follows a master elected without data only
+// if they share a history, since a sync would wipe it (promise data-wins).
 func TestDataInAFreshGroup(t *testing.T) {
 	me, master := addr("n1"), addr("n2")
 	answers := func(a fleet.Addr, is, was string) fence.ServerView {
 		return fence.ServerView{Addr: a, Answered: true, Role: fleet.RoleMaster, Keys: 1, ReplID: is, ReplID2: was}
 	}
 	for name, tc := range map[string]struct {
-		empty, old bool // it holds none; the group was elected by its data
+		empty, old bool // the replica has no data; the group had data at the election
 		lineage    string
 		server     fence.ServerView
 		follows    bool
@@ -445,12 +444,15 @@ func TestDataInAFreshGroup(t *testing.T) {
 	}
 }
 
-// TestNeverASecondMaster: over generated answers, an instance of a group that
-// serves, or that ran while it formed, starts as master only on the word of a
-// majority, never while a failover is under way but one that waits for it, never empty while a peer
-// shows keys or loads some, or is silent and may; never from a snapshot that a
-// replica is ahead of; never on the silence of sentinels in TILT. It starts in no
-// role at all over files of another group's beside a server of its own.
+// TestNeverASecondMaster checks on random input that an instance that ran before never starts as
+// master:
+//
+//   - without a majority of the sentinels, or by relying on sentinels in TILT;
+//   - during a failover, unless the failover is waiting for it;
+//   - empty, while a peer has keys, is loading, or is unreachable and may have keys;
+//   - from a snapshot that is behind a replica.
+//
+// With another group's files, it does not start at all while a server of its own group is up.
 func TestNeverASecondMaster(t *testing.T) {
 	hosts := []fleet.Addr{addr("n1"), addr("n2"), addr("n3")}
 	rapid.Check(t, func(t *rapid.T) {
@@ -521,7 +523,8 @@ func TestNeverASecondMaster(t *testing.T) {
 	})
 }
 
-// TestOnlyServer does not start empty where its folder is gone with its data: its disk may come later.
+// TestOnlyServer checks that a group's only server does not start without its data directory, since
+// the disk may be mounted later.
 func TestOnlyServer(t *testing.T) {
 	me := addr("n1")
 	names := fence.SentinelView{Node: "n1", Answered: true, Names: me, Uptime: time.Hour}

@@ -7,7 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestForcedStart: an override of no-majority stands in for silent sentinels, and never contradicts an answer.
+// TestForcedStart checks that overriding no-majority substitutes only for unreachable sentinels and
+// never contradicts a reply.
 func TestForcedStart(t *testing.T) {
 	me, other := addr("n1"), addr("n2")
 	master := fence.ServerView{Addr: other, Answered: true, Role: fleet.RoleMaster, Keys: 1, ReplID: "L2"}

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAFailoverByLot: where only some sentinels can promote, and a round has passed, the reason
-// names the one to ask.
+// TestAFailoverByLot checks that if only some sentinels can promote, the reason names one for
+// SENTINEL FAILOVER after a failed round.
 func TestAFailoverByLot(t *testing.T) {
 	const round = 40 * time.Second
 	for name, tc := range map[string]struct {

@@ -9,10 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestPromotedComesBack: a server that was promoted and ended before that failover did
-// starts again, as the master that all name, although the sentinel that leads it still
-// fails over: that one waits for nobody else. What else keeps a
-// master down does so then, too.
+// TestPromotedComesBack checks that a promoted server that exited mid-failover restarts as master,
+// because the leading sentinel is waiting for it. All other fence rules still apply.
 func TestPromotedComesBack(t *testing.T) {
 	me, other := addr("n2"), addr("n3")
 	leads := func(v *fence.SentinelView) { v.Flags, v.Awaits = "s_down,master,failover_in_progress", true }
@@ -61,9 +59,8 @@ func TestPromotedComesBack(t *testing.T) {
 	}
 }
 
-// TestPromotedIsHeld: a promoted server that ended and is held, since a replica has more
-// than its disk, says which sentinel waits for it, and so what ends that. It says so only
-// where that is why nothing goes on.
+// TestPromotedIsHeld covers a promoted server that cannot restart because a replica has more data.
+// The reason must suggest restarting the waiting sentinel only if that would help.
 func TestPromotedIsHeld(t *testing.T) {
 	me, other := addr("n2"), addr("n3")
 	const hint = "restart the sentinel on b"
@@ -106,8 +103,8 @@ func TestPromotedIsHeld(t *testing.T) {
 	}
 }
 
-// TestChosen: a replica that was chosen in a failover and ended before its promotion does not start
-// where its files may lack what another replica has: it would be promoted all the same.
+// TestChosen checks that a replica that exited after being selected for promotion stays down if it
+// may lack data, since Sentinel would still promote it.
 func TestChosen(t *testing.T) {
 	me, old, other := addr("n2"), addr("n1"), addr("n3")
 	for name, tc := range map[string]struct {

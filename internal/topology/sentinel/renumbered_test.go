@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAMasterAtANewAddress: all sentinels were started anew for it. Only a replica can tell that it has lived on, with
-// what this machine's disk may have lost.
+// TestAMasterAtANewAddress covers an address change, which restarts all sentinels. Only a replica's
+// link state then shows that it survived with writes that the master may have lost.
 func TestAMasterAtANewAddress(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(*fence.Case)

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAsMade: a goal says where the sentinels of its group are, also of one that has no more
-// than one of them.
+// TestAsMade checks that the sentinel nodes and port are recovered from a goal, even with a single
+// sentinel.
 func TestAsMade(t *testing.T) {
 	one := []fleet.Member{{Node: "n1", Addr: fleet.Addr{Host: "n1", Port: 26380}}}
 	got := Topology{}.AsMade(fleet.GroupSpec{}, fleet.InstanceGoal{Sentinels: one}).Sentinel

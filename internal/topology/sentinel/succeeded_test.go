@@ -8,9 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSucceededUnannounced: a replica was promoted, and the sentinel that led this told
-// nobody. The old master, which the others still name, does not start beside it
-// (one master at a time); beside a master of another history it does (S14).
+// TestSucceededUnannounced checks that the old master stays down after an unannounced promotion,
+// although the sentinels still name it. A master with an unrelated history does not block it
+// (hazard S14).
 func TestSucceededUnannounced(t *testing.T) {
 	me, other := addr("n1"), addr("n2")
 	for name, tc := range map[string]struct {

@@ -8,10 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestMastersOfWhichOneSentinelLivedOn: two of three machines lost their power, the
-// master's among them, and their sentinels are young. The master starts at once only
-// where no sentinel that lived on beside a replica shows that this one has what the
-// master's disk had not synced (data-wins).
+// TestMastersOfWhichOneSentinelLivedOn covers a power loss on two of three nodes, including the
+// master's. The master must wait if a surviving sentinel shows that a replica may have writes that
+// the master had not synced to disk (promise data-wins).
 func TestMastersOfWhichOneSentinelLivedOn(t *testing.T) {
 	me, other := addr("n1"), addr("n3")
 	for name, tc := range map[string]struct {
@@ -54,10 +53,9 @@ func TestMastersOfWhichOneSentinelLivedOn(t *testing.T) {
 	}
 }
 
-// TestYoungSentinelsHeardIt: young sentinels that heard the master show, where its machine
-// was booted since, that not all lost their power: a replica may have what its disk has
-// not. Where its process alone ended the disk has all, and it need not wait. One sentinel
-// that has run for long shows it in any case.
+// TestYoungSentinelsHeardIt checks that a rebooted master waits if recently started sentinels saw
+// it alive, because a replica may have survived with more data. After a process crash its disk is
+// complete, so only a long-running sentinel makes it wait.
 func TestYoungSentinelsHeardIt(t *testing.T) {
 	me, other := addr("n1"), addr("n3")
 	const young, waits = "young-sentinels", "await-verdict"
@@ -96,8 +94,7 @@ func TestYoungSentinelsHeardIt(t *testing.T) {
 	}
 }
 
-// TestNoReplicaLivedOn: where no replica answers with data, nobody has more than the
-// master that comes back.
+// TestNoReplicaLivedOn checks that a master need not wait if no reachable replica has data.
 func TestNoReplicaLivedOn(t *testing.T) {
 	me, other := addr("n1"), addr("n3")
 	for name, tc := range map[string]struct {

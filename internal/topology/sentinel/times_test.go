@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAMasterWaitsForTheSlowestSentinel: their times differ while a change is on its way.
+// TestAMasterWaitsForTheSlowestSentinel covers timeouts that differ during a settings change.
 func TestAMasterWaitsForTheSlowestSentinel(t *testing.T) {
 	self := addr("n1")
 	c := fence.Case{Self: fence.Self{Addr: self, HasData: true}, DownAfter: 5 * time.Second, FailoverTimeout: time.Minute, DownFor: 20 * time.Second,
@@ -28,7 +28,8 @@ func TestAMasterWaitsForTheSlowestSentinel(t *testing.T) {
 	}
 }
 
-// TestAGoalTellsOfChanges: of the last one of the settings, and of sentinels that are on their way in.
+// TestAGoalTellsOfChanges checks that a goal includes the last settings change and any joining
+// sentinels.
 func TestAGoalTellsOfChanges(t *testing.T) {
 	m := fleet.Membership{Monitor: &fleet.Monitor{Change: 4}, Joining: &fleet.Joining{Sentinels: []string{"n4"}}}
 	var goal fleet.InstanceGoal
