@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Versions rise with the commits: before the first tag, at a tag, after it; two
-// commits of one second too, as a rebase makes them.
+// TestVersionsRise checks that each commit raises the version before, at and after a tag, even
+// within one second, as after a rebase.
 func TestVersionsRise(t *testing.T) {
 	dir := t.TempDir()
 	script, err := os.ReadFile("version.sh")
@@ -60,9 +60,9 @@ func TestVersionsRise(t *testing.T) {
 	}
 }
 
-// needrestart restarts no Redis, Sentinel or proxy of redfleet, and may restart all
-// else (hazard M1). It reads its files as Perl code, and looks for each service's
-// name among the patterns, as below.
+// TestNeedrestartLeavesInstancesAlone checks that needrestart skips only redfleet's servers,
+// sentinels, proxy and virtual address (hazard M1). The Perl script evaluates the file as
+// needrestart does.
 func TestNeedrestartLeavesInstancesAlone(t *testing.T) {
 	const ask = `our %nrconf; { local (@ARGV, $/) = shift; eval <>; die $@ if $@; }
 for my $service (@ARGV) {
@@ -88,7 +88,7 @@ for my $service (@ARGV) {
 	}
 }
 
-// command runs a command that has to succeed.
+// command runs argv and returns its output, or fails the test.
 func command(t *testing.T, dir string, env []string, argv ...string) string {
 	t.Helper()
 	cmd := exec.Command(argv[0], argv[1:]...)

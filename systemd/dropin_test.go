@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestDropIn: what a machine adds to the shipped unit, with every word kept one
-// word, whatever is in it.
+// TestDropIn checks the drop-in's settings and quoting.
 func TestDropIn(t *testing.T) {
 	t.Parallel()
 	s := &Supervisor{options: Options{User: "redfleet", Config: "/srv/my agent.toml"}}
@@ -42,7 +41,8 @@ StandardError=append:/var/log/redfleet/redis-main-6379.log
 	}
 }
 
-// TestDropInOfASentinel: it has no boot fence, and a log in the journal needs no line.
+// TestDropInOfASentinel checks that a sentinel gets no boot fence, and no output setting if it logs
+// to the journal.
 func TestDropInOfASentinel(t *testing.T) {
 	t.Parallel()
 	s := &Supervisor{options: Options{Config: "/etc/redfleet/agent.toml"}}
@@ -52,7 +52,7 @@ func TestDropInOfASentinel(t *testing.T) {
 	}
 }
 
-// TestDropInTakesNoSecondLine: nothing can become a setting of its own.
+// TestDropInTakesNoSecondLine checks that a newline cannot inject a setting.
 func TestDropInTakesNoSecondLine(t *testing.T) {
 	t.Parallel()
 	for name, u := range map[string]fleet.Unit{

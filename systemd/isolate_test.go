@@ -31,7 +31,7 @@ ExecStartPre=+/usr/bin/nsenter --mount=/proc/1/ns/mnt /usr/bin/redfleet fence re
 	}
 }
 
-// The drop-in of an older release keeps its lines, and is extended once.
+// TestIsolateDropIns checks that an older drop-in keeps its lines and is extended only once.
 func TestIsolateDropIns(t *testing.T) {
 	t.Parallel()
 	const old = "[Service]\nExecStart=/opt/redis-server\n"

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestASentinelThatWatchesNothingDoesNotStart: what the shipped unit runs first takes
-// a file that watches a master, and no other. Sentinel itself would take one that
-// begins with a zero byte for an empty one, and serve (promise sentinel-state-kept).
+// TestASentinelThatWatchesNothingDoesNotStart checks that ExecStartPre requires a monitor
+// directive. Sentinel would treat a file starting with NUL as empty and run (promise
+// sentinel-state-kept).
 func TestASentinelThatWatchesNothingDoesNotStart(t *testing.T) {
 	t.Parallel()
 	unit, err := files.ReadFile("redfleet-sentinel@.service")
@@ -26,7 +26,7 @@ func TestASentinelThatWatchesNothingDoesNotStart(t *testing.T) {
 	}{
 		"as Sentinel writes it": {"port 26379\nsentinel myid 1\nsentinel monitor main 198.51.100.11 6379 2\n", true},
 		"by hand":               {"SENTINEL  monitor\tmain 198.51.100.11 6379 2\n", true},
-		"damaged further down":  {"sentinel monitor main 198.51.100.11 6379 2\n\x00\x00", true}, // Sentinel's to judge
+		"damaged further down":  {"sentinel monitor main 198.51.100.11 6379 2\n\x00\x00", true}, // left for Sentinel to validate
 		"empty":                 {"", false},
 		"begins with a zero":    {"\x00 this is no file of anybody \xff", false},
 		"watches nothing":       {"port 26379\nsentinel myid 1\n", false},

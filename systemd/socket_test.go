@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestSocketFiles name no address of the machine, which can become another one's.
+// TestSocketFiles checks that the units omit the node's address, which may be reassigned.
 func TestSocketFiles(t *testing.T) {
 	g := fleet.InstanceGoal{ID: "redis-main-6379", Addr: fleet.Addr{Host: "192.0.2.1", Port: 6379}, Adopted: &fleet.Origin{Socket: fleet.Socket{Path: "/run/r.sock", Mode: 0o770}}}
 	files, err := socketFiles(g, "/moved")
@@ -17,7 +17,7 @@ func TestSocketFiles(t *testing.T) {
 	}
 }
 
-// TestUntracked: of such a unit systemd could not tell an end.
+// TestUntracked checks the detection of units whose exit systemd would not notice.
 func TestUntracked(t *testing.T) {
 	for _, tc := range []struct {
 		kind, active string

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestStopping: a process that is there while systemd stops its unit is told as
-// one that was told to end (hazard D2).
+// TestStopping checks that a live process in a deactivating unit is reported as stopping (hazard
+// D2).
 func TestStopping(t *testing.T) {
 	t.Parallel()
 	for active, want := range map[string]bool{"active": false, "deactivating": true} {

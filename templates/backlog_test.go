@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// The backlog takes a small part of maxmemory, however the limit is written, and
-// never less than the engine's own.
+// TestBacklogFollowsMaxmemory checks that the backlog is a fraction of maxmemory in any notation,
+// but at least the engine's default.
 func TestBacklogFollowsMaxmemory(t *testing.T) {
 	t.Parallel()
 	cases := []struct {
@@ -33,8 +33,8 @@ func TestBacklogFollowsMaxmemory(t *testing.T) {
 	}
 }
 
-// A server that runs keeps the backlog that it was made with: no merge writes over
-// it, and so nothing compares it.
+// TestBacklogOfAServerThatRuns checks that an existing server's backlog is neither overwritten nor
+// compared unless the spec sets it.
 func TestBacklogOfAServerThatRuns(t *testing.T) {
 	t.Parallel()
 	small := fleet.Directives{"maxmemory": {"48mb"}}
@@ -50,7 +50,7 @@ func TestBacklogOfAServerThatRuns(t *testing.T) {
 	}
 }
 
-// A limit that is changed live takes the backlog along, unless the spec names one.
+// TestWithBacklog checks that a live maxmemory change resizes the backlog unless the spec sets it.
 func TestWithBacklog(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

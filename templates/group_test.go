@@ -15,13 +15,13 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// password has what a naive template would break on, and Sentinel does not.
+// password has characters that Sentinel accepts but that break naive templates.
 const password = `#pa\ss{{.}}%swörd$1`
 
-// node is one machine of a real group on loopback addresses.
+// node is a member of a real group on loopback addresses.
 type node struct {
 	name, host              string
-	dir                     string // its instances' folders are below
+	dir                     string // parent of the instance directories
 	server, sentinel        fleet.Member
 	redisPath, sentinelPath string
 	redisProc, sentinelProc *redistest.Proc
@@ -56,14 +56,13 @@ func newGroup(t *testing.T, size int) *group {
 
 func (g *group) master() fleet.Addr { return g.nodes[0].server.Addr }
 
-// goal is what the coordinator would ask of a node; seed while forming.
+// goal returns a node's bootstrap goal.
 func (g *group) goal(n *node, kind fleet.Kind) fleet.InstanceGoal {
 	goal := fleet.InstanceGoal{
 		Group: "shop", GroupID: "8d0f", Kind: kind, Topology: fleet.Sentinel, Engine: fleet.EngineRedis,
 		Addr: n.server.Addr,
 		Monitor: &fleet.Monitor{
-			// Nothing here waits for it, and a master that stands still for a second on a busy
-			// machine is to stay the master.
+			// A long down-after prevents spurious failovers on a busy host.
 			MasterName: "shop", Quorum: 2, DownAfter: seconds(30), FailoverTimeout: seconds(180), ParallelSyncs: 1,
 			Announce: fleet.AnnounceAddress,
 		},
@@ -137,7 +136,7 @@ func (g *group) write(n *node, kind fleet.Kind, name string, text []byte) string
 	return redistest.Write(g.t, dir, name, text)
 }
 
-// masterSeenBy is what a sentinel answers.
+// masterSeenBy returns the master that n's sentinel reports.
 func (g *group) masterSeenBy(n *node) string {
 	g.t.Helper()
 	reply, ok := n.sentinelProc.Do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop").([]any)

@@ -7,8 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestANewSentinelKnowsTheReplicas: also in a group that serves. Where the master is down
-// nobody tells it of them, and it could lead a failover without one to promote (S1).
+// TestANewSentinelKnowsTheReplicas checks that replicas are seeded even after bootstrap. A sentinel
+// cannot discover them while the master is down, and could lead a failover with none to promote
+// (hazard S1).
 func TestANewSentinelKnowsTheReplicas(t *testing.T) {
 	at := func(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }
 	g := fleet.InstanceGoal{

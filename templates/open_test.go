@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// TestOpenSentinels: sentinels of a group that was adopted without a password ask for
-// none, show each other none, and still show the servers theirs.
+// TestOpenSentinels checks that sentinels adopted without a password authenticate only to the
+// servers.
 func TestOpenSentinels(t *testing.T) {
 	set, err := New("")
 	if err != nil {

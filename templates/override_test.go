@@ -15,7 +15,7 @@ func sprint(format string, args ...any) string {
 	return fmt.Sprintf(strings.Repeat(format+" ", len(args)), args...)
 }
 
-// override writes the built-in template with an edit into a folder.
+// override writes an edited built-in template to a new directory.
 func override(t *testing.T, name string, edit func(string) string) string {
 	t.Helper()
 	text, err := embedded.ReadFile(name)
@@ -45,7 +45,7 @@ func TestOverrideIsUsed(t *testing.T) {
 	}
 }
 
-// TestOverrideOfTheFirstRelease: an operator's copy of its template makes starts as before.
+// TestOverrideOfTheFirstRelease checks that a copy of the 0.1.0 template still renders.
 func TestOverrideOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	first, err := os.ReadFile("testdata/redis.conf.tmpl.first")
@@ -130,8 +130,7 @@ func TestNewRefusesAFolderThatIsNone(t *testing.T) {
 	}
 }
 
-// What the templates write and may be written over must not hold what belongs to
-// the engine.
+// TestMergeOwned checks that redfleet owns no directive that the engine manages.
 func TestMergeOwned(t *testing.T) {
 	t.Parallel()
 	cases := []struct {

@@ -14,10 +14,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// Rendered files make a group that works: started side by side, replicating with
-// a password of every awkward character, its sentinels complete from the seed
-// alone (S1), and after a failover and a restart nothing that the engine wrote
-// is lost (promise sentinel-state-kept; S2, S3).
+// TestRenderedFilesMakeAGroup starts a real group from rendered files. It checks replication with
+// an awkward password, sentinel seeding (hazard S1), and that the engine's state survives a
+// failover and a restart (promise sentinel-state-kept; hazards S2, S3).
 func TestRenderedFilesMakeAGroup(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
@@ -70,7 +69,7 @@ func (g *group) testFailoverIsKept(t *testing.T) {
 		redistest.Until(t, n.name+" names another master", func() bool { return g.masterSeenBy(n) != old })
 	}
 	now := g.masterSeenBy(g.nodes[0])
-	// As a planned switchover does (S13); Sentinel itself would take 8 s (S12).
+	// Demote as a switchover does (S13). Sentinel would take 8 s (S12).
 	g.nodes[0].redisProc.Do("REPLICAOF", host(t, now), port(t, now))
 	redistest.Until(t, "the old master follows", func() bool {
 		return g.nodes[0].redisProc.Info("role") == "slave" && g.nodes[0].redisProc.Info("master_link_status") == "up"
@@ -87,8 +86,8 @@ func (g *group) testFailoverIsKept(t *testing.T) {
 	}
 }
 
-// redisFileIsKept: a render of the first day's data changes nothing in a file
-// that CONFIG REWRITE wrote, the role least of all.
+// redisFileIsKept checks that merging the initial render leaves the output of CONFIG REWRITE
+// unchanged, including the role.
 func (g *group) redisFileIsKept(t *testing.T, n *node, master string) {
 	t.Helper()
 	n.redisProc.Do("CONFIG", "REWRITE")
@@ -110,8 +109,7 @@ func (g *group) redisFileIsKept(t *testing.T, n *node, master string) {
 	}
 }
 
-// sentinelFileIsKept: what Sentinel wrote is read in full, outlives a new render
-// with another quorum, and Sentinel starts from the merged file with all of it.
+// sentinelFileIsKept checks that Sentinel's state survives a merge with a new quorum and a restart.
 func (g *group) sentinelFileIsKept(t *testing.T, n *node, master string) {
 	t.Helper()
 	n.sentinelProc.Stop(syscall.SIGTERM)
@@ -148,7 +146,7 @@ func (g *group) sentinelFileIsKept(t *testing.T, n *node, master string) {
 	}
 }
 
-// sentinelState checks that all that Sentinel wrote is found.
+// sentinelState returns the state in disk and checks that it is complete.
 func (g *group) sentinelState(t *testing.T, n *node, disk *redisconf.File, master string) redisconf.SentinelState {
 	t.Helper()
 	s := state(t, disk)
@@ -169,7 +167,7 @@ func state(t *testing.T, f *redisconf.File) redisconf.SentinelState {
 	return s
 }
 
-// parseFile reads a file and checks that it would be written byte for byte.
+// parseFile parses a file and checks for a byte-exact round trip.
 func parseFile(t *testing.T, path string) *redisconf.File {
 	t.Helper()
 	text, err := os.ReadFile(path)

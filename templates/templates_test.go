@@ -170,7 +170,6 @@ func TestRenderRefusesData(t *testing.T) {
 	}
 }
 
-// A value can never begin a line of its own.
 func TestSettingsStayOnTheirLine(t *testing.T) {
 	t.Parallel()
 	text, err := builtIn(t).Redis(redisData(func(d *RedisData) {
@@ -186,7 +185,7 @@ func TestSettingsStayOnTheirLine(t *testing.T) {
 	}
 }
 
-// refused wants an error that says why, and no password in it.
+// refused checks that err contains says but not the password.
 func refused(t *testing.T, err error, says string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), says) {

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// TestTwoNamesOfOneDirective: a group that an earlier release made can have both. Its servers
-// start with the last one, as they did.
+// TestTwoNamesOfOneDirective checks that the last of two aliases still wins, because groups from
+// earlier versions can set both.
 func TestTwoNamesOfOneDirective(t *testing.T) {
 	t.Parallel()
 	rendered, err := builtIn(t).Redis(redisData(func(d *RedisData) {
