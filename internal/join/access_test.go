@@ -15,9 +15,9 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// TestDaemonsGetTheShellsAccess: behind a private authority, client certificates and a
-// password, what the operator's shell names is copied for the daemons, and both reach
-// Consul by their own files alone.
+// TestDaemonsGetTheShellsAccess checks that join copies the Consul CA, client certificate and
+// password from the operator's environment, and that both daemons reach Consul using only their own
+// files.
 func TestDaemonsGetTheShellsAccess(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, consultest.StartACL(t))
@@ -57,12 +57,12 @@ func TestDaemonsGetTheShellsAccess(t *testing.T) {
 		}
 		c.Close()
 	}
-	// A shell that says nothing: the daemons' own files count.
+	// With an empty environment, the daemons' files are used.
 	m.o.Environment = consul.Environment{}
 	if got := m.join(); len(got) != 0 {
 		t.Errorf("a second run wrote %v", got)
 	}
-	// One that names the authority alone: all else is as it was.
+	// Setting only the CA keeps the other settings.
 	m.o.Environment.CAFile = ca.File
 	if got := m.join(); len(got) != 0 {
 		t.Errorf("a run with the authority alone wrote %v", got)

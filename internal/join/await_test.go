@@ -15,8 +15,7 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// units is a systemd whose units are in one state; only systemd itself can fail a
-// start on demand.
+// units is a fake systemd that reports the same state for every unit.
 type units struct {
 	state systemd.Daemon
 	asked []string
@@ -33,8 +32,8 @@ func (u *units) RunOrReload(ctx context.Context, unit string) error {
 	return u.Run(ctx, "reload "+unit)
 }
 
-// TestAwait: it ends when a new run of the agent has reported, when the daemon does
-// not stay up, and at the latest when its time is over; it says what it waits for.
+// TestAwait checks that Await reports what it is waiting for, and returns when a new agent process
+// reports, the daemon keeps exiting, or the deadline passes.
 func TestAwait(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, consultest.StartACL(t))
@@ -52,8 +51,8 @@ func TestAwait(t *testing.T) {
 		t.Cleanup(cancel)
 		return ctx
 	}
-	// awaits ends the wait when it has said what it waits for: a time that is over in the
-	// middle of a question to Consul is told as Consul's.
+	// awaits cancels the wait from the progress callback, because a deadline that expires during a
+	// Consul request is reported as a Consul error.
 	awaits := func(what string) {
 		t.Helper()
 		ctx, over := context.WithCancelCause(limited(time.Minute))
@@ -93,7 +92,6 @@ func TestAwait(t *testing.T) {
 	}
 }
 
-// TestUnitsMustBeInstalled before anything is written.
 func TestUnitsMustBeInstalled(t *testing.T) {
 	t.Parallel()
 	p := &Plan{}
@@ -106,7 +104,7 @@ func TestUnitsMustBeInstalled(t *testing.T) {
 	}
 }
 
-// jobs records in which order apt and the masks come.
+// jobs records the order of apt runs and unit masks.
 type jobs struct {
 	order []string
 	err   error
@@ -123,8 +121,8 @@ func (j *jobs) RunJob(_ context.Context, job systemd.Job, tick func(time.Duratio
 	return j.err
 }
 
-// TestInstallEngine: the distribution's units are masked before apt runs (hazard E2);
-// a failure names the journal. What apt does is for the machines' tests.
+// TestInstallEngine checks that the distribution's units are masked before apt runs (hazard E2) and
+// that a failure points to the journal. It does not run apt.
 func TestInstallEngine(t *testing.T) {
 	t.Parallel()
 	j := &jobs{err: &systemd.JobError{Unit: EngineUnit, Result: "exit-code", Status: 100}}

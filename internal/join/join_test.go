@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// machine is one that could join fleet "shop" as n1, at 127.0.0.1, on a Consul that
-// denies by default.
+// machine is a host that can join fleet "shop" as n1 at 127.0.0.1, on a Consul with default-deny
+// ACLs.
 type machine struct {
 	t    *testing.T
 	acl  *consultest.ACL
@@ -33,7 +33,6 @@ type machine struct {
 	o    Options
 }
 
-// n1 is the machine as Consul knows it.
 func n1() policy.Node { return policy.Node{Name: "n1", Consul: consultest.NodeName} }
 
 func newMachine(t *testing.T, acl *consultest.ACL) *machine {
@@ -60,7 +59,7 @@ func newKey(t *testing.T, fleetName string) (secret.Key, string) {
 	return key, path
 }
 
-// join prepares and writes, and gives the files that were written.
+// join runs Prepare and Write and returns the names of the written files.
 func (m *machine) join() []string {
 	m.t.Helper()
 	plan, err := Prepare(m.t.Context(), m.o)
@@ -77,7 +76,7 @@ func (m *machine) join() []string {
 	return names
 }
 
-// refused checks that nothing is prepared, for this reason.
+// refused checks that Prepare fails with an error containing want.
 func (m *machine) refused(want string) error {
 	m.t.Helper()
 	plan, err := Prepare(m.t.Context(), m.o)
@@ -87,7 +86,8 @@ func (m *machine) refused(want string) error {
 	return err
 }
 
-// TestJoinWritesWhatTheDaemonsRead, each as it must be, and a second time nothing.
+// TestJoinWritesWhatTheDaemonsRead checks the content and mode of each file, and that a second run
+// writes nothing.
 func TestJoinWritesWhatTheDaemonsRead(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, consultest.StartACL(t))
@@ -114,7 +114,7 @@ func TestJoinWritesWhatTheDaemonsRead(t *testing.T) {
 	if got := m.join(); len(got) != 0 {
 		t.Errorf("a second run wrote %v", got)
 	}
-	// Without the flags, what the files say counts.
+	// Without flags, the values in the files are used.
 	m.o.Node, m.o.Address, m.o.TokenFile, m.o.CoordinatorToken, m.o.Consul = "", "", "", "", ""
 	m.o.Coordinator = false
 	if got := m.join(); len(got) != 0 {
@@ -122,7 +122,7 @@ func TestJoinWritesWhatTheDaemonsRead(t *testing.T) {
 	}
 }
 
-// TestWhatIsThereIsKept: settings and files of the operator are never lost.
+// TestWhatIsThereIsKept checks that join preserves the operator's settings and files.
 func TestWhatIsThereIsKept(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -250,8 +250,8 @@ func encode(t *testing.T, record any) []byte {
 	return text
 }
 
-// TestEachRightIsLookedForBeforehand: a token that lacks any one right of its policy
-// is refused by its name, and nothing is written.
+// TestEachRightIsLookedForBeforehand checks that join names the missing permission and writes
+// nothing if a token lacks a rule of its policy.
 func TestEachRightIsLookedForBeforehand(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -267,7 +267,7 @@ func TestEachRightIsLookedForBeforehand(t *testing.T) {
 				} else {
 					m.o.Coordinator, m.o.CoordinatorToken = true, acl.TokenFile(t, short.HCL())
 				}
-				if keys := fleet.KeysOf("shop"); rule.Name == keys.Spec() || rule.Name == keys.Audit() { // a policy from before these goes on working
+				if keys := fleet.KeysOf("shop"); rule.Name == keys.Spec() || rule.Name == keys.Audit() { // older policies lack these rules and must still work
 					m.join()
 					return
 				}
@@ -284,8 +284,8 @@ func TestEachRightIsLookedForBeforehand(t *testing.T) {
 	}
 }
 
-// TestWrongFleets: a name that a live agent has, another fleet's key, a Consul that
-// is not there.
+// TestWrongFleets covers a node name in use by a live agent, another fleet's key and an unreachable
+// Consul.
 func TestWrongFleets(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -372,7 +372,8 @@ func TestChooseAddress(t *testing.T) {
 	}
 }
 
-// Behind a NAT all daemons announce the outside address and listen on the local one.
+// TestJoinBehindNAT checks that all daemons announce the external address and listen on the local
+// one.
 func TestJoinBehindNAT(t *testing.T) {
 	t.Parallel()
 	own := netport.Own()

@@ -31,7 +31,8 @@ func (m *machine) saveKey(key secret.Key, err error) string {
 	return path
 }
 
-// proxyOpens reports whether the installed proxy key opens what a coordinator encrypts for the proxies of a group.
+// proxyOpens reports whether the installed proxy key decrypts what a coordinator encrypts for the
+// proxies of group.
 func (m *machine) proxyOpens(group string) bool {
 	m.t.Helper()
 	installed, err := secret.LoadKey(m.proxy().KeyFile)

@@ -18,7 +18,7 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// withProxy has the machine ask for one; alone: and for nothing else.
+// withProxy adds a proxy to the join options. If alone is set, it omits the agent.
 func (m *machine) withProxy(alone bool) *machine {
 	m.o.Proxy = &ProxyOptions{TokenFile: m.acl.TokenFile(m.t, policy.Proxy("shop", n1()).HCL())}
 	if alone {
@@ -43,7 +43,8 @@ func (m *machine) proxy() specfile.ProxyConfig {
 	return c
 }
 
-// TestAProxyAlone gets no key and no agent, and needs no flag a second time.
+// TestAProxyAlone checks that a proxy-only join installs no key or agent, and that a second run
+// needs no flags.
 func TestAProxyAlone(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, consultest.StartACL(t)).withProxy(true)
@@ -63,7 +64,8 @@ func TestAProxyAlone(t *testing.T) {
 	m.refused("- groups = [main]")
 }
 
-// TestAProxyBesideAnAgent has a token of its own, also where it comes later and without the key.
+// TestAProxyBesideAnAgent checks that the proxy gets its own token, even if it is added later
+// without --key.
 func TestAProxyBesideAnAgent(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -78,7 +80,8 @@ func TestAProxyBesideAnAgent(t *testing.T) {
 	}
 }
 
-// TestOnlyANewProxyClosesInDoubt: the package's commented file is a new installation, a file with settings is not.
+// TestOnlyANewProxyClosesInDoubt checks that the package's commented file counts as a new
+// installation, and a file with settings does not.
 func TestOnlyANewProxyClosesInDoubt(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -115,7 +118,7 @@ func TestAProxyIsRefused(t *testing.T) {
 	}
 }
 
-// TestAVirtualAddress: keepalived's file is written once, and is the operator's from then on.
+// TestAVirtualAddress checks that join writes keepalived.conf once and keeps later edits.
 func TestAVirtualAddress(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, consultest.StartACL(t)).withProxy(true)
@@ -141,7 +144,8 @@ func TestAVirtualAddress(t *testing.T) {
 	m.writes("proxy.toml", "keepalived.conf")
 }
 
-// TestAProxysReport: another one's takes the name, and only that of a new run with its groups ends the wait.
+// TestAProxysReport checks that another proxy's report blocks the name, and that join waits for a
+// new process to report its groups.
 func TestAProxysReport(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t, consultest.StartACL(t)).withProxy(true)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Each setting can be taken out of the file alone, with the reason above it.
+// TestSettings checks that each setting can be extracted together with its comment.
 func TestSettings(t *testing.T) {
 	for name, want := range map[string]string{Overcommit: "1", Somaxconn: "4096", "vm.swappiness": ""} {
 		lines, found := Lines(name)
@@ -21,7 +21,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-// The file sets nothing that the constants do not name.
+// TestEachLineHasAName checks that every setting in the file has a constant.
 func TestEachLineHasAName(t *testing.T) {
 	for line := range strings.Lines(Sysctl()) {
 		name, _, set := strings.Cut(strings.TrimSpace(line), " =")

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// Each key gets a payload that differs between the servers, so it has to be compared by its contents.
+// TestCompareRedis8TypesLong uses keys whose payloads differ between the servers, which forces a
+// comparison by content.
 func TestCompareRedis8TypesLong(t *testing.T) {
 	cache, _ := os.UserCacheDir()
 	bin := filepath.Join(cache, "redfleet", "engines", "redis-8.8.0", "bin")

@@ -52,7 +52,7 @@ func open(t testing.TB, shards ...Shard) *Side {
 	return s
 }
 
-// has tells whether the engine under test has a command.
+// has reports whether the engine supports command.
 func (s server) has(command string) bool {
 	return !unknown(s.Client.Do(context.Background(), command).Err())
 }
@@ -71,7 +71,7 @@ func copyAll(t testing.TB, from, to *Side) Done {
 
 const library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
 
-// TestCopyAll: the target has other encodings, so that hardly a payload is the same there.
+// TestCopyAll uses different encodings on the target, so that most payloads differ.
 func TestCopyAll(t *testing.T) {
 	t.Parallel()
 	for name, lines := range map[string][]string{
@@ -156,7 +156,8 @@ func TestCompareNames(t *testing.T) {
 	}
 }
 
-// TestCopyWhatHasExpired: a replica, as a scratch server is, still holds it.
+// TestCopyWhatHasExpired copies from a replica, which retains expired data. A scratch server is
+// also a replica.
 func TestCopyWhatHasExpired(t *testing.T) {
 	t.Parallel()
 	a, b := start(t), start(t)
@@ -226,7 +227,8 @@ func TestCheckRefuses(t *testing.T) {
 	}
 }
 
-// TestSettleNotices: each RESTORE was acknowledged, and the keys are not safe all the same.
+// TestSettleNotices checks that Settle detects faults that can lose keys after RESTORE was
+// acknowledged.
 func TestSettleNotices(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(master, replica server){
@@ -266,7 +268,7 @@ func TestSettleNotices(t *testing.T) {
 		if err := to.Clear(t.Context(), "half"); err != nil {
 			t.Fatal(err)
 		}
-		copyAll(t, a.side(t), to) // what was evicted before it was cleared does not count
+		copyAll(t, a.side(t), to) // evictions before Clear do not count
 	})
 }
 
@@ -301,7 +303,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// BenchmarkCopy has keys of all types, and a target with a replica.
+// BenchmarkCopy copies keys of all types to a target with a replica.
 func BenchmarkCopy(b *testing.B) {
 	const keys = 200000
 	source, target := start(b), start(b)

@@ -53,7 +53,8 @@ func TestWhoseKeyItIs(t *testing.T) {
 	}
 }
 
-// TestTheWayToVault: the token goes to no server that is not trusted, and after no redirect. e2e/keys has a real Vault.
+// TestTheWayToVault checks that the token is never sent to an untrusted server or a redirect
+// target. e2e/keys tests a real Vault.
 func TestTheWayToVault(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32

@@ -36,7 +36,7 @@ func newTestLab(t *testing.T, asked Plan) *Lab {
 	return l
 }
 
-// The lab's files are an operator's: redfleet's own readers take them.
+// TestFilesAreRead checks that the regular parsers accept the lab's files.
 func TestFilesAreRead(t *testing.T) {
 	for name, asked := range map[string]Plan{
 		"sentinel":    {Nodes: 5, Coordinators: 2},
@@ -86,7 +86,7 @@ func TestFilesAreThePrivateOnesOfTheirOwner(t *testing.T) {
 	}
 }
 
-// A folder with a blank and a quote in its name must survive the shell.
+// TestEnvIsForTheShell checks the quoting of a path that contains a space and a quote.
 func TestEnvIsForTheShell(t *testing.T) {
 	l := newTestLab(t, Plan{})
 	out, err := exec.Command("/bin/sh", "-c", `. "$1" && printf '%s\n' "$REDFLEET_FLEET" "$CONSUL_HTTP_ADDR" "$REDFLEET_KEY_FILE" "$REDFLEET_LAB_DIR"`, "sh", l.EnvFile()).Output()
@@ -155,8 +155,8 @@ func TestRemoveLeavesWhatIsNotTheLabs(t *testing.T) {
 	}
 }
 
-// TestTheAgentsRunTheEngineThatWasFound: it may stand in the shell's PATH alone, which the
-// agents do not have.
+// TestTheAgentsRunTheEngineThatWasFound checks that agents get the engine's full path, because they
+// do not inherit the shell's PATH.
 func TestTheAgentsRunTheEngineThatWasFound(t *testing.T) {
 	real, err := exec.LookPath("redis-server")
 	if err != nil {
@@ -176,7 +176,7 @@ func TestTheAgentsRunTheEngineThatWasFound(t *testing.T) {
 	}
 }
 
-// TestALabOfValkey: a new lab runs what its --redis-server is.
+// TestALabOfValkey checks that a new lab detects its engine from --redis-server.
 func TestALabOfValkey(t *testing.T) {
 	server := filepath.Join(t.TempDir(), "valkey-server")
 	if err := os.WriteFile(server, []byte("#!/bin/sh\necho 'Valkey server v=8.1.1 sha=00000000:0 malloc=jemalloc bits=64'\n"), 0o700); err != nil {

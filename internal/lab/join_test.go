@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// nodeFiles is what the daemons of one node are given.
+// nodeFiles is the configuration of one node's daemons.
 type nodeFiles struct {
 	Agent       specfile.AgentConfig
 	Coordinator specfile.CoordinatorConfig
@@ -48,7 +48,8 @@ func readNodeFiles(t *testing.T, dir, coordinator string) (n nodeFiles) {
 	return n
 }
 
-// TestDaemonsGetWhatJoinGives: only paths, listeners, the supervisor and the lease may differ from a real node.
+// TestDaemonsGetWhatJoinGives checks that only paths, listeners, the supervisor and the lease
+// differ from a real node.
 func TestDaemonsGetWhatJoinGives(t *testing.T) {
 	_, consul := devconsultest.Start(t, devconsul.Options{})
 	l, etc := newTestLab(t, Plan{Proxy: true, Consul: consul}), t.TempDir()
@@ -74,7 +75,8 @@ func TestDaemonsGetWhatJoinGives(t *testing.T) {
 	}
 }
 
-// TestProxySettingsAreKept, except that a lab of an earlier release stops giving its proxies the fleet key.
+// TestProxySettingsAreKept also checks that the proxies of an older lab switch from the fleet key
+// to a proxy key.
 func TestProxySettingsAreKept(t *testing.T) {
 	l := newTestLab(t, Plan{Proxy: true})
 	path := l.path("n1", "proxy.toml")

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// listen takes an address for the length of the test.
+// listen occupies addr until the test ends.
 func listen(t *testing.T, addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", addr)
@@ -20,8 +20,8 @@ func listen(t *testing.T, addr string) {
 	t.Cleanup(func() { _ = ln.Close() })
 }
 
-// testNetwork is one that no lab and no other package's test uses: e2e/fleettest has those
-// from 127.20 to 127.219, cmd/redfleet and e2e/redismodel those from there to 127.250.
+// testNetwork returns a network that no lab or other package uses. e2e/fleettest uses 127.20 to
+// 127.219; cmd/redfleet and e2e/redismodel use the rest up to 127.250.
 func testNetwork() string { return fmt.Sprintf("127.252.%d", os.Getpid()%250) }
 
 func TestCheckPorts(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestApply builds a program as redfleet is built: the race detector brings cgo, and with it no
-// call reaches all threads.
+// TestApply builds a separate binary without cgo, like redfleet. The race detector enables cgo,
+// which prevents making a system call on all threads.
 func TestApply(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "program")
 	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", program, "./testdata/program")

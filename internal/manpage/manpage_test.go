@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// What roff would take for its own comes out as text.
+// TestTextStaysText checks that roff control characters are escaped.
 func TestTextStaysText(t *testing.T) {
 	page := Page{
 		Name: "redfleet-x", Summary: "do 'x' to a\nfile", Synopsis: []string{"redfleet x --all <name>"},

@@ -13,7 +13,7 @@ import (
 
 func id(letter string) string { return strings.Repeat(letter, 40) }
 
-// long puts the id of forty a's in the place of <a>.
+// long expands placeholders such as <a> to 40-character node IDs.
 func long(text string) string {
 	for _, letter := range strings.Split("abcdefg", "") {
 		text = strings.ReplaceAll(text, "<"+letter+">", id(letter))
@@ -114,7 +114,7 @@ vars currentEpoch 7 lastVoteEpoch 5
 	}
 }
 
-// TestMap: only who owns which slots counts.
+// TestMap checks that Map depends only on slot ownership.
 func TestMap(t *testing.T) {
 	t.Parallel()
 	const a, b = "<a> :0@0 myself,master - 0 0 1 connected 1\n", "<b> :0@0 master - 0 0 2 connected "
@@ -150,7 +150,7 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// FuzzParse: what is read has its own line, and is read the same from the file that is made of it.
+// FuzzParse checks that a parsed view has a myself line and survives a round trip through Format.
 func FuzzParse(f *testing.F) {
 	f.Add(long(sample))
 	f.Add(long("<a> :0@0 myself,master - 0 0 0 connected [1->-<b>\x00\nvars"))

@@ -26,7 +26,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// group is one with its secret, as the coordinator makes and changes it.
+// group holds a group's secret as the coordinator maintains it.
 type group struct {
 	key secret.Key
 	ca  *Authority
@@ -38,7 +38,7 @@ func newFleet() *group {
 	return (&group{key: key, ca: must(NewAuthority(key, FleetName("shop"), time.Now()))}).beside("main")
 }
 
-// beside is another group of its fleet.
+// beside returns another group of the same fleet.
 func (g *group) beside(name string) *group {
 	c := &fleet.Certificates{CertificatesSpec: fleet.CertificatesSpec{Life: fleet.Period(time.Hour), Names: []string{"*.example.com"}}, Authority: g.ca.Record,
 		Issuer: must(g.ca.NewIssuer(name, g.key.Recipient(), time.Now())), Changed: 1, Withdrawn: 1}
@@ -53,7 +53,7 @@ func (g *group) change(edit func(*fleet.Certificates)) {
 	edit(g.sec.TLS)
 }
 
-// client issues a certificate for an hour from then.
+// client issues a one-hour client certificate at the given time.
 func (g *group) client(at time.Time) *tls.Certificate {
 	listed, key, err := g.issuer().Trust().NewClient("checkout", time.Hour, at)
 	g.change(func(c *fleet.Certificates) { c.Clients = append(c.Clients, must(listed, err)) })
@@ -73,7 +73,7 @@ func (g *group) holder(t *testing.T, kind fleet.Kind) Holder {
 	return h
 }
 
-// handshake gives the error of the client, or else of the server.
+// handshake returns the server's certificate and any error, preferring the client's.
 func handshake(t *testing.T, client, server *tls.Config) (*x509.Certificate, error) {
 	t.Helper()
 	l := must(tls.Listen("tcp", "127.0.0.1:0", server))
@@ -135,7 +135,8 @@ func TestWhenFilesAreDue(t *testing.T) {
 	}
 }
 
-// TestANewIssuer: neighbouring steps take each other, also by configurations from before, and the last takes no machine of the first.
+// TestANewIssuer checks that consecutive steps of an issuer rotation trust each other, even with
+// existing TLS configs, and that the last step rejects the old issuer.
 func TestANewIssuer(t *testing.T) {
 	t.Parallel()
 	g := newFleet()

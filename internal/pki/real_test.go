@@ -16,7 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// start runs an instance with these files. The test steers it at a second port, in clear.
+// start runs an instance with the certificates of h. The test controls it through a second,
+// plaintext port.
 func start(t *testing.T, h Holder, args ...string) (_ *redistest.Proc, addr string) {
 	t.Helper()
 	port, secure := redistest.FreePort(t, "127.0.0.1"), redistest.FreePort(t, "127.0.0.1")
@@ -28,12 +29,12 @@ func start(t *testing.T, h Holder, args ...string) (_ *redistest.Proc, addr stri
 	return redistest.Start(t, redistest.Write(t, h.Dir, "redis.conf", []byte(conf)), "127.0.0.1:"+strconv.Itoa(port), "", args...), "127.0.0.1:" + strconv.Itoa(secure)
 }
 
-// ping is an application's, which knows the fleet's CA alone.
+// ping sends PING as an application that trusts only the fleet CA.
 func (g *group) ping(t *testing.T, addr string, c *tls.Certificate) error {
 	t.Helper()
 	conn, err := (&tls.Dialer{Config: showing(c, trusting(g.ca.Record.Chain, "n1.example.org"))}).DialContext(t.Context(), "tcp", addr)
 	if err != nil {
-		t.Fatalf("the instance's own certificate: %v", err) // that of a client is judged after this
+		t.Fatalf("the instance's own certificate: %v", err) // the client certificate is verified later
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(redistest.Patience))
@@ -42,7 +43,7 @@ func (g *group) ping(t *testing.T, addr string, c *tls.Certificate) error {
 	return err
 }
 
-// TestRefusals: a real server refuses what Judge does, and nothing else.
+// TestRefusals checks that a real server and Judge reject the same certificates.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	g, now := newFleet(), time.Now()
@@ -84,7 +85,8 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestASentinelLearnsOfAClient without a restart, also in a fleet whose name OpenSSL writes otherwise.
+// TestASentinelLearnsOfAClient checks that a sentinel trusts new clients without a restart, even
+// with a name that OpenSSL normalizes.
 func TestASentinelLearnsOfAClient(t *testing.T) {
 	t.Parallel()
 	g := newFleet().beside("Main  Group")
@@ -105,7 +107,8 @@ func TestASentinelLearnsOfAClient(t *testing.T) {
 	}
 }
 
-// TestAStrangerIsShownNoPassword by a real replica, a real sentinel, or redfleet itself. A master of the group is, which is the control.
+// TestAStrangerIsShownNoPassword checks that a real replica, a real sentinel and redfleet send the
+// password only to a master of their own group.
 func TestAStrangerIsShownNoPassword(t *testing.T) {
 	t.Parallel()
 	g, now := newFleet(), time.Now()
@@ -143,7 +146,7 @@ func TestAStrangerIsShownNoPassword(t *testing.T) {
 	}
 }
 
-// hear plays a master until it has heard a word, or the connection ends.
+// hear acts as a master and returns its input once word arrives or the connection closes.
 func hear(c net.Conn, word string) (heard string) {
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(redistest.Patience))

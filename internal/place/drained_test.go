@@ -6,7 +6,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestADrainedMachineIsUnfit: nothing new would start there.
 func TestADrainedMachineIsUnfit(t *testing.T) {
 	w := site("a1 b1")
 	w.Goals = map[string]fleet.Goal{"b1": {Drained: &fleet.Drain{}}}

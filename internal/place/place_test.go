@@ -11,7 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// site has machines such as a1, which stands in zone a. All have Redis and the label role = "redis".
+// site returns a fleet whose nodes have Redis and the label role = "redis". A node's first letter
+// is its zone.
 func site(nodes string) fleet.World {
 	w := fleet.World{Reports: map[string]fleet.ReportRecord{}}
 	for node := range strings.FieldsSeq(nodes) {
@@ -54,7 +55,8 @@ func TestSpec(t *testing.T) {
 		was, asked []string
 		since      func(fleet.World)
 		master     string
-		// want are servers and sentinels of each group, says a part of the reasons or of the refusal.
+		// want lists each group's servers and sentinels; says is a substring of the reasons or the
+		// error.
 		want []string
 		says string
 	}{

@@ -33,8 +33,7 @@ func TestGrants(t *testing.T) {
 	}
 }
 
-// TestLeast: a hint names the role with the fewest rights, and never more than is
-// needed.
+// TestLeast checks that Least returns the least privileged role with a permission.
 func TestLeast(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -55,13 +54,13 @@ func TestLeast(t *testing.T) {
 	}
 }
 
-// TestRulesAreUnderTheFleet: no policy gives a right to another fleet's records, and
-// every rule says why it is there.
+// TestRulesAreUnderTheFleet checks that no policy grants access to another fleet's records and that
+// every rule has a reason.
 func TestRulesAreUnderTheFleet(t *testing.T) {
 	t.Parallel()
 	for _, p := range append(All("shop", []Node{{"n1", "n1"}, {"n2", "c2"}}), Proxy("shop", Node{"app1", "c3"}), OfFleet("shop", role.Operator), OfGroup("shop", "main", "shop-main", role.Admin)) {
 		for _, r := range p.Rules {
-			own := strings.HasPrefix(r.Name, "redfleet/shop/") || strings.HasPrefix(r.Name, "redfleet/shop.") // no name has a dot
+			own := strings.HasPrefix(r.Name, "redfleet/shop/") || strings.HasPrefix(r.Name, "redfleet/shop.") // fleet names contain no dot
 			if r.Resource == "key" && !own || r.Why == "" {
 				t.Errorf("%s has %v (%s)", p.Name(), r.Right, r.Why)
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// lockedBuffer takes the log of several goroutines.
+// lockedBuffer is a buffer that allows concurrent writes.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -20,7 +20,6 @@ func (l *lockedBuffer) Write(p []byte) (int, error) {
 	return l.b.Write(p)
 }
 
-// TestCloseIsSilent: to end the watching is no trouble to tell of.
 func TestCloseIsSilent(t *testing.T) {
 	_, u, ctx := setup(t)
 	log := logrus.New()

@@ -15,12 +15,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// asSupervisor makes the test binary a supervisor that is cut at a given place:
-// see TestCut.
+// asSupervisor is the environment variable that makes the test binary run cutSupervisor.
 const asSupervisor = "PROCESS_TEST_CUT"
 
-// TestCut: a supervisor is cut (SIGKILL) at each place of a start. The next one
-// ends up with exactly one process, whichever was cut.
+// TestCut kills a supervisor at each step of Start and checks that its successor ends up with
+// exactly one process.
 func TestCut(t *testing.T) {
 	t.Parallel()
 	for _, at := range []string{"locked", "forked", "recorded"} {
@@ -63,7 +62,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// cutSupervisor does what Start does, up to the place where it dies.
+// cutSupervisor performs Start up to the given step and then kills itself.
 func cutSupervisor(at, dir, unitJSON string) int {
 	var u fleet.Unit
 	if err := json.Unmarshal([]byte(unitJSON), &u); err != nil {
@@ -93,8 +92,8 @@ func cutSupervisor(at, dir, unitJSON string) int {
 	return 0
 }
 
-// TestRealRedis: redis-server overwrites its arguments and its environment, and
-// is found by its lock all the same; its last save runs before Stop returns.
+// TestRealRedis checks that redis-server is found by its lock although it overwrites its arguments
+// and environment, and that Stop waits for the final save.
 func TestRealRedis(t *testing.T) {
 	t.Parallel()
 	s, u, ctx := setup(t)
@@ -105,7 +104,7 @@ func TestRealRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.Argv = []string{"/usr/bin/redis-server", conf}
-	// What is left behind by a supervisor that was cut before its record.
+	// Simulate a supervisor that died before writing its record.
 	lock, err := tryLock(s.lockPath(u.Name))
 	if err != nil || lock == nil {
 		t.Fatal(lock, err)
@@ -124,7 +123,7 @@ func TestRealRedis(t *testing.T) {
 	if st := start(t, ctx, s, u); st.PID != pid {
 		t.Errorf("status %+v; want pid %d", st, pid)
 	}
-	// It makes the socket before it listens there.
+	// Redis creates the socket file before it listens.
 	until(t, "redis-server serves", func() bool {
 		return exec.CommandContext(ctx, "/usr/bin/redis-cli", "-s", socket, "ping").Run() == nil
 	})

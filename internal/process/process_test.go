@@ -46,8 +46,7 @@ func TestConformance(t *testing.T) {
 	})
 }
 
-// setup gives a supervisor on a new folder and a unit; the unit's process is
-// killed at the end.
+// setup returns a supervisor in a new directory, and a unit that is killed when the test ends.
 func setup(t *testing.T) (*Supervisor, fleet.Unit, context.Context) {
 	t.Helper()
 	dir := t.TempDir()
@@ -114,8 +113,8 @@ func TestKillForgetAndList(t *testing.T) {
 	}
 }
 
-// TestLeftovers: the child of a process that was killed keeps the next start waiting only
-// where it saves data that may be the newest.
+// TestLeftovers checks that the child of a killed process delays the next start only if it may be
+// saving the newest data.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	for title, work := range map[string]string{
@@ -143,8 +142,7 @@ func TestLeftovers(t *testing.T) {
 	}
 }
 
-// TestStartAgainAtOnce: what frees the lock is the end of the process, so that
-// a restart never waits.
+// TestStartAgainAtOnce checks that process exit releases the lock, so a restart never waits.
 func TestStartAgainAtOnce(t *testing.T) {
 	t.Parallel()
 	s, u, ctx := setup(t)
@@ -160,8 +158,8 @@ func TestStartAgainAtOnce(t *testing.T) {
 	}
 }
 
-// TestLeftover: a child of the former process (a background save of Redis)
-// keeps the unit from starting, since it may still write the unit's files.
+// TestLeftover checks that a child of the previous process, such as a background save, blocks the
+// start, since it may still write the unit's files.
 func TestLeftover(t *testing.T) {
 	t.Parallel()
 	s, u, ctx := setup(t)
@@ -176,7 +174,7 @@ func TestLeftover(t *testing.T) {
 	if err := s.Kill(ctx, u.Name); err != nil {
 		t.Fatal(err)
 	}
-	// Not over before Start has looked, on a busy machine too.
+	// Long enough for Start to find the child on a busy host.
 	short, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	err := s.Start(short, u)
@@ -209,8 +207,7 @@ func TestLeftover(t *testing.T) {
 	}
 }
 
-// TestReusedPid: a pid on record that belongs to another process by now, here
-// to this test, is never taken for the unit's.
+// TestReusedPid checks that a process that reuses the recorded PID is not mistaken for the unit's.
 func TestReusedPid(t *testing.T) {
 	t.Parallel()
 	mine, err := identify(os.Getpid())
@@ -333,8 +330,8 @@ func TestParseStat(t *testing.T) {
 	}
 }
 
-// TestNotice: a process that says that it begins to end is told while it runs, by a later
-// supervisor too, and what else it says is not.
+// TestNotice checks that STOPPING=1 is reported while the process still runs, also by a later
+// supervisor, and that other notifications are ignored.
 func TestNotice(t *testing.T) {
 	t.Parallel()
 	s, u, ctx := setup(t)
@@ -357,7 +354,7 @@ func TestNotice(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = conn.Close() }()
-		for range 100 { // nobody has to take them away
+		for range 100 { // must not block although nothing reads Exits
 			if _, err := conn.Write([]byte("STATUS=MASTER <-> REPLICA sync: Finished with success.\n")); err != nil {
 				t.Fatal(err)
 			}
@@ -382,7 +379,7 @@ func TestNotice(t *testing.T) {
 	}
 	told(s)
 
-	// The address outlasts its supervisor, as it does while a child is between fork and exec.
+	// Keep the socket open after Close, as a child between fork and exec does.
 	w, err := s.find(u.Name)
 	if err != nil {
 		t.Fatal(err)

@@ -8,11 +8,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestAProcessHasUsualTimers, whatever those of its supervisor are, which stay.
+// TestAProcessHasUsualTimers checks that a child gets the default timer slack and the supervisor
+// keeps its own.
 func TestAProcessHasUsualTimers(t *testing.T) {
 	t.Parallel()
 	const coarse = 1_000_000
-	runtime.LockOSThread() // for good: the thread ends with the test
+	runtime.LockOSThread() // never unlocked, so the thread exits with the test
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, coarse, 0, 0, 0); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 )
 
-// put writes a file of a server's folder.
+// put writes a file below dir.
 func put(t *testing.T, dir, path, text string) {
 	t.Helper()
 	path = filepath.Join(dir, path)
@@ -22,7 +22,7 @@ func put(t *testing.T, dir, path, text string) {
 	}
 }
 
-// TestManifests: Inspect refuses the manifests that the engine refuses, and no other.
+// TestManifests checks that Inspect and the engine reject the same manifests.
 func TestManifests(t *testing.T) {
 	t.Parallel()
 	const good = "file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n"
@@ -52,8 +52,8 @@ func TestManifests(t *testing.T) {
 	}
 }
 
-// TestPutThere: a backup keeps its time with mv, cp -p and rsync -a. It counts as put there all the
-// same, and a snapshot that the AOF has outlived does not.
+// TestPutThere checks that a newly placed backup is used even with an old modification time (mv, cp
+// -p, rsync -a), while a snapshot from before the AOF is not.
 func TestPutThere(t *testing.T) {
 	t.Parallel()
 	dir, old := t.TempDir(), time.Now().Add(-24*time.Hour)
@@ -76,15 +76,15 @@ func TestPutThere(t *testing.T) {
 	if got := newest(); got != rdb.AOF {
 		t.Errorf("of a snapshot from before the AOF: %s", got)
 	}
-	time.Sleep(1100 * time.Millisecond) // the system's clock tells the two apart, and no test sets that
+	time.Sleep(1100 * time.Millisecond) // Inspect relies on ctime, which a test cannot set
 	backup()
 	if got := newest(); got != rdb.Snapshot {
 		t.Errorf("of a backup that was put there: %s", got)
 	}
 }
 
-// TestVoid: a snapshot that no engine could load was made the base of an AOF. Where somebody moves
-// it away or puts another one there, that counts.
+// TestVoid checks that an AOF based on an unloadable snapshot becomes void if an operator removes
+// or replaces the snapshot.
 func TestVoid(t *testing.T) {
 	t.Parallel()
 	names := rdb.DefaultNames()
@@ -132,8 +132,8 @@ func TestVoid(t *testing.T) {
 	}
 }
 
-// TestACopyIsNoCrash: the folder of a server that had come back from a crash in its first AOF is
-// copied, so that all files are new. What that crash had left says nothing there.
+// TestACopyIsNoCrash checks that leftovers from a crash during the first AOF rewrite are still
+// ignored after a copy has renewed all timestamps.
 func TestACopyIsNoCrash(t *testing.T) {
 	t.Parallel()
 	dir, names := t.TempDir(), rdb.DefaultNames()

@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 )
 
-// TestFolders tries the table on the real server, and holds Inspect and Begin to it.
+// TestFolders checks a real server, Inspect and Begin against rdbtest.Folders.
 func TestFolders(t *testing.T) {
 	t.Parallel()
 	found := enginetest.Installed(t)
@@ -33,7 +33,7 @@ func TestFolders(t *testing.T) {
 				if got := load(t, dir, c.appendonly); got != c.want {
 					t.Errorf("with appendonly %t the server gives %+v, want %+v", c.appendonly, got, c.want)
 				}
-				// A file that is damaged within is the engine's to find.
+				// Only the engine detects corruption inside a file.
 				if loads := files.Loads(c.appendonly); loads == rdb.Refusal && !c.want.Refuses ||
 					loads == rdb.Snapshot && c.want.Keys != "snapshot" && f.Name != "a snapshot without a key" && !f.Emptied || loads == rdb.Nothing && c.want != (rdbtest.Outcome{}) {
 					t.Errorf("with appendonly %t Inspect says that it loads %s, and it gives %+v", c.appendonly, loads, c.want)
@@ -55,7 +55,7 @@ func TestFolders(t *testing.T) {
 				t.Errorf("with appendonly no the AOF has to be loaded first: %t, want %t", !f.AOFFirst, f.AOFFirst)
 			}
 			if f.Lost {
-				return // the agent holds it
+				return // the agent blocks the start
 			}
 			held := contents(t, dir)
 			if _, err := rdb.Begin(dir, rdb.DefaultNames(), f.AOFWasOff, f.AOFIsEmpty, time.Now()); err != nil {
@@ -72,7 +72,7 @@ func TestFolders(t *testing.T) {
 			if want == (rdbtest.Outcome{}) && !f.Emptied {
 				want = f.On
 			}
-			for range 2 { // as it comes back, and once more
+			for range 2 { // first start and restart
 				if got := load(t, dir, true); got != want {
 					t.Errorf("after Begin the server gives %+v, want %+v", got, want)
 				}
@@ -81,8 +81,8 @@ func TestFolders(t *testing.T) {
 	}
 }
 
-// loadBefore7 tries what a start loads before Redis 7.0. rdb.Begin, which writes a manifest,
-// is not for it: the agent starts it with the appendonly that loads the newest.
+// loadBefore7 checks what Redis before 7.0 loads. It skips rdb.Begin, which writes a manifest: for
+// these versions the agent sets appendonly to load the newest data.
 func loadBefore7(t *testing.T, f rdbtest.Folder) {
 	t.Helper()
 	on, off := f.Before7()

@@ -17,12 +17,12 @@ import (
 
 const replID = "0123456789abcdef0123456789abcdef01234567"
 
-// field writes an aux field with two plain strings.
+// field encodes an aux field as two plain strings.
 func field(name, value string) string {
 	return "\xfa" + string(rune(len(name))) + name + string(rune(len(value))) + value
 }
 
-// end is the end mark and a checksum of zeros, which stands for "none".
+// end is the EOF opcode and a zero checksum, which means "none".
 const end = "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 
 // key is one database with one key.

@@ -14,7 +14,7 @@ import (
 
 const host = "127.0.0.141"
 
-// server is a real redis-server whose data files are looked at.
+// server is a real redis-server and its data directory.
 type server struct {
 	*redistest.Proc
 	t    *testing.T
@@ -55,14 +55,14 @@ func (s *server) offset() int64 {
 	return n
 }
 
-// atRest: no AOF is being written. While the first one is, as after a full sync,
-// the engine refuses SIGTERM and forgets it ("Writing initial AOF. Can't exit.").
+// atRest reports whether no AOF rewrite is running or scheduled. During the first one, such as
+// after a full sync, the engine ignores SIGTERM ("Writing initial AOF. Can't exit.").
 func (s *server) atRest() bool {
 	return s.Info("aof_rewrite_in_progress") == "0" && s.Info("aof_rewrite_scheduled") == "0"
 }
 
-// A master and its replica that were shut down are known by their files: one
-// lineage, and the offsets at which they stood.
+// TestFilesOfAShutdown checks that the files of a stopped master and replica yield their
+// replication ID and offsets.
 func TestFilesOfAShutdown(t *testing.T) {
 	t.Parallel()
 	for _, settings := range []string{"appendonly no\n", "appendonly yes\n"} {
@@ -125,9 +125,8 @@ func TestEmptyRDBIsNoData(t *testing.T) {
 	}
 }
 
-// Hazard D3 as it is on this engine: with appendonly yes an RDB file without an
-// AOF is ignored. OnlyRDB says so beforehand, and starting with appendonly no
-// first keeps the data.
+// TestOnlyRDBWarnsOfD3 reproduces hazard D3: with appendonly yes, an RDB file without an AOF is
+// ignored. OnlyRDB predicts this, and a first start with appendonly no keeps the data.
 func TestOnlyRDBWarnsOfD3(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, "appendonly no\n")

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 )
 
-// TestUnread: data that another engine wrote, and that the one at hand would pass over in silence.
+// TestUnread checks the detection of another engine's data that this engine would silently skip.
 func TestUnread(t *testing.T) {
 	t.Parallel()
 	const (
@@ -24,7 +24,7 @@ func TestUnread(t *testing.T) {
 	valkeys := strings.Replace(rdbtest.RDB("key"), "REDIS0009", "VALKEY080", 1)
 	for name, c := range map[string]struct {
 		files                   []rdbtest.File
-		redis6, redis7, valkey9 string // a part of what is said
+		redis6, redis7, valkey9 string // substring of the result
 	}{
 		"nothing":                  {},
 		"the folder of 7.0":        {folder, "those of Redis 7.0 or later", "", ""},

@@ -10,8 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// decodes holds a record type to its rule: whatever stands in Consul is refused or
-// read whole, and what was read is written again as the same record.
+// decodes checks that data is either rejected or decodes to a record that survives a round trip.
 func decodes[T any](t *testing.T, data []byte) {
 	v, err := records.Decode[T]("redfleet/shop/record", data)
 	if err != nil {
@@ -46,7 +45,7 @@ func FuzzReport(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) { decodes[fleet.Report](t, data) })
 }
 
-// FuzzWorld: a record that cannot be read hides no other, whichever key it has.
+// FuzzWorld checks that an unreadable record under any key hides no other record.
 func FuzzWorld(f *testing.F) {
 	keys := fleet.KeysOf("shop")
 	for i := range 8 {

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestLoadGroup: no report of another group's node is read, unless one of the group's own records is
-// missing.
+// TestLoadGroup checks that reports of other groups' nodes are read only if one of the group's own
+// records is missing.
 func TestLoadGroup(t *testing.T) {
 	_, addr := devconsultest.Start(t, devconsul.Options{})
 	client, err := consul.New(consul.Options{Address: addr})

@@ -19,12 +19,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// manyGroups is a spec with every kind of mark, one of them of a group that it does not have.
+// manyGroups returns a spec with n groups and entries in each per-group map, including one for an
+// absent group.
 func manyGroups(n int) fleet.SpecRecord {
 	rec := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: "shop"}},
 		Passwords: map[string]string{"g1": "sealed", "gone": "kept"}, InitialMaster: map[string]string{"g0": "a0"},
 		Adopt: map[string]fleet.Adoption{"g1": {Instances: []fleet.AdoptedInstance{{Node: "a1", Addr: fleet.Addr{Host: "10.0.0.1", Port: 6379}}}}}}
-	for i := n - 1; i >= 0; i-- { // not in the order of their keys
+	for i := n - 1; i >= 0; i-- { // not in key order
 		rec.Spec.Groups = append(rec.Spec.Groups, fleet.GroupSpec{Name: fmt.Sprint("g", i), Nodes: []string{fmt.Sprint("a", i), fmt.Sprint("b", i), fmt.Sprint("c", i)}})
 	}
 	rec.Spec = rec.Spec.WithDefaults()
@@ -35,11 +36,11 @@ func manyGroups(n int) fleet.SpecRecord {
 type shelf struct {
 	t      *testing.T
 	client *consul.Client
-	// writes is how many more transactions are carried out; below 0 for all.
+	// writes is the number of transactions still allowed, or negative for no limit.
 	writes    atomic.Int32
 	revisions int
 	stand     *devconsul.Server
-	// then, where set, is called after each transaction.
+	// then, if set, is called after each transaction.
 	then func()
 }
 
@@ -100,7 +101,7 @@ func (s *shelf) write(rec fleet.SpecRecord, byGroup bool) SpecChange {
 	return c
 }
 
-// has wants every reader to find this spec, and so many keys; any number where that is 0.
+// has checks the stored spec and, unless keys is 0, the number of keys.
 func (s *shelf) has(want fleet.SpecRecord, keys int) {
 	s.t.Helper()
 	entries := s.entries()
@@ -113,7 +114,8 @@ func (s *shelf) has(want fleet.SpecRecord, keys int) {
 	}
 }
 
-// TestSpecByGroup: both forms say the same, a change writes its own groups alone, and nothing stays behind.
+// TestSpecByGroup checks that both storage formats are equivalent, and that a change writes only
+// the changed groups and leaves no stale keys.
 func TestSpecByGroup(t *testing.T) {
 	t.Parallel()
 	s, rec := newShelf(t), manyGroups(3)
@@ -133,8 +135,8 @@ func TestSpecByGroup(t *testing.T) {
 	s.has(rec, 1)
 }
 
-// TestSpecIsCut: cut after any transaction Consul has the old spec or the new one, whole, and the next write
-// takes away what was left.
+// TestSpecIsCut checks that a write interrupted after any transaction leaves the old or new spec
+// intact, and that the next write cleans up.
 func TestSpecIsCut(t *testing.T) {
 	t.Parallel()
 	const groups = 2*consul.MaxTxnOps + 1
@@ -164,8 +166,8 @@ func TestSpecIsCut(t *testing.T) {
 	}
 }
 
-// TestTwoWriteASpec: the second one is refused, wherever it was when the first one wrote, and takes nothing
-// away from that one's.
+// TestTwoWriteASpec checks that the later of two concurrent writers fails at any stage without
+// damaging the other's spec.
 func TestTwoWriteASpec(t *testing.T) {
 	t.Parallel()
 	for _, staged := range []bool{false, true} {
@@ -187,7 +189,7 @@ func TestTwoWriteASpec(t *testing.T) {
 	}
 }
 
-// TestSpecWhileConsulIsRestored: parts that went with the restore are named by no spec.
+// TestSpecWhileConsulIsRestored checks that a spec never refers to parts lost in a restore.
 func TestSpecWhileConsulIsRestored(t *testing.T) {
 	t.Parallel()
 	for _, groups := range []int{3, 2 * consul.MaxTxnOps} {
@@ -202,7 +204,8 @@ func TestSpecWhileConsulIsRestored(t *testing.T) {
 	}
 }
 
-// TestSpecWithoutAPart: it is no spec without that group, and nobody writes over it.
+// TestSpecWithoutAPart checks that readers and writers reject an incomplete spec instead of
+// dropping the group.
 func TestSpecWithoutAPart(t *testing.T) {
 	t.Parallel()
 	for want, harm := range map[string]func(part string) consul.Op{
@@ -222,7 +225,7 @@ func TestSpecWithoutAPart(t *testing.T) {
 	}
 }
 
-// TestOneGroupOfASpec: who waits for a group reads no other one's part.
+// TestOneGroupOfASpec checks that LoadGroup reads only that group's part.
 func TestOneGroupOfASpec(t *testing.T) {
 	t.Parallel()
 	s, k := newShelf(t), fleet.KeysOf("shop")
@@ -240,7 +243,8 @@ func TestOneGroupOfASpec(t *testing.T) {
 	}
 }
 
-// TestSpecOfTenThousandGroups: real Consul refuses it as one record, and takes it by group.
+// TestSpecOfTenThousandGroups checks that real Consul rejects the spec as one record and accepts it
+// per group.
 func TestSpecOfTenThousandGroups(t *testing.T) {
 	t.Parallel()
 	s, rec := &shelf{t: t, client: consultest.StartACL(t).Root(t)}, manyGroups(10000)

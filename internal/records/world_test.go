@@ -65,7 +65,7 @@ func TestWorldOf(t *testing.T) {
 	}
 }
 
-// fakeReader stands for Consul where only its answers matter.
+// fakeReader returns canned Consul responses.
 type fakeReader struct {
 	entries []consul.Entry
 	err     error
@@ -118,8 +118,8 @@ func TestLoadWorldOfNothing(t *testing.T) {
 	}
 }
 
-// TestLeader: nobody leads where no session holds the lease; where the token may not see
-// it, nothing is claimed.
+// TestLeader checks that the leader is empty if no session holds the lease, and unknown if the
+// token cannot read it.
 func TestLeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		entries []consul.Entry
@@ -142,7 +142,7 @@ func TestLeader(t *testing.T) {
 	}
 }
 
-// leaseReader refuses the lease where it is hidden.
+// leaseReader denies access to the lease if hidden is set.
 type leaseReader struct {
 	*fakeReader
 	hidden bool
@@ -155,7 +155,8 @@ func (r leaseReader) List(ctx context.Context, prefix string, need ...string) ([
 	return r.fakeReader.List(ctx, prefix, need...)
 }
 
-// TestASecretWithoutItsGroup: both are made at once, so the group was there.
+// TestASecretWithoutItsGroup checks that the group record is reported missing, since both are
+// created together.
 func TestASecretWithoutItsGroup(t *testing.T) {
 	spec := entry("spec", `{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"main","nodes":["n1"]}]}}`, "")
 	w := WorldOf("shop", []consul.Entry{entry("secret/main", `{"format":1}`, ""), entry("secret/of-no-group", `{"format":1}`, ""), spec}, now)

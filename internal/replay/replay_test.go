@@ -36,7 +36,7 @@ func (h history) move(ms int, from, to string) {
 	h.add(e)
 }
 
-// lose has a master lost at some time, and sentinel n3 promote another one in an epoch.
+// lose records the loss of a master at ms and a failover led by sentinel n3.
 func (h history) lose(ms int, from, to string, epoch uint64) {
 	h.mark(ms, "n3", fleet.Mark{Word: fleet.MarkLastAnswer, Of: from})
 	h.mark(ms+900, "n3", fleet.Mark{Word: fleet.MarkUnanswered, Of: from})
@@ -56,7 +56,7 @@ func (h history) replay(i int) Replay { return Build("shop", "main", h, List(h)[
 
 func (r Replay) says() string { return fmt.Sprint(r.Summary, r.Unknown) }
 
-// TestEachFailoverHasItsOwnMarks, also after a false alarm, and where events were written twice.
+// TestEachFailoverHasItsOwnMarks includes a false alarm and duplicate events.
 func TestEachFailoverHasItsOwnMarks(t *testing.T) {
 	h := history{}
 	h.mark(-50000, "n2", fleet.Mark{Word: "+sdown", Of: "n1"})
@@ -112,7 +112,7 @@ func TestWhatIsSaid(t *testing.T) {
 	}
 }
 
-// TestAMasterThatNeedsAReplica takes no writes by being promoted.
+// TestAMasterThatNeedsAReplica checks that promotion alone does not end the write gap.
 func TestAMasterThatNeedsAReplica(t *testing.T) {
 	h := history{}
 	h.mark(0, "n1", fleet.Mark{Word: fleet.MarkLastSeen, Of: "n1"})
@@ -126,7 +126,7 @@ func TestAMasterThatNeedsAReplica(t *testing.T) {
 	}
 }
 
-// TestNothingIsInvented of a move that an older release has told.
+// TestNothingIsInvented checks that an older version's event yields no details that it lacks.
 func TestNothingIsInvented(t *testing.T) {
 	h := history{}
 	h.add(fleet.Event{At: at(0), Group: "main", What: "master is n2, was n1"})
@@ -137,7 +137,7 @@ func TestNothingIsInvented(t *testing.T) {
 	}
 }
 
-// TestTextStaysText in the drawing, whichever marks are missing.
+// TestTextStaysText checks that the SVG escapes names, whichever mark is missing.
 func TestTextStaysText(t *testing.T) {
 	const nasty = "<script>&\"'\x00\x1b\xff\uffff]]>"
 	whole := history{}

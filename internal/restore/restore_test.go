@@ -41,7 +41,8 @@ func TestWhichEngine(t *testing.T) {
 	}
 }
 
-// TestBlames: a good backup that is called bad is passed over by restores, and goes sooner.
+// TestBlames checks which errors mark a backup as bad. Bad backups are skipped by restores and
+// deleted sooner.
 func TestBlames(t *testing.T) {
 	for err, want := range map[error]bool{
 		backup.ErrDamaged: true, errors.New("the store is away"): false, keycopy.ErrNewer: false,

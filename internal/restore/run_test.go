@@ -18,7 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 )
 
-// TestShardsTakeTurns: the machine has room for one of two shards, and a client writes between the check and the run.
+// TestShardsTakeTurns restores two shards on a host that fits only one, with a client write between
+// Prepare and Run.
 func TestShardsTakeTurns(t *testing.T) {
 	dir, o := t.TempDir(), Options{Temp: t.TempDir(), Engines: []engine.Engine{enginetest.Installed(t)}}
 	at := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestReadGivesAll, up to the limit, and whatever size the file is said to have.
+// TestReadGivesAll checks that Read returns all content up to the limit, whatever size stat
+// reports.
 func TestReadGivesAll(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	for _, size := range []int{0, 1, 4096, maxSize, maxSize + 1} {

@@ -10,10 +10,9 @@ import (
 	"time"
 )
 
-const stranger = 54321 // a user id that runs nothing here
+const stranger = 54321 // an unused UID
 
-// instanceFolder is a folder that belongs to another user, where the test may
-// give one away.
+// instanceFolder creates a directory, owned by another user if the test runs as root.
 func instanceFolder(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "redis-main-6379")
@@ -57,8 +56,8 @@ func TestWriteKeepsTheFoldersOwner(t *testing.T) {
 	}
 }
 
-// TestNothingPlantedIsFollowed: what the folder's owner can put under the name
-// is neither read nor written through.
+// TestNothingPlantedIsFollowed checks that Read and Write never use a symlink or FIFO planted by
+// the directory's owner.
 func TestNothingPlantedIsFollowed(t *testing.T) {
 	for name, plant := range map[string]func(path, secret string) error{
 		"a symbolic link": func(path, secret string) error { return os.Symlink(secret, path) },
@@ -113,8 +112,8 @@ func TestFolderThatIsALink(t *testing.T) {
 	}
 }
 
-// TestLink: a file of the folder's owner gets a second name; any other is copied, so that the
-// owner can read it.
+// TestLink checks that Link hard-links files of the directory's owner and copies others, so that
+// the owner can read them.
 func TestLink(t *testing.T) {
 	dir := instanceFolder(t)
 	from := filepath.Join(dir, "dump.rdb")

@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 )
 
-// snapshot is an RDB file of the installed engine with 100 keys, and one more that has expired since.
+// snapshot returns an RDB file from the installed engine with 100 live keys and one expired key.
 func snapshot(t *testing.T) (content []byte, keys keytest.Contents, written time.Time) {
 	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
 	p := redistest.Start(t, redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "port %d\nbind 127.0.0.1\n", port)), fmt.Sprint("127.0.0.1:", port), "")
@@ -89,7 +89,7 @@ func TestLoads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(200 * time.Millisecond) // two of the engine's rounds of expiry
+	time.Sleep(200 * time.Millisecond) // two active expiry cycles
 	if d := keytest.Differing(keys, keytest.Read(t, c)); len(d) > 0 || c.DBSize(t.Context()).Val() != 101 {
 		t.Errorf("%q differ, and %v", d, c.DBSize(t.Context()))
 	}
@@ -159,7 +159,7 @@ func TestRefuses(t *testing.T) {
 	}
 }
 
-// TestEndsWithItsOwner runs itself as the owner.
+// TestEndsWithItsOwner runs the test binary again as the server's parent.
 func TestEndsWithItsOwner(t *testing.T) {
 	if parent := os.Getenv("REDFLEET_SCRATCH_OWNER"); parent != "" {
 		c, err := load(t, parent, filepath.Join(parent, "appendonly.aof"), time.Time{})

@@ -2,8 +2,8 @@ package secret
 
 import "testing"
 
-// TestDigest: equal for equal passwords under one key, different otherwise, and none
-// where there is no password or no private key.
+// TestDigest checks that a digest depends on both the password and the key, and is empty if either
+// is missing.
 func TestDigest(t *testing.T) {
 	key, err := GenerateKey()
 	if err != nil {

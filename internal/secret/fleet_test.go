@@ -9,8 +9,7 @@ import (
 	"filippo.io/age"
 )
 
-// TestKeyFileNamesItsFleet: the file tells which fleet it is for, and stays one
-// that age itself reads.
+// TestKeyFileNamesItsFleet also checks that age can still parse the file.
 func TestKeyFileNamesItsFleet(t *testing.T) {
 	t.Parallel()
 	key, err := GenerateKey()

@@ -19,7 +19,7 @@ func given[T any](v T, err error) T {
 	return v
 }
 
-// filed is a key that went through its file.
+// filed writes key to a file and loads it again.
 func filed(t *testing.T, key secret.Key) secret.Key {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "key")
@@ -68,7 +68,8 @@ func TestAMachineOpensWhatIsSealedAmongIt(t *testing.T) {
 	}
 }
 
-// TestAMachinesKeyStaysTheSame: files that were copied to machines have to fit what any later release seals for.
+// TestAMachinesKeyStaysTheSame pins the key derivation, because deployed node keys must work with
+// later versions.
 func TestAMachinesKeyStaysTheSame(t *testing.T) {
 	t.Parallel()
 	fleets := given(secret.ParseKey("test", []byte("AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX")))

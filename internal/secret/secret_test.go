@@ -18,7 +18,7 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// planted is what no output of this package may hold.
+// planted must never appear in this package's output.
 const planted = "planted-secret-4711"
 
 func password(t *testing.T, text string) Password {
@@ -51,8 +51,8 @@ func write(t *testing.T, content string, mode fs.FileMode) string {
 	return path
 }
 
-// TestNothingShowsItself prints and encodes passwords and keys in every way at
-// hand, bare, in exported and in unexported fields.
+// TestNothingShowsItself checks that passwords and keys are redacted when printed or encoded, also
+// inside exported and unexported fields.
 func TestNothingShowsItself(t *testing.T) {
 	t.Parallel()
 	p, k := password(t, planted), key(t)
@@ -102,7 +102,7 @@ func TestNothingShowsItself(t *testing.T) {
 			}
 		}
 	}
-	// The control: the search does find what is there.
+	// Check that the search would detect a leak.
 	if !strings.Contains(p.Reveal(), planted) || !strings.Contains(k.identity.String(), forbidden[2]) {
 		t.Error("the search would find nothing")
 	}
@@ -111,7 +111,7 @@ func TestNothingShowsItself(t *testing.T) {
 	}
 }
 
-// TestErrorsShowNothing: a secret in the wrong place is in no error.
+// TestErrorsShowNothing checks that no error contains a misplaced secret.
 func TestErrorsShowNothing(t *testing.T) {
 	t.Parallel()
 	k := key(t)
@@ -220,7 +220,7 @@ func TestKeyFile(t *testing.T) {
 			t.Errorf("mode %04o: %v", mode, err)
 		}
 	}
-	// As systemd hands it over: root's and 0440. Of any other user it is refused.
+	// Mode 0440 is accepted only for root's files, as systemd passes credentials that way.
 	if err := os.Chmod(path, 0o440); err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +232,6 @@ func TestKeyFile(t *testing.T) {
 	}
 }
 
-// TestReadPrivateHasALimit: 64 KiB, counted to the byte.
 func TestReadPrivateHasALimit(t *testing.T) {
 	t.Parallel()
 	for size, ok := range map[int]bool{64 << 10: true, 64<<10 + 1: false} {
@@ -326,8 +325,8 @@ func TestGeneratePassword(t *testing.T) {
 	if len(seen) != rounds || len(counts) != len(alphabet) {
 		t.Errorf("%d different passwords of %d, %d different characters", len(seen), rounds, len(counts))
 	}
-	// Each character is expected 1290 times, with a standard deviation of 36; a
-	// plain remainder would put eight of them at 1560.
+	// Each character is expected 1290 times, with a standard deviation of 36. Modulo bias would put
+	// eight of them at 1560.
 	for c, n := range counts {
 		if mean := rounds * passwordLength / len(alphabet); n < mean-240 || n > mean+240 {
 			t.Errorf("%c was drawn %d times; about %d are expected", c, n, mean)
@@ -338,8 +337,8 @@ func TestGeneratePassword(t *testing.T) {
 	}
 }
 
-// TestASecretInPlaceOfAFile: somebody gave the secret itself where a file's name belongs. No error
-// repeats it; a path that leads nowhere is named.
+// TestASecretInPlaceOfAFile checks that errors name a missing path but never a secret passed as the
+// file name.
 func TestASecretInPlaceOfAFile(t *testing.T) {
 	t.Parallel()
 	missing := filepath.Join(t.TempDir(), "file")

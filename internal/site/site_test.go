@@ -11,7 +11,8 @@ import (
 
 func at(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }
 
-// standby is n1 to n3, which follow h2 by way of n1, beside a home with the master h1. All are at one offset.
+// standby returns a standby site (n1 to n3) that replicates from h2 through n1. The active site's
+// master is h1, and all offsets are equal.
 func standby() Case {
 	c := Case{Group: "g", Memory: Memory{Site: fleet.Site{Epoch: 1, State: fleet.SiteStandby}, Detached: true}, Same: time.Minute}
 	data := fleet.SiteData{ReplID: "a", Offset: 1000, Keys: 100}
@@ -49,7 +50,7 @@ func (c *Case) is(epoch int, state fleet.SiteState) {
 	each(c.Own, marked(epoch, state))
 }
 
-// promoted has all parked, and n1 chosen.
+// promoted parks all servers and chooses n1 as the first master.
 func (c *Case) promoted() {
 	c.is(2, fleet.SiteStarting)
 	c.Memory.First = "n1"

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// checked is what File finds in a spec of one group with three nodes.
+// checked runs File on a spec with one three-node group.
 func checked(t *testing.T, config string) Result {
 	t.Helper()
 	const group = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"a\"\nnodes = [\"n1\", \"n2\", \"n3\"]\n[group.config]\n"
@@ -24,12 +24,12 @@ func checked(t *testing.T, config string) Result {
 	return r
 }
 
-// TestBeside: what a group runs with is forgiven, and nothing that a change brings.
+// TestBeside checks that errors already in the running spec are tolerated and new ones are not.
 func TestBeside(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, runs, next string
-		says             string // the one error that stays
+		says             string // the remaining error
 	}{
 		{name: "a value that it was made with", runs: "maxmemory = [\"512mb\", \"1gb\"]\n", next: "maxmemory = [\"512mb\", \"1gb\"]\nhz = 20\n"},
 		{name: "the new name beside the old one", runs: "hash-max-ziplist-entries = 100\n",

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestClusterIsChecked: the engine judges the cluster's directives, and a shard is held to what a group is.
+// TestClusterIsChecked checks that the engine validates cluster directives and that group limits
+// apply to each shard.
 func TestClusterIsChecked(t *testing.T) {
 	t.Parallel()
 	const head = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"carts\"\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\"]\n[group.config]\n"

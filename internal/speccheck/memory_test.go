@@ -29,7 +29,7 @@ func TestMemoryWarnings(t *testing.T) {
 	}
 }
 
-// TestRoom: what a server takes before it has data has to fit into maxmemory.
+// TestRoom checks that maxmemory must cover an empty server's memory use.
 func TestRoom(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, config, says string }{

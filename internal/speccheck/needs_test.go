@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestNeeds: what the engine takes, and a group of three nodes cannot work with.
+// TestNeeds covers settings that the engine accepts but that break a three-node group.
 func TestNeeds(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -54,7 +54,7 @@ func group(topology fleet.Topology, config fleet.Directives, nodes ...string) fl
 	return fleet.Spec{Groups: []fleet.GroupSpec{g}}.WithDefaults().Groups[0]
 }
 
-// TestNoNeeds: what looks wrong and changes nothing here.
+// TestNoNeeds covers suspicious settings that have no effect.
 func TestNoNeeds(t *testing.T) {
 	t.Parallel()
 	for name, g := range map[string]fleet.GroupSpec{
@@ -67,7 +67,7 @@ func TestNoNeeds(t *testing.T) {
 	}
 }
 
-// TestPortWarnings: a port on which the units' user may not listen.
+// TestPortWarnings checks the warning for privileged ports.
 func TestPortWarnings(t *testing.T) {
 	t.Parallel()
 	g := group(fleet.Sentinel, nil, "n1", "n2", "n3")

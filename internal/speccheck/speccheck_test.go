@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestInterrupted: a check that was cut says nothing of the spec, and not that it is good.
+// TestInterrupted checks that a canceled check returns an error instead of passing.
 func TestInterrupted(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "fleet.toml")

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// No replicas is a choice, and not the same as a line that is left out.
+// TestClusterIsReadAndWritten also checks that replicas = 0 differs from an omitted key.
 func TestClusterIsReadAndWritten(t *testing.T) {
 	for more, copies := range map[string]int{
 		"": 2, "replicas = 0\n": 1,

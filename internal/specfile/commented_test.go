@@ -15,8 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestCommentedFilesExplainEachKey: no key is without its explanation, and none is
-// explained that does not exist.
+// TestCommentedFilesExplainEachKey checks that keys and notes match one to one.
 func TestCommentedFilesExplainEachKey(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
@@ -53,8 +52,8 @@ func keysOf(t reflect.Type, prefix string) (out []string) {
 	return out
 }
 
-// TestCommentedFilesAreReadBack: what is set comes back, what is not set is
-// nowhere but in a comment, and each example is one that could be used.
+// TestCommentedFilesAreReadBack checks that set values survive a round trip and unset keys appear
+// only in comments.
 func TestCommentedFilesAreReadBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -95,7 +94,7 @@ func TestCommentedFilesAreReadBack(t *testing.T) {
 	}
 }
 
-// TestExamplesCanBeUsed: uncommented, the examples are a file that is read.
+// TestExamplesCanBeUsed checks that the uncommented examples parse.
 func TestExamplesCanBeUsed(t *testing.T) {
 	t.Parallel()
 	text := CommentedAgent(AgentConfig{})

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// FuzzDecode: whatever the file holds, reading it ends in a verdict, and each
-// problem has a message and a line of the file.
+// FuzzDecode checks that parsing never panics and that each problem has a message and a valid line
+// number.
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{
 		"[fleet]\nname = 'a'\n[[group]]\nname = 'g'\nnodes = ['n']", "group = [1, [2], {name = 3}]", "group = []", "fleet = 1",

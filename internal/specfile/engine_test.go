@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// TestEngineTable: what is read is written so again, and what is wrong is named with its line.
+// TestEngineTable checks that valid values survive a round trip and that errors name the line.
 func TestEngineTable(t *testing.T) {
 	t.Parallel()
 	for engine, want := range map[string]string{

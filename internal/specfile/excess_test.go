@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestExcessKeysAreNotParsed: keys beyond the limit are counted at their lines, and keys that every group repeats are still checked.
+// TestExcessKeysAreNotParsed checks that keys beyond the limit are reported by line, while keys
+// that every group repeats are still validated.
 func TestExcessKeysAreNotParsed(t *testing.T) {
 	t.Parallel()
 	const known = 5 // fleet, fleet.name, group, group.name and group.nodes

@@ -15,9 +15,8 @@ import (
 
 var update = flag.Bool("update", false, "write what the reader says now into testdata")
 
-// TestBadInput holds each file of testdata/bad against the exact messages
-// beside it. A file's name begins with its kind: agent, coordinator, proxy or spec.
-// These pairs are the documentation of bad input.
+// TestBadInput compares the messages for each file in testdata/bad with its .txt file. The pairs
+// also document bad input. A file's name starts with its kind: agent, coordinator, proxy or spec.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/bad/*.toml")
@@ -45,7 +44,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// messages reads a file by its kind and gives all that was said, a line each.
+// messages reads file and returns its errors and warnings, one per line.
 func messages(t *testing.T, file string) string {
 	t.Helper()
 	var warnings []fleet.Problem

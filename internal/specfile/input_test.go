@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestHowFilesAreSaved: editors of Windows write the same files in other ways.
+// TestHowFilesAreSaved covers the encodings and line endings of Windows editors.
 func TestHowFilesAreSaved(t *testing.T) {
 	t.Parallel()
 	for name, save := range map[string]func(string) string{
@@ -64,8 +64,8 @@ func utf16LE(text string) string {
 	return string(b)
 }
 
-// TestDeepFiles: the toml library needs the square of a key's depth; 40 KB took more
-// than 4 GB.
+// TestDeepFiles checks the nesting limit. The TOML library's memory use is quadratic in a key's
+// depth: over 4 GB for a 40 KB file.
 func TestDeepFiles(t *testing.T) {
 	t.Parallel()
 	const much = 20000
@@ -91,8 +91,8 @@ func TestDeepFiles(t *testing.T) {
 	}
 }
 
-// TestOneFormOfAddresses: what an agent's file calls its address is what Redis, Sentinel
-// and the other nodes call it.
+// TestOneFormOfAddresses checks that addresses are normalized to the form that Redis, Sentinel and
+// other nodes use.
 func TestOneFormOfAddresses(t *testing.T) {
 	t.Parallel()
 	got, err := ReadAgent(written(t, "fleet = 'shop'\nnode = 'n1'\naddress = 'FD00::0011'\nannounce_hostname = 'N1.Example.com.'\n"+
@@ -106,7 +106,7 @@ func TestOneFormOfAddresses(t *testing.T) {
 	}
 }
 
-// TestOtherEncodings: what cannot be read as it was saved says how to save it.
+// TestOtherEncodings checks that the error for an unsupported encoding suggests UTF-8.
 func TestOtherEncodings(t *testing.T) {
 	t.Parallel()
 	const text = "# f\u00fcr \u2026\n[fleet]\nname = 'shop'\n"

@@ -67,8 +67,7 @@ func TestLineOfAnUnwrittenKey(t *testing.T) {
 	}
 }
 
-// FuzzLines: of whatever the toml library accepts, each key has a line; and the
-// scan of anything else ends.
+// FuzzLines checks that findLines always terminates and locates every key of valid TOML.
 func FuzzLines(f *testing.F) {
 	for _, seed := range []string{
 		"a = 1", "[a.b]\nc = [1, [2, 3], {d = 4}]", "[[a]]\n[[a.b]]\n[[a]]", "a.\"b.c\".'d' = \"\"\"\n\\\"\"\"\"\"",

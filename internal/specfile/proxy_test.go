@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestAProxysFileIsReadBack, with the secrets that systemd has handed over.
+// TestAProxysFileIsReadBack also covers systemd credentials.
 func TestAProxysFileIsReadBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -38,7 +38,8 @@ func TestAProxysFileIsReadBack(t *testing.T) {
 	}
 }
 
-// TestAProxysExamplesCanBeUsed: uncommented, nothing is wrong with them but the files that they name.
+// TestAProxysExamplesCanBeUsed checks that the uncommented examples are valid, except for file
+// paths.
 func TestAProxysExamplesCanBeUsed(t *testing.T) {
 	t.Parallel()
 	text := regexp.MustCompile(`(?m)^# ([a-z_]+ = .*|\[group.*)$`).ReplaceAllString(CommentedProxy(ProxyConfig{}), "$1")

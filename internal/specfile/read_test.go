@@ -79,8 +79,8 @@ func TestReadCoordinator(t *testing.T) {
 	}
 }
 
-// TestCredentials: what systemd hands over is used instead of the file of that
-// name; what it does not is left as it is written.
+// TestCredentials checks that a systemd credential replaces the file of the same name and that
+// other paths are unchanged.
 func TestCredentials(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -107,8 +107,8 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-// TestWrittenFilesAreRead: what a program writes from the same structs, with
-// defaults or without, the strict reader takes.
+// TestWrittenFilesAreRead checks that the strict parser accepts the encoded structs, with or
+// without defaults.
 func TestWrittenFilesAreRead(t *testing.T) {
 	t.Parallel()
 	bare := fleet.Spec{Fleet: fleet.FleetSpec{Name: "lab"}, Groups: []fleet.GroupSpec{
@@ -124,7 +124,7 @@ func TestWrittenFilesAreRead(t *testing.T) {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
-	text, err := SpecText(fleet.Spec{Fleet: fleet.FleetSpec{Name: "lab"}}) // of a fleet whose groups are removed
+	text, err := SpecText(fleet.Spec{Fleet: fleet.FleetSpec{Name: "lab"}}) // all groups removed
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +182,7 @@ func TestNoFile(t *testing.T) {
 	}
 }
 
-// TestFilesThatAreNamed: what an agent's file names has to be there and fit.
+// TestFilesThatAreNamed checks the validation of paths and addresses in agent.toml.
 func TestFilesThatAreNamed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -24,11 +24,11 @@ func TestFolderAwayAndBack(t *testing.T) {
 	must(t, put(t, s, "a/b", []byte("kept")))
 	must(t, os.Rename(dir, dir+".away"))
 	allFail(t, s, "a/b", "mount its disk")
-	must(t, os.Rename(dir+".away", dir)) // which fails where a new one was made
+	must(t, os.Rename(dir+".away", dir)) // fails if the store recreated the directory
 	holds(t, s, "a/b", []byte("kept"))
 }
 
-// TestFolderThatHangs has a pipe in the place of a file: to open that waits in the kernel, as a call on NFS does whose server is gone.
+// TestFolderThatHangs uses a FIFO to block in the kernel, like an NFS mount whose server is down.
 func TestFolderThatHangs(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir, store.Access{Patience: 500 * time.Millisecond})
@@ -38,7 +38,7 @@ func TestFolderThatHangs(t *testing.T) {
 	w, err := os.OpenFile(dir+"/hangs", os.O_RDWR, 0)
 	must(t, err)
 	defer w.Close()
-	_, err = get(t, s, "hangs") // now it opens, and nothing comes
+	_, err = get(t, s, "hangs") // now the read blocks
 	says(t, err, "no answer for 500ms")
 }
 

@@ -24,7 +24,8 @@ func refused(t *testing.T, where string, access store.Access, want string) {
 	says(t, err, want)
 }
 
-// awayAndBack has the server hang up, and fall silent, before and in the middle of calls. The same store goes on afterwards.
+// awayAndBack checks that a store recovers after its server disconnects or hangs, before and during
+// calls.
 func awayAndBack(t *testing.T, server storetest.Server) {
 	server.Access.Patience = 3 * time.Second
 	s := open(t, server.Where, server.Access)
@@ -32,7 +33,7 @@ func awayAndBack(t *testing.T, server storetest.Server) {
 	must(t, put(t, s, "kept", kept))
 	back := func() {
 		server.Mend()
-		if _, err := s.List(t.Context(), ""); err != nil { // it may not have noticed the end of its connection yet
+		if _, err := s.List(t.Context(), ""); err != nil { // the first call may use the dead connection
 			says(t, err, "can be reached")
 		}
 	}
@@ -54,7 +55,7 @@ func awayAndBack(t *testing.T, server storetest.Server) {
 	must(t, s.Remove(t.Context(), "kept"))
 }
 
-// fills writes until that fails, and finds what was written before, and nothing else.
+// fills writes until the store is full and checks that only complete objects remain.
 func fills(t *testing.T, s store.Store, want string) {
 	content, listed := random(3<<20), []string{}
 	for i := range 100 {
@@ -106,7 +107,7 @@ func TestSSHLong(t *testing.T) {
 	awayAndBack(t, server)
 }
 
-// TestDiskFullLong runs itself in namespaces of its own, where it can mount a small disk that nobody else sees.
+// TestDiskFullLong reruns itself in a private mount namespace to mount a small tmpfs.
 func TestDiskFullLong(t *testing.T) {
 	t.Parallel()
 	const inside = "REDFLEET_TEST_OWN_MOUNTS"

@@ -74,7 +74,7 @@ func lists(t *testing.T, s store.Store, folder, want string) {
 	}
 }
 
-// says wants an error with advice, which nobody could take for an object that is missing.
+// says checks that err contains want and is not fs.ErrNotExist.
 func says(t *testing.T, err error, want string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, fs.ErrNotExist) {
@@ -83,7 +83,7 @@ func says(t *testing.T, err error, want string) {
 	t.Log(err)
 }
 
-// allFail makes each call.
+// allFail checks that Put, Get, List and Remove fail with want.
 func allFail(t *testing.T, s store.Store, name, want string) {
 	t.Helper()
 	var calls sync.WaitGroup
@@ -94,7 +94,7 @@ func allFail(t *testing.T, s store.Store, name, want string) {
 	calls.Wait()
 }
 
-// conforms holds an empty store to what store.Store promises, and leaves it empty.
+// conforms tests an empty store against the store.Store contract and leaves it empty.
 func conforms(t *testing.T, s store.Store) {
 	lists(t, s, "", "")
 	objects := map[string][]byte{"a/b/large": random(3<<20 + 17), "a/b-c": random(5), "a/empty": {}, "ab/12:03 é+%20": random(1), "top": random(2)}
@@ -145,7 +145,7 @@ func wholeOrNotAtAll(t *testing.T, s store.Store, old string) {
 	}
 }
 
-// midway is content that has something happen when half of it was read.
+// midway returns a reader that calls happen halfway through.
 func midway(size int, happen func()) io.Reader {
 	return io.MultiReader(bytes.NewReader(random(size/2)), call(happen), bytes.NewReader(random(size/2)))
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestWhatIsNoFile: a path can be anything. Each answer comes at once.
+// TestWhatIsNoFile checks that special and oversized files are rejected without blocking.
 func TestWhatIsNoFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -55,7 +55,7 @@ func TestWhatIsNoFile(t *testing.T) {
 	}
 }
 
-// TestPipesAreRead: a spec can come from another program.
+// TestPipesAreRead checks that a spec can be piped in.
 func TestPipesAreRead(t *testing.T) {
 	t.Parallel()
 	pipe := filepath.Join(t.TempDir(), "pipe")
@@ -72,10 +72,10 @@ func TestPipesAreRead(t *testing.T) {
 	}
 }
 
-// TestASignalEndsTheWaiting: ^C while another program has the file open and writes nothing.
+// TestASignalEndsTheWaiting checks that a signal interrupts a read from an idle pipe.
 func TestASignalEndsTheWaiting(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {
-		if signal.Ignored(s) { // as SIGHUP under nohup
+		if signal.Ignored(s) { // such as SIGHUP under nohup
 			continue
 		}
 		pipe := filepath.Join(t.TempDir(), "pipe")
@@ -84,7 +84,7 @@ func TestASignalEndsTheWaiting(t *testing.T) {
 		}
 		ended := make(chan error, 1)
 		go func() { _, err := Read(pipe); ended <- err }()
-		silent, err := os.OpenFile(pipe, os.O_WRONLY, 0) // it waits until Read has it open
+		silent, err := os.OpenFile(pipe, os.O_WRONLY, 0) // blocks until Read opens the pipe
 		if err != nil {
 			t.Fatal(err)
 		}

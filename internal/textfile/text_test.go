@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 )
 
-// inUTF16 writes a text as Windows does.
+// inUTF16 encodes text as UTF-16, optionally with a byte order mark.
 func inUTF16(text string, order binary.AppendByteOrder, mark bool) string {
 	if mark {
 		text = "\ufeff" + text

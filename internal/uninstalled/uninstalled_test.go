@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// site is a Consul with a fleet "shop" that is uninstalled, and a fleet "shop-eu" that is
-// not and must not be touched.
+// site starts a Consul with the uninstalled fleet "shop" and the fleet "shop-eu", which must stay
+// untouched.
 func site(t *testing.T) (*consul.Client, fleet.Keys) {
 	t.Helper()
 	_, addr := devconsultest.Start(t, devconsul.Options{NoChecks: true})
@@ -78,7 +78,7 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-// TestWhoLives: whatever holds a record keeps all of them.
+// TestWhoLives checks that nothing is removed while a session holds any record.
 func TestWhoLives(t *testing.T) {
 	for _, tc := range []struct {
 		key  func(fleet.Keys) string
@@ -113,7 +113,8 @@ func TestWhoLives(t *testing.T) {
 	}
 }
 
-// TestAnAgentComesBack between the look and the removal: nothing is removed.
+// TestAnAgentComesBack checks that nothing is removed if an agent reports after the records were
+// read.
 func TestAnAgentComesBack(t *testing.T) {
 	client, keys := site(t)
 	l := look(t, client, "shop")

@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestASilentNode: for minutes after a machine's death its session goes on, and only
-// Consul's checks tell.
+// TestASilentNode checks that Consul's health checks reveal a dead node, whose session lasts for
+// minutes.
 func TestASilentNode(t *testing.T) {
 	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
 	report := fleet.ReportRecord{Alive: true, Index: 5, Report: fleet.Report{Instances: []fleet.InstanceReport{{ID: id, State: fleet.Running}}}}
@@ -23,7 +23,7 @@ func TestASilentNode(t *testing.T) {
 	}
 }
 
-// TestARemovedNode: the last report of a dead node still says that it runs two masters.
+// TestARemovedNode covers a dead node whose last report still lists two masters.
 func TestARemovedNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		alive, inSpec bool

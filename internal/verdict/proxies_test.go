@@ -50,7 +50,8 @@ func TestProxies(t *testing.T) {
 	}
 }
 
-// TestProxyLockout: one proxy that cannot serve the named users fails the check, although another one is healthy.
+// TestProxyLockout checks that one proxy unable to serve named users fails the check, even if
+// another is healthy.
 func TestProxyLockout(t *testing.T) {
 	users, key := []fleet.UserSpec{{Name: "shop"}}, "age1now"
 	own, noOwn := fleet.Roster{Users: users, Own: fleet.OwnUsersUsed}, fleet.Roster{Users: users}

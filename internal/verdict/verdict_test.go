@@ -21,7 +21,7 @@ func serving() fleet.Assessment {
 	}
 }
 
-// The JSON is a promise to programs: this test changes only with docs/reference/json.md.
+// TestStatusJSON pins the public JSON format. Change it only together with docs/reference/json.md.
 func TestStatusJSON(t *testing.T) {
 	got, err := json.Marshal(NewStatus("shop", []fleet.Assessment{serving()}))
 	if err != nil {

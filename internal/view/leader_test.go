@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// TestWhatIsNotKnown: a status says what it does not know, and that nobody leads only
-// where it could see.
+// TestWhatIsNotKnown checks that status distinguishes unknown from down, and an unknown leader from
+// none.
 func TestWhatIsNotKnown(t *testing.T) {
 	t.Parallel()
 	group := fleet.Assessment{Name: "main", State: fleet.GroupDegraded, Unheard: []string{"n1"},

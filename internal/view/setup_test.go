@@ -9,8 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/setup"
 )
 
-// TestAfterInit: the lines for a machine have all that it needs to reach Consul as init did,
-// and no password.
+// TestAfterInit checks that the printed commands include init's Consul settings but no password.
 func TestAfterInit(t *testing.T) {
 	t.Parallel()
 	tls := consul.TLS{CAFile: "/root/pki/ca.pem", CertFile: "/root/pki/me.pem", KeyFile: "/root/pki/me.key", ServerName: "server.dc1.consul"}

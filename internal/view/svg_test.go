@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// halfCluster has a shard that serves, one without a master, and one that leaves.
+// halfCluster returns a cluster with a serving, a masterless and a leaving shard.
 func halfCluster() verdict.Status {
 	at := func(port int) fleet.Addr { return fleet.Addr{Host: "10.0.0.1", Port: port} }
 	return verdict.Status{Fleet: "prod", Groups: []fleet.Assessment{{Name: "shop", Topology: fleet.Cluster, State: fleet.GroupDown, Reason: `<b> & "more"`, Shards: []fleet.ShardStatus{
@@ -33,7 +33,7 @@ func TestShards(t *testing.T) {
 	}
 }
 
-// TestSVG: each instance is in the column of its machine, and text stays text.
+// TestSVG checks that each instance is in its node's column and that text is escaped.
 func TestSVG(t *testing.T) {
 	var b strings.Builder
 	if err := SVG(&b, halfCluster()); err != nil {

@@ -192,8 +192,7 @@ waiting for n3: no agent has reported from there yet; their groups form when one
 	}
 }
 
-// Without a terminal there is no escape sequence; with one the text is the same
-// beside them.
+// TestColour checks that escape sequences appear only with Style.Color.
 func TestColour(t *testing.T) {
 	with := func(s Style) string {
 		return render(t, func(b *strings.Builder) error { return Status(b, degraded(), s) })
@@ -217,7 +216,6 @@ func TestHints(t *testing.T) {
 	}
 }
 
-// No line is longer than the terminal is wide: it would be torn.
 func TestEventsFitTheTerminal(t *testing.T) {
 	e := fleet.Event{Who: "agent n1", Group: "main", Node: "n1", What: "state is starting, was electing",
 		Why: strings.Repeat("waiting for redis-main-6379 on n1, ", 5)}
@@ -235,7 +233,6 @@ func TestEventsFitTheTerminal(t *testing.T) {
 	}
 }
 
-// With every check at its longest no line of the table is torn either.
 func TestPreflightFitsTheTerminal(t *testing.T) {
 	var d preflight.Document
 	for _, name := range preflight.Names() {
