@@ -11,7 +11,7 @@ import (
 
 const restoreAsking = "RESTORE-ASKING"
 
-// migration is one MIGRATE. The server does nothing else until it has ended.
+// migration is a MIGRATE in progress. It blocks the server until it completes.
 type migration struct {
 	to            fleet.Addr
 	timeout       time.Duration
@@ -47,7 +47,7 @@ func migrationOf(args []string) *migration {
 	return m
 }
 
-// migrate sends keys to another instance of the cluster, and deletes those of which it hears that they have arrived.
+// migrate sends keys to another cluster instance and deletes those that the target acknowledges.
 func (s *server) migrate(client *session, args []string) (value, bool) {
 	m := migrationOf(args)
 	m.keys = slices.DeleteFunc(slices.Clone(m.keys), func(key string) bool { _, found := s.data[key]; return !found })
@@ -103,7 +103,7 @@ func (m *migration) end() {
 	s.p.w.after(0, s.p.resume)
 }
 
-// restore takes a key that another instance sends.
+// restore stores a key sent by MIGRATE.
 func (s *server) restore(args []string) (value, int64) {
 	if _, found := s.data[args[1]]; found && !slices.Contains(args[4:], "REPLACE") {
 		return fail("BUSYKEY Target key name already exists."), 0

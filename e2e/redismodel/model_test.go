@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// onModels runs f in a bubble, on models alone: what cannot be done to a real
-// program without a machine of its own.
+// onModels runs f in a synctest bubble against the models only, for faults that would need a
+// dedicated host with real Redis.
 func onModels(t *testing.T, seed uint64, f func(s *stage, w *World), opt ...func(*Options)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newModels(t, seed, opt...)
@@ -24,7 +24,7 @@ func onModels(t *testing.T, seed uint64, f func(s *stage, w *World), opt ...func
 	})
 }
 
-// TestPowerLoss: a loss of power takes what was not synced, a kill takes nothing.
+// TestPowerLoss checks that a power loss drops unsynced writes and SIGKILL does not.
 func TestPowerLoss(t *testing.T) {
 	for _, c := range []struct {
 		fsync string
@@ -59,8 +59,8 @@ func TestPowerLoss(t *testing.T) {
 	}
 }
 
-// TestReadOnlyDisk: writes end, CONFIG REWRITE says why, and a sentinel does not
-// start (S2).
+// TestReadOnlyDisk checks that writes and CONFIG REWRITE fail, and that a sentinel does not start
+// (S2).
 func TestReadOnlyDisk(t *testing.T) {
 	onModels(t, 1, func(s *stage, w *World) {
 		s.serverConf(1, "appendonly yes")
@@ -87,8 +87,8 @@ func TestReadOnlyDisk(t *testing.T) {
 	})
 }
 
-// TestCut: a master that is cut off from everybody but its clients takes writes
-// while a new one is made, and loses them when it is back.
+// TestCut checks that a partitioned master accepts writes after a failover and loses them when it
+// rejoins.
 func TestCut(t *testing.T) {
 	onModels(t, 1, func(s *stage, w *World) {
 		s.prefer(2)
@@ -113,8 +113,8 @@ func TestCut(t *testing.T) {
 	})
 }
 
-// TestOneWay: a master that hears and is not heard is down; TCP delivers what was
-// sent in a short cut.
+// TestOneWay checks that a master that can receive but not send is considered down, and that data
+// sent during a short partition is delivered afterwards.
 func TestOneWay(t *testing.T) {
 	onModels(t, 1, func(s *stage, w *World) {
 		s.group(3)
@@ -133,8 +133,8 @@ func TestOneWay(t *testing.T) {
 	})
 }
 
-// TestPowerOfAHost: nobody hears of a host that goes, and it comes back empty of
-// processes.
+// TestPowerOfAHost checks that powering off a host kills its processes, and that they rejoin the
+// group after a restart.
 func TestPowerOfAHost(t *testing.T) {
 	onModels(t, 1, func(s *stage, w *World) {
 		s.group(3, "appendonly yes")
@@ -158,8 +158,8 @@ func TestPowerOfAHost(t *testing.T) {
 	})
 }
 
-// TestTakesWrites: a master that was asked to end and waits for a replica that does not
-// answer runs on for shutdown-timeout, and takes no write.
+// TestTakesWrites checks that a master accepts no writes while its shutdown waits for an
+// unresponsive replica (shutdown-timeout).
 func TestTakesWrites(t *testing.T) {
 	onModels(t, 1, func(s *stage, w *World) {
 		s.group(3)
@@ -177,7 +177,7 @@ func TestTakesWrites(t *testing.T) {
 	})
 }
 
-// TestSameSeed: a seed tells the same story again, and another one another.
+// TestSameSeed checks that the seed determines the trace.
 func TestSameSeed(t *testing.T) {
 	story := func(seed uint64) (lines []string) {
 		onModels(t, seed, func(s *stage, _ *World) {
@@ -203,8 +203,7 @@ func TestSameSeed(t *testing.T) {
 	}
 }
 
-// TestProductReadsModels: redfleet's own clients find in the models what they
-// look for.
+// TestProductReadsModels checks that redfleet's Redis clients can parse the models' replies.
 func TestProductReadsModels(t *testing.T) {
 	onModels(t, 1, func(s *stage, w *World) {
 		s.group(2)

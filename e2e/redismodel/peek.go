@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kept are the keys that a folder has where a start could find them: in the snapshot, or
-// in the AOF that the manifest names. Nothing is changed there.
+// Kept returns the keys in the RDB file and in the AOF files listed in the manifest. It does not
+// modify dir.
 func Kept(dir string) map[string]bool {
 	s := &server{desk: desk{p: &Process{w: &World{disk: newDisk()}}}, set: maps.Clone(serverDefaults), data: map[string]string{}}
 	s.set["dir"] = dir
@@ -23,7 +23,7 @@ func Kept(dir string) map[string]bool {
 	keys := map[string]bool{}
 	for _, path := range paths {
 		if b, err := s.p.w.disk.read(path); err == nil {
-			_, _ = s.replay(b) // what is whole of it
+			_, _ = s.replay(b) // load the intact part
 		}
 	}
 	for key := range s.data {
@@ -32,9 +32,9 @@ func Kept(dir string) map[string]bool {
 	return keys
 }
 
-// Peek is what a server holds in memory and whether it is a master, at this moment
-// and without a connection, so also of one that is frozen or cut off: for those who
-// judge a run. A sentinel, and a process that has ended, holds nothing.
+// Peek reports which of the keys a server has in memory and whether it is a master. It needs no
+// connection, so it also works on a frozen or partitioned server. Sentinels and exited processes
+// have no keys.
 func (p *Process) Peek(keys ...string) (holds map[string]bool, master bool) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -49,7 +49,7 @@ func (p *Process) Peek(keys ...string) (holds map[string]bool, master bool) {
 	return holds, s.master.Port == 0
 }
 
-// KeptBack: the server runs, and Sentinel never promotes it.
+// KeptBack reports whether p is a running server with replica-priority 0.
 func (p *Process) KeptBack() bool {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -57,11 +57,11 @@ func (p *Process) KeptBack() bool {
 	return isServer && p.running && s.set["replica-priority"] == "0"
 }
 
-// FirstAOF: the server writes its first append-only file since that was switched on, or
-// since a full sync; a start would load the one before it, if any.
+// FirstAOF reports whether the server is writing its first AOF after enabling appendonly or a full
+// sync. A restart would load the previous AOF, if any.
 func (p *Process) FirstAOF() bool { return p.FirstAOFFor() > 0 }
 
-// FirstAOFFor is for how long it has written that one; 0 where it does not.
+// FirstAOFFor returns how long FirstAOF has been true, or 0 if it is false.
 func (p *Process) FirstAOFFor() time.Duration {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -72,15 +72,16 @@ func (p *Process) FirstAOFFor() time.Duration {
 	return max(1, time.Since(s.aof.since))
 }
 
-// Running: the process has not ended; well: it is not frozen either, nor its host.
+// Running reports whether the process is running. If neither it nor its host is frozen, well is
+// also true.
 func (p *Process) Running() (running, well bool) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	return p.running, p.running && !p.frozen()
 }
 
-// TakesWrites: the server is a master, has loaded its data, is not paused and does not
-// wait for its replicas before it ends.
+// TakesWrites reports whether p is a running master that is not frozen, loading, paused or shutting
+// down.
 func (p *Process) TakesWrites() bool {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -89,7 +90,7 @@ func (p *Process) TakesWrites() bool {
 	return isServer && p.running && !p.frozen() && s.shutdown == nil && s.master.Port == 0 && !now.Before(s.loadingUntil) && !now.Before(s.pausedUntil)
 }
 
-// Ending: the process is a server that was told to end and waits for its replicas.
+// Ending reports whether p is a server whose shutdown is waiting for replicas.
 func (p *Process) Ending() bool {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -97,7 +98,7 @@ func (p *Process) Ending() bool {
 	return isServer && p.running && s.shutdown != nil
 }
 
-// AbortShutdown is SHUTDOWN ABORT on a server that is ending.
+// AbortShutdown cancels a pending shutdown, like SHUTDOWN ABORT.
 func (p *Process) AbortShutdown() {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -106,8 +107,8 @@ func (p *Process) AbortShutdown() {
 	}
 }
 
-// PingReplicas is what a master does every ten seconds. Until they acknowledge it they are behind,
-// and it would wait for them before it ends.
+// PingReplicas sends the PING that a master replicates every 10 s. A shutdown would wait until the
+// replicas acknowledge it.
 func (p *Process) PingReplicas() {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -116,23 +117,23 @@ func (p *Process) PingReplicas() {
 	}
 }
 
-// Seat is what a server of a cluster is at one moment.
+// Seat is a snapshot of a cluster server's state.
 type Seat struct {
 	ID string
-	// Slots are those that it claims under Epoch; Open those that it migrates or imports.
+	// Slots are claimed under Epoch. Open slots are migrating or importing.
 	Slots, Open fleet.Slots
 	Epoch       uint64
-	// Follows is a replica's master, and Linked whether it gets its writes.
+	// Follows is the ID of a replica's master. Linked is true if the link is up.
 	Follows string
 	Linked  bool
-	// Unlinked: it is a replica that has had no link since its start, and does not stand for election.
+	// Unlinked marks a replica that has not connected since it started and so cannot be elected.
 	Unlinked bool
-	// Serves: it answers commands on keys.
+	// Serves is true if the server accepts commands on keys.
 	Serves bool
 	Keys   map[string]string
 }
 
-// Seat is Peek for a server of a cluster; false for any other process, and one that has ended.
+// Seat returns the server's cluster state, or false if p is not a running cluster server.
 func (p *Process) Seat() (Seat, bool) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -149,7 +150,7 @@ func (p *Process) Seat() (Seat, bool) {
 	return seat, true
 }
 
-// Security is how an instance is protected at one moment.
+// Security is a snapshot of an instance's users, ports and certificates.
 type Security struct {
 	// Passwords has the SHA-256 hashes of each user's passwords, in hex.
 	Passwords map[string][]string
@@ -162,7 +163,7 @@ type Security struct {
 	Trusted     []*x509.Certificate
 }
 
-// Security is Peek for users, ports and certificates.
+// Security returns the instance's security state without connecting to it.
 func (p *Process) Security() Security {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()

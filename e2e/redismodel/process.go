@@ -9,25 +9,25 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Program is what to start: redis-server with a file, or redis-sentinel.
+// Program describes a redis-server or redis-sentinel to start.
 type Program struct {
 	// Path is the binary, which determines the reported version.
 	Path string
 	// Conf is the configuration file.
 	Conf     string
 	Sentinel bool
-	// Exited is told once of the process's end, without the World's lock held and
-	// from Run's goroutine or that of the call that ended it; nil for nobody.
+	// Exited, if not nil, is called once when the process exits, without the World's lock held.
 	Exited func(Exit)
-	// Stopping is told in the same way each time the program begins to end, as systemd is.
+	// Stopping is called likewise whenever a shutdown begins. It models the notification to
+	// systemd.
 	Stopping func()
 }
 
-// Exit is how a process ended: by a status, or by a signal where Signal is not 0.
+// Exit describes how a process exited. Status applies only if Signal is 0.
 type Exit struct {
 	Status int
 	Signal syscall.Signal
-	// Reason is what the log of the program would say last.
+	// Reason is the last message that Redis would log.
 	Reason string
 }
 
@@ -48,33 +48,33 @@ type Process struct {
 	running, stopped bool
 	exit             Exit
 	done             chan struct{}
-	// waiting is what happened to a process that was frozen.
+	// waiting queues events while the process is frozen or blocked.
 	waiting []func()
-	// awaits is the one connection that it attends to, while a command blocks it; awaited is what happened to that while it was frozen.
+	// awaits is the only connection served during a blocking command. awaited queues its events
+	// while the process is frozen.
 	awaits  *conn
 	awaited []func()
 	conns   []*conn
 	chance  *rand.Rand
 }
 
-// body is what a program does. All of it is called with the World's lock held.
+// body implements a server or sentinel. Its methods are called with the World's lock held.
 type body interface {
-	// boot begins; what it returns is why the program ends at once.
+	// boot starts the program. An error is fatal.
 	boot() error
-	// accepted: somebody has connected; opened: a dial of our own was answered.
+	// accepted handles a new incoming connection, and opened a completed dial.
 	accepted(*conn)
 	opened(*conn)
-	// received: one command (array) or reply has come.
+	// received handles one command or reply.
 	received(*conn, message)
-	// closed: the other end is gone, or a dial has failed.
+	// closed handles a disconnect or a failed dial.
 	closed(*conn)
-	// terminate is SIGTERM.
+	// terminate handles SIGTERM.
 	terminate()
 }
 
-// Start runs a program. The process is listening when Start returns; what ends a
-// real one at its start (a file that it does not accept, an address in use) ends
-// it here too, and Start returns the reason.
+// Start runs a program and returns once it is listening. It returns an error if Redis would fail at
+// startup, for example on an invalid file or an address in use.
 func (w *World) Start(prog Program) (*Process, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,24 +108,24 @@ func (w *World) Start(prog Program) (*Process, error) {
 	return p, nil
 }
 
-// PID is a number of its own for each process of the World.
+// PID returns the process ID, which is unique in the World.
 func (p *Process) PID() int { return p.id }
 
-// Addr is where it listens.
+// Addr returns the listen address.
 func (p *Process) Addr() fleet.Addr { return p.addr }
 
-// Done is closed when the process has ended; Exit then tells how.
+// Done returns a channel that is closed when the process exits.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Exit is how it ended; only after Done.
+// Exit returns the exit status. It is valid once Done is closed.
 func (p *Process) Exit() Exit {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
 	return p.exit
 }
 
-// Signal is kill(2) for SIGKILL, SIGTERM, SIGSTOP and SIGCONT; others do nothing.
-// An ended process takes any.
+// Signal delivers SIGKILL, SIGTERM, SIGSTOP or SIGCONT. Other signals, and signals to an exited
+// process, are ignored.
 func (p *Process) Signal(sig syscall.Signal) {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
@@ -156,7 +156,7 @@ func (p *Process) do(f func()) {
 	}
 }
 
-// do is Process.do for what happens to a connection.
+// do is Process.do for connection events.
 func (c *conn) do(f func()) {
 	switch p := c.owner; {
 	case p.awaits != c || !p.running:
@@ -183,12 +183,12 @@ func (p *Process) resume() {
 	}
 }
 
-// after runs f later, if the process still runs then.
+// after runs f after d, unless the process has exited.
 func (p *Process) after(d time.Duration, f func()) {
 	p.w.after(d, func() { p.do(f) })
 }
 
-// end closes everything and tells of it.
+// end terminates the process and closes its connections.
 func (p *Process) end(e Exit) {
 	if !p.running {
 		return
@@ -200,7 +200,7 @@ func (p *Process) end(e Exit) {
 	p.gone(e)
 }
 
-// lose is an end by power loss: nobody hears of it, and what was not synced goes.
+// lose simulates a power loss. Peers are not notified, and unsynced data is lost.
 func (p *Process) lose() {
 	p.w.trace(p.name, "loses power")
 	for _, c := range p.conns {

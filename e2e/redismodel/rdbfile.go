@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// What the model uses of the RDB format, version 10.
+// The subset of RDB version 10 that the model uses.
 const (
 	rdbMagic    = "REDIS0010"
 	rdbAux      = 0xFA
@@ -14,8 +14,8 @@ const (
 	rdbEOF      = 0xFF
 )
 
-// rdbFile writes a dataset of strings as a file that redis-server loads too. A
-// checksum of zeros says that there is none.
+// rdbFile encodes string keys as an RDB file that redis-server can load. The zero checksum disables
+// verification.
 func rdbFile(data map[string]string, aux ...string) []byte {
 	b := []byte(rdbMagic)
 	for i := 0; i+1 < len(aux); i += 2 {
@@ -33,7 +33,7 @@ func rdbFile(data map[string]string, aux ...string) []byte {
 	return append(b, make([]byte, 8)...)
 }
 
-// rdbText writes a string with a length of four bytes, which is always right.
+// rdbText appends a string with the 32-bit length encoding, which is always valid.
 func rdbText(b []byte, s string) []byte {
 	b = append(b, 0x80)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(s)))
@@ -42,7 +42,7 @@ func rdbText(b []byte, s string) []byte {
 
 var errBadRDB = errors.New("bad RDB file")
 
-// readRDB reads back what rdbFile has written, and nothing else.
+// readRDB decodes an RDB file. It supports only the output of rdbFile.
 func readRDB(b []byte) (map[string]string, error) {
 	r := &rdbReader{b: b}
 	if string(r.take(len(rdbMagic))) != rdbMagic {

@@ -13,12 +13,12 @@ import (
 type masterLink struct {
 	c     *conn
 	phase linkPhase
-	// heard is when something came last; downSince when the link went down, zero
-	// where it never was up since the server last was a master, or started.
+	// heard is when data last arrived. downSince is when the link went down, or zero if it has not
+	// been up since the server started or was last a master.
 	heard, downSince time.Time
-	// expect are the answers that are still to come in a handshake.
+	// expect lists the handshake commands that await a reply.
 	expect []string
-	// cached: the server's own history may be offered to the master.
+	// cached is true if the server may attempt a partial resync.
 	cached bool
 	full   bool // a full sync is being received
 }
@@ -34,12 +34,11 @@ const (
 	linkUp
 )
 
-// String is the word in ROLE.
+// String returns the state as shown by ROLE.
 func (l linkPhase) String() string {
 	return [...]string{"none", "connect", "connecting", "handshake", "sync", "connected"}[l]
 }
 
-// replicaOf is REPLICAOF.
 func (s *server) replicaOf(host, port string) value {
 	if s.cluster != nil {
 		return fail("ERR REPLICAOF not allowed in cluster mode.")
@@ -61,8 +60,7 @@ func (s *server) replicaOf(host, port string) value {
 	return ok()
 }
 
-// promote makes a replica a master that its fellow replicas may follow from
-// where they stand.
+// promote makes the replica a master. The other replicas can continue with a partial resync.
 func (s *server) promote() {
 	s.p.w.trace(s.p.name, "master mode enabled at offset %d, from replid %.8s", s.offset, s.replid)
 	s.master = fleet.Addr{}
@@ -122,18 +120,17 @@ func (s *server) linkLost() {
 	if wasUp {
 		s.link.downSince = time.Now()
 		s.link.cached = true
-		s.connect() // at once; when that fails, the cron tries again
+		s.connect() // masterCron retries if this fails
 	}
 }
 
-// retryLink gives up this attempt; the cron makes the next one.
+// retryLink abandons this connection attempt. masterCron starts the next one.
 func (s *server) retryLink() {
 	s.hangLink()
 	s.linkLost()
 }
 
-// fromMaster takes an answer of the handshake, a snapshot, or a piece of the
-// stream.
+// fromMaster handles a handshake reply, a snapshot or a replicated command.
 func (s *server) fromMaster(m message) {
 	s.link.heard = time.Now()
 	switch m := m.(type) {
@@ -163,7 +160,7 @@ func (s *server) answered(v value) {
 	}
 }
 
-// greeted goes on after the first answer, even where it asks for a password.
+// greeted continues the handshake after the reply to PING, which may be NOAUTH.
 func (s *server) greeted(v value) {
 	if v.kind == failure && !strings.HasPrefix(v.text, "NOAUTH") {
 		s.retryLink()
@@ -185,7 +182,7 @@ func (s *server) greeted(v value) {
 	}
 }
 
-// announced is the address that the server gives as its own.
+// announced returns the address that the server advertises.
 func (s *server) announced() fleet.Addr {
 	own := s.p.addr
 	if host := s.set["replica-announce-ip"]; host != "" {
@@ -197,7 +194,7 @@ func (s *server) announced() fleet.Addr {
 	return own
 }
 
-// synced is the answer to PSYNC.
+// synced handles the reply to PSYNC.
 func (s *server) synced(v value) {
 	words := strings.Fields(v.text)
 	switch {
@@ -221,7 +218,7 @@ func (s *server) up() {
 	s.sendAck()
 }
 
-// load takes a snapshot in the place of all data.
+// load replaces the dataset with a snapshot.
 func (s *server) load(snap snapshot) {
 	s.p.w.trace(s.p.name, "loads %d keys of %.8s at %d from %s", len(snap.data), snap.replid, snap.offset, s.master)
 	if err := s.p.w.disk.replace(s.rdbPath(), snap.file); err != nil {
@@ -231,7 +228,7 @@ func (s *server) load(snap snapshot) {
 	}
 	s.stopAOF()
 	s.kill(saves)
-	s.link.cached = false // until now it could have gone on in its own history
+	s.link.cached = false // a partial resync was possible until now
 	s.dropReplicas()
 	s.data = maps.Clone(snap.data)
 	from := s.link.c
@@ -243,8 +240,8 @@ func (s *server) load(snap snapshot) {
 	s.loaded(snap, from)
 }
 
-// loaded: the data is the master's. The AOF begins anew; until its first rewrite has
-// ended a start would load the one from before.
+// loaded completes a full sync and restarts the AOF. Until the rewrite finishes, a restart would
+// load the previous AOF.
 func (s *server) loaded(snap snapshot, from *conn) {
 	s.adopt(snap.replid, snap.offset)
 	if s.link.c == from {
@@ -258,7 +255,7 @@ func (s *server) loaded(snap snapshot, from *conn) {
 	}
 }
 
-// stream is one command of the master.
+// stream applies one replicated command.
 func (s *server) stream(pc piece) {
 	if s.panics(pc.args) {
 		return
@@ -283,7 +280,7 @@ func (s *server) sendAck() {
 	}
 }
 
-// masterCron keeps the link to the master alive, or tries for a new one.
+// masterCron keeps the link to the master alive, or reconnects.
 func (s *server) masterCron() {
 	if s.master == (fleet.Addr{}) {
 		return

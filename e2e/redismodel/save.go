@@ -18,17 +18,16 @@ const saveRetry = 5 * time.Second
 
 func (s *server) rdbPath() string { return filepath.Join(s.set["dir"], s.set["dbfilename"]) }
 
-// Dump is the data as an RDB file of a server that never had a replica.
+// Dump encodes data as the RDB file of a server that never had a replica.
 func Dump(data map[string]string) []byte { return rdbFile(data, rdbHead("0")...) }
 
-// rdbHead are the fields that every RDB file begins with.
+// rdbHead returns the auxiliary fields that start every RDB file.
 func rdbHead(aofBase string, more ...string) []string {
 	now := strconv.FormatInt(time.Now().Unix(), 10)
 	return append(append([]string{"redis-ver", Version, "redis-bits", "64", "ctime", now, "used-mem", "1000000"}, more...), "aof-base", aofBase)
 }
 
-// dump is the dataset as it is, with the replication id and offset where there is a
-// history that others share.
+// dump encodes the dataset, with the replication ID and offset if other servers share its history.
 func (s *server) dump() []byte {
 	var history []string
 	if s.active && (s.master == (fleet.Addr{}) || s.link.cached || s.link.full) {
@@ -37,7 +36,7 @@ func (s *server) dump() []byte {
 	return rdbFile(s.data, rdbHead("0", history...)...)
 }
 
-// save is SAVE, and the save before an end.
+// save implements SAVE and the save on shutdown.
 func (s *server) save() error {
 	if err := s.p.w.disk.replace(s.rdbPath(), s.dump()); err != nil {
 		return err
@@ -46,7 +45,7 @@ func (s *server) save() error {
 	return nil
 }
 
-// saveBehind is BGSAVE; only its failure stops writes.
+// saveBehind implements BGSAVE. Unlike with SAVE, a failure blocks writes.
 func (s *server) saveBehind() {
 	content, dirty := s.dump(), s.dirty
 	s.triedSave = time.Now()
@@ -75,7 +74,7 @@ func (s *server) saveCommand(name string) value {
 	return ok()
 }
 
-// saveCron saves by the times in "save".
+// saveCron starts a BGSAVE when a save point is reached.
 func (s *server) saveCron() {
 	points := strings.Fields(s.set["save"])
 	for i := 0; i+1 < len(points) && s.child == nil; i += 2 {
@@ -87,8 +86,8 @@ func (s *server) saveCron() {
 	}
 }
 
-// loadData reads what is on disk. With an AOF on, an RDB file counts for nothing
-// (hazard D3), and no history comes with the data.
+// loadData loads the dataset at startup. With appendonly, the RDB file is ignored (hazard D3) and
+// no replication ID is restored.
 func (s *server) loadData() error {
 	if err := s.readManifest(); err != nil {
 		return err
@@ -116,8 +115,8 @@ func (s *server) loadRDB() error {
 	return s.recall()
 }
 
-// recall takes up the history in the RDB file: a replica goes on in it, a master
-// lets its replicas do so under a new id.
+// recall restores the replication ID and offset from the RDB file to allow partial resyncs. A
+// master keeps the ID as replid2.
 func (s *server) recall() error {
 	aux, err := rdb.ReadAux(s.rdbPath())
 	if err != nil || aux.ReplID == "" {

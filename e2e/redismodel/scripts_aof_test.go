@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// ofChild are files that a child writes, or a full sync, until they get their name. No
-// start reads them.
+// ofChild matches the temporary files of a child process or a full sync, which Redis never loads.
 var ofChild = regexp.MustCompile(`^temp-[0-9a-z-]*[0-9.]+(rdb|aof)$`)
 
-// onDisk are the names of a server's data files, and what its AOF's manifest names.
+// onDisk lists a server's data files and the content of its AOF manifest.
 func (s *stage) onDisk(n int) string {
 	s.t.Helper()
 	var found []string
@@ -42,36 +41,34 @@ func (s *stage) onDisk(n int) string {
 	return strings.Join(found, " ")
 }
 
-// persistence is a field of INFO.
 func (s *stage) persistence(n int, field string) string {
 	return s.info(s.redis(n), "persistence", field)
 }
 
-// keys are the names of all keys.
 func (s *stage) keys(n int) string {
 	words := strings.Fields(s.ask(s.redis(n), "KEYS", "*"))
 	slices.Sort(words)
 	return strings.Join(words, " ")
 }
 
-// rewritten waits until no rewrite is under way, and what it made useless is deleted.
+// rewritten waits until the AOF rewrite has finished and obsolete files are deleted.
 func (s *stage) rewritten(n int) {
 	s.t.Helper()
 	s.await("the AOF is written", 10*time.Second, func() bool {
 		return s.persistence(n, "aof_rewrite_in_progress") == "0" && s.persistence(n, "aof_rewrite_scheduled") == "0"
 	})
-	time.Sleep(200 * time.Millisecond) // the deletion is another thread's
+	time.Sleep(200 * time.Millisecond) // a background thread deletes them
 }
 
-// never is what a child takes for one key where its server is killed before it has ended.
+// never is a per-key save delay long enough to kill the server before its child finishes.
 const never = 20 * time.Second
 
-// slow makes a child of a server take so long for each key.
+// slow sets the time that a server's child process takes to save each key.
 func (s *stage) slow(n int, each time.Duration) {
 	s.tell(n, fmt.Sprintf("CONFIG SET rdb-key-save-delay %d", each.Microseconds()))
 }
 
-// restart kills a server and starts it from other lines, alone, as a master.
+// restart kills a server and starts it as a standalone master with the given directives.
 func (s *stage) restart(n int, lines ...string) {
 	s.t.Helper()
 	s.end(s.redis(n), syscall.SIGKILL)
@@ -81,8 +78,8 @@ func (s *stage) restart(n int, lines ...string) {
 	s.see("a start loads %s; then: %s", s.keys(n), s.onDisk(n))
 }
 
-// firstAOF: until the first rewrite since the AOF was switched on has ended, a start
-// loads nothing of it, or what it was when it was last on.
+// firstAOF shows that after appendonly is enabled, a restart loads nothing or the previous AOF
+// until the first rewrite finishes.
 func firstAOF(s *stage) {
 	s.serverConf(1)
 	s.up(s.redis(1))
@@ -110,8 +107,8 @@ func firstAOF(s *stage) {
 	s.linked(1)
 }
 
-// linked: a snapshot that was given the name of a base is loaded as one, with the history
-// in its head passed over, and what the manifest calls history is deleted.
+// linked shows that an RDB file linked as the AOF base is loaded without its replication ID, and
+// that the manifest's history files are deleted.
 func (s *stage) linked(n int) {
 	s.t.Helper()
 	s.tell(n, "SET h 8")
@@ -129,7 +126,7 @@ func (s *stage) linked(n int) {
 	s.see("from a snapshot that is the base: %s; then: %s", s.keys(n), s.onDisk(n))
 }
 
-// laterAOF: a rewrite of an AOF that is whole takes nothing from it at any moment.
+// laterAOF shows that interrupting the rewrite of a complete AOF loses no data.
 func laterAOF(s *stage) {
 	s.serverConf(1, "appendonly yes")
 	s.up(s.redis(1))
@@ -154,8 +151,8 @@ func laterAOF(s *stage) {
 	s.restart(1, "appendonly yes")
 }
 
-// syncedReplica: after a full sync the AOF is that of before until it is rewritten,
-// and a start passes over the newer snapshot.
+// syncedReplica shows that after a full sync, a restart loads the old AOF instead of the newer RDB
+// file until the AOF is rewritten.
 func syncedReplica(s *stage) {
 	s.serverConf(1)
 	s.up(s.redis(1))
@@ -179,8 +176,7 @@ func syncedReplica(s *stage) {
 	s.restart(2, "appendonly yes")
 }
 
-// syncByDisk: the master's own snapshot is renewed by each full sync that goes by way of
-// its disk.
+// syncByDisk shows that a disk-based full sync replaces the master's RDB file.
 func syncByDisk(s *stage) {
 	s.serverConf(1, "repl-diskless-sync no")
 	s.up(s.redis(1))
@@ -197,8 +193,8 @@ func syncByDisk(s *stage) {
 	s.restart(1)
 }
 
-// unsavedReplica: a replica that could not save ends with the next write of its master,
-// and until then a PING finds it broken.
+// unsavedReplica shows that after a failed save, a replica answers PING with an error and exits on
+// the next replicated write.
 func unsavedReplica(s *stage) {
 	s.serverConf(1)
 	s.up(s.redis(1))
@@ -226,18 +222,18 @@ func unsavedReplica(s *stage) {
 	s.await("b is there", 5*time.Second, func() bool { return s.ask(s.redis(2), "GET", "b") == "2" })
 }
 
-// onlineTooEarly: a master calls a replica online while it still loads what it was sent;
-// the stream begins when it has said a word after that.
+// onlineTooEarly shows that a master reports a replica as online while it is still loading.
+// Streaming starts at the replica's next ACK.
 func onlineTooEarly(s *stage) {
 	s.serverConf(1)
 	s.up(s.redis(1))
 	s.tell(1, "SET a 1")
 	s.serverConf(2, fmt.Sprintf("replicaof %s 6379", s.g.host(1)), "key-load-delay 4000000", "loading-process-events-interval-bytes 1024")
-	s.begin(s.redis(2)) // it answers nobody while it loads
+	s.begin(s.redis(2)) // unresponsive while loading
 	online := func() bool {
 		return strings.Contains(s.info(s.redis(1), "replication", "slave0"), "state=online")
 	}
 	s.await("it is online", 5*time.Second, online)
-	s.tell(1, "SET b 2", "WAIT 1 100") // while it loads, also where a busy machine is a second late
+	s.tell(1, "SET b 2", "WAIT 1 100") // still loading, even if a busy host adds a second
 	s.await("b is there", 10*time.Second, func() bool { return s.ask(s.redis(2), "GET", "b") == "2" })
 }

@@ -31,10 +31,10 @@ func longClusterScripts() []script {
 	}
 }
 
-// The keys of the scripts: "b" is in slot 3300, which instance 1 has at first.
+// The hash tag "b" maps to slot 3300, which instance 1 owns initially.
 const keyA, keyB, keySlot = "{b}1", "{b}2", "3300"
 
-// clusterConf is the file of an instance of a cluster, and its nodes.conf.
+// clusterConf writes a cluster instance's configuration file and nodes.conf.
 func (s *stage) clusterConf(n int, v nodesconf.View) {
 	s.serverConf(n, "cluster-enabled yes", "cluster-node-timeout 1500", "cluster-announce-ip "+s.g.host(n), "cluster-allow-replica-migration no", "appendonly yes")
 	v.Myself = myID(n)
@@ -59,7 +59,7 @@ func (s *stage) seed() {
 	}
 }
 
-// cluster brings those up, with two keys on 1 and 4.
+// cluster starts the seeded instances and stores two keys on 1 and 4.
 func (s *stage) cluster() {
 	s.seed()
 	for n := 1; n <= 4; n++ {
@@ -76,7 +76,7 @@ func (s *stage) serves(n int) bool {
 	return strings.Contains(s.ask(s.redis(n), "CLUSTER", "INFO"), "cluster_state:ok")
 }
 
-// serving waits until some serve, and see the same.
+// serving waits until the given instances are serving and agree on the topology.
 func (s *stage) serving(all ...int) {
 	s.t.Helper()
 	s.await(fmt.Sprint(all, " serve and agree"), 20*time.Second, func() bool {
@@ -84,7 +84,8 @@ func (s *stage) serving(all ...int) {
 	})
 }
 
-// say sends commands on one connection, and keeps the last reply. #n stands for the id of an instance, @n for its host.
+// say sends commands on one connection and records the last reply. It expands #n to the ID of
+// instance n and @n to its host.
 func (s *stage) say(n int, lines ...string) {
 	var commands [][]string
 	for _, line := range lines {
@@ -99,7 +100,7 @@ func (s *stage) say(n int, lines ...string) {
 
 func (s *stage) view(n int) string { return viewText(s.ask(s.redis(n), "CLUSTER", "NODES")) }
 
-// viewText is a view without its times and links.
+// viewText formats CLUSTER NODES output without timestamps and link states.
 func viewText(text string) string {
 	v, err := nodesconf.Parse(text)
 	if err != nil {
@@ -205,7 +206,7 @@ func plannedInCluster(s *stage) {
 	s.say(1, "CLUSTER FAILOVER")
 	s.awaitRole(4, "slave of h1 connected")
 	s.serving(1, 2, 3, 4)
-	s.say(4, "CLUSTER FAILOVER") // too soon after its last election: the master holds its writes for nothing
+	s.say(4, "CLUSTER FAILOVER") // too soon after the last election: the master pauses writes, but no failover follows
 	time.Sleep(300 * time.Millisecond)
 	began := time.Now()
 	s.say(1, "SET "+keyA+" x")

@@ -14,7 +14,7 @@ import (
 
 func (s *stage) folder(addr fleet.Addr) string { return filepath.Dir(s.confPath(addr)) }
 
-// files is what internal/rdb finds in a server's folder.
+// files summarizes what internal/rdb finds in a server's data directory.
 func (s *stage) files(n int) string {
 	s.t.Helper()
 	f, err := rdb.Inspect(s.folder(s.redis(n)), rdb.DefaultNames())
@@ -26,8 +26,7 @@ func (s *stage) files(n int) string {
 		f.RDB, f.AOF, f.AOFExists, f.OnlyRDB(), d.Present, f.Aux.Version, d.ReplID != "", len(f.Problems))
 }
 
-// dataFiles: what is on disk after each sort of end, and what a start makes of it
-// (hazards D1, D3).
+// dataFiles shows which files each kind of exit leaves and what a restart loads (hazards D1, D3).
 func dataFiles(s *stage) {
 	s.serverConf(1, "save 3600 1")
 	s.up(s.redis(1))
@@ -43,7 +42,7 @@ func dataFiles(s *stage) {
 	s.see("stopped: %s", s.files(1))
 	s.up(s.redis(1))
 	s.see("and started: %s", s.ask(s.redis(1), "DBSIZE"))
-	// A replica has the id of the history on its disk.
+	// A replica's RDB file contains the replication ID.
 	s.serverConf(2, fmt.Sprintf("replicaof %s 6379", s.g.host(1)))
 	s.up(s.redis(2))
 	s.await("2 is in sync", 5*time.Second, func() bool { return s.role(2) == "slave of h1 connected" })
@@ -56,7 +55,7 @@ func dataFiles(s *stage) {
 	})
 	s.tell(1, "SET c 3")
 	s.end(s.redis(1), syscall.SIGKILL)
-	// Without the directive in the file it starts from the RDB file.
+	// The configuration file lacks appendonly, so the RDB file is loaded.
 	s.up(s.redis(1))
 	s.see("from the RDB file: %s", s.ask(s.redis(1), "DBSIZE"))
 	s.end(s.redis(1), syscall.SIGKILL)
@@ -77,7 +76,7 @@ func dataFiles(s *stage) {
 	s.see("started with the AOF on (D3): %s", s.ask(s.redis(1), "DBSIZE"))
 }
 
-// cutTail takes the last bytes of the AOF, as a loss of power can.
+// cutTail truncates the AOF by a few bytes, as a power loss can.
 func (s *stage) cutTail() {
 	s.t.Helper()
 	found, err := filepath.Glob(filepath.Join(s.folder(s.redis(1)), "appendonlydir", "*.incr.aof"))
@@ -94,8 +93,8 @@ func (s *stage) cutTail() {
 	}
 }
 
-// loadingMaster: a master that loads for long counts as alive, but for
-// master-reboot-down-after-period (hazard S8).
+// loadingMaster shows that master-reboot-down-after-period fails over a loading master, which
+// otherwise counts as up (hazard S8).
 func loadingMaster(s *stage) {
 	s.prefer(2)
 	s.group(3, "save 3600 1", "rdbcompression no")
@@ -110,7 +109,8 @@ func loadingMaster(s *stage) {
 	}
 	s.tell(1, "SAVE")
 	s.end(s.redis(1), syscall.SIGKILL)
-	// 40 keys of 0.6 s each: the sentinels read INFO, and so learn of the restart, every 10 s.
+	// Loading takes 40 × 0.6 s, longer than the 10 s INFO period in which sentinels detect the
+	// restart.
 	f := s.file(s.redis(1))
 	s.write(s.redis(1), strings.TrimSpace(string(f.Bytes())), "key-load-delay 600000", "loading-process-events-interval-bytes 1024")
 	s.begin(s.redis(1))

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// proxyQuestions are those by which proxies count at a master, and hear of a planned failover.
+// proxyQuestions runs the Pub/Sub commands used to count proxies and notify them of a switchover.
 func proxyQuestions(s *stage) {
 	s.serverConf(1)
 	s.up(s.redis(1))

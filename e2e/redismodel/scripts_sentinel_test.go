@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// tellSentinel makes an observation of each reply of a sentinel.
+// tellSentinel sends commands to a sentinel and records each reply.
 func (s *stage) tellSentinel(n int, commands ...string) {
 	for _, line := range commands {
 		s.see("%s: %s", line, s.ask(s.sentinel(n), strings.Fields(line)...))
@@ -39,11 +39,11 @@ func sentinelReplies(s *stage) {
 	s.see("fields of a peer: %s", s.fields("SENTINELS"))
 	s.tellSentinel(1, "SENTINEL SET main failover-timeout 4000", "SENTINEL SET main quorum 1")
 	s.see("in the file: %q %q", s.file(s.sentinel(1)).Get("sentinel failover-timeout"), s.file(s.sentinel(1)).Get("sentinel monitor"))
-	// A hello of a higher epoch moves the master, whoever says it.
+	// A hello with a higher epoch changes the master, regardless of the sender.
 	s.tellSentinel(1, fmt.Sprintf("PUBLISH __sentinel__:hello %s,26379,%s,7,main,%s,6379,7", s.g.host(9), myID(9), s.g.host(2)))
 	s.see("named after it: %s, config epoch %s, peers %s, file %s", s.named(1), s.entry(1, "config-epoch"), s.entry(1, "num-other-sentinels"), s.name(s.state(1).Addr))
 	s.await("its peer knows too", 15*time.Second, func() bool { return s.named(2) == "h2:6379" && s.entry(2, "config-epoch") == "7" })
-	// Else it makes itself known again, every 2 s, which may be right after the RESET.
+	// Otherwise the peer's hello, sent every 2 s, could arrive right after the RESET.
 	s.end(s.sentinel(2), syscall.SIGKILL)
 	s.tellSentinel(1, "SENTINEL RESET main")
 	s.see("right after a RESET: %s peers, %s replicas", s.entry(1, "num-other-sentinels"), s.entry(1, "num-slaves"))
@@ -55,7 +55,7 @@ func sentinelReplies(s *stage) {
 	s.see("a monitor line twice (S3): starts %t", s.starts(s.sentinel(1)))
 }
 
-// starts tells whether a program comes up or ends at its start.
+// starts starts an instance and reports whether it responds instead of exiting.
 func (s *stage) starts(addr fleet.Addr) (up bool) {
 	s.t.Helper()
 	p, err := s.g.start(s.confPath(addr), addr.Port == 26379)
@@ -75,7 +75,7 @@ func (s *stage) starts(addr fleet.Addr) (up bool) {
 	return up
 }
 
-// fields are the names in the first entry of a list.
+// fields returns the field names of the first entry in a SENTINEL list.
 func (s *stage) fields(list string) string {
 	v, err := s.send(s.sentinel(1), s.password, []string{"SENTINEL", list, groupName})
 	if err != nil || len(v.list) == 0 {
@@ -127,7 +127,7 @@ func failoverWithoutVote(s *stage) {
 func emptyReplica(s *stage) {
 	s.group(2)
 	s.tell(1, "SET k v")
-	// A third one that cannot log in has never synced, and has the best priority.
+	// Server 3 has the best priority, but cannot authenticate and has never synced.
 	s.serverConf(3, fmt.Sprintf("replicaof %s 6379", s.g.host(1)), "masterauth wrong", "replica-priority 1")
 	s.up(s.redis(3))
 	for n := 1; n <= 2; n++ {
@@ -147,8 +147,8 @@ func emptyReplica(s *stage) {
 	s.see("k: %s %s", s.ask(s.redis(2), "GET", "k"), s.ask(s.redis(3), "GET", "k"))
 }
 
-// earlyRestart: the failover is asked for, and the old master is back before the
-// sentinels have taken it for down.
+// earlyRestart requests a failover and restarts the old master before the sentinels consider it
+// down.
 func earlyRestart(s *stage) {
 	s.downAfter = 30 * time.Second
 	s.prefer(2)
@@ -179,12 +179,12 @@ func frozenSentinel(s *stage) {
 	s.group(2)
 	s.see("tilt before: %s", s.info(s.sentinel(1), "sentinel", "sentinel_tilt"))
 	s.signal(s.sentinel(1), syscall.SIGSTOP)
-	// Its down-after counts from a PING that it was sent up to a second later.
+	// down-after counts from the next PING, up to a second later.
 	s.await("2 sees it", 15*time.Second, func() bool {
 		return strings.HasPrefix(s.ask(s.sentinel(2), "SENTINEL", "CKQUORUM", groupName), "NOQUORUM")
 	})
 	s.see("2 sees it: %s", s.ask(s.sentinel(2), "SENTINEL", "CKQUORUM", groupName))
-	time.Sleep(3 * time.Second) // more than the 2 s that make a TILT, which lasts for 30 s
+	time.Sleep(3 * time.Second) // a stall over 2 s triggers TILT for 30 s
 	s.signal(s.sentinel(1), syscall.SIGCONT)
 	s.await("TILT", 10*time.Second, func() bool { return s.info(s.sentinel(1), "sentinel", "sentinel_tilt") == "1" })
 	s.see("2's tilt: %s", s.info(s.sentinel(2), "sentinel", "sentinel_tilt"))
@@ -253,8 +253,8 @@ func noMajority(s *stage) {
 	s.await("both sentinels name one", 20*time.Second, func() bool { return s.named(1) == s.named(2) && s.named(1) != "h1:6379" })
 }
 
-// clonedIdentity: a third sentinel with the second one's id takes its place again
-// and again.
+// clonedIdentity shows that two sentinels with the same ID keep replacing each other in a peer's
+// list.
 func clonedIdentity(s *stage) {
 	s.group(2)
 	s.sentinelConf(3, 2, s.redis(1), []int{2})
@@ -274,7 +274,7 @@ func clonedIdentity(s *stage) {
 	s.see("peers: %s", s.entry(1, "num-other-sentinels"))
 }
 
-// wrongPeerPassword: the second sentinel shows the first one a wrong password.
+// wrongPeerPassword configures sentinel 2 with a wrong sentinel-pass.
 func wrongPeerPassword(s *stage) {
 	s.serverConf(1)
 	s.up(s.redis(1))
@@ -300,13 +300,13 @@ func wrongPeerPassword(s *stage) {
 	s.see("1 does not: %s", s.entry(1, "flags"))
 }
 
-// twoFailovers: the second sentinel is asked while the first one's is under way.
+// twoFailovers requests a failover from two sentinels concurrently.
 func twoFailovers(s *stage) {
 	s.prefer(2)
 	s.group(3)
 	var second sync.WaitGroup
 	said := ""
-	second.Go(func() { said = s.ask(s.sentinel(2), "SENTINEL", "FAILOVER", groupName) }) // at once: later it would be another failover
+	second.Go(func() { said = s.ask(s.sentinel(2), "SENTINEL", "FAILOVER", groupName) }) // concurrent, so that the failovers overlap
 	s.see("1: %s", s.ask(s.sentinel(1), "SENTINEL", "FAILOVER", groupName))
 	second.Wait()
 	s.see("2: %s", said)
@@ -317,9 +317,8 @@ func twoFailovers(s *stage) {
 	s.see("epochs: %s %s; named %s %s", s.entry(1, "config-epoch"), s.entry(2, "config-epoch"), s.named(1), s.named(2))
 }
 
-// newOffsets: where the last INFO of a replica is more than a second old, a sentinel that
-// is asked for a failover reads it anew before it chooses. Of two replicas the one that
-// it would take by what it knew gets no more from the master, and is not taken.
+// newOffsets shows that SENTINEL FAILOVER refreshes replica INFO older than a second before it
+// selects a replica. The replica that the stale INFO favors falls behind and is not promoted.
 func newOffsets(s *stage) {
 	s.downAfter = 30 * time.Second
 	s.group(3)
@@ -331,7 +330,7 @@ func newOffsets(s *stage) {
 	if knows(3) > knows(2) || knows(3) == knows(2) && id(3) < id(2) {
 		behind, ahead = 3, 2
 	}
-	s.ask(s.redis(behind), "REPLICAOF", s.g.host(4), "6379") // where nobody is
+	s.ask(s.redis(behind), "REPLICAOF", s.g.host(4), "6379") // nothing listens there
 	s.tell(1, "SET last written")
 	s.await("one has it", 15*time.Second, func() bool { return s.ask(s.redis(ahead), "GET", "last") == "written" })
 	s.end(s.redis(1), syscall.SIGKILL)
@@ -340,14 +339,14 @@ func newOffsets(s *stage) {
 	s.see("the other one: %t", s.role(behind) == "master")
 }
 
-// promotedAndGone: a server is promoted, and its machine is gone for good before the other
-// replica has synced. The sentinel that promoted it waits for it, and the third one alone is
-// no majority. It is started anew before the replica's link has been down for 10 × down-after:
-// its own outage of the master begins at its start, so later it would choose no replica.
+// promotedAndGone loses the promoted server's host before the other replica has synced. The leading
+// sentinel keeps waiting, and the third alone is no majority. The leader must restart before the
+// replica's link has been down for 10 × down-after: it measures the master's outage from its own
+// start, so later it would reject the replica.
 func promotedAndGone(s *stage) {
 	s.prefer(2)
 	s.group(3)
-	s.tell(3, "CONFIG SET masterauth wrong") // until its next sync
+	s.tell(3, "CONFIG SET masterauth wrong") // takes effect at the next sync
 	s.end(s.redis(1), syscall.SIGKILL)
 	s.see("1: %s", s.ask(s.sentinel(1), "SENTINEL", "FAILOVER", groupName))
 	s.await("the other two name 2", 10*time.Second, func() bool { return s.named(2) == "h2:6379" && s.named(3) == "h2:6379" })
@@ -362,9 +361,8 @@ func promotedAndGone(s *stage) {
 	s.await("both name it", 10*time.Second, func() bool { return s.named(1) == "h3:6379" && s.named(3) == "h3:6379" })
 }
 
-// overtaken: the first sentinel's failover waits for a frozen replica to be
-// reconfigured, and meanwhile the second one fails over again, back to where the
-// first began.
+// overtaken stalls sentinel 1's failover on a frozen replica while sentinel 2 fails back to the
+// original master.
 func overtaken(s *stage) {
 	s.downAfter, s.timeout = 30*time.Second, 60*time.Second
 	s.prefer(2)

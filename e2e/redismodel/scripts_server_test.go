@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// tell makes an observation of each command's reply, on one connection each.
+// tell sends each command on a new connection and records the reply.
 func (s *stage) tell(n int, commands ...string) {
 	for _, line := range commands {
 		s.see("%s: %s", line, s.ask(s.redis(n), strings.Fields(line)...))
@@ -84,7 +84,7 @@ func replicaReplies(s *stage) {
 	})
 	v, err := s.send(s.redis(1), s.password, []string{"SET", "a", "d"}, []string{"WAIT", "1", "5000"})
 	s.see("WAIT for one: %s %v", v.plain(), err)
-	// First for the one that can answer, which has more time for it.
+	// First wait, with a longer timeout, for the replica that can acknowledge.
 	v, err = s.send(s.redis(1), s.password, []string{"SET", "a", "d"}, []string{"WAIT", "1", "5000"}, []string{"WAIT", "2", "100"})
 	s.see("WAIT for two: %s %v", v.plain(), err)
 	s.see("one replid: %t", s.info(s.redis(1), "replication", "master_replid") == s.info(s.redis(2), "replication", "master_replid"))
@@ -96,7 +96,7 @@ func replicaReplies(s *stage) {
 	s.await("2 sees it", 10*time.Second, func() bool { return !strings.HasSuffix(s.role(2), "connected") })
 	s.tell(2, "GET a", "SET a x")
 	since, err := strconv.Atoi(s.info(s.redis(2), "replication", "master_link_down_since_seconds"))
-	// A difference of two clocks in whole seconds: one more where a second began between.
+	// Redis subtracts whole-second timestamps, which can add a second.
 	s.see("down since the end, and no longer: %t %v", since >= 0 && since <= int(time.Since(ended)/time.Second)+1, err)
 	s.up(s.redis(1))
 	took = s.await("2 is back", 15*time.Second, func() bool { return s.role(2) == "slave of h1 connected" })
@@ -104,7 +104,7 @@ func replicaReplies(s *stage) {
 	s.tell(1, "GET a")
 }
 
-// tooFewReplicas: a replica counts as long as its last word is no older than
+// tooFewReplicas shows that a replica counts as good while its last ACK is no older than
 // min-replicas-max-lag, in whole seconds.
 func tooFewReplicas(s *stage) {
 	s.serverConf(1)
@@ -122,13 +122,13 @@ func tooFewReplicas(s *stage) {
 		}
 	}()
 	took := s.await("one is too few", 15*time.Second, func() bool { return strings.HasPrefix(s.ask(s.redis(1), "SET", "a", "e"), "NOREPLICAS") })
-	// 1 to 4 s: its last word was up to one before, "older than 2" is 2 to 3 in whole
-	// seconds, and the master counts once in each.
+	// This takes 1 to 4 s: the last ACK was up to 1 s old, a lag above 2 needs 2 to 3 s, and the
+	// master checks once per second.
 	s.time("NOREPLICAS", took, 2*time.Second)
 	s.signal(s.redis(3), syscall.SIGCONT)
 }
 
-// history is where a server stands, with ids as letters by their first sight.
+// history describes a server's replication state, with IDs lettered in order of appearance.
 func (s *stage) history(n int, ids map[string]string) string {
 	id := func(field string) string {
 		v := s.info(s.redis(n), "replication", field)
@@ -144,7 +144,7 @@ func (s *stage) history(n int, ids map[string]string) string {
 }
 
 func histories(s *stage) {
-	// A master's PING, every ten seconds, counts in the offset: none is to come here.
+	// Suppress the master's periodic PING, which would advance the offset.
 	lines := []string{"save 3600 1", "repl-ping-replica-period 3600"}
 	s.serverConf(1, lines...)
 	s.up(s.redis(1))
@@ -178,13 +178,13 @@ func histories(s *stage) {
 	all("2 promoted")
 	s.tell(1, fmt.Sprintf("REPLICAOF %s 6379", s.g.host(2)))
 	s.await("1 follows 2", 15*time.Second, func() bool { return s.role(1) == "slave of h2 connected" })
-	// What it missed comes after the word that it may go on.
+	// The missed commands arrive after +CONTINUE.
 	s.await("the same offset", 5*time.Second, same(1, 2))
 	all("1 follows, nothing lost")
 	s.tell(3, "REPLICAOF NO ONE", "SET d 4", "SET e 5", fmt.Sprintf("REPLICAOF %s 6379", s.g.host(2)))
 	s.await("3 follows again", 15*time.Second, func() bool { return s.role(3) == "slave of h2 connected" })
 	all("3 had gone astray")
-	// A restart from an RDB file: the replica goes on where it was.
+	// After a restart from its RDB file, a replica does a partial resync.
 	s.tell(3, "CONFIG REWRITE")
 	s.end(s.redis(3), syscall.SIGTERM)
 	s.up(s.redis(3))
@@ -201,7 +201,7 @@ func unwritableFile(s *stage) {
 	s.prefer(2)
 	s.group(3)
 	s.tell(1, "SET k v")
-	// A folder in the place of the file: no process may write there, root's neither.
+	// Replace the file with a directory, so that writes fail even for root.
 	for n := 1; n <= 2; n++ {
 		path := s.confPath(s.redis(n))
 		if err := os.Rename(path, path+".kept"); err != nil {
@@ -231,8 +231,8 @@ func unwritableFile(s *stage) {
 }
 
 func masterWithoutData(s *stage) {
-	// It is back before anybody takes it for down. A sentinel that has just been refused
-	// tries again a second later, and counts from the last answer, a second before.
+	// The master must return before it is considered down. A sentinel retries a refused connection
+	// after 1 s, and counts from the last reply, 1 s earlier.
 	s.downAfter = 30 * time.Second
 	s.group(2)
 	s.tell(1, "SET k v")
@@ -251,7 +251,7 @@ func refusesToEnd(s *stage) {
 	}
 	s.up(s.redis(1))
 	s.tell(1, "SET k v")
-	// The file's name is a folder: no rename goes there, be it root's.
+	// Renaming onto a directory fails even for root.
 	blocked := filepath.Join(s.dir, "data", "dump.rdb")
 	if err := os.MkdirAll(filepath.Join(blocked, "x"), 0o700); err != nil {
 		s.t.Fatal(err)
@@ -268,8 +268,8 @@ func refusesToEnd(s *stage) {
 	s.tell(1, "GET k")
 }
 
-// goesOnAfterAll: a master that waits for its replicas says so, and can be told to go on. A pause
-// that began meanwhile lasts.
+// goesOnAfterAll shows that INFO reports a shutdown that waits for replicas, and that SHUTDOWN
+// ABORT cancels it without lifting CLIENT PAUSE.
 func goesOnAfterAll(s *stage) {
 	s.serverConf(1)
 	s.serverConf(2, fmt.Sprintf("replicaof %s 6379", s.g.host(1)))
@@ -291,8 +291,8 @@ func goesOnAfterAll(s *stage) {
 	s.await("2 has it", 15*time.Second, func() bool { return s.ask(s.redis(2), "GET", "k") == "w" })
 }
 
-// otherHistory: a replica gets a full sync of a master with another history. Until it loads that,
-// it says its own offset, which can be ahead, and could be promoted with its old data.
+// otherHistory starts a full sync from an unrelated master. Until the replica loads it, the replica
+// reports its old, possibly higher offset and could be promoted with its old data.
 func otherHistory(s *stage) {
 	for n := 1; n <= 3; n++ {
 		s.serverConf(n)

@@ -33,7 +33,7 @@ func scripts() []script {
 	}...)
 }
 
-// longScripts take more than a few seconds of real time.
+// longScripts returns the scripts that take more than a few seconds of real time.
 func longScripts() []script {
 	return append(longClusterScripts(), []script{
 		{name: "no good replica", why: "S6: priority 0, and CKQUORUM is content", run: noGoodReplica},
@@ -58,11 +58,11 @@ func longScripts() []script {
 	}...)
 }
 
-// prefer gives a server the better priority.
+// prefer selects the server that gets the best replica-priority.
 func (s *stage) prefer(n int) { s.preferred = n }
 
-// group brings up servers 1 to n with 1 as the master and as many sentinels,
-// seeded with everything, and waits until all is well.
+// group starts n servers and n fully seeded sentinels, with server 1 as master, and waits until the
+// group is healthy.
 func (s *stage) group(n int, extra ...string) {
 	s.t.Helper()
 	var replicas []int
@@ -85,8 +85,8 @@ func (s *stage) group(n int, extra ...string) {
 	s.settled(1, n)
 }
 
-// settled: the master and all links are up, and every sentinel has read the INFO
-// of each replica and can use all others.
+// settled waits until all replicas are in sync and every sentinel has read their INFO and can reach
+// its peers.
 func (s *stage) settled(master, n int) {
 	s.t.Helper()
 	s.await("all replicas in sync", 10*time.Second, func() bool {
@@ -142,7 +142,7 @@ func (s *stage) crash() {
 	s.see("replicaof in 3's file: %q", s.file(s.redis(3)).Get("replicaof"))
 }
 
-// demoted: Sentinel makes a master that came back a replica, after some 8 s.
+// demoted shows that Sentinel demotes a returning master after about 8 s.
 func demoted(s *stage) {
 	s.crash()
 	s.up(s.redis(1))

@@ -9,20 +9,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// vote is what a sentinel says of its last vote to one that asks for none.
+// vote queries a sentinel's last vote without requesting a new one.
 func (s *stage) vote(n int, master fleet.Addr) string {
 	return s.ask(s.sentinel(n), "SENTINEL", "IS-MASTER-DOWN-BY-ADDR", master.Host, fmt.Sprint(master.Port), "0", "nobody")
 }
 
-// tellOf has the sentinels hear that one is the master, as from sentinel 3 at an epoch.
+// tellOf announces a master to the sentinels, in a hello attributed to sentinel 3.
 func (s *stage) tellOf(master int, epoch string, sentinels ...int) {
 	for _, n := range sentinels {
 		s.tellSentinel(n, fmt.Sprintf("PUBLISH __sentinel__:hello %s,26379,%s,%s,main,%s,6379,%s", s.g.host(3), myID(3), epoch, s.g.host(master), epoch))
 	}
 }
 
-// toldOf brings up a group, has sentinel 3 asked for a failover once the master's process
-// has ended or not, and the other two told of the promotion before sentinel 3 sees it.
+// toldOf starts a group, optionally kills the master, and requests a failover from sentinel 3. It
+// announces the promotion to the other sentinels before sentinel 3 observes it.
 func (s *stage) toldOf(crash bool) {
 	s.downAfter, s.timeout = 5*time.Second, 60*time.Second
 	s.prefer(2)
@@ -39,12 +39,12 @@ func (s *stage) toldOf(crash bool) {
 	s.tell(3, fmt.Sprintf("REPLICAOF %s 6379", s.g.host(2)))
 	s.tellOf(2, vote[2], 1, 2)
 	s.see("named: %s %s, epochs %s %s", s.named(1), s.named(2), s.entry(1, "config-epoch"), s.entry(2, "config-epoch"))
-	s.tellOf(3, vote[2], 1, 2) // another one under the same epoch is not believed
+	s.tellOf(3, vote[2], 1, 2) // a different master in the same epoch is ignored
 	s.see("named: %s %s", s.named(1), s.named(2))
 }
 
-// toldEarly: the sentinel that leads hears of it from its peers or sees it, and nothing is
-// left to be done.
+// toldEarly shows that the leading sentinel completes its failover normally after an early
+// announcement.
 func toldEarly(s *stage) {
 	s.toldOf(true)
 	s.await("all name 2, and no failover is under way", 10*time.Second, func() bool {
@@ -56,8 +56,8 @@ func toldEarly(s *stage) {
 		s.entry(1, "config-epoch"), s.entry(2, "config-epoch"), s.entry(3, "config-epoch"))
 }
 
-// toldAndEnded: the sentinel that leads ends before it has seen the promotion. The others
-// promote nobody else, and make the old master, which lives, a replica.
+// toldAndEnded kills the leading sentinel before it observes the promotion. The others keep the new
+// master and demote the old one.
 func toldAndEnded(s *stage) {
 	s.toldOf(false)
 	s.end(s.sentinel(3), syscall.SIGKILL)

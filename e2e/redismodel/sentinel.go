@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Sentinel's own times (sentinel.c of Redis 7.0).
+// Timing constants from sentinel.c in Redis 7.0.
 const (
 	pingPeriod      = time.Second
 	infoPeriod      = 10 * time.Second
@@ -24,13 +24,13 @@ const (
 	replicaWait     = 4 * publishPeriod
 )
 
-// sentinel is redis-sentinel.
+// sentinel models redis-sentinel.
 type sentinel struct {
 	desk
 	conf  *conf
 	myID  string
 	epoch uint64
-	// announce is the address that hello carries.
+	// announce is the address sent in hello messages.
 	announce fleet.Addr
 	// peerUser and peerPassword are sentinel-user and sentinel-pass.
 	peerUser, peerPassword string
@@ -44,7 +44,7 @@ type sentinel struct {
 	tiltSince time.Time
 }
 
-// what a watched instance is.
+// role is the kind of a monitored instance.
 type role int
 
 const (
@@ -55,19 +55,19 @@ const (
 
 func (r role) String() string { return [...]string{"master", "slave", "sentinel"}[r] }
 
-// watched is a master, a replica or a peer as a sentinel knows it.
+// watched is a sentinel's view of a master, replica or peer.
 type watched struct {
 	kind   role
-	name   string // a master's
+	name   string // masters only
 	addr   fleet.Addr
 	runID  string
-	master *watched // of a replica and of a peer
+	master *watched // replicas and peers only
 	link
 
 	sDown, oDown           bool
 	sDownSince, oDownSince time.Time
-	lastHelloSent          time.Time // PUBLISH that was answered
-	lastHello              time.Time // of a peer
+	lastHelloSent          time.Time // last acknowledged PUBLISH
+	lastHello              time.Time // peers only
 	infoAt                 time.Time
 	reported               role
 	reportedAt             time.Time
@@ -77,7 +77,6 @@ type watched struct {
 	peerState
 }
 
-// masterState is what only a master has.
 type masterState struct {
 	replicas, peers []*watched
 	quorum          int
@@ -90,7 +89,7 @@ type masterState struct {
 	rebootSince     time.Time
 
 	configEpoch uint64
-	voted       string // whom this sentinel gave its vote
+	voted       string // the ID that this sentinel voted for
 	votedEpoch  uint64
 
 	failing       bool
@@ -102,9 +101,9 @@ type masterState struct {
 	promoted      *watched
 }
 
-// followerState is what only a replica has.
+// followerState holds the fields specific to replicas.
 type followerState struct {
-	linkDownFor  time.Duration // as its INFO says; below zero for never up
+	linkDownFor  time.Duration // from INFO; negative if the link was never up
 	linkOK       bool
 	priority     int
 	following    fleet.Addr
@@ -117,7 +116,6 @@ type followerState struct {
 	reconfSentAt time.Time
 }
 
-// peerState is what only another sentinel has.
 type peerState struct {
 	saysDown    bool
 	answeredAt  time.Time // is-master-down-by-addr
@@ -146,7 +144,7 @@ func (s *sentinel) boot() error {
 	return nil
 }
 
-// newWatched begins to know an instance; all its times begin now.
+// newWatched returns an instance whose timers all start now.
 func (s *sentinel) newWatched(kind role, addr fleet.Addr, master *watched) *watched {
 	now := time.Now()
 	i := &watched{kind: kind, addr: addr, master: master, reported: kind, reportedAt: now}
@@ -159,12 +157,12 @@ func (s *sentinel) newWatched(kind role, addr fleet.Addr, master *watched) *watc
 	return i
 }
 
-// tickTime differs from tick to tick, so that sentinels do not stay in step.
+// tickTime returns a random interval, which desynchronizes the sentinels.
 func (s *sentinel) tickTime() time.Duration {
 	return time.Second / time.Duration(10+s.p.chance.IntN(10))
 }
 
-// tick is sentinelTimer: 10 to 19 times a second.
+// tick models sentinelTimer, which runs 10 to 19 times a second.
 func (s *sentinel) tick() {
 	s.checkTilt()
 	for _, m := range slices.Clone(s.masters) {
@@ -182,7 +180,7 @@ func (s *sentinel) tick() {
 	s.p.after(s.tickTime(), s.tick)
 }
 
-// checkTilt: a stalled process or a clock that jumped (hazard S16).
+// checkTilt enters TILT mode after a stall or a clock jump (hazard S16).
 func (s *sentinel) checkTilt() {
 	now := time.Now()
 	if d := now.Sub(s.lastTick); (d < 0 || d > tiltTrigger) && !s.p.w.opt.NoTilt {
@@ -192,7 +190,7 @@ func (s *sentinel) checkTilt() {
 	s.lastTick = now
 }
 
-// handle does for one instance what is due.
+// handle runs the periodic tasks for one instance.
 func (s *sentinel) handle(i *watched) {
 	s.reconnect(i)
 	s.periodic(i)
@@ -246,7 +244,7 @@ func (s *sentinel) received(c *conn, m message) {
 
 func (s *sentinel) terminate() { s.p.end(Exit{Reason: "bye bye"}) }
 
-// event is told to subscribers of its name, and to the trace.
+// event publishes and traces a Sentinel event.
 func (s *sentinel) event(name string, i *watched, text string) {
 	if i != nil {
 		text = i.describe() + text
@@ -285,8 +283,8 @@ func byAddr(list []*watched, addr fleet.Addr) *watched {
 	return nil
 }
 
-// current is the address that the sentinel tells its clients: the promoted one's
-// as soon as it is promoted.
+// current returns the master address reported to clients, which changes as soon as a replica is
+// promoted.
 func (m *watched) current() fleet.Addr {
 	if m.failing && m.promoted != nil && m.phase >= phaseReconf {
 		return m.promoted.addr

@@ -92,7 +92,7 @@ func (s *sentinel) infoSentinel() string {
 
 const noSuchMaster = "ERR No such master with that name"
 
-// sentinelCommand is SENTINEL …; args begin after the subcommand.
+// sentinelCommand runs a SENTINEL subcommand.
 func (s *sentinel) sentinelCommand(sub string, args []string) value {
 	switch sub {
 	case "MYID":
@@ -151,7 +151,7 @@ func (s *sentinel) ofMaster(m *watched, sub string, args []string) value {
 	return fail("ERR unknown subcommand '" + sub + "'. Try SENTINEL HELP.")
 }
 
-// failoverCommand needs no quorum and no vote (hazard S18).
+// failoverCommand starts a failover without quorum or vote (hazard S18).
 func (s *sentinel) failoverCommand(m *watched) value {
 	if m.failing {
 		return fail("INPROG Failover already in progress")
@@ -176,7 +176,7 @@ func (s *sentinel) resetCommand(args []string) value {
 			n++
 		}
 	}
-	return num(n) // and the file keeps what it said, until the next flush
+	return num(n) // the file is unchanged until the next flush
 }
 
 func (s *sentinel) monitor(args []string) value {
@@ -197,7 +197,7 @@ func (s *sentinel) monitor(args []string) value {
 	return ok()
 }
 
-// isMasterDown answers a peer, and gives the vote where it asks for one.
+// isMasterDown answers IS-MASTER-DOWN-BY-ADDR, and votes if requested.
 func (s *sentinel) isMasterDown(args []string) value {
 	if len(args) != 4 {
 		return fail("ERR wrong number of arguments for 'sentinel|is-master-down-by-addr' command")
@@ -238,7 +238,7 @@ func (m *watched) ckquorum() value {
 	return fail(text)
 }
 
-// setCommand is SENTINEL SET. A new password drops the links (hazard S7).
+// setCommand implements SENTINEL SET. A new password drops the links (hazard S7).
 func (s *sentinel) setCommand(m *watched, args []string) value {
 	if len(args) == 0 || len(args)%2 != 0 {
 		return fail("ERR wrong number of arguments for 'sentinel|set' command")
@@ -274,7 +274,7 @@ func (s *sentinel) setCommand(m *watched, args []string) value {
 	return ok()
 }
 
-// configCommand is SENTINEL CONFIG SET for the login at the other sentinels, whose links it drops.
+// configCommand implements SENTINEL CONFIG SET for the peer credentials, and drops the peer links.
 func (s *sentinel) configCommand(args []string) value {
 	if len(args) != 3 || !strings.EqualFold(args[0], "SET") {
 		return fail("ERR Only SENTINEL CONFIG SET <option> <value> is modelled")

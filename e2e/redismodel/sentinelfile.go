@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// load reads the file; what Sentinel refuses to start with is an error (S3).
+// load reads sentinel.conf, and fails if Sentinel would reject it (S3).
 func (s *sentinel) load() error {
 	file := s.conf.file
 	state, err := redisconf.ReadSentinelState(file)
@@ -66,7 +66,7 @@ func (s *sentinel) newMaster(name string, addr fleet.Addr, quorum int) *watched 
 	return m
 }
 
-// perMaster is the last line of a directive for one master.
+// perMaster returns the last value of a directive for one master.
 func perMaster(file *redisconf.File, name, master string) (text string, found bool) {
 	for _, args := range file.Get("sentinel " + name) {
 		if len(args) == 2 && args[0] == master {
@@ -76,12 +76,12 @@ func perMaster(file *redisconf.File, name, master string) (text string, found bo
 	return text, found
 }
 
-// stateLines are written anew at each flush.
+// stateLines are the directives that each flush replaces.
 var stateLines = []string{"monitor", "down-after-milliseconds", "failover-timeout", "parallel-syncs", "auth-pass", "auth-user",
 	"master-reboot-down-after-period", "config-epoch", "leader-epoch", "known-replica", "known-sentinel", "current-epoch", "myid"}
 
-// flush writes the state into the file (promise sentinel-state-kept); what the
-// disk refuses is only logged, as the real one does.
+// flush saves the state to sentinel.conf (promise sentinel-state-kept). As in Sentinel, write
+// errors are only logged.
 func (s *sentinel) flush() {
 	c, err := readConf(&s.p.w.disk, s.conf.path)
 	if err == nil {
@@ -134,7 +134,7 @@ func (m *watched) write(file *redisconf.File) {
 	file.Add("sentinel leader-epoch", m.name, strconv.FormatUint(m.votedEpoch, 10))
 	for _, r := range m.replicas {
 		addr := r.addr
-		if addr == now { // the promoted one: the old master takes its place
+		if addr == now { // list the old master instead of the promoted replica
 			addr = m.addr
 		}
 		file.Add("sentinel known-replica", m.name, addr.Host, strconv.Itoa(addr.Port))

@@ -6,27 +6,25 @@ import (
 	"time"
 )
 
-// link is a sentinel's two connections to an instance: one for commands, and one
-// on which servers hand it hello messages.
+// link holds a sentinel's command and Pub/Sub connections to an instance.
 type link struct {
 	cc, pc       *conn
 	disconnected bool
 	pending      int
-	reconnectAt  time.Time // of the last attempt
+	reconnectAt  time.Time // last attempt
 	ccSince      time.Time
 	pcSince      time.Time
 	pcHeard      time.Time
-	// pingWaits is when the PING was sent that waits for a good answer; zero when
-	// none does.
+	// pingWaits is when the oldest PING without a valid reply was sent, or zero.
 	pingWaits, lastPing, lastGood, lastPong time.Time
 }
 
-// newLink counts from its creation, as if an answer had come then (hazard S21).
+// newLink returns a link that acts as if a reply had just arrived (hazard S21).
 func newLink(now time.Time) link {
 	return link{disconnected: true, pingWaits: now, lastGood: now, lastPong: now}
 }
 
-// line is one connection's questions without an answer yet.
+// line tracks the pending commands of one connection.
 type line struct {
 	of     *watched
 	pubsub bool
@@ -51,14 +49,14 @@ func (l *line) answer(v value) {
 	}
 }
 
-// ask sends a command; f, where it is not nil, is called with the reply.
+// ask sends a command and passes the reply to f, which may be nil.
 func (i *watched) ask(f func(value), args ...string) {
 	i.cc.state.(*line).expect = append(i.cc.state.(*line).expect, f)
 	i.pending++
 	i.cc.send(args)
 }
 
-// broken: a connection has ended.
+// broken records that c was closed.
 func (i *watched) broken(c *conn) {
 	switch c {
 	case i.cc:
@@ -80,7 +78,7 @@ func (i *watched) hang(c *conn) {
 	c.close()
 }
 
-// reconnect makes what connections are missing, once a second at most.
+// reconnect opens missing connections, at most once a second.
 func (s *sentinel) reconnect(i *watched) {
 	now := time.Now()
 	if !i.disconnected || i.addr.Port == 0 || now.Sub(i.reconnectAt) < pingPeriod {
@@ -110,7 +108,7 @@ func (s *sentinel) reconnect(i *watched) {
 	i.disconnected = false
 }
 
-// introduce shows the password, if one is known, and a name.
+// introduce sends AUTH, if a password is set, and CLIENT SETNAME.
 func (s *sentinel) introduce(i *watched, what string, say func(...string)) {
 	user, password := s.peerUser, s.peerPassword
 	switch {
@@ -125,7 +123,7 @@ func (s *sentinel) introduce(i *watched, what string, say func(...string)) {
 	say("CLIENT", "SETNAME", fmt.Sprintf("sentinel-%.8s-%s", s.myID, what))
 }
 
-// group is the master that an instance belongs to.
+// group returns the master that i belongs to.
 func (i *watched) group() *watched {
 	if i.kind == roleMaster {
 		return i
@@ -150,7 +148,7 @@ func (s *sentinel) periodic(i *watched) {
 			}
 		}, "INFO")
 	}
-	if i.cc == nil { // an answer has closed it
+	if i.cc == nil { // closed by a reply handler
 		return
 	}
 	period := min(i.group().downAfter, pingPeriod)
@@ -171,8 +169,8 @@ func (s *sentinel) ping(i *watched) {
 	i.ask(func(v value) { s.pong(i, v) }, "PING")
 }
 
-// pong: LOADING and MASTERDOWN are signs of life too, a refused password is none
-// (hazard S8).
+// pong handles a PING reply. LOADING and MASTERDOWN count as valid, but an authentication error
+// does not (hazard S8).
 func (s *sentinel) pong(i *watched, v value) {
 	now := time.Now()
 	if v.kind != simple && v.kind != failure {

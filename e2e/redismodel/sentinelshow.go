@@ -16,7 +16,7 @@ func (s *sentinel) describeAll(list []*watched) value {
 	return v
 }
 
-// flags are the words in the order of the engine.
+// flags returns the instance's flags in the order Redis uses.
 func (i *watched) flags() string {
 	var words []string
 	add := func(yes bool, word string) {
@@ -39,7 +39,7 @@ func (i *watched) flags() string {
 	return strings.Join(words, ",")
 }
 
-// describe is one entry of SENTINEL MASTER, REPLICAS or SENTINELS.
+// describe returns one entry of SENTINEL MASTER, REPLICAS or SENTINELS.
 func (s *sentinel) describe(i *watched) value {
 	e := &entry{words: make([]string, 0, 64)}
 	name := i.name
@@ -97,7 +97,7 @@ type entry struct{ words []string }
 func (e *entry) add(name, v string)          { e.words = append(e.words, name, v) }
 func (e *entry) number(name string, n int64) { e.add(name, strconv.FormatInt(n, 10)) }
 
-// age is in milliseconds; 0 for what never was.
+// age adds the milliseconds since t, or 0 if t is zero.
 func (e *entry) age(name string, t time.Time) {
 	if t.IsZero() {
 		e.number(name, 0)

@@ -9,20 +9,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// server is redis-server.
+// server models redis-server.
 type server struct {
 	desk
 	conf *conf
-	// set are the directives as CONFIG GET shows them.
+	// set holds the directives as CONFIG GET shows them.
 	set map[string]string
 
 	data map[string]string
-	// dirty counts changes since the last save; saved is when that was.
+	// dirty counts the changes since saved, the time of the last save.
 	dirty int64
 	saved time.Time
 	aof   aof
 	child *child
-	// saveFailed: the last background save did; triedSave is when it was begun.
+	// saveFailed and triedSave are the result and start time of the last BGSAVE.
 	saveFailed bool
 	triedSave  time.Time
 
@@ -41,14 +41,14 @@ type server struct {
 	pauseAll    bool
 	paused      []func()
 
-	// shutdown: SIGTERM or SHUTDOWN was asked for and waits for the replicas.
+	// shutdown is set while SIGTERM or SHUTDOWN waits for the replicas.
 	shutdown *shutdown
 
 	// cluster is nil without cluster-enabled.
 	cluster *cluster
 }
 
-// The servers' own defaults, as far as the model has the directive.
+// serverDefaults holds Redis's defaults for the modelled directives.
 var serverDefaults = map[string]string{
 	"appendonly": "no", "appendfsync": "everysec", "appendfilename": "appendonly.aof", "appenddirname": "appendonlydir",
 	"dbfilename": "dump.rdb", "dir": ".", "save": "3600 1 300 100 60 10000", "loglevel": "notice",
@@ -83,7 +83,7 @@ func newServer(p *Process, c *conf) body {
 	return s
 }
 
-// take reads one directive of the file.
+// take applies one directive from the configuration file.
 func (s *server) take(name string, args []string) {
 	switch name {
 	case "replicaof":
@@ -100,7 +100,7 @@ func (s *server) take(name string, args []string) {
 	}
 }
 
-// joinSave puts several lines into one value; an empty one turns saving off.
+// joinSave merges save directives into one value. An empty directive disables saving.
 func joinSave(lines [][]string) string {
 	var all []string
 	for _, l := range lines {
@@ -150,7 +150,7 @@ func (s *server) seconds(name string) time.Duration {
 	return time.Duration(atoi(s.set[name])) * time.Second
 }
 
-// cron is what the server does once a second.
+// cron runs once a second.
 func (s *server) cron() {
 	s.p.after(time.Second, s.cron)
 	if s.loading() {
@@ -196,7 +196,7 @@ func (s *server) closed(c *conn) {
 	}
 }
 
-// gone forgets a client that went away.
+// gone removes a disconnected client.
 func (s *server) gone(client *session) {
 	s.leave(client)
 	if client.replica != nil {
@@ -232,18 +232,18 @@ func (s *server) received(c *conn, m message) {
 
 var errCantExit = errors.New("Errors trying to SHUTDOWN. Check logs.")
 
-// shutdown is an end that was asked for.
+// shutdown is a pending shutdown request.
 type shutdown struct {
 	save, nosave, force bool
 	deadline            time.Time
-	// asks are the clients that wait for an answer; they get one on failure only.
+	// asks are the clients that sent SHUTDOWN. They get a reply only on failure.
 	asks []*session
 }
 
 func (s *server) terminate() { s.stop(&shutdown{}) }
 
-// stop ends the server at once, or when each replica has what it has, after
-// shutdown-timeout at most. Writes wait meanwhile.
+// stop shuts the server down once all replicas have caught up or shutdown-timeout expires. Writes
+// are paused meanwhile.
 func (s *server) stop(how *shutdown) {
 	if s.shutdown != nil {
 		s.shutdown.asks = append(s.shutdown.asks, how.asks...)
@@ -259,7 +259,7 @@ func (s *server) stop(how *shutdown) {
 	s.tryStop()
 }
 
-// cron is how often a server looks whether it can end.
+// cron is the interval at which a pending shutdown is retried.
 const cron = 100 * time.Millisecond
 
 func (s *server) tryStop() {
@@ -274,8 +274,7 @@ func (s *server) tryStop() {
 	s.finishStop()
 }
 
-// finishStop refuses when the data cannot be saved (hazard D2), and forgets that it was
-// asked to end.
+// finishStop exits, or cancels the shutdown if the data cannot be saved (hazard D2).
 func (s *server) finishStop() {
 	how := s.shutdown
 	if err := s.lastWrites(how); err != nil && !how.force {
@@ -286,7 +285,7 @@ func (s *server) finishStop() {
 	s.p.end(Exit{Reason: "bye bye"})
 }
 
-// goOn forgets that the server was to end.
+// goOn cancels the pending shutdown.
 func (s *server) goOn() {
 	how := s.shutdown
 	s.shutdown = nil
@@ -299,8 +298,8 @@ func (s *server) goOn() {
 
 var errFirstAOF = errors.New("writing initial AOF")
 
-// lastWrites puts everything on disk. The first AOF has to be whole: the one before it,
-// if there is any, has none of the data.
+// lastWrites persists the data before exit. It fails during the initial AOF rewrite, because any
+// older AOF lacks the data.
 func (s *server) lastWrites(how *shutdown) error {
 	s.kill(saves)
 	if s.has(rewrites) && s.aof.state == aofWaits && !how.force {
@@ -315,7 +314,7 @@ func (s *server) lastWrites(how *shutdown) error {
 	return nil
 }
 
-// atoi reads the number that a text begins with; 0 where it begins with none.
+// atoi parses the leading integer of s, or returns 0.
 func atoi(s string) int {
 	n, negative := 0, strings.HasPrefix(s, "-")
 	for _, c := range strings.TrimLeft(s, "+-") {

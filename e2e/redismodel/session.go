@@ -10,29 +10,29 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// session is one client's connection as an instance sees it.
+// session is the server-side state of a client connection.
 type session struct {
 	c       *conn
 	name    string
-	user    string // empty before it has authenticated
+	user    string // empty until authenticated
 	since   time.Time
 	last    time.Time
 	subs    []string
 	inMulti bool
 	queued  [][]string
-	broken  bool // a queued command was refused: EXEC will be too
-	// replica is set once the client has asked to be one.
+	broken  bool // a queued command was rejected, so EXEC will fail
+	// replica is set once the client requests replication.
 	replica *replica
-	// waits: a command that blocks has no answer yet; held are those behind it.
+	// waits is true during a blocking command. held queues the commands after it.
 	waits bool
 	held  [][]string
 	// wrote is the replication offset after the last command of this client.
 	wrote int64
-	// asking holds for the next command, readOnly until READWRITE.
+	// asking applies to the next command, and readOnly until READWRITE.
 	asking, readOnly bool
 }
 
-// kind is the class that CLIENT KILL TYPE and CLIENT LIST know.
+// kind returns the client type for CLIENT KILL and CLIENT LIST.
 func (s *session) kind() string {
 	switch {
 	case s.replica != nil:
@@ -45,7 +45,7 @@ func (s *session) kind() string {
 
 func (s *session) reply(v value) { s.c.send(v) }
 
-// desk is what servers and sentinels do alike for their clients.
+// desk is the client handling shared by servers and sentinels.
 type desk struct {
 	p        *Process
 	users    acl
@@ -62,7 +62,7 @@ func newDesk(p *Process) desk {
 	return desk{p: p, users: acl{defaultUser: open}, boot: time.Now(), runID: p.hex40()}
 }
 
-// loadACL reads requirepass and the user lines, which win (hazard C4).
+// loadACL applies requirepass and the user directives, which take precedence (hazard C4).
 func (d *desk) loadACL(c *conf) error {
 	d.users[defaultUser].setPassword(c.get("requirepass", ""))
 	declared := map[string]bool{}
@@ -78,7 +78,7 @@ func (d *desk) loadACL(c *conf) error {
 	return nil
 }
 
-// hex40 draws an id of 40 hex digits.
+// hex40 returns a random ID of 40 hex digits.
 func (p *Process) hex40() string {
 	b := make([]byte, 20)
 	for i := range b {
@@ -110,8 +110,8 @@ func (d *desk) drop(s *session) {
 
 const noAuth = "NOAUTH Authentication required."
 
-// entry answers what comes before everything else, and refuses whoever has not
-// authenticated. done means that the command is answered.
+// entry handles AUTH, HELLO and QUIT, and rejects other commands from unauthenticated clients. It
+// reports whether it replied.
 func (d *desk) entry(s *session, args []string) (done bool) {
 	switch strings.ToUpper(args[0]) {
 	case "AUTH":
@@ -195,10 +195,10 @@ func (d *desk) hello(s *session, args []string) value {
 		str("id"), num(s.c.id), str("mode"), str(mode), str("role"), str("master"), str("modules"), items())
 }
 
-// Version is the version that the models say they are.
+// Version is the Redis version that the models report.
 const Version = "7.0.15"
 
-// common answers commands that both kinds of instance have in common.
+// common handles the commands shared by servers and sentinels.
 func (d *desk) common(s *session, args []string) (value, bool) {
 	switch strings.ToUpper(args[0]) {
 	case "PING":
@@ -235,7 +235,7 @@ func (d *desk) subscribe(s *session, channels []string) (last value) {
 	return last
 }
 
-// unsubscribe without a channel leaves all.
+// unsubscribe leaves the given channels, or all if none is given.
 func (d *desk) unsubscribe(s *session, channels []string) value {
 	if len(channels) == 0 {
 		channels = slices.Clone(s.subs)
@@ -251,7 +251,7 @@ func (d *desk) unsubscribe(s *session, channels []string) value {
 	return last
 }
 
-// pubsub knows NUMSUB.
+// pubsub implements only PUBSUB NUMSUB.
 func (d *desk) pubsub(sub string, channels []string) value {
 	if !strings.EqualFold(sub, "NUMSUB") {
 		return fail("ERR unknown subcommand '" + sub + "'. Try PUBSUB HELP.")
@@ -264,7 +264,7 @@ func (d *desk) pubsub(sub string, channels []string) value {
 	return counts
 }
 
-// publish hands a message to the local subscribers.
+// publish delivers a message to the local subscribers.
 func (d *desk) publish(channel, text string) int64 {
 	var n int64
 	for _, s := range d.sessions {

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// kind is a RESP2 type by its first byte.
+// kind is a RESP2 type, identified by its first byte.
 type kind byte
 
 const (
@@ -78,8 +78,7 @@ func (v *value) encode(b []byte) []byte {
 	return append(b, "\r\n"...)
 }
 
-// wire is a command as a master writes it into the stream to its replicas; its
-// length is what the replication offset grows by.
+// wire encodes a command for the replication stream. The offset advances by its length.
 func wire(args ...string) string {
 	v := strs(args...)
 	return string(v.encode(nil))
@@ -87,7 +86,7 @@ func wire(args ...string) string {
 
 var errProtocol = errors.New("not RESP")
 
-// readValue reads one reply or command. io.EOF means that none began.
+// readValue reads one reply or command. It returns io.EOF only between values.
 func readValue(r *bufio.Reader) (value, error) {
 	line, err := r.ReadString('\n')
 	if err != nil {
@@ -143,7 +142,7 @@ func readArray(r *bufio.Reader, length string) (value, error) {
 	return v, nil
 }
 
-// args reads a command out of an array of strings.
+// args converts an array value to command arguments.
 func (v value) args() []string {
 	out := make([]string, len(v.list))
 	for i, item := range v.list {
@@ -152,8 +151,7 @@ func (v value) args() []string {
 	return out
 }
 
-// readCommand reads the command that b begins with, and how long it is; 0 while
-// not all of it is there.
+// readCommand parses the first command in b. used is 0 if the command is incomplete.
 func readCommand(b []byte) (args []string, used int, err error) {
 	if inline := "PING\r\n"; bytes.HasPrefix(b, []byte(inline)) {
 		return []string{"PING"}, len(inline), nil
@@ -174,8 +172,8 @@ func readCommand(b []byte) (args []string, used int, err error) {
 	return args, at, nil
 }
 
-// header reads the line of a length at a place in b, and where the next one
-// begins; 0 while not all of it is there.
+// header parses the length line at b[at:]. next is the offset after the line, or 0 if the line is
+// incomplete.
 func header(b []byte, at int, want kind) (length, next int, err error) {
 	if at >= len(b) {
 		return 0, 0, nil

@@ -2,15 +2,16 @@ package redismodel
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// Witness hears of clients' commands, for those who judge a run. It must not call the World.
+// Witness observes client commands for invariant checks. It must not call the World.
 type Witness interface {
-	// Reached: a command has come to the host of a master, which may be frozen, or hold it back.
+	// Reached is called when a command arrives at a master's host, even if the master is frozen or
+	// paused.
 	Reached(master fleet.Addr, args []string)
-	// Wrote: a server has changed its data by it.
+	// Wrote is called when a command has modified a server's data.
 	Wrote(server fleet.Addr, args []string)
 }
 
-// witness tells of a message that has come to a process.
+// witness reports an incoming command to the Witness.
 func (c *conn) witness(m message) {
 	s, isServer := c.owner.body.(*server)
 	if args, _ := m.([]string); c.w.opt.Witness != nil && isServer && c.protocol != awaitsHandshake && len(args) > 0 && s.master.Port == 0 {
@@ -18,8 +19,8 @@ func (c *conn) witness(m message) {
 	}
 }
 
-// Names is the master that a sentinel would name to a host now; zero where that would get no answer. An empty host
-// reaches all.
+// Names returns the master address that a sentinel would report to host, or zero if the sentinel is
+// unreachable. An empty host ignores partitions.
 func (w *World) Names(host string, at fleet.Addr, masterName string) fleet.Addr {
 	w.mu.Lock()
 	defer w.mu.Unlock()

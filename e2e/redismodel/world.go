@@ -12,32 +12,29 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Options are what a World is made of.
+// Options configures a World.
 type Options struct {
-	// Seed is where all chance comes from.
+	// Seed determines all randomness.
 	Seed uint64
-	// Delay is how long one message takes from host to host, at the given draw of
-	// chance in [0,1). nil: 0.1 to 0.3 ms.
+	// Delay returns a message's latency for a random number in [0,1). The default is 0.1 to 0.3 ms.
 	Delay func(from, to string, chance float64) time.Duration
-	// LoadTime is how long a server answers LOADING at its start for a dataset of
-	// that many keys. nil: not at all.
+	// LoadTime, if set, returns how long a server replies LOADING for that many keys.
 	LoadTime func(addr fleet.Addr, keys int) time.Duration
-	// SaveTime is how much longer a server's child works, for a dataset of that many
-	// keys: a save, a rewrite of the AOF, a full sync. nil: not at all.
+	// SaveTime, if set, returns the extra time that a save, AOF rewrite or full sync takes for that
+	// many keys.
 	SaveTime func(addr fleet.Addr, keys int) time.Duration
-	// NoTilt keeps sentinels from TILT (hazard S16): in real time, where many models share
-	// a machine, a timer that is late says nothing about theirs.
+	// NoTilt disables TILT (hazard S16). When many models share a host in real time, a late timer
+	// does not indicate a stall of the modelled host.
 	NoTilt bool
-	// Trace is told what instances do, one line each; nil for nobody.
+	// Trace, if set, receives one line per instance event.
 	Trace func(at time.Time, who, what string)
-	// Witness is nil for nobody.
+	// Witness is optional.
 	Witness Witness
 	// Denied, if set, is called for each NOPERM error. It must not call the World.
 	Denied func(instance fleet.Addr, user, refusal string)
 }
 
-// World is a simulated network with its hosts, processes and connections. All
-// methods may be called from several goroutines.
+// World is a simulated network of hosts, processes and connections. It is safe for concurrent use.
 type World struct {
 	mu    sync.Mutex
 	opt   Options
@@ -55,10 +52,10 @@ type World struct {
 	chaos map[string]*rand.Rand
 }
 
-// host is one machine. A host that nobody named is on and not frozen.
+// host is a simulated host. The zero value is running.
 type host struct {
 	off, frozen bool
-	// boots tells connections from before a power loss.
+	// boots identifies connections that predate a power loss.
 	boots int
 }
 
@@ -67,7 +64,7 @@ type way struct{ from, to string }
 // pathState is one direction between two hosts.
 type pathState struct{ cut bool }
 
-// New makes an empty World. Nothing happens in it until Run is called.
+// New returns an empty World. Call Run to start it.
 func New(opt Options) *World {
 	if opt.Delay == nil {
 		opt.Delay = func(_, _ string, chance float64) time.Duration {
@@ -81,8 +78,8 @@ func New(opt Options) *World {
 	}
 }
 
-// Run lets time pass in the World until ctx ends. It must run in the same bubble
-// as everything else that touches the World.
+// Run processes events until ctx is done. It must run in the same synctest bubble as all other
+// users of the World.
 func (w *World) Run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -101,8 +98,7 @@ func (w *World) Run(ctx context.Context) {
 	}
 }
 
-// step runs what is due and tells how long to wait for the next; below zero for
-// ever.
+// step runs the due events and returns the time until the next, or -1 if there is none.
 func (w *World) step() time.Duration {
 	for {
 		w.mu.Lock()
@@ -120,7 +116,7 @@ func (w *World) step() time.Duration {
 	}
 }
 
-// at runs f at a time; the caller holds the lock, and so does f when it runs.
+// at schedules f. The caller must hold the lock, and f runs with it held.
 func (w *World) at(when time.Time, f func()) {
 	w.seq++
 	heap.Push(&w.queue, &event{at: when, seq: w.seq, run: f})
@@ -134,8 +130,8 @@ func (w *World) at(when time.Time, f func()) {
 
 func (w *World) after(d time.Duration, f func()) { w.at(time.Now().Add(d), f) }
 
-// source is a stream of chance of its own for each name, so that what one
-// instance draws does not move what another one gets.
+// source returns a separate random stream per name, so that instances do not affect each other's
+// draws.
 func (w *World) source(name string) *rand.Rand {
 	if r, ok := w.chaos[name]; ok {
 		return r
@@ -164,9 +160,8 @@ func (w *World) path(from, to string) *pathState {
 	return p
 }
 
-// passes tells whether message n of a connection to a port would arrive if it
-// were sent now, and how long it takes. Its chance follows from what it is and
-// when: programs that send at one moment get the same whoever comes first.
+// passes returns the latency of a connection's nth message and whether it would arrive if sent now.
+// The latency depends only on the message and the time, not on the order of concurrent senders.
 func (w *World) passes(from, to string, port, n int) (time.Duration, bool) {
 	p := w.path(from, to)
 	delay := w.opt.Delay(from, to, w.draw(from, to, port, n))
@@ -174,7 +169,7 @@ func (w *World) passes(from, to string, port, n int) (time.Duration, bool) {
 	return delay, !p.cut && !a.off && !a.frozen && !b.off && !b.frozen
 }
 
-// draw is a number in [0,1) that follows from a message.
+// draw derives a number in [0,1) from a message and the time.
 func (w *World) draw(from, to string, port, n int) float64 {
 	var space [96]byte
 	what := append(append(append(space[:0], from...), ' '), to...)
@@ -201,8 +196,7 @@ func (w *World) trace(who, format string, args ...any) {
 	}
 }
 
-// event is something that happens at a time; those of one time happen in the
-// order in which they were asked for.
+// event is a scheduled action. Simultaneous events run in scheduling order.
 type event struct {
 	at  time.Time
 	seq int64
