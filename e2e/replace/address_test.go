@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestNewAddresses: all machines get a second address, and redfleet moves there. A loss of power takes those away again, so that
-// systemd and the boot fence come up with files for addresses that are gone.
+// TestNewAddresses checks that a fleet can move to secondary addresses and back. A power loss
+// removes them, so systemd and the fence start with files that name missing addresses.
 func TestNewAddresses(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
@@ -58,7 +58,8 @@ func TestNewAddresses(t *testing.T) {
 	fmt.Printf("e2e replace new_addresses_s=%.0f\n", time.Since(began).Seconds())
 }
 
-// renumber stops the agents and gives their files other addresses. Their sessions are ended, which time takes minutes for.
+// renumber stops the agents and changes their configured addresses. It destroys their sessions,
+// which would take minutes to expire.
 func renumber(ctx context.Context, t *testing.T, f *machinetest.Fleet, from, to func(*machine.Node) string) {
 	t.Helper()
 	for _, n := range f.Nodes {

@@ -1,4 +1,3 @@
-// Package replace takes a machine that is dead for good out of a fleet and puts another
-// in its place, under another name and under the same one. Its tests need real
-// machines: build tag e2e.
+// Package replace tests replacing a dead node, under a new name or the same one. The tests need
+// real machines and the e2e build tag.
 package replace

@@ -13,12 +13,11 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// settings: the master lists a dead replica for as long as repl-timeout, and no sentinel
-// forgets it before.
+// settings shortens repl-timeout. Until it expires the master lists a dead replica, so no sentinel
+// can forget it.
 const settings = "[group.config]\nrepl-timeout = 10\nrepl-ping-replica-period = 2\n"
 
-// scene is three machines with a group, and a client that writes to it. The last one
-// has a replica.
+// scene is a three-node group with a writing client. The last node is a replica.
 type scene struct {
 	*machinetest.Fleet
 	first, dead *machine.Node
@@ -26,8 +25,7 @@ type scene struct {
 	before      map[string]machinetest.Instance
 }
 
-// start brings up a group on n1, n2 and this one. What lies between is one of Consul's
-// servers and nothing else.
+// start brings up a group on n1, n2 and the last node. A node in between runs only a Consul server.
 func start(ctx context.Context, t *testing.T, last int) *scene {
 	t.Helper()
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: last})
@@ -41,7 +39,7 @@ func start(ctx context.Context, t *testing.T, last int) *scene {
 	return s
 }
 
-// end: nothing of those that stayed was restarted, no write failed or is missing.
+// end checks that no surviving instance restarted and that no write failed or was lost.
 func (s *scene) end(ctx context.Context, t *testing.T) machinetest.Writes {
 	t.Helper()
 	s.Whole(ctx, t)
@@ -52,11 +50,10 @@ func (s *scene) end(ctx context.Context, t *testing.T) machinetest.Writes {
 	return writes
 }
 
-// TestReplace: n3 is dead for good, and n4 takes its place; n3's machine comes back and
-// is kept down. A client writes all the time: nothing of the others is restarted, no
-// write fails, and verify is good at the end (hazards S4, S5, S7).
+// TestReplace checks that n4 replaces the dead n3 without restarts or failed writes, and that n3's
+// instances stay down when it returns (hazards S4, S5, S7).
 func TestReplace(t *testing.T) {
-	t.Parallel() // most of it waits for the time between two sentinels' resets
+	t.Parallel() // mostly waits between sentinel resets
 	ctx := machinetest.Context(t, 8*time.Minute)
 	s := start(ctx, t, 3)
 	began := time.Now()
@@ -69,16 +66,16 @@ func TestReplace(t *testing.T) {
 	replaced := time.Since(began)
 	units(ctx, t, fresh, "active")
 
-	// The dead machine comes back, as the member that it was.
+	// The dead node returns with its old configuration.
 	check(t, s.dead.BootAgain(ctx))
 	units(ctx, t, s.dead, "inactive")
-	s.WaitServing(ctx, t) // a ghost that it left is forgotten, at once or by a request of the coordinator's
+	s.WaitServing(ctx, t) // any stale peer entry is removed, immediately or by a coordinator operation
 	writes := s.end(ctx, t)
 	fmt.Printf("e2e replace other_name_s=%.0f writes=%d failed=%d\n", replaced.Seconds(), len(writes.Acknowledged), len(writes.Failed))
 }
 
-// TestReplaceSameName: n4 dies, and a new machine takes its place under its name, at
-// another address. The other sentinels are started anew for that, without a command; the one that was needed before does no harm.
+// TestReplaceSameName checks that a new host can replace n4 under the same name at another address.
+// The other sentinels restart automatically, and a later `node remove` is harmless.
 func TestReplaceSameName(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 8*time.Minute)
@@ -107,7 +104,7 @@ func TestReplaceSameName(t *testing.T) {
 	fmt.Printf("e2e replace same_name_s=%.0f writes=%d failed=%d\n", same.Seconds(), len(writes.Acknowledged), len(writes.Failed))
 }
 
-// newMachine boots a machine that has Consul and the package.
+// newMachine boots a host with Consul and the redfleet package.
 func newMachine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) *machine.Node {
 	t.Helper()
 	n, err := f.Lab.Create(ctx, name, machine.CreateOptions{Consul: machine.ConsulClient})
@@ -121,7 +118,7 @@ func newMachine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name st
 	return n
 }
 
-// remove runs the command and waits for its end.
+// remove runs `node remove` and waits for it to complete.
 func remove(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node, node, with string) {
 	t.Helper()
 	r := f.Redfleet(ctx, t, n, "node", "remove", node, "--replace-with", with, "--yes", "--wait", "--timeout", "5m")
@@ -131,7 +128,7 @@ func remove(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.
 	}
 }
 
-// stays are the instances that run from the beginning to the end.
+// stays returns the instances of the surviving nodes.
 func stays(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]machinetest.Instance {
 	t.Helper()
 	out := map[string]machinetest.Instance{}
@@ -144,8 +141,7 @@ func stays(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]m
 	return out
 }
 
-// units waits until both of the node's instances are in this state, and down for good
-// where that is inactive.
+// units waits until both of the node's units are active and enabled, or inactive and disabled.
 func units(ctx context.Context, t *testing.T, n *machine.Node, want string) {
 	t.Helper()
 	enabled := map[string]string{"active": "enabled", "inactive": "disabled"}[want]
@@ -171,9 +167,8 @@ func says(ctx context.Context, n *machine.Node, verb, unit string) string {
 	return strings.TrimSpace(r.Stdout)
 }
 
-// forceLeave has Consul forget a machine that is dead, as an operator does before a new
-// one takes its name: a Consul agent that comes while the old one still counts as alive
-// loses the conflict over the name, and for good. Its session ends with it.
+// forceLeave removes a dead node and its session from Consul. A new Consul agent that joins while
+// the old one still counts as alive would permanently lose the name conflict.
 func forceLeave(ctx context.Context, t *testing.T, n *machine.Node, node string) {
 	t.Helper()
 	member := func() string {

@@ -1,3 +1,3 @@
-// Package roles tries each role against each verb, by command line, API and page, on a real Consul that denies by
-// default and with real servers. Its test has the build tag long; `make e2e-roles` runs it.
+// Package roles tests every role against every command through the CLI, API and web UI, with real
+// servers and a default-deny Consul. Run it with `make e2e-roles` (build tag long).
 package roles

@@ -19,7 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ownSpec is main's part of the spec, with one more directive.
+// ownSpec returns the spec of group main with the given directive.
 func (s *site) ownSpec(directive string) string {
 	text := s.wants(s.person("viewer", "main"), 0, `name = "main"`, "spec", "show")
 	if strings.Contains(text, "other") {
@@ -29,7 +29,8 @@ func (s *site) ownSpec(directive string) string {
 	return text + "\n[group.config]\n" + directive + "\n"
 }
 
-// ownGroup: what the people of one group ask for reaches its servers, and the audit log names them.
+// ownGroup checks that changes by group roles reach the servers and are attributed in the audit
+// log.
 func (s *site) ownGroup() {
 	admin, operator := s.person("admin", "main"), s.person("operator", "shards")
 	s.wants(admin, 0, "admin of group main: status,", "role", "show")
@@ -40,7 +41,7 @@ func (s *site) ownGroup() {
 	}
 	s.must("apply", s.file("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
 	s.wants(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
-	s.must("failover", "shards", "--shard", "2", "--yes") // back, or the coordinator brings the masters apart in the midst of the table
+	s.must("failover", "shards", "--shard", "2", "--yes") // switch back, or the coordinator would spread the masters during later trials
 	s.wants(s.person("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
 
 	var log audit.Log
@@ -53,7 +54,7 @@ func (s *site) ownGroup() {
 	}
 }
 
-// forgeries: what a lesser token writes by hand is refused by Consul or by the coordinator, and changes nothing.
+// forgeries checks that Consul or the coordinator rejects direct writes that exceed a token's role.
 func (s *site) forgeries() {
 	s.rest()
 	ctx, k := s.t.Context(), s.Keys
@@ -113,13 +114,13 @@ func (s *site) forgeries() {
 	}
 }
 
-// refuses leaves asks on desks, and wants a refusal for each.
+// refuses writes submissions to their inboxes and checks that each is refused.
 func (s *site) refuses(client *consul.Client, who string, desks map[fleet.Desk][]fleet.Ask) {
 	left := map[string]string{}
 	for desk, asks := range desks {
 		for _, ask := range asks {
 			key := s.Keys.Desk(desk) + ulid.Make().String()
-			value, _ := json.Marshal(ask) // a record
+			value, _ := json.Marshal(ask) // records always encode
 			_, err := client.Txn(s.t.Context(), consul.Set(key, value))
 			s.check(err)
 			left[key] = string(value)

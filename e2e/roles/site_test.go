@@ -36,7 +36,7 @@ type site struct {
 	root    holder
 }
 
-// holder is a token.
+// holder is a named ACL token.
 type holder struct {
 	name, file, secret string
 }
@@ -53,7 +53,7 @@ func newSite(t *testing.T) *site {
 	main := spec.Groups[0]
 	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: "other", Engine: main.Engine, Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 6400},
 		fleet.GroupSpec{Name: "shards", Engine: main.Engine, Topology: fleet.Cluster, Nodes: main.Nodes, Port: 7000, Instances: 3})
-	spec.Groups[0], spec.Groups[1] = spec.Groups[1], main // so that no verb gets by with taking the first
+	spec.Groups[0], spec.Groups[1] = spec.Groups[1], main // catches commands that default to the first group
 	s.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
 	s.startCoordinator()
 	for i := range 4 {
@@ -63,14 +63,14 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// startCoordinator runs the program, which has the API and the page, under the shipped policy.
+// startCoordinator runs the binary, with its API and web UI, under the shipped ACL policy.
 func (s *site) startCoordinator() {
 	token := s.acl.TokenFile(s.t, policy.Coordinator(s.Name, policy.Node{Consul: consultest.NodeName}).HCL())
 	config := fmt.Sprintf("fleet = %q\nname = \"c1\"\nkey_file = %q\nhttp = %q\nmetrics = \"off\"\n[consul]\naddress = %q\ntoken_file = %q\n", s.Name, s.KeyFile(), s.api, s.Consul, token)
 	cmd := exec.CommandContext(s.t.Context(), s.program, "coordinator", "--config", s.file("coordinator.toml", config))
 	cmd.Stderr, cmd.SysProcAttr = s.Log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	s.check(cmd.Start())
-	s.t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
+	s.t.Cleanup(func() { _ = cmd.Wait() }) // killed by the test's context
 }
 
 func (s *site) check(err error) {
@@ -92,7 +92,7 @@ func (s *site) holder(name, file string) holder {
 	return holder{name, file, strings.TrimSpace(string(secret))}
 }
 
-// person has a token made as docs/security/access-control.md says.
+// person creates a token as described in docs/security/access-control.md.
 func (s *site) person(role, group string) holder {
 	name, args := role, []string{"role", "policy", role}
 	if group != "" {
@@ -103,7 +103,8 @@ func (s *site) person(role, group string) holder {
 	return s.holder(name, file)
 }
 
-// ended is an admin's token that was deleted. Consul answers the same for one whose time is over, which takes a minute at least.
+// ended returns a deleted admin token. Consul treats it like an expired token, which would take at
+// least a minute to obtain.
 func (s *site) ended() holder {
 	h := s.person("admin", "")
 	var self struct{ Accessor string }
@@ -116,7 +117,7 @@ func (s *site) ended() holder {
 	return h
 }
 
-// command types one. Nobody but the fleet's admins has the key.
+// command runs the CLI with h's token. Only fleet admins get the fleet key.
 func (s *site) command(h holder, args ...string) (exit int, said string) {
 	s.t.Helper()
 	key := filepath.Join(s.Dir, "no.key")
@@ -173,7 +174,8 @@ func (s *site) put(key string, record any) {
 	s.write(consul.Set(key, value))
 }
 
-// state is all in Consul, by key, but for what the daemons write of themselves at any time: what they saw, and the copies of it.
+// state returns Consul's keys and values, except the reports, logs and copies that daemons write
+// continually.
 func (s *site) state() map[string]string {
 	entries, err := s.Client.List(s.t.Context(), "")
 	s.check(err)
@@ -181,7 +183,7 @@ func (s *site) state() map[string]string {
 	for _, e := range entries {
 		_, onDesk := k.DeskOf(e.Key)
 		seen := slices.ContainsFunc([]string{k.Reports(), k.Newsroom(), k.Folders(), k.Audit()}, func(prefix string) bool { return strings.HasPrefix(e.Key, prefix) })
-		if strings.HasPrefix(e.Key, k.Events()) { // the oldest go, and sentinels go on talking after a failover
+		if strings.HasPrefix(e.Key, k.Events()) { // old events are pruned, and new ones keep arriving after a failover
 			continue
 		}
 		if onDesk || !seen {
@@ -191,7 +193,7 @@ func (s *site) state() map[string]string {
 	return all
 }
 
-// rest waits until each operation is done, or waits for somebody.
+// rest waits until every operation is complete or waiting for an operator.
 func (s *site) rest() {
 	s.t.Helper()
 	consultest.Eventually(s.t, time.Minute, func() (bool, string) {

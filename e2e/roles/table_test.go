@@ -22,22 +22,23 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// table is what was found: by verb and holder the letters of the ways by which it may.
+// table records the interfaces through which each token may run each command.
 type table struct {
 	*site
 	holders []holder
 	page    *pagetest.Page
-	// signed is whose token the page has, and out those whom it has not let in.
+	// signed is the holder signed in to the web UI. out holds those that were rejected.
 	signed string
 	out    map[string]bool
 	cells  map[[2]string]string
 	onPage map[string]bool
 	tried  int
-	// used: a verb may have changed something since the last trial's before.
+	// used is true if a command may have changed state since trial.before last ran.
 	used bool
 }
 
-// TestRolesLong makes the table of docs/security/access-control.md. REDFLEET_ROLES_WRITE=1 writes it there.
+// TestRolesLong checks the permission table in docs/security/access-control.md. Set
+// REDFLEET_ROLES_WRITE=1 to update it.
 func TestRolesLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -64,7 +65,7 @@ func TestRolesLong(t *testing.T) {
 	tb.inDocs(text)
 }
 
-// each has every holder try some verbs, one after the other, in each way.
+// each runs the trials in order with every token and interface.
 func (tb *table) each(trials ...trial) {
 	began := time.Now()
 	tb.used = true
@@ -105,10 +106,11 @@ var (
 	wayOn  = regexp.MustCompile(`redfleet role policy|--token-file`)
 )
 
-// past tells whether a verb that no right has stopped was about main, and fails where it did not end as it should.
+// past checks the outcome of an authorized command and reports whether its output covers group
+// main.
 func (tb *table) past(h holder, tr trial, exit int, said string) bool {
 	tb.t.Helper()
-	// A spec with one group alone leaves the others out, for who has them all.
+	// For a fleet-wide role, a single-group spec omits the other groups.
 	if (tr.verb == "plan" || tr.verb == "apply") && !strings.HasSuffix(h.name, " of main") {
 		tr.refused = "leaves it out"
 	}
@@ -144,22 +146,22 @@ func (tb *table) byAPI(h holder, tr trial) bool {
 		at += "?" + query.Encode()
 	} else {
 		method = http.MethodPost
-		sent, _ = json.Marshal(body) // texts alone
+		sent, _ = json.Marshal(body) // strings always encode
 	}
 	status, header, text := tb.send(method, at, h, sent)
 	if status == http.StatusUnauthorized || status == http.StatusForbidden {
 		return false
 	}
 	exit := -1
-	_, _ = fmt.Sscan(header.Get("Redfleet-Exit"), &exit) // without it the verb has not run
+	_, _ = fmt.Sscan(header.Get("Redfleet-Exit"), &exit) // absent if the command did not run
 	return tb.past(h, tr, exit, text)
 }
 
-// byPage waits for what the API has just allowed, and looks once for what it has not.
+// byPage runs a trial in the web UI. It waits for the element only if the API allowed the command.
 func (tb *table) byPage(h holder, tr trial) bool {
 	p, selector := tb.page, cmp.Or(tr.button, tr.sight)
 	if !tb.out[h.name] && tb.signed != h.name {
-		if h.secret == "" { // the first of all
+		if h.secret == "" { // the first holder, before any sign-in
 			p.Await(pagetest.Has("#token, nav"))
 			tb.out[h.name] = !pagetest.Eval[bool](p, pagetest.Has("nav"))
 		} else if tb.out[h.name] = !p.SignIn(h.secret); tb.out[h.name] {
@@ -176,7 +178,7 @@ func (tb *table) byPage(h holder, tr trial) bool {
 	if there := pagetest.Eval[bool](p, pagetest.Has(selector)); !there || tr.button == "" {
 		return there
 	}
-	if tr.verb == "restart" { // the page follows it, and it is held up
+	if tr.verb == "restart" { // the web UI follows the operation, which is blocked
 		p.Ask(tr.button)
 		p.Answer("yes")
 		p.Await(pagetest.Says("dialog", "is made"))

@@ -15,23 +15,25 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// trial is one verb, as it is tried. What names a group is about main, or about the cluster.
+// trial describes how to test one command. Group commands target main or the cluster.
 type trial struct {
 	verb string
-	// params are its arguments, then its flags, as the API names them.
+	// params lists the arguments and then the flags, by their API names.
 	params []string
 	args   int
-	// refused is a word of the fleet's own reason against it. Without one it has to end well where it may.
+	// refused is part of the error expected despite authorization. If empty, the command must
+	// succeed.
 	refused string
-	// shows is what a verb that names no group has to print of main.
+	// shows is what a command without a group argument must print about main.
 	shows string
-	// view is where the page has it, and there the selector of its button, or of what it shows.
+	// view is the web UI route. button and sight select the command's button or output.
 	view, button, sight string
-	// before makes it possible once more.
+	// before resets the state so that the command can run again.
 	before func()
 }
 
-// held is an operation of main that has not begun. In front of it each group has one that is paused, so that what the verbs ask for stays where it can be taken away.
+// held is the ID of a pending operation on main. Each group has an earlier paused operation, so new
+// ones stay queued and can be deleted.
 const held = "01000000000000000000000009"
 
 func (s *site) holdUp() {
@@ -42,7 +44,8 @@ func (s *site) holdUp() {
 	}
 }
 
-// again takes away all that was asked for since holdUp, gives the fleet its spec back, and makes held.
+// again returns a function that deletes the operations created since holdUp, restores the spec and
+// recreates held.
 func (s *site) again(spec, paused string) func() {
 	return func() {
 		w, err := s.World(s.t.Context())
@@ -68,7 +71,7 @@ func (s *site) again(spec, paused string) func() {
 
 func (s *site) well() { s.must("verify", "main", "--wait") }
 
-// live are the verbs that are carried out on the servers, or want nothing held up.
+// live returns the trials that act on the servers or need an unblocked queue.
 func (s *site) live() []trial {
 	main, node := []string{"group=main"}, []string{"node=n4"}
 	return []trial{
@@ -80,7 +83,7 @@ func (s *site) live() []trial {
 	}
 }
 
-// rotation are three verbs that follow upon each other.
+// rotation returns three trials that must run in sequence.
 func (s *site) rotation() []trial {
 	params, n := []string{"group=main", "yes=true", "wait=true"}, 0
 	return []trial{
@@ -93,7 +96,7 @@ func (s *site) rotation() []trial {
 	}
 }
 
-// waiting are the verbs that look, and those whose operation waits behind holdUp's.
+// waiting returns the read-only trials and those whose operations queue behind holdUp.
 func (s *site) waiting(own string) []trial {
 	spec := s.state()[s.Keys.Spec()]
 	fresh, main, shards := s.again(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
@@ -133,7 +136,7 @@ func (s *site) waiting(own string) []trial {
 	}
 }
 
-// words are the trial as it is typed.
+// words returns the trial's command line.
 func (t trial) words() []string {
 	words := strings.Fields(t.verb)
 	for i, p := range t.params {
