@@ -12,18 +12,19 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// AdoptGroup is `redfleet adopt main`. Where a schedule has it, that group was built by hand and runs from
-// the beginning, so there is no Apply; nor may a fault end one of its processes (errNoMove). No seed draws it.
+// AdoptGroup runs `redfleet adopt main`. A schedule with this event starts with a manually built
+// group, has no Apply, and must not kill the group's processes (errNoMove). Generated schedules
+// never include it.
 const AdoptGroup = Kind(fleet.RequestAdopt)
 
-// adopts: the group "main" was built by hand.
+// adopts reports whether group main was built manually.
 func (s Schedule) adopts() bool { return s.has(AdoptGroup) }
 
 func (s Schedule) has(k Kind) bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool { return e.Kind == k })
 }
 
-// adoption is the verb: the spec with the group's mark, and its request.
+// adoption returns the operation and the spec that `redfleet adopt` would write.
 func (w *World) adoption(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
 	password, err := secret.NewPassword(handPassword)
 	if err != nil {

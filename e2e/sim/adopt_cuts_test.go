@@ -4,7 +4,7 @@ package sim
 
 import "testing"
 
-// adoptionUnderFaults: what else happens while a group is adopted does not keep it from its end.
+// adoptionUnderFaults checks that an adoption completes despite concurrent faults and commands.
 func adoptionUnderFaults(t *testing.T) {
 	const (
 		begins  = `on "coordinator: carry out a request" before 1: `

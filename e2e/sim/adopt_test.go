@@ -12,14 +12,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// adoptionCase is a written schedule around an adoption that is asked for at 10 s.
+// adoptionCase is a fixed schedule around an adoption requested at 10 s.
 type adoptionCase struct {
 	events string
-	// tells is what its trace must have.
+	// tells must appear in the trace.
 	tells string
 }
 
-// holds wants each event to happen, and no promise broken.
+// holds checks that every event fires and no promise is violated.
 func (c adoptionCase) holds(t *testing.T) Result {
 	t.Helper()
 	s, err := ParseSchedule("seed 1 plain=false persist=true evidence=true\nat 10s: adopt-group for=15s\n" + c.events)
@@ -46,7 +46,8 @@ func traced(r Result, text string) bool {
 	return slices.ContainsFunc(r.Trace, func(line string) bool { return strings.Contains(line, text) })
 }
 
-// TestAdoption: a group that was built by hand and takes writes is adopted as it runs, and nobody is alarmed.
+// TestAdoption checks that a group under write load is adopted without being reported down or
+// degraded.
 func TestAdoption(t *testing.T) {
 	r := adoptionCase{tells: "state is serving, was forming"}.holds(t)
 	if traced(r, "state is down") || traced(r, "state is degraded") {
@@ -54,7 +55,7 @@ func TestAdoption(t *testing.T) {
 	}
 }
 
-// TestAsItRan: the judge finds each thing that an adoption must not do.
+// TestAsItRan checks that each forbidden effect of an adoption is detected.
 func TestAsItRan(t *testing.T) {
 	server := func(w *World, i int) *packaged { return w.systemd[nodeHost(i)].packaged[0] }
 	for name, tc := range map[string]struct {

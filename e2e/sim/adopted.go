@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// unadopted names what is missing of an adoption: its last request is done, the group is verified, and each
-// unit gives way at its next start.
+// unadopted returns why the adoption is incomplete, or "". The operation must be done, the group
+// verified, and each distribution unit set to hand over at its next start.
 func (w *World) unadopted() string {
 	if !w.schedule.adopts() {
 		return ""
@@ -26,7 +26,7 @@ func (w *World) unadopted() string {
 		return kinds.All().InWords(r)
 	}
 	now, _ := w.records()
-	// Changed settings come with the next start, and verify says so until then.
+	// Changed settings apply at the next start, and verify fails until then.
 	if a := assess.Group(now, "main"); !assess.Verified(a) && !w.schedule.has(ChangeSettings) {
 		return "group main is not verified: " + a.Reason
 	}
@@ -38,7 +38,7 @@ func (w *World) unadopted() string {
 	return ""
 }
 
-// inTheWay is a unit of the distribution that would start as it ever did.
+// inTheWay returns a distribution unit that would not hand over, or "".
 func (s *systemd) inTheWay() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -50,8 +50,8 @@ func (s *systemd) inTheWay() string {
 	return ""
 }
 
-// asItRan: of a group that was built by hand nobody was elected (one-election), its processes are those of
-// the beginning (fail-static), and its password is in no file of redfleet's (secrets-stay-secret).
+// asItRan checks that an adopted group had no election (one-election), kept its processes
+// (fail-static), and has its password in no redfleet file (secrets-stay-secret).
 func (j *judge) asItRan() {
 	w := j.w
 	if !w.schedule.adopts() {
@@ -70,8 +70,9 @@ func (j *judge) asItRan() {
 	}
 }
 
-// untouched: where nothing else explains it, a server has its role (sentinel-owns-master) and its file,
-// too. A change of role would be in that file, even one that was taken back.
+// untouched checks that an instance still runs and, unless the schedule allows a failover, that a
+// server's role (sentinel-owns-master) and file are unchanged. The file reveals even a reverted
+// role change.
 func (j *judge) untouched(n *node, u *packaged) {
 	w := j.w
 	if !u.runs() {
@@ -92,7 +93,7 @@ func (j *judge) untouched(n *node, u *packaged) {
 
 func (j *judge) secretsBelow(dir string) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
-		if b, err := os.ReadFile(path); err == nil { // else it is a folder, or gone by now
+		if b, err := os.ReadFile(path); err == nil { // skip directories and deleted files
 			j.secrets(strings.TrimPrefix(path, j.w.dir), b)
 		}
 		return nil

@@ -16,16 +16,16 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// errUnchanged is the answer of a command that has nothing to change.
 var errUnchanged = errors.New("nothing to change")
 
-// rolloutFlags are the flags of every rollout. The gates that measure the host's disk and memory would make runs differ.
+// rolloutFlags returns the flags for every rollout. It skips the gates that measure the host, which
+// are nondeterministic.
 func rolloutFlags() fleet.Rollout {
 	return fleet.Rollout{Soak: fleet.Duration(2 * time.Second), Deadline: fleet.Duration(10 * time.Minute), MaxUnavailable: 1,
 		SkipGates: []fleet.Gate{fleet.GateDisk, fleet.GateFsync, fleet.GateMemory}}
 }
 
-// applyEdit is `redfleet spec show`, an edit of the group "main", and `redfleet apply`.
+// applyEdit models `redfleet spec show`, an edit of group main, and `redfleet apply`.
 func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
 	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing {
@@ -62,7 +62,7 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 	return upon(now, rec, admin.Requests(p, asked, create)...), &rec, err
 }
 
-// upon notes in each request what the spec said before, which an abort needs.
+// upon records the previous spec in each operation, for use by an abort.
 func upon(now fleet.World, next fleet.SpecRecord, requests ...fleet.Request) []fleet.Request {
 	for i, r := range requests {
 		if r.Kind != fleet.RequestFailover {
@@ -79,8 +79,8 @@ func refusal(reasons []string) error {
 	return errors.New(strings.Join(reasons, "; "))
 }
 
-// judgeDirectives stands in for the engine on the operator's machine: of the directives that runs change, only
-// one needs a restart.
+// judgeDirectives stubs directive validation by the operator's local engine. Only restartDirective
+// needs a restart.
 func judgeDirectives(_ context.Context, _ string, configs ...fleet.Directives) (verdicts []engine.Verdict, _ error) {
 	for _, config := range configs {
 		v := engine.Verdict{Settings: map[string]engine.Setting{}}

@@ -10,14 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// behindFor is how long an operator looks at status before he does something.
+// behindFor is how long the operator waits before intervening.
 const behindFor = 20 * time.Second
 
-// promoteBehind does what an operator does, once in a run, where the group waits for
-// him on purpose (hazard S19): the last master's data is gone, and each replica that
-// has any is at priority 0, since nobody saw it catch up before the master went. He
-// goes by nothing but status, which must say both and name the replicas, and does what
-// it says. What is there afterwards is judged like all else (data-wins).
+// promoteBehind follows the advice of status, once per run, if the group is deliberately waiting
+// for an operator (hazard S19): the last master's data is lost, and every replica with data has
+// priority 0 because it was not seen to catch up. Status must report both facts and name the
+// replicas. The result is still checked for data-wins.
 func (w *World) promoteBehind(ctx context.Context) {
 	if w.promoted || w.now() < w.schedule.end()+behindFor {
 		return
@@ -48,11 +47,11 @@ func (w *World) promoteBehind(ctx context.Context) {
 	w.cover.rule("left behind, promoted by hand (S19)")
 }
 
-// withoutMaster is a group "main" that has no master, also where it never served.
+// withoutMaster matches the status of group main without a master, even if it never served.
 var withoutMaster = regexp.MustCompile("^group main is (down|starting|verifying): ")
 
-// heldBack gives the nodes whose replicas status names as kept from a promotion, where
-// it says that the last master of group "main" cannot give what they may lack.
+// heldBack returns the nodes whose replicas status lists as ineligible for promotion, provided it
+// also reports that main's last master cannot supply their missing writes.
 func heldBack(says string) (nodes []string, found bool) {
 	head, tail, kept := strings.Cut(says, " had not caught up and would lose what was written since; to have ")
 	lost := strings.Contains(head, "its data is gone") || strings.Contains(head, "its own data is gone") || strings.Contains(head, "keeps snapshots only") ||

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestHeldBack: the simulation's operator acts only on a status that says that the last
-// master cannot give what the replicas may lack, and names them.
+// TestHeldBack checks that the simulated operator acts only if status reports the master's data as
+// lost and names the lagging replicas.
 func TestHeldBack(t *testing.T) {
 	const (
 		down = "group main is down: redis-main-6379 on n3, the last master, is held"

@@ -8,16 +8,15 @@ import (
 	"time"
 )
 
-// chance draws what follows from a seed and from names alone, so that one draw
-// moves no other.
+// chance derives random values from a seed and names, so that draws are independent.
 type chance uint64
 
 func (c chance) source(names ...string) *rand.Rand {
 	return rand.New(rand.NewPCG(uint64(c), mix(names)))
 }
 
-// between draws a length of time; it is never a whole number of microseconds for
-// two different names but by a rare accident, so that few things happen at once.
+// between returns a random duration in [least, most). Its nanosecond resolution makes simultaneous
+// events rare.
 func (c chance) between(least, most time.Duration, names ...string) time.Duration {
 	return least + time.Duration(c.source(names...).Int64N(int64(most-least)))
 }
@@ -31,14 +30,13 @@ func mix(names []string) uint64 {
 	return h.Sum64()
 }
 
-// stream is chance for one process: bytes for its identities. It is
-// safe for several goroutines.
+// stream supplies the random bytes for one process's IDs. It is safe for concurrent use.
 type stream struct {
 	mu sync.Mutex
 	r  *rand.Rand
 }
 
-// Read gives bytes, as crypto/rand does.
+// Read fills b with random bytes.
 func (s *stream) Read(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

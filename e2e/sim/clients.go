@@ -18,11 +18,11 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// clientHost is where clients and operators sit.
+// clientHost is the address of clients and operators.
 const clientHost = "10.0.0.99"
 
-// clients write to the group "main": they ask a sentinel for the master, write a
-// key there, and ask with WAIT how many replicas have it.
+// clients write to group main. They query a sentinel for the master, set a key, and count its
+// replicas with WAIT.
 type clients struct {
 	w      *World
 	logins logins
@@ -31,12 +31,12 @@ type clients struct {
 	password string
 	master   fleet.Addr
 	written  int
-	// safe are the keys that every server of the group had.
+	// safe holds the keys that reached every server.
 	safe map[int]*copies
-	// stuck are the disks that take nothing, or took nothing a while ago.
+	// stuck holds the disks that reject writes, or recently did.
 	stuck map[string]stuck
 	more  bool
-	// losses is how often a server lost something.
+	// losses counts how often a server lost data.
 	losses int
 }
 
@@ -46,7 +46,7 @@ func (c *clients) lostSoFar() int {
 	return c.losses
 }
 
-// run writes until ctx ends.
+// run writes until ctx is done.
 func (c *clients) run(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		pause(ctx, c.w.chance.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
@@ -65,7 +65,7 @@ func (c *clients) run(ctx context.Context) {
 	}
 }
 
-// secret is the group's password, as an operator would know it.
+// secret returns the group password known to the operator.
 func (c *clients) secret() string {
 	if current := c.logins.newest().Shown; !current.IsZero() {
 		return current.Reveal()
@@ -78,7 +78,7 @@ func (c *clients) secret() string {
 	return c.password
 }
 
-// password reads the password of an instance where a node has its configuration.
+// password reads an instance's password from the first node that has its redis.conf.
 func (w *World) password(instance fleet.InstanceID) string {
 	for _, n := range w.nodes {
 		b, err := safefile.Read(filepath.Join(n.folder(instance), "redis.conf"))
@@ -124,23 +124,23 @@ func (c *clients) write(ctx context.Context, master fleet.Addr, n int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.written++
-	// What a server lost while the answer was on its way may have been this.
+	// A loss while the reply was in flight may have included this key.
 	if copies, _ := replies[1].(string); number("k"+copies) >= len(in)-1 && c.losses == before && c.w.allHold(key, in) {
 		c.everywhere(n, in)
 	}
 	return nil
 }
 
-// copies is where a key is, as far as a fault did not take it. torn: the power of a
-// server went before its disk had it.
+// copies lists the nodes on which no fault has destroyed a key. torn is set if a server lost power
+// before syncing the key.
 type copies struct {
 	at    time.Duration
 	nodes map[string]bool
 	torn  bool
 }
 
-// everywhere: key n reached every server, so each has all the data. The caller
-// holds mu.
+// everywhere records that key n, and so every earlier key, reached all servers. The caller holds
+// mu.
 func (c *clients) everywhere(n int, in []*node) {
 	c.safe[n] = &copies{at: c.w.now()}
 	for _, k := range c.safe {
@@ -151,8 +151,8 @@ func (c *clients) everywhere(n int, in []*node) {
 	}
 }
 
-// lost: a node does not hold any more what came in within the last while, or ever.
-// Keys that nobody holds any more are forgiven.
+// lost records that a node lost the keys written within the given period. Keys with no copy left
+// are no longer checked.
 func (c *clients) lost(node string, within time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -166,7 +166,7 @@ func (c *clients) lost(node string, within time.Duration) {
 	}
 }
 
-// missing are the safe keys that a server does not have.
+// missing returns the safe keys that a server lacks.
 func (c *clients) missing(ctx context.Context, at fleet.Addr) (gone []int, safe int, err error) {
 	c.mu.Lock()
 	var keys []int
@@ -191,7 +191,7 @@ func (c *clients) missing(ctx context.Context, at fleet.Addr) (gone []int, safe 
 	return gone, len(keys), nil
 }
 
-// talk sends commands over a connection of its own.
+// talk sends commands on a new connection.
 func (c *clients) talk(ctx context.Context, addr string, commands ...string) ([]any, error) {
 	conn, err := c.w.redis.DialTrusted(ctx, clientHost, "tcp", addr)
 	if err != nil {
@@ -224,7 +224,7 @@ func (c *clients) talk(ctx context.Context, addr string, commands ...string) ([]
 	return out[1:], nil
 }
 
-// reply reads one RESP2 reply: text, or a list of texts.
+// reply reads one RESP2 reply as a string or []string.
 func reply(r *bufio.Reader) (any, error) {
 	line, err := r.ReadString('\n')
 	if err != nil || len(line) < 3 {
@@ -272,7 +272,7 @@ func (c *clients) apply(kind Kind) {
 	c.w.consul.ask("PUT", "/v1/kv/"+fleet.KeysOf(fleetName).Spec(), b)
 }
 
-// specOf is the spec that the operator applies.
+// specOf returns the spec that the operator applies.
 func specOf(s Schedule, more bool) fleet.Spec {
 	if s.Cluster > 0 {
 		return s.clusterSpec()

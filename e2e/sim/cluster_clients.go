@@ -13,7 +13,7 @@ import (
 // keysAtOnce is how many keys a client writes to a cluster in each round.
 const keysAtOnce = 8
 
-// writeToCluster writes new keys until ctx ends. Each round begins at another instance.
+// writeToCluster writes new keys until ctx is done, starting each round at a different instance.
 func (c *clients) writeToCluster(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		pause(ctx, c.w.chance.between(300*time.Millisecond, 700*time.Millisecond, "client", strconv.Itoa(n)))
@@ -42,10 +42,10 @@ func (c *clients) writeToCluster(ctx context.Context) {
 	}
 }
 
-// writesOn is for how long clients go on after the last fault.
+// writesOn is how long clients keep writing after the last fault.
 const writesOn = 10 * time.Second
 
-// route sends commands as a cluster client does, which follows MOVED and ASK, and gives the last answer to each.
+// route sends commands, follows MOVED and ASK redirects, and returns the last reply to each.
 func (c *clients) route(ctx context.Context, first string, commands []string) map[string]string {
 	const mostHops = 4
 	answers, next := map[string]string{}, map[string][]string{first: commands}

@@ -11,18 +11,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ledger follows each key that clients wrote to a cluster, by what its servers hold. A key is settled once every
-// server of its shard had it. From then on it may be lost only where faults took as many copies as a shard has, or
-// where a loss of power took one while no server that could take over had it in memory. A nil ledger does nothing.
+// ledger tracks which servers hold each key written to a cluster. A key is settled once every
+// server of its shard has had it. It may then be lost only if faults destroyed as many copies as a
+// shard has, or if a power loss destroyed one while no promotable server had it in memory. A nil
+// ledger does nothing.
 type ledger struct {
 	w  *World
 	mu sync.Mutex
-	// keys are those that are not forgiven.
+	// keys excludes the keys whose loss is excused.
 	keys map[string]*entry
-	// was is each seat when it was last seen running; emptied are those that lost all since their shard was last whole.
+	// was holds each member's last running state. emptied marks members that lost all data since
+	// their shard was last healthy.
 	was     map[string]seated
 	emptied map[string]bool
-	// termed are the seats that a fault has asked to end.
+	// termed marks members that received SIGTERM from a fault.
 	termed map[string]bool
 	twice  lookout
 }
@@ -30,7 +32,7 @@ type ledger struct {
 type entry struct {
 	slot          int
 	settled, torn bool
-	// taken are the seats from which a fault took it since all had it.
+	// taken marks members that lost the key to a fault since it last settled.
 	taken map[string]bool
 }
 
@@ -56,7 +58,7 @@ func (l *ledger) watch(ctx context.Context) {
 	}
 }
 
-// look notes what is settled, and judges who serves. It is also called just before each fault.
+// look marks settled keys and checks the serving masters. It also runs before each fault.
 func (l *ledger) look() {
 	if l == nil {
 		return
@@ -64,7 +66,7 @@ func (l *ledger) look() {
 	seats := l.w.seated()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for name, s := range l.was { // one that has left the layout can still change its role
+	for name, s := range l.was { // a removed member can still change role
 		if slices.ContainsFunc(seats, func(o seated) bool { return o.name == name }) {
 			continue
 		}
@@ -108,7 +110,8 @@ func (l *ledger) settle(master seated, shard []seated) {
 	}
 }
 
-// complete: a master that serves has every settled key of the slots that do not move (no-empty-master).
+// complete checks that a serving master has every settled key of its stable slots
+// (no-empty-master).
 func (l *ledger) complete(s seated) {
 	if !s.is.Serves {
 		return
@@ -118,7 +121,7 @@ func (l *ledger) complete(s seated) {
 		switch {
 		case !e.settled || !own.Has(e.slot) || s.is.Keys[key] != "":
 		case e.torn && slices.ContainsFunc([]Kind{Cut, CutOneWay, Isolate, FreezeHost, RollOut}, l.w.schedule.has):
-			delete(l.keys, key) // the last second before a power loss, where the replica may have been cut off or restarted
+			delete(l.keys, key) // unsynced at a power loss, and the replica may have been partitioned or restarted
 		default:
 			lacks = append(lacks, key)
 		}
@@ -127,12 +130,12 @@ func (l *ledger) complete(s seated) {
 		return
 	}
 	l.w.fail("no-empty-master", "%s serves without %d keys that every server of their shard had, such as %s", s.name, len(lacks), slices.Min(lacks))
-	for _, key := range lacks { // once is enough
+	for _, key := range lacks { // report each key once
 		delete(l.keys, key)
 	}
 }
 
-// rivals are two that serve one slot, which does not move.
+// rivals returns two members that serve the same stable slot, or nil.
 func rivals(seats []seated) []string {
 	for i, a := range seats {
 		for _, b := range seats[:i] {
@@ -144,7 +147,7 @@ func rivals(seats []seated) []string {
 	return nil
 }
 
-// terminates: a fault sends SIGTERM.
+// terminates records that a fault sent SIGTERM.
 func (l *ledger) terminates(n *node, id fleet.InstanceID) {
 	if l == nil {
 		return
@@ -165,8 +168,9 @@ func (l *ledger) last(n *node, id fleet.InstanceID) (seated, bool) {
 	return seated{}, false
 }
 
-// ended: a server's process has, and its folder is all that is left of its keys. Nobody but a fault ends one that has
-// slots, or a link to its master and a seat, unless a rollout has come to its node (fail-static).
+// ended records a server's exit, which leaves only the keys on disk. Only a fault may stop a server
+// that owns slots, and only a fault or a rollout may stop a connected replica that is still a
+// member (fail-static).
 func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 	if l == nil {
 		return
@@ -200,7 +204,7 @@ func (l *ledger) ended(n *node, id fleet.InstanceID, how redismodel.Exit) {
 	l.take(s, kept, (l.w.isOff(n.host) || diskFailed) && l.w.schedule.Persist, seats)
 }
 
-// wiped: the data of a node's instance is gone, or that of all its instances.
+// wiped records the loss of the data of one or all instances on a node.
 func (l *ledger) wiped(n *node, id fleet.InstanceID, all bool) {
 	if l == nil {
 		return
@@ -214,7 +218,7 @@ func (l *ledger) wiped(n *node, id fleet.InstanceID, all bool) {
 	}
 }
 
-// take counts the copies that a seat has lost, and forgives the keys that may be gone by now.
+// take records a member's lost copies and drops the keys whose loss is now excused.
 func (l *ledger) take(s seated, kept map[string]bool, torn bool, seats []seated) {
 	l.emptied[s.name] = l.emptied[s.name] || kept == nil
 	for key := range s.is.Keys {
@@ -227,7 +231,7 @@ func (l *ledger) take(s seated, kept map[string]bool, torn bool, seats []seated)
 	})
 }
 
-// bereft are the shards of which every server has lost all.
+// bereft returns the shards in which every server lost all data.
 func (l *ledger) bereft() (shards []int) {
 	seats := l.w.seated()
 	l.mu.Lock()
@@ -240,7 +244,7 @@ func (l *ledger) bereft() (shards []int) {
 	return slices.Compact(shards)
 }
 
-// settled are the keys that have to be there.
+// settled returns the keys that must exist.
 func (l *ledger) settled() (keys []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

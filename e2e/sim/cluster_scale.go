@@ -16,17 +16,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ScaleCluster is `redfleet cluster scale` to the number of shards in Target, with the throttle in Other. A cluster of
-// three machines gets a fourth for that.
+// ScaleCluster runs `redfleet cluster scale` with the shard count in Target and the throttle in
+// Other. A three-node cluster gains a fourth node.
 const ScaleCluster Kind = "scale-cluster"
 
-// moveLabels are those that each move key by key passes.
+// moveLabels returns the labels of a key-by-key slot migration.
 func moveLabels() []effect.Label {
 	return []effect.Label{keeper.LabelSlotImport, keeper.LabelSlotExport, keeper.LabelSlotKeys, keeper.LabelSlotTake, keeper.LabelSlotGive}
 }
 
-// scales draws, for some seeds, a fourth shard, its removal, and what goes wrong while slots move. It leaves those alone
-// in which Consul loses the spec: their operator knows only the first one.
+// scales adds a fourth shard, its removal and migration faults to some schedules. It skips
+// schedules in which Consul loses the spec, because the operator can reapply only the initial one.
 func (s *Schedule) scales() {
 	r := chance(s.Seed).source("scales")
 	if r.IntN(3) != 0 || s.has(Rollback) || s.has(LoseConsul) {
@@ -59,7 +59,7 @@ func drawInMove(r *rand.Rand) Event {
 	return e
 }
 
-// scale is the verb: the spec with another size, and its request.
+// scale returns the command that resizes the cluster.
 func (w *World) scale(e Event) verb {
 	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
 		r := operation.New(id, operatorName, time.Now(), fleet.RequestScale, []string{"main"})
@@ -82,7 +82,7 @@ func (w *World) scale(e Event) verb {
 	}
 }
 
-// unscaled says how the cluster differs from the size that the spec has.
+// unscaled describes how the cluster's size differs from the spec, or returns "".
 func (w *World) unscaled() string {
 	now, _ := w.records()
 	if now.Spec == nil {

@@ -12,27 +12,28 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// LoseNodesConf kills an instance of a cluster, and leaves half of its nodes.conf or, with For, none of it.
+// LoseNodesConf kills a cluster instance and truncates its nodes.conf, or deletes the file if For
+// is set.
 const LoseNodesConf Kind = "lose-nodes-conf"
 
 const (
 	clusterShards = 3
-	// clusterEnd is when all that is broken in a cluster is mended.
+	// clusterEnd is when all faults of a cluster run end.
 	clusterEnd = 40 * time.Second
 )
 
-// drawnInClusters says how often each kind is drawn there.
+// drawnInClusters lists the cluster faults, weighted by repetition.
 var drawnInClusters = []Kind{
 	KillRedis, KillRedis, KillRedis, KillRestart, KillRestart, StopRedis, FreezeRedis, FreezeHost, PowerOff, PowerOff, PowerOff, PowerOffAll,
 	Cut, CutOneWay, Isolate, Isolate, Slow, LoseData, LoseDisk, LoseNodesConf, ReadOnly, KillAgent, FreezeAgent, KillCoordinator, FreezeLeader,
 	ConsulRefused, ConsulNoLeader, ConsulLost, ConsulMute, ConsulLate, ConsulAll, ExpireAgent, ExpireLease, Rollback, LoseConsul,
 }
 
-// ClusterLabels are those that only a run with a cluster comes by, without those of slots that move.
+// ClusterLabels returns the labels specific to clusters, except those of slot migration.
 func ClusterLabels() []effect.Label { return append(apply.ClusterLabels(), keeper.LabelFailover) }
 
-// NewClusterSchedule draws what a seed stands for where the group "main" is a cluster: of three machines with two
-// instances each, or of six with one.
+// NewClusterSchedule generates a seed's schedule for a cluster of three nodes with two instances
+// each, or six nodes with one.
 func NewClusterSchedule(seed uint64) Schedule {
 	r := chance(seed).source("cluster")
 	s := Schedule{Seed: seed, Cluster: 3 + 3*r.IntN(2), Plain: r.IntN(4) == 0, Persist: r.IntN(5) != 0, Evidence: r.IntN(2) == 0}
@@ -45,7 +46,7 @@ func NewClusterSchedule(seed uint64) Schedule {
 		if labels := ClusterLabels(); r.IntN(2) == 0 {
 			e.Label, e.Nth = labels[r.IntN(len(labels))], 1+r.IntN(2)
 		}
-		if e.Label == apply.LabelNodes { // each instance writes one at its first start, and under systemd two
+		if e.Label == apply.LabelNodes { // each instance writes the file at its first start, twice under systemd
 			e.Nth = 1 + r.IntN(16)
 		}
 		s.Events = append(s.Events, e)
@@ -59,7 +60,7 @@ func NewClusterSchedule(seed uint64) Schedule {
 	return s
 }
 
-// blows draws, for some seeds, a second and a third fault that hit a shard before it has got over the first.
+// blows adds to some schedules two or three faults that hit one shard before it can recover.
 func (s *Schedule) blows() {
 	r := chance(s.Seed).source("blows")
 	if r.IntN(3) != 0 {
@@ -75,14 +76,14 @@ func (s *Schedule) blows() {
 
 func (s Schedule) drawInCluster(r *rand.Rand) Event {
 	e := Event{At: 6*time.Second + random(r, clusterEnd-14*time.Second), Kind: drawnInClusters[r.IntN(len(drawnInClusters))], For: 200*time.Millisecond + random(r, 15*time.Second)}
-	if r.IntN(5) == 0 { // while it forms
+	if r.IntN(5) == 0 { // during bootstrap
 		e.At = time.Second + random(r, 4*time.Second)
 	}
 	two := r.Perm(s.Cluster)
 	e.Target, e.Other = "n"+strconv.Itoa(1+two[0]), "n"+strconv.Itoa(1+two[1])
 	switch e.Kind {
 	case KillRedis, KillRestart, StopRedis, FreezeRedis, PowerOff, Isolate, LoseData, LoseDisk, LoseNodesConf, ReadOnly:
-		// The first shard comes up most, so that one shard meets several faults.
+		// Favor shard 1, so that faults accumulate on one shard.
 		e.Target, e.Other = []string{theMaster, theMaster, aReplica}[r.IntN(3)], strconv.Itoa(max(1, r.IntN(clusterShards+1)))
 	case FreezeLeader, KillCoordinator:
 		e.Target = "c" + strconv.Itoa(1+r.IntN(coordinatorCount))
@@ -96,7 +97,6 @@ func (s Schedule) drawInCluster(r *rand.Rand) Event {
 	return e
 }
 
-// clusterSpec is the spec that the operator applies.
 func (s Schedule) clusterSpec() fleet.Spec {
 	g := fleet.GroupSpec{Name: "main", Topology: fleet.Cluster, Shards: clusterShards, Port: 6379, Config: fleet.Directives{"appendonly": {"yes"}}}
 	for i := range s.Cluster {
@@ -113,7 +113,8 @@ func (s Schedule) clusterSpec() fleet.Spec {
 	return spec.WithDefaults()
 }
 
-// MissingInClusters names the faults and the labels of a cluster's own that should have come up in that many seeds, and never did.
+// MissingInClusters returns the cluster faults and labels that should have occurred in that many
+// seeds but did not.
 func (c *Coverage) MissingInClusters(seeds int) (out []string) {
 	if seeds < seedsForMost {
 		return nil

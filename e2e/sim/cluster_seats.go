@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// Whom an event can hit in a cluster beside a node: an instance of the shard that its Other names, or either side of a
-// migration, whoever that is then.
+// Cluster event targets, resolved when the event fires: an instance of the shard in Event.Other, or
+// one side of a migration.
 const (
 	theMaster = "master"
 	aReplica  = "replica"
@@ -21,7 +21,7 @@ const (
 	theTarget = "target"
 )
 
-// seated is one seat of the cluster "main" as it is now, seen from inside.
+// seated is a member of cluster main with its actual state.
 type seated struct {
 	node     *node
 	instance fleet.InstanceID
@@ -32,7 +32,7 @@ type seated struct {
 	is       redismodel.Seat
 }
 
-// seated are the seats that Consul was told of last.
+// seated returns the members of the layout last written to Consul.
 func (w *World) seated() (all []seated) {
 	w.roster.mu.Lock()
 	layout := w.roster.record.Cluster
@@ -53,7 +53,7 @@ func (w *World) seated() (all []seated) {
 	return all
 }
 
-// aimedAt is the seat that an event means; false where it names a node, or where there is no such seat now.
+// aimedAt returns the member that e targets, or false if e names a node or no member matches.
 func (w *World) aimedAt(e Event) (seated, bool) {
 	for _, s := range w.seated() {
 		ofShard, gives := strconv.Itoa(s.shard) == e.Other, len(s.is.Open.Common(s.is.Slots)) > 0
@@ -67,7 +67,7 @@ func (w *World) aimedAt(e Event) (seated, bool) {
 	return seated{}, false
 }
 
-// instanceOf is the server of the group "main" that an event means on its node.
+// instanceOf returns the server of group main that e targets.
 func (w *World) instanceOf(e Event) fleet.InstanceID {
 	if s, found := w.aimedAt(e); found {
 		return s.instance
@@ -75,7 +75,8 @@ func (w *World) instanceOf(e Event) fleet.InstanceID {
 	return "redis-main-6379"
 }
 
-// loseNodesConf is what a crash can leave of a file that the engine writes in place, or a hand that deleted it.
+// loseNodesConf simulates a crash while the engine rewrites nodes.conf in place, or a manual
+// deletion.
 func (w *World) loseNodesConf(e Event, n *node) bool {
 	id := w.instanceOf(e)
 	p, path := w.systemd[n.host].find(string(id)), filepath.Join(n.folder(id), nodesconf.File)
@@ -90,7 +91,7 @@ func (w *World) loseNodesConf(e Event, n *node) bool {
 	return os.Truncate(path, info.Size()/2) == nil
 }
 
-// endFences ends the boot fences of a machine that has lost its power: it can have several.
+// endFences kills all fence processes of a host that lost power.
 func (s *systemd) endFences() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

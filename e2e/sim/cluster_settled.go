@@ -15,8 +15,8 @@ import (
 
 const wholeAtLast = "a cluster that is whole at the end"
 
-// settleCluster waits until the cluster is whole after the last fault, and says what is wrong when it is not. Where
-// Consul lost its state nobody is left to bring masters apart, and no verdict is asked for.
+// settleCluster checks that the cluster becomes healthy after the last fault. If Consul lost its
+// state, master placement and status are not checked.
 func (w *World) settleCluster(ctx context.Context) {
 	if !w.hasSpec() {
 		w.clients.apply(ApplyAgain)
@@ -54,8 +54,9 @@ func (w *World) settleCluster(ctx context.Context) {
 	}
 }
 
-// keepOwners does what an operator does where a repair has stopped at keys that two masters have: a source that lost its
-// power before its disk had their removal comes back with them. He keeps those of the slot's owner.
+// keepOwners acts as the operator when a repair stops at keys present on two masters, and keeps the
+// slot owner's copies. Duplicates arise if a migration source loses power before persisting their
+// deletion.
 func (w *World) keepOwners() {
 	requests := w.requests()
 	if len(requests) == 0 || w.now() < w.schedule.end()+10*time.Second {
@@ -79,8 +80,8 @@ func (w *World) keepOwners() {
 	}
 }
 
-// whole says what is not so: all seats serve, each shard has one master and linked replicas, and each slot has one
-// owner and is not open.
+// whole returns why the cluster is unhealthy, or "". All members must serve, each shard must have
+// one master with connected replicas, and each slot must be stable with one owner.
 func whole(seats []seated) string {
 	var owned fleet.Slots
 	for _, s := range seats {
@@ -105,7 +106,8 @@ func whole(seats []seated) string {
 	return ""
 }
 
-// unfinished says what the coordinator has left to do: masters that are together, an operation, a check that fails.
+// unfinished describes the coordinator's remaining work: colocated masters, an open operation or a
+// failing check.
 func (w *World) unfinished() string {
 	on, masters := map[*node]int{}, 0
 	for _, s := range w.seated() {
@@ -127,7 +129,7 @@ func (w *World) unfinished() string {
 	return cmp.Or(w.unscaled(), w.unsecured(), w.verdict())
 }
 
-// keptInCluster reads each settled key as a client does (data-wins).
+// keptInCluster checks that a client can read every settled key (data-wins).
 func (w *World) keptInCluster(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -31,7 +31,7 @@ func TestClusterSeeds(t *testing.T) {
 	}
 }
 
-// pair are the two seats of a shard that has all slots, with the keys that each holds.
+// pair returns the master and replica of a shard that owns all slots.
 func pair(ofMaster, ofReplica map[string]string) []seated {
 	n := &node{}
 	return []seated{
@@ -40,7 +40,7 @@ func pair(ofMaster, ofReplica map[string]string) []seated {
 	}
 }
 
-// TestLedger: what a master may lack, and what not.
+// TestLedger checks which key losses are excused.
 func TestLedger(t *testing.T) {
 	has := map[string]string{"k": "v"}
 	both, empty := pair(has, has), pair(nil, nil)
@@ -76,7 +76,7 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-// TestWhole: each thing that keeps a cluster from being whole is named.
+// TestWhole checks the reason reported for each kind of unhealthy cluster.
 func TestWhole(t *testing.T) {
 	for want, edit := range map[string]func(master, replica *redismodel.Seat){
 		"":                        func(_, _ *redismodel.Seat) {},
@@ -94,7 +94,8 @@ func TestWhole(t *testing.T) {
 	}
 }
 
-// TestClusterSchedules are runs that showed something once, each with what has to come up in it.
+// TestClusterSchedules replays regression schedules and checks that each still reaches its
+// scenario.
 func TestClusterSchedules(t *testing.T) {
 	for name, c := range map[string]struct{ schedule, shows string }{
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true

@@ -16,29 +16,28 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 )
 
-// consulMode is how a host's way to Consul is broken.
+// consulMode is the failure mode of a host's connection to Consul.
 type consulMode string
 
 const (
 	consulUp consulMode = ""
-	// consulRefused: nobody listens; open requests break off.
+	// consulRefused refuses connections and aborts open requests.
 	consulRefused consulMode = "refused"
-	// consulNoLeader: each request is answered with an error.
+	// consulNoLeader answers every request with an error.
 	consulNoLeader consulMode = "no-leader"
-	// consulLost: requests do not arrive and nobody says so; what was sent arrives when
-	// the way is free again, as with TCP, whether or not its sender still waits.
+	// consulLost silently holds requests. As with TCP, they arrive when the fault ends, even if the
+	// sender has given up.
 	consulLost consulMode = "requests-lost"
-	// consulMute: requests are carried out and their answers do not come back before
-	// the way is free again.
+	// consulMute executes requests but holds the responses until the fault ends.
 	consulMute consulMode = "answers-lost"
-	// consulLate: each request takes up to seconds, so that writes overtake each
-	// other, and some happen after their sender gave up or died.
+	// consulLate delays requests by seconds, so that writes are reordered or arrive after the
+	// sender gave up or died.
 	consulLate consulMode = "late"
 )
 
 var errConsul = errors.New("connect: connection refused (simulation)")
 
-// RoundTrip carries one request of the process to the stand-in for Consul.
+// RoundTrip sends a request to the simulated Consul.
 func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	var body []byte
 	if req.Body != nil {
@@ -51,8 +50,8 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err := p.gate(); err != nil {
 		return nil, err
 	}
-	// Its times follow from what it is and when: of two that goroutines of one process
-	// make in one instant each gets its own whichever comes first.
+	// Derive latencies from the request and the time, so that they do not depend on goroutine
+	// order.
 	at := strconv.FormatInt(time.Now().UnixNano(), 10)
 	names := []string{p.name, strconv.Itoa(p.life), req.Method, req.URL.Path, req.URL.RawQuery, at, about(req, body)}
 	mode, _ := p.w.consulPath(p.host)
@@ -70,7 +69,7 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	done := make(chan *httptest.ResponseRecorder, 1)
 	isWrite := req.Method != http.MethodGet
 	go func() {
-		// What is on its way arrives, although its sender may have given up or died.
+		// A write in flight arrives even if its sender gave up or died.
 		gone := req.Context().Done()
 		if isWrite {
 			gone = p.w.judge.ctx.Done()
@@ -113,8 +112,8 @@ func (p *process) RoundTrip(req *http.Request) (*http.Response, error) {
 	return answer(req, rec.Code, rec.Header(), rec.Body.Bytes()), nil
 }
 
-// about is what a request is about: its body, or of a transaction the keys, since what
-// is sealed in it is never the same twice, and a command may gather them in any order.
+// about identifies a request by its body, or a transaction by its sorted keys, because ciphertexts
+// and operation order vary between runs.
 func about(req *http.Request, body []byte) string {
 	var ops []op
 	if !strings.HasSuffix(req.URL.Path, "/txn") || json.Unmarshal(body, &ops) != nil {
@@ -124,7 +123,7 @@ func about(req *http.Request, body []byte) string {
 	for _, o := range ops {
 		key := o.KV.Key
 		if strings.HasPrefix(key, keys.Events()) {
-			key = keys.Events() // the rest is drawn
+			key = keys.Events() // the suffix is random
 		}
 		all = append(all, o.KV.Verb+" "+key)
 	}
@@ -132,8 +131,8 @@ func about(req *http.Request, body []byte) string {
 	return strings.Join(all, "\n")
 }
 
-// wayFree waits until a host's way to Consul is not broken in these ways; false when
-// gone came first.
+// wayFree waits until the host's Consul connection is in none of the given modes. It returns false
+// if gone is closed first.
 func (w *World) wayFree(host string, gone <-chan struct{}, broken ...consulMode) bool {
 	for {
 		mode, changed := w.consulPath(host)
@@ -148,7 +147,7 @@ func (w *World) wayFree(host string, gone <-chan struct{}, broken ...consulMode)
 	}
 }
 
-// wait waits for a moment, or for the request's end where there is none.
+// wait blocks until the timer fires, the request is canceled or the process is killed.
 func (p *process) wait(req *http.Request, until <-chan time.Time) error {
 	select {
 	case <-until:
@@ -170,7 +169,7 @@ func answer(req *http.Request, code int, h http.Header, body []byte) *http.Respo
 	}
 }
 
-// consulModel is the stand-in for Consul with what the checker sees of it.
+// consulModel is an in-memory Consul with hooks for the invariant checks.
 type consulModel struct {
 	w       *World
 	server  *devconsul.Server
@@ -185,9 +184,9 @@ func newConsul(w *World) *consulModel {
 	return &consulModel{w: w, server: s, handler: s.Handler()}
 }
 
-// serve carries a request out, which may take as long as a blocking query does.
+// serve executes a request, which may be a blocking query.
 func (c *consulModel) serve(p *process, req *http.Request, body []byte) *httptest.ResponseRecorder {
-	// In a context of its own: a write that has arrived is carried out.
+	// A write that has arrived is always executed.
 	r := httptest.NewRequestWithContext(req.Context(), req.Method, (&url.URL{Path: req.URL.Path, RawQuery: req.URL.RawQuery}).String(), bytes.NewReader(body))
 	rec := httptest.NewRecorder()
 	before := c.w.judge.beforeConsul(p, req, body)
@@ -199,7 +198,7 @@ func (c *consulModel) serve(p *process, req *http.Request, body []byte) *httptes
 	return rec
 }
 
-// ask is the world's own request, for checks and faults; no fault hits it.
+// ask sends a request for the harness itself, unaffected by faults.
 func (c *consulModel) ask(method, path string, body []byte) *httptest.ResponseRecorder {
 	rec := httptest.NewRecorder()
 	c.handler.ServeHTTP(rec, httptest.NewRequest(method, path, bytes.NewReader(body)))

@@ -12,20 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Coverage is how often each thing came up.
+// Coverage counts the faults, labels, transitions and rules that runs reached.
 type Coverage struct {
 	mu     sync.Mutex
 	Faults map[Kind]int
 	Labels map[string]int
 	States map[string]int
-	// Rows are the rows of the table of transitions, by their names here.
+	// Rows counts the rows of the transition table by name.
 	Rows  map[string]int
 	Rules map[string]int
-	// Safe are the writes that every server had, which were all looked for at the end.
+	// Safe counts the fully replicated writes verified at the end.
 	Safe int
 }
 
-// NewCoverage has nothing in it.
+// NewCoverage returns an empty Coverage.
 func NewCoverage() *Coverage {
 	return &Coverage{Faults: map[Kind]int{}, Labels: map[string]int{}, States: map[string]int{}, Rows: map[string]int{}, Rules: map[string]int{}}
 }
@@ -42,7 +42,7 @@ func (c *Coverage) state(from, to fleet.State) {
 	c.States[string(from)+" to "+string(to)]++
 }
 
-// row is a row of the table of transitions by its name.
+// row returns the name of a transition table row.
 func row(t fleet.Transition) string {
 	return "transition " + string(t.Current) + " to " + string(t.Assigned) + " by " + string(t.Step)
 }
@@ -64,7 +64,7 @@ func (c *Coverage) label(l effect.Label, at effect.Point, n int) {
 	c.Labels[string(at)+" "+string(l)] += n
 }
 
-// Add takes over what another run saw.
+// Add adds the counts of o to c.
 func (c *Coverage) Add(o *Coverage) {
 	add(c.Faults, o.Faults)
 	add(c.Labels, o.Labels)
@@ -80,9 +80,8 @@ func add[K comparable](to, from map[K]int) {
 	}
 }
 
-// Missing names what should have come up in that many seeds and never did: kinds of
-// faults, points of labels, and rows of the table of transitions, but for those of
-// Unreached, and of Rare where the seeds are too few for them.
+// Missing returns the faults, label points and transitions that should have occurred in that many
+// seeds but did not. It excludes Unreached, and also Rare if there are too few seeds.
 func (c *Coverage) Missing(seeds int) []string {
 	if seeds < seedsForMost {
 		return nil
@@ -120,8 +119,8 @@ func (c *Coverage) zero() []string {
 	return out
 }
 
-// Unreached are labels and transitions that no run comes to, each with why; the
-// machines and the tests of their packages have them.
+// Unreached maps the labels and transitions that no run reaches to the reason. Package and machine
+// tests cover them.
 func Unreached() map[string]string {
 	out := map[string]string{}
 	both := func(l effect.Label, why string) {
@@ -132,14 +131,14 @@ func Unreached() map[string]string {
 	return out
 }
 
-// Kinds are all kinds of events.
+// Kinds returns the event kinds that coverage expects.
 func Kinds() []Kind {
 	all := slices.Concat(drawn, atLabels, asked, groupKinds(), drawnSecurity(), []Kind{Apply, RollOut, DrainNode, MoveMaster, LeaveMaster, RecoverFleet, KillRestart, StopAbort, RestoreDump, EndInSync})
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// String is the table.
+// String formats the counts as tables.
 func (c *Coverage) String() string {
 	var b strings.Builder
 	table(&b, "faults", c.Faults)

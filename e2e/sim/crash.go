@@ -10,16 +10,16 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// KillRestart is a kill -9 of a server whose unit somebody starts again after For, at
-// once or before systemd would: the worst for a failover on evidence (hazard S20).
+// KillRestart kills a server and starts its unit after For, before systemd would. This is the worst
+// case for a failover on evidence (hazard S20).
 const KillRestart Kind = "kill-and-restart-redis"
 
-// StopAbort is SIGTERM for a server, and after For SHUTDOWN ABORT: it goes on, though another one
-// may be taking its place.
+// StopAbort sends SIGTERM and, after For, SHUTDOWN ABORT, so the server resumes although a failover
+// may have begun.
 const StopAbort Kind = "stop-and-abort-redis"
 
-// crashes draws, where failovers on evidence can be, crashes of the master, and what
-// goes wrong at the steps of such a failover. It draws apart from all else.
+// crashes adds master crashes and faults during the resulting failover to some schedules with
+// Evidence. It uses its own random stream.
 func (s *Schedule) crashes() {
 	r := chance(s.Seed).source("crashes")
 	if !s.Evidence || r.IntN(2) == 0 {
@@ -49,7 +49,7 @@ var evidenceLabels = []effect.Label{
 	agent.LabelGiveUp, agent.LabelHold, agent.LabelAsking, agent.LabelAsk, agent.LabelTakeUp, publish.LabelClaim, publish.LabelRelease,
 }
 
-// killAndRestart kills a server, and has its unit started again after a while.
+// killAndRestart kills a server and returns a function that starts its unit.
 func (w *World) killAndRestart(e Event, self *process) (undo func(), happened bool) {
 	s := w.systemd[w.nodeOf(e, self).host]
 	p := s.find(string(w.instanceOf(e)))
@@ -60,7 +60,7 @@ func (w *World) killAndRestart(e Event, self *process) (undo func(), happened bo
 	return s.startNow, true
 }
 
-// startNow is systemctl start of what waits for its restart.
+// startNow models `systemctl start` on the units that await a restart.
 func (s *systemd) startNow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

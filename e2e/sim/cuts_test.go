@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// TestOperationsUnderCuts kills whoever does a step of an operation, before it and after it. An
-// undisturbed run tells which steps there are. Each of the coordinator's is taken, and of those that
-// every agent repeats the first and the last.
+// TestOperationsUnderCuts checks that operations survive a kill before or after each step of a
+// fault-free run. It covers every coordinator step, and the first and last occurrence of each agent
+// step.
 func TestOperationsUnderCuts(t *testing.T) {
 	const at = 10 * time.Second
 	for _, asked := range []Event{
@@ -29,7 +29,7 @@ func TestOperationsUnderCuts(t *testing.T) {
 			case RemoveGroup:
 				s.Events = append(s.Events, Event{At: 4 * time.Second, Kind: ApplyMore})
 			case AdoptGroup:
-				s.Events = nil // the group is there, and the fleet has no spec yet
+				s.Events = nil // the group exists, but the fleet has no spec yet
 			}
 			s.Events = append(s.Events, asked)
 			cuts := cutsOf(run(t, s, true).Trace, at, s.end())
@@ -53,7 +53,7 @@ func TestOperationsUnderCuts(t *testing.T) {
 	t.Run("adopt-group with other faults", adoptionUnderFaults)
 }
 
-// cutsOf are the kills at the labels that a trace has between two times.
+// cutsOf returns kill events for the labels traced in [from, to).
 func cutsOf(trace []string, from, to time.Duration) (cuts []Event) {
 	count, within := map[string]int{}, map[string][]int{}
 	for _, line := range trace {
@@ -78,7 +78,7 @@ func cutsOf(trace []string, from, to time.Duration) (cuts []Event) {
 	return cuts
 }
 
-// startsOf counts how often each node's server of the group "main" was started from a time on.
+// startsOf counts the starts of main's server on each node since from.
 func startsOf(trace []string, from time.Duration) map[string]int {
 	starts := map[string]int{}
 	for _, line := range trace {

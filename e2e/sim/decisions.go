@@ -1,13 +1,11 @@
 package sim
 
-// decisions are those that nodes follow: by group, and by node the group's ID as the
-// last goal that it kept has it. The zero value is not ready; the judge guards it.
-// The promise is one-election.
+// decisions maps a group and node to the group ID in the node's last stored goal, to check
+// one-election. It must be initialized, and is guarded by judge.mu.
 type decisions map[string]map[string]string
 
-// follows: a node keeps a goal of that group. It says whether this makes two decisions
-// about one group: some node, be it this one, keeps or kept another one, and has had its
-// disk since. A node that left its group still counts.
+// follows records that a node stored a goal with the group ID. It reports whether any node,
+// including this one or a former member, stored a different ID and has kept its disk since.
 func (d decisions) follows(group, node, id string) (two bool) {
 	for _, other := range d[group] {
 		two = two || other != id
@@ -17,16 +15,15 @@ func (d decisions) follows(group, node, id string) (two bool) {
 	return two
 }
 
-// named: a node keeps a goal that names the group, and be it one by which nothing starts yet.
+// named records that a stored goal mentions the group, even if it starts nothing yet.
 func (d decisions) named(group string) {
 	if d[group] == nil {
 		d[group] = map[string]string{}
 	}
 }
 
-// wiped: a node's disk went, and with it the goal, the data and the sentinel's file.
-// Where that befell every node that was told, after Consul lost the decision as well,
-// nothing is left of the group, and an operator applies it anew.
+// wiped records that a node lost its disk. If Consul and all informed nodes have lost the decision,
+// the group can legitimately be created again.
 func (d decisions) wiped(node string) {
 	for _, by := range d {
 		delete(by, node)

@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// TestTwoDecisions: which goals that nodes keep are two decisions about one group.
+// TestTwoDecisions checks which stored goals count as two elections.
 func TestTwoDecisions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before func(d decisions)
@@ -31,7 +31,7 @@ func TestTwoDecisions(t *testing.T) {
 	}
 }
 
-// TestDecidedAnew: a node whose disk went follows nothing for the judge.
+// TestDecidedAnew checks that a disk loss clears the node's recorded decision.
 func TestDecidedAnew(t *testing.T) {
 	w := court(t)
 	n := w.nodes[0]

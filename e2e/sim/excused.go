@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lost: a node does not hold any more what it held.
+// lost records that a node lost all its keys.
 func (j *judge) lost(n *node) {
 	j.w.clients.lost(n.name, time.Hour)
 }
@@ -19,9 +19,9 @@ func (j *judge) rolledBack() {
 	j.lostConsul = true
 }
 
-// tookName: a second machine is a member in the place of a node. Where that one has power their
-// sentinels have one id, so that two of them can be elected in one epoch, and what one of the
-// masters took is lost (docs/operations/troubleshooting.md, "A node was cloned").
+// tookName records that a clone took a node's place. If the original is running, their sentinels
+// share an ID, so one epoch can have two leaders and one master's writes can be lost
+// (docs/operations/troubleshooting.md, "A node was cloned").
 func (j *judge) tookName(of string) {
 	lives := slices.ContainsFunc(j.w.nodes, func(n *node) bool { return n.name == of && !j.w.isOff(n.host) })
 	j.mu.Lock()
@@ -29,7 +29,7 @@ func (j *judge) tookName(of string) {
 	j.nameTaken, j.stoodFor = j.nameTaken || lives, append(j.stoodFor, of)
 }
 
-// stoodIn: a second machine was a member in the place of this node.
+// stoodIn reports whether a clone ever took the node's place.
 func (j *judge) stoodIn(of string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -42,7 +42,7 @@ func (j *judge) twoAsOne() bool {
 	return j.nameTaken
 }
 
-// wiped: a node's disk went. behind is what the function of that name said before.
+// wiped records a disk loss. behind lists the members whose sentinels had missed the last failover.
 func (j *judge) wiped(n *node, behind []string) {
 	var members []string
 	for _, m := range j.w.members() {
@@ -57,45 +57,43 @@ func (j *judge) wiped(n *node, behind []string) {
 	j.seats.wiped(n.name, members, behind)
 }
 
-// twins: a second agent ran under a node's name.
+// twins reports whether two agents ever ran under one node name.
 func (j *judge) twins() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return len(j.duplicates) > 0
 }
 
-// lostForming: Consul lost a group that was not whole; nothing but an operator can
-// make it whole from there.
+// lostForming records that Consul lost an unhealthy group, which only an operator can repair.
 func (j *judge) lostForming() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.halfFormed = true
 }
 
-// isBack: Consul was set back to a snapshot now.
+// isBack records a Consul snapshot restore.
 func (j *judge) isBack() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.backAt = j.w.now()
 }
 
-// setBack is when Consul was last set back to a snapshot; 0 where it never was.
+// setBack returns the time of the last Consul snapshot restore, or 0.
 func (j *judge) setBack() time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.backAt
 }
 
-// keepsSecret: a node has the password of its group on disk now.
+// keepsSecret records that a node has stored its group password.
 func (j *judge) keepsSecret(n *node) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.keeps[n.name] = true
 }
 
-// untold: Consul was set back to before the group was decided. Where one of its members
-// was not told by then, not of its password, or not that it may start, nobody
-// but an operator tells it.
+// untold records that Consul was restored to before the election. An operator is needed if a member
+// had not yet received its goal, password or permission to start.
 func (j *judge) untold(members []*node) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -106,18 +104,18 @@ func (j *judge) untold(members []*node) {
 	}
 }
 
-// beyond: what is left of the fleet does not say any more what a node was for: Consul
-// lost it, and so did the node's disk, or the node was not told yet. Only an operator
-// brings that back. Status does not say either then why a server is held over a snapshot
-// that came late.
+// beyond reports whether only an operator can recover the fleet: Consul lost a node's goal, and the
+// node lost it too or never received it. After such a Consul loss, status also cannot explain a
+// server held because of a late RDB file.
 func (j *judge) beyond() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.lostConsul && (len(j.lostDisk) > 0 || j.w.late.Load() != nil) || j.halfFormed
 }
 
-// planned: a coordinator wrote a goal. It cannot know that another one has used its epoch where Consul was set
-// back to before that, and no report tells of it yet (docs/internals/architecture.md, "Epochs and the commit record").
+// planned records which coordinator wrote a goal. Reusing another coordinator's epoch is excused
+// after a Consul restore, as long as no report shows that epoch (docs/internals/architecture.md,
+// "Epochs and the commit record").
 func (j *judge) planned(by *process, value []byte) {
 	var g fleet.Goal
 	if json.Unmarshal(value, &g) != nil {

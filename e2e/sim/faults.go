@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// carryOut does what an event says, and undoes it after its time, at the latest
-// when the faults end. self is who reached the event's label.
+// carryOut executes an event and undoes it after e.For, or at the end of the schedule. self is the
+// process that reached the event's label.
 func (w *World) carryOut(e Event, self *process) {
 	switch {
 	case e.Kind == MoveMaster:
@@ -67,7 +67,7 @@ func (w *World) carryOut(e Event, self *process) {
 	})
 }
 
-// do gives how to undo it, nil for never, and whether there was anything to hit.
+// do injects a fault and reports whether it found a target. undo may be nil.
 func (w *World) do(e Event, self *process) (undo func(), happened bool) {
 	if w.now() >= w.schedule.end() {
 		return nil, false
@@ -118,7 +118,7 @@ func (w *World) hitDaemon(e Event, self *process) (func(), bool) {
 	return nil, true
 }
 
-// nodeOf finds the node that an event means.
+// nodeOf returns the node that e targets.
 func (w *World) nodeOf(e Event, self *process) *node {
 	if s, found := w.aimedAt(e); found {
 		return s.node
@@ -220,7 +220,7 @@ func (w *World) hitMachine(e Event, self *process) (func(), bool) {
 	}, true
 }
 
-// cut counts the reasons why a path is cut.
+// cut adjusts the reference count of a one-way partition.
 func (w *World) cut(from, to string, by int) {
 	w.mu.Lock()
 	key := from + ">" + to
@@ -234,10 +234,9 @@ func (w *World) cut(from, to string, by int) {
 	}
 }
 
-// powerOffAll takes every node down at once and brings them back in an order of
-// their own.
+// powerOffAll powers off all nodes and returns a function that boots them in random order.
 func (w *World) powerOffAll(e Event) func() {
-	var off []*node // one that is off for another reason stays so until that is over
+	var off []*node // excludes nodes that another fault powered off
 	for _, n := range w.nodes {
 		if !w.isOff(n.host) {
 			w.powerOff(n)
@@ -303,7 +302,7 @@ func (w *World) thawHost(name string) {
 	w.redis.Thaw(name)
 }
 
-// clockOf is the kernel's clock of a host.
+// clockOf returns a host's boot ID and monotonic clock.
 func (w *World) clockOf(name string) func() (string, time.Duration, error) {
 	return func() (string, time.Duration, error) {
 		w.mu.Lock()
@@ -313,8 +312,7 @@ func (w *World) clockOf(name string) func() (string, time.Duration, error) {
 	}
 }
 
-// hitNode is what happens to a node's disk: while it is off, where it is one that
-// is replaced.
+// hitNode injects a disk fault or clones the node. Files are removed while the node is off.
 func (w *World) hitNode(e Event, self *process) (func(), bool) {
 	n, id := w.nodeOf(e, self), w.instanceOf(e)
 	switch e.Kind {
@@ -341,8 +339,7 @@ func (w *World) hitNode(e Event, self *process) (func(), bool) {
 	}, true
 }
 
-// loseFiles replaces a disk, or takes an instance's data off it, while the machine
-// is off.
+// loseFiles wipes the disk, or one instance's data, of a powered-off node.
 func (w *World) loseFiles(e Event, n *node, id fleet.InstanceID) {
 	if e.Kind == LoseDisk {
 		unaware := behind(w.members())

@@ -8,7 +8,7 @@ func (w *World) hitConsul(e Event, self *process) (func(), bool) {
 	case ExpireAgent, ExpireLease:
 		return nil, c.expire(e)
 	case Rollback:
-		// The snapshot is taken now; Consul goes back to it later.
+		// Take the snapshot now and restore it when the fault ends.
 		saved := c.server.Snapshot()
 		return func() {
 			c.w.judge.forgets()
@@ -59,7 +59,7 @@ func (w *World) hitConsul(e Event, self *process) (func(), bool) {
 	}, true
 }
 
-// expire ends a session as if its TTL had run out.
+// expire destroys a session as if its TTL had expired.
 func (c *consulModel) expire(e Event) bool {
 	key := "redfleet/" + fleetName + "/lease"
 	if e.Kind == ExpireAgent {

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// label looks at a node's files around the effects that write them.
+// label inspects a node's files around the effects that write them.
 func (j *judge) label(p *process, l effect.Label, at effect.Point) {
 	name, _, _ := strings.Cut(p.name, "/")
 	i := slices.IndexFunc(j.w.nodes, func(n *node) bool { return n.name == name })
@@ -33,7 +33,7 @@ func (j *judge) label(p *process, l effect.Label, at effect.Point) {
 	}
 }
 
-// sentinelConf: what Sentinel wrote survives a render (sentinel-state-kept).
+// sentinelConf checks that Sentinel's state survives a render (sentinel-state-kept).
 func (j *judge) sentinelConf(n *node, at effect.Point) {
 	paths, _ := filepath.Glob(filepath.Join(n.dataDir(), "sentinel-*", "sentinel.conf"))
 	j.mu.Lock()
@@ -81,7 +81,7 @@ func (j *judge) compare(path string, before, now redisconf.SentinelState) {
 	}
 }
 
-// followed: a node never goes back to an older goal, and one epoch is one goal.
+// followed checks that a node's epoch never decreases and that each epoch identifies one goal.
 func (j *judge) followed(n *node) {
 	store, err := state.OpenExisting(n.stateDir())
 	if err != nil {
@@ -104,7 +104,7 @@ func (j *judge) followed(n *node) {
 		j.looking[n.name] = j.looking[n.name] || i.Group == "main" && looks
 		j.assigned[n.name][i.ID] = i.Assigned
 		j.acted.named(i.Group)
-		// One by which nothing starts yet is no decision that a node follows.
+		// A goal that starts nothing yet does not count as a decision.
 		if !looks && j.acted.follows(i.Group, n.name, i.GroupID) {
 			j.w.fail("one-election", "nodes follow two decisions about group %s", i.Group)
 		}

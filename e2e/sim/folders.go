@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// misfiled says where a group's folder tells something else than the fleet's records; empty where each
-// is kept by the coordinator that leads, and gives the same verdict.
+// misfiled describes how the per-group records differ from the fleet's. It returns "" if the leader
+// holds each copy and both yield the same status.
 func (w *World) misfiled() string {
 	now, _ := w.records()
 	fromSecret := cmpopts.IgnoreFields(fleet.Route{}, "Certificates", "Logins", "Successors") // the proxies' clients depend on these

@@ -19,13 +19,13 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// What operators do with whole groups.
+// Operator commands on groups.
 const (
-	// ChangeSettings gives the group "main" another timeout.
+	// ChangeSettings changes the timeout directive of group main.
 	ChangeSettings Kind = "change-settings"
-	// RemoveGroup takes the group "more" out.
+	// RemoveGroup removes the group "more".
 	RemoveGroup Kind = "remove-group"
-	// RemakeGroup applies the group "more" with a node that there is not, and then corrects it.
+	// RemakeGroup applies the group "more" with a nonexistent node, then corrects it.
 	RemakeGroup Kind = "remake-group"
 )
 
@@ -33,8 +33,8 @@ func groupKinds() []Kind { return []Kind{ChangeSettings, RemoveGroup, RemakeGrou
 
 const changedTimeout = "300"
 
-// groups draws one of them for some seeds, apart from all else. It leaves those alone in which the
-// spec is applied anew or lost: their operator knows only the first one.
+// groups adds a group command to some schedules. It skips schedules that reapply or lose the spec,
+// because the operator knows only the initial one.
 func (s *Schedule) groups() {
 	r := chance(s.Seed).source("groups")
 	if r.IntN(3) != 0 || slices.ContainsFunc(s.Events, func(e Event) bool {
@@ -43,7 +43,7 @@ func (s *Schedule) groups() {
 		return
 	}
 	e := Event{At: 6*time.Second + random(r, 12*time.Second), Kind: groupKinds()[r.IntN(3)], For: 10 * time.Second}
-	if s.operated() { // the nodes of a second group are not followed
+	if s.operated() { // the second group's membership is not tracked
 		e.Kind = ChangeSettings
 	}
 	if e.Kind == RemoveGroup {
@@ -54,14 +54,14 @@ func (s *Schedule) groups() {
 	s.Events = append(s.Events, e, cut)
 }
 
-// changeGroup has an operator ask for it, for as long as the event says.
+// changeGroup submits the event's command, retrying for up to e.For.
 func (w *World) changeGroup(e Event) {
 	more := specOf(w.schedule, true).Groups[1]
 	group, edit := "more", func(rec *fleet.SpecRecord) { *rec = operation.Without(*rec, "more") }
 	asked := operation.New("", operatorName, time.Now(), fleet.RequestKind(e.Kind), nil)
 	switch e.Kind {
 	case ChangeSettings:
-		if w.schedule.has(RollOut) { // apply decides which operation brings the setting
+		if w.schedule.has(RollOut) { // let apply choose the operation
 			w.insistOn(e, w.applyEdit(func(g *fleet.GroupSpec) { g.Config["timeout"] = []string{changedTimeout} }))
 			return
 		}
@@ -91,7 +91,7 @@ func (w *World) changeGroup(e Event) {
 	}
 }
 
-// editSpec writes a changed spec and its requests together, as the verbs do.
+// editSpec writes the edited spec and its operations in one transaction, as the CLI does.
 func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request) error {
 	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
 	defer cancel()
@@ -126,7 +126,7 @@ func (w *World) editSpec(edit func(*fleet.SpecRecord), requests ...fleet.Request
 	return err
 }
 
-// undone names what was asked of a group and is not so on the machines.
+// undone describes a requested group change that has not taken effect, or returns "".
 func (w *World) undone(ctx context.Context) string {
 	for _, r := range w.requests() {
 		if !slices.Contains(groupKinds(), Kind(r.Kind)) {
@@ -148,7 +148,7 @@ func (w *World) undoneOn(ctx context.Context, n *node, kind Kind) string {
 	switch kind {
 	case ChangeSettings:
 		if w.schedule.adopts() {
-			return "" // an adopted server gets them with its next start
+			return "" // an adopted server gets new settings at its next start
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()

@@ -8,15 +8,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// What operators do with the oldest operation that is not done. No seed draws them.
+// Operator commands on the oldest open operation. Generated schedules never include them.
 const (
-	// PauseOperation is `redfleet operations pause`, and after For `redfleet operations resume`.
+	// PauseOperation runs `redfleet operations pause`, and resumes after For.
 	PauseOperation Kind = "pause-operation"
-	// AbortOperation is `redfleet operations abort`.
+	// AbortOperation runs `redfleet operations abort`.
 	AbortOperation Kind = "abort-operation"
 )
 
-// hold has an operator do that.
+// hold executes a PauseOperation or AbortOperation.
 func (w *World) hold(e Event) {
 	if e.Kind == AbortOperation {
 		w.insist(e, onOldest(func(now fleet.World, r fleet.Request) (fleet.Request, *fleet.SpecRecord, error) {

@@ -13,43 +13,39 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// judge holds the run to the promises. It goes by what it sees itself: the writes
-// that Consul took, the files on the disks, the bytes on the wire.
+// judge checks the promises by directly observing Consul writes, files and network traffic.
 type judge struct {
 	w   *World
 	ctx context.Context
 
 	mu sync.Mutex
-	// makers says which process made a session.
+	// makers maps each session to the process that created it.
 	makers map[string]*process
-	// elected are the decisions that were recorded, by group: ever, or since the last
-	// recovery.
+	// elected holds each group's recorded decisions since the last recovery, if any.
 	elected map[string]map[string]string
-	// goals are the goals of a node by epoch, as they were committed; epochs the
-	// highest that each node followed.
+	// goals holds the committed goals by goalKey. epochs holds the highest epoch that each node
+	// followed.
 	goals map[string]string
-	// planners are who wrote each of them; unknowable are those that one wrote once more who could not know.
+	// planners holds the writer of each goal. unknowable marks excused reuses of an epoch.
 	planners   map[string]*process
 	unknowable map[string]bool
 	acted      decisions
-	// assigned is what a node's goal says of its instances.
+	// assigned holds the instance states in each node's goal.
 	assigned map[string]map[fleet.InstanceID]fleet.State
 	epochs   map[string]uint64
-	// keeps are the nodes that have their group's password on disk.
+	// keeps marks nodes that have stored their group password.
 	keeps map[string]bool
-	// looking are the nodes that wait until all have looked at their disks once more,
-	// before group "main" starts for the first time.
+	// looking marks nodes that await the confirmation step of main's bootstrap.
 	looking map[string]bool
-	// sentinels is what each sentinel.conf said before it was written.
+	// sentinels holds the state of each sentinel.conf before a render.
 	sentinels  map[string]redisconf.SentinelState
 	states     map[fleet.InstanceID]map[string]fleet.State
 	lostConsul bool
-	// before is what Consul held when it last lost something; recoveries are how often
-	// an operator rebuilt it.
+	// before is Consul's state before its last data loss. recoveries counts the rebuilds.
 	before     *lostState
 	recoveries int
-	// takenBack are the groups that nodes act on and that Consul had lost before it lost
-	// the rest: no recovery brings them back.
+	// takenBack marks groups that nodes still run but that Consul dropped before its total loss.
+	// Recovery does not restore them.
 	takenBack  map[string]bool
 	halfFormed bool
 	backAt     time.Duration
@@ -70,7 +66,7 @@ func newJudge(ctx context.Context, w *World) *judge {
 	}
 }
 
-// secrets: no password in clear where it must not be (secrets-stay-secret).
+// secrets checks that text contains no plaintext password (secrets-stay-secret).
 func (j *judge) secrets(where string, text []byte) {
 	if p := j.w.clients.known(); p != "" && bytes.Contains(text, []byte(p)) || j.w.clients.logins.leaked(text) {
 		j.w.fail("secrets-stay-secret", "the password is in clear in %s", where)
@@ -79,8 +75,8 @@ func (j *judge) secrets(where string, text []byte) {
 
 func (j *judge) argv(argv []string) { j.secrets("an argument list", []byte(strings.Join(argv, " "))) }
 
-// sent looks at what redfleet says to an instance: no role that Sentinel has not given
-// (sentinel-owns-master), never an end or an empty database (fail-static, data-wins).
+// sent checks that redfleet's commands assign only roles chosen by Sentinel (sentinel-owns-master),
+// and never shut down or flush an instance (fail-static, data-wins).
 func (j *judge) sent(p *process, b []byte) {
 	words := bytes.Split(b, []byte("\r\n"))
 	for i, word := range words {
@@ -100,7 +96,7 @@ func (j *judge) sent(p *process, b []byte) {
 
 func (w *World) sent(p *process, b []byte) { w.judge.sent(p, b) }
 
-// ended: a daemon gives up only over a name that is taken.
+// ended checks that a daemon exits only over a name conflict.
 func (j *judge) ended(p *process, err error) {
 	j.mu.Lock()
 	node, _, _ := strings.Cut(p.name, "/")
@@ -113,7 +109,7 @@ func (j *judge) ended(p *process, err error) {
 	j.w.fail("fail-static", "%s ended: %v", p.name, err)
 }
 
-// exit: what a process's end means for the data it held.
+// exit records the data lost by a server's exit.
 func (j *judge) exit(n *node, id fleet.InstanceID) {
 	switch {
 	case !strings.HasPrefix(string(id), "redis-main"):
@@ -124,7 +120,7 @@ func (j *judge) exit(n *node, id fleet.InstanceID) {
 	}
 }
 
-// masterNode is the node of the master that clients were told last.
+// masterNode returns the node last reported to clients as master.
 func (j *judge) masterNode() string {
 	j.w.clients.mu.Lock()
 	defer j.w.clients.mu.Unlock()
@@ -136,7 +132,7 @@ func (j *judge) masterNode() string {
 	return ""
 }
 
-// known is the password, once there is one.
+// known returns the cached password, or "".
 func (c *clients) known() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// court is a world in which nothing runs, an hour after its beginning: what the judge
-// says of a history that a test makes.
+// court returns an idle, hour-old World for testing the checks against constructed histories.
 func court(t *testing.T) *World {
 	t.Helper()
 	w := &World{chance: 1, began: time.Now().Add(-time.Hour), cover: NewCoverage(), roster: newRoster()}
@@ -25,7 +24,7 @@ func court(t *testing.T) *World {
 	return w
 }
 
-// broke wants one broken promise whose text has all these words, or none.
+// broke checks for a violation that contains all the words, or for no violation if none are given.
 func (w *World) broke(t *testing.T, words ...string) {
 	t.Helper()
 	if len(words) == 0 {
@@ -41,8 +40,8 @@ func (w *World) broke(t *testing.T, words ...string) {
 	}
 }
 
-// TestMayLeave: a member that is the master, or whose fellows' sentinels are no
-// majority without it, must not be taken out, unless nobody could know (one-at-a-time).
+// TestMayLeave checks that removing the master, or a member needed for the sentinel majority,
+// violates one-at-a-time unless the coordinator could not know.
 func TestMayLeave(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(w *World, r *roster)
@@ -69,7 +68,7 @@ func TestMayLeave(t *testing.T) {
 	}
 }
 
-// put writes a record into the court's Consul.
+// put writes a record to Consul.
 func (w *World) put(t *testing.T, key string, record any) {
 	t.Helper()
 	b, err := json.Marshal(record)
@@ -81,8 +80,8 @@ func (w *World) put(t *testing.T, key string, record any) {
 	}
 }
 
-// TestRecoveredIsWhatThereWas: what Consul held when it lost all is compared with what
-// an operator rebuilt (one-election, resumable, secrets-stay-secret).
+// TestRecoveredIsWhatThereWas checks the comparison of recovered and lost records (one-election,
+// resumable, secrets-stay-secret).
 func TestRecoveredIsWhatThereWas(t *testing.T) {
 	type records struct {
 		control fleet.Control
@@ -143,8 +142,8 @@ func TestRecoveredIsWhatThereWas(t *testing.T) {
 	}
 }
 
-// TestDecidedAfterARecovery: a decision that Consul lost before anybody followed it does not
-// count beside the one that a recovery brought back; a further one does.
+// TestDecidedAfterARecovery checks that a decision lost before any node followed it does not
+// conflict with the recovered one, but a later decision does.
 func TestDecidedAfterARecovery(t *testing.T) {
 	for name, tc := range map[string]struct {
 		next string
@@ -179,8 +178,8 @@ func TestDecidedAfterARecovery(t *testing.T) {
 	}
 }
 
-// TestTakenBack: a group that Consul had lost before it lost all is not held to serve
-// after the recovery, and one that was there is; applied again it is, too.
+// TestTakenBack checks that a group dropped before Consul's total loss need not serve after
+// recovery, unless it is reapplied.
 func TestTakenBack(t *testing.T) {
 	w := court(t)
 	w.judge.acted.follows("main", "a", "g1")
@@ -206,15 +205,15 @@ func TestTakenBack(t *testing.T) {
 	}
 }
 
-// TestRecoveredOutOfNothing: nothing was lost, and something was recovered.
+// TestRecoveredOutOfNothing checks that a recovery without a loss is a violation.
 func TestRecoveredOutOfNothing(t *testing.T) {
 	w := court(t)
 	w.judge.recovered()
 	w.broke(t, "what Consul had not held was recovered")
 }
 
-// TestLookout: two servers that take writes at once for longer than the two looks that
-// tell it, and not two that come one after the other.
+// TestLookout checks that two writable masters are reported only if they overlap for several
+// consecutive polls.
 func TestLookout(t *testing.T) {
 	a, b, both := []string{"a"}, []string{"b"}, []string{"a", "b"}
 	for name, tc := range map[string]struct {
@@ -243,8 +242,8 @@ func TestLookout(t *testing.T) {
 	}
 }
 
-// TestMinority: two of three members without what their sentinels knew are excused, one
-// after the other is not.
+// TestMinority checks that losing Sentinel state on two of three members is excused only if the
+// losses overlap.
 func TestMinority(t *testing.T) {
 	all := []string{"a", "b", "c"}
 	for name, tc := range map[string]struct {

@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// leaderFor is how long an operator looks at status before he restarts a sentinel.
+// leaderFor is how long the operator waits before restarting a sentinel.
 const leaderFor = 20 * time.Second
 
-// restartLeader does what an operator does, once in a run, where status tells him to: a
-// server that was promoted ended, is held since a replica has more than its disk, and the
-// sentinel that promoted it waits for it without an end. He goes by nothing but
-// status, and restarts the sentinel that it names. What comes of it is judged like all else.
+// restartLeader restarts the sentinel that status names, once per run. That sentinel waits
+// indefinitely for a server it promoted, which exited and is held because a replica has newer data.
+// All checks still apply.
 func (w *World) restartLeader() {
 	if w.restarted || w.now() < w.schedule.end()+leaderFor {
 		return
@@ -36,8 +35,7 @@ func (w *World) restartLeader() {
 	}
 }
 
-// leaderToRestart gives the node whose sentinel status says to restart, where group
-// "main" is down.
+// leaderToRestart returns the node whose sentinel status advises restarting, if group main is down.
 func leaderToRestart(says string) (node string, found bool) {
 	_, tail, asked := strings.Cut(says, " within failover_timeout, restart the sentinel on ")
 	if !asked || !strings.HasPrefix(says, "group main is down") {

@@ -2,8 +2,8 @@ package sim
 
 import "testing"
 
-// TestLeaderToRestart: the simulation's operator restarts a sentinel only where status
-// names it, and the one that it names.
+// TestLeaderToRestart checks that the simulated operator restarts only the sentinel that status
+// names.
 func TestLeaderToRestart(t *testing.T) {
 	const (
 		held = "redis-main-6379 on n3, the last master, is held (it was the master and keeps snapshots only; 10.0.0.2:6379 answers and is " +

@@ -2,25 +2,23 @@ package sim
 
 import "os"
 
-// LinePrefix begins each line that a worker prints for one seed; JSON of a Line
-// follows.
+// LinePrefix precedes the JSON-encoded Line that a worker prints for each seed.
 const LinePrefix = "sim-seed "
 
-// Line is what one seed came to.
+// Line is the result of one seed.
 type Line struct {
 	Seed       uint64
 	Steps      int
 	Violations []string `json:",omitempty"`
-	// Schedule is the shrunk one, where a promise was broken.
+	// Schedule is the shrunk schedule, if a promise was violated.
 	Schedule string `json:",omitempty"`
 	Coverage *Coverage
 	Cell     *Cell `json:",omitempty"`
-	// Unlike is how a second run of the seed differed from the first, where it was run
-	// twice; empty where it did not.
+	// Unlike describes how a second run of the seed, if any, differed from the first.
 	Unlike string `json:",omitempty"`
 }
 
-// TempRoot is a folder in memory where there is one; empty for the system's own.
+// TempRoot returns an in-memory directory if available, or "" for the system default.
 func TempRoot() string {
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
 		return "/dev/shm"

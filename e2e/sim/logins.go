@@ -63,7 +63,7 @@ func (l *logins) keepSecret(passwords ...string) {
 	}
 }
 
-// leaked reports whether text contains one of them.
+// leaked reports whether text contains a known password.
 func (l *logins) leaked(text []byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,12 +7,11 @@ import (
 	"time"
 )
 
-// lotFor is how long an operator leaves it to the sentinels: one more round of theirs.
+// lotFor is how long the operator waits, enough for another Sentinel election.
 const lotFor = 60 * time.Second
 
-// askAble does what an operator does, once in a run, where status says that not every sentinel can
-// promote a replica (hazard S23): he asks the one that it names. What comes of it is judged like
-// all else.
+// askAble sends SENTINEL FAILOVER to the sentinel that status names, once per run, if only some
+// sentinels can promote a replica (hazard S23). All checks still apply.
 func (w *World) askAble(ctx context.Context) {
 	if w.askedAble || w.now() < w.schedule.end()+lotFor {
 		return

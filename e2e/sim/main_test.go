@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestMain: most of what a run makes is garbage at once, and little of it at a time.
+// TestMain reduces GC frequency, because runs allocate heavily but have a small live heap.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(800)
-	runtime.GOMAXPROCS(1) // for runs that are the same again
+	runtime.GOMAXPROCS(1) // for reproducible runs
 	os.Exit(m.Run())
 }

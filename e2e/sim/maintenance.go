@@ -19,17 +19,17 @@ import (
 
 // Maintenance that restarts servers, in groups and in clusters.
 const (
-	// RollOut applies another tcp-backlog, which takes a restart of each server.
+	// RollOut changes tcp-backlog, which requires restarting each server.
 	RollOut Kind = "rollout"
 	// DrainNode drains the node in Target, reboots it if the drain succeeds, and undrains it.
 	DrainNode Kind = "drain"
 )
 
-// restartDirective is one that the engine cannot change while it runs.
+// restartDirective cannot be changed at runtime.
 const restartDirective = "tcp-backlog"
 
-// maintenance draws a rollout or a drain for some seeds, with a fault at one of its steps. Both need a down-after
-// that allows a switchover. Seeds in which the first spec is written again over the current one are left alone.
+// maintenance adds a rollout or drain, with a fault at one step, to some schedules. Both need a
+// down-after that allows a switchover. It skips schedules that reapply the initial spec.
 func (s *Schedule) maintenance() {
 	r := chance(s.Seed).source("maintenance")
 	if r.IntN(4) != 0 || !s.Evidence || s.has(ApplyMore) || s.has(ApplyAgain) || s.has(Duplicate) {
@@ -76,8 +76,8 @@ func (w *World) drainAndReboot(e Event) {
 	}
 }
 
-// unmaintained is the operator after the last fault: it undrains nodes and resumes what has halted, as status
-// advises. It returns what is left to do, and names a server that lacks a setting of the spec.
+// unmaintained undrains nodes and resumes halted operations after the last fault, as status
+// advises. It describes any remaining work or a server that lacks a setting.
 func (w *World) unmaintained(ctx context.Context) string {
 	if !w.schedule.has(RollOut) && !w.schedule.has(DrainNode) {
 		return ""
@@ -137,7 +137,7 @@ func (w *World) lacksSettings(ctx context.Context, now fleet.World) string {
 	return ""
 }
 
-// servers are the addresses of the servers of the group "main".
+// servers returns the server addresses of group main.
 func (w *World) servers() (all []fleet.Addr) {
 	for _, s := range w.seated() {
 		all = append(all, s.addr)

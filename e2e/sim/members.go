@@ -13,30 +13,28 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// told is how long what is wrong with a node may stay unknown to a coordinator whose
-// agents and Consul are well: down-after, the next look and the report.
+// told is how long a coordinator may take to learn of a node failure if agents and Consul are
+// healthy: down-after, one poll and one report.
 const told = 20 * time.Second
 
-// crowned is how long the same may not know of a master that works: its agent looks
-// once a second, and a look at a server that is slow to answer takes seconds.
+// crowned is how long a coordinator may take to learn of a new master. Agents poll every second,
+// and polling a slow server takes seconds.
 const crowned = 8 * time.Second
 
-// checksFailWithin is how long Consul's checks, and sentinels, take to notice that a machine is gone.
+// checksFailWithin is how long Consul checks and sentinels take to detect a dead host.
 const checksFailWithin = 6 * time.Second
 
-// roster is who makes up the group "main" as Consul was told last, and what is true
-// of the nodes meanwhile.
+// roster tracks the recorded members of group main and their actual state.
 type roster struct {
 	mu     sync.Mutex
 	record fleet.Group
-	// changed: an operator changed the members in this run.
+	// changed is true once an operator has changed the members.
 	changed bool
-	// doubt is until when those who decide may not know what is so.
+	// doubt is the time until which the coordinator's view may be stale.
 	doubt time.Duration
-	// diskLoss is until when they may not know that a machine has gone with its disk.
+	// diskLoss is the time until which a disk loss may go undetected.
 	diskLoss time.Duration
-	// well is when a node's sentinel was last well, reign since when a node's server
-	// is a master.
+	// well is when each node's sentinel was last healthy, and reign when its server became master.
 	well, reign map[string]time.Duration
 }
 
@@ -44,7 +42,7 @@ func newRoster() *roster {
 	return &roster{well: map[string]time.Duration{}, reign: map[string]time.Duration{}}
 }
 
-// members are the nodes of the group "main": the first three until that was changed.
+// members returns the current nodes of group main.
 func (w *World) members() []*node {
 	w.roster.mu.Lock()
 	defer w.roster.mu.Unlock()
@@ -64,7 +62,7 @@ func (w *World) membersOf(g fleet.Group) []*node {
 	return out
 }
 
-// recorded: a coordinator wrote the record of the group "main".
+// recorded checks a coordinator's write of main's group record.
 func (j *judge) recorded(g fleet.Group) {
 	w, r := j.w, j.w.roster
 	r.mu.Lock()
@@ -93,9 +91,8 @@ func (j *judge) recorded(g fleet.Group) {
 	}
 }
 
-// mayLeave: a member is taken out only while the others can do without it: it is not
-// the master, and its fellows' sentinels are a majority without it (one-at-a-time).
-// Where those who decide could not know better nothing is said.
+// mayLeave checks that a removed member is not the master and that the other sentinels form a
+// majority (one-at-a-time), unless the coordinator's view may be stale.
 func (j *judge) mayLeave(gone *node, before []*node) {
 	r := j.w.roster
 	r.mu.Lock()
@@ -118,14 +115,14 @@ func (j *judge) mayLeave(gone *node, before []*node) {
 	}
 }
 
-// doubtful: those who decide may not know what is so.
+// doubtful reports whether the coordinator's view may be stale.
 func (r *roster) doubtful(w *World) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return w.now() < r.doubt
 }
 
-// watch notes once a second what is so.
+// watch samples the state of all nodes.
 func (r *roster) watch(w *World) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -139,7 +136,7 @@ func (r *roster) watch(w *World) {
 	}
 }
 
-// look notes what is so of one node now.
+// look samples the role of one node's server.
 func (r *roster) look(w *World, n *node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -154,8 +151,8 @@ func (r *roster) note(w *World, n *node) {
 	}
 }
 
-// isMaster: the node's server is a master, and not frozen, when it cannot hear that another
-// one is.
+// isMaster reports whether the node's server is a master. A frozen server does not count, since it
+// cannot learn of a successor.
 func (w *World) isMaster(n *node) bool {
 	p := w.systemd[n.host].find("redis-main")
 	if p == nil {
@@ -166,7 +163,7 @@ func (w *World) isMaster(n *node) bool {
 	return master && well
 }
 
-// doubts: an event keeps those who decide from knowing what is so.
+// doubts records how long e may leave the coordinator's view stale.
 func (r *roster) doubts(w *World, e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -185,7 +182,7 @@ func (r *roster) diskJustLost(w *World) bool {
 	return w.now() < r.diskLoss
 }
 
-// reread takes the record as it is in Consul, which went back or was rebuilt.
+// reread reloads the group record after a Consul restore or recovery.
 func (r *roster) reread(w *World) {
 	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Group("main")+"?raw", nil)
 	var g fleet.Group
@@ -197,11 +194,10 @@ func (r *roster) reread(w *World) {
 	r.record = g
 }
 
-// left: a node is no member any more, so its copies count no more; but a copy of
-// which the others have none must not have gone (data-wins). Where all others have just
-// lost their power, the group goes on with their disks. Without persistence the others' copies
-// go with their processes: where a fault kept those who decide from knowing that, nothing is said.
-// Neither is it where the other copy's machine went so recently that nobody can know; the node's folder is kept.
+// left drops a removed node's copies and checks that none was the last copy of a key (data-wins).
+// If all other nodes just lost power, only their disks count. Two losses are excused: the others
+// had no persistence and a fault hid their exit, or another disk was lost too recently to be
+// detected. The removed node keeps its data directory.
 func (c *clients) left(gone *node, stay []*node) {
 	c.tear(stay)
 	c.mu.Lock()
@@ -237,8 +233,8 @@ func number(key string) int {
 	return n
 }
 
-// strangers names what is left of nodes that are no members: instances that run
-// although they left, and entries in the sentinels' lists (hazard S4).
+// strangers describes a running instance or Sentinel entry left by a non-member (hazard S4), or
+// returns "".
 func (w *World) strangers(ctx context.Context) string {
 	in := w.members()
 	for _, n := range w.nodes {
@@ -261,7 +257,7 @@ func (w *World) strangers(ctx context.Context) string {
 	return ""
 }
 
-// ghosts names an address that a sentinel lists and that is no member's.
+// ghosts describes a non-member address that a sentinel lists, or returns "".
 func (w *World) ghosts(ctx context.Context, of *node, in []*node) string {
 	c := redis.Network{Dialer: dialer{w}}.Sentinel(fleet.Addr{Host: of.host, Port: 26379}, w.clients.secret())
 	defer c.Close()
@@ -281,7 +277,7 @@ func (w *World) ghosts(ctx context.Context, of *node, in []*node) string {
 	return ""
 }
 
-// watchMembers follows what is so, where an operator changes the nodes.
+// watchMembers samples the nodes every second if the schedule changes membership.
 func (w *World) watchMembers(ctx context.Context) {
 	if !w.schedule.operated() {
 		return
@@ -294,8 +290,8 @@ func (w *World) watchMembers(ctx context.Context) {
 	})
 }
 
-// allHold: each of these servers has the key. A replica that is no member may have
-// been counted by WAIT; where nobody changes the members there is none.
+// allHold reports whether all given servers have the key. WAIT is not sufficient after a membership
+// change, because it may count a non-member.
 func (w *World) allHold(key string, in []*node) bool {
 	if !w.schedule.operated() {
 		return true
@@ -310,7 +306,7 @@ func (w *World) allHold(key string, in []*node) bool {
 	})
 }
 
-// withMembers gives a spec the nodes that Consul was told last, where it has none.
+// withMembers copies the last recorded members into spec.
 func (w *World) withMembers(spec fleet.Spec) fleet.Spec {
 	w.roster.mu.Lock()
 	defer w.roster.mu.Unlock()
@@ -324,7 +320,7 @@ func (w *World) withMembers(spec fleet.Spec) fleet.Spec {
 	return spec
 }
 
-// sameMembers gives a spec the nodes that Consul's has: apply refuses any others.
+// sameMembers copies the nodes of the stored spec into spec, because apply refuses any others.
 func (w *World) sameMembers(spec fleet.Spec) fleet.Spec {
 	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Spec()+"?raw", nil)
 	var now fleet.SpecRecord
@@ -341,8 +337,8 @@ func (w *World) sameMembers(spec fleet.Spec) fleet.Spec {
 	return spec
 }
 
-// tooSmall: of two members one lost its disk. A new sentinel there believes no less
-// than a majority, which one alone is not: the warning that node remove gives.
+// tooSmall reports whether a two-member group lost a disk. A new sentinel trusts only a majority,
+// which the survivor is not; `node remove` warns of this.
 func (w *World) tooSmall() bool {
 	in := w.members()
 	w.judge.mu.Lock()

@@ -8,16 +8,15 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// seats notes whose sentinel has lost what it knew with its disk and has not run since, and
-// whose is new in the group and has not run yet.
-// The zero value is ready; the judge guards it.
+// seats tracks the sentinels that have not run since their node lost its disk or joined the group.
+// The zero value is ready to use. It is guarded by judge.mu.
 type seats struct {
 	ran, blank map[string]bool
-	// minority: at some time those that still knew were no majority.
+	// minority is true if the informed sentinels were ever fewer than a majority.
 	minority bool
 }
 
-// runs: a sentinel of group "main" runs on a node; it was told who the master is.
+// runs records that a node's sentinel started and so knows the master.
 func (s *seats) runs(node string) {
 	if s.ran == nil {
 		s.ran, s.blank = map[string]bool{}, map[string]bool{}
@@ -26,16 +25,15 @@ func (s *seats) runs(node string) {
 	delete(s.blank, node)
 }
 
-// wiped: a node's disk went. members are the group's, and behind are those of them whose
-// sentinels have not heard of the last failover.
+// wiped records a disk loss. behind lists the members whose sentinels missed the last failover.
 func (s *seats) wiped(node string, members, behind []string) {
 	if !s.ran[node] {
-		return // there was nothing that it could lose
+		return // no state to lose
 	}
 	s.unknowing(node, members, behind...)
 }
 
-// joins: a node is a member from now on; it may have been one before.
+// joins records that a node joined or rejoined the group.
 func (s *seats) joins(node string, members []string) {
 	if s.blank != nil && !s.ran[node] {
 		s.unknowing(node, members)
@@ -48,14 +46,13 @@ func (s *seats) unknowing(node string, members []string, behind ...string) {
 	s.minority = s.minority || knowing < fleet.Majority(len(members))
 }
 
-// sentinelRuns: a sentinel was started.
 func (j *judge) sentinelRuns(n *node) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.seats.runs(n.name)
 }
 
-// joins: a change of nodes made a node a member of group "main".
+// joins records that a node joined group main.
 func (j *judge) joins(n *node, members []*node) {
 	var names []string
 	for _, m := range members {
@@ -66,14 +63,13 @@ func (j *judge) joins(n *node, members []*node) {
 	j.seats.joins(n.name, names)
 }
 
-// behind are the members whose sentinels have not heard of the last failover of group "main",
-// by what they keep on their disks.
+// behind returns the members whose sentinel.conf predates the last failover of group main.
 func behind(members []*node) (names []string) {
 	named, last := map[string]redisconf.MonitoredMaster{}, redisconf.MonitoredMaster{}
 	for _, n := range members {
 		kept, err := readSentinel(filepath.Join(n.folder("sentinel-main-26379"), "sentinel.conf"))
 		if err != nil {
-			continue // it never ran, or its disk went
+			continue // never ran, or lost its disk
 		}
 		for _, m := range kept.Masters {
 			named[n.name] = m
@@ -82,7 +78,7 @@ func behind(members []*node) (names []string) {
 			}
 		}
 	}
-	for name, m := range named { // the epoch alone is not written at once
+	for name, m := range named { // a change of only the epoch is not saved immediately
 		if m.ConfigEpoch < last.ConfigEpoch && m.Addr != last.Addr {
 			names = append(names, name)
 		}
@@ -90,10 +86,9 @@ func behind(members []*node) (names []string) {
 	return names
 }
 
-// minority: the disks of so many members went at once, or of one while another was
-// replaced or had been off during a failover, that those whose
-// sentinels still knew the master were no majority. A new one believes no fewer, so that nothing brings the others back
-// (docs/operations/guarantees.md).
+// minority reports whether disk losses, replacements or missed failovers ever left no majority of
+// sentinels that knew the master. A new sentinel trusts only a majority, so the group cannot
+// recover automatically (docs/operations/guarantees.md).
 func (j *judge) minority() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -17,27 +17,26 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// What operators do with the nodes of a fleet that serves.
+// Operator commands that change membership.
 const (
 	RemoveNode  Kind = "node-remove"
 	ReplaceNode Kind = "node-replace"
 )
 
-// asked are the events that are an operator's, who tries again while he is refused.
+// asked lists the operator events that are retried while refused.
 var asked = []Kind{RemoveNode, ReplaceNode}
 
-// operatorName is the process of an operator's command.
+// operatorName is the process name of operator commands.
 const operatorName = "operator"
 
-// command gives a process for one command, with a client of its own.
+// command returns a process and Consul client for one command.
 func (w *World) command(ctx context.Context) (*process, *consul.Client, error) {
 	p := w.process(ctx, operatorName, clientHost)
 	client, err := consul.New(consul.Options{Transport: p, Jitter: p.jitter})
 	return p, client, err
 }
 
-// operate has an operator run `redfleet node remove` until it is not refused, for as
-// long as the event says.
+// operate retries `redfleet node remove` until it is accepted or e.For has passed.
 func (w *World) operate(e Event) {
 	node := w.nodeOf(e, nil).name
 	for again, until := 0, w.now()+e.For; w.now() < until && w.judge.ctx.Err() == nil; again++ {
@@ -65,8 +64,8 @@ func (e Event) with() string {
 	return ""
 }
 
-// nodeRemove is the command: it shows what would change, which says why not, and
-// writes request and spec together.
+// nodeRemove models `redfleet node remove`. It returns the reasons for a refusal, or writes the
+// operation and spec atomically.
 func (w *World) nodeRemove(node, with string, failover bool) (refused string, err error) {
 	ctx, cancel := context.WithTimeout(w.judge.ctx, 10*time.Second)
 	defer cancel()
@@ -113,7 +112,7 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 		ops = append(ops, consul.Create(keys.Request(r.ID), made))
 		return err
 	}
-	for _, group := range plan.Moves { // of which each failover goes first
+	for _, group := range plan.Moves { // switchovers run first
 		r := operation.New("", operatorName, time.Now(), fleet.RequestFailover, []string{group})
 		r.Node, r.Within = node, fleet.Duration(30*time.Second)
 		if err := ask(r); err != nil {
@@ -130,7 +129,7 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 	return "", err
 }
 
-// class is a refusal without what differs from one to the next.
+// class reduces a refusal to its constant part.
 func class(why string) string {
 	for _, words := range []string{
 		"still forming", "no data", "no server is its master", "is its master", "must agree on a failover", "is in it already", "holds a folder",

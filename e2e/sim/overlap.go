@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// overlapMost is how long the operations of a cell may take once nothing holds them up.
+	// overlapMost is how long a cell's operations may take once unblocked.
 	overlapMost = 8 * time.Minute
-	// quietMost is how long an open operation may stay unchanged without saying what it waits for.
+	// quietMost is how long an open operation may stall without reporting why.
 	quietMost = 45 * time.Second
-	// standsStill is after how long without a change the second operation counts as waiting for the first.
+	// standsStill is how long the second operation must stall to count as waiting for the first.
 	standsStill = 12 * time.Second
 	overlapPoll = 500*time.Millisecond + 31*time.Nanosecond
 )
 
-// overlap is the operator of one cell. It interrupts an operation, follows the advice that it is given, and
-// asks again for what was refused or lost.
+// overlap is the operator of one cell. It interrupts an operation, follows redfleet's advice, and
+// resubmits refused or lost commands.
 type overlap struct {
 	*World
 	cell Cell
-	// seen is each open operation as it was last read, since when.
+	// seen holds each operation's last observed state and when it changed.
 	seen map[string]seenRequest
 	// wanted is the group in the last spec that was accepted.
 	wanted  fleet.GroupSpec
@@ -47,7 +47,7 @@ type seenRequest struct {
 	since   time.Duration
 }
 
-// submission is a command with what came of it.
+// submission is a command and its outcome.
 type submission struct {
 	command command
 	ids     []string
@@ -109,7 +109,7 @@ func (o *overlap) play(ctx context.Context) {
 	o.checkEnd(ctx)
 }
 
-// prepare waits until the group is healthy and has what both actions start from.
+// prepare runs the actions' prerequisites and waits until the group is healthy.
 func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 	pause(ctx, 8*time.Second)
 	for _, a := range actions {
@@ -122,7 +122,8 @@ func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 	return o.await(ctx, settleMost, o.verdict)
 }
 
-// begin brings the first operation to the cell's state. One that cannot be paused once it has begun is paused before.
+// begin brings the first operation to the cell's state. An operation that cannot be paused while
+// running is created paused.
 func (o *overlap) begin(ctx context.Context, a action) *submission {
 	ask, pausedAtOnce := a.ask(o.World), false
 	s := o.submit(&submission{command: func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
@@ -201,7 +202,8 @@ func (o *overlap) submit(s *submission) *submission {
 	return s
 }
 
-// watchSecond follows the second operation until it ends or stands still, and notes whether it had to wait.
+// watchSecond follows the second operation until it completes or stalls, and records whether it
+// waited.
 func (o *overlap) watchSecond(ctx context.Context, first, second *submission) {
 	if second.err != nil {
 		o.end(Refused, second.err.Error())
@@ -233,10 +235,10 @@ func (o *overlap) heldUp() bool {
 	return len(now.DrainedIn("main")) > 0 || slices.ContainsFunc(operation.Open(now), func(r fleet.Request) bool { return r.Paused != "" || r.Halted })
 }
 
-// mentionsLoss matches an event which says that the records were restored or recovered.
+// mentionsLoss matches events that report a restore or recovery of the records.
 var mentionsLoss = regexp.MustCompile(`(?i)restor|recover|rebuil|snapshot`)
 
-// loseRecords restores Consul or empties it. An operation that is lost with that must not go unmentioned.
+// loseRecords restores or empties Consul. If that loses an operation, an event must report it.
 func (o *overlap) loseRecords(ctx context.Context, restore func()) {
 	if o.failed() {
 		return
@@ -328,7 +330,7 @@ func inWords(requests []fleet.Request) string {
 	return strings.Join(all, " | ")
 }
 
-// incomplete says why a submission was not carried out; empty if it was, or if a later operation took it over.
+// incomplete returns why a submission was not executed, or "" if it completed or was superseded.
 func (o *overlap) incomplete(s *submission) string {
 	if s.err != nil {
 		return unless(errors.Is(s.err, errUnchanged), s.err.Error())
@@ -363,7 +365,8 @@ func (o *overlap) askAgain(ctx context.Context, s *submission) {
 	}
 }
 
-// unreported names a node whose report Consul lacks. An agent without instances notices that with its next sign of life.
+// unreported names a node whose report Consul lacks. An agent without instances notices at its next
+// heartbeat.
 func (o *overlap) unreported() string {
 	now, _ := o.records()
 	for _, n := range o.nodes {

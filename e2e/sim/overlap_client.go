@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// write writes new keys until ctx ends. No fault of a cell may lose one that was acknowledged.
+// write writes new keys until ctx is done. No cell may lose an acknowledged key.
 func (o *overlap) write(ctx context.Context) {
 	for n := 1; ctx.Err() == nil; n++ {
 		pause(ctx, o.chance.between(300*time.Millisecond, 700*time.Millisecond, "overlap client", strconv.Itoa(n)))

@@ -15,7 +15,7 @@ import (
 // without a renewal.
 const copiedKeys = 35
 
-// copyInto is the beginning of `redfleet restore` or `redfleet import`.
+// copyInto models the start of `redfleet restore` or `redfleet import`.
 func copyInto(kind fleet.RequestKind) func(*World) command {
 	return func(*World) command {
 		return requestOnly(kind, func(now fleet.World, r *fleet.Request) (err error) {
@@ -27,8 +27,8 @@ func copyInto(kind fleet.RequestKind) func(*World) command {
 
 func killCopy(w *World, r fleet.Request) { w.killedCopy.Store(r.ID) }
 
-// copyKeys stands in for the rest of those commands: it writes keys and renews the record. No operation that would break
-// the copy may begin meanwhile.
+// copyKeys models a running restore or import: it writes keys and renews the record. No conflicting
+// operation may start meanwhile.
 func (o *overlap) copyKeys(ctx context.Context, r fleet.Request) {
 	harmful := []fleet.RequestKind{fleet.RequestScale, fleet.RequestReshard, fleet.RequestRemove, fleet.RequestRotate, fleet.RequestTLS}
 	record := func() { // the next renewal may get through, or the record expires

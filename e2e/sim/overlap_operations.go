@@ -19,23 +19,23 @@ import (
 // action is one row or column of the overlap table.
 type action struct {
 	name string
-	// kind tells the rest of the simulation what a run contains.
+	// kind represents the action in the schedule.
 	kind Kind
-	// only limits it to one topology.
+	// only limits the action to one topology.
 	only fleet.Topology
-	// spares is how many unused nodes it needs.
+	// spares is the number of unused nodes needed.
 	spares int
 	// prepare is completed before the cell begins.
 	prepare func(*World) command
-	// ask returns the command. Its arguments are fixed then, so that running it again asks for the same.
+	// ask returns the command with its arguments fixed, so that a retry requests the same change.
 	ask func(*World) command
-	// midway is the phase in which it is interrupted; the first one if empty.
+	// midway is the phase to interrupt, by default the first.
 	midway fleet.RequestPhase
-	// halt causes a failure at which it halts.
+	// halt injects a failure that halts the operation.
 	halt func(*World, fleet.Request)
-	// copies: a command carries it out. It cannot be paused, and it halts when the command is killed.
+	// copies marks operations run by the CLI. They cannot be paused, and halt if the CLI is killed.
 	copies bool
-	// interrupts: it is no operation of its own, and appears in columns only.
+	// interrupts marks interruptions, which appear only as columns.
 	interrupts bool
 }
 
@@ -85,7 +85,7 @@ func actionNamed(name string) action {
 	return all[slices.IndexFunc(all, func(a action) bool { return a.name == name })]
 }
 
-// mainSpec is the group "main" as the spec in Consul has it.
+// mainSpec returns the stored spec of group main.
 func (w *World) mainSpec() (g fleet.GroupSpec) {
 	if now, _ := w.records(); now.Spec != nil {
 		g, _ = now.Spec.Spec.Group("main")
@@ -93,7 +93,7 @@ func (w *World) mainSpec() (g fleet.GroupSpec) {
 	return g
 }
 
-// unusedNode is the first node that has never been a member.
+// unusedNode reserves a node that has never been a member.
 func (w *World) unusedNode() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -101,7 +101,7 @@ func (w *World) unusedNode() string {
 	return "n" + strconv.Itoa(nodeCount+w.sparesUsed)
 }
 
-// raise gives a numeric directive a higher value.
+// raise increases a numeric directive.
 func raise(directive string) func(*World) command {
 	return func(w *World) command {
 		value, _ := strconv.Atoi(w.mainSpec().Config.Value(directive))
@@ -109,7 +109,7 @@ func raise(directive string) func(*World) command {
 	}
 }
 
-// requestOnly is a command that changes no spec.
+// requestOnly returns a command that leaves the spec unchanged.
 func requestOnly(kind fleet.RequestKind, fill func(fleet.World, *fleet.Request) error) command {
 	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		if _, known := now.Spec.Spec.Group("main"); !known {
@@ -155,7 +155,8 @@ func including(nodes []string, node string) []string {
 	return append(nodes, node)
 }
 
-// lastReplica is the last of the first nodes that is in the spec and, outside a cluster, not the master.
+// lastReplica returns the last initial node that is still in the spec and, outside a cluster, is
+// not the master.
 func (w *World) lastReplica() string {
 	for _, n := range slices.Backward(w.nodes[:nodeCount]) {
 		if slices.Contains(w.mainSpec().Nodes, n.name) && (w.schedule.Cluster > 0 || !w.isMaster(n)) {
@@ -167,7 +168,8 @@ func (w *World) lastReplica() string {
 
 func replaceNode(w *World) command { return w.replaceCommand(w.lastReplica(), w.unusedNode()) }
 
-// replaceDeadNode cuts the power of a node permanently, and gives the others time to notice.
+// replaceDeadNode powers off a node permanently, waits for detection, and returns the command to
+// replace it.
 func replaceDeadNode(w *World) command {
 	name := w.lastReplica()
 	w.ledger.look()
@@ -222,7 +224,7 @@ func scaleBy(shards int) func(*World) command {
 	}
 }
 
-// scaleCommand is `redfleet cluster scale`, throttled so that the move of slots lasts.
+// scaleCommand models `redfleet cluster scale`, throttled to prolong the migration.
 func scaleCommand(edit func(*fleet.GroupSpec)) command {
 	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		rec := *now.Spec
@@ -300,7 +302,8 @@ func killCanary(w *World, r fleet.Request) {
 	}
 }
 
-// haltRecord writes the halt that a failure would cause which the models do not have, such as a key that is too large.
+// haltRecord halts an operation directly, simulating a failure that the models lack, such as an
+// oversized key.
 func haltRecord(w *World, r fleet.Request) {
 	w.insist(Event{Kind: PauseOperation, For: 5 * time.Second}, func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 		s, _ := operation.Halt(now.Requests[r.ID], "a simulated failure")

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// checkEnd requires that the fleet runs as the last accepted spec says, with every acknowledged write.
+// checkEnd checks that the fleet matches the last accepted spec and has every acknowledged write.
 func (o *overlap) checkEnd(ctx context.Context) {
 	if o.cell.removes() {
 		o.await(ctx, settleMost, func() string {
@@ -57,7 +57,8 @@ func (o *overlap) request(id string) (r fleet.Request) {
 	return r
 }
 
-// await polls until missing returns nothing; after most the cell is stuck with what it returns.
+// await polls until missing returns "". On timeout, it marks the cell as stuck with the last
+// reason.
 func (o *overlap) await(ctx context.Context, most time.Duration, missing func() string) bool {
 	why := ""
 	if !o.poll(ctx, most, func() bool { why = missing(); return why == "" }) {
@@ -66,7 +67,7 @@ func (o *overlap) await(ctx context.Context, most time.Duration, missing func() 
 	return !o.failed()
 }
 
-// poll waits for a condition, and meanwhile watches for operations that stand still without saying why.
+// poll waits for a condition, and fails the cell if an operation stalls without reporting why.
 func (o *overlap) poll(ctx context.Context, most time.Duration, done func() bool) bool {
 	for until := o.now() + most; !o.failed() && o.now() < until; pause(ctx, overlapPoll) {
 		for _, r := range o.requests() {
@@ -86,7 +87,7 @@ func (o *overlap) poll(ctx context.Context, most time.Duration, done func() bool
 
 func (o *overlap) failed() bool { return o.cell.Result == Stuck || o.cell.Result == Silent }
 
-// end notes a result. The first failure counts, and otherwise the first wait or refusal.
+// end records a result. The first failure wins, and otherwise the first wait or refusal.
 func (o *overlap) end(result, reason string) {
 	if o.cell.Result == "" || !o.failed() && (result == Stuck || result == Silent) {
 		o.cell.Result, o.cell.Reason = result, reason

@@ -30,7 +30,7 @@ type Cell struct {
 	First, State, Second string
 
 	Result string
-	// Reason is what was waited for, the reason of the refusal, or what went wrong.
+	// Reason explains the wait, refusal or failure.
 	Reason string
 	// Lost counts the acknowledged writes that are missing at the end.
 	Lost int
@@ -62,8 +62,8 @@ func (a action) canBe(state string) bool {
 	return !a.interrupts && (state != Halted || a.halt != nil) && (state != Paused || !a.copies)
 }
 
-// NewOverlapSchedule returns the run of a cell, by its number from 1. Beyond the last one the table repeats, with
-// other timing.
+// NewOverlapSchedule returns the schedule of a cell, numbered from 1. Higher numbers repeat the
+// table with different timing.
 func NewOverlapSchedule(number uint64) Schedule {
 	all := Cells()
 	c := all[(number-1)%uint64(len(all))]

@@ -11,17 +11,14 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// overtakenFor is how long an operator looks at verify before he does something.
+// overtakenFor is how long the operator waits before intervening.
 const overtakenFor = 20 * time.Second
 
-// mendOvertaken does what an operator does about hazard S22, once in a run: a
-// sentinel that led a failover has ended on the address of a server that is no
-// master any more, under the epoch of the failover that overtook its own. Its peers
-// say nothing newer, so nothing in the group mends it; verify names it, and the next
-// failover, asked of a sentinel that is right, does. Whether it does is judged like
-// all else. Where no cut and no freeze explains how two failovers met, they must have
-// been seen to meet: the new master that is killed while the first one goes on is
-// enough.
+// mendOvertaken applies the manual fix for hazard S22, once per run. A sentinel whose failover was
+// overtaken names a former master under the current epoch, so its peers never correct it. verify
+// reports this, and a failover through a correct sentinel fixes it. Unless a partition or freeze
+// explains the state, the overlap must have been observed, as when the new master is killed during
+// the first failover. All checks still apply.
 func (w *World) mendOvertaken(ctx context.Context) {
 	if w.overtaken.Load() || w.now() < w.schedule.end()+overtakenFor {
 		return
@@ -30,7 +27,7 @@ func (w *World) mendOvertaken(ctx context.Context) {
 	if len(wrong) == 0 || w.schedule.oneMaster() && !w.failovers.overtook(wrong) {
 		return
 	}
-	w.overtaken.Store(true) // before the asking, which is no planned failover: nothing holds the old master's writes
+	w.overtaken.Store(true) // set first: unlike a switchover, this does not pause the old master's writes
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	replies, err := w.clients.talk(ctx, right.String(), "SENTINEL FAILOVER main")
@@ -38,10 +35,9 @@ func (w *World) mendOvertaken(ctx context.Context) {
 	w.cover.rule("overtaken failover (S22)")
 }
 
-// beside gives a sentinel that names the master, and those that name under the same
-// epoch a server that says it is none, or does not answer; none where any has a failover
-// under way. A node that lost its disk does not start while the two others name two
-// masters.
+// beside returns a sentinel that names the master, and those that name a replica or unreachable
+// server under the same epoch. It returns none during a failover. Unreachable sentinels are
+// skipped, because a wiped node does not start while its peers disagree.
 func (w *World) beside(ctx context.Context) (right fleet.Addr, wrong []fleet.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -85,22 +81,21 @@ func (w *World) beside(ctx context.Context) (right fleet.Addr, wrong []fleet.Add
 	return right, wrong
 }
 
-// failovers notes, from what the sentinels of group main tell, whose failover was
-// overtaken: another one was elected while it was still at its own. The zero value
-// is ready; it may be used from several goroutines.
+// failovers tracks which of main's sentinels were still leading a failover when another was
+// elected. The zero value is ready and safe for concurrent use.
 type failovers struct {
 	mu        sync.Mutex
 	leads     map[string]bool
 	overtaken map[string]bool
 }
 
-// told takes one event as Sentinel writes it to its log.
+// told processes one Sentinel log event.
 func (f *failovers) told(sentinel, event string) {
 	name, of, _ := strings.Cut(event, " ")
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
-	case name == "sentinel": // it starts anew, and leads nothing
+	case name == "sentinel": // restarted
 		delete(f.leads, sentinel)
 	case !strings.HasPrefix(of, "master main "):
 	case name == "+elected-leader":
@@ -116,7 +111,7 @@ func (f *failovers) told(sentinel, event string) {
 	}
 }
 
-// overtook: each of them was overtaken.
+// overtook reports whether all the sentinels were overtaken.
 func (f *failovers) overtook(sentinels []fleet.Addr) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestOvertook: only a failover that was still going on when another one was elected
-// counts as overtaken.
+// TestOvertook checks that a failover counts as overtaken only if another leader is elected before
+// it ends.
 func TestOvertook(t *testing.T) {
 	const one, two = "10.0.0.1:26379", "10.0.0.2:26379"
 	type told struct{ sentinel, event string }

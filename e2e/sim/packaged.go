@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	// handPassword is that of the group that was built by hand.
+	// handPassword is the password of the manually built group.
 	handPassword = "chosen-by-hand-long-before-redfleet"
-	// handMaster is the number of its master's node: not the one that an election among equals gives.
+	// handMaster is that group's master node, which an election would not choose.
 	handMaster = 2
 )
 
-// errNoMove: nobody starts a unit of the distribution again here, so no instance moves.
+// errNoMove reports an attempt to move an adopted instance. The model never restarts distribution
+// units.
 var errNoMove = errors.New("the move of an adopted instance is not simulated")
 
-// packaged is a unit of the distribution with the one process that it ever runs. systemd guards givesWay;
-// the rest does not change.
+// packaged is a distribution unit and its only process. systemd.mu guards givesWay; the other
+// fields are immutable.
 type packaged struct {
-	name string
-	// instance is what redfleet calls it.
+	name     string
 	instance fleet.InstanceID
-	// conf is its file, and written what that said at its start.
+	// conf is the configuration path, and written its initial content.
 	conf, written string
 	process       *redismodel.Process
 	givesWay      bool
@@ -42,7 +42,7 @@ func (u *packaged) runs() bool {
 	return running
 }
 
-// buildByHand starts the group "main" under the distribution's units, and tells the clients its password.
+// buildByHand starts group main under distribution units and sets the clients' password.
 func (w *World) buildByHand() error {
 	w.clients.password = handPassword
 	for _, n := range w.nodes[:nodeCount] {
@@ -70,7 +70,7 @@ func (w *World) handServer(n *node) string {
 	return conf
 }
 
-// handSentinel is the file of one that has run before, and so knows the replicas.
+// handSentinel returns a sentinel.conf that already lists the replicas.
 func (w *World) handSentinel() string {
 	spec, master := specOf(w.schedule, false).Groups[0].Sentinel, nodeHost(handMaster)
 	conf := fmt.Sprintf("port 26379\nsentinel monitor main %s 6379 2\nsentinel auth-pass main %s\n"+
@@ -84,7 +84,7 @@ func (w *World) handSentinel() string {
 	return conf
 }
 
-// install gives a unit a folder and a file, and starts it.
+// install creates a unit's directory and configuration, and starts it.
 func (s *systemd) install(name string, instance fleet.InstanceID, conf string) (err error) {
 	dir := filepath.Join(s.node.dir, name)
 	u := &packaged{
@@ -113,7 +113,7 @@ var (
 	_ apply.Adopter      = (*hand)(nil)
 )
 
-// Units are all of the distribution's.
+// Units lists the distribution units.
 func (h *hand) Units(context.Context, ...string) (all []unitfiles.Unit, err error) {
 	if err := h.p.gate(); err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (h *hand) Units(context.Context, ...string) (all []unitfiles.Unit, err erro
 	return all, nil
 }
 
-// Foreign tells of one of them.
+// Foreign returns the status of a distribution unit.
 func (h *hand) Foreign(_ context.Context, name string) (unitfiles.Foreign, error) {
 	if err := h.p.gate(); err != nil {
 		return unitfiles.Foreign{}, err
@@ -145,7 +145,7 @@ func (h *hand) Foreign(_ context.Context, name string) (unitfiles.Foreign, error
 	return f, nil
 }
 
-// GiveWay is the drop-in by which the unit's next start would move its instance.
+// GiveWay models the drop-in that hands over the instance at the unit's next start.
 func (h *hand) GiveWay(_ context.Context, g fleet.InstanceGoal, _ string) error {
 	name, id := g.Adopted.Unit, g.ID
 	if err := h.p.gate(); err != nil {
@@ -161,10 +161,10 @@ func (h *hand) GiveWay(_ context.Context, g fleet.InstanceGoal, _ string) error 
 	return nil
 }
 
-// Nudge would start the unit.
+// Nudge fails the run, because starting the unit is not modelled.
 func (h *hand) Nudge(_ context.Context, name string) error { return h.noMove("start", name) }
 
-// MaskOrigin would stop and mask it.
+// MaskOrigin fails the run, because masking is not modelled.
 func (h *hand) MaskOrigin(_ context.Context, name string) error { return h.noMove("mask", name) }
 
 func (h *hand) noMove(verb, name string) error {

@@ -6,10 +6,10 @@ import (
 	"sync"
 )
 
-// pipe is one end of a connection within a host: between a proxy and its client. It has no deadlines.
+// pipe is one end of a local connection between a proxy and its client. It has no deadlines.
 type pipe struct {
 	net.Conn
-	mu    *sync.Mutex // of both ends
+	mu    *sync.Mutex // shared by both ends
 	other *pipe
 	in    []byte
 	ended bool
@@ -67,7 +67,7 @@ func (p *pipe) stir() {
 func (p *pipe) LocalAddr() net.Addr  { return &net.UnixAddr{Net: "unix"} }
 func (p *pipe) RemoteAddr() net.Addr { return &net.UnixAddr{} }
 
-// Notify is redismodel.Socket's, as are those below.
+// Notify and the methods below implement redismodel.Socket.
 func (p *pipe) Notify(tell func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// What operators have the coordinator do with a master that lives.
+// Operator commands that cause a switchover.
 const (
 	// MoveMaster is `redfleet failover`.
 	MoveMaster Kind = "failover"
@@ -25,12 +25,11 @@ const (
 	LeaveMaster Kind = "node-remove-failover"
 )
 
-// planned draws, for some seeds, planned failovers, and what goes wrong in their midst. It draws
-// apart from all else. They are refused while anything is amiss, so that in most of these seeds
-// nothing else goes wrong.
+// planned adds switchovers, and faults during them, to some schedules. It usually removes the other
+// faults, because an unhealthy group refuses a switchover.
 func (s *Schedule) planned() {
 	r := chance(s.Seed).source("planned")
-	if !s.Evidence || r.IntN(3) != 0 { // else down-after is too short for one
+	if !s.Evidence || r.IntN(3) != 0 { // without Evidence, down-after is too short
 		return
 	}
 	if r.IntN(4) != 0 {
@@ -64,7 +63,7 @@ func (s *Schedule) planned() {
 	}
 }
 
-// moveMaster has an operator ask for a failover, until it was carried out or his patience ends.
+// moveMaster retries a switchover until it completes or e.For has passed.
 func (w *World) moveMaster(e Event) {
 	for again, until := 0, w.now()+e.For; w.now() < until && w.judge.ctx.Err() == nil; again++ {
 		why, err := w.askFailover(w.nodeOf(e, nil).name)
@@ -78,7 +77,7 @@ func (w *World) moveMaster(e Event) {
 	}
 }
 
-// askFailover makes the request and follows it to its end. Without a coordinator he goes away.
+// askFailover requests a switchover and waits up to a minute for the result.
 func (w *World) askFailover(from string) (refused string, err error) {
 	ctx, cancel := context.WithTimeout(w.judge.ctx, time.Minute)
 	defer cancel()

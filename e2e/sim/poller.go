@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/poll"
 )
 
-// poller is a relay's, over the modelled network and over pipes.
+// poller implements poll.Poller for the modelled network and pipes.
 type poller struct {
 	p *process
-	// late is how long the relay takes to get a core. It keeps the relay's timers apart from the watcher's.
+	// late is a scheduling delay that keeps the relay's and watcher's timers from coinciding.
 	late    time.Duration
 	stirred chan struct{}
 	sockets []*socket
@@ -23,7 +23,7 @@ func newPoller(p *process) *poller {
 	return &poller{p: p, late: p.w.chance.between(20*time.Microsecond, 80*time.Microsecond, "poller", p.name), stirred: make(chan struct{}, 1)}
 }
 
-// Attach is poll.Poller's.
+// Attach implements poll.Poller.
 func (o *poller) Attach(conn net.Conn, h poll.Handler) (poll.Socket, error) {
 	if session, is := conn.(*tls.Conn); is {
 		conn = newDecrypted(session)
@@ -38,7 +38,7 @@ func (o *poller) Attach(conn net.Conn, h poll.Handler) (poll.Socket, error) {
 	return s, nil
 }
 
-// Wait is poll.Poller's. Here a relay stands still while its process does.
+// Wait implements poll.Poller. It blocks while the process is frozen.
 func (o *poller) Wait(d time.Duration) []poll.Event {
 	if d > 0 && len(o.events()) == 0 {
 		timer := time.NewTimer(d)
@@ -70,10 +70,10 @@ func (o *poller) events() (events []poll.Event) {
 	return events
 }
 
-// Wake is poll.Poller's.
+// Wake implements poll.Poller.
 func (o *poller) Wake() { stir(o.stirred) }
 
-// Close is poll.Poller's.
+// Close implements poll.Poller.
 func (o *poller) Close() {}
 
 func stir(c chan<- struct{}) {
@@ -83,7 +83,7 @@ func stir(c chan<- struct{}) {
 	}
 }
 
-// socket is a poll.Socket that always has room.
+// socket is a poll.Socket that is always writable.
 type socket struct {
 	redismodel.Socket
 	poller               *poller

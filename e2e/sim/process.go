@@ -15,15 +15,14 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// errKilled is what a dead process finds wherever it reaches outside.
+// errKilled is returned by all I/O of a killed process.
 var errKilled = errors.New("the process was killed (simulation)")
 
-// process is one life of an agent, a coordinator or a boot fence. All that it does
-// to the world goes through it, so that a dead one does nothing more and a frozen
-// one waits.
+// process is one run of an agent, coordinator or boot fence. It mediates all side effects, so that
+// they fail after a kill and block during a freeze.
 type process struct {
 	w    *World
-	name string // as "n1/agent"
+	name string // such as "n1/agent"
 	host string
 	life int
 	stream
@@ -33,9 +32,9 @@ type process struct {
 
 	mu    sync.Mutex
 	conns map[net.Conn]struct{}
-	// thaw is closed when the process goes on; nil while it is not frozen.
+	// thaw is closed when the process resumes. It is nil unless frozen.
 	thaw chan struct{}
-	// asked counts what is drawn, by what it is for.
+	// asked counts random draws by purpose.
 	asked map[string]int
 }
 
@@ -51,7 +50,7 @@ func (w *World) process(ctx context.Context, name, host string) *process {
 	return p
 }
 
-// hangUp is what the kernel does for a process that has ended.
+// hangUp closes the connections of an exited process.
 func (p *process) hangUp() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,7 +62,7 @@ func (p *process) hangUp() {
 
 func (p *process) dead() bool { return p.ctx.Err() != nil }
 
-// gate holds a frozen process and ends a dead one.
+// gate blocks while the process is frozen, and fails once it is killed.
 func (p *process) gate() error {
 	for {
 		p.mu.Lock()
@@ -104,7 +103,7 @@ func (p *process) goOn() {
 	}
 }
 
-// hook is asked before and after each effect: a crash can come here.
+// hook runs before and after each effect and triggers the label's faults.
 func (p *process) hook(_ context.Context, l effect.Label, at effect.Point) error {
 	if err := p.gate(); err != nil {
 		return err
@@ -113,7 +112,7 @@ func (p *process) hook(_ context.Context, l effect.Label, at effect.Point) error
 	return p.gate()
 }
 
-// count numbers what a process does, by what it is.
+// count increments and returns the named counter.
 func (p *process) count(what string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +120,7 @@ func (p *process) count(what string) int {
 	return p.asked[what]
 }
 
-// jitter is drawn by what it is for, since two waits can begin in one instant.
+// jitter returns a random delay keyed by purpose, because two waits can start simultaneously.
 func (p *process) jitter(what string, most time.Duration) time.Duration {
 	n := strconv.Itoa(p.count("jitter " + what))
 	return p.w.chance.between(0, most, p.name, strconv.Itoa(p.life), "jitter", what, n)
@@ -132,7 +131,7 @@ func (p *process) DialContext(ctx context.Context, network, addr string) (net.Co
 	if err := p.gate(); err != nil {
 		return nil, err
 	}
-	// A dial ends with its process: go-redis waits for one without any bound.
+	// Cancel the dial when the process dies, or go-redis would wait forever.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -151,7 +150,6 @@ func (p *process) DialContext(ctx context.Context, network, addr string) (net.Co
 	return &processConn{Conn: c, p: p}, nil
 }
 
-// processConn is a connection of a process.
 type processConn struct {
 	net.Conn
 	p *process
@@ -179,7 +177,7 @@ func (c *processConn) Close() error {
 	return c.Conn.Close()
 }
 
-// Local: a host has one address.
+// Local returns an error unless host is the process's only address.
 func (p *process) Local(host netip.Addr) error {
 	if host.Unmap().String() != p.host {
 		return syscall.EADDRNOTAVAIL
@@ -187,10 +185,10 @@ func (p *process) Local(host netip.Addr) error {
 	return nil
 }
 
-// Owner tells of an instance that systemd runs.
+// Owner returns the instance that listens on an address.
 func (p *process) Owner(at netip.AddrPort) (netport.Process, bool) { return p.w.owner(at) }
 
-// Listen takes an address for the role checks, which nobody makes here.
+// Listen binds the role check address, which gets no connections here.
 func (p *process) Listen(_ context.Context, _, addr string) (net.Listener, error) {
 	if err := p.gate(); err != nil {
 		return nil, err
@@ -203,7 +201,7 @@ func (p *process) Listen(_ context.Context, _, addr string) (net.Listener, error
 	return l, nil
 }
 
-// listener is an address that nobody connects to.
+// listener holds an address but never accepts a connection.
 type listener struct {
 	p      *process
 	addr   string

@@ -18,11 +18,12 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// apart is the place of a proxy that has a machine of its own. No cut and no loss of power hits that.
+// apart places a proxy on its own host, which partitions and power losses never affect.
 const apart = "apart"
 
-// proxies draws, apart from all else, whether a seed has two proxies, and where. One beside a node is cut off with
-// it. Two apart both reach a master that the other nodes do not, which is when a new one has to wait for the fence.
+// proxies adds two proxies to some schedules. A proxy on a node is partitioned with it. Proxies on
+// their own hosts both still reach an isolated master, so writes to its successor must wait for the
+// fence.
 func (s *Schedule) proxies() {
 	r := chance(s.Seed).source("proxies")
 	if r.IntN(4) != 0 {
@@ -34,7 +35,8 @@ func (s *Schedule) proxies() {
 	}
 }
 
-// NewProxySchedule draws one cut around the first master of a group with proxies, which few of the usual seeds have.
+// NewProxySchedule generates a partition of the initial master in a group with proxies, which is
+// rare in ordinary schedules.
 func NewProxySchedule(seed uint64) Schedule {
 	r := chance(seed).source("proxies")
 	s := Schedule{Seed: seed, Persist: true, Proxy: []string{apart, "n1", "n2"}[r.IntN(3)]}
@@ -46,11 +48,11 @@ func NewProxySchedule(seed uint64) Schedule {
 	return s
 }
 
-// proxy is one of the group "main": the real relay and watcher, with as little of the daemon as they need.
+// proxy runs the real relay and watcher for group main, with a minimal daemon.
 type proxy struct {
 	w          *World
 	name, host string
-	// known is the route as its disk has it; nil before it has heard of one.
+	// known is the route stored on disk, or nil before the first arrives.
 	known atomic.Pointer[fleet.Route]
 }
 
@@ -65,7 +67,7 @@ func (w *World) newProxies() (all []*proxy) {
 	return all
 }
 
-// run is one life. Its clients are on its machine, and end with it.
+// run runs one proxy process. Its clients share its host and exit with it.
 func (x *proxy) run(ctx context.Context, p *process) error {
 	client, err := consul.New(consul.Options{Transport: p, Jitter: p.jitter})
 	if err != nil {
@@ -129,5 +131,6 @@ func (x *proxy) serve(ctx context.Context, p *process, route fleet.Route, tasks 
 	return &serving{relay: r, watcher: watcher}
 }
 
-// proxyWait is how long a command waits for a master: less than many faults last, so that some are given up.
+// proxyWait is how long a command waits for a master. Many faults last longer, so some commands
+// time out.
 const proxyWait = 5 * time.Second

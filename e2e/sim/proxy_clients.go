@@ -13,12 +13,11 @@ import (
 
 const (
 	writersOfProxy = 2
-	// proxiedKeys is how many keys all writers share, each of which begins with proxiedKey.
+	// All writers share proxiedKeys keys with the prefix proxiedKey.
 	proxiedKeys, proxiedKey = 6, "proxied:"
 )
 
-// writer is a client that knows nothing but its proxy. It sends pipelines of writes, each with a value of its own,
-// and none again.
+// writer is a client that pipelines writes with unique values through one proxy and never retries.
 type writer struct {
 	x     *proxy
 	p     *process
@@ -50,7 +49,7 @@ func (c *writer) run(ctx context.Context) {
 	}
 }
 
-// write sends so many writes to one key at once, and reads what became of them.
+// write pipelines n writes to one key and records the replies.
 func (c *writer) write(conn *pipe, replies *bufio.Reader, n, key int) error {
 	if err := c.p.gate(); err != nil {
 		return err

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// lateDialer is a watcher's. Its questions time out after a whole number of its rounds, and which of two timers of
-// one instant goes first is not the same in each run. So each error comes a moment late.
+// lateDialer slightly delays a watcher's errors. Its timeouts are multiples of its poll interval,
+// and simultaneous timers fire in nondeterministic order.
 type lateDialer struct{ p *process }
 
-// DialContext is the process's.
+// DialContext dials through the process.
 func (d lateDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	late := d.p.w.chance.between(time.Microsecond, 20*time.Microsecond, "error", d.p.name, addr, d.p.w.now().String())
 	c, err := d.p.DialContext(ctx, network, addr)

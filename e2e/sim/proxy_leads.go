@@ -11,19 +11,20 @@ import (
 )
 
 const (
-	// lookAtSentinels is how often it is noted whom they name.
+	// lookAtSentinels is the interval for polling the sentinels.
 	lookAtSentinels = 20*time.Millisecond + 13*time.Nanosecond
-	// proxiesIn is how long the proxies may take until they lead to the master of a group that is at rest.
+	// proxiesIn is how long proxies may take to route to the master of a stable group.
 	proxiesIn = 5 * time.Second
 )
 
-// What the runs with proxies have to come to.
+// Coverage rules that runs with proxies must reach.
 const (
 	proxiesMoved = "through a proxy: writes reach another master"
 	proxiesLead  = "through a proxy: both lead to the master in the end"
 )
 
-// naming is a master as most sentinels name it: those that a proxy knows and reaches, or, without one, the group's.
+// naming is a master named by a majority of sentinels, as seen by one proxy, or globally if to is
+// nil.
 type naming struct {
 	to     *proxy
 	master fleet.Addr
@@ -36,7 +37,7 @@ type arrival struct {
 	when   time.Duration
 }
 
-// watch looks at the sentinels until ctx ends.
+// watch polls the sentinels until ctx is done.
 func (s *passage) watch(ctx context.Context) {
 	for ; ctx.Err() == nil; pause(ctx, lookAtSentinels) {
 		for _, x := range s.proxies {
@@ -44,7 +45,7 @@ func (s *passage) watch(ctx context.Context) {
 				s.look(x, x.host, route)
 			}
 		}
-		// No fault lies between Consul and the proxy that is apart, but those that hit all.
+		// Only fleet-wide faults separate the second proxy from Consul.
 		if route := s.proxies[1].known.Load(); route != nil {
 			s.look(nil, "", route)
 		}
@@ -64,7 +65,8 @@ func (s *passage) look(to *proxy, host string, route *fleet.Route) {
 	}
 }
 
-// judgeArrivals follows a look, since a proxy can be at a new master sooner than the next one.
+// judgeArrivals checks the lease and fence for recent writes. It runs after a poll, because a proxy
+// can find a new master between polls.
 func (s *passage) judgeArrivals() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +76,7 @@ func (s *passage) judgeArrivals() {
 		}
 		switch {
 		case a.master == s.master:
-		case s.named[naming{nil, a.master}] < s.since: // else the sentinels have come to it, or back to it
+		case s.named[naming{nil, a.master}] < s.since: // not named by the sentinels since the last switch
 			s.w.fail("proxy-fence", "%s reaches %s, %v after a write reached its successor %s", a.value, a.master, a.when-s.since, s.master)
 		default:
 			if s.w.trace("judge", "writes through proxies reach %s", a.master); s.since > 0 {
@@ -86,7 +88,8 @@ func (s *passage) judgeArrivals() {
 	s.arrivals = s.arrivals[:0]
 }
 
-// lead wants a new write through each proxy carried out by a master. The group is at rest. A nil passage wants nothing.
+// lead checks that a new write through each proxy reaches the master of the stable group. A nil
+// passage does nothing.
 func (s *passage) lead(ctx context.Context) {
 	if s == nil {
 		return
@@ -124,7 +127,7 @@ func (s *passage) astray(since time.Duration) string {
 	return ""
 }
 
-// takesWritesAt: it is a server of the group "main" that takes writes.
+// takesWritesAt reports whether at is a writable server of group main.
 func (w *World) takesWritesAt(at fleet.Addr) bool {
 	if w.schedule.Cluster == 0 && !slices.ContainsFunc(w.members(), func(n *node) bool { return n.host == at.Host }) {
 		return false

@@ -10,34 +10,36 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// passage judges what becomes of the writes through proxies. It is the model's Witness.
+// passage checks the outcome of proxied writes. It implements redismodel.Witness.
 type passage struct {
 	w       *World
 	proxies []*proxy
 
 	mu     sync.Mutex
 	writes map[string]*write
-	// master is the one that a write reached last, and since when none has reached another.
+	// master received the latest write, and since is when writes switched to it.
 	master fleet.Addr
 	since  time.Duration
-	// named is when most sentinels were last seen to name a master. arrivals wait for the next look at them.
+	// named is when a majority last named each master. arrivals are checked after the next poll.
 	named    map[naming]time.Duration
 	arrivals []arrival
-	// passed is each proxy's last acknowledged write, newest each writer's number that was carried out.
+	// passed is each proxy's last acknowledged write. newest is each writer's highest executed
+	// number.
 	passed map[*proxy]*write
 	newest map[*writer]int
 }
 
-// write is one through a proxy.
+// write is one proxied write.
 type write struct {
 	by     *writer
 	number int
 	value  string
 	began  time.Duration
-	// at is the server that carried it out. overtaken: a later one of its writer came before.
+	// at is the server that executed the write. overtaken is true if a later write of the same
+	// writer ran first.
 	at        fleet.Addr
 	overtaken bool
-	// refusal is an answer that says that it has not happened.
+	// refusal is a reply stating that the write was not executed.
 	refusal string
 }
 
@@ -53,7 +55,7 @@ func (s *passage) begin(by *writer, number int) *write {
 	return one
 }
 
-// find is nil for any other command. The caller holds mu.
+// find returns the proxied write for a command, or nil. The caller holds mu.
 func (s *passage) find(args []string) *write {
 	if len(args) != 3 || !strings.HasPrefix(args[1], proxiedKey) {
 		return nil
@@ -61,7 +63,7 @@ func (s *passage) find(args []string) *write {
 	return s.writes[args[2]]
 }
 
-// Reached notes a write for the lease and the fence. A cluster has neither.
+// Reached records a write for the lease and fence checks, which do not apply to clusters.
 func (s *passage) Reached(master fleet.Addr, args []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +72,7 @@ func (s *passage) Reached(master fleet.Addr, args []string) {
 	}
 }
 
-// Wrote: none happens twice, and none that was refused.
+// Wrote checks that no write executes twice or after a refusal.
 func (s *passage) Wrote(server fleet.Addr, args []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +89,7 @@ func (s *passage) Wrote(server fleet.Addr, args []string) {
 	s.newest[one.by] = max(s.newest[one.by], one.number)
 }
 
-// answered holds what a client is told against what has happened.
+// answered checks a client's reply against the actual outcome.
 func (s *passage) answered(one *write, answer string) {
 	code, _, _ := strings.Cut(answer, " ")
 	if code != "OK" {
@@ -112,7 +114,7 @@ func (s *passage) answered(one *write, answer string) {
 	}
 }
 
-// failed: a client has noticed something, which it may not where nothing goes wrong.
+// failed records a client-visible error, which is a violation in a fault-free run.
 func (s *passage) failed(who, what string) {
 	s.w.trace("writer", "%s: %s", who, what)
 	if s.w.schedule.calm() {
@@ -120,7 +122,8 @@ func (s *passage) failed(who, what string) {
 	}
 }
 
-// calm: the schedule has no fault, and operators at most move masters and slots, or change passwords, users and TLS.
+// calm reports whether the schedule has no faults, only moves of masters or slots and security
+// changes.
 func (s Schedule) calm() bool {
 	return !slices.ContainsFunc(s.Events, func(e Event) bool {
 		return !slices.Contains([]Kind{Apply, MoveMaster, LeaveMaster, ScaleCluster}, e.Kind) && !slices.Contains(securityKinds(), e.Kind)

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/watch"
 )
 
-// serving is one life of a proxy's relay and watcher.
+// serving holds the relay and watcher of one proxy process.
 type serving struct {
 	relay   *relay.Relay
 	watcher *watch.Watcher
@@ -82,7 +82,7 @@ func newDecrypted(session *tls.Conn) *decrypted {
 	return &decrypted{Conn: session, Socket: under.(redismodel.Socket)}
 }
 
-// Readable is redismodel.Socket's.
+// Readable implements redismodel.Socket.
 func (d *decrypted) Readable() (readable, ended bool) {
 	readable, ended = d.Socket.Readable()
 	for chunk := [1024]byte{}; readable && d.err == nil; {

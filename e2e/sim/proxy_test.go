@@ -2,7 +2,8 @@ package sim
 
 import "testing"
 
-// TestProxies: in each scene every promise holds, and the clients of the proxies meet what it is about.
+// TestProxies checks that each scenario keeps all promises and has the expected effect on proxy
+// clients.
 func TestProxies(t *testing.T) {
 	const begin = "seed 1 plain=false persist=true evidence=true\nat 1s: apply target=main\n"
 	for name, c := range map[string]struct{ schedule, meets string }{

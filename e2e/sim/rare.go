@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	// seedsForMost is how many seeds come to everything but what is rare.
+	// seedsForMost is enough seeds to cover everything except Rare.
 	seedsForMost = 300
-	// seedsForAll is how many come to what is rare too.
+	// seedsForAll is enough to cover Rare too.
 	seedsForAll = 3000
 )
 
-// Rare are labels and transitions that hundreds of seeds may not come to, each with
-// why; from seedsForAll seeds on they are asked for like all others.
+// Rare maps the labels and transitions that hundreds of seeds may miss to the reason. They are
+// required only with at least seedsForAll seeds.
 func Rare() map[string]string {
 	const takenUp = "a failover that was asked for must come to nothing: about one in 150 seeds"
 	const stranded = "a promoted server must go down for good before its failover is over, and its sentinel with it"

@@ -18,17 +18,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// RecoverFleet is an operator who runs `redfleet recover` until the records are there.
+// RecoverFleet retries `redfleet recover` until the records are rebuilt.
 const RecoverFleet Kind = "recover"
 
-// reoffer is how long an operator waits before he recovers from a Consul that was set
-// back: until then what the agents offer there is what they kept when that snapshot was
-// taken, and an agent finds out when it renews its session, 42 s later at most
-// (docs/operations/disaster-recovery.md).
+// reoffer is how long the operator waits after a Consul restore before recovering
+// (docs/operations/disaster-recovery.md). The offers date from the snapshot until each agent renews
+// its session.
 const reoffer = 45 * time.Second
 
-// recoverFleet runs the command until Consul holds the fleet's records, for as long
-// as the event says.
+// recoverFleet retries the recovery for up to e.For.
 func (w *World) recoverFleet(e Event) {
 	for again, until := 0, w.now()+e.For; w.now() < until && w.judge.ctx.Err() == nil; again++ {
 		if done, _ := w.recoverOnce(nil); done {
@@ -40,9 +38,8 @@ func (w *World) recoverFleet(e Event) {
 	}
 }
 
-// recoverAtLast is the operator after the last fault: a node that offers nothing for
-// half a minute and has nothing to offer is left out by its name, and a record that is
-// in the way is removed, as the command says.
+// recoverAtLast retries the recovery after the last fault. After 30 s it excludes nodes with
+// nothing to offer and deletes conflicting records, as the command advises.
 func (w *World) recoverAtLast(ctx context.Context) {
 	for again, began := 0, w.now(); w.now()-began < 90*time.Second && ctx.Err() == nil; again++ {
 		var without []string
@@ -57,7 +54,7 @@ func (w *World) recoverAtLast(ctx context.Context) {
 			return
 		}
 		if w.now()-began > 30*time.Second {
-			w.remove(keys.Spec()) // one that was applied meanwhile says something else: it comes again later
+			w.remove(keys.Spec()) // a spec applied meanwhile may conflict; it is reapplied later
 			for _, why := range refused {
 				if m := inTheWay.FindStringSubmatch(why); m != nil {
 					w.remove(m[1])
@@ -68,8 +65,8 @@ func (w *World) recoverAtLast(ctx context.Context) {
 	}
 }
 
-// recoverWhereTold is the operator whom status tells to, once in a run, where the servers do not come
-// to rest by themselves: only after that does status say what they wait for.
+// recoverWhereTold runs a recovery, once per run, if the servers do not stabilize and status
+// advises it. Only afterwards can status show what they wait for.
 func (w *World) recoverWhereTold(ctx context.Context) {
 	if w.told || w.now() < w.schedule.end()+behindFor || !strings.Contains(w.verdict(), "redfleet recover") {
 		return
@@ -78,11 +75,11 @@ func (w *World) recoverWhereTold(ctx context.Context) {
 	w.recoverAtLast(ctx)
 }
 
-// inTheWay finds the record that a refusal wants removed: a recovery was cut, and Consul
-// set back to the middle of it.
+// inTheWay matches a refusal that names a record to delete, left by restoring a snapshot of an
+// unfinished recovery.
 var inTheWay = regexp.MustCompile(`^Consul is not empty: (\S+) is there and .* remove it if it is not wanted$`)
 
-// remove deletes a record as an operator does by hand.
+// remove deletes a record directly from Consul.
 func (w *World) remove(key string) {
 	w.consul.ask(http.MethodPut, "/v1/txn", []byte(`[{"KV":{"Verb":"delete","Key":"`+key+`"}}]`))
 }
@@ -91,7 +88,7 @@ func (w *World) hasControl() bool {
 	return w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Control(), nil).Code == http.StatusOK
 }
 
-// recoverOnce looks, and writes where nothing speaks against it.
+// recoverOnce plans a recovery and writes it unless it is refused.
 func (w *World) recoverOnce(without []string) (done bool, refused []string) {
 	if at := w.judge.setBack(); at > 0 && w.now() < at+reoffer {
 		w.note(operatorName, "waits before a recovery: Consul was just set back")
@@ -138,14 +135,14 @@ func (w *World) recoverOnce(without []string) (done bool, refused []string) {
 	return true, nil
 }
 
-// lostState is what Consul held when it lost all of it.
+// lostState is Consul's content before a loss.
 type lostState struct {
 	control fleet.Control
 	groups  map[string]fleet.Group
 	secrets map[string]fleet.Secret
 }
 
-// forgets notes what Consul holds, before it loses it.
+// forgets saves Consul's content before a loss.
 func (j *judge) forgets() {
 	was := lostState{groups: map[string]fleet.Group{}, secrets: map[string]fleet.Secret{}}
 	read(j.w, keys.Control(), &was.control)
@@ -160,31 +157,30 @@ func (j *judge) forgets() {
 		}
 	}
 	if was.control.FleetID == "" {
-		return // nothing was there, or not yet again
+		return // empty, or not yet recovered
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.before = &was
 }
 
-// read reads a record as it is in Consul.
+// read decodes a record from Consul and reports whether it succeeded.
 func read(w *World, key string, into any) bool {
 	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+key+"?raw", nil)
 	return rec.Code == http.StatusOK && json.Unmarshal(rec.Body.Bytes(), into) == nil
 }
 
-// rebuilds: an operator's transaction writes the control record, with which Consul is
-// whole again. The records are compared then and not when his command ends: by that
-// time a coordinator can have planned on.
+// rebuilds reports whether an operator's transaction completes a recovery by writing the control
+// record. Records are compared at that point, because a coordinator may plan again before the
+// command exits.
 func rebuilds(p *process, ops []op) bool {
 	return p.name == operatorName && slices.ContainsFunc(ops, func(o op) bool {
 		return o.KV.Key == keys.Control() && o.writes()
 	})
 }
 
-// recovered: the records are those that there were: fleet, groups, passwords and the
-// goals that the nodes follow (one-election, resumable, hazard K8). From here on
-// Consul counts as one that lost nothing.
+// recovered checks that the fleet, groups, passwords and goals match those that were lost
+// (one-election, resumable, hazard K8). Afterwards the loss no longer excuses anything.
 func (j *judge) recovered() {
 	var control fleet.Control
 	read(j.w, keys.Control(), &control)
@@ -209,7 +205,7 @@ func (j *judge) recovered() {
 	for _, n := range j.w.nodes {
 		var g fleet.Goal
 		if !read(j.w, keys.Goal(n.name), &g) || j.duplicates[n.name] {
-			continue // of two agents under one name the other one may have offered (hazard M4)
+			continue // the offer may be the clone's (hazard M4)
 		}
 		b, _ := json.Marshal(g)
 		last, keeps := j.epochs[n.name]
@@ -227,8 +223,8 @@ func (j *judge) recovered() {
 	clear(j.lostDisk)
 }
 
-// decidedAgain: from a recovery on, those decisions count that it brought back. An earlier
-// one that nobody followed may have been lost before, and another one made since.
+// decidedAgain resets the recorded decisions to the recovered ones. An earlier decision may have
+// been lost and replaced before any node followed it.
 func (j *judge) decidedAgain() {
 	clear(j.elected)
 	for _, name := range []string{"main", "more"} {
@@ -239,9 +235,9 @@ func (j *judge) decidedAgain() {
 	}
 }
 
-// unnamed: an older snapshot took a group out of Consul, before Consul lost all of it. A
-// recovery brings back what there was right before the loss; status says of that group
-// that only Consul's data brings it back, until it is applied again.
+// unnamed reports whether a snapshot restore dropped the group before Consul's total loss and it
+// has not been reapplied. Recovery restores only the state just before the loss, so status keeps
+// reporting such a group.
 func (j *judge) unnamed(group string) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -249,12 +245,10 @@ func (j *judge) unnamed(group string) bool {
 	return j.takenBack[group] && !read(j.w, keys.Group(group), &g)
 }
 
-// recoveredGoal says what is wrong with a node's goal after a recovery; empty where
-// nothing is. followed is the goal of that epoch as the node followed it. A node that
-// keeps its state folder has the last one back. One whose disk went after it had
-// offered what it kept has no last one to be held to: what it offered stands in Consul
-// for as long as there is no control record, and its new agent, which never followed a
-// goal, neither offers nor removes anything.
+// recoveredGoal returns what is wrong with a node's recovered goal, or "". followed is the goal
+// that the node followed in that epoch. A node that kept its state directory must get its last goal
+// back. A node wiped after making an offer need not: the offer remains while there is no control
+// record, and the new agent neither replaces nor removes it.
 func recoveredGoal(recovered, followed string, epoch, last uint64, keeps bool) string {
 	switch {
 	case recovered != followed:
@@ -265,7 +259,7 @@ func recoveredGoal(recovered, followed string, epoch, last uint64, keeps bool) s
 	return ""
 }
 
-// sameGroup: a group that any node follows is back as it was, with its password.
+// sameGroup checks that a group that any node follows is recovered with the same ID and password.
 func (j *judge) sameGroup(name string, before fleet.Group, secret fleet.Secret) {
 	var now fleet.Group
 	switch there := read(j.w, keys.Group(name), &now); {
@@ -273,7 +267,7 @@ func (j *judge) sameGroup(name string, before fleet.Group, secret fleet.Secret) 
 		j.w.fail("one-election", "group %s was not recovered, and nodes follow its decision", name)
 		return
 	case !there:
-		return // nobody was told of it
+		return // no node knew of it
 	case now.ID != before.ID:
 		j.w.fail("one-election", "group %s was %s and is recovered as %s", name, before.ID, now.ID)
 	}
@@ -301,9 +295,8 @@ func (w *World) newestStoredSecret(group string) (newest fleet.Secret) {
 	return newest
 }
 
-// keepNothing are the nodes that have no goal to offer: their disks went, or they never
-// followed one, as where a machine was off from before its group was decided until after
-// Consul lost that decision.
+// keepNothing returns the nodes with no goal to offer, because they lost their disk or never
+// received one.
 func (j *judge) keepNothing() []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestKeepNothing: which nodes the operator leaves out after the last fault.
+// TestKeepNothing checks which nodes the final recovery excludes.
 func TestKeepNothing(t *testing.T) {
 	w := court(t)
 	for _, n := range w.nodes[:2] {
@@ -15,24 +15,23 @@ func TestKeepNothing(t *testing.T) {
 	}
 	w.judge.wiped(w.nodes[1], nil)
 	want := []string{}
-	for _, n := range w.nodes[1:] { // its disk went; and those that no goal reached
+	for _, n := range w.nodes[1:] { // the wiped node, and those without a goal
 		want = append(want, n.name)
 	}
 	if got := w.judge.keepNothing(); !slices.Equal(got, want) {
 		t.Errorf("left out: %v, want %v", got, want)
 	}
-	w.judge.epochs[w.nodes[1].name] = 2 // a new one, which says nothing of what it was
+	w.judge.epochs[w.nodes[1].name] = 2 // a new goal does not restore the lost state
 	if got := w.judge.keepNothing(); !slices.Equal(got, want) {
 		t.Errorf("left out: %v, want %v", got, want)
 	}
 }
 
-// TestSetBackWhileForming: a group is not held to come back by itself where Consul was
-// set back to before it was decided, and a member had not been told of it, of its
-// password, or that it may start, by then.
+// TestSetBackWhileForming checks that a group need not recover automatically if Consul is restored
+// to before its election while a member lacks its goal, password or permission to start.
 func TestSetBackWhileForming(t *testing.T) {
 	for name, tc := range map[string]struct {
-		before, after bool // whether Consul holds the control record when the snapshot is taken, and when it comes back
+		before, after bool // whether the control record exists at the snapshot and at the restore
 		told, secrets int
 		looking       bool
 		want          bool
@@ -72,7 +71,6 @@ func TestSetBackWhileForming(t *testing.T) {
 	}
 }
 
-// TestRecoveredGoal: what is held of a goal that a recovery wrote.
 func TestRecoveredGoal(t *testing.T) {
 	for name, tc := range map[string]struct {
 		recovered, followed string

@@ -15,21 +15,20 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// RestoreDump is somebody who copies a snapshot into the folder of a server that never
-// ran: before the fleet began, or right before or after its group is applied.
+// RestoreDump copies an RDB file into the data directory of a server that has never run, before the
+// fleet starts or around the first apply.
 const RestoreDump Kind = "restore-dump"
 
 const (
-	// restored is the number of the first key in a snapshot that was copied; clients
-	// write none so high.
+	// restored is the first key number in the RDB file, above any that clients write.
 	restored     = 1_000_000
 	restoredKeys = 3
-	// restoredFor is how long an operator looks at status before he does something.
+	// restoredFor is how long the operator waits before intervening.
 	restoredFor = 20 * time.Second
 )
 
-// restores draws a group that is formed over a snapshot, and an end of its server while
-// that writes its first append-only file. It draws apart from all else.
+// restores adds a RestoreDump to some schedules, and sometimes a crash while the server writes its
+// first AOF.
 func (s *Schedule) restores() {
 	r := chance(s.Seed).source("restores")
 	if r.IntN(4) != 0 {
@@ -48,12 +47,12 @@ func (s *Schedule) restores() {
 	}
 }
 
-// applied is when the group "main" was first asked for.
+// applied returns the time of the first Apply.
 func (s Schedule) applied() time.Duration {
 	return s.Events[slices.IndexFunc(s.Events, func(e Event) bool { return e.Kind == Apply })].At
 }
 
-// restore copies the snapshot, where the server was never started.
+// restore copies the RDB file if the server has never started.
 func (w *World) restore(n *node) bool {
 	const id = "redis-main-6379"
 	decided := w.judge.decided("main")
@@ -69,7 +68,7 @@ func (w *World) restore(n *node) bool {
 	return true
 }
 
-// copyDump writes the snapshot into the folder of a node's server, which is down.
+// copyDump writes the RDB file into a stopped server's data directory.
 func (w *World) copyDump(n *node) bool {
 	data := map[string]string{}
 	for i := range restoredKeys {
@@ -80,7 +79,7 @@ func (w *World) copyDump(n *node) bool {
 		w.fail("simulation", "%v", err)
 		return false
 	}
-	path, now := filepath.Join(dir, "dump.rdb"), time.Now() // the world's time, not the disk's
+	path, now := filepath.Join(dir, "dump.rdb"), time.Now() // use virtual time as the mtime
 	if err := errors.Join(os.WriteFile(path, redismodel.Dump(data), 0o600), os.Chtimes(path, now, now)); err != nil {
 		w.fail("simulation", "%v", err)
 		return false
@@ -89,7 +88,7 @@ func (w *World) copyDump(n *node) bool {
 	return true
 }
 
-// restored: a node alone has these keys, and the group is to keep them.
+// restored records that only n has the restored keys, and that they must survive.
 func (c *clients) restored(n *node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -98,8 +97,8 @@ func (c *clients) restored(n *node) {
 	}
 }
 
-// mindRestored does what an operator does, once in a run, about a snapshot for which its
-// node is held, as status says.
+// mindRestored follows the advice of status, once per run, for a server held because of the RDB
+// file.
 func (w *World) mindRestored() {
 	if w.minded || w.now() < w.schedule.end()+restoredFor {
 		return
@@ -117,10 +116,9 @@ func (w *World) mindRestored() {
 	}
 }
 
-// takeRestored: the snapshot came when its group was decided already, and its node may have
-// looked at its disk before; or a second machine had its name, and looked at another disk. So
-// another server was made the master. He takes the file away, and so keeps it. Where the
-// election could see it, it is the group's data, and this is no excuse.
+// takeRestored removes an RDB file that the election could not see, because it arrived too late or
+// a clone reported for the node. The operator keeps the file, so its keys are no longer checked.
+// This excuse does not apply to a file that the election could see.
 func (w *World) takeRestored(n *node) {
 	w.minded = true
 	w.trace(operatorName, "takes the snapshot away on %s, which the election could not see", n.name)
@@ -131,8 +129,7 @@ func (w *World) takeRestored(n *node) {
 	w.cover.rule("held with a snapshot that came late, which an operator took away")
 }
 
-// restoreAgain: the snapshot decided the election, and a fault took it before the first
-// start. He copies it once more.
+// restoreAgain recopies an RDB file that decided the election but was lost before the first start.
 func (w *World) restoreAgain(n *node) {
 	w.minded = true
 	w.trace(operatorName, "copies the snapshot to %s again, whose disk lost it", n.name)
@@ -141,26 +138,26 @@ func (w *World) restoreAgain(n *node) {
 	}
 }
 
-// heldOverRestored: status says that a node's server of group "main" is held since its
-// master is empty.
+// heldOverRestored reports whether status shows the node's server as held because its master is
+// empty.
 func heldOverRestored(says, node string) bool {
 	return heldSince(says, node, "while this node holds data") || heldSince(says, node, "this one holds some by now")
 }
 
-// heldWithoutRestored: status says that a node's server of group "main" was elected for
-// data that is gone.
+// heldWithoutRestored reports whether status shows that the node's server lost the data it was
+// elected for.
 func heldWithoutRestored(says, node string) bool {
 	return heldSince(says, node, "its own data is gone since: bring its data folder back")
 }
 
 func heldSince(says, node, reason string) bool {
 	_, why, named := strings.Cut(says, "redis-main-6379 on "+node+" ")
-	// While the group starts, status leaves the state out.
+	// Status omits the state while the group is starting.
 	why = strings.TrimPrefix(strings.TrimPrefix(why, "is held "), "is prepared ")
 	return named && strings.HasPrefix(why, "(") && strings.HasPrefix(says, "group main is ") && strings.Contains(why, reason)
 }
 
-// holdRestored: no fault took the keys of a snapshot that was copied.
+// holdRestored reports whether the restored keys survived the faults.
 func (c *clients) holdRestored() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,7 +174,7 @@ func (c *clients) forget(which func(key int) bool) {
 	}
 }
 
-// kept: a server has ended, and its node holds what a start could load from its disk.
+// kept reduces a node's copies to the keys on its disk after its server exits.
 func (c *clients) kept(n *node) {
 	on := redismodel.Kept(n.folder("redis-main-6379"))
 	c.mu.Lock()

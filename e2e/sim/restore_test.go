@@ -34,8 +34,7 @@ func TestHeldWithoutRestored(t *testing.T) {
 	}
 }
 
-// TestRestores: a snapshot is there before the fleet, or comes around the time when its
-// group is applied, and never much later.
+// TestRestores checks that RestoreDump is scheduled only at the start or around the first apply.
 func TestRestores(t *testing.T) {
 	early, around := 0, 0
 	for seed := range uint64(400) {

@@ -7,18 +7,17 @@ import (
 	"time"
 )
 
-// EndInSync is a kill -9 of a replica, and another end while it writes its append-only file
-// anew after the full sync that follows: of its process, or of all machines, of which the
-// master's comes back late.
+// EndInSync kills a replica, then interrupts the AOF rewrite after its full sync with another kill,
+// or with a total power loss from which the master returns last.
 const EndInSync Kind = "end-in-sync"
 
-// inSyncFor is how long such a server may take until it is at that.
+// inSyncFor is how long to wait for that rewrite to start.
 const inSyncFor = 15 * time.Second
 
-// slowSaves: in half of the runs a server's child takes up to some seconds.
+// slowSaves reports whether saves can take seconds, as in half of all runs.
 func (s Schedule) slowSaves() bool { return chance(s.Seed).source("slow saves").IntN(2) == 0 }
 
-// saveTime is how long a child works beyond what it takes for no data at all.
+// saveTime returns the extra duration of a background save.
 func (w *World) saveTime(host string) time.Duration {
 	if !w.schedule.slowSaves() {
 		return 0
@@ -26,7 +25,7 @@ func (w *World) saveTime(host string) time.Duration {
 	return w.chance.between(0, 6*time.Second, "save", host, fmt.Sprint(w.now()))
 }
 
-// resyncs draws ends in a sync where saves are slow. It draws apart from all else.
+// resyncs adds an EndInSync to some schedules with slow saves.
 func (s *Schedule) resyncs() {
 	r := chance(s.Seed).source("resyncs")
 	if !s.Persist || !s.slowSaves() || r.IntN(2) == 0 {
@@ -37,8 +36,7 @@ func (s *Schedule) resyncs() {
 	})
 }
 
-// endInSync kills a server, and ends it again when it is back in sync and its new
-// append-only file is not whole, some seconds after that began where it takes so long.
+// endInSync kills a server, and injects the second fault up to 5 s after its AOF rewrite starts.
 func (w *World) endInSync(e Event) (happened bool) {
 	n := w.nodeOf(e, nil)
 	p := w.systemd[n.host].find("redis-main")
@@ -56,7 +54,7 @@ func (w *World) endInSync(e Event) (happened bool) {
 				w.carryOut(Event{Kind: KillRedis, Target: e.Target}, nil)
 				return
 			}
-			// All lose power, and the last master's machine comes back last.
+			// Power off all nodes. The master returns last.
 			w.carryOut(Event{Kind: PowerOff, Target: "master", For: e.For}, nil)
 			for _, n := range w.nodes {
 				if !w.isOff(n.host) {

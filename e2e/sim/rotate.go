@@ -22,7 +22,7 @@ const (
 
 const finishRotation, revertRotation = "finish", "revert"
 
-// rotate returns the verb for RotatePassword and RotateUser.
+// rotate returns the command for RotatePassword and RotateUser.
 func (w *World) rotate(e Event) verb {
 	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) (err error) {
 		how := fleet.Rotation{Back: e.Target == revertRotation}
@@ -55,7 +55,8 @@ func graceOf(e Event) (fleet.Duration, error) {
 	return fleet.Duration(grace), err
 }
 
-// withSecret returns a verb that needs the group "main" to serve, and its secret. fill completes the request.
+// withSecret returns a command that requires group main to be serving and reads its secret. fill
+// completes the request.
 func (w *World) withSecret(fill func(now fleet.World, sec fleet.Secret, r *fleet.Request) error) verb {
 	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
 		r := operation.New(id, operatorName, time.Now(), "", []string{"main"})

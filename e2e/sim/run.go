@@ -21,26 +21,25 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// Result is what a run came to.
+// Result is the outcome of a run.
 type Result struct {
-	// Steps is how many things happened, Hash a sum over all of them: two runs of one
-	// schedule have the same.
+	// Steps counts the traced events and Hash is their checksum. Both are deterministic for a
+	// schedule.
 	Steps int
 	Hash  uint64
 	// Violations are the promises that were broken.
 	Violations []string
-	// Virtual is how long the run took by its own clock.
+	// Virtual is the run's duration in virtual time.
 	Virtual  time.Duration
 	Coverage *Coverage
-	// Trace is everything that happened, and what daemons logged, where it was asked
-	// for.
+	// Trace holds all events and daemon logs, if requested.
 	Trace []string
 	// Cell is the result of a cell of the overlap table.
 	Cell *Cell
 }
 
-// Run runs a schedule; it must be called in a bubble of testing/synctest. dir is an
-// empty folder of its own. The error is about the folder alone.
+// Run executes a schedule in the empty directory dir. It must be called in a testing/synctest
+// bubble. Only setup failures are returned as errors.
 func Run(s Schedule, dir string, keepTrace bool) (Result, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -136,7 +135,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 func nodeHost(i int) string        { return fmt.Sprintf("10.0.0.%d", i) }
 func coordinatorHost(i int) string { return fmt.Sprintf("10.0.0.%d", 10+i) }
 
-// delay is how long a message of Redis's takes.
+// delay returns the latency of a Redis message.
 func (w *World) delay(_, _ string, at float64) time.Duration {
 	d := 100*time.Microsecond + time.Duration(at*float64(300*time.Microsecond))
 	if w.slow.Load() > 0 {
@@ -145,7 +144,7 @@ func (w *World) delay(_, _ string, at float64) time.Duration {
 	return d
 }
 
-// start begins every daemon, each at a moment of its own.
+// start launches the daemons at staggered times.
 func (w *World) start(ctx context.Context) {
 	w.waits.Go(func() { w.redis.Run(ctx) })
 	if w.schedule.Cluster > 0 {
@@ -180,7 +179,7 @@ func (w *World) start(ctx context.Context) {
 	}
 }
 
-// play carries out what the schedule has at its times.
+// play executes the schedule's timed events.
 func (w *World) play(ctx context.Context) {
 	for _, e := range w.schedule.Events {
 		if e.Label != "" {
@@ -189,7 +188,7 @@ func (w *World) play(ctx context.Context) {
 		pause(ctx, e.At-w.now())
 		w.carryOut(e, nil)
 	}
-	// A moment more, so that what is mended at the end is mended.
+	// Wait slightly past the end, so that the last faults are undone.
 	pause(ctx, w.schedule.end()+time.Millisecond-w.now())
 }
 
@@ -211,7 +210,7 @@ func (w *World) runAgent(ctx context.Context, p *process, n *node) error {
 	}
 	by := s.hand(p)
 	var units distro.Units
-	if w.schedule.adopts() { // else there are none, and the agent does not look
+	if w.schedule.adopts() { // otherwise the agent skips unit discovery
 		units = by.Units
 	}
 	return agent.Run(ctx, agent.Options{
@@ -231,11 +230,11 @@ func (w *World) runCoordinator(ctx context.Context, p *process) error {
 	})
 }
 
-// duplicate runs a second agent under a node's name, on a machine of its own, until
-// the faults end (hazard M4).
+// duplicate runs a second agent under a node's name on another host, until the faults end (hazard
+// M4).
 func (w *World) duplicate(of *node) bool {
 	if w.consul.sessionOf(keys.Report(of.name)) == "" {
-		return false // there is nobody yet whose double it would be
+		return false // the original has not registered yet
 	}
 	w.judge.mu.Lock()
 	again := w.judge.duplicates[of.name]
@@ -256,12 +255,12 @@ func (w *World) duplicate(of *node) bool {
 	w.waits.Go(func() {
 		pause(ctx, w.schedule.end()-w.now())
 		cancel()
-		w.redis.PowerOff(twin.host) // whoever finds it takes the machine away
+		w.redis.PowerOff(twin.host) // the operator shuts down the clone
 	})
 	return true
 }
 
-// logger takes what a daemon logs: it is searched for secrets, and kept on demand.
+// logger returns a logger that checks for secrets and adds to the trace.
 func (w *World) logger(p *process) logrus.FieldLogger {
 	x := logrus.New()
 	x.SetOutput(io.Discard)
@@ -275,10 +274,10 @@ type logHook struct {
 	p *process
 }
 
-// Levels are all.
+// Levels implements logrus.Hook.
 func (logHook) Levels() []logrus.Level { return logrus.AllLevels }
 
-// Fire searches and keeps a line.
+// Fire implements logrus.Hook.
 func (h logHook) Fire(e *logrus.Entry) error {
 	line := e.Message
 	if err, ok := e.Data[logrus.ErrorKey].(error); ok && !errors.Is(err, errKilled) {

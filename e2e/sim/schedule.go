@@ -16,20 +16,19 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// Event is one thing that goes wrong, or that an operator does: at a time, or when
-// the Nth effect of a label is reached.
+// Event is a fault or operator action, triggered at a time or at the Nth occurrence of a label.
 type Event struct {
 	At time.Duration
-	// Label, where set, is waited for instead of At.
+	// Label, if set, triggers the event instead of At.
 	Label effect.Label
 	Point effect.Point
 	Nth   int
 
 	Kind Kind
-	// Target is who or what it hits: a node, a coordinator, a group; "self" is who
-	// reached the label. Other is the other end of a path.
+	// Target is a node, coordinator or group, or "self" for the process that reached the label.
+	// Other is the other side of a partition.
 	Target, Other string
-	// For is how long it lasts; 0: at once and for good.
+	// For is the duration, or 0 for an instantaneous event.
 	For time.Duration
 }
 
@@ -74,42 +73,44 @@ const (
 	ApplyAgain      Kind = "apply-again"
 )
 
-// Schedule is what a run is made of beside its seed.
+// Schedule describes one run.
 type Schedule struct {
 	Seed uint64
-	// Plain: instances are plain processes, not units of systemd.
+	// Plain runs instances as plain processes instead of systemd units.
 	Plain bool
-	// Persist: the group keeps its data on disk.
+	// Persist enables persistence.
 	Persist bool
-	// Evidence: down-after is long enough for a failover on evidence.
+	// Evidence makes down-after long enough for a failover on evidence.
 	Evidence bool
-	// Cluster is on how many machines the group is a cluster; 0 where it is none. Evidence gives it the longer node timeout.
+	// Cluster is the number of cluster nodes, or 0 for Sentinel. Evidence selects the longer node
+	// timeout.
 	Cluster int
-	// Proxy is where the first of two proxies runs: beside a node, or apart, as the second does. Empty for no proxies.
+	// Proxy places the first of two proxies on a node, or "apart" like the second. Empty means no
+	// proxies.
 	Proxy string
 	// Overlap is the cell of the overlap table that is played instead of the events.
 	Overlap *Cell
 	Events  []Event
 }
 
-// times of a run.
+// Sizes and time limits of a run.
 const (
 	nodeCount        = 3
 	coordinatorCount = 2
-	// faultsEnd is when all that is broken is mended.
+	// faultsEnd is when all faults are undone.
 	faultsEnd = 30 * time.Second
-	// settleMost is how long the fleet may take from then on.
+	// settleMost is how long the fleet may then take to recover.
 	settleMost = 150 * time.Second
 )
 
-// Labels are all that a run can come by.
+// Labels returns the effect labels that a run can reach.
 func Labels() []effect.Label {
 	all := slices.Concat(agent.Labels(), boot.Labels(), coordinator.Labels(), recovery.Labels())
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// NewSchedule draws what a seed stands for.
+// NewSchedule generates the schedule for a seed. Each optional scenario uses its own random stream.
 func NewSchedule(seed uint64) Schedule {
 	r := chance(seed).source("schedule")
 	s := Schedule{Seed: seed, Plain: r.IntN(4) == 0, Persist: r.IntN(4) != 0, Evidence: chance(seed).source("evidence").IntN(2) == 0}
@@ -143,7 +144,7 @@ func random(r *rand.Rand, most time.Duration) time.Duration {
 	return time.Duration(r.Int64N(int64(most)))
 }
 
-// when draws a time: while the group forms, or while it serves.
+// when returns a random time during or after bootstrap.
 func when(r *rand.Rand) time.Duration {
 	if r.IntN(3) == 0 {
 		return time.Second + random(r, 4*time.Second)
@@ -151,7 +152,7 @@ func when(r *rand.Rand) time.Duration {
 	return 4*time.Second + random(r, faultsEnd-12*time.Second)
 }
 
-// weights says how often each kind is drawn.
+// drawn lists the timed events, weighted by repetition.
 var drawn = []Kind{
 	KillAgent, KillAgent, KillCoordinator, KillRedis, KillRedis, KillRedis, KillSentinel, StopRedis, FreezeAgent, FreezeLeader,
 	FreezeLeader, FreezeRedis, FreezeHost, PowerOff, PowerOff, PowerOffAll, Cut, CutOneWay, Isolate, Slow, ConsulRefused, ConsulNoLeader,
@@ -166,7 +167,7 @@ func draw(r *rand.Rand) Event {
 	switch e.Kind {
 	case KillRedis, StopRedis, StopAbort, FreezeRedis, PowerOff, Isolate, LoseData:
 		if r.IntN(2) == 0 {
-			e.Target = "master" // whoever is at that time
+			e.Target = "master" // resolved when the event fires
 		}
 	case FreezeLeader, KillCoordinator:
 		e.Target = "c" + strconv.Itoa(1+r.IntN(coordinatorCount))
@@ -186,7 +187,7 @@ func draw(r *rand.Rand) Event {
 	return e
 }
 
-// atLabels are what can happen at the worst moment.
+// atLabels lists the faults injected at labels.
 var atLabels = []Kind{KillSelf, KillSelf, KillSelf, FreezeSelf, FreezeSelf, ExpireLease, PowerOff, ConsulMute, ConsulLate, Rollback, LoseConsul, KillRedis}
 
 func drawAtLabel(r *rand.Rand) Event {
@@ -207,7 +208,7 @@ func drawAtLabel(r *rand.Rand) Event {
 	return e
 }
 
-// String is the schedule as a file; ParseSchedule reads it.
+// String formats the schedule for ParseSchedule.
 func (s Schedule) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d plain=%t persist=%t evidence=%t\n", s.Seed, s.Plain, s.Persist, s.Evidence)
@@ -223,7 +224,7 @@ func (s Schedule) String() string {
 	return b.String()
 }
 
-// String is one line of the file.
+// String formats the event as one schedule line.
 func (e Event) String() string {
 	at := "at " + e.At.String()
 	if e.Label != "" {
@@ -232,7 +233,7 @@ func (e Event) String() string {
 	return fmt.Sprintf("%s: %s target=%s other=%s for=%s", at, e.Kind, e.Target, e.Other, e.For)
 }
 
-// ParseSchedule reads what String writes; empty lines and those with # are left out.
+// ParseSchedule parses the output of Schedule.String, skipping blank lines and # comments.
 func ParseSchedule(text string) (Schedule, error) {
 	var s Schedule
 	for line := range strings.Lines(text) {

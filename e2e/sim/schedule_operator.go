@@ -14,12 +14,12 @@ import (
 // spare is the node that has joined and is in no group.
 const spare = "n4"
 
-// operated: an operator changes the nodes in this run.
+// operated reports whether the schedule changes membership.
 func (s Schedule) operated() bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool { return slices.Contains(asked, e.Kind) || e.Kind == LeaveMaster })
 }
 
-// nodes is how many machines there are.
+// nodes returns the number of nodes.
 func (s Schedule) nodes() int {
 	if s.Overlap != nil {
 		return nodeCount + s.Overlap.spares()
@@ -36,8 +36,8 @@ func (s Schedule) nodes() int {
 	return nodeCount
 }
 
-// end is when all that is broken is mended: later where an operator changes the
-// nodes, which takes its time (hazard S5).
+// end returns when all faults are undone. Membership changes are slow and get more time (hazard
+// S5).
 func (s Schedule) end() time.Duration {
 	if s.Cluster > 0 {
 		return clusterEnd
@@ -48,8 +48,8 @@ func (s Schedule) end() time.Duration {
 	return faultsEnd
 }
 
-// patience is how much longer a run may take to settle: until a machine without
-// power is missed by the master (60 s) and each sentinel has forgotten, 30 s apart.
+// patience returns the extra settling time after a membership change. The master drops a dead
+// replica after 60 s, and sentinels are reset 30 s apart.
 func (s Schedule) patience() time.Duration {
 	if s.operated() {
 		return 300 * time.Second
@@ -57,8 +57,7 @@ func (s Schedule) patience() time.Duration {
 	return 0
 }
 
-// operators draws, for some seeds, what operators do with the nodes, and what goes
-// wrong meanwhile. It draws apart from all else.
+// operators adds membership changes and concurrent faults to some schedules.
 func (s *Schedule) operators() {
 	r := chance(s.Seed).source("operators")
 	if r.IntN(3) != 0 {
@@ -73,7 +72,7 @@ func (s *Schedule) operators() {
 	switch shape {
 	case 0:
 		s.takeBack(r, first)
-	case 1: // and then again, sometimes back
+	case 1: // a second change, which may revert the first
 		next := drawAsked(r, at+random(r, 20*time.Second))
 		if first.Kind == ReplaceNode && r.IntN(2) == 0 {
 			next.At = at + random(r, 4*time.Second)
@@ -102,8 +101,8 @@ func (s *Schedule) operators() {
 	}
 }
 
-// takeBack has the newcomer taken out again before it runs anything: its agent did not
-// hear of its goal yet, or its sentinel can ask nobody for the master.
+// takeBack removes the new node before it runs anything, by partitioning it from Consul or from its
+// peers.
 func (s *Schedule) takeBack(r *rand.Rand, first Event) {
 	from, back := first.At-500*time.Millisecond, first
 	back.At, back.Target = first.At+time.Second+random(r, 3*time.Second), spare
@@ -120,7 +119,7 @@ func (s *Schedule) takeBack(r *rand.Rand, first Event) {
 	}
 }
 
-// memberLabels are the effects of a change of nodes.
+// memberLabels are the effects of a membership change.
 var memberLabels = []effect.Label{
 	apply.LabelRetire, apply.LabelQuorum, apply.LabelForget, coordinator.LabelRequest, coordinator.LabelRequest,
 	apply.LabelFolder, apply.LabelStart, coordinator.LabelCommit,
@@ -129,7 +128,7 @@ var memberLabels = []effect.Label{
 func drawAsked(r *rand.Rand, at time.Duration) Event {
 	e := Event{At: at, Kind: asked[r.IntN(len(asked))], Target: "n" + string(rune('1'+r.IntN(nodeCount))), For: 20 * time.Second}
 	if r.IntN(5) == 0 {
-		e.Target = "master" // which is refused as long as it is
+		e.Target = "master" // refused while the node is master
 	}
 	if e.Kind == ReplaceNode {
 		e.Other = spare
@@ -137,13 +136,12 @@ func drawAsked(r *rand.Rand, at time.Duration) Event {
 	return e
 }
 
-// recovers: an operator rebuilds what Consul loses.
+// recovers reports whether the schedule includes RecoverFleet.
 func (s Schedule) recovers() bool {
 	return slices.ContainsFunc(s.Events, func(e Event) bool { return e.Kind == RecoverFleet })
 }
 
-// recoveries draws operators who rebuild what Consul loses: in most schedules in
-// which it loses all, and in some more. It draws apart from all else.
+// recoveries adds RecoverFleet to most schedules with LoseConsul, and both events to some others.
 func (s *Schedule) recoveries() {
 	r := chance(s.Seed).source("recoveries")
 	loses := slices.ContainsFunc(s.Events, func(e Event) bool { return e.Kind == LoseConsul })

@@ -18,13 +18,13 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// securityKinds are the events that change passwords, users or TLS.
+// securityKinds returns the events that change passwords, users or TLS.
 func securityKinds() []Kind {
 	return []Kind{RotatePassword, RotateUser, ChangeUsers, ChangeTLS, RotateIssuer, IssueCertificate, RevokeCertificate}
 }
 
-// security draws a rotation, a change of users or a change to TLS for some seeds, with a fault at one of its steps.
-// Seeds in which the first spec is written again over the current one are left alone.
+// security adds a rotation or a user or TLS change, with a fault at one step, to some schedules. It
+// skips schedules that reapply the initial spec.
 func (s *Schedule) security() {
 	r := chance(s.Seed).source("security")
 	if r.IntN(5) != 0 || s.has(ApplyMore) || s.has(ApplyAgain) || s.has(Duplicate) {
@@ -36,10 +36,9 @@ func (s *Schedule) security() {
 	s.Events = append(s.Events, e, fault)
 }
 
-// drawnSecurity are those of securityKinds that need no earlier one.
+// drawnSecurity returns the securityKinds without prerequisites.
 func drawnSecurity() []Kind { return []Kind{RotatePassword, ChangeUsers, ChangeTLS} }
 
-// securityCommand returns the command of one of them.
 func (w *World) securityCommand(e Event) command {
 	switch e.Kind {
 	case RotatePassword, RotateUser:

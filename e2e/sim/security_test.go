@@ -25,7 +25,7 @@ var securityScenarios = map[string]string{
 		at 25s: change-users target=0 for=5s`,
 }
 
-// TestSecurityChanges runs them behind two proxies, whose clients must notice nothing.
+// TestSecurityChanges checks that proxy clients see no errors during securityScenarios.
 func TestSecurityChanges(t *testing.T) {
 	for name, events := range securityScenarios {
 		for topology, line := range map[string]string{"group": "", "cluster": "cluster nodes=3"} {

@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// shrinkMost bounds how often a failing schedule is run again to make it smaller.
+// shrinkMost limits the runs spent shrinking a failing schedule.
 const shrinkMost = 60
 
-// TestSeeds runs some seeds; `make sim` runs many. A seed that breaks a promise is
-// printed with its schedule, shrunk.
+// TestSeeds checks a few seeds and prints the shrunk schedule of any that fail. `make sim` runs
+// many more.
 func TestSeeds(t *testing.T) {
 	n := 12
 	if raceEnabled {
@@ -32,8 +32,8 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// TestWorker is one process of `make sim`: it prints a line for each seed. Without
-// -sim.seeds it does one.
+// TestWorker is a worker process of `make sim`. It prints one Line per seed, and runs one seed by
+// default.
 func TestWorker(t *testing.T) {
 	for i := range max(*seedsFlag, 1) {
 		seed := *firstFlag + uint64(i)**everyFlag

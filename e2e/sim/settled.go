@@ -18,13 +18,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// settle waits until the fleet has come to rest after the last fault, and says
-// what is wrong when it does not.
+// settle checks that the fleet recovers after the last fault.
 func (w *World) settle(ctx context.Context) {
 	if w.schedule.recovers() {
 		w.recoverAtLast(ctx)
 	}
-	if !w.hasSpec() { // an operator applies again what Consul lost
+	if !w.hasSpec() { // the operator reapplies a lost spec
 		w.clients.apply(ApplyAgain)
 	}
 	w.judge.mu.Lock()
@@ -32,7 +31,7 @@ func (w *World) settle(ctx context.Context) {
 	w.judge.mu.Unlock()
 	beyond := w.judge.beyond() || w.judge.minority() || w.tooSmall()
 	most := settleMost + w.schedule.patience()
-	if w.judge.twins() { // the name is free when the twin's session has ended
+	if w.judge.twins() { // wait for the clone's session to expire
 		most += 250 * time.Second
 	}
 	var data, verdict string
@@ -73,7 +72,7 @@ func (w *World) settle(ctx context.Context) {
 	case data != "":
 		w.fail("resumable", "not at rest %v after the last fault: %s", most, data)
 		return
-	case verdict != "" && !excused && !beyond: // nobody waited for what is beyond
+	case verdict != "" && !excused && !beyond: // with beyond, the loop exited early
 		w.fail("resumable", "not serving %v after the last fault: %s", most, verdict)
 	}
 	w.trace("judge", "settled at %v: %s", w.now(), verdict)
@@ -85,7 +84,7 @@ func (w *World) hasSpec() bool {
 	return w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Spec(), nil).Code == http.StatusOK
 }
 
-// dataPlane asks every instance of group main itself.
+// dataPlane queries main's instances directly and returns the first problem, or "".
 func (w *World) dataPlane(ctx context.Context) string {
 	password := w.clients.secret()
 	if password == "" {
@@ -124,7 +123,7 @@ func (w *World) dataPlane(ctx context.Context) string {
 	return ""
 }
 
-// dialer connects from where the clients are.
+// dialer connects from clientHost.
 type dialer struct{ w *World }
 
 func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -134,7 +133,7 @@ func (d dialer) DialContext(ctx context.Context, network, addr string) (net.Conn
 	return d.w.redis.DialTrusted(ctx, clientHost, network, addr)
 }
 
-// records are those that Consul has; false where it has none.
+// records returns the fleet's records, or false if Consul has none.
 func (w *World) records() (fleet.World, bool) {
 	rec := w.consul.ask(http.MethodGet, "/v1/kv/"+keys.Prefix()+"?recurse", nil)
 	var pairs []struct {
@@ -152,7 +151,7 @@ func (w *World) records() (fleet.World, bool) {
 	return records.WorldOf(fleetName, entries, time.Now()), true
 }
 
-// verdict is what `redfleet verify` says; empty when every group serves.
+// verdict returns the problem that `redfleet verify` would report, or "" if all groups serve.
 func (w *World) verdict() string {
 	now, some := w.records()
 	if !some {
@@ -170,7 +169,7 @@ func (w *World) verdict() string {
 	return ""
 }
 
-// kept: what every server had is still there (data-wins, no-empty-master).
+// kept checks that all fully replicated writes survived (data-wins, no-empty-master).
 func (w *World) kept(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -199,7 +198,7 @@ func (w *World) kept(ctx context.Context) {
 	}
 }
 
-// noteRequests notes, for whoever reads, how far each request of an operator is.
+// noteRequests adds the state of each operation to the trace.
 func (w *World) noteRequests() {
 	for _, r := range w.requests() {
 		w.note("judge", "request "+r.ID+": "+kinds.All().InWords(r))

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Shrink looks for a smaller schedule that still breaks a promise: without this
-// event and that one, and with shorter ones. fails tells whether a schedule does.
+// Shrink removes and shortens events as long as fails returns true, and returns the smaller
+// schedule.
 func Shrink(s Schedule, fails func(Schedule) bool) Schedule {
 	for again := true; again; {
 		again = false

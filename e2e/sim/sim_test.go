@@ -20,7 +20,7 @@ var (
 	fileFlag     = flag.String("sim.schedule", "", "run the schedule in this file and print all that happens")
 )
 
-// scheduleOf is what a seed stands for in the topology that was asked for.
+// scheduleOf returns a seed's schedule for -sim.topology.
 func scheduleOf(seed uint64) Schedule {
 	switch *topologyFlag {
 	case "cluster":
@@ -33,7 +33,7 @@ func scheduleOf(seed uint64) Schedule {
 	return NewSchedule(seed)
 }
 
-// run runs one schedule in a bubble of its own.
+// run runs one schedule in a new synctest bubble.
 func run(t *testing.T, s Schedule, keepTrace bool) Result {
 	t.Helper()
 	root := *dirFlag

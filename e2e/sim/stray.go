@@ -9,16 +9,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// strayFor is how long an operator looks at verify before he does something.
+// strayFor is how long the operator waits before intervening.
 const strayFor = 20 * time.Second
 
-// stopStrays does what an operator does about a machine that runs an instance of a group
-// which has no place for it any more, where no record tells that it left: it took an old
-// goal from an answer of Consul that was long on its way, after the records were lost and
-// rebuilt without it. The coordinator leaves what answers alone. He goes by what status
-// says, and takes that machine away (docs/operations/troubleshooting.md), or only what is not wanted there
-// where another group has a place on it; that the sentinels forget it then is judged like
-// all else.
+// stopStrays acts as the operator when status reports instances on a node that left the group
+// without a record. Such a node got an old goal from a delayed Consul response, after a recovery
+// excluded it. The coordinator leaves reachable instances alone, so the operator powers off the
+// node, or stops only those instances if another group uses it
+// (docs/operations/troubleshooting.md). The sentinels must then forget it.
 func (w *World) stopStrays(ctx context.Context, says string) {
 	w.judge.mu.Lock()
 	rebuilt := w.judge.recoveries > 0
@@ -29,7 +27,7 @@ func (w *World) stopStrays(ctx context.Context, says string) {
 	in := w.members()
 	for _, n := range w.nodes {
 		if slices.Contains(in, n) || w.isOff(n.host) || !stray(says, n.host) || w.systemd[n.host].find("sentinel-main") == nil {
-			continue // one that has ended is only not forgotten yet
+			continue // a stopped sentinel is merely not forgotten yet
 		}
 		if w.systemd[n.host].find("redis-more") != nil {
 			w.trace(operatorName, "takes the instances of main off %s, which has no place for them", n.name)
@@ -43,7 +41,7 @@ func (w *World) stopStrays(ctx context.Context, says string) {
 	}
 }
 
-// takeOff is systemctl disable --now.
+// takeOff models `systemctl disable --now`.
 func (w *World) takeOff(ctx context.Context, n *node, ids ...fleet.InstanceID) {
 	p := w.process(ctx, operatorName, n.host)
 	defer p.kill()
@@ -56,7 +54,7 @@ func (w *World) takeOff(ctx context.Context, n *node, ids ...fleet.InstanceID) {
 	}
 }
 
-// stray: status says that sentinels know one at this host, which is none of the group's.
+// stray reports whether status lists a foreign sentinel on host.
 func stray(says, host string) bool {
 	return strings.HasPrefix(says, "group main is ") && strings.Contains(says, " knows a foreign one, "+host+":26379 ")
 }

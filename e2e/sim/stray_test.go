@@ -2,7 +2,7 @@ package sim
 
 import "testing"
 
-// TestStray: the operator takes a machine away that status names, and no other one.
+// TestStray checks that only the host named by status counts as a stray.
 func TestStray(t *testing.T) {
 	const says = "group main is degraded: n3 serves, but the sentinel on n1 knows a foreign one, 10.0.0.4:26379 with id e40e; " +
 		"the sentinel on n2 knows a foreign one, 10.0.0.4:26379 with id e40e (also failing: sentinel-replicas)."

@@ -12,7 +12,7 @@ import (
 	unitfiles "github.com/redfleet/redfleet/systemd"
 )
 
-// hand is the supervisor as one life of an agent has it.
+// hand implements agent.Supervisor for one agent process.
 type hand struct {
 	s     *systemd
 	p     *process
@@ -29,10 +29,10 @@ func (s *systemd) hand(p *process) *hand {
 
 var _ agent.Supervisor = (*hand)(nil)
 
-// Exits tells of ends.
+// Exits returns the channel of exit notifications.
 func (h *hand) Exits() <-chan fleet.InstanceID { return h.exits }
 
-// Close ends the telling and stops no unit.
+// Close stops notifications and leaves the units running.
 func (h *hand) Close() error {
 	h.s.mu.Lock()
 	defer h.s.mu.Unlock()
@@ -40,7 +40,7 @@ func (h *hand) Close() error {
 	return nil
 }
 
-// Status is what systemctl show says.
+// Status models `systemctl show`.
 func (h *hand) Status(_ context.Context, id fleet.InstanceID) (fleet.UnitStatus, error) {
 	if err := h.p.gate(); err != nil {
 		return fleet.UnitStatus{}, err
@@ -58,7 +58,7 @@ func (h *hand) Status(_ context.Context, id fleet.InstanceID) (fleet.UnitStatus,
 	return st, nil
 }
 
-// Start starts a unit, and waits for it as long as ctx lets it.
+// Start starts a unit and waits until it is active or ctx is done.
 func (h *hand) Start(ctx context.Context, def fleet.Unit) error {
 	if err := h.p.gate(); err != nil {
 		return err
@@ -106,13 +106,13 @@ func (h *hand) Start(ctx context.Context, def fleet.Unit) error {
 	}
 }
 
-// Stop stops a unit, also one whose boot fence asks or that waits to be started
-// again, and waits for its end as long as ctx lets it.
+// Stop stops a unit, even during its boot fence or restart delay, and waits until it is down or ctx
+// is done.
 func (h *hand) Stop(ctx context.Context, id fleet.InstanceID) error {
 	return h.stop(ctx, id, func(u *unit) { u.stopped = true })
 }
 
-// Retire stops a unit, as Stop does, and keeps everybody from starting it again.
+// Retire stops and disables a unit.
 func (h *hand) Retire(ctx context.Context, id fleet.InstanceID) error {
 	return h.stop(ctx, id, func(u *unit) { u.retired = true })
 }
@@ -155,8 +155,8 @@ func (h *hand) stop(ctx context.Context, id fleet.InstanceID, note func(*unit)) 
 	}
 }
 
-// end asks a process to end until it does, as the unit's ExecStop: a server that writes
-// its first append-only file refuses, and forgets that it was asked.
+// end repeats SIGTERM until the process exits, like the unit's ExecStop. A server ignores the
+// signal while writing its first AOF.
 func (s *systemd) end(p *redismodel.Process) {
 	for gap := 300 * time.Millisecond; s.ctx.Err() == nil; gap = 2 * time.Second {
 		p.Signal(syscall.SIGTERM)

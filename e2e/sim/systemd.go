@@ -16,12 +16,11 @@ import (
 	"github.com/redfleet/redfleet/internal/netport"
 )
 
-// fenceWait is how long the shipped unit lets the boot fence ask.
+// fenceWait is the boot fence timeout of the shipped unit.
 const fenceWait = 20 * time.Second
 
-// systemd runs the instances of one host: with Restart=always and the boot fence
-// before each redis-server where they are units, or as plain processes that nobody
-// starts again.
+// systemd runs a host's instances, either as units with Restart=always and a boot fence before each
+// server, or as plain processes without restarts.
 type systemd struct {
 	w    *World
 	node *node
@@ -43,17 +42,17 @@ type unit struct {
 	state      fleet.UnitState
 	exit       string
 	retired    bool
-	// stopped: somebody stopped it, and it stays so until the next start or boot.
+	// stopped keeps the unit down until the next start or boot.
 	stopped bool
-	// busy: a start is under way, or waits for its time.
+	// busy is true while a start is running or pending.
 	busy bool
-	// kick ends that wait.
+	// kick skips the restart delay.
 	kick chan struct{}
-	// fence is the boot fence while it asks.
+	// fence is the running boot fence, if any.
 	fence *process
 }
 
-// bring starts a unit and goes on trying, as Restart=always does.
+// bring starts a unit and retries like Restart=always.
 func (s *systemd) bring(u *unit, wait time.Duration) {
 	s.mu.Lock()
 	name := u.Name
@@ -69,7 +68,7 @@ func (s *systemd) bring(u *unit, wait time.Duration) {
 			u.state = fleet.UnitActivating
 		}
 		s.mu.Unlock()
-		if retired { // systemctl stop ends a start that waits, too
+		if retired { // systemctl stop also cancels a pending start
 			break
 		}
 		if s.w.isOff(s.node.host) || s.ctx.Err() != nil {
@@ -101,8 +100,7 @@ func (s *systemd) bring(u *unit, wait time.Duration) {
 	s.mu.Unlock()
 }
 
-// restartSec waits before a start, until somebody asks for it; false when the run
-// is over.
+// restartSec waits for the restart delay or an explicit start. It returns false if the run is over.
 func (s *systemd) restartSec(u *unit, wait time.Duration) bool {
 	select {
 	case <-u.kick:
@@ -119,7 +117,7 @@ func (s *systemd) restartSec(u *unit, wait time.Duration) bool {
 	return true
 }
 
-// fence is ExecStartPre: the real boot fence, in a process of its own.
+// fence runs the real boot fence in its own process, like ExecStartPre.
 func (s *systemd) fence(u *unit, id fleet.InstanceID) error {
 	p := s.w.process(s.ctx, s.node.name+"/fence", s.node.host)
 	defer p.kill()
@@ -174,7 +172,7 @@ func (s *systemd) launch(u *unit) error {
 	return nil
 }
 
-// exited takes note of an end and starts the unit again where it is one.
+// exited records an exit and schedules a restart if systemd would.
 func (s *systemd) exited(id fleet.InstanceID, invocation int, e redismodel.Exit) {
 	s.w.trace(s.node.name+"/systemd", "%s ended: %s", id, e.Reason)
 	s.mu.Lock()
@@ -204,7 +202,7 @@ func exitText(e redismodel.Exit) string {
 	return fmt.Sprintf("exit status %d", e.Status)
 }
 
-// tell tells the agents that listen; one that is slow is told once.
+// tell notifies the listening agents without blocking.
 func (s *systemd) tell(id fleet.InstanceID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,7 +214,7 @@ func (s *systemd) tell(id fleet.InstanceID) {
 	}
 }
 
-// boots starts what is enabled, after a power off.
+// boots starts the enabled units after a power loss.
 func (s *systemd) boots() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -241,7 +239,7 @@ func (s *systemd) ids() []fleet.InstanceID {
 	return ids
 }
 
-// find gives the running process of an instance whose name begins so.
+// find returns the first running instance whose name has the prefix, or nil.
 func (s *systemd) find(prefix string) *redismodel.Process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -275,7 +273,7 @@ func (s *systemd) owner(port int) (netport.Process, bool) {
 	return netport.Process{}, false
 }
 
-// forget is what a wiped disk does to the units.
+// forget removes all units after a disk loss.
 func (s *systemd) forget() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -285,7 +283,7 @@ func (s *systemd) forget() error {
 		}
 	}
 	for _, u := range s.units {
-		u.retired = true // a start that stood still when the power went begins no second one
+		u.retired = true // cancel a start left pending by the power loss
 	}
 	clear(s.units)
 	return nil

@@ -40,7 +40,7 @@ func (w *World) finishTLS() {
 	}
 }
 
-// certify returns the verb for RotateIssuer, IssueCertificate and RevokeCertificate.
+// certify returns the command for RotateIssuer, IssueCertificate and RevokeCertificate.
 func (w *World) certify(e Event) verb {
 	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) error {
 		trust, err := pki.Read(sec)

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// turns: of the operations that end by themselves, no two are under way in one group (one-at-a-time).
+// turns checks that at most one brief operation runs per group (one-at-a-time).
 func (j *judge) turns() {
 	busy := map[string]fleet.RequestKind{}
 	for _, r := range j.w.requests() {
@@ -35,9 +35,9 @@ func brief(r fleet.Request) bool {
 	return kind.Brief
 }
 
-// inTurn holds one transaction of a coordinator to the turns (one-at-a-time). An operation does not act
-// while it is paused, nor in a group in which another one is under way; but one that ends by itself
-// may act where one that does not stands still for it, and a rollout stands still for a change of members.
+// inTurn checks a coordinator's transaction for one-at-a-time. An operation must not act while
+// paused or while another runs in its group, except that long operations yield to brief ones, and
+// rollouts to membership changes.
 func (j *judge) inTurn(before, after *standing) {
 	for _, r := range after.requests {
 		for _, group := range actsIn(r, before, after) {
@@ -53,9 +53,8 @@ func (j *judge) inTurn(before, after *standing) {
 	}
 }
 
-// actsIn are the groups in which an operation did something: those that it was asked for where it went on
-// to another phase, and each whose record has a new mark of it. To be made, to say what it waits for and
-// to end is nothing that a group notices.
+// actsIn returns the groups that an operation affected: its own if it changed phase, and any whose
+// record gained one of its marks. Being created, waiting and completing do not count.
 func actsIn(r fleet.Request, before, after *standing) (groups []string) {
 	for _, was := range before.requests {
 		if was.ID == r.ID && was.Phase != fleet.RequestDone && was.Phase != r.Phase && operation.Begun(r) {
@@ -71,7 +70,7 @@ func actsIn(r fleet.Request, before, after *standing) (groups []string) {
 	return groups
 }
 
-// marks are what a group's record has of one operation.
+// marks returns the references to an operation in a group's record.
 func marks(r fleet.Request, g fleet.Group) (all []string) {
 	if g.Members != nil && g.Members.Request == r.ID {
 		all = append(all, "members")
@@ -90,7 +89,7 @@ func marks(r fleet.Request, g fleet.Group) (all []string) {
 	return all
 }
 
-// standing is what Consul has of operations and groups at one moment.
+// standing is a snapshot of the operations and groups in Consul.
 type standing struct {
 	requests []fleet.Request
 	groups   []fleet.Group
@@ -109,13 +108,13 @@ func (s *standing) group(name string) fleet.Group {
 	return fleet.Group{}
 }
 
-// requests are the operations that Consul has.
+// requests returns the operations in Consul.
 func (w *World) requests() []fleet.Request { return listed[fleet.Request](w, keys.Requests()) }
 
-// listed are the records that Consul has under a prefix.
+// listed returns the records under a Consul prefix.
 func listed[T any](w *World, prefix string) (all []T) {
 	var pairs []struct{ Value []byte }
-	_ = json.Unmarshal(w.consul.ask(http.MethodGet, "/v1/kv/"+prefix+"?recurse", nil).Body.Bytes(), &pairs) // else there are none
+	_ = json.Unmarshal(w.consul.ask(http.MethodGet, "/v1/kv/"+prefix+"?recurse", nil).Body.Bytes(), &pairs) // fails if there are none
 	for _, p := range pairs {
 		var record T
 		if json.Unmarshal(p.Value, &record) == nil {

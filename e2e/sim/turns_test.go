@@ -12,8 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestTurns: a coordinator writes one step, and the judge says whether it was that operation's turn
-// (one-at-a-time).
+// TestTurns checks which coordinator transactions violate one-at-a-time.
 func TestTurns(t *testing.T) {
 	const replace, failover, settings, adopt = fleet.RequestReplace, fleet.RequestFailover, fleet.RequestSettings, fleet.RequestAdopt
 	const made, begun, leaving, forgetting, done = fleet.RequestMade, fleet.RequestBegun, fleet.RequestLeaving, fleet.RequestForgetting, fleet.RequestDone
@@ -59,7 +58,7 @@ func TestTurns(t *testing.T) {
 				w.put(t, keyOf(record), record)
 			}
 			w.step(t, tc.step)
-			w.failures = slices.DeleteFunc(w.failures, func(text string) bool { return strings.HasPrefix(text, "fenced-leader") }) // nobody has a lease here
+			w.failures = slices.DeleteFunc(w.failures, func(text string) bool { return strings.HasPrefix(text, "fenced-leader") }) // this test has no lease
 			if tc.want == "" {
 				w.broke(t)
 			} else {

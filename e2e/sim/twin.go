@@ -10,18 +10,16 @@ import (
 )
 
 const (
-	// twinFor is how long an operator looks at status before he does something.
+	// twinFor is how long the operator waits before intervening.
 	twinFor = 20 * time.Second
-	// resetGap is what docs/operations/troubleshooting.md wants between the resets of two sentinels.
+	// resetGap is the delay between sentinel resets in docs/operations/troubleshooting.md.
 	resetGap = 30 * time.Second
 )
 
-// forgetTwin does what docs/operations/troubleshooting.md says of a ghost that no request is about, once
-// for each sentinel in a run: a second machine had a node's name while Consul's records
-// were lost and rebuilt (M4), became a member in its place, and was taken away. No record
-// tells of it, and a group that forms is not reset by redfleet. The operator
-// resets one sentinel after the other; that the group is whole after that is judged like
-// all else.
+// forgetTwin resets, one at a time, the sentinels that still list a removed clone
+// (docs/operations/troubleshooting.md). The clone became a member during a recovery (M4), so no
+// record mentions it, and redfleet does not reset a forming group. The group must become healthy
+// afterwards.
 func (w *World) forgetTwin(ctx context.Context, says string) {
 	if !w.judge.twins() || w.now() < max(w.schedule.end()+twinFor, w.resetAt+resetGap) {
 		return
@@ -41,9 +39,8 @@ func (w *World) forgetTwin(ctx context.Context, says string) {
 	}
 }
 
-// listsTwin: status says that a node's sentinel lists a second machine of the simulation
-// (its address ends with 2 and the number of the node whose name it has), of which group,
-// and at which port.
+// listsTwin reports whether status shows that the node's sentinel lists a clone (see twinHost), and
+// returns the group and port.
 func listsTwin(says, node string) (group, port string, lists bool) {
 	group, _, named := strings.Cut(strings.TrimPrefix(says, "group "), " is ")
 	_, tail, found := strings.Cut(says, "the sentinel on "+node+" lists a foreign server, 10.0.0.2")
@@ -54,5 +51,5 @@ func listsTwin(says, node string) (group, port string, lists bool) {
 	return group, tail[:len("6379")], true
 }
 
-// twinHost returns the address of a second machine that runs under the node's name.
+// twinHost returns the address of the node's clone.
 func (n *node) twinHost() string { return "10.0.0.2" + n.name[1:] }

@@ -2,8 +2,7 @@ package sim
 
 import "testing"
 
-// TestListsTwin: the operator resets the sentinels that list a second machine, and no
-// other ones.
+// TestListsTwin checks that only sentinels that list a clone are selected for a reset.
 func TestListsTwin(t *testing.T) {
 	const says = "group main is verifying: the sentinel on n1 lists a foreign server, 10.0.0.23:6379; the sentinel on n2 lists a foreign server, 10.0.0.4:6379."
 	for name, tc := range map[string]struct {

@@ -7,19 +7,18 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// unannounced notes, from what the sentinels of group main tell, which servers were
-// promoted by a sentinel that ended before it announced that: the others lead the next
-// failover and may promote another replica, for which redfleet asked no more than for the
-// first (docs/operations/guarantees.md, "Two masters"). The zero value is ready; it may be
-// used from several goroutines.
+// unannounced tracks servers of group main whose promoting sentinel exited before announcing them.
+// The other sentinels may then promote a second replica without redfleet's involvement
+// (docs/operations/guarantees.md, "Two masters"). The zero value is ready and safe for concurrent
+// use.
 type unannounced struct {
 	mu sync.Mutex
-	// promotes is the server that a sentinel promotes now.
+	// promotes maps a sentinel to the server it is promoting.
 	promotes map[string]string
 	servers  map[string]bool
 }
 
-// told takes one event as Sentinel writes it to its log, or the end of its process.
+// told processes one log event or process exit.
 func (u *unannounced) told(sentinel, event string) {
 	words := strings.Fields(event)
 	u.mu.Lock()
@@ -30,9 +29,9 @@ func (u *unannounced) told(sentinel, event string) {
 	server, promotes := u.promotes[sentinel]
 	switch {
 	case words[0] == "follows", !promotes && (words[0] == "ends:" || event == "loses power"):
-		delete(u.servers, sentinel) // it is no master any more; here it is a server that tells
+		delete(u.servers, sentinel) // the event is from a server, which is no longer master
 	case words[0] == "+switch-master" && words[1] == "main":
-		delete(u.servers, words[4]+":"+words[5]) // a sentinel knows
+		delete(u.servers, words[4]+":"+words[5]) // now announced
 	case strings.HasPrefix(event, "+failover-state-wait-promotion slave ") && strings.Contains(event, " @ main "):
 		u.promotes[sentinel] = words[2]
 	case !promotes:
@@ -44,7 +43,7 @@ func (u *unannounced) told(sentinel, event string) {
 	}
 }
 
-// has: a server was promoted so, and is a master still of which no sentinel knows.
+// has reports whether server is still an unannounced master.
 func (u *unannounced) has(server fleet.Addr) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()

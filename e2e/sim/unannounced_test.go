@@ -6,8 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestUnannounced: which promotions nobody may know of, since the sentinel that made
-// them ended right after.
+// TestUnannounced checks which event sequences leave a promotion unannounced.
 func TestUnannounced(t *testing.T) {
 	const one, two = "10.0.0.1:26379", "10.0.0.2:26379"
 	const at = "slave 10.0.0.3:6379 10.0.0.3 6379 @ main 10.0.0.1 6379"

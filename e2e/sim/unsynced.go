@@ -9,15 +9,14 @@ import (
 	"github.com/redfleet/redfleet/internal/safefile"
 )
 
-// unsynced is how old a write can be that a power loss takes: appendfsync everysec
-// syncs once a second, and up to a second late.
+// unsynced is the maximum age of a write lost to a power failure. With appendfsync everysec, the
+// sync can be a second late.
 const unsynced = 2 * time.Second
 
-// stuck is when a node's disk took nothing; until is 0 while that lasts.
+// stuck is a period in which a disk persisted nothing. until is 0 while it lasts.
 type stuck struct{ since, until time.Duration }
 
-// syncsNothing: a node's disk is read-only from now on, or its server stands still and
-// syncs nothing; or that is over.
+// syncsNothing starts or ends a period in which a node's disk is read-only or its server is frozen.
 func (c *clients) syncsNothing(node string, yes bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,12 +37,10 @@ func (c *clients) cannotSync(node string) bool {
 	return c.stuck[node].since > 0 && c.stuck[node].until == 0
 }
 
-// lostPower: a node does not hold any more what its disk had not synced. Where no
-// server of the group has power any longer, the group goes on with what the last
-// master's disk has, or that of whoever is promoted in its place, as
-// docs/operations/guarantees.md says: what one of the disks lost so may be lost then, also where
-// another one has it. While a server lives it may not, unless that
-// one came back a moment ago and cannot be promoted yet. A master that crashed does not live.
+// lostPower drops a node's unsynced writes. They must survive while any promotable server has
+// power, not counting a crashed master. Otherwise the group resumes from the disk of the last
+// master or its successor, so a write missing from one disk may be lost even if another has it
+// (docs/operations/guarantees.md).
 func (c *clients) lostPower(n *node) {
 	within := max(unsynced, c.w.unwritten(n))
 	c.mu.Lock()
@@ -58,7 +55,7 @@ func (c *clients) lostPower(n *node) {
 	c.tear(c.w.members())
 }
 
-// tear forgives what the disks had not synced, where none of these servers lives.
+// tear excuses the loss of unsynced writes if none of the given servers can take over.
 func (c *clients) tear(in []*node) {
 	if slices.ContainsFunc(in, func(m *node) bool { return !c.w.isOff(m.host) && !c.w.keptBack(m) && !c.w.crashedMaster(m) }) {
 		return
@@ -72,9 +69,9 @@ func (c *clients) tear(in []*node) {
 	}
 }
 
-// unwritten is for how long a node's server, which is master, has written its first
-// append-only file since it was synced itself. Until that is whole a start has nothing of
-// what came meanwhile. A replica in that state is not to be promoted.
+// unwritten returns how long a node's master has been writing its first AOF after a full sync. A
+// restart would lose the writes of that period. It returns 0 for a replica, which must not be
+// promoted in that state.
 func (w *World) unwritten(n *node) time.Duration {
 	s := w.systemd[n.host]
 	if s == nil {
@@ -90,7 +87,7 @@ func (w *World) unwritten(n *node) time.Duration {
 	return server.FirstAOFFor()
 }
 
-// keptBack: a node's server of group "main" runs, and cannot be promoted.
+// keptBack reports whether the node's server is running but not promotable.
 func (w *World) keptBack(n *node) bool {
 	s := w.systemd[n.host]
 	if s == nil {
@@ -100,8 +97,8 @@ func (w *World) keptBack(n *node) bool {
 	return server != nil && server.KeptBack()
 }
 
-// crashedMaster: a node's server of group "main" was the master, and does not run. It waits until another
-// one is promoted, and follows that.
+// crashedMaster reports whether the node's server is down and was the master. Such a server waits
+// to follow its successor.
 func (w *World) crashedMaster(n *node) bool {
 	if s := w.systemd[n.host]; s == nil || s.find("redis-main") != nil {
 		return false

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestUnsynced: which of the writes that every server had may be gone after losses of
-// power. Each was written so many seconds before now; "all" of them is 1, 3, 8 and 20.
+// TestUnsynced checks which fully replicated writes must survive power losses. Writes are
+// identified by their age in seconds.
 func TestUnsynced(t *testing.T) {
 	all := []int{1, 3, 8, 20}
 	for name, tc := range map[string]struct {
@@ -88,7 +88,7 @@ func TestUnsynced(t *testing.T) {
 	}
 }
 
-// crashedAs: a node's server does not run, and this is its redis.conf.
+// crashedAs writes the redis.conf of a node's stopped server.
 func (w *World) crashedAs(t *testing.T, node int, conf string) {
 	w.nodes[node].dir = t.TempDir()
 	dir := w.nodes[node].folder("redis-main-6379")
@@ -97,8 +97,8 @@ func (w *World) crashedAs(t *testing.T, node int, conf string) {
 	}
 }
 
-// readOnlySince: a node's disk took nothing from so long ago on, until so long ago; 0
-// is until now.
+// readOnlySince records a period in which a node's disk rejected writes. Both bounds are ages, and
+// an until of 0 means ongoing.
 func (w *World) readOnlySince(node int, since, until time.Duration) {
 	name := w.nodes[node].name
 	w.clients.syncsNothing(name, true)
