@@ -1,11 +1,10 @@
-// Images builds the base images of machines for tests that are not cached yet, so
-// that no test waits for them:
+// Images builds and caches the base images of the test machines, so that no test has to wait for
+// them:
 //
-//	go run ./e2e/images                    those that make e2e uses
-//	go run ./e2e/images trixie/sid-valkey  others
+//	go run ./e2e/images                    the images for make e2e
+//	go run ./e2e/images trixie/sid-valkey  the named images
 //
-// An image is a Debian suite, with a slash and its engines (machine.Engines) where
-// they are not the suite's own.
+// An image name is a Debian suite, optionally followed by a slash and a machine.Engines value.
 package main
 
 import (

@@ -17,8 +17,7 @@ import (
 
 const archiveKeys = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
-// base returns the folder of the recipe's image in cache, and builds it where it
-// is not there yet.
+// base returns the directory of the recipe's cached image, building it if necessary.
 func base(ctx context.Context, cache string, r recipe, log logrus.FieldLogger) (string, error) {
 	name, err := r.name()
 	if err != nil {
@@ -27,13 +26,12 @@ func base(ctx context.Context, cache string, r recipe, log logrus.FieldLogger) (
 	return cached(ctx, cache, name, log, func(ctx context.Context, dir string) error { return build(ctx, dir, r) })
 }
 
-// Cached returns the folder of this name in redfleet's cache, and has it built
-// where it is not there yet: build fills the folder that it is given. The name
-// should hold a hash of all that goes in, since what is there is never renewed.
+// Cached returns the named directory in redfleet's cache, calling build to fill it if it is
+// missing. Entries are never refreshed, so name should include a hash of all inputs.
 //
-// One at a time builds; the others wait. A build that fails or is cut off leaves
-// nothing that looks like the folder: it gets its name when it is whole. Processes
-// that build has started (Debootstrap, Isolated) end with it.
+// Concurrent callers wait for one build. The directory is renamed into place when complete, so a
+// failed or interrupted build leaves no entry. Processes started with Debootstrap or Isolated exit
+// with the build.
 func Cached(ctx context.Context, name string, log logrus.FieldLogger, build func(ctx context.Context, dir string) error) (string, error) {
 	cache, err := cacheDir()
 	if err != nil {
@@ -77,8 +75,8 @@ func cached(ctx context.Context, cache, name string, log logrus.FieldLogger, bui
 	return dir, nil
 }
 
-// removeUnfinished removes what builds of this image left that were killed. Their
-// mounts were in a namespace of their own and are gone. The caller has the lock.
+// removeUnfinished deletes the directories of killed builds, whose mounts vanished with their
+// namespace. The caller must hold the lock.
 func removeUnfinished(cache, name string) error {
 	left, err := filepath.Glob(filepath.Join(cache, "."+name+"-*"))
 	if err != nil {
@@ -92,7 +90,7 @@ func removeUnfinished(cache, name string) error {
 	return nil
 }
 
-// build makes the base image in dir.
+// build creates the base image in dir.
 func build(ctx context.Context, dir string, r recipe) error {
 	if err := Debootstrap(ctx, dir, r.suite, r.packages); err != nil {
 		return err
@@ -110,15 +108,14 @@ func build(ctx context.Context, dir string, r recipe) error {
 	return Isolated(ctx, strings.NewReader(finishScript), "chroot", dir, "/bin/sh", "-s")
 }
 
-// Debootstrap makes a Debian with these packages in dir, which is there and empty,
-// from the mirror that this machine's apt names. It mounts and starts things in
-// there, so it runs in namespaces that vanish with it.
+// Debootstrap installs Debian and packages into the empty directory dir, from the host's apt
+// mirror. It runs in temporary namespaces, because debootstrap creates mounts and starts processes.
 func Debootstrap(ctx context.Context, dir, suite string, packages []string) error {
 	from, err := mirror(os.DirFS("/etc/apt"), suite)
 	if err != nil {
 		return err
 	}
-	if err := os.Chmod(dir, 0o755); err != nil { // it becomes a root folder
+	if err := os.Chmod(dir, 0o755); err != nil { // dir becomes /
 		return err
 	}
 	err = Isolated(ctx, nil, "debootstrap", "--variant=minbase", "--keyring="+archiveKeys,
@@ -132,8 +129,8 @@ func Debootstrap(ctx context.Context, dir, suite string, packages []string) erro
 	return nil
 }
 
-// Isolated runs a command of the host with mounts and processes of its own: when it
-// ends, or we do, nothing of either is left. The error has the end of its output.
+// Isolated runs a host command in new mount and PID namespaces, which vanish when the command or
+// the caller exits. An error includes the last lines of output.
 func Isolated(ctx context.Context, stdin io.Reader, argv ...string) error {
 	wrapped := []string{"unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc", "--"}
 	wrapped = append(wrapped, argv...)
@@ -152,7 +149,7 @@ func Isolated(ctx context.Context, stdin io.Reader, argv ...string) error {
 	return nil
 }
 
-// aptProxy is the proxy that apt goes through, empty where there is none.
+// aptProxy returns apt's HTTP proxy, or "" if none is set.
 func aptProxy(ctx context.Context) string {
 	out, err := exec.CommandContext(ctx, "apt-config", "dump", "--format", "%v", "Acquire::http::Proxy").Output()
 	if err != nil {
@@ -180,8 +177,8 @@ func copyFile(from, to string, mode os.FileMode) error {
 	return errors.Join(err, out.Chmod(mode), out.Close())
 }
 
-// lock takes the file's lock, which the kernel gives back when we end. It waits
-// until ctx ends.
+// lock waits for an exclusive flock on path until ctx is done. The kernel releases the lock on
+// exit.
 func lock(ctx context.Context, path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -201,7 +198,7 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 	}
 }
 
-// sleep waits for d, or until ctx ends, which is then its error.
+// sleep waits for d, or returns the cause if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

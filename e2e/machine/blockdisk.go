@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// blockDisk mounts a new ext4 on host, on a loop device over a file in memory that has
-// no name: a disk that can break, and whose fsync does not wait for the host's own.
+// blockDisk mounts a new ext4 file system at host, on a loop device backed by a memfd. The disk can
+// be broken, and its fsync does not wait for the host's disk.
 func blockDisk(host string, size int64) (*os.File, error) {
 	image, err := memoryFile(size)
 	if err != nil {
@@ -46,8 +46,8 @@ func memoryFile(size int64) (*os.File, error) {
 	return f, nil
 }
 
-// withLoop gives a loop device over the image, which the kernel frees when nothing
-// uses it any more: after the call, or with its last mount.
+// withLoop calls use with a loop device for image. The kernel frees the device after the call, or
+// after its last unmount.
 func withLoop(image *os.File, use func(device string) error) error {
 	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
 	if err != nil {
@@ -71,7 +71,7 @@ func withLoop(image *os.File, use func(device string) error) error {
 			return errors.Join(err, device.Close())
 		}
 		_ = device.Close()
-		if !errors.Is(err, unix.EBUSY) { // else somebody else took it
+		if !errors.Is(err, unix.EBUSY) { // EBUSY: another process took the device
 			return fmt.Errorf("%s over a file in memory: %w", path, err)
 		}
 	}
@@ -84,26 +84,25 @@ func mountDisk(device, host string) error {
 	return nil
 }
 
-// BreakDisk makes one of the node's block disks read-only at once, as ext4 does on an
-// error below it: also for files that are open for writing, and what was not synced is
-// lost. RepairDisk takes it back.
+// BreakDisk makes a block disk read-only, as ext4 does after an I/O error. Open files are affected
+// too, and unsynced data is lost. RepairDisk reverts it.
 func (n *Node) BreakDisk(path string) error {
 	d, err := n.blockDisk(path)
 	if err != nil {
 		return err
 	}
-	// A mere remount,ro is refused (EBUSY) while a file is open for writing.
+	// A plain remount,ro fails with EBUSY while a file is open for writing.
 	if err := unix.Mount("", d.host, "", unix.MS_REMOUNT, "abort"); err != nil {
 		return fmt.Errorf("breaking %s of %s: %w", path, n.Name, err)
 	}
 	return nil
 }
 
-// RepairDisk checks what a broken disk has and mounts it anew, as a boot does. The node
-// must be off: its processes hold files there.
+// RepairDisk runs fsck on a broken disk and mounts it again. The node must be off, so that no files
+// are open.
 //
-// It goes on on a copy: nspawn's of other nodes have the host's mounts in namespaces of
-// their own, which hold the broken file system, and that never turns writable again.
+// It works on a copy of the image, because the mount namespaces of other nodes keep the broken file
+// system alive and read-only.
 func (n *Node) RepairDisk(ctx context.Context, path string) error {
 	d, err := n.blockDisk(path)
 	if err != nil {
@@ -153,7 +152,7 @@ func (n *Node) blockDisk(path string) (*disk, error) {
 	return d, err
 }
 
-// tool runs one of the host's. e2fsck says with its exit status 1 that it repaired.
+// tool runs a host command. Exit status 1 of e2fsck (repaired) counts as success.
 func tool(ctx context.Context, name string, args ...string) error {
 	text, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	var exit *exec.ExitError

@@ -11,24 +11,21 @@ import (
 	"time"
 )
 
-// nspawn is one run of a node: the process of systemd-nspawn, below which the
-// node's own first process is.
+// nspawn is the systemd-nspawn process for one boot of a node. The node's init is its descendant.
 type nspawn struct {
 	cmd   *exec.Cmd
-	ended chan struct{} // closed when nspawn has ended
-	err   error         // how, once it has
+	ended chan struct{} // closed when nspawn exits
+	err   error         // valid once ended is closed
 }
 
-// launch puts itself into the cgroups that are named before "--", and then becomes
-// the command after it.
+// launch is a script that joins the cgroups before "--" and execs the command after it.
 const launch = `while [ "$1" != -- ]; do echo 0 >"$1/cgroup.procs"; shift; done; shift; exec "$@"`
 
-// mountAndExec mounts the node's overlay in a mount namespace of its own: when the
-// node ends, whatever way, nothing is mounted any more.
+// mountAndExec mounts the node's overlay. It runs in a separate mount namespace, so the mount
+// cannot outlive the node.
 const mountAndExec = `mount -t overlay overlay -o "$1" "$2"; shift 2; exec "$@"`
 
-// Boot starts a node that is off. It returns when its first process has been
-// started; WaitRunning waits until it is up.
+// Boot starts a node that is off. Use WaitRunning to wait for the boot to finish.
 func (n *Node) Boot(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -65,7 +62,7 @@ func (n *Node) start(ctx context.Context) error {
 	argv := slices.Concat([]string{"sh", "-ec", launch, "launch"}, groups, []string{"--",
 		"unshare", "--mount", "--propagation", "slave", "--", "sh", "-ec", mountAndExec, "mount",
 		"lowerdir=" + n.lab.base + ",upperdir=" + n.upper() + ",workdir=" + n.work(), n.root()}, n.nspawnArgs())
-	// Not ended by ctx: the node outlives the call that starts it.
+	// Do not use ctx: the node outlives this call.
 	run := &nspawn{cmd: hostCommand(context.Background(), n.lab.ID, argv...), ended: make(chan struct{})}
 	run.cmd.Stdout, run.cmd.Stderr = console, console
 	if err := run.cmd.Start(); err != nil {
@@ -83,7 +80,7 @@ func (n *Node) start(ctx context.Context) error {
 
 func (n *Node) nspawnArgs() []string {
 	args := []string{"systemd-nspawn", "--quiet", "--directory=" + n.root(), "--machine=" + n.machine(), "--hostname=" + n.Name,
-		// Becomes the machine-id: the lab's id and the node's number.
+		// The machine-id consists of the lab ID and the node number.
 		"--uuid=" + fmt.Sprintf("%s00004000800000000000%04d", n.lab.ID[2:], n.number),
 		"--network-namespace-path=" + n.network(), "--register=no", "--keep-unit", "--link-journal=no",
 		"--resolv-conf=off", "--timezone=off", "--kill-signal=SIGRTMIN+3", "--console=read-only"}
@@ -96,7 +93,7 @@ func (n *Node) nspawnArgs() []string {
 	return append(args, "--boot")
 }
 
-// hosts is an /etc/hosts with all nodes that there are.
+// hosts returns an /etc/hosts that lists all nodes.
 func (l *Lab) hosts() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,7 +105,7 @@ func (l *Lab) hosts() string {
 	return b.String()
 }
 
-// current is the node's run, nil while it is off.
+// current returns the node's process, or nil if the node is off.
 func (n *Node) current() *nspawn {
 	n.stateMu.Lock()
 	defer n.stateMu.Unlock()
@@ -116,14 +113,14 @@ func (n *Node) current() *nspawn {
 		return nil
 	}
 	select {
-	case <-n.running.ended: // by itself: shut down from within, or failed
+	case <-n.running.ended: // shut down from within, or failed
 		return nil
 	default:
 		return n.running
 	}
 }
 
-// leader is the pid of the node's first process on the host.
+// leader returns the host PID of the node's init.
 func (n *Node) leader() (int, error) {
 	run := n.current()
 	if run == nil {
@@ -137,8 +134,8 @@ func (n *Node) leader() (int, error) {
 	return pid, nil
 }
 
-// WaitRunning waits until the node's systemd says that it has come up: all units
-// of the boot have started. One that failed is an error, with its name.
+// WaitRunning waits until the node's systemd has finished booting. If units failed, it returns an
+// error that names them.
 func (n *Node) WaitRunning(ctx context.Context) error {
 	last := "its systemd does not answer yet"
 	for {
@@ -164,5 +161,5 @@ func (n *Node) WaitRunning(ctx context.Context) error {
 	}
 }
 
-// On tells whether the node runs.
+// On reports whether the node is running.
 func (n *Node) On() bool { return n.current() != nil }

@@ -16,9 +16,8 @@ import (
 
 const cgroupRoot = "/sys/fs/cgroup"
 
-// hierarchies are the cgroup trees that a node gets a group of its own in: the
-// one of version 2, or, on a host that still has version 1, those that systemd
-// and the freezer need. Never memory: a node is not limited.
+// hierarchies returns the hierarchies in which a node gets a cgroup: the v2 hierarchy or, on a v1
+// host, those for systemd and the freezer. A node's memory is not limited.
 func hierarchies() []string {
 	if _, err := os.Stat(filepath.Join(cgroupRoot, "cgroup.controllers")); err == nil {
 		return []string{cgroupRoot}
@@ -33,8 +32,8 @@ func hierarchies() []string {
 	return found
 }
 
-// trees are all cgroup hierarchies of this host. A node has groups in hierarchies()
-// only; other kinds of machines take all that there are.
+// trees returns all cgroup hierarchies of the host. Nodes use only those in hierarchies, but other
+// kinds of machines use all.
 func trees() ([]string, error) {
 	if _, err := os.Stat(filepath.Join(cgroupRoot, "cgroup.controllers")); err == nil {
 		return []string{cgroupRoot}, nil
@@ -46,8 +45,7 @@ func trees() ([]string, error) {
 	return files, err
 }
 
-// cgroups are the folders of a group in all hierarchies; name is a lab's id, or
-// id/node.
+// cgroups returns a cgroup's directory in each hierarchy. name is a lab ID or ID/node.
 func cgroups(name string) []string {
 	var dirs []string
 	for _, h := range hierarchies() {
@@ -56,13 +54,13 @@ func cgroups(name string) []string {
 	return dirs
 }
 
-// members are the processes in the group and below, in any hierarchy.
+// members returns the PIDs in a cgroup and its descendants, in any hierarchy.
 func members(name string) ([]int, error) {
 	seen := map[int]bool{}
 	var pids []int
 	for _, dir := range cgroups(name) {
 		err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-			if errors.Is(err, fs.ErrNotExist) { // it ended while we looked
+			if errors.Is(err, fs.ErrNotExist) { // removed during the walk
 				return nil
 			}
 			if err != nil || !entry.IsDir() {
@@ -87,8 +85,8 @@ func members(name string) ([]int, error) {
 	return pids, nil
 }
 
-// removeCgroups removes the group and all below it, where no process is left. The
-// kernel may hold a group for a moment after its last process.
+// removeCgroups removes an empty cgroup and its descendants. It retries, because a cgroup can stay
+// busy briefly after its last process exits.
 func removeCgroups(ctx context.Context, name string) error {
 	all, err := trees()
 	if err != nil {
@@ -130,8 +128,7 @@ func removeTree(dir string) error {
 	return nil
 }
 
-// setFrozen stops or resumes all processes of a group at once, and returns when
-// that is so.
+// setFrozen freezes or thaws a cgroup and waits for the change to take effect.
 func setFrozen(ctx context.Context, name string, frozen bool) error {
 	file, value, state, want := freezer(name, frozen)
 	if err := os.WriteFile(file, []byte(value), 0); err != nil {
@@ -151,8 +148,7 @@ func setFrozen(ctx context.Context, name string, frozen bool) error {
 	}
 }
 
-// thawAll lets all processes in the group and below go on. A group that is not
-// there any more has none.
+// thawAll thaws a cgroup and its descendants. A missing cgroup is not an error.
 func thawAll(name string) error {
 	for _, dir := range cgroups(name) {
 		err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -172,7 +168,7 @@ func thawAll(name string) error {
 				}
 				_, err = f.WriteString(value)
 				err = errors.Join(err, f.Close())
-				if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, fs.ErrNotExist) { // the group ended just now
+				if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, fs.ErrNotExist) { // the cgroup may just have been removed
 					return err
 				}
 			}
@@ -185,8 +181,8 @@ func thawAll(name string) error {
 	return nil
 }
 
-// freezer tells the file to write, what to write, and the file in which the wanted
-// text tells that it is done.
+// freezer returns the control file and the value to write, and the state file and the text that
+// signals completion.
 func freezer(name string, frozen bool) (file, value, state, want string) {
 	if dir := filepath.Join(cgroupRoot, "freezer", name); isDir(dir) {
 		value = "THAWED"

@@ -15,14 +15,13 @@ import (
 	"time"
 )
 
-// endVariable tells TestOneNode, in a process of its own, how to end. It is empty in
-// an ordinary run.
+// endVariable selects how TestOneNode ends when run as a subprocess. It is normally unset.
 const (
 	endVariable = "REDFLEET_MACHINE_TEST_END"
-	dirVariable = "REDFLEET_MACHINE_TEST_DIR" // where its lab is, then
+	dirVariable = "REDFLEET_MACHINE_TEST_DIR" // lab directory of the subprocess
 )
 
-// TestOneNode is the smallest use there is, and what the tests below see cut off.
+// TestOneNode checks that one node boots. endEarly also runs it as a subprocess.
 func TestOneNode(t *testing.T) {
 	ctx := untilInterrupt(t)
 	l := newLab(ctx, t, Options{Dir: os.Getenv(dirVariable)})
@@ -48,15 +47,14 @@ func TestOneNode(t *testing.T) {
 	run(ctx, t, n, "true")
 }
 
-// TestNothingIsLeftBehind ends a run in all the ways there are, and looks at the
-// host afterwards. A run that was killed cannot clean up: its nodes die with it, and
-// the next lab removes what they had.
+// TestNothingIsLeftBehind checks that the host is clean however a run ends. The nodes of a killed
+// run die with it, and the next lab removes their resources.
 func TestNothingIsLeftBehind(t *testing.T) {
 	ctx := untilInterrupt(t)
 	for _, c := range []struct {
 		name, end string
 		signal    syscall.Signal // sent when the node is up
-		sweep     bool           // a new lab has to come first
+		sweep     bool           // cleanup needs a new lab
 	}{
 		{name: "the test fails", end: "fail"},
 		{name: "the test panics", end: "panic"},
@@ -87,7 +85,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}
 }
 
-// endEarly runs TestOneNode in a process of its own, which must not pass.
+// endEarly runs TestOneNode in a subprocess and expects it to fail.
 func endEarly(ctx context.Context, t *testing.T, dir, end string, signal syscall.Signal) string {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestOneNode$", "-test.v")
@@ -110,7 +108,7 @@ func endEarly(ctx context.Context, t *testing.T, dir, end string, signal syscall
 	return out.String() + stderr.String()
 }
 
-// TestTwoLabs shows that two runs with the same names and addresses do not meet.
+// TestTwoLabs checks that labs with the same names and addresses are isolated.
 func TestTwoLabs(t *testing.T) {
 	ctx := untilInterrupt(t)
 	nodes := make([]*Node, 2)
@@ -126,7 +124,7 @@ func TestTwoLabs(t *testing.T) {
 	if r, err := nodes[1].Run(ctx, "ls", "/root/here"); err != nil || r.Code == 0 {
 		t.Errorf("the other lab's node has the file: %+v, %v", r, err)
 	}
-	// A port where nobody listens: who is reached refuses.
+	// The port is closed, so a reachable node refuses the connection.
 	for i, want := range []bool{false, true} {
 		short, cancel := context.WithTimeout(ctx, 5*time.Second)
 		_, err := nodes[i].lab.Dial(short, "tcp", nodes[i].Address.String()+":9")
@@ -137,8 +135,7 @@ func TestTwoLabs(t *testing.T) {
 	}
 }
 
-// TestBareLab shows that a daemon which hides from the lab, as a container's monitor
-// does, ends with it all the same.
+// TestBareLab checks that closing a lab also kills a detached daemon, such as a container monitor.
 func TestBareLab(t *testing.T) {
 	ctx := untilInterrupt(t)
 	before, err := Snapshot()

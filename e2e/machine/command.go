@@ -13,20 +13,19 @@ import (
 	"time"
 )
 
-// markVariable is in the environment of every process that a lab starts on the
-// host; its value is the lab's id. Cleaning up and Leftovers find them by it.
+// markVariable is set to the lab ID in every host process of a lab, so that cleanup and Leftovers
+// can find them.
 const markVariable = "REDFLEET_LAB"
 
-// Result is how a command ended.
+// Result is a command's output and exit status.
 type Result struct {
 	Stdout, Stderr string
-	// Code is the exit status, 128 plus the signal's number where a signal ended it.
+	// Code is the exit status, or 128 plus the number of the fatal signal.
 	Code int
 }
 
-// hostCommand is a command on the host that ends with ctx, with all its children:
-// it has a process group of its own, so that an interrupt at the terminal does
-// not end it before we clean up, and it dies with us.
+// hostCommand returns a host command that dies with this process, and is killed with its children
+// when ctx is done. It has its own process group, so Ctrl-C does not stop it before cleanup.
 func hostCommand(ctx context.Context, mark string, argv ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), markVariable+"="+mark, "LC_ALL=C.UTF-8")
@@ -36,8 +35,7 @@ func hostCommand(ctx context.Context, mark string, argv ...string) *exec.Cmd {
 	return cmd
 }
 
-// capture runs a command on the host. That it ended with another status than 0 is
-// in Code and no error.
+// capture runs a host command. A nonzero exit status is not an error.
 func capture(ctx context.Context, mark string, stdin io.Reader, argv ...string) (Result, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := hostCommand(ctx, mark, argv...)
@@ -58,7 +56,7 @@ func capture(ctx context.Context, mark string, stdin io.Reader, argv ...string) 
 	return r, err
 }
 
-// must runs a command on the host that has to succeed.
+// must runs a host command and treats a nonzero exit status as an error.
 func must(ctx context.Context, mark string, stdin io.Reader, argv ...string) error {
 	r, err := capture(ctx, mark, stdin, argv...)
 	if err == nil && r.Code != 0 {

@@ -14,19 +14,19 @@ import (
 	"time"
 )
 
-// ConsulRole is what a node is in the lab's Consul.
+// ConsulRole is a node's role in the lab's Consul cluster.
 type ConsulRole string
 
-// A lab's first nodes are its servers, Options.ConsulServers of them; each is
-// created with ConsulServer. All others find Consul there.
+// The first Options.ConsulServers nodes of a lab must be created with ConsulServer. The other nodes
+// join them.
 const (
 	NoConsul     ConsulRole = ""
 	ConsulServer ConsulRole = "server"
 	ConsulClient ConsulRole = "client"
 )
 
-// consulFile is the lab's part of Consul's configuration; a test adds its own in
-// other files of the same folder, which Consul reads in the names' order.
+// consulFile is the lab's Consul configuration. Tests can add files to the same directory, which
+// Consul reads in lexical order.
 const consulFile = "/etc/consul.d/10-lab.json"
 
 func (n *Node) consulConfig(role ConsulRole) string {
@@ -37,8 +37,8 @@ func (n *Node) consulConfig(role ConsulRole) string {
 	return n.consulConfigAmong(join, role)
 }
 
-// OwnConsul makes nodes that were created with ConsulServer, and have not booted yet,
-// the servers of a second Consul, which never meets the lab's.
+// OwnConsul configures nodes as the servers of a separate Consul cluster. They must have been
+// created with ConsulServer and not yet booted.
 func OwnConsul(nodes []*Node) error {
 	var join []string
 	for _, n := range nodes {
@@ -52,7 +52,7 @@ func OwnConsul(nodes []*Node) error {
 	return nil
 }
 
-// consulConfigAmong is for the Consul whose servers have these addresses.
+// consulConfigAmong returns a configuration that joins the given servers.
 func (n *Node) consulConfigAmong(join []string, role ConsulRole) string {
 	config := map[string]any{
 		"node_name": n.Name, "datacenter": "lab", "bind_addr": n.Address.String(), "client_addr": "0.0.0.0",
@@ -63,11 +63,11 @@ func (n *Node) consulConfigAmong(join []string, role ConsulRole) string {
 	if role == ConsulServer {
 		config["server"], config["bootstrap_expect"] = true, len(join)
 	}
-	text, _ := json.MarshalIndent(config, "", "  ") // maps of plain values: cannot fail
+	text, _ := json.MarshalIndent(config, "", "  ") // cannot fail for plain values
 	return string(text) + "\n"
 }
 
-// ConsulAddress is where the node's Consul answers, in the lab's network.
+// ConsulAddress returns the node's Consul HTTP address in the lab network.
 func (n *Node) ConsulAddress() string { return n.Address.String() + ":8500" }
 
 // WaitConsulLeader waits until the node's Consul knows a leader, and returns its
@@ -107,8 +107,8 @@ func consulLeader(ctx context.Context, client *http.Client, addr string) (string
 	return leader, nil
 }
 
-// ConsulBinary is the path that .ci/consul of this repository prints; it builds the
-// binary where there is none, which takes minutes, once.
+// ConsulBinary returns the path printed by .ci/consul. The first call builds the binary, which
+// takes minutes.
 func ConsulBinary(ctx context.Context) (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

@@ -9,17 +9,15 @@ import (
 	"strings"
 )
 
-// cuts are the faults in the lab's network: nodes cut off altogether, and pairs
-// from, to between which nothing goes in that direction, as hardware addresses: a
-// disturbed line hides the device.
+// cuts holds the lab's partitions: isolated nodes, and blocked (from, to) pairs. Pairs use MAC
+// addresses, because a disturbed line hides the device.
 type cuts struct {
 	nodes  map[string]bool
 	oneWay map[[2]string]bool
 }
 
-// rules are the nftables rules that make just these cuts, whatever was before.
-// Packets are dropped without an answer, as by a broken cable or a dead switch:
-// both ends keep their link and notice only that nothing comes.
+// rules returns nftables rules that replace the current partitions with c. Packets are dropped
+// silently, and links stay up.
 func (c cuts) rules() string {
 	var b strings.Builder
 	b.WriteString("table bridge faults\ndelete table bridge faults\ntable bridge faults {\n")
@@ -32,8 +30,7 @@ func (c cuts) rules() string {
 		fmt.Fprintf(&out, "    oifname %q drop\n", name)
 	}
 	for _, pair := range slices.SortedFunc(maps.Keys(c.oneWay), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
-		// ARP goes through: else the open direction closes too, as soon as the other
-		// end has forgotten the hardware address.
+		// Let ARP through, or the open direction would also fail once the ARP entry expires.
 		fmt.Fprintf(&pass, "    ether type != arp ether saddr %s ether daddr %s drop\n", pair[0], pair[1])
 	}
 	chain("prerouting", in.String())
@@ -43,14 +40,12 @@ func (c cuts) rules() string {
 	return b.String()
 }
 
-// Cut silently drops every packet from and to the node, until Heal. The link stays
-// up: nobody is told.
+// Cut silently drops all packets to and from the node until Heal. The link stays up.
 func (n *Node) Cut(ctx context.Context) error {
 	return n.lab.changeCuts(ctx, "cutting off "+n.Name, func(c *cuts) { c.nodes[n.Name] = true })
 }
 
-// CutOneWay silently drops what from sends to to, until one of them is healed;
-// what to sends to from arrives.
+// CutOneWay silently drops packets in one direction until either node is healed.
 func (l *Lab) CutOneWay(ctx context.Context, from, to *Node) error {
 	if from == to {
 		return errors.New("a one-way cut needs two different nodes")
@@ -60,7 +55,7 @@ func (l *Lab) CutOneWay(ctx context.Context, from, to *Node) error {
 	})
 }
 
-// Heal ends every cut that the node is part of, and the disturbance of its line.
+// Heal removes all partitions that involve the node, and reverts Disturb.
 func (n *Node) Heal(ctx context.Context) error {
 	err := n.lab.changeCuts(ctx, "healing "+n.Name, func(c *cuts) { c.heal(n.Name, n.hardwareAddress()) })
 	return errors.Join(err, n.Disturb(ctx, Line{}))
@@ -71,8 +66,7 @@ func (c *cuts) heal(name, hardwareAddress string) {
 	maps.DeleteFunc(c.oneWay, func(pair [2]string, _ bool) bool { return slices.Contains(pair[:], hardwareAddress) })
 }
 
-// changeCuts puts the changed cuts in force, all at once, and keeps them only
-// where that worked.
+// changeCuts applies the changed partitions atomically and records them on success.
 func (l *Lab) changeCuts(ctx context.Context, what string, change func(*cuts)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

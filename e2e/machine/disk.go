@@ -14,16 +14,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk is a small file system of a node's own. It is in the host's memory, and
-// stays when the node is off.
+// disk is a small per-node file system in host memory. It persists while the node is off.
 type disk struct {
 	path string // in the node
-	host string // where it is mounted on the host
-	// image is what a block disk is on; nil for another one.
+	host string // mount point on the host
+	// image backs a block disk. It is nil for a tmpfs.
 	image *os.File
 }
 
-// fillFile is what FillDisk writes.
 const fillFile = ".filled-by-test"
 
 func (n *Node) addDisks(sizes map[string]int64, block bool) error {
@@ -45,7 +43,7 @@ func (n *Node) addDisks(sizes map[string]int64, block bool) error {
 		if err := likeBase(filepath.Join(n.lab.base, path), host); err != nil {
 			return fmt.Errorf("the disk for %s: %w", path, err)
 		}
-		// nspawn mounts onto a folder that is there.
+		// nspawn needs an existing mount point.
 		if err := n.makeParents(filepath.Join(path, "x")); err != nil {
 			return err
 		}
@@ -54,7 +52,7 @@ func (n *Node) addDisks(sizes map[string]int64, block bool) error {
 	return nil
 }
 
-// likeBase gives the folder the owner and mode that it has in the base image.
+// likeBase copies a directory's owner and mode from the base image.
 func likeBase(like, to string) error {
 	info, err := os.Stat(like)
 	if errors.Is(err, os.ErrNotExist) {
@@ -78,8 +76,7 @@ func (n *Node) disk(path string) (*disk, error) {
 	return &n.disks[i], nil
 }
 
-// FillDisk fills one of the node's small disks to the last byte. It works on a node
-// that is off or frozen too.
+// FillDisk fills one of the node's small disks completely. The node may be off or frozen.
 func (n *Node) FillDisk(ctx context.Context, path string) error {
 	d, err := n.disk(path)
 	if err != nil {
@@ -104,7 +101,7 @@ func (n *Node) FillDisk(ctx context.Context, path string) error {
 	}
 }
 
-// FreeDisk takes away what FillDisk wrote.
+// FreeDisk deletes the file that FillDisk wrote.
 func (n *Node) FreeDisk(path string) error {
 	d, err := n.disk(path)
 	if err != nil {

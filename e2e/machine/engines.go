@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// addEngines brings the engines that debootstrap alone does not bring, by the
-// image's own apt: it may mix suites, and refuses what does not go together.
+// addEngines adds the engines that debootstrap cannot install. It uses the image's apt, which can
+// mix suites and rejects conflicts.
 func addEngines(ctx context.Context, dir string, r recipe) error {
 	from, packages, err := r.added()
 	if err != nil || from == "" {

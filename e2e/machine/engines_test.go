@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestNoEngines installs an engine on a machine that has none, with no way out.
+// TestNoEngines checks that a NoEngines node can install Redis offline.
 func TestNoEngines(t *testing.T) {
 	ctx := untilInterrupt(t)
 	n, err := newLab(ctx, t, Options{Engines: NoEngines}).Create(ctx, "n1", CreateOptions{})

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// pings tells whether the peer answers one of three pings.
+// pings reports whether pinging the peer succeeds within a second.
 func pings(ctx context.Context, t *testing.T, from, to *Node) bool {
 	t.Helper()
 	r, err := from.Run(ctx, "ping", "-c", "3", "-i", "0.2", "-w", "1", "-q", to.Address.String())
@@ -18,14 +18,13 @@ func pings(ctx context.Context, t *testing.T, from, to *Node) bool {
 	return r.Code == 0
 }
 
-// reaches tells whether the peer answers pings, now or soon: where it has to, one second
-// of a busy host without an answer says nothing.
+// reaches retries pings, because a busy host can stall for a second.
 func reaches(ctx context.Context, t *testing.T, from, to *Node) bool {
 	t.Helper()
 	return soon(ctx, func() bool { return pings(ctx, t, from, to) })
 }
 
-// soon tells whether it holds, now or within 10 s.
+// soon reports whether holds returns true within 10 s.
 func soon(ctx context.Context, holds func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -37,13 +36,13 @@ func soon(ctx context.Context, holds func() bool) bool {
 	return true
 }
 
-// received is how many pings the node's kernel has seen.
+// received returns the number of pings that the node has received.
 func received(ctx context.Context, t *testing.T, n *Node) int {
 	t.Helper()
 	return counted(ctx, t, n, "InEchos")
 }
 
-// counted is one of the counters that the node's kernel has for ICMP.
+// counted returns one of the node's ICMP counters.
 func counted(ctx context.Context, t *testing.T, n *Node, name string) int {
 	t.Helper()
 	text := run(ctx, t, n, "awk", "-v", "name="+name,
@@ -53,7 +52,7 @@ func counted(ctx context.Context, t *testing.T, n *Node, name string) int {
 	return count
 }
 
-// testNoWayOut shows that nothing leads out of the lab's network.
+// testNoWayOut checks that the lab network is isolated.
 func testNoWayOut(ctx context.Context, t *testing.T, nodes []*Node) {
 	r, err := nodes[0].lab.Run(ctx, "ip", "-brief", "link")
 	check(t, err)
@@ -127,7 +126,7 @@ func testFreeze(ctx context.Context, t *testing.T, nodes []*Node) {
 	run(ctx, t, n3, "true")
 }
 
-// identity is what tells a machine and its boot.
+// identity returns the node's machine ID and boot ID.
 func identity(ctx context.Context, t *testing.T, n *Node) (machine, boot string) {
 	t.Helper()
 	return run(ctx, t, n, "cat", "/etc/machine-id"), run(ctx, t, n, "cat", "/proc/sys/kernel/random/boot_id")
@@ -170,7 +169,7 @@ func testPowerOff(ctx context.Context, t *testing.T, nodes []*Node) {
 	if !reaches(ctx, t, n1, n3) {
 		t.Error("the node does not answer after its boot")
 	}
-	// Frozen machines lose their power too.
+	// A frozen node can be powered off too.
 	check(t, n3.Freeze(ctx))
 	check(t, n3.PowerOff(ctx))
 	check(t, n3.BootAgain(ctx))

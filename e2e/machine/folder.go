@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// copyDir makes the folder to where it is not there, with the owner and the mode
-// of the folder like, or root's and 0755 where that is not there either.
+// copyDir creates the directory to, if missing, with the owner and mode of like. If like is missing
+// too, it uses root and 0755.
 func copyDir(like, to string) error {
 	if _, err := os.Lstat(to); err == nil {
 		return nil

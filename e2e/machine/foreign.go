@@ -11,14 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// others are the labs of other runs on this host that are alive: what they have is
-// nothing that we left.
+// others is the set of live labs of other runs. Their resources are not leftovers.
 type others map[string]bool
 
 var labName = regexp.MustCompile(`^rf[0-9a-f]{8}$`)
 
-// otherLabs finds them by their networks, which each lab has mounted in its folder,
-// and by their locks, which their owners hold.
+// otherLabs finds the live labs of other runs by their network namespace mounts and held locks.
 func otherLabs() (others, error) {
 	points, err := mountPoints()
 	if err != nil {
@@ -44,8 +42,8 @@ func otherLabs() (others, error) {
 	return found, nil
 }
 
-// have tells whether one of them is named in a path, in whole or, as by nspawn, at
-// the beginning of a file's name.
+// have reports whether an element of path is a lab ID in o, or starts with one as nspawn's file
+// names do.
 func (o others) have(path string) bool {
 	for part := range strings.SplitSeq(path, "/") {
 		id, _, _ := strings.Cut(part, "-")
@@ -56,11 +54,10 @@ func (o others) have(path string) bool {
 	return false
 }
 
-// baseMark is the mark of what builds a base image.
+// baseMark returns the markVariable value for image builds.
 func baseMark() string { return "base-" + strconv.Itoa(os.Getpid()) }
 
-// started tells whether one of them, or another run that builds a base image,
-// started a process with this mark.
+// started reports whether mark belongs to a lab in o or to another live run's image build.
 func (o others) started(mark string) bool {
 	if builder, isBase := strings.CutPrefix(mark, "base-"); isBase {
 		pid, err := strconv.Atoi(builder)

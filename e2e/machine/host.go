@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// checkHost says what is missing on this host, all at once.
+// checkHost returns an error that lists the host's missing prerequisites.
 func checkHost() error {
 	if os.Geteuid() != 0 {
 		return errors.New("machines under test need root (namespaces, mounts, cgroups): run this as root, for example by sudo")

@@ -18,57 +18,53 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// maxNodes keeps below the kernel's limit of inotify instances (128 as a rule):
-// each node's systemd takes several.
+// maxNodes keeps a lab below the inotify instance limit (usually 128). Each node's systemd uses
+// several.
 const maxNodes = 15
 
-// Options say how a lab is made. The zero value is a lab of bookworm nodes.
+// Options configures a lab. The zero value selects bookworm nodes.
 type Options struct {
-	// Dir is where labs keep their folders; empty means "machines" in redfleet's
-	// cache folder. It must be on a file system that overlays can be put on, so
-	// not on an overlay itself.
+	// Dir holds the labs' directories and defaults to "machines" in redfleet's cache. It must
+	// support overlays, so it cannot be on an overlay itself.
 	Dir string
-	// Suite is the Debian suite of the nodes, bookworm where it is empty.
+	// Suite is the nodes' Debian suite. The default is bookworm.
 	Suite string
-	// Engines are those that the nodes have installed, the suite's own where it is
-	// empty.
+	// Engines selects the installed engines. The default is SuiteEngines.
 	Engines Engines
-	// Packages are put into the base image besides the usual ones.
+	// Packages lists extra packages for the base image.
 	Packages []string
-	// Consul is the binary for the nodes; empty means the one of .ci/consul.
+	// Consul is the nodes' Consul binary. The default comes from .ci/consul.
 	Consul string
-	// ConsulServers is how many of the first nodes are Consul's servers, 3 where
-	// it is 0.
+	// ConsulServers is how many of the first nodes are Consul servers. The default is 3.
 	ConsulServers int
-	// Bare is a lab without nodes: a network, a folder, and the care that nothing is
-	// left of what Lab.Run does there. No base image is made; Create refuses.
+	// Bare provides only a network, a directory and cleanup for Lab.Run. No base image is built,
+	// and Create fails.
 	Bare bool
-	// Log gets what goes on; nil means nowhere.
+	// Log receives progress messages. It may be nil.
 	Log logrus.FieldLogger
 }
 
-// Lab is a network with nodes. Its methods may be called at the same time.
+// Lab is a network of nodes. It is safe for concurrent use.
 type Lab struct {
-	// ID is unique on this host: a lab's cgroups, machine names and folder bear it.
+	// ID is unique on the host and names the lab's cgroups, machines and directory.
 	ID string
 
 	options Options
 	log     logrus.FieldLogger
-	dir     string // of this lab alone
+	dir     string
 	base    string
 	unlock  func()
-	closed  context.Context // its end ends every command that runs in the lab
+	closed  context.Context // canceled by Close to stop all commands
 	close   context.CancelCauseFunc
 
 	mu    sync.Mutex
 	nodes []*Node
-	taken int // addresses given out
+	taken int // addresses assigned
 	cuts  cuts
 }
 
-// New makes a lab without nodes, and the base image where it is not cached yet
-// (about a minute). It first removes what labs in the same folder left whose
-// owner has ended. Close must follow, unless there is an error.
+// New creates an empty lab, building the base image if it is not cached (about a minute). It also
+// removes labs in o.Dir whose owner has exited. The caller must call Close.
 func New(ctx context.Context, o Options) (*Lab, error) {
 	if err := checkHost(); err != nil {
 		return nil, err
@@ -97,8 +93,7 @@ func New(ctx context.Context, o Options) (*Lab, error) {
 	return l, nil
 }
 
-// Prepare builds the base image of labs with these options where it is not cached
-// yet, and returns its folder. New does so itself; this is for who has time now.
+// Prepare builds the base image for o ahead of New, unless it is cached, and returns its directory.
 func Prepare(ctx context.Context, o Options) (string, error) {
 	if err := checkHost(); err != nil {
 		return "", err
@@ -138,8 +133,7 @@ func (o *Options) fill(ctx context.Context, cache string) error {
 	return nil
 }
 
-// cacheDir is where what is made once is kept: $XDG_CACHE_HOME/redfleet or
-// ~/.cache/redfleet.
+// cacheDir returns $XDG_CACHE_HOME/redfleet or ~/.cache/redfleet.
 func cacheDir() (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -148,8 +142,8 @@ func cacheDir() (string, error) {
 	return filepath.Join(dir, "redfleet"), nil
 }
 
-// claim makes the lab's folder and takes its lock, by which others see that its
-// owner lives. Labs without an owner are removed on the way.
+// claim removes abandoned labs, creates this lab's directory and takes the lock that marks it as in
+// use.
 func (l *Lab) claim(ctx context.Context) error {
 	if err := os.MkdirAll(l.options.Dir, 0o700); err != nil {
 		return fmt.Errorf("the folder of labs: %w", err)
@@ -172,7 +166,7 @@ func (l *Lab) claim(ctx context.Context) error {
 	if l.unlock, err = lock(ctx, filepath.Join(l.dir, "lock")); err != nil {
 		return errors.Join(fmt.Errorf("the lab's lock: %w", err), os.RemoveAll(l.dir))
 	}
-	// Whose lab it is, for Leftovers of other runs.
+	// Record the owner for Leftovers in other runs.
 	if err := os.WriteFile(filepath.Join(l.dir, "lock"), []byte(strconv.Itoa(os.Getpid())), 0o600); err != nil {
 		l.unlock()
 		return errors.Join(fmt.Errorf("the lab's lock: %w", err), os.RemoveAll(l.dir))
@@ -180,13 +174,11 @@ func (l *Lab) claim(ctx context.Context) error {
 	return nil
 }
 
-// Dir is the lab's own folder, for a test's files too; Close removes it. Only its
-// owner can enter it.
+// Dir returns the lab's private directory, which tests may also use. Close removes it.
 func (l *Lab) Dir() string { return l.dir }
 
-// Close removes all nodes, the network and the folder, whatever state they are
-// in. It waits until that has happened, at most about half a minute, and may be
-// called twice. Commands that still run in the lab end with an error.
+// Close removes the nodes, network and directory in any state, waiting up to about 30 s. Running
+// commands fail. Close may be called twice.
 func (l *Lab) Close() error {
 	l.close(errors.New("the lab was closed"))
 	l.mu.Lock()
@@ -200,7 +192,7 @@ func (l *Lab) Close() error {
 		all.Go(func() { errs[i] = n.Destroy(ctx) })
 	}
 	all.Wait()
-	// What is said above about each node is only of interest where this fails too.
+	// The errors from Destroy matter only if this fails too.
 	if err := remove(l.dir); err != nil {
 		return fmt.Errorf("removing lab %s: %w", l.ID, errors.Join(append(errs, err)...))
 	}
@@ -208,10 +200,10 @@ func (l *Lab) Close() error {
 	return nil
 }
 
-// nodeName fits into a network link's name (15 characters) and a host name.
+// nodeName matches names that fit a host name and a link name (15 characters).
 var nodeName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,11}$`)
 
-// add gives a node its place in the lab and its address.
+// add registers a node and assigns its address.
 func (l *Lab) add(name string) (*Node, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -244,7 +236,7 @@ func (l *Lab) forget(n *Node) {
 	l.nodes = slices.DeleteFunc(l.nodes, func(other *Node) bool { return other == n })
 }
 
-// address is the one of the lab's node with this number, from 1.
+// address returns the address of a node. Numbers start at 1.
 func address(number int) netip.Addr {
 	return netip.AddrFrom4([4]byte{198, 51, 100, byte(10 + number)})
 }

@@ -15,22 +15,21 @@ import (
 	"time"
 )
 
-// State is what there is on the host at one moment of all that a lab makes. Each
-// entry's key is what it is, for comparing; the value says it to a reader.
+// State is a snapshot of the kinds of host resources that a lab creates. Map keys identify a
+// resource, and values describe it.
 type State struct {
-	// Processes by pid and start time.
+	// Processes is keyed by PID and start time.
 	Processes map[string]process
-	// Mounts of this mount namespace, by their id.
+	// Mounts holds this namespace's mounts by ID.
 	Mounts map[string]string
-	// Namespaces of all processes, and those that a mount holds.
+	// Namespaces holds those in use by a process or a mount.
 	Namespaces map[string]string
-	// Cgroups in the hierarchies that nodes have a group in, and labs' in all.
+	// Cgroups holds all cgroups in the nodes' hierarchies, and lab cgroups elsewhere.
 	Cgroups map[string]string
-	// Machines are folders that nspawn keeps.
+	// Machines holds nspawn's runtime files.
 	Machines map[string]string
 }
 
-// process is one of the host's processes.
 type process struct {
 	pid        int
 	about      string
@@ -39,8 +38,7 @@ type process struct {
 	namespaces []string
 }
 
-// Snapshot takes the host's state, to be compared with Leftovers afterwards. What
-// belongs to labs of other runs that are alive is left out.
+// Snapshot records the host's state for Leftovers, omitting the live labs of other runs.
 func Snapshot() (State, error) {
 	s := State{
 		Processes: map[string]process{}, Mounts: map[string]string{}, Namespaces: map[string]string{},
@@ -56,11 +54,10 @@ func Snapshot() (State, error) {
 	return s, nil
 }
 
-// Leftovers says what there is on the host now and was not before: mounts,
-// namespaces and cgroups, whoever made them, and of the processes those that a lab
-// or this process started, or that live in a namespace that was not there. The
-// kernel may take a moment to end a namespace: Leftovers waits for that, until ctx
-// ends or at most 5 s. Empty means that nothing is left.
+// Leftovers lists the mounts, namespaces and cgroups created by anyone since before. It also lists
+// new processes that a lab or this process started, or that are in a new namespace. The kernel
+// frees namespaces asynchronously, so Leftovers waits up to 5 s, or until ctx is done, for the list
+// to become empty.
 func Leftovers(ctx context.Context, before State) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -137,7 +134,7 @@ func about(pid int) string {
 	return fmt.Sprintf("%d: %s", pid, strings.TrimSpace(strings.ReplaceAll(string(command), "\x00", " ")))
 }
 
-// namespaces are those that the process is in; none where it has just ended.
+// namespaces returns the namespaces of a process, or nil if it has exited.
 func namespaces(pid int) []string {
 	links, _ := filepath.Glob(proc(pid, "ns/*"))
 	var found []string
@@ -149,7 +146,7 @@ func namespaces(pid int) []string {
 	return found
 }
 
-// isBelow tells whether the process or one above it is what is asked for.
+// isBelow reports whether pid or an ancestor satisfies wanted.
 func isBelow(parents map[int]int, pid int, wanted func(pid int) bool) bool {
 	for at := pid; at > 1; at = parents[at] {
 		if wanted(at) {
@@ -159,14 +156,13 @@ func isBelow(parents map[int]int, pid int, wanted func(pid int) bool) bool {
 	return false
 }
 
-// parentAndStart are fields 4 and 22 of /proc/pid/stat. A process that is only
-// waiting to be reaped is none any more.
+// parentAndStart returns fields 4 and 22 of /proc/pid/stat. Zombies count as exited.
 func parentAndStart(pid int) (parent int, start string, ok bool) {
 	text, err := os.ReadFile(proc(pid, "stat"))
 	if err != nil {
 		return 0, "", false
 	}
-	// The name, in brackets, may hold anything, brackets too.
+	// The parenthesized name may itself contain parentheses.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	if len(fields) < 20 || fields[0] == "Z" {
 		return 0, "", false
@@ -185,15 +181,15 @@ func (s State) readMounts(o others) error {
 			continue
 		}
 		s.Mounts[fields[0]+" "+fields[4]] = fields[4]
-		if strings.Contains(fields[3], ":[") { // a namespace held by a file
+		if strings.Contains(fields[3], ":[") { // a bind-mounted namespace
 			s.Namespaces[fields[3]] = fields[3] + " held by " + fields[4]
 		}
 	}
 	return nil
 }
 
-// readCgroups reads the groups of the hierarchies that nodes have one in, and in the
-// others, where the host's own programs come and go, those of labs.
+// readCgroups fills s.Cgroups. Outside the nodes' hierarchies it records only lab cgroups, because
+// the host's own change constantly.
 func (s State) readCgroups(o others) error {
 	all, err := trees()
 	if err != nil {
@@ -217,13 +213,12 @@ func (s State) readCgroups(o others) error {
 	return nil
 }
 
-// ofLab tells whether a folder in the path has a lab's name.
+// ofLab reports whether an element of path is a lab ID.
 func ofLab(path string) bool {
 	return slices.ContainsFunc(strings.Split(path, "/"), labName.MatchString)
 }
 
-// readMachines reads nspawn's folders, and its locks that nobody holds: one that is
-// held has a process.
+// readMachines records nspawn's directories and stale locks. A held lock shows up as a process.
 func (s State) readMachines(o others) error {
 	folders, err := filepath.Glob(filepath.Join(nspawnRun, "propagate", "*"))
 	if err != nil {

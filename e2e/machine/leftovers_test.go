@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestLeftoversAreFound leaves one thing of each kind behind, as tests with a mistake
-// would, and sees each of them named and the run fail.
+// TestLeftoversAreFound checks that NothingLeft fails and names a leaked resource of each kind.
 func TestLeftoversAreFound(t *testing.T) {
 	dir := t.TempDir()
 	group := filepath.Join(hierarchies()[0], "rf-left-by-test")

@@ -8,15 +8,14 @@ import (
 	"time"
 )
 
-// Line is how a node's network line treats each packet, in either direction. The
-// zero value is a line that does it no harm.
+// Line describes the impairment of a node's network link in each direction. The zero value is a
+// healthy link.
 type Line struct {
-	// Delay holds each packet up; a round trip takes twice as much longer.
+	// Delay is the added one-way latency.
 	Delay time.Duration
-	// Jitter makes the delay differ from packet to packet, by up to so much more or
-	// less. Packets do not overtake each other.
+	// Jitter is the maximum deviation from Delay. Packets are not reordered.
 	Jitter time.Duration
-	// Loss is the share of packets that get lost, 0 to 1.
+	// Loss is the fraction of packets dropped, from 0 to 1.
 	Loss float64
 }
 
@@ -30,8 +29,8 @@ func (l Line) check() error {
 	return nil
 }
 
-// due is when a packet leaves the line that came at now, after one that leaves at
-// last; chance is in [0, 1).
+// due returns the delivery time of a packet that arrives at now, no earlier than last. chance is in
+// [0, 1).
 func (l Line) due(now, last time.Time, chance float64) time.Time {
 	at := now.Add(l.Delay + time.Duration((2*chance-1)*float64(l.Jitter)))
 	if at.Before(last) {
@@ -40,13 +39,12 @@ func (l Line) due(now, last time.Time, chance float64) time.Time {
 	return at
 }
 
-// loses tells whether a packet is lost, by a chance in [0, 1).
+// loses reports whether to drop a packet. chance is in [0, 1).
 func (l Line) loses(chance float64) bool { return chance < l.Loss }
 
-// Disturb makes the node's line as it says, from now on and through reboots, until
-// the next Disturb or Heal; Line{} ends it. The kernel cannot do that on its own
-// everywhere (netem is a module), so the packets of a disturbed node go through
-// this process.
+// Disturb applies line to the node's link, across reboots, until the next Disturb or Heal. Line{}
+// restores the link. Packets are relayed through this process, because the netem module is not
+// available everywhere.
 func (n *Node) Disturb(ctx context.Context, line Line) error {
 	if err := line.check(); err != nil {
 		return fmt.Errorf("disturbing the line of %s: %w", n.Name, err)
@@ -55,7 +53,7 @@ func (n *Node) Disturb(ctx context.Context, line Line) error {
 	defer n.mu.Unlock()
 	n.line = line
 	if n.current() == nil {
-		return nil // its next boot does it
+		return nil // applied at the next boot
 	}
 	if err := n.applyLine(ctx); err != nil {
 		return fmt.Errorf("disturbing the line of %s: %w", n.Name, err)
@@ -63,8 +61,8 @@ func (n *Node) Disturb(ctx context.Context, line Line) error {
 	return nil
 }
 
-// applyLine puts the relay between node and bridge, or takes it out. The node is
-// plugged in, and the caller has its lock.
+// applyLine inserts, updates or removes the relay between node and bridge. The node must be plugged
+// in and n.mu held.
 func (n *Node) applyLine(ctx context.Context) error {
 	switch {
 	case n.line == (Line{}) && n.relay == nil:
@@ -91,7 +89,7 @@ func (n *Node) applyLine(ctx context.Context) error {
 	return nil
 }
 
-// endRelay plugs the node directly into the bridge again.
+// endRelay reconnects the node directly to the bridge.
 func (n *Node) endRelay(ctx context.Context) error {
 	if n.relay == nil {
 		return nil
@@ -103,5 +101,4 @@ func (n *Node) endRelay(ctx context.Context) error {
 		fmt.Sprintf("link set %s master %s", n.Name, bridge), "link del "+side))
 }
 
-// chance is a number in [0, 1).
 func chance() float64 { return rand.Float64() }

@@ -12,8 +12,7 @@ import (
 	"time"
 )
 
-// echoes pings count times and tells how many answers came and the shortest and
-// longest round trip.
+// echoes sends count pings and returns the number of replies and the range of round-trip times.
 func echoes(ctx context.Context, t *testing.T, from, to *Node, count int) (answers int, shortest, longest time.Duration) {
 	t.Helper()
 	r, err := from.Run(ctx, "ping", "-c", strconv.Itoa(count), "-i", "0.02", "-W", "1", to.Address.String())
@@ -37,9 +36,9 @@ func echoes(ctx context.Context, t *testing.T, from, to *Node, count int) (answe
 
 func testDisturbed(ctx context.Context, t *testing.T, nodes []*Node) {
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	echoes(ctx, t, n1, n2, 2) // the addresses are known then
+	echoes(ctx, t, n1, n2, 2) // fill the ARP cache
 	check(t, n2.Disturb(ctx, Line{Delay: 40 * time.Millisecond, Jitter: 20 * time.Millisecond}))
-	// By the kernel's count: ping itself gives up on its last answers after two round trips.
+	// Use the kernel's counter, since ping waits only two round trips for the last replies.
 	before := counted(ctx, t, n1, "InEchoReps")
 	_, shortest, longest := echoes(ctx, t, n1, n2, 50)
 	if !soon(ctx, func() bool { return counted(ctx, t, n1, "InEchoReps") == before+50 }) {
@@ -52,14 +51,14 @@ func testDisturbed(ctx context.Context, t *testing.T, nodes []*Node) {
 		t.Errorf("n1 and n3 are not disturbed, and an answer takes %s", shortest)
 	}
 	testBytes(ctx, t, n2)
-	testOneWay(ctx, t, nodes) // a cut works on a disturbed line
+	testOneWay(ctx, t, nodes) // partitions must also work through the relay
 	check(t, n2.Heal(ctx))
 	if _, shortest, _ := echoes(ctx, t, n1, n2, 5); shortest > 10*time.Millisecond {
 		t.Errorf("n2 is healed, and an answer takes %s", shortest)
 	}
 
 	check(t, n2.Disturb(ctx, Line{Loss: 0.5}))
-	// Each way loses half, so 50 of 200 come back; 6 standard deviations are 37.
+	// With 50% loss each way, expect 50 of 200 replies; 6 standard deviations are 37.
 	if answers, _, _ := echoes(ctx, t, n1, n2, 200); answers < 13 || answers > 87 {
 		t.Errorf("half is lost each way, and %d of 200 answers came", answers)
 	}
@@ -85,8 +84,8 @@ func testDisturbed(ctx context.Context, t *testing.T, nodes []*Node) {
 	}
 }
 
-// testBytes shows that many packets come through whole and in order. What a disturbed
-// line costs Consul its leader for is refused, and sent again.
+// testBytes checks that a large transfer arrives intact. It retries, because the impaired link can
+// make Consul lose its leader.
 func testBytes(ctx context.Context, t *testing.T, n *Node) {
 	t.Helper()
 	many := strings.Repeat("redfleet\n", 50_000)

@@ -12,9 +12,8 @@ import (
 	"time"
 )
 
-// TestMachines takes three nodes, all servers of Consul, through all that the
-// harness can do to them. The cases are in order: a later one finds the nodes as
-// the one before left them.
+// TestMachines checks every harness feature on three Consul servers. The cases share the nodes and
+// must run in order.
 func TestMachines(t *testing.T) {
 	ctx := untilInterrupt(t)
 	l := newLab(ctx, t, Options{})
@@ -39,7 +38,7 @@ func TestMachines(t *testing.T) {
 	fmt.Printf("machines nodes=%d %s destroy_s=%.2f cases=%d\n", len(nodes), figures, time.Since(start).Seconds(), ran)
 }
 
-// bringUp creates and boots nodes and waits for Consul; it tells how long that took.
+// bringUp boots new nodes, waits for Consul, and returns the nodes and timings.
 func bringUp(ctx context.Context, t *testing.T, l *Lab, count int) ([]*Node, string) {
 	t.Helper()
 	start := time.Now()
@@ -65,7 +64,7 @@ func bringUp(ctx context.Context, t *testing.T, l *Lab, count int) ([]*Node, str
 		created.Sub(start).Seconds(), booted.Sub(created).Seconds(), time.Since(booted).Seconds())
 }
 
-// each does the same with all nodes at once.
+// each calls do for all nodes concurrently.
 func each(t *testing.T, nodes []*Node, do func(*Node) error) {
 	t.Helper()
 	errs := make([]error, len(nodes))
@@ -106,7 +105,7 @@ func testCommands(ctx context.Context, t *testing.T, nodes []*Node) {
 	if err != nil || r.Stdout != "said" {
 		t.Errorf("standard input: %+v, %v", r, err)
 	}
-	// Its context ends when it runs for certain.
+	// Cancel only once the command is running.
 	short, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
@@ -126,8 +125,7 @@ func testCommands(ctx context.Context, t *testing.T, nodes []*Node) {
 	}
 }
 
-// testCapabilities shows that no command in a node can set the host's clock or load
-// a module.
+// testCapabilities checks that a command in a node cannot set the host's clock or load a module.
 func testCapabilities(ctx context.Context, t *testing.T, nodes []*Node) {
 	text := run(ctx, t, nodes[0], "grep", "CapBnd", "/proc/self/status")
 	bounding, err := strconv.ParseUint(strings.Fields(text)[1], 16, 64)
@@ -153,7 +151,7 @@ func testFiles(ctx context.Context, t *testing.T, nodes []*Node) {
 	if got := run(ctx, t, n, "ls", "/etc/redfleet/deep"); got != "key\n" {
 		t.Errorf("beside the file is something else: %q", got)
 	}
-	// What another node writes is not seen here: each has its own overlay.
+	// Each node has its own overlay.
 	if r, err := nodes[1].Run(ctx, "ls", "/etc/redfleet"); err != nil || r.Code == 0 {
 		t.Errorf("a file of n1 is on n2: %+v, %v", r, err)
 	}
@@ -165,7 +163,7 @@ func testFiles(ctx context.Context, t *testing.T, nodes []*Node) {
 func testJournal(ctx context.Context, t *testing.T, nodes []*Node) {
 	run(ctx, t, nodes[0], "systemd-run", "--quiet", "--wait", "--unit=hello", "echo", "hello from n1")
 	var text string
-	if !soon(ctx, func() (has bool) { // journald writes down what it got a little later
+	if !soon(ctx, func() (has bool) { // journald writes asynchronously
 		var err error
 		text, err = nodes[0].Journal(ctx, "hello.service")
 		return err == nil && strings.Contains(text, "hello from n1")
@@ -192,8 +190,8 @@ func testFullDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	}
 }
 
-// testBrokenDisk: the disk is read-only at once, also for a file that is open, keeps
-// what was synced, and is as before after a repair with the node off.
+// testBrokenDisk checks that a broken disk rejects writes, even to open files, keeps synced data,
+// and can be repaired with the node off.
 func testBrokenDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	n, disk := nodes[2], "/srv/block"
 	write := []string{"dd", "if=/dev/zero", "of=" + disk + "/new", "bs=4k", "count=1", "conv=fsync"}
@@ -224,9 +222,8 @@ func testBrokenDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	run(ctx, t, n, write...)
 }
 
-// testConsul takes the power from Consul's leader and sees the two others agree on
-// a new one. Consul's election can come to no end while a server is missing (seen once on
-// 1.20.1); then they have to agree once it is back.
+// testConsul powers off the Consul leader and waits for a new one. The election can stall while a
+// server is down (seen on 1.20.1), so a leader is required only after the node is back.
 func testConsul(ctx context.Context, t *testing.T, nodes []*Node) {
 	old, err := nodes[0].WaitConsulLeader(ctx)
 	check(t, err)

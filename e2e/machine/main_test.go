@@ -13,12 +13,10 @@ import (
 	"github.com/sirupsen/logrus"
 )
 
-// TestMain holds the whole run to its promise: nothing is left on the host,
-// whether the tests pass, fail or are interrupted.
+// TestMain checks that nothing is left on the host, whatever the tests' outcome.
 func TestMain(m *testing.M) { os.Exit(NothingLeft(m.Run, os.Stderr)) }
 
-// untilInterrupt is the context of a test: it ends with the test, and at ^C, so that
-// the test fails and cleans up.
+// untilInterrupt returns a test context that Ctrl-C also cancels, so that cleanup runs.
 func untilInterrupt(t *testing.T) context.Context {
 	t.Helper()
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
@@ -28,7 +26,7 @@ func untilInterrupt(t *testing.T) context.Context {
 	return ctx
 }
 
-// newLab makes a lab that the test's end removes.
+// newLab creates a lab that is closed when the test ends.
 func newLab(ctx context.Context, t *testing.T, o Options) *Lab {
 	t.Helper()
 	if o.Log == nil {
@@ -57,7 +55,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// run runs a command in the node that has to succeed, and returns its output.
+// run returns the output of a command on n, and fails the test on error.
 func run(ctx context.Context, t *testing.T, n *Node, argv ...string) string {
 	t.Helper()
 	r, err := n.Run(ctx, argv...)

@@ -14,9 +14,8 @@ type source struct {
 	uris, suites, components []string
 }
 
-// mirror returns the mirror that apt in etc (/etc/apt) uses for Debian itself:
-// the one that names the suite, else the first that names another Debian suite,
-// since a mirror carries them all.
+// mirror returns the Debian mirror configured in etc (/etc/apt). It prefers a source for suite, but
+// accepts any Debian suite, since a mirror carries them all.
 func mirror(etc fs.FS, suite string) (string, error) {
 	sources, err := readSources(etc)
 	if err != nil {
@@ -85,7 +84,7 @@ func parseLines(text string) []source {
 	return sources
 }
 
-// parseStanzas reads the deb822 format: fields, and an empty line between stanzas.
+// parseStanzas reads the deb822 format.
 func parseStanzas(text string) []source {
 	var sources []source
 	fields := map[string][]string{}

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bridge is the switch that all nodes hang on, in the lab's own namespace. It has
-// an address too, so that a test can talk with the nodes (Lab.Run, Lab.Dial).
+// bridge connects all nodes in the lab's namespace. Lab.Run and Lab.Dial reach the nodes from its
+// address.
 const (
 	bridge        = "br0"
 	bridgeAddress = "198.51.100.254"
@@ -24,8 +24,8 @@ const (
 
 func (l *Lab) network() string { return filepath.Join(l.dir, "net") }
 
-// makeNetwork makes the namespace with the bridge. It is held by a file in the
-// lab's folder rather than in /run/netns: nothing of it is seen elsewhere.
+// makeNetwork creates the namespace and bridge. The namespace is mounted in the lab's directory
+// rather than /run/netns, to keep it private.
 func (l *Lab) makeNetwork(ctx context.Context) error {
 	if err := l.newNamespace(ctx, l.network()); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (l *Lab) newNamespace(ctx context.Context, path string) error {
 	return must(ctx, l.ID, nil, "unshare", "--net="+path, "true")
 }
 
-// ip does several things in a network namespace at once.
+// ip runs a batch of ip commands in a network namespace.
 func (l *Lab) ip(ctx context.Context, namespace string, lines ...string) error {
 	err := must(ctx, l.ID, strings.NewReader(strings.Join(lines, "\n")+"\n"), "nsenter", "--net="+namespace, "ip", "-batch", "-")
 	if err != nil {
@@ -53,8 +53,8 @@ func (l *Lab) ip(ctx context.Context, namespace string, lines ...string) error {
 	return nil
 }
 
-// plug gives the node a network namespace and a cable to the bridge. They are made
-// at each boot, since a machine that lost its power has no connections left.
+// plug creates the node's network namespace and a veth link to the bridge. It runs at each boot, so
+// that no connection survives a power loss.
 func (n *Node) plug(ctx context.Context) error {
 	if err := n.lab.newNamespace(ctx, n.network()); err != nil {
 		return err
@@ -75,17 +75,15 @@ func (n *Node) plug(ctx context.Context) error {
 		"route add default via "+bridgeAddress)
 }
 
-// hardwareAddress is the same at each boot, as that of a network card.
+// hardwareAddress returns the node's MAC address, which is stable across boots.
 func (n *Node) hardwareAddress() string { return fmt.Sprintf("02:00:c6:33:64:%02x", 10+n.number) }
 
-// silence pulls the cable: no packet gets out any more, not even those by which
-// the kernel would tell peers that the node's connections end.
+// silence takes the link down, so that peers receive no FIN or RST from the node.
 func (n *Node) silence(ctx context.Context) error {
 	return n.lab.ip(ctx, n.lab.network(), "link set "+n.Name+" down")
 }
 
-// unplug removes cable and namespace of a node that does not run; it may be
-// called twice.
+// unplug removes the link and namespace of a stopped node. It is idempotent.
 func (n *Node) unplug(ctx context.Context) error {
 	if _, err := os.Stat(n.network()); errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -93,7 +91,7 @@ func (n *Node) unplug(ctx context.Context) error {
 	if err := n.endRelay(ctx); err != nil {
 		return fmt.Errorf("unplugging %s: %w", n.Name, err)
 	}
-	// The namespace ends some time after its last user; the link must be gone now.
+	// Delete the link explicitly, because namespaces are freed asynchronously.
 	r, err := capture(ctx, n.lab.ID, nil, "nsenter", "--net="+n.lab.network(), "ip", "link", "del", n.Name)
 	if err == nil && r.Code != 0 && !strings.Contains(r.Stderr, "Cannot find device") {
 		err = errors.New(strings.TrimSpace(r.Stderr))
@@ -107,10 +105,9 @@ func (n *Node) unplug(ctx context.Context) error {
 	return os.Remove(n.network())
 }
 
-// Run runs a command of the host in the lab's network, as a machine beside the
-// nodes with the address 198.51.100.254. See Node.Run for the result. Daemons that
-// it leaves behind end with the lab at the latest, whatever they made of their
-// environment: they are in a cgroup of the lab's.
+// Run runs a host command in the lab network, with the address 198.51.100.254. The result is as for
+// Node.Run. The command runs in a lab cgroup, so Close kills any daemons that it leaves, even if
+// they clear their environment.
 func (l *Lab) Run(ctx context.Context, argv ...string) (Result, error) {
 	ctx, cancel := l.context(ctx)
 	defer cancel()
@@ -128,16 +125,16 @@ func (l *Lab) Run(ctx context.Context, argv ...string) (Result, error) {
 // runGroup is the cgroup of Run's commands; no node can have this name.
 const runGroup = "_run"
 
-// context ends with ctx, and when the lab is closed.
+// context returns a child of ctx that Close also cancels.
 func (l *Lab) context(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.closed, func() { cancel(context.Cause(l.closed)) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// Dial connects to a node from within the lab's network; the address must be
-// numeric. It fits http.Transport.DialContext and Redis clients. A connection
-// stays in the lab's network and keeps it alive: close it before the lab.
+// Dial connects to a numeric address from within the lab network. It suits
+// http.Transport.DialContext and Redis clients. An open connection keeps the namespace alive, so
+// close it before the lab.
 func (l *Lab) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	if _, err := net.ResolveTCPAddr(network, address); err != nil {
 		return nil, err
@@ -149,15 +146,15 @@ func (l *Lab) Dial(ctx context.Context, network, address string) (conn net.Conn,
 	return conn, err
 }
 
-// inNetwork does something on a thread that is in the lab's network: a socket
-// belongs to the namespace of the thread that makes it.
+// inNetwork calls do on a thread in the lab's network namespace, so that new sockets belong to that
+// namespace.
 func (l *Lab) inNetwork(do func() error) error {
 	lan, err := os.Open(l.network())
 	if err != nil {
 		return fmt.Errorf("the lab's network: %w", err)
 	}
 	defer func() { _ = lan.Close() }()
-	// A thread that cannot come back stays locked, and ends with this goroutine.
+	// If the thread cannot switch back, it stays locked and exits with this goroutine.
 	runtime.LockOSThread()
 	home, err := os.Open("/proc/thread-self/ns/net")
 	if err != nil {

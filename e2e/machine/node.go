@@ -11,51 +11,45 @@ import (
 	"sync"
 )
 
-// Node is one machine. Its methods may be called at the same time; what starts or
-// stops it waits for its turn.
+// Node is a machine in a lab. It is safe for concurrent use; starts and stops are serialized.
 type Node struct {
 	Name    string
 	Address netip.Addr
 
-	lab    *Lab
-	number int
-	dir    string
-	disks  []disk
-	// netAdmin: see CreateOptions.NetAdmin.
+	lab      *Lab
+	number   int
+	dir      string
+	disks    []disk
 	netAdmin bool
 
-	mu      sync.Mutex // one start or stop at a time; it guards line and relay too
-	line    Line       // what a running node has, and gets at its next boot
+	mu      sync.Mutex // serializes starts and stops; guards line and relay
+	line    Line       // persists across boots
 	relay   *relay     // nil while the line is undisturbed
 	stateMu sync.Mutex
-	running *nspawn // nil while it is off
+	running *nspawn // nil while off
 	runs    int     // commands so far
 }
 
-// CreateOptions say what a node has from the beginning.
+// CreateOptions configures a new node.
 type CreateOptions struct {
-	// Files are written before the first boot, by absolute path, with mode 0644 and
-	// owner root. Node.PutFile does more.
+	// Files maps absolute paths to contents that are written before the first boot, as root with
+	// mode 0644. See also Node.PutFile.
 	Files map[string]string
-	// Enable are units that start at boot: consul.service, say.
+	// Enable lists units to start at boot.
 	Enable []string
-	// Consul makes the node a server or a client of the lab's Consul, which starts
-	// at boot.
+	// Consul, if set, starts a Consul server or client at boot.
 	Consul ConsulRole
-	// NetAdmin lets the node's root change the node's own network, which is its alone,
-	// as a real machine's root can: nftables, say. nspawn would not.
+	// NetAdmin grants CAP_NET_ADMIN, which nspawn withholds, so that root can configure the node's
+	// network, for example with nftables.
 	NetAdmin bool
-	// SmallDisks are folders with a file system of their own and that many bytes,
-	// so that FillDisk can fill them; in the host's memory.
+	// SmallDisks maps directories to the size in bytes of a tmpfs mounted there, for FillDisk.
 	SmallDisks map[string]int64
-	// BlockDisks are the same on an ext4 of their own, which BreakDisk can make
-	// read-only.
+	// BlockDisks is like SmallDisks but uses ext4, for BreakDisk.
 	BlockDisks map[string]int64
 }
 
-// Create makes a node, which is off. Its addresses go up from 198.51.100.11, in the
-// order of creation. Create all nodes before the first boots where they are to
-// know each other by name: a node's /etc/hosts is written when it boots.
+// Create adds a node without booting it. Addresses are assigned in order from 198.51.100.11.
+// /etc/hosts is written at boot, so create all nodes first if they must resolve each other's names.
 func (l *Lab) Create(ctx context.Context, name string, o CreateOptions) (*Node, error) {
 	n, err := l.add(name)
 	if err != nil {
@@ -113,10 +107,10 @@ func (n *Node) network() string { return filepath.Join(n.dir, "net") }
 func (n *Node) console() string { return filepath.Join(n.dir, "console.log") }
 func (n *Node) cgroup() string  { return n.lab.ID + "/" + n.Name }
 
-// machine is the node's name for nspawn, unique on the host.
+// machine returns the node's nspawn name, which is unique on the host.
 func (n *Node) machine() string { return n.lab.ID + "-" + n.Name }
 
-// writeUpper writes a file of a node that is off.
+// writeUpper writes a file to the overlay of a stopped node.
 func (n *Node) writeUpper(path string, content []byte, mode os.FileMode) error {
 	if err := n.makeParents(path); err != nil {
 		return err
@@ -128,8 +122,8 @@ func (n *Node) writeUpper(path string, content []byte, mode os.FileMode) error {
 	return os.Chmod(to, mode)
 }
 
-// makeParents makes the folders above path as they are in the base image: a folder
-// of the overlay hides the owner and the mode of the one below it.
+// makeParents creates the parents of path with the base image's owners and modes, which an upper
+// directory would otherwise hide.
 func (n *Node) makeParents(path string) error {
 	if err := checkPath(path); err != nil {
 		return err
@@ -167,8 +161,7 @@ func (n *Node) enable(unit string) error {
 	return fmt.Errorf("there is no unit %s to enable", unit)
 }
 
-// Destroy ends the node at once and removes all of it. Its address is not given
-// out again.
+// Destroy kills and removes the node. Its address is not reused.
 func (n *Node) Destroy(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -180,7 +173,7 @@ func (n *Node) Destroy(ctx context.Context) error {
 	}
 	for _, d := range n.disks {
 		if d.image != nil {
-			_ = d.image.Close() // a second Destroy may come
+			_ = d.image.Close() // Destroy may be called twice
 		}
 	}
 	if err := os.RemoveAll(n.dir); err != nil {

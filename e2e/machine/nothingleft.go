@@ -6,9 +6,8 @@ import (
 	"io"
 )
 
-// NothingLeft runs a package's tests (TestMain's m.Run) and returns the exit status.
-// It is the tests' own where nothing is on the host afterwards that was not there
-// before (Leftovers); else it is not 0, and says what is left.
+// NothingLeft calls run, usually m.Run in TestMain, and returns its exit status. If there are
+// Leftovers, it prints them to say and returns a nonzero status.
 func NothingLeft(run func() int, say io.Writer) int {
 	before, err := Snapshot()
 	if err != nil {

@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Freeze stops all processes of the node in one instant, its systemd too, as a
-// hypervisor does that pauses a machine. Its kernel goes on: connections stay open
-// and are taken, and nobody answers on them.
+// Freeze suspends all processes of the node, including systemd. The kernel keeps running, so
+// connections stay open and new ones are accepted, but get no response.
 func (n *Node) Freeze(ctx context.Context) error {
 	if n.current() == nil {
 		return fmt.Errorf("freezing %s: it is off", n.Name)
@@ -22,7 +21,7 @@ func (n *Node) Freeze(ctx context.Context) error {
 	return nil
 }
 
-// Thaw lets a frozen node go on.
+// Thaw resumes a frozen node.
 func (n *Node) Thaw(ctx context.Context) error {
 	if err := setFrozen(ctx, n.cgroup(), false); err != nil {
 		return fmt.Errorf("thawing %s: %w", n.Name, err)
@@ -30,9 +29,8 @@ func (n *Node) Thaw(ctx context.Context) error {
 	return nil
 }
 
-// PowerOff takes the node's power away: first its packets stop, so that no peer is
-// told, then all its processes end at once. What it had written stays, synced or
-// not: the host's page cache is not lost. A cut stays in force.
+// PowerOff simulates a power loss: it takes the link down, so that peers are not notified, and
+// kills all processes. Unsynced writes survive in the host's page cache. Partitions stay in effect.
 func (n *Node) PowerOff(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -48,8 +46,7 @@ func (n *Node) PowerOff(ctx context.Context) error {
 	return nil
 }
 
-// stop ends all processes of the node, if there are any, and removes what only a
-// running node has.
+// stop kills the node's processes, if any, and calls tidy.
 func (n *Node) stop(ctx context.Context) error {
 	if err := killGroup(ctx, n.cgroup()); err != nil {
 		return err
@@ -64,7 +61,7 @@ func (n *Node) stop(ctx context.Context) error {
 	return n.tidy(ctx)
 }
 
-// tidy removes what only a running node has. Its processes have ended.
+// tidy removes the cgroups and network of a node whose processes have exited.
 func (n *Node) tidy(ctx context.Context) error {
 	if err := errors.Join(removeCgroups(ctx, n.cgroup()), n.unplug(ctx)); err != nil {
 		return err
@@ -75,8 +72,7 @@ func (n *Node) tidy(ctx context.Context) error {
 	return nil
 }
 
-// Shutdown asks the node's systemd to stop everything in order and power off, and
-// waits until it has.
+// Shutdown shuts the node down cleanly and waits until it is off.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,7 +95,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-// sigRTMin is the C library's SIGRTMIN, which keeps the kernel's first two.
+// sigRTMin is SIGRTMIN in glibc, which reserves the first two real-time signals.
 const sigRTMin = unix.Signal(34)
 
 // BootAgain boots a node that is off, or that has shut itself down, and waits until
@@ -119,7 +115,7 @@ func (n *Node) BootAgain(ctx context.Context) error {
 	return n.WaitRunning(ctx)
 }
 
-// WaitOff waits until a node that was told to power off from within is off.
+// WaitOff waits until the node has powered itself off.
 func (n *Node) WaitOff(ctx context.Context) error {
 	for n.current() != nil {
 		if err := sleep(ctx, 20*time.Millisecond); err != nil {

@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kill ends a process for which still holds. The process is held by a pidfd while
-// it is looked at, so that its number cannot come to mean another one.
+// kill kills a process if still returns true. It holds a pidfd to guard against PID reuse.
 func kill(pid int, still func(pid int) bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -33,9 +32,8 @@ func kill(pid int, still func(pid int) bool) error {
 	return nil
 }
 
-// killGroup ends every process of a cgroup, frozen ones too, and waits until they
-// are gone. The first process of each machine goes first: the kernel then ends the
-// rest, and nspawn has the time to put its own things away.
+// killGroup kills all processes in a cgroup, even frozen ones, and waits for them to exit. It kills
+// each node's init first, so that the kernel kills the rest and nspawn can clean up.
 func killGroup(ctx context.Context, name string) error {
 	inGroup := func(pid int) bool { return inCgroup(pid, name) }
 	for round := 0; ; round++ {
@@ -54,7 +52,7 @@ func killGroup(ctx context.Context, name string) error {
 				return err
 			}
 		}
-		// A frozen process dies only when it may run; it does nothing else then.
+		// A frozen process must be thawed to die, but runs no more code.
 		if err := thawAll(name); err != nil {
 			return err
 		}
@@ -64,8 +62,7 @@ func killGroup(ctx context.Context, name string) error {
 	}
 }
 
-// killMarked ends the processes that the lab started on the host, outside of all
-// machines.
+// killMarked kills the lab's host processes.
 func killMarked(ctx context.Context, id string) error {
 	marked := func(pid int) bool { return mark(pid) == id }
 	for {
@@ -92,7 +89,7 @@ func killMarked(ctx context.Context, id string) error {
 	}
 }
 
-// processes are the pids of all processes on the host.
+// processes returns all PIDs on the host.
 func processes() ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -107,7 +104,7 @@ func processes() ([]int, error) {
 	return pids, nil
 }
 
-// mark is the lab's id in the process's environment, empty where there is none.
+// mark returns the lab ID in the process's environment, or "".
 func mark(pid int) string {
 	text, _ := os.ReadFile(proc(pid, "environ"))
 	for entry := range strings.SplitSeq(string(text), "\x00") {
@@ -118,7 +115,7 @@ func mark(pid int) string {
 	return ""
 }
 
-// inCgroup tells whether the process is in the group or below it.
+// inCgroup reports whether pid is in the cgroup or a descendant.
 func inCgroup(pid int, name string) bool {
 	text, _ := os.ReadFile(proc(pid, "cgroup"))
 	for line := range strings.Lines(string(text)) {
@@ -130,7 +127,7 @@ func inCgroup(pid int, name string) bool {
 	return false
 }
 
-// isInit tells whether the process is the first of a namespace below ours.
+// isInit reports whether pid is PID 1 of a nested namespace.
 func isInit(pid int) bool {
 	text, _ := os.ReadFile(proc(pid, "status"))
 	for line := range strings.Lines(string(text)) {
@@ -142,7 +139,7 @@ func isInit(pid int) bool {
 	return false
 }
 
-// initBelow finds the machine's first process among the descendants of nspawn's.
+// initBelow finds the node's init among the descendants of pid.
 func initBelow(pid int) (int, bool) {
 	text, _ := os.ReadFile(filepath.Join(proc(pid, "task"), strconv.Itoa(pid), "children"))
 	for _, field := range strings.Fields(string(text)) {

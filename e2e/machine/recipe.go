@@ -20,29 +20,26 @@ var enginesScript string
 //go:embed image/finish.sh
 var finishScript string
 
-// Engines says which engines a node has installed. None of them starts by itself.
+// Engines selects the engines installed on a node. None starts automatically.
 type Engines string
 
-// The engines that a base image can have, and where they come from.
+// The engine choices for a base image.
 const (
-	// SuiteEngines are those of the suite itself: Redis, and Valkey where the
-	// suite has it (from trixie on).
+	// SuiteEngines is the suite's Redis and, from trixie on, its Valkey.
 	SuiteEngines Engines = ""
-	// NoEngines is a machine without any, as a fresh server is, with an SSH server. Its
-	// one apt source is the folder /srv/apt, which has the packages of SuiteEngines and
-	// Ansible, so that they can be installed with no way out of the lab. That of bullseye,
-	// whose Redis is too old, has bookworm's too, in the place of another source's.
+	// NoEngines is a fresh server with SSH and no engine. Its only apt source, /srv/apt, provides
+	// SuiteEngines and Ansible offline. On bullseye, whose Redis is too old, it also has bookworm's
+	// Redis to stand in for another source.
 	NoEngines Engines = "none"
-	// BackportsValkey is Valkey of the suite's backports, and no Redis.
+	// BackportsValkey is only Valkey, from the suite's backports.
 	BackportsValkey Engines = "backports-valkey"
-	// SidValkey is Valkey of sid on this suite, and no Redis.
+	// SidValkey is only Valkey, from sid.
 	SidValkey Engines = "sid-valkey"
-	// SidRedis is Redis of sid, and no Valkey. It asks for a newer C library than
-	// trixie has, so that comes from sid too.
+	// SidRedis is only Redis, from sid, with the newer C library that it requires.
 	SidRedis Engines = "sid-redis"
-	// BullseyeRedis is Redis 6.0 of bullseye, which redfleet refuses, and no Valkey.
+	// BullseyeRedis is only Redis 6.0, from bullseye, which redfleet refuses.
 	BullseyeRedis Engines = "bullseye-redis"
-	// BookwormRedis is Redis of bookworm, for bullseye; the C library comes from there too.
+	// BookwormRedis is bookworm's Redis and C library, for use on bullseye.
 	BookwormRedis Engines = "bookworm-redis"
 )
 
@@ -50,8 +47,7 @@ func redisPackages() []string { return []string{"redis-server", "redis-sentinel"
 
 func valkeyPackages() []string { return []string{"valkey-server", "valkey-sentinel", "valkey-tools"} }
 
-// recipe is all that goes into a base image. Two recipes with the same hash give
-// images that are alike but for the day they were made.
+// recipe holds all inputs of a base image. Images with the same hash differ only by build date.
 type recipe struct {
 	suite    string
 	engines  Engines
@@ -75,16 +71,16 @@ func newRecipe(o Options) recipe {
 	return recipe{suite: o.Suite, engines: o.Engines, packages: slices.Compact(packages), consul: o.Consul}
 }
 
-// suiteEngines are the packages of the engines that the suite has.
+// suiteEngines returns the suite's engine packages.
 func suiteEngines(suite string) []string {
-	if suite == "bullseye" || suite == "bookworm" { // Valkey came with trixie
+	if suite == "bullseye" || suite == "bookworm" { // no Valkey before trixie
 		return redisPackages()
 	}
 	return slices.Concat(redisPackages(), valkeyPackages())
 }
 
-// added are the engines' packages that the suite alone does not give, and the
-// suite, or suites, that they come from; none for SuiteEngines.
+// added returns the packages to add after debootstrap and their source suites. SuiteEngines needs
+// none.
 func (r recipe) added() (from string, packages []string, err error) {
 	switch r.engines {
 	case SuiteEngines:
@@ -108,7 +104,7 @@ func (r recipe) added() (from string, packages []string, err error) {
 	return "", nil, fmt.Errorf("there is no recipe for nodes with engines %q", r.engines)
 }
 
-// name is the base image's folder: base-<suite>-<hash of what went in>.
+// name returns the image's directory name, base-<suite>-<hash of inputs>.
 func (r recipe) name() (string, error) {
 	from, added, err := r.added()
 	if err != nil {

@@ -11,39 +11,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relay is a node's disturbed line: two network devices of ours, one on the lab's
-// bridge and one on a bridge with the node alone, and what carries the packets
-// between them. The kernel removes the devices with this process at the latest.
+// relay implements a Line by forwarding packets between two TAP devices, one on the lab's bridge
+// and one on the node's side bridge. The devices cannot outlive this process.
 type relay struct {
-	side string // the bridge with the node alone
+	side string // bridge with only this node
 	taps [2]tap
 	line atomic.Pointer[Line]
 	all  sync.WaitGroup
 	stop chan struct{}
 }
 
-// tap is a network device whose packets we read and write.
 type tap struct {
 	name string
 	file *os.File
 }
 
-// queued is a packet on its way.
+// queued is a packet in flight.
 type queued struct {
 	frame []byte
 	due   time.Time
 }
 
 const (
-	// frameLimit is above any packet of a device that does not merge them.
+	// frameLimit exceeds the largest frame of a device that does not coalesce packets.
 	frameLimit = 2048
-	// queueLimit is how many packets are on their way in one direction; more are
-	// lost, as in a router.
+	// queueLimit caps the packets in flight per direction. The excess is dropped.
 	queueLimit = 4096
 )
 
-// newRelay makes the devices in the lab's network and carries packets between them.
-// They are not on a bridge yet.
+// newRelay creates the TAP devices and starts forwarding. The caller attaches them to the bridges.
 func (l *Lab) newRelay(node string, line Line) (*relay, error) {
 	r := &relay{side: node + ".x", stop: make(chan struct{})}
 	r.line.Store(&line)
@@ -65,7 +61,7 @@ func (l *Lab) newRelay(node string, line Line) (*relay, error) {
 	return r, nil
 }
 
-// newTap makes a device in the network namespace of this thread.
+// newTap creates a TAP device in this thread's network namespace.
 func newTap(name string) (tap, error) {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -82,7 +78,7 @@ func newTap(name string) (tap, error) {
 	return tap{name: name, file: os.NewFile(uintptr(fd), name)}, nil
 }
 
-// carry takes packets from one end to the other until the relay is closed.
+// carry forwards packets in one direction until the relay is closed.
 func (r *relay) carry(from, to tap) {
 	queue := make(chan queued, queueLimit)
 	r.all.Go(func() { r.read(from, queue) })
@@ -120,12 +116,12 @@ func (r *relay) write(to tap, queue <-chan queued) {
 		case <-r.stop:
 			return
 		}
-		// An error is a packet lost: the device is down, or closed.
+		// If the device is down or closed, the packet is lost.
 		_, _ = to.file.Write(packet.frame)
 	}
 }
 
-// close ends the relay and removes its devices. What is on its way is lost.
+// close stops the relay and removes its devices, dropping packets in flight.
 func (r *relay) close() error {
 	close(r.stop)
 	err := r.closeTaps()

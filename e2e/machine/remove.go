@@ -16,13 +16,12 @@ import (
 
 const (
 	removeLimit = 20 * time.Second
-	// nspawnRun is where nspawn keeps a folder for each machine, and its locks.
+	// nspawnRun holds nspawn's per-machine directories and locks.
 	nspawnRun = "/run/systemd/nspawn"
 )
 
-// remove removes everything of the lab in dir, from what the kernel and the folder
-// tell alone: it does not matter who made the lab and how far that came. It may be
-// called for a lab that is gone.
+// remove deletes the lab in dir. It relies only on kernel state and the directory, so it also works
+// for an incomplete, abandoned or already removed lab.
 func remove(dir string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), removeLimit)
 	defer cancel()
@@ -33,11 +32,10 @@ func remove(dir string) error {
 	if err := errors.Join(unmountBelow(dir), removeCgroups(ctx, id), removeNspawn(id+"-*")); err != nil {
 		return err
 	}
-	return os.RemoveAll(dir) // nothing is mounted in there any more
+	return os.RemoveAll(dir) // no mounts remain
 }
 
-// removeNspawn removes the folders of our machines, and locks that nobody holds:
-// an nspawn that is killed leaves its own.
+// removeNspawn removes the machine directories and stale locks that a killed nspawn leaves.
 func removeNspawn(machines string) error {
 	dirs, err := filepath.Glob(filepath.Join(nspawnRun, "propagate", machines))
 	if err != nil {
@@ -61,9 +59,8 @@ func removeNspawn(machines string) error {
 	return nil
 }
 
-// withFreeLock does something with a lock file of systemd's while it holds the lock,
-// as systemd itself does to remove it. The lock may be of either kind that systemd
-// takes. Nothing is done where the lock is in use or gone.
+// withFreeLock calls do while holding a systemd lock file, as systemd does to remove one. It takes
+// both kinds of lock that systemd uses, and does nothing if the file is locked or missing.
 func withFreeLock(path string, do func() error) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -80,7 +77,7 @@ func withFreeLock(path string, do func() error) error {
 	return do()
 }
 
-// unmountBelow unmounts all that is mounted in the folder, the last one first.
+// unmountBelow unmounts everything under dir, newest first.
 func unmountBelow(dir string) error {
 	mounts, err := mountPoints()
 	if err != nil {
@@ -98,7 +95,7 @@ func unmountBelow(dir string) error {
 	return errors.Join(errs...)
 }
 
-// mountPoints are the places where something is mounted, in the order of mounting.
+// mountPoints returns all mount points, oldest first.
 func mountPoints() ([]string, error) {
 	lines, err := mountInfo()
 	if err != nil {
@@ -111,7 +108,7 @@ func mountPoints() ([]string, error) {
 	return points, nil
 }
 
-// mountInfo is /proc/self/mountinfo, see proc_pid_mountinfo(5).
+// mountInfo parses /proc/self/mountinfo; see proc_pid_mountinfo(5).
 func mountInfo() ([][]string, error) {
 	text, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -133,8 +130,8 @@ func mountInfo() ([][]string, error) {
 
 var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// sweep removes the labs in dir whose owner has ended: their lock is free. The
-// caller holds the lock of dir, so that no lab is just being made.
+// sweep removes the labs in dir whose lock is free because the owner exited. The caller must hold
+// dir's lock, so that no lab is being created.
 func sweep(dir string, log logrus.FieldLogger) error {
 	labs, err := filepath.Glob(filepath.Join(dir, "rf*"))
 	if err != nil {

@@ -12,10 +12,9 @@ import (
 	"time"
 )
 
-// enter becomes a process in the node's namespaces that can do nothing but ask the
-// node's systemd for something. nsenter alone would keep the host's capabilities,
-// with which a command in a node can set the host's clock or load modules. What is
-// left is what nsenter itself needs.
+// enter returns a command prefix that enters the node's namespaces to talk to its systemd. It drops
+// all capabilities that nsenter does not need, so that the command cannot set the host's clock or
+// load modules.
 func enter(leader int) []string {
 	return []string{
 		"setpriv", "--bounding-set=-all,+sys_admin,+sys_chroot,+sys_ptrace,+dac_override,+dac_read_search", "--",
@@ -38,16 +37,14 @@ func (n *Node) inside(ctx context.Context, stdin io.Reader, argv ...string) (Res
 	return capture(ctx, n.lab.ID, stdin, slices.Concat(enter(leader), argv)...)
 }
 
-// Run runs a command in the node as root, as a service of the node's systemd: with
-// the node's capabilities, cgroup and limits, as a child of its first process. It
-// waits for the end. An exit status that is not 0 is in Result.Code and no error;
-// 127 is a command that is not there. When ctx ends, the command is killed; only a
-// frozen node may still run it when it thaws.
+// Run runs a command as root in a transient service on the node, with the node's capabilities,
+// cgroup and limits, and waits for it. A nonzero Result.Code is not an error; 127 means command not
+// found. The command is killed when ctx is done, but a frozen node may still run it after thawing.
 func (n *Node) Run(ctx context.Context, argv ...string) (Result, error) {
 	return n.RunInput(ctx, nil, argv...)
 }
 
-// RunInput is Run with something on the command's standard input.
+// RunInput is like Run but supplies standard input.
 func (n *Node) RunInput(ctx context.Context, stdin io.Reader, argv ...string) (Result, error) {
 	if len(argv) == 0 {
 		return Result{}, errors.New("no command to run")
@@ -58,10 +55,10 @@ func (n *Node) RunInput(ctx context.Context, stdin io.Reader, argv ...string) (R
 	n.stateMu.Unlock()
 	defer n.killAtEnd(ctx, unit)()
 	run := []string{"systemd-run", "--quiet", "--wait", "--pipe", "--collect", "--unit=" + unit, "--service-type=exec", "--"}
-	// The first line on stderr tells that the command was reached: systemd-run has
-	// the same exit status for its own failures.
+	// A marker line on stderr distinguishes the command's failures from those of systemd-run, which
+	// have the same exit status.
 	for _, word := range append([]string{"/bin/sh", "-c", `echo "$0" >&2; exec "$@"`, unit}, argv...) {
-		run = append(run, strings.ReplaceAll(word, "$", "$$")) // systemd puts its own variables in for $NAME
+		run = append(run, strings.ReplaceAll(word, "$", "$$")) // systemd expands $NAME
 	}
 	r, err := n.inside(ctx, stdin, run...)
 	if err != nil {
@@ -69,8 +66,8 @@ func (n *Node) RunInput(ctx context.Context, stdin io.Reader, argv ...string) (R
 	}
 	rest, reached := strings.CutPrefix(r.Stderr, unit+"\n")
 	if !reached && strings.HasPrefix(r.Stderr, unit+": 1: Syntax error") && rewound(stdin) {
-		// A daemon-reload came between making the unit and starting it: systemd read
-		// its own file back and did not undo its own escapes. Nothing was run.
+		// A daemon-reload between creating and starting the unit made systemd reread it without
+		// unescaping. Nothing ran, so retry.
 		return n.RunInput(ctx, stdin, argv...)
 	}
 	if !reached {
@@ -80,7 +77,7 @@ func (n *Node) RunInput(ctx context.Context, stdin io.Reader, argv ...string) (R
 	return r, nil
 }
 
-// rewound tells whether the input can be given once more, from its beginning.
+// rewound rewinds stdin and reports whether it can be reused.
 func rewound(stdin io.Reader) bool {
 	if stdin == nil {
 		return true
@@ -93,8 +90,8 @@ func rewound(stdin io.Reader) bool {
 	return err == nil
 }
 
-// killAtEnd kills the unit when ctx ends before the returned function is called,
-// which waits until that is done. A node that does not answer is left alone.
+// killAtEnd kills the unit if ctx is canceled before done is called. done waits for a kill in
+// progress, which gives up on an unresponsive node.
 func (n *Node) killAtEnd(ctx context.Context, unit string) (done func()) {
 	killed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -110,7 +107,7 @@ func (n *Node) killAtEnd(ctx context.Context, unit string) (done func()) {
 	}
 }
 
-// putScript writes beside the file and renames, so that no reader sees half of it.
+// putScript replaces a file atomically.
 const putScript = `set -eu
 mkdir -p "$(dirname "$1")"
 temp=$(mktemp "$1.XXXXXX")
@@ -119,8 +116,8 @@ cat >"$temp"
 chmod "$2" "$temp"
 mv -f "$temp" "$1"`
 
-// PutFile writes a file of the node, owner root, whole or not at all; folders above
-// it are made. The path is absolute. It works on a node that is off too.
+// PutFile writes a root-owned file at an absolute path, creating its parents. The write is atomic
+// on a running node. The node may also be off.
 func (n *Node) PutFile(ctx context.Context, path string, content []byte, mode os.FileMode) error {
 	if err := checkPath(path); err != nil {
 		return fmt.Errorf("putting a file on %s: %w", n.Name, err)
@@ -143,7 +140,7 @@ func (n *Node) PutFile(ctx context.Context, path string, content []byte, mode os
 	return nil
 }
 
-// Journal is what the node's journal has of the unit, all boots, the oldest first.
+// Journal returns the unit's journal for all boots, oldest entry first.
 func (n *Node) Journal(ctx context.Context, unit string) (string, error) {
 	r, err := n.Run(ctx, "journalctl", "--no-pager", "--quiet", "--output=short-precise", "--unit="+unit)
 	if err == nil && r.Code != 0 {

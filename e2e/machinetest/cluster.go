@@ -15,14 +15,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Cluster is a fleet whose group is a Redis Cluster. Its methods ask the instances themselves, so
-// they need neither Consul nor an agent.
+// Cluster is a fleet whose group is a Redis Cluster. Its methods, except Verified, query the
+// instances directly and need neither Consul nor an agent.
 type Cluster struct {
 	*Fleet
 	password string
-	// Shards are the seats of each shard, as of the last Verified; the first one was its master then.
+	// Shards lists each shard's instances, master first, as of the last Verified.
 	Shards [][]Seat
-	// round is what Fill wrote last.
+	// round is the last value that Fill wrote.
 	round int
 }
 
@@ -34,14 +34,14 @@ type Seat struct {
 
 func (s Seat) String() string { return s.Node.Name + ":" + strconv.Itoa(s.Port) }
 
-// Addr is where it listens.
+// Addr returns the instance's host and port.
 func (s Seat) Addr() string { return fmt.Sprintf("%s:%d", s.Node.Address, s.Port) }
 
-// Unit is the one that runs it.
+// Unit returns the instance's systemd unit.
 func (s Seat) Unit() string { return fmt.Sprintf("redfleet-redis@%s-%d.service", GroupName, s.Port) }
 
-// ClusterSpec is a spec with three shards of two copies on all machines, at most two instances on each. More is TOML
-// that goes to its end: settings of the group, its engine too.
+// ClusterSpec returns a spec with three shards, one replica each, and at most two instances per
+// node. more is appended as TOML for the group, such as its engine.
 func (f *Fleet) ClusterSpec(more string) string {
 	var nodes []string
 	for _, n := range f.Nodes {
@@ -51,10 +51,11 @@ func (f *Fleet) ClusterSpec(more string) string {
 		FleetName, GroupName, strings.Join(nodes, ", "), more)
 }
 
-// MakeCluster applies ClusterSpec(more) to machines that have joined, and waits until the cluster is verified.
+// MakeCluster applies ClusterSpec(more) to the joined nodes and waits until the cluster is
+// verified.
 func (f *Fleet) MakeCluster(ctx context.Context, t testing.TB, more string) *Cluster {
 	t.Helper()
-	logging.Disable() // go-redis would tell of each look at an instance that is down
+	logging.Disable() // go-redis would log each poll of a down instance
 	f.Apply(ctx, t, f.ClusterSpec(more))
 	c := &Cluster{Fleet: f}
 	c.Verified(ctx, t)
@@ -62,8 +63,8 @@ func (f *Fleet) MakeCluster(ctx context.Context, t testing.TB, more string) *Clu
 	return c
 }
 
-// Verified waits until every check of verify holds, that of where the masters are too, and the cluster
-// would survive the loss of any machine.
+// Verified waits until all checks pass, including master placement, and the cluster would survive
+// the loss of any node.
 func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
 	t.Helper()
 	var a fleet.Assessment
@@ -86,13 +87,13 @@ func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
 	return a
 }
 
-// At is a client of one instance, for the caller to close.
+// At returns a client for s. The caller must close it.
 func (c *Cluster) At(s Seat) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{Addr: s.Addr(), Password: c.password, Dialer: c.Lab.Dial,
 		DialTimeout: time.Second, MaxRetries: -1, DialerRetries: 1})
 }
 
-// Info is what an instance says to INFO, or to CLUSTER INFO.
+// Info sends an INFO or CLUSTER INFO command to s and returns the fields.
 func (c *Cluster) Info(ctx context.Context, s Seat, command ...any) (map[string]string, error) {
 	server := c.At(s)
 	defer func() { _ = server.Close() }()
@@ -105,8 +106,8 @@ func (c *Cluster) Info(ctx context.Context, s Seat, command ...any) (map[string]
 	return fields, err
 }
 
-// Masters waits until each shard has one master among the machines that are on, and the others there follow it,
-// and each of them says that the cluster is ok. It gives the masters, by shard.
+// Masters waits until, on the running nodes, each shard has one master with connected replicas and
+// all instances report the cluster as ok. It returns the masters by shard.
 func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []Seat) {
 	t.Helper()
 	if why := poll(ctx, FailoverLimit, func() string {
@@ -155,8 +156,8 @@ func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, string) {
 	return masters[0], ""
 }
 
-// KillMaster is kill -9 of a shard's master, by its index. It waits until the replica has taken over, and
-// gives the time of that; then until the shard is whole again.
+// KillMaster sends SIGKILL to a shard's master and waits until the shard is healthy again. It
+// returns how long the replica took to be promoted.
 func (c *Cluster) KillMaster(ctx context.Context, t testing.TB, shard int) (failover time.Duration) {
 	t.Helper()
 	old, heir := c.Shards[shard][0], c.Shards[shard][1]

@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// Run runs a command on the node that has to succeed, and returns what it wrote to
-// its standard output.
+// Run runs a command on n and returns its standard output. It fails the test if the command fails.
 func Run(ctx context.Context, t testing.TB, n *machine.Node, argv ...string) string {
 	t.Helper()
 	out, err := run(ctx, n, argv...)
@@ -28,8 +27,8 @@ func run(ctx context.Context, n *machine.Node, argv ...string) (string, error) {
 	return r.Stdout, err
 }
 
-// Redfleet runs a verb of redfleet on the node, as root there, for the test's
-// fleet. Any exit status is a result, not a failure.
+// Redfleet runs a redfleet command for this fleet as root on n. A nonzero exit status does not fail
+// the test.
 func (f *Fleet) Redfleet(ctx context.Context, t testing.TB, n *machine.Node, args ...string) machine.Result {
 	t.Helper()
 	r, err := f.redfleet(ctx, n, args...)
@@ -41,8 +40,7 @@ func (f *Fleet) redfleet(ctx context.Context, n *machine.Node, args ...string) (
 	return n.Run(ctx, slices.Concat([]string{"env", "REDFLEET_FLEET=" + FleetName}, f.options.Environment, []string{"redfleet"}, args)...)
 }
 
-// explain writes what the daemons and instances of each machine have said last
-// into the output of a test that failed.
+// explain logs the tail of each node's redfleet journals if the test failed.
 func (f *Fleet) explain(t testing.TB) {
 	if !t.Failed() {
 		return

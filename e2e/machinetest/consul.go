@@ -14,8 +14,8 @@ import (
 // consulLimit bounds one request to Consul.
 const consulLimit = 10 * time.Second
 
-// Consul asks the node's Consul, without a token, and gives the answer's body. An
-// answer other than 200 is an error.
+// Consul sends a request without a token to the node's Consul and returns the body. A status other
+// than 200 is an error.
 func (f *Fleet) Consul(ctx context.Context, n *machine.Node, method, path string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, consulLimit)
 	defer cancel()

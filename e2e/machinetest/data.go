@@ -12,18 +12,18 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// unsynced is how many of the last acknowledged writes a master may take with it
-// that loses its power: replication is asynchronous.
+// unsynced is how many acknowledged writes asynchronous replication may lose when the master loses
+// power.
 const unsynced = 20
 
-// server is a client of the node's own server.
+// server returns a client for the node's server.
 func (f *Fleet) server(n *machine.Node, password string) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, RedisPort), Password: password,
 		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1})
 }
 
-// Whole asks each server itself, as an operator does with redis-cli: one is the
-// master, every other one is its replica, in sync, and all have one lineage.
+// Whole queries the servers directly and waits until there is one master, with all others connected
+// to it under the same replication ID.
 func (f *Fleet) Whole(ctx context.Context, t testing.TB) {
 	t.Helper()
 	password := f.Password(ctx, t)
@@ -32,7 +32,7 @@ func (f *Fleet) Whole(ctx context.Context, t testing.TB) {
 	}
 }
 
-// objection says why the servers are not one group; empty where they are.
+// objection returns why the condition of Whole is not met, or "".
 func (f *Fleet) objection(ctx context.Context, password string) string {
 	var masters, lineages []string
 	following := map[string]string{}
@@ -63,7 +63,7 @@ func (f *Fleet) objection(ctx context.Context, password string) string {
 	return ""
 }
 
-// role is the answer to ROLE as words, and the replication id.
+// role returns the ROLE reply and the replication ID.
 func (f *Fleet) role(ctx context.Context, n *machine.Node, password string) (words []string, lineage string, err error) {
 	server := f.server(n, password)
 	defer func() { _ = server.Close() }()
@@ -83,8 +83,8 @@ func (f *Fleet) role(ctx context.Context, n *machine.Node, password string) (wor
 	return words, lineage, nil
 }
 
-// Engine is what the node's server says that it is, and its own version: Valkey
-// names a version of Redis besides (hazard E1).
+// Engine returns the name and version of the node's server, ignoring the Redis version that Valkey
+// also reports (hazard E1).
 func (f *Fleet) Engine(ctx context.Context, t testing.TB, n *machine.Node) (name, version string) {
 	t.Helper()
 	server := f.server(n, f.Password(ctx, t))
@@ -102,12 +102,11 @@ func (f *Fleet) Engine(ctx context.Context, t testing.TB, n *machine.Node) (name
 	return "redis", fields["redis_version"]
 }
 
-// keepsLimit is how long a replica may lag behind until what it lacks counts as lost.
+// keepsLimit is how long a replica may lag before missing writes count as lost.
 const keepsLimit = 15 * time.Second
 
-// Keeps fails the test for acknowledged writes that one of the servers does not
-// get. Of those with numbers above safe a few may be gone, which the master had not
-// replicated when it died.
+// Keeps checks that every server has the acknowledged writes. A few numbered above safe may be
+// missing, since the master may have died before replicating them.
 func (f *Fleet) Keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
 	t.Helper()
 	password := f.Password(ctx, t)
@@ -118,8 +117,7 @@ func (f *Fleet) Keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
 	}
 }
 
-// lacks says which acknowledged writes the node's server does not have; empty where
-// they are none, or few enough and late enough.
+// lacks describes the node's lost writes, or returns "" if Keeps tolerates them.
 func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w Writes, safe int) string {
 	lost, err := f.lost(ctx, n, password, w)
 	switch {
@@ -131,7 +129,7 @@ func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w W
 	return ""
 }
 
-// lost are the numbers of acknowledged writes that the node's server does not have.
+// lost returns the numbers of the acknowledged writes missing on n.
 func (f *Fleet) lost(ctx context.Context, n *machine.Node, password string, w Writes) ([]int, error) {
 	server := f.server(n, password)
 	defer func() { _ = server.Close() }()

@@ -1,6 +1,6 @@
-// Package machinetest is a redfleet fleet on real machines (e2e/machine), for
-// end-to-end tests: machines with Consul, the package installed by dpkg, the
-// nodes joined, a spec applied, and a client that writes all the time.
+// Package machinetest runs a fleet on e2e/machine nodes for end-to-end tests. It starts Consul,
+// installs the package with dpkg, joins the nodes, applies a spec and provides a client that writes
+// continuously.
 //
 //	func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
 //
@@ -13,10 +13,9 @@
 //		w.Stop().NoError(t)
 //	}
 //
-// BringUp is Install, Join, Apply and WaitServing, each of which a test may do
-// alone, or for some nodes only. What fails ends the test, with the state of the
-// nodes in its output.
+// BringUp combines Install, Join, Apply and WaitServing, which a test may also call separately or
+// for some nodes only. A failure stops the test and logs the nodes' journals.
 //
-// Tests in these packages have the build tag e2e and need root. Whatever happens,
-// nothing of them stays on the host: Main compares.
+// Tests that use this package need root and the e2e build tag. Main checks that they leave nothing
+// on the host.
 package machinetest

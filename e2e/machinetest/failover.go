@@ -8,21 +8,20 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// FailoverLimit is how long a failover may take, most of it for a busy host: the
-// sentinels' down-after, their vote, and a second try where the first failed.
+// FailoverLimit is the timeout for a failover. It covers down-after, the election and one retry,
+// with a wide margin for a busy host.
 const FailoverLimit = 90 * time.Second
 
-// Failover is how long one took.
+// Failover holds the timings of a failover.
 type Failover struct {
 	// Gap is the longest time for which no write was acknowledged.
 	Gap time.Duration
-	// Rejoin is from the return of the power to a group that serves and is verified.
+	// Rejoin is the time from power-on until the group is verified.
 	Rejoin time.Duration
 }
 
-// FailOver takes the power of the master's machine while a client writes, sees
-// another machine become master and take writes, gives the power back, and sees the
-// old master return as a replica, with one master and the same data everywhere.
+// FailOver powers off the master's node under write load, waits for a new master and boots the node
+// again. It checks that the old master rejoins as a replica and that all servers have the writes.
 func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	t.Helper()
 	w := f.StartWriter(ctx, t)
@@ -50,8 +49,7 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	return took
 }
 
-// WaitOtherMaster waits until the group has a master that is not this machine, and
-// returns it.
+// WaitOtherMaster waits for a master other than old and returns its node.
 func (f *Fleet) WaitOtherMaster(ctx context.Context, t testing.TB, old *machine.Node) *machine.Node {
 	t.Helper()
 	var master string

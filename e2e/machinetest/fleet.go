@@ -13,53 +13,52 @@ import (
 )
 
 const (
-	// FleetName is the fleet that a test makes.
+	// FleetName is the name of the test fleet.
 	FleetName = "e2e"
-	// GroupName is its one group.
+	// GroupName is the name of the only group.
 	GroupName = "main"
-	// RedisPort is where the group's servers listen.
+	// RedisPort is the servers' port.
 	RedisPort = 6379
-	// SentinelPort is where its sentinels do.
+	// SentinelPort is the sentinels' port.
 	SentinelPort = 26379
-	// consulServers is how many of the first nodes are Consul's servers and run a
-	// coordinator; all others are Consul's clients.
+	// consulServers is how many of the first nodes run a Consul server and a coordinator. The rest
+	// are Consul clients.
 	consulServers = 3
 )
 
-// Options say what machines a fleet is made of. The zero value is three of
-// bookworm with the suite's Redis.
+// Options configures a fleet's nodes. The zero value selects three bookworm nodes with Debian's
+// Redis.
 type Options struct {
-	// Nodes is how many machines there are, 3 where it is 0.
+	// Nodes is the number of nodes. The default is 3.
 	Nodes int
-	// Suite is their Debian, bookworm where it is empty.
+	// Suite is the Debian suite. The default is bookworm.
 	Suite string
-	// Engines are what their Debian has installed, see machine.Engines.
+	// Engines selects the installed engines.
 	Engines machine.Engines
-	// Engine is the group's, redis where it is empty.
+	// Engine is the group's engine. The default is redis.
 	Engine string
-	// NoConsul: none runs, and none is set up; the program is there.
+	// NoConsul leaves Consul installed but unconfigured and stopped.
 	NoConsul bool
-	// Packages are in the machines' base image besides the usual ones.
+	// Packages lists extra packages for the base image.
 	Packages []string
-	// Environment is what the operator's verbs have besides the usual, as
-	// CONSUL_HTTP_TOKEN_FILE=/root/operator.token. The files are the test's to make.
+	// Environment holds extra variables for redfleet commands, such as
+	// CONSUL_HTTP_TOKEN_FILE=/root/operator.token. The test must create any such files.
 	Environment []string
-	// Create gives each machine more than the usual; nil for nothing. It must
-	// leave Consul as it is.
+	// Create, if not nil, customizes each node. It must not change o.Consul.
 	Create func(node string, o *machine.CreateOptions)
 }
 
-// Fleet is a number of machines that are, or become, a redfleet fleet.
+// Fleet is a set of machines for running redfleet.
 type Fleet struct {
 	Lab   *machine.Lab
 	Nodes []*machine.Node
 
 	options Options
-	key     string // the content of the fleet's key file, once there is one
+	key     string // contents of the fleet key file, once created
 }
 
-// New boots the machines and waits until their Consul has a leader. Nothing of
-// redfleet is on them. They are removed when the test ends.
+// New boots nodes without redfleet and waits for a Consul leader. The nodes are removed when the
+// test ends.
 func New(ctx context.Context, t testing.TB, o Options) *Fleet {
 	t.Helper()
 	if o.Nodes == 0 {
@@ -89,7 +88,7 @@ func New(ctx context.Context, t testing.TB, o Options) *Fleet {
 // boot starts the machines for the first time.
 func (f *Fleet) boot(ctx context.Context, t testing.TB) {
 	t.Helper()
-	// Before the machines are removed: what they say when something went wrong.
+	// This cleanup runs before the nodes are removed.
 	t.Cleanup(func() { f.explain(t) })
 	start := time.Now()
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.Boot(ctx) })
@@ -120,8 +119,7 @@ func (f *Fleet) create(ctx context.Context, t testing.TB, i int) {
 	f.Nodes = append(f.Nodes, n)
 }
 
-// Each does the same with several nodes at once, and fails the test when one of
-// them gives an error.
+// Each calls do for all nodes concurrently and fails the test on any error.
 func (f *Fleet) Each(t testing.TB, nodes []*machine.Node, do func(*machine.Node) error) {
 	t.Helper()
 	errs := make([]error, len(nodes))
@@ -135,7 +133,7 @@ func (f *Fleet) Each(t testing.TB, nodes []*machine.Node, do func(*machine.Node)
 	}
 }
 
-// Node is the machine with this name.
+// Node returns the named node.
 func (f *Fleet) Node(t testing.TB, name string) *machine.Node {
 	t.Helper()
 	for _, n := range f.Nodes {
@@ -147,7 +145,7 @@ func (f *Fleet) Node(t testing.TB, name string) *machine.Node {
 	return nil
 }
 
-// Others are all machines but this one.
+// Others returns all nodes except the given one.
 func (f *Fleet) Others(except *machine.Node) []*machine.Node {
 	var others []*machine.Node
 	for _, n := range f.Nodes {
@@ -158,7 +156,7 @@ func (f *Fleet) Others(except *machine.Node) []*machine.Node {
 	return others
 }
 
-// coordinators are the machines that run one.
+// coordinators returns the nodes that run a coordinator.
 func (f *Fleet) coordinators() []*machine.Node {
 	return f.Nodes[:min(len(f.Nodes), consulServers)]
 }

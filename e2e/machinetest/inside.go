@@ -11,15 +11,14 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// inside is set where a test binary runs on a machine, sent there by itself.
+// inside is the environment variable that RunInside sets.
 const inside = "REDFLEET_TEST_INSIDE"
 
-// Inside tells whether this test binary runs on a machine, see RunInside. TestMain
-// then runs the tests and nothing else.
+// Inside reports whether RunInside started this test binary. If so, TestMain should only run the
+// tests.
 func Inside() bool { return os.Getenv(inside) != "" }
 
-// RunInside sends this test binary to the machine, runs one test of it there as
-// root, and gives its output.
+// RunInside copies this test binary to n, runs one test there as root, and returns the output.
 func RunInside(ctx context.Context, t testing.TB, n *machine.Node, test string) string {
 	t.Helper()
 	self, err := os.Executable()
@@ -27,9 +26,8 @@ func RunInside(ctx context.Context, t testing.TB, n *machine.Node, test string) 
 	binary, err := os.ReadFile(self)
 	check(t, err)
 	check(t, n.PutFile(ctx, "/root/inside.test", binary, 0o755))
-	// As a unit of its own: some tests take away the D-Bus that a command waiting
-	// from outside would hang on.
-	_, _ = run(ctx, n, "/bin/sh", "-c", "systemctl stop "+insideUnit+"; systemctl reset-failed "+insideUnit) // of the test before
+	// Use a detached unit: some tests stop D-Bus, which would hang a waiting command.
+	_, _ = run(ctx, n, "/bin/sh", "-c", "systemctl stop "+insideUnit+"; systemctl reset-failed "+insideUnit) // left by the previous test
 	Run(ctx, t, n, "systemd-run", "--quiet", "--unit="+insideUnit, "--property=RemainAfterExit=yes",
 		"--property=StandardOutput=truncate:/root/inside.log", "--property=StandardError=inherit",
 		"--setenv="+inside+"=1", "/root/inside.test", "-test.run="+test, "-test.v", "-test.timeout="+insideLimit.String())
@@ -49,5 +47,5 @@ func RunInside(ctx context.Context, t testing.TB, n *machine.Node, test string) 
 
 const insideUnit = "inside-test.service"
 
-// insideLimit is for what hangs: the longest takes 45 s on a host with other work.
+// insideLimit catches hangs. The longest test takes 45 s on a busy host.
 const insideLimit = 4 * time.Minute

@@ -12,14 +12,13 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// PackageVariable names a package that was built already; `make e2e` sets it.
+// PackageVariable is the environment variable for a prebuilt package. `make e2e` sets it.
 const PackageVariable = "REDFLEET_DEB"
 
-// packagePath is where the package lies on a node.
+// packagePath is the package's path on a node.
 const packagePath = "/root/redfleet.deb"
 
-// Package is the path of the package for the machines: what REDFLEET_DEB names,
-// else what `make deb` builds.
+// Package returns the path in REDFLEET_DEB or, if that is unset, builds a package with `make deb`.
 func Package(ctx context.Context, t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv(PackageVariable); path != "" {
@@ -54,7 +53,7 @@ func moduleRoot(t testing.TB) string {
 	}
 }
 
-// Install puts the package on the nodes, on all where none is named, by dpkg.
+// Install installs the package with dpkg on the given nodes, by default all.
 func (f *Fleet) Install(ctx context.Context, t testing.TB, nodes ...*machine.Node) {
 	t.Helper()
 	if len(nodes) == 0 {

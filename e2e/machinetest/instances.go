@@ -11,22 +11,21 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// Instance is one run of a unit: two that are equal are the same process.
+// Instance identifies one run of a unit. Equal values mean the same process.
 type Instance struct {
 	Unit string
-	// PID within the node; 0 while it does not run.
+	// PID is the PID within the node, or 0 if not running.
 	PID int
-	// Invocation is systemd's id of this run.
+	// Invocation is systemd's InvocationID.
 	Invocation string
-	// Started is when the process was started, on the host's clock since boot.
+	// Started is the start time on the host's monotonic clock.
 	Started time.Duration
 }
 
-// answerLimit is how long a systemd may refuse questions: one that is just reading its
-// files again, for an agent that installs an instance, does so for a moment.
+// answerLimit is how long to retry systemctl, which fails briefly during an agent's daemon-reload.
 const answerLimit = 10 * time.Second
 
-// Unit is the node's unit as it runs now.
+// Unit returns the current run of a unit on n.
 func Unit(ctx context.Context, t testing.TB, n *machine.Node, unit string) Instance {
 	t.Helper()
 	var out string
@@ -61,16 +60,15 @@ func number(t testing.TB, text string) int {
 	return n
 }
 
-// RedisUnit and SentinelUnit are the units of the group's instances on each node.
+// RedisUnit returns the unit name of the group's server.
 func RedisUnit() string { return fmt.Sprintf("redfleet-redis@%s-%d.service", GroupName, RedisPort) }
 
-// SentinelUnit is RedisUnit for the sentinel.
+// SentinelUnit returns the unit name of the group's sentinel.
 func SentinelUnit() string {
 	return fmt.Sprintf("redfleet-sentinel@%s-%d.service", GroupName, SentinelPort)
 }
 
-// Runs are the group's instances on all machines, by node and unit, as they run now.
-// A test takes them before and after what must not touch them.
+// Runs returns the group's current instances by node and unit, for comparison with SameRuns.
 func (f *Fleet) Runs(ctx context.Context, t testing.TB) map[string]Instance {
 	t.Helper()
 	runs := map[string]Instance{}
@@ -83,8 +81,7 @@ func (f *Fleet) Runs(ctx context.Context, t testing.TB) map[string]Instance {
 	return runs
 }
 
-// SameRuns fails the test for each instance that is not the process that it was, or
-// did not run at all.
+// SameRuns fails the test if an instance was restarted or was not running before.
 func SameRuns(t testing.TB, before, after map[string]Instance) {
 	t.Helper()
 	for name, was := range before {

@@ -10,9 +10,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// Join makes the nodes, or all where none is named, members of the fleet by
-// `redfleet join`: their agents run, and on the first three a coordinator. The first
-// call makes the fleet's key, by `redfleet init` on the first of the nodes.
+// Join runs `redfleet join` on the given nodes, by default all. The fleet's first three nodes also
+// get a coordinator. The first call creates the fleet key with `redfleet init`.
 func (f *Fleet) Join(ctx context.Context, t testing.TB, nodes ...*machine.Node) {
 	t.Helper()
 	if len(nodes) == 0 {
@@ -28,8 +27,7 @@ func (f *Fleet) Join(ctx context.Context, t testing.TB, nodes ...*machine.Node) 
 	})
 }
 
-// HaveKey brings the fleet's key to the nodes, as scp would, and makes it before
-// where there is none yet.
+// HaveKey copies the fleet key to the nodes, creating it if necessary.
 func (f *Fleet) HaveKey(ctx context.Context, t testing.TB, nodes ...*machine.Node) {
 	t.Helper()
 	if f.key == "" {
@@ -43,8 +41,8 @@ func (f *Fleet) HaveKey(ctx context.Context, t testing.TB, nodes ...*machine.Nod
 	f.Each(t, nodes, func(n *machine.Node) error { return n.PutFile(ctx, "/root/fleet.key", []byte(f.key), 0o600) })
 }
 
-// TryJoin runs `redfleet join` on a node that has the package and the key.
-// Transparent hugepages are the host's: no node can set them.
+// TryJoin runs `redfleet join` on a node that has the package and the key. It skips the hugepages
+// check, since only the host can change that setting.
 func (f *Fleet) TryJoin(ctx context.Context, n *machine.Node) (machine.Result, error) {
 	argv := []string{"redfleet", "join", "--key", "/root/fleet.key", "--consul", "127.0.0.1:8500", "--engine", f.options.Engine,
 		"--ignore", "hugepages"}

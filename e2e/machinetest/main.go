@@ -11,13 +11,12 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// Main runs a package's tests and returns the exit status for TestMain. It fails
-// where something is on the host afterwards that was not there before: processes,
-// mounts, namespaces, cgroups.
+// Main runs a package's tests and returns the exit status for TestMain. It fails if processes,
+// mounts, namespaces or cgroups are left on the host.
 func Main(m *testing.M) int { return machine.NothingLeft(m.Run, os.Stderr) }
 
-// Context is the context of a test: it ends with the test, after limit, and at ^C,
-// so that the test fails and cleans up.
+// Context returns a test context that is also canceled after limit and on Ctrl-C, so that cleanup
+// runs.
 func Context(t testing.TB, limit time.Duration) context.Context {
 	t.Helper()
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
@@ -27,8 +26,7 @@ func Context(t testing.TB, limit time.Duration) context.Context {
 	return ctx
 }
 
-// Eventually waits until holds is true, at most for limit, and else fails the test
-// with what was waited for.
+// Eventually fails the test unless holds returns true within limit.
 func Eventually(ctx context.Context, t testing.TB, limit time.Duration, what string, holds func() bool) {
 	t.Helper()
 	if why := poll(ctx, limit, func() string {
@@ -41,11 +39,10 @@ func Eventually(ctx context.Context, t testing.TB, limit time.Duration, what str
 	}
 }
 
-// pollPause is short against all that is waited for, and costs a node a command.
+// pollPause is the polling interval. Each poll runs a command on a node.
 const pollPause = 50 * time.Millisecond
 
-// poll asks until there is no objection any more, at most for limit; it returns
-// the last one.
+// poll calls objection until it returns "" or limit expires, and returns the last result.
 func poll(ctx context.Context, limit time.Duration, objection func() string) string {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// TestEveryPackageLooksForLeftovers: a package with tests on machines compares the
-// host before and after, all of it. Long tests without machines share the build tag
-// and lie elsewhere.
+// TestEveryPackageLooksForLeftovers checks that each package under e2e with the e2e build tag looks
+// for leftovers in its TestMain.
 func TestEveryPackageLooksForLeftovers(t *testing.T) {
 	root := os.DirFS(moduleRoot(t))
 	looks := map[string]bool{} // by package

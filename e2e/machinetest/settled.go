@@ -12,15 +12,14 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// Settled waits until the group is whole, all of its sentinels name its master and
-// none is failing over, and returns the master. The sentinel that led a failover is
-// the last to be done with it, up to failover_timeout later. Seen on Redis 7.0.15:
-// when the new master goes down before that, and another sentinel leads the next
-// failover, the first one takes over the new epoch and ends on the old address; it
-// then names another master than its peers under the same epoch, for good.
+// Settled waits until the group is healthy, all sentinels agree on the master and none is failing
+// over. It returns the master.
 //
-// It asks the servers and sentinels themselves and nobody else, for when Consul or
-// the agents are down; so the caller brings the password.
+// The leader of a failover finishes last, up to failover_timeout later. On Redis 7.0.15, if the new
+// master fails before then and another sentinel leads the next failover, the first adopts the new
+// epoch with the old address and disagrees with its peers permanently.
+//
+// Settled queries only servers and sentinels, so that it works while Consul or the agents are down.
 func (f *Fleet) Settled(ctx context.Context, t testing.TB, password string) *machine.Node {
 	t.Helper()
 	var master *machine.Node
@@ -56,7 +55,7 @@ func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, st
 	return master, ""
 }
 
-// named is the master that the node's sentinel names, or what it does instead.
+// named returns the master's IP according to the node's sentinel, or "failing over".
 func (f *Fleet) named(ctx context.Context, n *machine.Node, password string) (string, error) {
 	s := goredis.NewSentinelClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, SentinelPort), Password: password,
 		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1})

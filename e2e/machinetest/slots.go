@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// SlotKeys has one key for each slot, in their order.
+// SlotKeys returns one key per slot, indexed by slot.
 func SlotKeys() []string {
 	keys := make([]string, fleet.SlotCount)
 	for n, left := 0, len(keys); left > 0; n++ {
@@ -23,8 +23,8 @@ func SlotKeys() []string {
 	return keys
 }
 
-// Fill adds one to a counter in every slot, by an application's client, and fails the test where one does not
-// hold what was written before. When it returns the replicas that run have it all.
+// Fill checks and increments a counter in every slot through a cluster client, then waits for the
+// running replicas to catch up.
 func (c *Cluster) Fill(ctx context.Context, t testing.TB) {
 	t.Helper()
 	o := &goredis.ClusterOptions{Password: c.password, Dialer: c.Lab.Dial}
@@ -34,9 +34,9 @@ func (c *Cluster) Fill(ctx context.Context, t testing.TB) {
 	client := goredis.NewClusterClient(o)
 	defer func() { _ = client.Close() }()
 	keys := SlotKeys()
-	// Not INCR: the client sends again what got no answer.
+	// Avoid INCR, because the client retries unanswered commands.
 	replies := make([]*goredis.StringCmd, len(keys))
-	_, _ = client.Pipelined(ctx, func(p goredis.Pipeliner) error { // each reply has its error
+	_, _ = client.Pipelined(ctx, func(p goredis.Pipeliner) error { // errors are in the replies
 		for slot, key := range keys {
 			replies[slot] = p.Get(ctx, key)
 		}
@@ -60,7 +60,7 @@ func (c *Cluster) Fill(ctx context.Context, t testing.TB) {
 	}
 }
 
-// copied waits until those of the seats that run have come as far as their master is now.
+// copied waits until the running instances reach the master's current offset.
 func (c *Cluster) copied(ctx context.Context, t testing.TB, master Seat, seats []Seat) {
 	t.Helper()
 	offset := func(s Seat) int {

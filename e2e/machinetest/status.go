@@ -14,11 +14,11 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// ServingLimit is how long a group may take to serve, most of it for a busy host.
+// ServingLimit is the timeout for a group to serve, with a wide margin for a busy host.
 const ServingLimit = 90 * time.Second
 
-// Spec is a spec with one Sentinel group of all machines, sentinels on the first
-// three. More is TOML that goes to its end: settings of the group.
+// Spec returns a spec with one Sentinel group on all nodes and sentinels on the first three. more
+// is appended as TOML.
 func (f *Fleet) Spec(more string) string {
 	var nodes []string
 	for _, n := range f.Nodes {
@@ -29,7 +29,7 @@ func (f *Fleet) Spec(more string) string {
 		FleetName, GroupName, f.options.Engine, strings.Join(nodes, ", "), strings.Join(sentinels, ", "), more)
 }
 
-// Apply gives the fleet this spec, from its first node.
+// Apply runs `redfleet apply` with spec on the first node.
 func (f *Fleet) Apply(ctx context.Context, t testing.TB, spec string, flags ...string) {
 	t.Helper()
 	n := f.Nodes[0]
@@ -39,19 +39,18 @@ func (f *Fleet) Apply(ctx context.Context, t testing.TB, spec string, flags ...s
 	}
 }
 
-// Figures is how long a bring-up took.
+// Figures holds the timings of BringUp.
 type Figures struct {
-	// InstallToServing is from the first dpkg to the group verified; the machines
-	// and their Consul were up before. ApplyToServing is the part from `redfleet
-	// apply` on.
+	// InstallToServing is the time from dpkg to a verified group, excluding the boot of the nodes
+	// and Consul. ApplyToServing starts at `redfleet apply`.
 	InstallToServing, ApplyToServing time.Duration
 }
 
-// BringUp takes fresh machines to a group that serves and is verified: Install,
-// Join, Apply of Spec(more), WaitServing.
+// BringUp creates a verified group on fresh nodes by calling Install, Join, Apply with Spec(more),
+// and WaitServing.
 func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Figures {
 	t.Helper()
-	deb := Package(ctx, t) // building it is no part of the figures
+	deb := Package(ctx, t) // the build is not timed
 	start := time.Now()
 	f.install(ctx, t, deb, f.Nodes)
 	f.Join(ctx, t)
@@ -61,8 +60,7 @@ func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Figur
 	return Figures{InstallToServing: time.Since(start), ApplyToServing: time.Since(applied)}
 }
 
-// WaitServing waits until the group serves and every check of verify holds, and
-// returns the status. It asks a machine that runs.
+// WaitServing polls a running node until the group is serving and verified, and returns its status.
 func (f *Fleet) WaitServing(ctx context.Context, t testing.TB) fleet.Assessment {
 	t.Helper()
 	var group fleet.Assessment
@@ -76,7 +74,7 @@ func (f *Fleet) WaitServing(ctx context.Context, t testing.TB) fleet.Assessment 
 	return group
 }
 
-// serving is the group's status, and why it does not serve yet.
+// serving returns the group's status and, unless it is verified, the reason.
 func (f *Fleet) serving(ctx context.Context) (fleet.Assessment, string) {
 	n, err := f.asked()
 	if err != nil {
@@ -102,8 +100,8 @@ func (f *Fleet) serving(ctx context.Context) (fleet.Assessment, string) {
 	return group, ""
 }
 
-// Status is the group's status as the node's `redfleet status -o json` says it, which
-// waits where Consul has lost its leader with a machine.
+// Status returns the group's status from `redfleet status -o json` on n. The command waits if
+// Consul has no leader.
 func (f *Fleet) Status(ctx context.Context, t testing.TB, n *machine.Node) fleet.Assessment {
 	t.Helper()
 	group, err := f.status(ctx, n)
@@ -111,13 +109,12 @@ func (f *Fleet) Status(ctx context.Context, t testing.TB, n *machine.Node) fleet
 	return group
 }
 
-// TryStatus is Status for who waits for something: while Consul has no leader, as
-// after a machine's loss of power, there is none.
+// TryStatus is like Status but returns errors, for polling while Consul may have no leader.
 func (f *Fleet) TryStatus(ctx context.Context, n *machine.Node) (fleet.Assessment, error) {
 	return f.status(ctx, n)
 }
 
-// Leader is the machine whose coordinator leads, by the node's status; empty where none does.
+// Leader returns the node of the leading coordinator according to n, or "" if there is none.
 func (f *Fleet) Leader(ctx context.Context, t testing.TB, n *machine.Node) string {
 	t.Helper()
 	doc, err := f.document(ctx, n)
@@ -153,7 +150,7 @@ func (f *Fleet) status(ctx context.Context, n *machine.Node) (fleet.Assessment, 
 	return fleet.Assessment{}, errors.New("redfleet status names no group " + GroupName)
 }
 
-// verify is the document of `redfleet verify -o json`, good or bad.
+// verify returns the output of `redfleet verify -o json`, even if checks fail.
 func (f *Fleet) verify(ctx context.Context, n *machine.Node) (verdict.Verdict, error) {
 	var v verdict.Verdict
 	r, err := f.redfleet(ctx, n, "verify", "-o", "json")
@@ -166,7 +163,7 @@ func (f *Fleet) verify(ctx context.Context, n *machine.Node) (verdict.Verdict, e
 	return v, nil
 }
 
-// asked is a machine that runs, to ask it about the fleet.
+// asked returns a running node to query.
 func (f *Fleet) asked() (*machine.Node, error) {
 	for _, n := range f.Nodes {
 		if n.On() {
@@ -176,8 +173,7 @@ func (f *Fleet) asked() (*machine.Node, error) {
 	return nil, errors.New("every machine of the fleet is off")
 }
 
-// Master is the machine whose server the group's status names as master, and the
-// status. The group must have one.
+// Master returns the master's node according to status. It fails the test if there is none.
 func (f *Fleet) Master(ctx context.Context, t testing.TB) *machine.Node {
 	t.Helper()
 	n, err := f.asked()
@@ -189,7 +185,7 @@ func (f *Fleet) Master(ctx context.Context, t testing.TB) *machine.Node {
 	return f.Node(t, group.Master.Node)
 }
 
-// Password is the group's, from `redfleet credentials show`.
+// Password returns the group's password from `redfleet credentials show`.
 func (f *Fleet) Password(ctx context.Context, t testing.TB) string {
 	t.Helper()
 	n, err := f.asked()

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machine"
 )
 
-// Twin boots three more machines, m1 to m3, in the fleet's network: a second fleet,
-// with a Consul of its own. Nothing of redfleet is on them.
+// Twin boots a second fleet, m1 to m3, in the same network with its own Consul. redfleet is not
+// installed.
 func (f *Fleet) Twin(ctx context.Context, t testing.TB) *Fleet {
 	t.Helper()
 	twin := &Fleet{Lab: f.Lab, options: Options{Engine: f.options.Engine}}

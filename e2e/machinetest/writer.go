@@ -11,16 +11,15 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 )
 
-// writePause is between two writes, so that a run has some hundred per second.
+// writePause limits a writer to a few hundred writes per second.
 const writePause = 2 * time.Millisecond
 
-// writeLimit is how long one write may take until it counts as failed. It is well below
-// the usual down-after, so that a master that is gone shows, and above what a busy host
-// lets a server or this process stand still for.
+// writeLimit is the write timeout. It is well below the usual down-after, so that a lost master is
+// noticed, and above the stalls of a busy host.
 const writeLimit = 3 * time.Second
 
-// Writer is a client of the group that writes all the time: it finds the master by
-// the sentinels, as applications do, and writes each key once, with no retry.
+// Writer writes continuously to the master, which it discovers through Sentinel. It writes each key
+// once, without retries.
 type Writer struct {
 	client *goredis.Client
 	stop   context.CancelFunc
@@ -31,9 +30,9 @@ type Writer struct {
 	last   time.Time // of the last acknowledged write
 }
 
-// Writes is what became of a writer's writes.
+// Writes holds the results of a Writer.
 type Writes struct {
-	// Acknowledged are the numbers of the keys that the group said it has.
+	// Acknowledged lists the numbers of the acknowledged writes.
 	Acknowledged []int
 	// Failed are the writes that were not acknowledged.
 	Failed []FailedWrite
@@ -41,14 +40,13 @@ type Writes struct {
 	Gap time.Duration
 }
 
-// FailedWrite is a write that got an error; the group may have it nevertheless.
+// FailedWrite is a write that returned an error. It may still have been applied.
 type FailedWrite struct {
 	At  time.Time
 	Err error
 }
 
-// Client is a client of the group's master, found by the sentinels from a machine
-// in the lab's network. The test's end closes it.
+// Client returns a Sentinel failover client in the lab network. It is closed when the test ends.
 func (f *Fleet) Client(ctx context.Context, t testing.TB) *goredis.Client {
 	t.Helper()
 	password := f.Password(ctx, t)
@@ -59,25 +57,25 @@ func (f *Fleet) Client(ctx context.Context, t testing.TB) *goredis.Client {
 	client := goredis.NewFailoverClient(&goredis.FailoverOptions{
 		MasterName: GroupName, SentinelAddrs: sentinels, SentinelPassword: password, Password: password,
 		Dialer: f.Lab.Dial, DialTimeout: time.Second, ReadTimeout: time.Second, WriteTimeout: time.Second,
-		MaxRetries: -1, DialerRetries: 1, // a failure is the test's to see
-		PoolSize: 10000, // after so many failures it connects only once a second
+		MaxRetries: -1, DialerRetries: 1, // do not hide failures from the test
+		PoolSize: 10000, // after this many dial errors, go-redis dials only once a second
 	})
 	t.Cleanup(func() { _ = client.Close() })
 	return client
 }
 
-// StartWriter starts a writer and returns when its first write is acknowledged. The
-// test's end stops it.
+// StartWriter starts a writer and waits for its first acknowledged write. The writer stops when the
+// test ends.
 func (f *Fleet) StartWriter(ctx context.Context, t testing.TB) *Writer {
 	t.Helper()
 	ctx, stop := context.WithCancel(ctx)
-	// The questions to sentinels keep their own, shorter limit.
+	// Sentinel queries keep their shorter timeout.
 	w := &Writer{client: f.Client(ctx, t).WithTimeout(writeLimit), stop: stop, ended: make(chan struct{})}
 	go w.run(ctx)
 	t.Cleanup(func() { stop(); <-w.ended })
 	w.WaitMore(ctx, t, 1)
 	w.mu.Lock()
-	w.report.Failed, w.report.Gap = nil, 0 // from here on it counts
+	w.report.Failed, w.report.Gap = nil, 0 // ignore startup errors
 	w.mu.Unlock()
 	return w
 }
@@ -92,7 +90,7 @@ func (w *Writer) run(ctx context.Context) {
 			return
 		case <-pause.C:
 		}
-		// Not ended by ctx: a write that is cut off tells nothing.
+		// Ignore cancellation, since an interrupted write has no known outcome.
 		err := w.client.Set(context.WithoutCancel(ctx), key(i), i, 0).Err()
 		w.note(i, err)
 	}
@@ -115,21 +113,21 @@ func (w *Writer) note(i int, err error) {
 	w.report.Acknowledged = append(w.report.Acknowledged, i)
 }
 
-// WaitMore waits until so many more writes have been acknowledged.
+// WaitMore waits for the given number of further acknowledged writes.
 func (w *Writer) WaitMore(ctx context.Context, t testing.TB, more int) {
 	t.Helper()
 	want := w.Count() + more
 	Eventually(ctx, t, time.Minute, fmt.Sprintf("%d more acknowledged writes", more), func() bool { return w.Count() >= want })
 }
 
-// Count is how many writes have been acknowledged.
+// Count returns the number of acknowledged writes.
 func (w *Writer) Count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.report.Acknowledged)
 }
 
-// Stop ends the writer and says what became of its writes.
+// Stop stops the writer and returns its results.
 func (w *Writer) Stop() Writes {
 	w.stop()
 	<-w.ended
@@ -138,7 +136,7 @@ func (w *Writer) Stop() Writes {
 	return w.report
 }
 
-// NoError fails the test when a write got an error, or there was none at all.
+// NoError fails the test if any write failed or none was acknowledged.
 func (w Writes) NoError(t testing.TB) {
 	t.Helper()
 	if len(w.Acknowledged) == 0 {
@@ -149,7 +147,7 @@ func (w Writes) NoError(t testing.TB) {
 	}
 }
 
-// Last is the number of the last acknowledged write.
+// Last returns the number of the last acknowledged write.
 func (w *Writer) Last() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
