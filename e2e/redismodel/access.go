@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// access is one user of the ACL.
+// access is an ACL user.
 type access struct {
 	on     bool
 	nopass bool
@@ -21,7 +21,7 @@ type access struct {
 
 const defaultUser = "default"
 
-// acl has the users by name.
+// acl maps names to users.
 type acl map[string]*access
 
 // setUser applies rules to a user, all or none, and creates it if necessary.
@@ -44,7 +44,7 @@ func hashOf(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// setPassword is what requirepass does to the default user (hazard C1).
+// setPassword applies requirepass to the default user (hazard C1).
 func (a *access) setPassword(password string) {
 	a.hashes, a.nopass = nil, password == ""
 	if password != "" {
@@ -52,7 +52,7 @@ func (a *access) setPassword(password string) {
 	}
 }
 
-// rule takes one word of ACL SETUSER or of a user line.
+// rule applies one rule of ACL SETUSER or a user directive.
 func (a *access) rule(word string) error {
 	switch {
 	case word == "reset":
@@ -79,7 +79,7 @@ func (a *access) rule(word string) error {
 	return nil
 }
 
-// permit takes a rule for commands, keys or channels.
+// permit applies a command, key or channel rule.
 func (a *access) permit(word string) error {
 	switch {
 	case word == "sanitize-payload":
@@ -121,7 +121,7 @@ func (a *access) remove(hash string) error {
 	return nil
 }
 
-// line is the user line that a rewrite puts into the file.
+// line returns the user directive for CONFIG REWRITE.
 func (a *access) line(name string) []string {
 	words := []string{name, "on"}
 	if !a.on {
@@ -136,7 +136,7 @@ func (a *access) line(name string) []string {
 	return slices.Concat(words, a.keys, a.channels, a.commands)
 }
 
-// getUser is the reply of ACL GETUSER.
+// getUser returns the ACL GETUSER reply.
 func (a *access) getUser() value {
 	flags := []string{"on"}
 	if !a.on {
@@ -181,7 +181,7 @@ func (d *desk) aclCommand(s *session, args []string) (value, bool) {
 	return value{}, false
 }
 
-// deleteUsers also closes the connections of those users.
+// deleteUsers deletes users and closes their connections.
 func (d *desk) deleteUsers(names []string) value {
 	if slices.Contains(names, defaultUser) {
 		return fail("ERR The 'default' user cannot be removed")
@@ -196,7 +196,7 @@ func (d *desk) deleteUsers(names []string) value {
 	return num(int64(before - len(d.users)))
 }
 
-// aclLog has at most one entry, for the last failed login.
+// aclLog returns the ACL LOG reply, with only the last failed login.
 func (d *desk) aclLog() value {
 	if d.failedAt.IsZero() {
 		return items()

@@ -20,20 +20,20 @@ import (
 // aof is the append-only file (aof.c of Redis 7.0).
 type aof struct {
 	state aofState
-	// since is when it was switched on last.
+	// since is when the AOF was last enabled.
 	since time.Time
-	// files are what a start would load. Until the first rewrite has ended, also after
-	// the AOF was off for a full sync, they are those from before it, or none.
+	// files is what a restart would load. After the AOF is enabled, also following a full sync, it
+	// names the old files until the first rewrite completes.
 	files manifest
-	// file takes the writes; empty for none.
+	// file is the path being appended to, if any.
 	file string
-	// selected: the file has named the database.
+	// selected is true once file contains a SELECT.
 	selected bool
-	// pending is what could not be written; the server tries again each second.
+	// pending holds failed writes, which are retried every second.
 	pending string
 	failed  bool
 	reason  string
-	// scheduled: a rewrite waits for another child to end.
+	// scheduled is true if a rewrite is waiting for another child.
 	scheduled bool
 }
 
@@ -41,18 +41,18 @@ type aofState int
 
 const (
 	aofOff aofState = iota
-	// aofWaits for its first rewrite since it was switched on; what is written
-	// meanwhile goes to a file that no manifest names.
+	// aofWaits means that the first rewrite is pending. Meanwhile, writes go to a file outside the
+	// manifest.
 	aofWaits
 	aofOn
 )
 
 const tempIncrement = "temp-appendonly.aof.incr"
 
-// startAOF switches it on while the server runs: CONFIG SET, and after each full sync.
+// startAOF enables the AOF at run time, on CONFIG SET and after a full sync.
 func (s *server) startAOF() error {
 	s.aof.state, s.aof.failed, s.aof.since = aofWaits, false, time.Now()
-	s.kill(rewrites) // it does not gather what is written meanwhile
+	s.kill(rewrites) // a running rewrite would miss new writes
 	if s.child != nil {
 		s.aof.scheduled = true
 		return nil
@@ -64,7 +64,7 @@ func (s *server) startAOF() error {
 	return err
 }
 
-// stopAOF switches it off. The files stay as they are, and so what a start loads.
+// stopAOF disables the AOF. The files remain, and a restart can load them.
 func (s *server) stopAOF() {
 	if s.aof.state == aofOff {
 		return
@@ -75,8 +75,7 @@ func (s *server) stopAOF() {
 	s.aof = aof{files: s.aof.files}
 }
 
-// rewriteAOF begins a new base in the background, and a new file for what is written
-// from now on.
+// rewriteAOF starts writing a new base in the background and opens a new incremental file.
 func (s *server) rewriteAOF() error {
 	a, d := &s.aof, &s.p.w.disk
 	if err := d.makeDir(s.aofDir()); err != nil {
@@ -99,13 +98,13 @@ func (s *server) rewriteAOF() error {
 			return err
 		}
 	}
-	d.sync(a.file) // in the background, when it is closed
+	d.sync(a.file) // Redis syncs it in the background on close
 	a.file, a.selected, a.scheduled = next, false, false
 	content := rdbFile(s.data, rdbHead("1")...)
 	s.fork(rewrites, func() {
 		if err := s.rewritten(content); err != nil {
 			s.p.w.trace(s.p.name, "AOF: %v", err)
-			if a.state == aofWaits { // and begins anew
+			if a.state == aofWaits { // retry
 				d.remove(a.file)
 				a.file, a.pending, a.scheduled = "", "", true
 			}
@@ -114,8 +113,7 @@ func (s *server) rewriteAOF() error {
 	return nil
 }
 
-// rewritten puts the new base, and what was written since it was begun, in the place of
-// all before.
+// rewritten replaces the old files with the new base and the current incremental file.
 func (s *server) rewritten(content []byte) error {
 	a, d := &s.aof, &s.p.w.disk
 	m := manifest{base: s.newPart(a.files.base, "base.rdb")}
@@ -170,8 +168,8 @@ func (s *server) rewriteCommand() value {
 	return status("Background append only file rewriting started")
 }
 
-// write appends a command before its client is answered. While the first rewrite has
-// not begun there is no file that could take it.
+// write appends a command before the reply is sent. It does nothing until the first rewrite has
+// started, since there is no file yet.
 func (a *aof) write(s *server, args []string) {
 	if a.state == aofOff || a.state == aofWaits && !s.has(rewrites) {
 		return
@@ -198,7 +196,7 @@ func (a *aof) flush(s *server) {
 	}
 }
 
-// cron tries again what failed, and syncs by everysec.
+// cron retries failed writes and implements appendfsync everysec.
 func (a *aof) cron(s *server) {
 	a.flush(s)
 	if s.set["appendfsync"] == "everysec" {
@@ -206,8 +204,7 @@ func (a *aof) cron(s *server) {
 	}
 }
 
-// loadAOF reads what the manifest names, and the single file of Redis 6 where it names
-// nothing.
+// loadAOF loads the files in the manifest or, if there are none, a Redis 6 single-file AOF.
 func (s *server) loadAOF() error {
 	s.aof.state = aofOn
 	if len(s.aof.files.parts()) == 0 {
@@ -225,7 +222,7 @@ func (s *server) loadAOF() error {
 	return nil
 }
 
-// takeOverAOF makes the file of an older engine the base.
+// takeOverAOF adopts a single-file AOF as the base.
 func (s *server) takeOverAOF() error {
 	name := s.set["appendfilename"]
 	old := filepath.Join(s.set["dir"], name)
@@ -235,8 +232,7 @@ func (s *server) takeOverAOF() error {
 	return errors.Join(s.p.w.disk.makeDir(s.aofDir()), s.writeManifest(manifest{base: part{name, 1}}), s.p.w.disk.rename(old, s.aofPath(name)))
 }
 
-// loadPart reads one file: in RDB format, or commands, of which only the last file may
-// lack its end.
+// loadPart loads a file of RDB data or commands. Only the last file may be truncated.
 func (s *server) loadPart(path string, last bool) error {
 	b, err := s.p.w.disk.read(path)
 	if err != nil {
@@ -252,7 +248,7 @@ func (s *server) loadPart(path string, last bool) error {
 	return errors.Join(os.Truncate(path, int64(good)), stamp(path))
 }
 
-// replay takes up what a file holds, and tells how much of it is whole.
+// replay applies a file's contents and returns the length of its valid prefix.
 func (s *server) replay(b []byte) (good int, err error) {
 	if bytes.HasPrefix(b, []byte("REDIS")) {
 		data, err := readRDB(b)
@@ -271,8 +267,7 @@ func (s *server) replay(b []byte) (good int, err error) {
 	}
 }
 
-// openAOF makes what a new AOF lacks, all before the server answers anybody, and opens
-// the last increment.
+// openAOF creates any missing AOF files at startup and opens the last incremental file.
 func (s *server) openAOF() error {
 	d, m := &s.p.w.disk, s.aof.files
 	if err := d.makeDir(s.aofDir()); err != nil {
@@ -294,7 +289,7 @@ func (s *server) openAOF() error {
 	return d.writable(s.aof.file)
 }
 
-// diskError is why a server takes no writes: it could not save or log the last ones.
+// diskError returns the MISCONF error if a persistence failure blocks writes, or "".
 func (s *server) diskError() string {
 	switch {
 	case s.yes("stop-writes-on-bgsave-error") && s.saveFailed && s.set["save"] != "":
@@ -305,7 +300,7 @@ func (s *server) diskError() string {
 	return ""
 }
 
-// panics: a replica that cannot write down what its master sends ends over it.
+// panics aborts a replica that cannot persist a replicated write, and reports whether it did.
 func (s *server) panics(args []string) bool {
 	if s.master == (fleet.Addr{}) || !isData(args[0]) || s.yes("replica-ignore-disk-write-errors") || s.diskError() == "" {
 		return false

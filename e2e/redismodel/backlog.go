@@ -1,7 +1,6 @@
 package redismodel
 
-// history is where a server stands: its replication ids, its offset and what it
-// can still hand to a replica that comes back (the backlog).
+// history holds a server's replication IDs, offset and backlog.
 type history struct {
 	replid  string
 	replid2 string
@@ -9,13 +8,13 @@ type history struct {
 	second int64
 	offset int64
 
-	// backlog holds the last pieces of the stream; nil until there was a replica.
+	// backlog is the tail of the stream. It is nil until a replica connects.
 	backlog []piece
 	kept    int64
 	active  bool
 	// from is the offset of the first byte in the backlog.
 	from int64
-	// selected: the stream has named the database already.
+	// selected is true once the stream contains a SELECT.
 	selected bool
 }
 
@@ -32,7 +31,7 @@ func newHistory(replid string) history {
 	return history{replid: replid, replid2: noReplID, second: -1}
 }
 
-// openBacklog begins to keep the stream.
+// openBacklog starts retaining the stream.
 func (h *history) openBacklog() {
 	if h.active {
 		return
@@ -40,7 +39,7 @@ func (h *history) openBacklog() {
 	h.active, h.backlog, h.kept, h.from = true, nil, 0, h.offset+1
 }
 
-// append adds a command to the stream and forgets what is beyond limit bytes.
+// append adds a command to the stream and trims the backlog to limit bytes.
 func (h *history) append(args []string, limit int64) piece {
 	text := wire(args...)
 	h.offset += int64(len(text))
@@ -58,8 +57,8 @@ func (h *history) append(args []string, limit int64) piece {
 	return pc
 }
 
-// since gives the stream from an offset on, for a replica that names a history;
-// false where only a full sync helps.
+// since returns the stream from offset next for a partial resync, or false if a full sync is
+// needed.
 func (h *history) since(replid string, next int64) ([]piece, bool) {
 	known := replid == h.replid || replid == h.replid2 && next <= h.second
 	if !known || !h.active || next < h.from || next > h.offset+1 {
@@ -73,13 +72,13 @@ func (h *history) since(replid string, next int64) ([]piece, bool) {
 	return nil, true
 }
 
-// shift is a promotion: a new id, while replicas of the old one may go on.
+// shift switches to a new ID on promotion, keeping the old one for partial resyncs.
 func (h *history) shift(replid string) {
 	h.replid2, h.second = h.replid, h.offset+1
 	h.replid = replid
 }
 
-// adopt is a full sync: the history is the master's now.
+// adopt takes over the master's ID and offset after a full sync.
 func (h *history) adopt(replid string, offset int64) {
 	*h = newHistory(replid)
 	h.offset = offset

@@ -2,12 +2,11 @@ package redismodel
 
 import "time"
 
-// child is the process that a server has in the background. It has one at most: a
-// save, a rewrite of the AOF and a full sync wait for each other. Its temporary file,
-// which is in no way of anybody, is left out.
+// child is a server's forked process. There is at most one, so saves, AOF rewrites and full syncs
+// wait for each other. Its temporary file is not modeled.
 type child struct {
 	work work
-	// exited, it is a zombie until the server looks, which then does what done says.
+	// exited marks a zombie. The server calls done when it reaps the child.
 	exited bool
 	done   func()
 }
@@ -21,23 +20,23 @@ const (
 )
 
 const (
-	// childTime is about what fork, work and end of a child take for some MB.
+	// childTime approximates a child's run time for a few MB of data.
 	childTime = 60 * time.Millisecond
-	// cronPeriod is how often the server looks whether it can begin what waits.
+	// cronPeriod is how often the server checks for scheduled work.
 	cronPeriod = 100 * time.Millisecond
 )
 
 func (s *server) has(w work) bool { return s.child != nil && s.child.work == w }
 
-// fork begins a child; done is what the server does when that has ended.
+// fork starts a child and calls done after it exits.
 func (s *server) fork(w work, done func()) {
 	c := &child{work: w, done: done}
 	s.child = c
 	s.p.after(s.forkTime(), func() { s.reap(c) })
 }
 
-// reap takes note of a child's end, and begins what waited for it: a full sync at once,
-// a rewrite at the next look.
+// reap handles a child's exit. A waiting full sync starts immediately, and a scheduled rewrite
+// after cronPeriod.
 func (s *server) reap(c *child) {
 	if s.child != c {
 		return
@@ -48,8 +47,7 @@ func (s *server) reap(c *child) {
 	s.p.after(cronPeriod, s.rewriteScheduled)
 }
 
-// forkTime grows with the data: by rdb-key-save-delay, as with the real one, and by
-// what the World says.
+// forkTime returns a child's run time, including rdb-key-save-delay and Options.SaveTime.
 func (s *server) forkTime() time.Duration {
 	t := childTime + time.Duration(atoi(s.set["rdb-key-save-delay"])*len(s.data))*time.Microsecond
 	if f := s.p.w.opt.SaveTime; f != nil {
@@ -58,7 +56,7 @@ func (s *server) forkTime() time.Duration {
 	return t
 }
 
-// kill ends a child that does this work.
+// kill kills the child if it is doing w.
 func (s *server) kill(w work) {
 	if s.has(w) {
 		s.child = nil

@@ -51,7 +51,7 @@ func (d *desk) list() string {
 
 func secondsSince(t time.Time) int64 { return int64(time.Since(t) / time.Second) }
 
-// kill takes TYPE and ID filters, and SKIPME yes.
+// kill implements CLIENT KILL with TYPE, ID and SKIPME yes.
 func (d *desk) kill(caller *session, args []string) (value, bool) {
 	match := func(*session) bool { return true }
 	for i := 0; i+1 < len(args); i += 2 {
@@ -65,7 +65,7 @@ func (d *desk) kill(caller *session, args []string) (value, bool) {
 		case "ID":
 			match = func(s *session) bool { return before(s) && strconv.FormatInt(s.c.id, 10) == value }
 		case "SKIPME":
-			if value != "yes" { // the caller's own connection stays
+			if value != "yes" { // the caller is always skipped
 				return fail("ERR syntax error"), true
 			}
 		default:

@@ -14,18 +14,18 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-// cluster is what a server with cluster-enabled knows (cluster.c of Redis 7.0).
+// cluster is a server's cluster state (cluster.c of Redis 7.0).
 type cluster struct {
 	s      *server
 	myself *member
-	// members has myself too.
+	// members includes myself.
 	members         []*member
 	epoch, lastVote uint64
-	// migrating and importing are the open slots, each with its other side.
+	// migrating and importing map open slots to the other instance.
 	migrating, importing map[int]*member
-	// disowned are slots that their owner did not claim when it was last heard: anybody may.
+	// disowned holds slots that their owner has stopped claiming. Any master may claim them.
 	disowned fleet.Slots
-	// banned is until when gossip brings no instance back that was forgotten.
+	// banned records until when gossip cannot add a forgotten ID again.
 	banned map[string]time.Time
 
 	// ok is cluster_state; size is how many masters have slots.
@@ -38,11 +38,11 @@ type cluster struct {
 	index    index
 
 	ticks int
-	// due: beforeSleep is to run; unsaved: and to write nodes.conf.
+	// due is true if beforeSleep is scheduled, and unsaved if it must write nodes.conf.
 	due, unsaved bool
 }
 
-// member is one instance as another knows it.
+// member is this server's view of an instance.
 type member struct {
 	id      string
 	addr    fleet.Addr
@@ -54,19 +54,19 @@ type member struct {
 	// plainPort is the port for plaintext clients that an instance with tls-cluster announces.
 	plainPort int
 
-	// failing is PFAIL, failed is FAIL. meet: the first packet to it is MEET.
+	// failing is PFAIL and failed is FAIL. If meet is set, the first packet sent is MEET.
 	failing, failed, handshake, meet, noAddr bool
-	// reports are when other masters last said that it fails.
+	// reports holds the time of each master's last failure report.
 	reports map[*member]time.Time
 
 	link *conn
-	// pinged is when the PING was sent that waits; zero where none does.
+	// pinged is when the pending PING was sent, or zero.
 	made, linked, pinged, ponged, heard, failedAt, votedAt time.Time
 }
 
 func (m *member) master() bool { return !m.replica && !m.handshake }
 
-// lead is the master whose slots and epoch it speaks for.
+// lead returns the master whose slots and epoch m advertises.
 func (m *member) lead() *member {
 	if m.replica && m.follows != nil {
 		return m.follows
@@ -79,11 +79,11 @@ var clusterDefaults = map[string]string{
 	"cluster-require-full-coverage": "yes", "cluster-allow-replica-migration": "yes", "cluster-replica-no-failover": "no",
 	"cluster-allow-reads-when-down": "no", "cluster-announce-ip": "", "cluster-announce-hostname": "", "cluster-preferred-endpoint-type": "ip",
 	"cluster-announce-port": "0", "cluster-announce-tls-port": "0",
-	"proto-max-bulk-len": "536870912", "client-query-buffer-limit": "1073741824", // what bounds a key that moves
+	"proto-max-bulk-len": "536870912", "client-query-buffer-limit": "1073741824", // limit the size of a migrated key
 }
 
 const (
-	// writableDelay is how long a master that has started takes no command.
+	// writableDelay is how long a master rejects commands after startup.
 	writableDelay = 2 * time.Second
 	bannedFor     = time.Minute
 )
@@ -144,9 +144,10 @@ func (c *cluster) load(v nodesconf.View) {
 	c.myself.addr, c.epoch = c.s.p.addr, c.highestEpoch()
 }
 
-// begin is after the data was loaded. A master takes the slots of its keys, or imports them where they are another's.
+// begin runs after the data is loaded. A master claims the slots of its keys, or marks them as
+// importing if they have another owner.
 func (c *cluster) begin() error {
-	c.s.link.cached = c.myself.replica // it was a master for a moment, and offers that history
+	c.s.link.cached = c.myself.replica // it starts as a master and offers that history in PSYNC
 	for key := range c.s.data {
 		switch slot := fleet.SlotOf(key); {
 		case c.myself.replica, c.myself.slots.Has(slot), c.importing[slot] != nil:
@@ -185,7 +186,7 @@ func (c *cluster) find(id string) *member {
 	return nil
 }
 
-// remove takes an instance out of the view; its slots are nobody's.
+// remove forgets an instance, leaving its slots unassigned.
 func (c *cluster) remove(gone *member) {
 	gone.unlink()
 	c.members = slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m == gone })
@@ -206,7 +207,7 @@ func (c *cluster) owner(slot int) *member {
 	return nil
 }
 
-// give makes slots those of one instance, or with nil nobody's.
+// give assigns slots to an instance, or unassigns them if to is nil.
 func (c *cluster) give(slots fleet.Slots, to *member) {
 	for _, m := range c.members {
 		m.slots = m.slots.Without(slots)
@@ -224,7 +225,7 @@ func (c *cluster) highestEpoch() uint64 {
 	return highest
 }
 
-// bump takes a new epoch without a vote, unless its own is the highest.
+// bump takes a new config epoch without a vote, unless the server already has the highest.
 func (c *cluster) bump() bool {
 	if c.myself.epoch != 0 && c.myself.epoch == c.highestEpoch() {
 		return false
@@ -245,7 +246,7 @@ func (c *cluster) follow(m *member) {
 	c.changed()
 }
 
-// changed has the state looked at and nodes.conf written, before anybody hears of it.
+// changed schedules a state update and a save of nodes.conf, before peers see the change.
 func (c *cluster) changed() {
 	c.unsaved = true
 	c.soon()
@@ -276,7 +277,8 @@ func (c *cluster) save() error {
 	return c.s.p.w.disk.replace(c.path(), []byte(text))
 }
 
-// updateState: the cluster serves where each slot has a master that has not failed, and most masters are heard.
+// updateState recomputes cluster_state, which is ok if all slots are served and a majority of
+// masters is reachable.
 func (c *cluster) updateState() {
 	if c.myself.master() && !c.ok && time.Since(c.s.desk.boot) < writableDelay {
 		return
@@ -314,7 +316,7 @@ func (c *cluster) state() string {
 	return "fail"
 }
 
-// describe is CLUSTER NODES, and without handshakes nodes.conf.
+// describe returns the CLUSTER NODES reply or, without handshakes, the nodes for nodes.conf.
 func (c *cluster) describe(handshakes bool) string {
 	var b strings.Builder
 	for _, m := range c.members {

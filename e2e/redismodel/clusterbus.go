@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// busLink is the state of a connection of the cluster bus; to is nil on one that another instance made.
+// busLink is the state of a cluster bus connection. to is nil if it is inbound.
 type busLink struct{ to *member }
 
 type packetKind int
@@ -25,7 +25,7 @@ const (
 	manualStart
 )
 
-// packet is one message on the bus. A replica's has the slots and the epoch of its master.
+// packet is a cluster bus message. A replica sends its master's slots and epoch.
 type packet struct {
 	kind           packetKind
 	from, follows  string
@@ -34,14 +34,15 @@ type packet struct {
 	current, epoch uint64
 	slots          fleet.Slots
 	offset         int64
-	// manual: from a master, that it holds its writes; in a request for votes, that the master need not have failed.
+	// manual means that a master has paused writes or, in a vote request, that the master need not
+	// have failed.
 	manual bool
 	gossip []rumour
-	// about is who has failed, or of whom an update tells.
+	// about is the subject of a FAIL or UPDATE.
 	about rumour
 }
 
-// rumour is what one instance says of another.
+// rumour is a gossip entry.
 type rumour struct {
 	id                       string
 	addr                     fleet.Addr
@@ -92,7 +93,7 @@ func (c *cluster) offset() int64 {
 	return c.s.offset
 }
 
-// greet sends PING, PONG or MEET, with word of some others and of all that are silent.
+// greet sends PING, PONG or MEET, with gossip about random instances and all in PFAIL.
 func (c *cluster) greet(link *conn, kind packetKind) {
 	if to := link.state.(busLink).to; to != nil && kind == pingPacket {
 		to.pinged = time.Now()
@@ -116,7 +117,7 @@ func (c *cluster) greet(link *conn, kind packetKind) {
 
 func (c *cluster) anyMember() *member { return c.members[c.s.p.chance.IntN(len(c.members))] }
 
-// linked are the others to whom there is a link, or one on its way.
+// linked returns the peers with an open or pending link.
 func (c *cluster) linked() []*member {
 	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.link == nil || m.handshake })
 }
@@ -127,7 +128,7 @@ func (c *cluster) broadcast(p *packet) {
 	}
 }
 
-// announce tells all at once what the instance is.
+// announce broadcasts a PONG with the current configuration.
 func (c *cluster) announce() {
 	for _, m := range c.linked() {
 		c.greet(m.link, pongPacket)
@@ -180,7 +181,7 @@ func (c *cluster) connect(m *member) {
 	}
 }
 
-// pingOne asks the one of five that has been silent for longest.
+// pingOne samples five peers and pings the one with the oldest PONG.
 func (c *cluster) pingOne() {
 	var oldest *member
 	for range 5 {
@@ -193,7 +194,8 @@ func (c *cluster) pingOne() {
 	}
 }
 
-// watch asks an instance after half the node timeout, and doubts it after a whole one without an answer.
+// watch pings m after half the node timeout, and marks it PFAIL after a full timeout without a
+// reply.
 func (c *cluster) watch(m *member) {
 	timeout, waits := c.timeout(), !m.pinged.IsZero()
 	silent := min(time.Since(m.pinged), time.Since(m.heard))
@@ -208,7 +210,7 @@ func (c *cluster) watch(m *member) {
 	}
 }
 
-// received takes one packet. to is whom the link was made to; nil where the other one made it.
+// received handles a packet. to is the link's target, or nil for an inbound link.
 func (c *cluster) received(link *conn, to *member, p *packet) {
 	sender := to
 	if to == nil || to.handshake {
@@ -240,7 +242,7 @@ func (c *cluster) received(link *conn, to *member, p *packet) {
 	}
 }
 
-// hear takes what every packet says of its sender.
+// hear updates sender from the packet header.
 func (c *cluster) hear(sender *member, p *packet) {
 	sender.heard, sender.offset, c.epoch = time.Now(), p.offset, max(c.epoch, p.current)
 	if p.epoch > sender.epoch {
@@ -253,7 +255,7 @@ func (c *cluster) hear(sender *member, p *packet) {
 	}
 }
 
-// greeted takes PING, PONG and MEET.
+// greeted handles PING, PONG and MEET.
 func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
 	if sender == nil && p.kind == meetPacket {
 		c.add(c.s.p.hex40(), p.addr).handshake = true
@@ -279,7 +281,7 @@ func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
 			sender.link.send(update)
 		}
 	}
-	if me := c.myself; me.master() && sender.master() && p.epoch == me.epoch && sender.id > me.id { // two of one epoch: the lesser id goes on
+	if me := c.myself; me.master() && sender.master() && p.epoch == me.epoch && sender.id > me.id { // epoch collision: the lower ID takes a new epoch
 		c.epoch++
 		me.epoch = c.epoch
 		c.changed()
@@ -287,7 +289,8 @@ func (c *cluster) greeted(link *conn, to, sender *member, p *packet) {
 	c.gossip(sender, p)
 }
 
-// answered is a packet on a link of its own; false where that is not to whom it was thought to be.
+// answered handles a packet on an outbound link, and reports whether it came from the expected
+// instance.
 func (c *cluster) answered(to, sender *member, p *packet) bool {
 	switch {
 	case to.handshake && sender != nil:
@@ -314,7 +317,8 @@ func (c *cluster) answered(to, sender *member, p *packet) bool {
 	return true
 }
 
-// moved takes the address from a packet. A change of the plaintext port alone also drops the links.
+// moved updates m's address from a packet. Even a change of only the plaintext port drops the
+// links.
 func (c *cluster) moved(m *member, p *packet) {
 	if m.addr == p.addr && m.plainPort == p.plainPort {
 		return
@@ -326,7 +330,7 @@ func (c *cluster) moved(m *member, p *packet) {
 	c.changed()
 }
 
-// role takes what an instance says that it is. One that has become a replica has no slots.
+// role updates the sender's role. A demoted master loses its slots.
 func (c *cluster) role(sender *member, p *packet) {
 	replica, follows := p.follows != "", c.find(p.follows)
 	if replica && follows == nil {
@@ -342,7 +346,7 @@ func (c *cluster) role(sender *member, p *packet) {
 	c.changed()
 }
 
-// newer is an instance that has one of a packet's slots under a higher epoch; nil where there is none.
+// newer returns an instance that owns one of p's slots with a higher epoch, or nil.
 func (c *cluster) newer(p *packet) *member {
 	for _, m := range c.members {
 		if m.epoch > p.epoch && len(m.slots.Common(p.slots).Without(c.disowned)) > 0 {
@@ -352,8 +356,9 @@ func (c *cluster) newer(p *packet) *member {
 	return nil
 }
 
-// claims takes a master's word on its slots. Who has lost all to it follows it. Who has lost some deletes their
-// keys, and tells neither its replicas nor its append-only file.
+// claims applies a master's slot claims. A server that loses all its slots becomes the sender's
+// replica. If it loses only some, it deletes their keys without propagating that to replicas or the
+// AOF.
 func (c *cluster) claims(sender *member, epoch uint64, slots fleet.Slots) {
 	me, lead := c.myself, c.myself.lead()
 	if sender == me {
@@ -384,7 +389,7 @@ func (c *cluster) claims(sender *member, epoch uint64, slots fleet.Slots) {
 	}
 }
 
-// gossip takes what a packet says of others. sender is nil for one that is being met.
+// gossip handles a packet's gossip. sender is nil for a MEET from an unknown instance.
 func (c *cluster) gossip(sender *member, p *packet) {
 	for _, r := range p.gossip {
 		m := c.find(r.id)
@@ -423,7 +428,7 @@ func (c *cluster) reports(m *member) int {
 	return len(m.reports)
 }
 
-// judge: one that most masters doubt has failed, and all are told.
+// judge turns PFAIL into FAIL and broadcasts it if a majority of masters agree.
 func (c *cluster) judge(m *member) {
 	doubts := c.reports(m)
 	if c.myself.master() {

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// clusterCommand are the commands that only a server in a cluster has.
+// clusterCommand runs the commands that require cluster mode.
 func (s *server) clusterCommand(client *session, name string, args []string) value {
 	c := s.cluster
 	switch {
@@ -91,7 +91,7 @@ func (c *cluster) info() string {
 		c.state(), assigned, len(c.members), c.size, c.epoch, c.myself.lead().epoch)
 }
 
-// index has the keys by their slots, as they were at one moment: a pipeline asks for thousands of slots at once.
+// index caches the keys by slot, because one pipeline can query thousands of slots.
 type index struct {
 	at    time.Time
 	dirty int64
@@ -150,7 +150,7 @@ func (c *cluster) replicate(id string) value {
 	return ok()
 }
 
-// reset leaves a replica's keys in its files.
+// reset implements CLUSTER RESET. A replica's keys remain in its files.
 func (c *cluster) reset(hard bool) value {
 	me := c.myself
 	switch {
@@ -180,7 +180,7 @@ func parseSlot(text string) (slot int, valid bool) {
 	return slot, err == nil && slot >= 0 && slot < fleet.SlotCount
 }
 
-// assign is ADDSLOTS and DELSLOTS, of single slots or of ranges.
+// assign implements ADDSLOTS, DELSLOTS and their RANGE variants.
 func (c *cluster) assign(sub string, args []string) value {
 	var ranges, owned fleet.Slots
 	each := 1
@@ -254,7 +254,7 @@ func (c *cluster) openOrClose(slot int, how string, m *member) value {
 	return ok()
 }
 
-// handOver is SETSLOT NODE. Who has imported the slot takes a new epoch, and tells all.
+// handOver implements SETSLOT NODE. An importing server bumps its epoch and broadcasts the change.
 func (c *cluster) handOver(slot int, to *member) value {
 	me := c.myself
 	gives, keys := me.slots.Has(slot) && to != me, len(c.keysIn(slot)) > 0
@@ -276,7 +276,7 @@ func (c *cluster) handOver(slot int, to *member) value {
 	return ok()
 }
 
-// keysOf are the keys that a command names.
+// keysOf returns a command's key arguments.
 func keysOf(name string, args []string) []string {
 	switch name {
 	case "DEL", "UNLINK", "EXISTS", "MGET":
@@ -289,7 +289,7 @@ func keysOf(name string, args []string) []string {
 	return nil
 }
 
-// redirect is why a command is not for this server; empty where it is.
+// redirect returns the redirection or cluster error for a command, or "" if it can run here.
 func (c *cluster) redirect(client *session, name string, args []string) string {
 	if c == nil || len(keysOf(name, args)) == 0 {
 		return ""
@@ -316,7 +316,8 @@ func (c *cluster) redirect(client *session, name string, args []string) string {
 	return fmt.Sprintf("MOVED %d %s", slot, owner.addr)
 }
 
-// inOpenSlot decides for a slot that moves: a key is served where it is, and a new one where the slot goes.
+// inOpenSlot routes a command during a slot migration. Existing keys are served where they are, and
+// new keys by the target.
 func (c *cluster) inOpenSlot(slot int, keys []string, name string, asking bool) (refusal string, decided bool) {
 	leaves, comes := c.myself.slots.Has(slot) && c.migrating[slot] != nil, c.importing[slot] != nil
 	if !leaves && (!comes || !asking && name != "MIGRATE") {

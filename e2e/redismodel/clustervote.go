@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// election is a replica's attempt to take its master's place. It outlasts a promotion, so that the next one waits.
+// election is a replica's failover attempt. It is kept after promotion and delays the next attempt.
 type election struct {
 	at          time.Time
 	epoch       uint64
@@ -13,19 +13,20 @@ type election struct {
 	asked       bool
 }
 
-// manual is a CLUSTER FAILOVER under way; until is zero where there is none.
+// manual is the state of CLUSTER FAILOVER. until is zero if none is in progress.
 type manual struct {
 	until time.Time
-	// heir is the replica for which a master holds its writes.
+	// heir is the replica for which the master has paused writes.
 	heir *member
-	// told: the master has said at which offset it stands. ready: the replica has that, or does without.
+	// told is true once the master has sent its offset, and ready once the replica has reached it
+	// or is forced.
 	told, ready bool
 	offset      int64
 }
 
 const manualTimeout = 5 * time.Second
 
-// failover is CLUSTER FAILOVER.
+// failover implements CLUSTER FAILOVER.
 func (c *cluster) failover(args []string) value {
 	how, master := strings.ToUpper(strings.Join(args, " ")), c.myself.follows
 	switch {
@@ -50,7 +51,7 @@ func (c *cluster) failover(args []string) value {
 	return ok()
 }
 
-// giveWay holds a master's writes for a replica that asks for its place.
+// giveWay pauses the master's writes for a manual failover to heir.
 func (c *cluster) giveWay(link *conn, heir *member) {
 	if heir.follows != c.myself {
 		return
@@ -68,14 +69,14 @@ func (c *cluster) endManual() {
 	c.manual = manual{}
 }
 
-// streamed: a replica that waits for its master's last write may have it now.
+// streamed rechecks a manual failover after replication data arrives.
 func (c *cluster) streamed() {
 	if c != nil && c.manual.told && !c.manual.ready {
 		c.soon()
 	}
 }
 
-// stand is a replica's next step towards the place of its master.
+// stand advances a replica's election by one step.
 func (c *cluster) stand() {
 	if m := &c.manual; m.told && m.offset == c.offset() {
 		m.ready = true
@@ -106,8 +107,8 @@ func (c *cluster) stand() {
 	}
 }
 
-// mayStand: it was asked to, or its master has failed and its data is not too old. One that has had no link since its
-// start has data of no age that would do.
+// mayStand reports whether a manual failover is ready, or the master has failed and the replica's
+// data is recent enough. Data counts as too old if the replica has not connected since startup.
 func (c *cluster) mayStand() bool {
 	master, s := c.myself.follows, c.s
 	switch {
@@ -126,7 +127,7 @@ func (c *cluster) mayStand() bool {
 	return factor == 0 || age-c.timeout() <= s.seconds("repl-ping-replica-period")+factor*c.timeout()
 }
 
-// schedule sets the time of an election: later for each fellow that has come further.
+// schedule sets the election's start time, a second later for each replica that is ahead.
 func (c *cluster) schedule() {
 	c.election = election{at: time.Now()}
 	if e := &c.election; c.manual.until.IsZero() {
@@ -150,7 +151,8 @@ func (c *cluster) rank() (ahead int) {
 	return ahead
 }
 
-// vote: a master with slots has one vote in an epoch, and one against a master in two node timeouts.
+// vote handles a vote request. A master with slots votes at most once per epoch, and once per two
+// node timeouts to replace a given master.
 func (c *cluster) vote(heir *member, p *packet) {
 	switch master := heir.follows; {
 	case len(c.myself.slots) == 0, p.current < c.epoch, c.lastVote == c.epoch:
@@ -171,7 +173,7 @@ func (c *cluster) voted(by *member, p *packet) {
 	}
 }
 
-// takeOver makes a replica the master of its master's slots.
+// takeOver promotes the replica and claims its master's slots.
 func (c *cluster) takeOver() {
 	me, old := c.myself, c.myself.follows
 	me.replica, me.follows = false, nil

@@ -10,15 +10,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// What a command needs to be known of before it runs.
+// Command flags.
 const (
 	writes      = 1 << iota // refused on a replica, and without enough replicas
-	whenLoading             // answered while the dataset is loaded
-	mayFeed                 // goes into the stream though it writes no key
+	whenLoading             // allowed while loading
+	mayFeed                 // replicated although it writes no key
 	atOnce                  // never queued by MULTI
 )
 
-// commandFlags are all commands that a server of the model knows.
+// commandFlags lists the commands that the model supports.
 var commandFlags = map[string]int{
 	"SET": writes, "DEL": writes, "UNLINK": writes, "INCR": writes, "APPEND": writes, "FLUSHALL": writes, "SETNX": writes,
 	"GET": 0, "EXISTS": 0, "DBSIZE": 0, "KEYS": 0, "STRLEN": 0, "MGET": 0,
@@ -31,9 +31,9 @@ var commandFlags = map[string]int{
 	"CLUSTER": 0, "ASKING": 0, "READONLY": whenLoading, "READWRITE": whenLoading, "MIGRATE": writes, restoreAsking: writes,
 }
 
-// command runs one command of a client, or puts it off.
+// command runs or defers a client's command.
 func (s *server) command(client *session, args []string) {
-	if s.p.awaits != nil { // one that was put off before it blocks the server
+	if s.p.awaits != nil { // an earlier deferred command is blocking the server
 		s.p.waiting = append(s.p.waiting, func() { s.command(client, args) })
 		return
 	}
@@ -73,7 +73,7 @@ func (s *server) command(client *session, args []string) {
 	}
 }
 
-// release runs a command that was put off, and those behind it.
+// release runs a deferred command and those queued behind it.
 func (s *server) release(client *session, args []string) {
 	client.waits = false
 	if client.c.gone {
@@ -87,7 +87,7 @@ func (s *server) release(client *session, args []string) {
 	}
 }
 
-// refusal is why a command is not run, in the order of the engine.
+// refusal returns the error that rejects a command, or "". It checks in the same order as Redis.
 func (s *server) refusal(client *session, name string, args []string, flags int, known bool) string {
 	isWrite := flags&writes != 0
 	if name == "EXEC" {
@@ -105,7 +105,7 @@ func (s *server) refusal(client *session, name string, args []string, flags int,
 	return cmp.Or(s.cluster.redirect(client, name, args), s.unable(client, name, flags, isWrite))
 }
 
-// unable is why the server cannot run a command now.
+// unable returns an error if the server's state prevents the command, or "".
 func (s *server) unable(client *session, name string, flags int, isWrite bool) string {
 	outside := client.replica == nil
 	switch {
@@ -133,7 +133,7 @@ func unknownCommand(args []string) string {
 	return text
 }
 
-// stale: a replica that must not answer while it is cut off from its master.
+// stale reports whether the server is a disconnected replica that must not serve stale data.
 func (s *server) stale() bool {
 	return s.master != (fleet.Addr{}) && s.link.phase != linkUp && !s.yes("replica-serve-stale-data")
 }
@@ -152,7 +152,7 @@ func arity(name string) int {
 	return 1
 }
 
-// mustPause: CLIENT PAUSE, or a server that is ending, holds this command back.
+// mustPause reports whether CLIENT PAUSE, a shutdown or a manual failover defers the command.
 func (s *server) mustPause(client *session, name string, flags int) bool {
 	if client.replica != nil {
 		return false
@@ -183,7 +183,7 @@ func (s *server) pause(args []string) value {
 	return ok()
 }
 
-// unpause lets go what waited, unless another pause holds on.
+// unpause runs the deferred commands, unless a pause is still in effect.
 func (s *server) unpause() {
 	if time.Now().Before(s.pausedUntil) || s.shutdown != nil {
 		return
@@ -195,7 +195,7 @@ func (s *server) unpause() {
 	}
 }
 
-// run is the command itself; done is false where the answer comes later, or never.
+// run executes a command. done is false if there is no immediate reply.
 func (s *server) run(client *session, name string, args []string) (v value, done bool) {
 	switch name {
 	case "MULTI":
@@ -233,7 +233,7 @@ func (s *server) run(client *session, name string, args []string) (v value, done
 	return s.plain(client, name, args), true
 }
 
-// exec runs what MULTI queued, all of it in one step.
+// exec runs the queued transaction atomically.
 func (s *server) exec(client *session) value {
 	if !client.inMulti {
 		return fail("ERR EXEC without MULTI")
@@ -253,7 +253,7 @@ func (s *server) exec(client *session) value {
 	return replies
 }
 
-// plain are commands that answer at once.
+// plain runs the commands that reply immediately.
 func (s *server) plain(client *session, name string, args []string) value {
 	switch name {
 	case "SELECT":

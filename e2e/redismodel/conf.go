@@ -28,7 +28,7 @@ func readConf(d *disk, path string) (*conf, error) {
 	return &conf{path: path, file: file}, nil
 }
 
-// get is the last line's one argument, or what the engine takes without a line.
+// get returns the first argument of the directive's last occurrence, or otherwise.
 func (c *conf) get(name, otherwise string) string {
 	lines := c.file.Get(name)
 	if len(lines) == 0 || len(lines[len(lines)-1]) == 0 {
@@ -45,7 +45,7 @@ func (c *conf) number(name string, otherwise int) int {
 	return n
 }
 
-// addr is where the instance listens.
+// addr returns the instance's listen address.
 func (c *conf) addr() fleet.Addr {
 	port := 6379
 	if len(c.file.Get("sentinel monitor")) > 0 {
@@ -54,7 +54,7 @@ func (c *conf) addr() fleet.Addr {
 	return fleet.Addr{Host: c.get("bind", "127.0.0.1"), Port: cmp.Or(c.number("port", port), c.number("tls-port", 0))}
 }
 
-// directive is get with the default port.
+// directive is like get, with a default only for port.
 func (c *conf) directive(name string) string {
 	if name == "port" {
 		return c.get(name, strconv.Itoa(c.addr().Port))

@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// normal is a value as CONFIG GET shows it: sizes in bytes.
+// normal converts a size to bytes, as CONFIG GET shows it.
 func normal(v string) string {
 	if n, isSize := redisconf.Size(v); isSize && !strings.HasPrefix(v, "0") {
 		return strconv.FormatInt(n, 10)
@@ -37,7 +37,7 @@ func (s *server) config(args []string) value {
 	case "GET":
 		v := items()
 		for _, pattern := range args[1:] {
-			if old := redisconf.Canonical(pattern); old != pattern { // an old word is answered with itself
+			if old := redisconf.Canonical(pattern); old != pattern { // an alias is returned under its own name
 				if text, known := s.set[old]; known {
 					v.list = append(v.list, str(pattern), str(text))
 				}
@@ -70,7 +70,7 @@ func (s *server) config(args []string) value {
 	return fail("ERR unknown subcommand '" + args[0] + "'. Try CONFIG HELP.")
 }
 
-// reason is what strerror would say.
+// reason formats err like strerror.
 func reason(err error) string {
 	var no syscall.Errno
 	if errors.As(err, &no) {
@@ -83,7 +83,7 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// immutable directives count at the start only.
+// immutable lists the directives that CONFIG SET rejects.
 var immutable = []string{"daemonize", "supervised", "pidfile", "logfile", "databases", "appendfilename",
 	"appenddirname", "enable-debug-command", "enable-protected-configs", "enable-module-command", "cluster-enabled", "cluster-config-file"}
 
@@ -125,8 +125,7 @@ func (s *server) configSet(args []string) value {
 	return ok()
 }
 
-// rewrite is CONFIG REWRITE: the file keeps its lines, what changed is changed in
-// place, and the role is in it (hazard S15).
+// rewrite implements CONFIG REWRITE. It updates lines in place and persists the role (hazard S15).
 func (s *server) rewrite() error {
 	c, err := readConf(&s.p.w.disk, s.conf.path)
 	if err != nil {

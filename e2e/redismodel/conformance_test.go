@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// script is one story that both grounds must tell in the same way.
+// script is a scenario that must behave the same on the models and on real Redis.
 type script struct {
 	name string
-	// hazard or promise that it stands for.
+	// why names the hazard or promise that the script covers.
 	why string
 	run func(s *stage)
 }
 
-// TestConformance runs each script against the models on virtual time and
-// against real redis-server and redis-sentinel processes, and compares what was
-// seen.
+// TestConformance checks that each script makes the same observations on the models, in virtual
+// time, as on real Redis and Sentinel.
 func TestConformance(t *testing.T) {
 	for _, sc := range scripts() {
 		t.Run(sc.name, func(t *testing.T) {
@@ -26,8 +25,8 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// TestModels runs the scripts that take real servers too long for every day on
-// the models alone; TestLongConformance compares them.
+// TestModels runs the slow scripts on the models only. TestLongConformance compares them with real
+// Redis.
 func TestModels(t *testing.T) {
 	for _, sc := range longScripts() {
 		t.Run(sc.name, func(t *testing.T) {

@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// TestCutOffInACluster: for how long a master serves that its peers do not hear. Where it still hears them, what one
-// says of another puts its own pings off, and it goes on for longer than where it hears nothing.
+// TestCutOffInACluster checks how long a master keeps serving when its outgoing packets are
+// dropped. If it still receives, gossip postpones its pings and it can serve longer than in a full
+// partition.
 func TestCutOffInACluster(t *testing.T) {
 	const timeout, turn = 3 * time.Second, 100 * time.Millisecond
 	longest := map[bool]time.Duration{}
-	for i, seed := range []uint64{210, 210, 264, 264} { // in about one of a hundred it does
+	for i, seed := range []uint64{210, 210, 264, 264} { // about 1% of seeds show the longer delay
 		hears := i%2 == 0
 		onModels(t, seed, func(s *stage, w *World) {
 			s.cluster()

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// dataCommand reads or changes keys; changed is how many changes count.
+// dataCommand runs a key command. changed is the increase of the dirty counter.
 func (s *server) dataCommand(name string, args []string) (v value, changed int64) {
 	switch name {
 	case "GET":
@@ -72,7 +72,7 @@ func sortedKeys(m map[string]string) []string {
 	return keys
 }
 
-// setKey knows NX and XX; the model's keys do not expire.
+// setKey implements SETNX, and SET with NX and XX. Expiry is not modeled.
 func (s *server) setKey(name string, args []string) (value, int64) {
 	_, found := s.data[args[1]]
 	if name == "SETNX" {

@@ -10,12 +10,11 @@ import (
 	"time"
 )
 
-// disk does the instances' file work. Files are real, so that agents, internal/rdb
-// and people read them; what a disk refuses and what a power loss takes is kept
-// here.
+// disk performs the instances' file I/O and simulates write errors and power loss. The files are
+// real, so agents and internal/rdb can read them.
 type disk struct {
 	readOnly map[string]bool
-	// unsynced is how long a file is that a power loss leaves.
+	// unsynced holds the length that each file would have after a power loss.
 	unsynced map[string]loss
 }
 
@@ -26,7 +25,7 @@ type loss struct {
 
 func newDisk() disk { return disk{readOnly: map[string]bool{}, unsynced: map[string]loss{}} }
 
-// refused is the error of a write below a read-only folder.
+// refused returns EROFS if path is in a read-only directory.
 func (d *disk) refused(path string) error {
 	for dir, yes := range d.readOnly {
 		if yes && (path == dir || strings.HasPrefix(path, dir+"/")) {
@@ -38,8 +37,7 @@ func (d *disk) refused(path string) error {
 
 func (d *disk) read(path string) ([]byte, error) { return os.ReadFile(path) }
 
-// writable tells whether a file could be opened for writing and its folder takes
-// a new one.
+// writable returns an error if path cannot be created or opened for writing.
 func (d *disk) writable(path string) error {
 	if err := d.refused(path); err != nil {
 		return err
@@ -51,7 +49,7 @@ func (d *disk) writable(path string) error {
 	return f.Close()
 }
 
-// replace writes a file by a temporary one and a rename, and syncs it.
+// replace writes a file atomically and marks it as synced.
 func (d *disk) replace(path string, content []byte) error {
 	if err := d.refused(path); err != nil {
 		return err
@@ -68,7 +66,7 @@ func (d *disk) replace(path string, content []byte) error {
 	return stamp(path)
 }
 
-// create makes an empty file, or empties the one that is there.
+// create creates or truncates a file.
 func (d *disk) create(path string) error {
 	if err := d.refused(path); err != nil {
 		return err
@@ -80,7 +78,7 @@ func (d *disk) create(path string) error {
 	return stamp(path)
 }
 
-// rename gives a file another name; what of it is not synced stays so.
+// rename renames a file. Unsynced data stays unsynced.
 func (d *disk) rename(from, to string) error {
 	if err := errors.Join(d.refused(from), d.refused(to)); err != nil {
 		return err
@@ -95,7 +93,7 @@ func (d *disk) rename(from, to string) error {
 	return nil
 }
 
-// remove deletes a file, in the background and without a word where it fails.
+// remove deletes a file and ignores errors, like a background unlink in Redis.
 func (d *disk) remove(path string) {
 	if d.refused(path) == nil {
 		delete(d.unsynced, path)
@@ -103,13 +101,13 @@ func (d *disk) remove(path string) {
 	}
 }
 
-// stamp gives a file the World's time: internal/rdb compares the times of files.
+// stamp sets a file's mtime to the World's time, because internal/rdb compares mtimes.
 func stamp(path string) error {
 	now := time.Now()
 	return os.Chtimes(path, now, now)
 }
 
-// add appends to a file that sync has not been called for.
+// add appends to a file without syncing.
 func (d *disk) add(p *Process, path, text string) error {
 	if err := d.refused(path); err != nil {
 		return err
@@ -132,10 +130,10 @@ func (d *disk) add(p *Process, path, text string) error {
 	return stamp(path)
 }
 
-// sync makes what was added stay.
+// sync marks a file's contents as durable.
 func (d *disk) sync(path string) { delete(d.unsynced, path) }
 
-// lose cuts a process's files back to what was synced.
+// lose truncates a process's files to their synced length.
 func (d *disk) lose(p *Process) {
 	for path, l := range d.unsynced {
 		if l.owner == p {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// checkSDown: what this sentinel alone thinks of an instance.
+// checkSDown updates whether an instance is subjectively down.
 func (s *sentinel) checkSDown(i *watched) {
 	now := time.Now()
 	downAfter := i.group().downAfter
@@ -34,7 +34,7 @@ func (s *sentinel) checkSDown(i *watched) {
 	}
 }
 
-// checkODown: a quorum thinks the same of a master.
+// checkODown updates whether a master is objectively down.
 func (s *sentinel) checkODown(m *watched) {
 	down := false
 	if m.sDown {
@@ -56,8 +56,8 @@ func (s *sentinel) checkODown(m *watched) {
 	}
 }
 
-// askPeers asks what they think of a master that is down here, and for their vote
-// where a failover is under way.
+// askPeers sends is-master-down-by-addr for a master in SDOWN. During a failover, this also
+// requests votes.
 func (s *sentinel) askPeers(m *watched, force bool) {
 	now := time.Now()
 	for _, peer := range m.peers {

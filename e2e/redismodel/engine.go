@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// FindEngine is the engine.Finder of a machine on which the models run.
+// FindEngine is the engine.Finder for a simulated host.
 func FindEngine(_ context.Context, name, path string) (engine.Engine, error) {
 	if name != fleet.EngineRedis {
 		return engine.Engine{}, engine.ErrMissing
@@ -32,8 +32,8 @@ func versionAt(path string) string {
 // Version returns the version that the process reports. All versions behave like Redis 7.0.
 func (p *Process) Version() string { return versionAt(p.prog.Path) }
 
-// asWritten is what the models make of a config: they keep each value as it is, so it
-// must be in the engine's own words.
+// asWritten accepts every directive unchanged, so values must already be in the engine's canonical
+// form.
 func asWritten(config fleet.Directives) engine.Verdict {
 	v := engine.Verdict{Settings: map[string]engine.Setting{}}
 	for name, values := range config {

@@ -9,7 +9,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// failoverPhase is where a failover stands.
 type failoverPhase int
 
 const (
@@ -22,14 +21,14 @@ const (
 	phaseUpdateConfig
 )
 
-// String is the word in SENTINEL MASTER.
+// String returns the phase's name in SENTINEL MASTER.
 func (p failoverPhase) String() string {
 	return [...]string{"none", "wait_start", "select_slave", "send_slaveof_noone", "wait_promotion", "reconf_slaves", "update_config"}[p]
 }
 
 func (s *sentinel) enter(m *watched, p failoverPhase) { m.phase, m.phaseSince = p, time.Now() }
 
-// vote gives this sentinel's one vote of an epoch, to whoever asks first.
+// vote grants this sentinel's vote in an epoch to the first requester.
 func (s *sentinel) vote(m *watched, epoch uint64, who string) (string, uint64) {
 	if epoch > s.epoch {
 		s.newEpoch(m, epoch)
@@ -49,8 +48,7 @@ func (s *sentinel) desync() time.Duration {
 	return time.Duration(s.p.chance.IntN(int(maxDesync/time.Millisecond))) * time.Millisecond
 }
 
-// leader counts the votes of an epoch; "" without a majority, or fewer than the
-// quorum.
+// leader returns the winner of an epoch, or "" if no candidate has both a majority and the quorum.
 func (s *sentinel) leader(m *watched, epoch uint64) string {
 	votes := map[string]int{}
 	winner := ""
@@ -96,7 +94,7 @@ func (s *sentinel) start(m *watched) {
 	m.failoverStart = time.Now().Add(s.desync())
 }
 
-// advance is one step of the failover.
+// advance runs one step of the failover state machine.
 func (s *sentinel) advance(m *watched) {
 	if !m.failing {
 		return
@@ -144,8 +142,8 @@ func (s *sentinel) choose(m *watched) {
 	s.event("+failover-state-send-slaveof-noone", r, "")
 }
 
-// best is the replica to promote: the least priority above 0, then the most
-// data, then the least run id. It asks for no link and no lineage (hazard S19).
+// best returns the replica to promote, by lowest nonzero priority, highest offset and lowest run
+// ID. It requires neither a link nor a matching replication ID (hazard S19).
 func (s *sentinel) best(m *watched) *watched {
 	now := time.Now()
 	fresh, longest := 3*infoPeriod, 10*m.downAfter
@@ -183,8 +181,8 @@ func (s *sentinel) promote(m *watched) {
 	}
 }
 
-// sendReplicaOf asks for a role in one transaction and looks at none of the
-// replies, CONFIG REWRITE's neither (hazard S15). The zero Addr is NO ONE.
+// sendReplicaOf changes a server's role in one transaction and ignores all replies, including that
+// of CONFIG REWRITE (hazard S15). The zero Addr means NO ONE.
 func (s *sentinel) sendReplicaOf(i *watched, master fleet.Addr) bool {
 	if i.cc == nil {
 		return false
@@ -202,8 +200,7 @@ func (s *sentinel) sendReplicaOf(i *watched, master fleet.Addr) bool {
 	return true
 }
 
-// reconfigure sends the other replicas to the new master, parallel-syncs at a
-// time.
+// reconfigure points the other replicas at the new master, parallel-syncs at a time.
 func (s *sentinel) reconfigure(m *watched) {
 	busy := 0
 	for _, r := range m.replicas {
@@ -234,8 +231,8 @@ func (s *sentinel) reconfigure(m *watched) {
 	s.detectEnd(m)
 }
 
-// detectEnd: all replicas that can be reached are done, or failover-timeout is
-// over (hazard S22).
+// detectEnd ends the failover once all reachable replicas are reconfigured or failover-timeout
+// expires (hazard S22).
 func (s *sentinel) detectEnd(m *watched) {
 	if m.promoted == nil || m.promoted.sDown {
 		return
@@ -283,8 +280,7 @@ func (s *sentinel) switchToPromoted(m *watched) {
 	s.moved(m, to)
 }
 
-// changeAddress makes the old master one of the replicas, and forgets all that
-// was seen of them.
+// changeAddress switches to a new master, lists the old one as a replica and resets their state.
 func (s *sentinel) changeAddress(m *watched, to fleet.Addr) {
 	var addrs []fleet.Addr
 	for _, r := range m.replicas {
@@ -308,8 +304,8 @@ func (s *sentinel) changeAddress(m *watched, to fleet.Addr) {
 	s.flush()
 }
 
-// reset forgets what was seen of a master, its replicas, and its peers unless
-// they are kept (hazard S5).
+// reset clears a master's state and forgets its replicas and, unless keepPeers is set, its
+// sentinels (hazard S5).
 func (s *sentinel) reset(m *watched, keepPeers bool) {
 	now := time.Now()
 	for _, i := range slices.Concat([]*watched{m}, m.replicas) {

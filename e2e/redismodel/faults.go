@@ -5,24 +5,23 @@ import (
 	"time"
 )
 
-// Cut lets nothing pass from one host to another; the other direction stays.
-// What is sent meanwhile arrives after Heal, as with TCP, later the longer the
-// cut was.
+// Cut blocks traffic from one host to another, in that direction only. As with TCP, blocked
+// messages arrive after Heal, with a backoff that grows during the partition.
 func (w *World) Cut(from, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.path(from, to).cut = true
 }
 
-// Heal ends a Cut.
+// Heal reverts Cut.
 func (w *World) Heal(from, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.path(from, to).cut = false
 }
 
-// PowerOff ends all processes of a host at once, without a word to anybody. What
-// was not on its disk yet is lost: at most what came in since the last fsync.
+// PowerOff kills all processes of a host without notifying their peers. Data written since the last
+// fsync is lost.
 func (w *World) PowerOff(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,21 +52,21 @@ func (w *World) dropClientsOf(host string, boots int) {
 	}
 }
 
-// PowerOn lets a host answer again; its processes are for others to start.
+// PowerOn makes a host reachable again. It starts no processes.
 func (w *World) PowerOn(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.host(name).off = false
 }
 
-// Freeze stops a host with all its processes, as a paused virtual machine.
+// Freeze suspends a host and its processes, like a paused virtual machine.
 func (w *World) Freeze(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.host(name).frozen = true
 }
 
-// Thaw ends a Freeze.
+// Thaw reverts Freeze.
 func (w *World) Thaw(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,8 +78,7 @@ func (w *World) Thaw(name string) {
 	}
 }
 
-// ReadOnly makes every write of an instance to a folder, and to what is in it,
-// fail, or ends that.
+// ReadOnly sets whether the instances' writes under dir fail.
 func (w *World) ReadOnly(dir string, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -16,9 +16,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// DialContext connects a client on a host to an instance, as net.Dialer does: it
-// fails at once where the host is on and nobody listens, and waits for ctx where
-// nothing comes back. The connection carries RESP2, in plaintext or after a real TLS handshake.
+// DialContext connects a client on host from to an instance. Like net.Dialer, it fails immediately
+// on a closed port and waits for ctx if there is no response. The connection carries RESP2, in
+// plaintext or after a real TLS handshake.
 func (w *World) DialContext(ctx context.Context, from, network, address string) (net.Conn, error) {
 	return w.dialFront(ctx, from, network, address, plaintext)
 }
@@ -56,7 +56,7 @@ func (w *World) dialFront(ctx context.Context, from, network, address string, sp
 	}
 }
 
-// front is a client's connection: bytes on this side, messages on the other.
+// front is a client's net.Conn. It converts between bytes and the model's messages.
 type front struct {
 	c         *conn
 	connected chan error
@@ -64,15 +64,15 @@ type front struct {
 	// changed wakes a reader.
 	changed chan struct{}
 
-	// Under the World's lock:
+	// Guarded by the World's lock:
 	in       []byte // not read yet by the client
-	out      []byte // written by the client, no whole command yet
+	out      []byte // incomplete command from the client
 	eof      bool
 	deadline time.Time
-	// unheard: the last write went out while nothing could come back. tell is Notify's.
+	// unheard is true if the return path was blocked at the last write. tell is set by Notify.
 	unheard bool
 	tell    func()
-	// tls is nil unless the client has begun a handshake. tap is Tap's.
+	// tls is nil until the client starts a handshake. tap is set by Tap.
 	tls *terminator
 	tap func([]byte)
 }
@@ -134,8 +134,7 @@ func (f *front) Read(b []byte) (int, error) {
 	}
 }
 
-// take reads without waiting; wait is the time to the deadline, below zero
-// without one.
+// take reads without blocking. wait is the time until the deadline, or negative if none is set.
 func (f *front) take(b []byte) (n int, wait time.Duration, err error) {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
@@ -158,7 +157,7 @@ func (f *front) take(b []byte) (n int, wait time.Duration, err error) {
 	return 0, wait, nil
 }
 
-// Write sends whole commands and keeps the beginning of one for later.
+// Write sends complete commands and buffers the remainder.
 func (f *front) Write(b []byte) (int, error) {
 	plain, err := f.write(b)
 	if err != nil {
@@ -205,7 +204,7 @@ func (f *front) write(b []byte) ([]byte, error) {
 	}
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (f *front) Close() error {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
@@ -215,10 +214,10 @@ func (f *front) Close() error {
 	return nil
 }
 
-// LocalAddr and RemoteAddr are the two ends.
+// LocalAddr returns the client's address.
 func (f *front) LocalAddr() net.Addr { return tcpAddr(f.c.host, f.c.port) }
 
-// RemoteAddr is the instance.
+// RemoteAddr returns the instance's address.
 func (f *front) RemoteAddr() net.Addr { return tcpAddr(f.c.to.Host, f.c.to.Port) }
 
 func tcpAddr(hostName string, port int) net.Addr {
@@ -229,10 +228,10 @@ func tcpAddr(hostName string, port int) net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, uint16(port)))
 }
 
-// SetDeadline sets that of reads; a write never waits.
+// SetDeadline sets the read deadline. Writes never block.
 func (f *front) SetDeadline(t time.Time) error { return f.SetReadDeadline(t) }
 
-// SetReadDeadline ends a Read that waits at t.
+// SetReadDeadline sets the deadline for pending and future reads.
 func (f *front) SetReadDeadline(t time.Time) error {
 	f.c.w.mu.Lock()
 	defer f.c.w.mu.Unlock()
@@ -241,5 +240,5 @@ func (f *front) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// SetWriteDeadline does nothing: a write never waits.
+// SetWriteDeadline does nothing, because writes never block.
 func (f *front) SetWriteDeadline(time.Time) error { return nil }

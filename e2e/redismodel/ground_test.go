@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// models is the ground of a World.
+// models runs scripts in a World.
 type models struct{ w *World }
 
 func (models) host(n int) string { return fmt.Sprintf("10.9.0.%d", n) }
@@ -53,7 +53,7 @@ func newModels(t *testing.T, seed uint64, opt ...func(*Options)) models {
 	return models{w}
 }
 
-// real is the ground of redis-server on loopback addresses of its own.
+// real runs scripts on redis-server, in a private loopback network.
 type real struct {
 	t       *testing.T
 	network string
@@ -61,8 +61,8 @@ type real struct {
 
 var nextNetwork atomic.Int32
 
-// newReal takes a loopback network; the listener keeps other test binaries out, but for
-// the labs of cmd/redfleet, which have 127.221 to 127.234 to themselves.
+// newReal reserves a loopback network, using a listener as a lock against other test binaries. It
+// avoids 127.221 to 127.234, which the labs of cmd/redfleet use.
 func newReal(t *testing.T) real {
 	for range 250 {
 		network := fmt.Sprintf("127.%d.%d.", 235+os.Getpid()%16, 1+nextNetwork.Add(1)%250)
@@ -83,7 +83,6 @@ func (real) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// realProc is one process, ended by its pid.
 type realProc struct {
 	cmd  *exec.Cmd
 	done chan struct{}
@@ -113,7 +112,7 @@ func (r real) start(conf string, sentinel bool) (running, error) {
 	}
 }
 
-// Signal kills a server with its children, as systemd does.
+// Signal signals the server. SIGKILL also goes to its children, as under systemd.
 func (p *realProc) Signal(sig syscall.Signal) {
 	select {
 	case <-p.done:

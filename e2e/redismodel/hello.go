@@ -12,7 +12,7 @@ import (
 
 const helloChannel = "__sentinel__:hello"
 
-// sendHello makes this sentinel and what it knows known by way of an instance.
+// sendHello publishes this sentinel's hello message on an instance.
 func (s *sentinel) sendHello(i *watched) {
 	m := i.group()
 	at := m.current()
@@ -25,14 +25,14 @@ func (s *sentinel) sendHello(i *watched) {
 	}, "PUBLISH", helloChannel, text)
 }
 
-// hurryHello makes the next hello due at once, everywhere.
+// hurryHello makes the next hello due immediately on all instances.
 func (s *sentinel) hurryHello(m *watched) {
 	for _, i := range slices.Concat([]*watched{m}, m.replicas, m.peers) {
 		i.lastHelloSent = i.lastHelloSent.Add(-publishPeriod - time.Millisecond)
 	}
 }
 
-// heard is a message on the hello channel of a server.
+// heard handles a message on a server's hello channel.
 func (s *sentinel) heard(i *watched, v value) {
 	i.pcHeard = time.Now()
 	if v.kind == array && len(v.list) == 3 && v.list[0].text == "message" && !strings.Contains(v.list[2].text, s.myID) {
@@ -40,7 +40,7 @@ func (s *sentinel) heard(i *watched, v value) {
 	}
 }
 
-// hello takes in what another sentinel says of itself and of the master.
+// hello processes another sentinel's hello message.
 func (s *sentinel) hello(text string) {
 	f := strings.Split(text, ",")
 	if len(f) != 8 {
@@ -67,15 +67,14 @@ func (s *sentinel) hello(text string) {
 	peer.lastHello = time.Now()
 }
 
-// moved is a master that others have found at a new address.
+// moved emits +switch-master and changes the master's address.
 func (s *sentinel) moved(m *watched, to fleet.Addr) {
 	s.event("+switch-master", nil, fmt.Sprintf("%s %s %d %s %d", m.name, m.addr.Host, m.addr.Port, to.Host, to.Port))
 	s.changeAddress(m, to)
 }
 
-// peerOf finds the sentinel that has said hello, or begins to know it. One whose
-// id is known at another address has moved; whoever else had that address has
-// none any more (hazard S4).
+// peerOf finds or adds the sender of a hello. A known ID at a new address has moved. A new ID at a
+// known address invalidates the old peer's address (hazard S4).
 func (s *sentinel) peerOf(m *watched, addr fleet.Addr, runID string) *watched {
 	for _, peer := range m.peers {
 		if peer.addr == addr && peer.runID == runID {

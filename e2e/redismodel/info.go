@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// info writes the sections of INFO that somebody reads; all of them for "".
+// info returns an INFO section, or all modeled sections for "".
 func (s *server) info(section string) string {
 	var b strings.Builder
 	add := func(name string, text func() string) {
@@ -43,7 +43,7 @@ func (s *server) infoShutdown() string {
 	return fmt.Sprintf("shutdown_in_milliseconds:%d\n", max(0, time.Until(s.shutdown.deadline).Milliseconds()))
 }
 
-// clients counts connections but for replicas.
+// clients counts connections, excluding replicas.
 func (d *desk) clients() int {
 	n := 0
 	for _, s := range d.sessions {
@@ -54,7 +54,7 @@ func (d *desk) clients() int {
 	return n
 }
 
-// infoPersistence: while a server loads its AOF, that is off.
+// infoPersistence returns the Persistence section. aof_enabled is 0 while loading.
 func (s *server) infoPersistence() string {
 	word := func(failed bool) string {
 		if failed {
@@ -98,7 +98,7 @@ func (s *server) infoReplication() string {
 	return b.String()
 }
 
-// infoLink is the part that only a replica has.
+// infoLink writes the replica-only fields.
 func (s *server) infoLink(b *strings.Builder) {
 	status, ago := "down", int64(-1)
 	if s.link.phase == linkUp {
@@ -121,7 +121,7 @@ func (s *server) infoLink(b *strings.Builder) {
 		s.set["replica-priority"], flag(s.yes("replica-read-only")), flag(s.yes("replica-announced")))
 }
 
-// role is the reply of ROLE.
+// role returns the ROLE reply.
 func (s *server) role() value {
 	if s.master == (fleet.Addr{}) {
 		list := items()

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestKept: what a start could find, in the snapshot or by the manifest, and nothing else.
+// TestKept checks that Kept returns only the keys in the snapshot and the current AOF files.
 func TestKept(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

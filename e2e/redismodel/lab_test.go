@@ -20,35 +20,33 @@ import (
 	"github.com/redfleet/redfleet/internal/redisconf"
 )
 
-// ground is where a script runs: the models, or the real programs.
+// ground is a backend for scripts: the models or real Redis.
 type ground interface {
-	// host is the address of machine n, from 1 on.
+	// host returns the address of host n, counting from 1.
 	host(n int) string
-	// start begins a program from a file.
+	// start starts a process from a configuration file.
 	start(conf string, sentinel bool) (running, error)
 	dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// running is a program of either ground.
+// running is a modeled or real process.
 type running interface {
 	Signal(syscall.Signal)
 	Done() <-chan struct{}
 }
 
-// stage is what a script works with: a group of servers and sentinels, and what
-// it has seen of them.
+// stage holds a script's instances and observations.
 type stage struct {
 	t   *testing.T
 	g   ground
 	dir string
 
 	procs map[string]running
-	// seen are observations that must be the same on both grounds; took are times
-	// that may differ by a tolerance.
+	// seen must be identical on both backends. took may differ by the tolerances in fits.
 	seen []string
 	took map[string]time.Duration
 	fits map[string]time.Duration
-	// late is for how long the machine let this test wait beyond what it asked for.
+	// late is the total time that the test overslept on a busy host.
 	late time.Duration
 
 	password  string
@@ -80,7 +78,7 @@ func newStage(t *testing.T, g ground) *stage {
 func (s *stage) redis(n int) fleet.Addr    { return fleet.Addr{Host: s.g.host(n), Port: 6379} }
 func (s *stage) sentinel(n int) fleet.Addr { return fleet.Addr{Host: s.g.host(n), Port: 26379} }
 
-// who writes an address as r1, s2 and so on, the same on both grounds.
+// who replaces host addresses with h1, h2 and so on, to make backends comparable.
 func (s *stage) who(text string) string {
 	for n := range 9 {
 		text = strings.ReplaceAll(text, s.g.host(n+1), fmt.Sprintf("h%d", n+1))
@@ -98,7 +96,7 @@ func (s *stage) confPath(addr fleet.Addr) string {
 	return filepath.Join(s.dir, s.name(addr), kind)
 }
 
-// write makes the file of an instance in a folder of its own.
+// write creates an instance's directory and configuration file.
 func (s *stage) write(addr fleet.Addr, lines ...string) {
 	s.t.Helper()
 	path := s.confPath(addr)
@@ -110,7 +108,7 @@ func (s *stage) write(addr fleet.Addr, lines ...string) {
 	}
 }
 
-// serverConf are the lines that every server gets; later lines win.
+// serverConf writes a server's configuration. extra overrides the defaults.
 func (s *stage) serverConf(n int, extra ...string) {
 	a := s.redis(n)
 	s.write(a, append([]string{
@@ -120,7 +118,7 @@ func (s *stage) serverConf(n int, extra ...string) {
 	}, extra...)...)
 }
 
-// sentinelConf seeds a sentinel with the master and everybody else.
+// sentinelConf writes a sentinel's configuration with the master, replicas and peers.
 func (s *stage) sentinelConf(n, of int, master fleet.Addr, replicas []int, extra ...string) {
 	a := s.sentinel(n)
 	lines := []string{
@@ -163,7 +161,7 @@ func (s *stage) up(addr fleet.Addr) {
 	})
 }
 
-// end sends a signal and waits for the end of the process.
+// end sends a signal and waits for the process to exit.
 func (s *stage) end(addr fleet.Addr, sig syscall.Signal) {
 	p := s.procs[s.name(addr)]
 	p.Signal(sig)
@@ -172,7 +170,7 @@ func (s *stage) end(addr fleet.Addr, sig syscall.Signal) {
 
 func (s *stage) signal(addr fleet.Addr, sig syscall.Signal) { s.procs[s.name(addr)].Signal(sig) }
 
-// await fails the test when ok is not true in time; it returns how long it took.
+// await waits for ok and returns the elapsed time. It fails the test after limit.
 func (s *stage) await(what string, limit time.Duration, ok func() bool) time.Duration {
 	s.t.Helper()
 	const pause = 10 * time.Millisecond
@@ -190,10 +188,9 @@ func (s *stage) await(what string, limit time.Duration, ok func() bool) time.Dur
 	return time.Since(began)
 }
 
-// promoted waits until a server is the master and all sentinels name it, and keeps how
-// long the promotion took: without the elections that nobody won, which take twice the
-// failover-timeout until the next one. Sentinels that run for it in one moment have
-// them, and more often on a busy machine.
+// promoted waits until server n is master and all sentinels agree, and records the promotion time.
+// It subtracts twice the failover-timeout for each split vote, since those are more frequent on a
+// busy host.
 func (s *stage) promoted(n, sentinels int) {
 	s.t.Helper()
 	took := s.await(fmt.Sprintf("%d is promoted", n), 30*time.Second, func() bool { return s.role(n) == "master" })
@@ -209,19 +206,18 @@ func (s *stage) promoted(n, sentinels int) {
 	s.time("promotion", took-time.Duration(lost)*2*s.timeout, 3*time.Second)
 }
 
-// see keeps an observation; both grounds must make the same ones in one order.
+// see records an observation. Both backends must produce the same sequence.
 func (s *stage) see(format string, args ...any) {
 	s.seen = append(s.seen, s.who(fmt.Sprintf(format, args...)))
 }
 
-// time keeps a length of time that may differ by a tolerance, and by what a busy
-// machine added: the programs wait for it as this test does.
+// time records a duration and its tolerance. s.late is added, because a busy host delays Redis as
+// it does the test.
 func (s *stage) time(what string, took, tolerance time.Duration) {
 	s.took[what], s.fits[what] = took, tolerance+s.late
 }
 
-// ask sends commands on one connection and gives the last reply as text; where
-// there is no connection the text says so.
+// ask sends a command and returns the reply as text, or "no answer".
 func (s *stage) ask(addr fleet.Addr, args ...string) string {
 	v, err := s.send(addr, s.password, args)
 	if err != nil {
@@ -231,7 +227,7 @@ func (s *stage) ask(addr fleet.Addr, args ...string) string {
 }
 
 func (s *stage) send(addr fleet.Addr, password string, commands ...[]string) (value, error) {
-	// Nobody who is asked is silent on purpose, but one that loads takes a second.
+	// Scripts never query a deliberately silent instance, but a loading one can take a second.
 	const limit = 10 * time.Second
 	ctx, cancel := context.WithTimeout(s.t.Context(), limit)
 	defer cancel()
@@ -260,7 +256,7 @@ func (s *stage) send(addr fleet.Addr, password string, commands ...[]string) (va
 	return last, nil
 }
 
-// plain is a reply for people: items with a blank between them.
+// plain formats a reply as space-separated text.
 func (v value) plain() string {
 	switch v.kind {
 	case integer:
@@ -277,7 +273,7 @@ func (v value) plain() string {
 	return v.text
 }
 
-// info is one field of INFO.
+// info returns an INFO field.
 func (s *stage) info(addr fleet.Addr, section, field string) string {
 	for line := range strings.Lines(s.ask(addr, "INFO", section)) {
 		if v, found := strings.CutPrefix(strings.TrimRight(line, "\r\n"), field+":"); found {
@@ -287,7 +283,7 @@ func (s *stage) info(addr fleet.Addr, section, field string) string {
 	return ""
 }
 
-// role is the first word of ROLE, with the master where it is a replica.
+// role returns a server's role and, for a replica, its master and link state.
 func (s *stage) role(n int) string {
 	words := strings.Fields(s.ask(s.redis(n), "ROLE"))
 	switch {
@@ -299,12 +295,12 @@ func (s *stage) role(n int) string {
 	return "nothing"
 }
 
-// named is the master that a sentinel tells clients.
+// named returns the master address that a sentinel reports to clients.
 func (s *stage) named(n int) string {
 	return strings.ReplaceAll(s.ask(s.sentinel(n), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", groupName), " ", ":")
 }
 
-// entry is a field of SENTINEL MASTER.
+// entry returns a field of SENTINEL MASTER.
 func (s *stage) entry(n int, field string) string {
 	v, err := s.send(s.sentinel(n), s.password, []string{"SENTINEL", "MASTER", groupName})
 	if err != nil {
@@ -313,8 +309,8 @@ func (s *stage) entry(n int, field string) string {
 	return fieldOf(v, field)
 }
 
-// heard tells whether a master has answered a sentinel since that one started, by the
-// two ages that Instance.Reached in internal/redis compares.
+// heard reports whether a master has replied since the sentinel started, using the same two ages as
+// Instance.Reached in internal/redis.
 func (s *stage) heard(n int, master string) bool {
 	v, err := s.send(s.sentinel(n), s.password, []string{"SENTINEL", "MASTER", master})
 	if err != nil {
@@ -332,7 +328,7 @@ func fieldOf(v value, field string) string {
 	return ""
 }
 
-// replicaEntry is a field of one entry of SENTINEL REPLICAS.
+// replicaEntry returns a replica's field in SENTINEL REPLICAS.
 func (s *stage) replicaEntry(n int, replica fleet.Addr, field string) string {
 	v, err := s.send(s.sentinel(n), s.password, []string{"SENTINEL", "REPLICAS", groupName})
 	if err != nil {

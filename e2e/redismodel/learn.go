@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// learn reads an instance's INFO and does what follows from it.
+// learn processes an instance's INFO reply.
 func (s *sentinel) learn(i *watched, info string) {
 	before := i.following
 	i.linkDownFor = 0
@@ -106,8 +106,8 @@ func (s *sentinel) learnReplica(m *watched, list string) {
 	s.flush()
 }
 
-// replicaIsMaster: the promotion that was asked for has happened, or a server
-// that should follow the master does not, for some time (hazards S12, S14).
+// replicaIsMaster handles a replica that reports the master role. Unless this sentinel promoted it,
+// it is converted back after a delay (hazards S12, S14).
 func (s *sentinel) replicaIsMaster(i *watched) {
 	m := i.master
 	if i.isPromoted && m.failing && m.phase == phaseWaitPromotion {
@@ -126,8 +126,8 @@ func (s *sentinel) replicaIsMaster(i *watched) {
 	}
 }
 
-// replicaIsReplica: one that follows somebody else is put right, and one that a
-// failover has sent to the new master is followed on its way.
+// replicaIsReplica corrects a replica of the wrong master, and tracks its reconfiguration during a
+// failover.
 func (s *sentinel) replicaIsReplica(i *watched) {
 	m := i.master
 	if i.following != m.addr && s.looksSane(m) && i.notDownFor(m.failoverTimeout) &&

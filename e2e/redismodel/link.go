@@ -6,35 +6,32 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// message is what goes over a connection: a command or a reply, or a part of a
-// replication stream.
+// message is a command, a reply or part of a replication stream.
 type message any
 
-// conn is one end of a connection. Each direction is in order. What is sent while
-// the path is cut is sent again after 0.2 s, 0.4 s and so on up to 120 s, as
-// Linux's TCP does.
+// conn is one end of an ordered connection. During a partition it retransmits with exponential
+// backoff from 0.2 s to 120 s, like Linux TCP.
 type conn struct {
 	w     *World
 	id    int64
-	owner *Process // nil for the end of a client
-	front *front   // the end of a client
+	owner *Process // nil for a client
+	front *front   // set for a client
 	host  string
 	port  int
 	boots int
-	to    fleet.Addr // where a dial went
-	// service is the port that the dial went to, on both ends; sent counts what
-	// was put onto the path.
+	to    fleet.Addr // dialed address
+	// service is the dialed port, on both ends. sent counts transmissions.
 	service, sent int
 	peer          *conn
 
 	protocol   protocol
 	open, gone bool
-	// out is what waits for a path; last is when the latest message arrives.
+	// out holds unsent messages. last is the latest arrival time so far.
 	out     []message
 	last    time.Time
 	backoff time.Duration
 
-	// state is what the owner keeps for this connection.
+	// state is the owner's per-connection data.
 	state any
 }
 
@@ -44,7 +41,7 @@ type fin struct{}
 const (
 	firstRetry = 200 * time.Millisecond
 	lastRetry  = 120 * time.Second
-	// synRetry is the first pause between two attempts to connect; it doubles.
+	// synRetry is the initial connect retry interval, which doubles each time.
 	synRetry = time.Second
 	synTries = 7
 )
@@ -66,8 +63,8 @@ func (w *World) dial(from string, to fleet.Addr) *conn {
 	return c
 }
 
-// syn is one attempt to connect: both ways must be free, and somebody's kernel
-// must answer, be it that nobody listens.
+// syn makes one connection attempt. Even a refusal requires both directions to be open and the host
+// to be up.
 func (w *World) syn(c *conn, try int) {
 	if c.gone {
 		return
@@ -127,7 +124,7 @@ func (c *conn) opens() {
 	c.front.opened()
 }
 
-// fails is a dial that came to nothing.
+// fails handles a failed dial.
 func (c *conn) fails() {
 	if c.gone {
 		return
@@ -136,7 +133,7 @@ func (c *conn) fails() {
 	c.tell()
 }
 
-// tell the owner that the other end is gone.
+// tell notifies the owner that the connection is closed.
 func (c *conn) tell() {
 	if c.owner != nil {
 		c.do(func() { c.owner.body.closed(c) })
@@ -159,7 +156,7 @@ func (c *conn) drop() {
 	}
 }
 
-// send queues a message; on an end that is gone it is lost.
+// send queues a message, or drops it if this end is closed.
 func (c *conn) send(m message) {
 	if c.gone {
 		return
@@ -170,7 +167,7 @@ func (c *conn) send(m message) {
 	}
 }
 
-// pump puts what waits onto the path, or tries again later.
+// pump transmits the queued messages or schedules a retry.
 func (c *conn) pump() {
 	if len(c.out) == 0 || c.peer == nil || c.boots != c.w.host(c.host).boots {
 		return
@@ -193,8 +190,7 @@ func (c *conn) pump() {
 	c.out = nil
 }
 
-// arrive is a message at its end. A kernel that does not know the connection
-// answers with a reset.
+// arrive delivers a message. A host that no longer knows the connection responds with a reset.
 func (c *conn) arrive(m message) {
 	switch {
 	case c.boots != c.w.host(c.host).boots || c.gone:
@@ -216,7 +212,7 @@ func (c *conn) arrive(m message) {
 	}
 }
 
-// reset comes back after the time that a message takes.
+// reset delivers an RST after the path's delay.
 func (c *conn) reset() {
 	delay, ok := c.w.passes(c.peer.host, c.host, c.service, -1)
 	if !ok {
@@ -230,8 +226,7 @@ func (c *conn) reset() {
 	})
 }
 
-// close ends the connection in order, and shut when the process ends: what was
-// sent still arrives.
+// close closes the connection gracefully. Queued messages are still delivered.
 func (c *conn) close() {
 	if c.gone {
 		return
@@ -240,7 +235,8 @@ func (c *conn) close() {
 	c.drop()
 }
 
-// shut leaves sending to the kernel.
+// shut sends the queued messages and a FIN in the background, as the kernel does after a process
+// exits.
 func (c *conn) shut() {
 	if c.gone || c.peer == nil {
 		c.gone = true
@@ -253,10 +249,10 @@ func (c *conn) shut() {
 	rest.pump()
 }
 
-// vanish ends it without a word.
+// vanish closes this end without notifying the peer.
 func (c *conn) vanish() { c.gone, c.out = true, nil }
 
-// remote is the address of the other end.
+// remote returns the peer's address.
 func (c *conn) remote() fleet.Addr {
 	if c.peer == nil {
 		return c.to

@@ -4,8 +4,8 @@ package redismodel
 
 import "testing"
 
-// TestLongConformance compares models and real programs where Sentinel's own
-// waits take their time. It needs no machine and no root.
+// TestLongConformance is TestConformance for scripts that wait on Sentinel's slow timers. It needs
+// neither machines nor root.
 func TestLongConformance(t *testing.T) {
 	for _, sc := range longScripts() {
 		t.Run(sc.name, func(t *testing.T) {

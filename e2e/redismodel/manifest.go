@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// manifest says what an AOF is made of: a base and the increments after it, in the
-// order in which a start loads them. A file that it does not name is none of it.
+// manifest lists an AOF's base and incremental files in load order. Unlisted files are ignored.
 type manifest struct {
 	base part
 	incr []part
@@ -17,7 +16,7 @@ type manifest struct {
 	history []part
 }
 
-// part is one file; its numbers only grow.
+// part is an AOF file. Sequence numbers only increase.
 type part struct {
 	name string
 	seq  int
@@ -30,7 +29,7 @@ func (m manifest) last() part {
 	return m.incr[len(m.incr)-1]
 }
 
-// parts are all files in the order of loading.
+// parts returns the files in load order.
 func (m manifest) parts() []part {
 	if m.base.name == "" {
 		return m.incr
@@ -38,7 +37,7 @@ func (m manifest) parts() []part {
 	return append([]part{m.base}, m.incr...)
 }
 
-// String is the file.
+// String returns the manifest file's contents.
 func (m manifest) String() string {
 	var b strings.Builder
 	for _, p := range m.parts() {
@@ -57,14 +56,14 @@ func (s *server) aofPath(name string) string { return filepath.Join(s.aofDir(), 
 
 func (s *server) manifestPath() string { return s.aofPath(s.set["appendfilename"] + ".manifest") }
 
-// newPart is the next file of a kind.
+// newPart returns the next file of a kind.
 func (s *server) newPart(after part, kind string) part {
 	seq := after.seq + 1
 	return part{fmt.Sprintf("%s.%d.%s", s.set["appendfilename"], seq, kind), seq}
 }
 
-// readManifest is done at each start, also where the AOF is off: a rewrite counts on
-// from there. Without the file there is no AOF, whatever else is in the folder.
+// readManifest loads the manifest at startup, even if the AOF is off, so that a rewrite continues
+// its numbering. Without a manifest, the AOF directory is ignored.
 func (s *server) readManifest() error {
 	b, err := s.p.w.disk.read(s.manifestPath())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -111,7 +110,7 @@ func parseManifest(text string) (manifest, error) {
 	return m, nil
 }
 
-// dropHistory deletes the files that the manifest only names to have them deleted.
+// dropHistory deletes the manifest's history files.
 func (s *server) dropHistory() error {
 	m := s.aof.files
 	if len(m.history) == 0 {
@@ -124,7 +123,7 @@ func (s *server) dropHistory() error {
 	return s.writeManifest(m)
 }
 
-// writeManifest makes m what counts.
+// writeManifest saves m and makes it current.
 func (s *server) writeManifest(m manifest) error {
 	if err := s.p.w.disk.replace(s.manifestPath(), []byte(m.String())); err != nil {
 		return err

@@ -10,16 +10,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// replica is a replica as the server that it follows sees it.
+// replica is a master's view of a replica.
 type replica struct {
 	client *session
-	addr   fleet.Addr // as it announces itself
+	addr   fleet.Addr // announced address
 	state  replicaState
 	// acked and ackedAt are its last REPLCONF ACK.
 	acked   int64
 	ackedAt time.Time
-	// buffer is the stream since the snapshot that it is being sent; streams: it has
-	// taken that, and each piece is sent to it at once.
+	// buffer holds the stream since the replica's snapshot. streams is true once it is flushed and
+	// commands are sent directly.
 	buffer  []piece
 	streams bool
 }
@@ -27,9 +27,9 @@ type replica struct {
 type replicaState int
 
 const (
-	replicaKnown replicaState = iota // has said REPLCONF and not PSYNC yet
+	replicaKnown replicaState = iota // sent REPLCONF but no PSYNC yet
 	replicaWaits                     // for a snapshot
-	replicaLoads                     // a snapshot is on its way
+	replicaLoads                     // receiving a snapshot
 	replicaOnline
 )
 
@@ -62,7 +62,7 @@ func (s *server) replconf(client *session, args []string) (value, bool) {
 				s.acked(r, int64(atoi(v)))
 			}
 			return value{}, false
-		case "getack": // whoever asks, it is the server's own master that is told
+		case "getack": // the ACK goes to the server's master, not the caller
 			if s.link.phase == linkUp {
 				s.sendAck()
 			}
@@ -75,7 +75,7 @@ func (s *server) replconf(client *session, args []string) (value, bool) {
 	return ok(), true
 }
 
-// state makes the client known as one that will be a replica.
+// state marks the session as a future replica.
 func (s *session) state(r *replica) { s.replica = r }
 
 func (s *server) acked(r *replica, offset int64) {
@@ -97,7 +97,7 @@ func (s *server) startStream(r *replica) {
 	r.buffer = nil
 }
 
-// psync goes on from where the replica stands, or begins a full sync.
+// psync starts a partial resync if possible, and otherwise a full sync.
 func (s *server) psync(client *session, replid, next string) (value, bool) {
 	switch {
 	case s.master != (fleet.Addr{}) && s.link.phase != linkUp:
@@ -121,7 +121,7 @@ func (s *server) psync(client *session, replid, next string) (value, bool) {
 		return value{}, false
 	}
 	if !s.active {
-		// A backlog that begins anew has no past that a replica could share.
+		// A new backlog shares no history with any replica.
 		s.replid, s.replid2, s.second = s.p.hex40(), noReplID, -1
 		s.openBacklog()
 	}
@@ -135,10 +135,9 @@ func (s *server) psync(client *session, replid, next string) (value, bool) {
 	return value{}, false
 }
 
-// fullSync begins a snapshot for all replicas that wait for one, unless a child is at
-// work: then it begins when that has ended. It ends when all is sent, not when a
-// replica says that it has it: one whose machine lost its power meanwhile, whose
-// connection nobody closes, is dropped like any that is silent, and holds up no other.
+// fullSync starts a snapshot for all waiting replicas, or leaves that to reap if a child is
+// running. The sync ends when the data is sent, not when it is acknowledged, so a replica that
+// loses power times out without blocking the others.
 func (s *server) fullSync() {
 	if s.child != nil || !slices.ContainsFunc(s.replicas, func(r *replica) bool { return r.state == replicaWaits }) {
 		return
@@ -171,8 +170,8 @@ func (s *server) fullSync() {
 	})
 }
 
-// sendFile is the end of a full sync by way of the disk: the file stays as the
-// master's own snapshot, and the stream follows it.
+// sendFile completes a disk-based full sync. The file remains as the master's snapshot, and the
+// stream follows it.
 func (s *server) sendFile(snap snapshot, served []*replica) {
 	err := s.p.w.disk.replace(s.rdbPath(), snap.file)
 	for _, r := range served {
@@ -186,17 +185,16 @@ func (s *server) sendFile(snap snapshot, served []*replica) {
 	}
 }
 
-// online: the master says so of its replicas as soon as its child has ended. The stream
-// begins with the next word of each (REPLCONF ACK).
+// online marks replicas as online when the child exits. Each stream starts at the next REPLCONF
+// ACK.
 func online(served []*replica) {
 	for _, r := range served {
 		r.state, r.ackedAt = replicaOnline, time.Now()
 	}
 }
 
-// lingers is how long the child of a full sync is there after its last byte. Where a
-// replica is faster, its first word comes too early to begin the stream, and its next
-// one comes a second later.
+// lingers returns how long a full sync's child lives after its last byte. An ACK in that time is
+// too early to start the stream, which then waits a second for the next one.
 func (s *server) lingers() time.Duration {
 	if s.p.chance.IntN(4) == 0 {
 		return 5 * time.Millisecond
@@ -204,7 +202,7 @@ func (s *server) lingers() time.Duration {
 	return 50 * time.Microsecond
 }
 
-// feed puts a command into the stream.
+// feed appends a command to the replication stream.
 func (s *server) feed(args []string) {
 	if s.master != (fleet.Addr{}) || !s.active && len(s.replicas) == 0 {
 		return
@@ -221,8 +219,7 @@ func (s *server) deliver(args []string) {
 	s.pass(pc)
 }
 
-// pass hands a piece of the stream to the replicas that have begun to take it, and
-// keeps it for those that are about to.
+// pass sends pc to streaming replicas and buffers it for those still syncing.
 func (s *server) pass(pc piece) {
 	for _, r := range s.replicas {
 		switch {
@@ -241,14 +238,14 @@ func (s *server) forgetReplica(r *replica) {
 	}
 }
 
-// dropReplicas makes all replicas come again.
+// dropReplicas forces all replicas to reconnect.
 func (s *server) dropReplicas() {
 	for _, r := range slices.Clone(s.replicas) {
 		s.hangUp(r.client)
 	}
 }
 
-// replicaCron pings the replicas, and drops those that have fallen silent.
+// replicaCron pings the replicas and drops those that timed out.
 func (s *server) replicaCron() {
 	if period := atoi(s.set["repl-ping-replica-period"]); len(s.replicas) > 0 && s.master == (fleet.Addr{}) && !s.cluster.holdsWrites() &&
 		period > 0 && time.Since(s.lastPing) >= time.Duration(period)*time.Second {
@@ -264,13 +261,13 @@ func (s *server) replicaCron() {
 	}
 }
 
-// fewReplicas: min-replicas-to-write is on and not met.
+// fewReplicas reports whether min-replicas-to-write is enabled and not met.
 func (s *server) fewReplicas() bool {
 	least, lag := atoi(s.set["min-replicas-to-write"]), atoi(s.set["min-replicas-max-lag"])
 	return least > 0 && lag > 0 && s.goodReplicas() < least
 }
 
-// goodReplicas were counted at the last cron, as the engine does.
+// goodReplicas counts the online replicas within min-replicas-max-lag.
 func (s *server) goodReplicas() int {
 	n := 0
 	for _, r := range s.replicas {
@@ -281,7 +278,7 @@ func (s *server) goodReplicas() int {
 	return n
 }
 
-// lagOf is in whole seconds of the clock, as the engine counts.
+// lagOf returns a replica's lag in whole clock seconds, as Redis computes it.
 func lagOf(r *replica) int64 { return time.Now().Unix() - r.ackedAt.Unix() }
 
 // waiting is a client in WAIT.
@@ -341,7 +338,7 @@ func (s *server) endWait(w *waiting) {
 	}
 }
 
-// unblock throws out who waits in WAIT when the server becomes a replica.
+// unblock disconnects clients in WAIT when the server becomes a replica.
 func (s *server) unblock() {
 	for _, w := range s.waitings {
 		w.client.reply(fail("UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"))
