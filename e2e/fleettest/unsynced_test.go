@@ -9,14 +9,14 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// TestUnsyncedChecks: Consul comes back after an outage with a failover in it; its
-// agents begin with every check as critical, and the catalog does not hear from them
-// that they pass (K10). The fleet's agents bring it there.
+// TestUnsyncedChecks checks that the agents restore their checks in the catalog after a failover
+// during a Consul outage. Consul restarts with all checks critical and does not sync the passing
+// state (K10).
 func TestUnsyncedChecks(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
 	f := bringOn(t, addr, 3, nil)
-	redises := map[int]*redis.Server{1: f.Redis(1), 2: f.Redis(2), 3: f.Redis(3)} // while Consul has the password
+	redises := map[int]*redis.Server{1: f.Redis(1), 2: f.Redis(2), 3: f.Redis(3)} // needs the password from Consul
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 
 	s.SetError(http.StatusInternalServerError)

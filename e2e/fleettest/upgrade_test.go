@@ -23,7 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// upgradeFleet is a group that serves with the machine's Redis, and has another engine beside it on each node.
+// upgradeFleet starts a group on the host's Redis, with a second engine installed on each node.
 func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 	t.Helper()
 	if own := enginetest.Installed(t); own.Name != fleet.EngineRedis || fleet.DataFormat(own.Name, own.Version.String()) > 11 {
@@ -43,7 +43,7 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 	return f, s
 }
 
-// upgradePlan is what apply makes of the spec with another engine.
+// upgradePlan returns the spec with engine e and the plan that apply computes for it.
 func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, change.Plan) {
 	t.Helper()
 	w := upgradeWorld(t, f)
@@ -70,13 +70,13 @@ func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) s
 	}
 	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
-	r.Rollout.SkipGates = []fleet.Gate{fleet.GateLatency} // here it would measure the tests that run beside this one
+	r.Rollout.SkipGates = []fleet.Gate{fleet.GateLatency} // would measure the load of parallel tests
 	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
 	putRecord(t, f, f.Keys.Request(r.ID), r)
 	return r.ID
 }
 
-// upgradeEnds waits for the end, and for no halt.
+// upgradeEnds waits for the rollout to finish without halting.
 func upgradeEnds(t *testing.T, s *story, id string) {
 	t.Helper()
 	s.until(t, rolloutIn, "the rollout is done", func() bool {
@@ -89,7 +89,7 @@ func upgradeEnds(t *testing.T, s *story, id string) {
 	s.f.WaitServing(servingIn)
 }
 
-// upgradeRuns wants each instance to say itself that it runs the version, after so many starts in all; 0 for any.
+// upgradeRuns checks each instance's version and, unless starts is 0, how often it was started.
 func upgradeRuns(t *testing.T, f *Fleet, version string, starts int) {
 	t.Helper()
 	for i := 1; i <= 3; i++ {
@@ -112,8 +112,8 @@ func upgradeRefused(t *testing.T, f *Fleet, e fleet.EngineSpec, why string) {
 	}
 }
 
-// TestChangeUpgradeLong: each server and sentinel gets a newer Redis by one start, while an application writes and whoever
-// does a step is killed at it. The way back is refused then.
+// TestChangeUpgradeLong checks that an upgrade under write load restarts each instance once, even
+// if the daemons are killed at each step, and that a downgrade is then refused.
 func TestChangeUpgradeLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
@@ -132,7 +132,8 @@ func TestChangeUpgradeLong(t *testing.T) {
 	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis"}, "runs redis 8.8.0, whose data")
 }
 
-// TestChangeEngineLong: a canary goes to Valkey and back, over files that Redis cannot read. Then all go to Valkey.
+// TestChangeEngineLong checks that a Valkey canary can be rolled back despite files that Redis
+// cannot read, and that the group can then move to Valkey.
 func TestChangeEngineLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "valkey-9.1.0")
@@ -168,8 +169,8 @@ func TestChangeEngineLong(t *testing.T) {
 	}
 }
 
-// TestChangeUpgradeOvertakenLong: the old master crashes right before the point of no return, and cannot read what the new
-// one sends. The upgrade goes on to its end all the same.
+// TestChangeUpgradeOvertakenLong checks that an upgrade completes if the old master crashes just
+// before the point of no return and cannot read the new master's data.
 func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
@@ -189,8 +190,8 @@ func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	}
 }
 
-// TestChangeUpgradePausedAndOvertakenLong: the canary of a paused upgrade is promoted. The other servers cannot read its
-// data; they stop requesting it, and restart with its engine.
+// TestChangeUpgradePausedAndOvertakenLong promotes the canary of a paused upgrade. The other
+// servers cannot read its data, so they must stop requesting it and restart with its engine.
 func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")

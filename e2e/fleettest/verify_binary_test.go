@@ -24,7 +24,7 @@ const (
 	exitUnreachable = 6
 )
 
-// verdictJSON is what `verify -o json` promises.
+// verdictJSON is the stable output of `verify -o json`.
 type verdictJSON struct {
 	OK     bool `json:"ok"`
 	Checks []struct {
@@ -37,13 +37,12 @@ type verdictJSON struct {
 	} `json:"checks"`
 }
 
-// TestVerifyBinary runs `redfleet verify -o json` as a script does: 0 on a whole
-// group, 3 with the name of what is broken, with every coordinator down, and 6
-// when Consul cannot be read.
+// TestVerifyBinary checks the output and exit codes of `redfleet verify -o json` with no
+// coordinator running: 0 if healthy, 3 if a check fails, 6 if Consul is unavailable.
 func TestVerifyBinary(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Join(t.TempDir(), "redfleet")
-	// With the race detector, as make test has compiled all of it already.
+	// Use -race to reuse the build cache of make test.
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-race", "-o", bin, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -59,7 +58,7 @@ func TestVerifyBinary(t *testing.T) {
 	var names []string
 	for _, c := range v.Checks {
 		names = append(names, c.Name)
-		group := "" // of the fleet's own checks
+		group := "" // fleet-wide checks have no group
 		if slices.Contains(assess.CheckNames(fleet.Sentinel), c.Name) {
 			group = "main"
 		}
@@ -90,9 +89,8 @@ func TestVerifyBinary(t *testing.T) {
 	s.SetError(0)
 }
 
-// verifies waits until the binary exits with a code and names just these checks as failed:
-// on a busy machine a look of an agent can come to nothing, for a second, which another
-// check then shows.
+// verifies reruns verify until it exits with want and exactly the broken checks fail. On a busy
+// host an agent's poll can time out and briefly fail another check.
 func verifies(t *testing.T, bin string, f *Fleet, want int, broken ...string) verdictJSON {
 	t.Helper()
 	for deadline := time.Now().Add(servingIn); ; {
@@ -112,10 +110,10 @@ func verifies(t *testing.T, bin string, f *Fleet, want int, broken ...string) ve
 	}
 }
 
-// verify runs the binary with an environment of its own.
+// verify runs the binary in a clean environment.
 func verify(t *testing.T, bin string, f *Fleet) (v verdictJSON, code int) {
 	t.Helper()
-	// It asks a Consul without a leader for up to Patience itself.
+	// The binary retries for up to Patience if Consul has no leader.
 	ctx, cancel := context.WithTimeout(t.Context(), consul.Patience+servingIn)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin, "verify", "-o", "json")

@@ -12,36 +12,34 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// noticedIn bounds how long a fault may go unseen: the slowest look is the
-// probe of the peers, every 10 s.
+// noticedIn is the deadline for detecting a fault. The slowest poll, the peer probe, runs every 10
+// s.
 const noticedIn = 25 * time.Second
 
-// lanePeers is the lane of faults between sentinels.
+// lanePeers names the subtest with faults between sentinels.
 const lanePeers = "records and sentinels"
 
-// group is a serving group of three that a case breaks.
+// group is a serving three-node group to inject faults into.
 type group struct {
 	*Fleet
-	master, one, other int // the nodes' numbers: the master and its two replicas
+	master, one, other int // node numbers of the master and its replicas
 }
 
 // fault breaks one thing on a serving group.
 type fault struct {
-	// check is the one that must fail; what says how the group is broken.
+	// check is the check that must fail; what describes the fault.
 	check, what string
 	do          func(t *testing.T, g *group)
-	// names must stand in what the check has seen.
+	// names returns strings that the check's Seen must contain.
 	names func(g *group) []string
-	// may are the checks that can rightly fail with it; every other one holds.
+	// may lists the only other checks that are allowed to fail.
 	may []string
-	// heal ends it, so that every check holds again; nil where that takes an
-	// operator or the sentinels longer than a test should. Then it is the last of
-	// its group.
+	// heal removes the fault. It is nil if recovery takes too long for a test; such a fault must
+	// come last in its group.
 	heal func(t *testing.T, g *group)
 }
 
-// TestVerifyNamesWhatIsBroken breaks on running groups, one by one and with
-// redis-cli where a hand would use it, what each check of verify is there for.
+// TestVerifyNamesWhatIsBroken checks that every verify check detects its fault on a running group.
 func TestVerifyNamesWhatIsBroken(t *testing.T) {
 	t.Parallel()
 	lanes := map[string][]fault{
@@ -62,7 +60,7 @@ func TestVerifyNamesWhatIsBroken(t *testing.T) {
 			t.Run("whole", func(t *testing.T) { staysWhole(t, g) })
 			for _, x := range faults {
 				if !t.Run(x.check+"/"+x.what, func(t *testing.T) { breakIt(t, g, x) }) {
-					return // what comes next would find the rest of this fault
+					return // the fault would affect later cases
 				}
 			}
 		})
@@ -74,9 +72,9 @@ func TestVerifyNamesWhatIsBroken(t *testing.T) {
 	}
 }
 
-// newGroup brings up a group whose sentinels are patient, so that no failover
-// comes in between; only the lane where they are to miss each other is quicker.
-// Nothing goes to disk: a case that writes much must not hold up the others.
+// newGroup starts a group with a long down-after, so that no failover interferes. It is shorter for
+// lanePeers, whose sentinels must see each other as down. Persistence is off so that a write-heavy
+// case does not delay the others.
 func newGroup(t *testing.T, lane string) *group {
 	t.Helper()
 	f := bring(t, 3, func(s *fleet.GroupSpec) {
@@ -91,14 +89,14 @@ func newGroup(t *testing.T, lane string) *group {
 	return g
 }
 
-// find looks who is master now.
+// find looks up the current master and replicas.
 func (g *group) find(t *testing.T) {
 	t.Helper()
 	g.master = index(t, g.WaitServing(failoverIn).Master.Node)
 	g.one, g.other = g.master%3+1, (g.master+1)%3+1
 }
 
-// staysWhole: a group in full order shows every check to hold, time and again.
+// staysWhole checks that all checks keep passing for a second.
 func staysWhole(t *testing.T, g *group) {
 	for until := time.Now().Add(time.Second); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
 		a, err := g.Assessment(t.Context())
@@ -111,13 +109,12 @@ func staysWhole(t *testing.T, g *group) {
 	}
 }
 
-// lateLook is how long a check may fail without a reason: what an agent asks others has a
-// limit of half a second to a second, which a busy machine can exceed, and its next look
-// comes a second later. What a fault does to another check lasts as long as the fault.
+// lateLook is how long an unrelated check may fail. Agent probes time out after 0.5 to 1 s, which a
+// busy host can exceed, and are repeated a second later. A real side effect lasts as long as the
+// fault.
 const lateLook = 5 * time.Second
 
-// breakIt breaks a whole group, waits until the check says so, looks at all
-// other checks meanwhile, and heals it where that can be done.
+// breakIt injects x, waits until only the expected checks fail, and heals the group if possible.
 func breakIt(t *testing.T, g *group, x fault) {
 	g.on(t)
 	before := pids(t, g.Fleet, 3)
@@ -147,7 +144,7 @@ func breakIt(t *testing.T, g *group, x fault) {
 	}
 }
 
-// on lets the fleet's helpers fail the test that is running.
+// on makes the fleet's helpers report failures to t.
 func (g *group) on(t *testing.T) {
 	outer := g.t
 	g.t = t
@@ -164,7 +161,7 @@ func failed(a fleet.Assessment) []string {
 	return names
 }
 
-// seen: the check fails and what it has seen names all culprits.
+// seen reports whether check fails and mentions all names.
 func seen(a fleet.Assessment, check string, names []string) bool {
 	i := slices.IndexFunc(a.Checks, func(c fleet.Check) bool { return c.Name == check })
 	if i < 0 || a.Checks[i].OK {

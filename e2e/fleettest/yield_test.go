@@ -12,14 +12,13 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestYieldWaits: what is run before a server is stopped is done at once with a replica, with a
-// server that is gone and with a master that nobody follows; for another master it waits as long
-// as it may.
+// TestYieldWaits checks that the pre-stop hook returns immediately for a replica, a dead server and
+// a master without replicas, and otherwise waits until its timeout.
 func TestYieldWaits(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
-	f.stopDaemons(3) // nobody moves it, nor starts anything again
+	f.stopDaemons(3) // prevent switchovers and restarts
 	agent, err := net.Listen("tcp", f.AgentConfig(master).HTTP)
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,3 @@
-// Package group holds the end-to-end tests of a group's life on machines: from
-// `dpkg -i` to verified, failover, rejoin.
+// Package group tests a group's life cycle on machines: `dpkg -i`, verification, failover and
+// rejoin.
 package group

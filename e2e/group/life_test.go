@@ -11,13 +11,13 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// Each takes fresh machines through a group's life: three machines that are Consul's
-// servers and run Redis too, as many small fleets do, and larger ones.
+// TestThreeNodes checks a group's life cycle on three nodes that are also the Consul servers, as in
+// many small fleets.
 func TestThreeNodes(t *testing.T)  { life(t, 3) }
 func TestSixNodes(t *testing.T)    { life(t, 6) }
 func TestTwelveNodes(t *testing.T) { life(t, 12) }
 
-// TestTrixie is the same on the newer Debian: another systemd, another Redis.
+// TestTrixie checks the life cycle with the newer systemd and Redis of Debian 13.
 func TestTrixie(t *testing.T) { live(t, machinetest.Options{Suite: "trixie"}) }
 
 func life(t *testing.T, nodes int) {
@@ -39,7 +39,7 @@ func live(t *testing.T, o machinetest.Options) (figures machinetest.Figures) {
 	}
 	for _, c := range cases {
 		if !t.Run(c.name, func(t *testing.T) { c.test(ctx, t, f) }) {
-			t.FailNow() // what follows builds on it
+			t.FailNow() // later cases depend on this one
 		}
 	}
 	return figures

@@ -1,3 +1,3 @@
-// Package install types the installation of docs/getting-started, word for word,
-// on fresh machines of each Debian that is supported.
+// Package install runs the commands of docs/getting-started verbatim on fresh machines of each
+// supported Debian release.
 package install

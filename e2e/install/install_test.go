@@ -16,14 +16,14 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// reader has three fresh machines, the package, and the manual.
+// reader simulates a user who follows the manual on three fresh machines.
 type reader struct {
 	*machinetest.Fleet
 	t *testing.T
 }
 
-// TestInstall: who types what the manual says, and nothing else, has a verified group at
-// the end, on machines without an engine and without a Consul.
+// TestInstall checks that the manual's commands alone produce a verified group on machines without
+// an engine or Consul.
 func TestInstall(t *testing.T) {
 	for _, suite := range []string{"bullseye", "bookworm", "trixie"} {
 		t.Run(suite, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// types runs commands as somebody does who has logged in as root, and gives what they print.
+// types runs commands as root and returns their output.
 func (r reader) types(ctx context.Context, n *machine.Node, commands string) string {
 	r.t.Helper()
 	out, err := r.good(ctx, n, commands)
@@ -58,8 +58,8 @@ func (r reader) good(ctx context.Context, n *machine.Node, commands string) (str
 	return out.Stdout, err
 }
 
-// try brings the commands in a file: as an argument they would stand in a unit of the machine's
-// systemd, and that of Debian 11 takes their lines for its own when it reads it again.
+// try runs commands from a file. As an argument they would be stored in a transient unit, whose
+// lines Debian 11's systemd parses as directives on reload.
 func (r reader) try(ctx context.Context, n *machine.Node, commands string) (machine.Result, error) {
 	const typed = "/run/typed"
 	if err := n.PutFile(ctx, typed, []byte("cd\n"+commands), 0o600); err != nil {
@@ -73,9 +73,8 @@ func (r reader) onEach(ctx context.Context, commands string) {
 	r.Each(r.t, r.Nodes, func(n *machine.Node) error { _, err := r.good(ctx, n, commands); return err })
 }
 
-// haveSSHAndThePackage is what the manual takes for granted: root reaches each machine from
-// the first one, and the package has been copied. Of Consul the image has the program; all
-// else of it is removed.
+// haveSSHAndThePackage sets up the manual's prerequisites: root SSH access from the first node, and
+// the package on each node. It removes all of Consul except the binary.
 func (r reader) haveSSHAndThePackage(ctx context.Context) {
 	r.t.Helper()
 	r.onEach(ctx, "userdel consul && rm -r /etc/consul.d /var/lib/consul /etc/systemd/system/consul.service")
@@ -96,8 +95,8 @@ cat .ssh/id_ed25519.pub`)
 	})
 }
 
-// consulByHand types consul.md. The packages that its first step installs cannot be
-// had without the internet: the program is there.
+// consulByHand follows consul.md, except for step 1, which needs internet access. The image already
+// has the binary.
 func (r reader) consulByHand(ctx context.Context) {
 	r.t.Helper()
 	p := open(r.t, "docs/getting-started/consul.md").after("## Set up Consul manually")
@@ -130,7 +129,7 @@ func (r reader) consulByAnsible(ctx context.Context) {
 	}
 }
 
-// consulRuns looks as the page says, until it sees what the page says.
+// consulRuns repeats the manual's check until Consul has all members and a leader.
 func (r reader) consulRuns(ctx context.Context, look string) {
 	r.t.Helper()
 	machinetest.Eventually(ctx, r.t, time.Minute, "Consul runs on all machines", func() bool {
@@ -139,7 +138,7 @@ func (r reader) consulRuns(ctx context.Context, look string) {
 	})
 }
 
-// install types install.md.
+// install follows install.md.
 func (r reader) install(ctx context.Context, suite string) {
 	r.t.Helper()
 	began := time.Now()
@@ -170,8 +169,8 @@ func (r reader) install(ctx context.Context, suite string) {
 	r.t.Logf("%s: from the package to a verified group in %.0f s", suite, time.Since(began).Seconds())
 }
 
-// needsAnotherSource: apt on Debian 11 has a Redis that is too old. join says so and
-// installs nothing; with another source, which bookworm's Redis stands for, it goes on.
+// needsAnotherSource checks that join refuses to install Debian 11's outdated Redis. It then
+// enables bookworm's Redis, which stands in for another apt source.
 func (r reader) needsAnotherSource(ctx context.Context, n *machine.Node, join string) {
 	r.t.Helper()
 	const own = "/etc/apt/preferences.d/own"
@@ -183,7 +182,7 @@ func (r reader) needsAnotherSource(ctx context.Context, n *machine.Node, join st
 	r.types(ctx, n, "! command -v redis-server && rm "+own)
 }
 
-// lineWith is the one line that begins and goes on like this.
+// lineWith returns the only line with the given prefix and substring.
 func lineWith(t *testing.T, lines []string, begins, has string) string {
 	t.Helper()
 	var found []string

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// page is a page of the manual, with the lab's addresses in the place of its examples.
+// page is a manual page with its example addresses replaced by the lab's.
 type page struct {
 	t    *testing.T
 	name string
@@ -24,7 +24,7 @@ func open(t *testing.T, name string) page {
 	return page{t, name, strings.ReplaceAll(string(text), "10.0.0.", "198.51.100.")}
 }
 
-// after is the page from these words on, which it has once.
+// after returns the text after words, which must occur once.
 func (p page) after(words string) page {
 	p.t.Helper()
 	_, rest, found := strings.Cut(p.text, words)
@@ -35,7 +35,7 @@ func (p page) after(words string) page {
 	return p
 }
 
-// typed is the next block of commands, which is indented.
+// typed returns the next indented block of commands.
 func (p page) typed() string {
 	p.t.Helper()
 	var block strings.Builder
@@ -52,7 +52,7 @@ func (p page) typed() string {
 	return ""
 }
 
-// file is the next block between fences of this kind.
+// file returns the next fenced code block in the given language.
 func (p page) file(kind string) string {
 	p.t.Helper()
 	text, _, found := strings.Cut(p.after("```"+kind+"\n").text, "```")

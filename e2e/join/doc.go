@@ -1,3 +1,3 @@
-// Package join tests redfleet init and redfleet join on machines: fresh ones with no
-// engine, and a Consul that denies what no policy allows.
+// Package join tests redfleet init and redfleet join on fresh machines without an engine, against a
+// Consul with default-deny ACLs.
 package join

@@ -23,16 +23,15 @@ const (
 	fleetName  = "shop"
 )
 
-// denying is Consul's configuration for ACLs with a default policy of deny. Its own
-// agents have a token, to be in the catalog.
+// denying enables default-deny ACLs. The Consul agents need a token to register in the catalog.
 const denying = `{"acl": {"enabled": true, "default_policy": "deny", "enable_token_persistence": false,
   "tokens": {"initial_management": "` + management + `", "agent": "` + management + `"}}}`
 
-// secured has Consul's agents answer over HTTPS too, where they ask for a certificate.
+// secured adds an HTTPS listener that requires a client certificate.
 const secured = `{"ports": {"https": 8501}, "tls": {"https": {"verify_incoming": true,
   "ca_file": "/etc/consul.tls/ca.pem", "cert_file": "/etc/consul.tls/consul.pem", "key_file": "/etc/consul.tls/consul.key"}}}`
 
-// site is three fresh machines and an operator's folder on the host.
+// site is three fresh machines and an operator's directory on the host.
 type site struct {
 	*machinetest.Fleet
 	binary, dir, management string
@@ -56,7 +55,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	if err := os.WriteFile(s.management, []byte(management+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// A Consul without data has a leader before that one has made the token.
+	// A new Consul reports a leader before the token exists.
 	machinetest.Eventually(ctx, t, time.Minute, "Consul knows the management token", func() bool {
 		r, err := s.Nodes[0].Run(ctx, "consul", "acl", "token", "read", "-self", "-token", management)
 		return err == nil && r.Code == 0
@@ -64,7 +63,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	return s
 }
 
-// certificates are those of Consul and of whoever joins, by an authority that no machine knows.
+// certificates returns server and client certificates by path, issued by a CA that no node trusts.
 func certificates(t *testing.T) map[string]string {
 	t.Helper()
 	ca := consultest.NewAuthority(t)
@@ -82,7 +81,7 @@ func certificates(t *testing.T) map[string]string {
 	return files
 }
 
-// host runs redfleet on the operator's machine, which reaches the first node's Consul.
+// host runs redfleet on the host, against the first node's Consul.
 func (s *site) host(ctx context.Context, t *testing.T, args ...string) machine.Result {
 	t.Helper()
 	r, err := s.Lab.Run(ctx, append([]string{s.binary}, append(args, "--consul", s.Nodes[0].ConsulAddress())...)...)
@@ -94,7 +93,7 @@ func (s *site) host(ctx context.Context, t *testing.T, args ...string) machine.R
 
 func (s *site) token(title string) string { return filepath.Join(s.dir, "tokens", title+".token") }
 
-// copyTo brings what a node needs to join, as scp would.
+// copyTo copies the fleet key and tokens to n.
 func (s *site) copyTo(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	for to, from := range map[string]string{
@@ -111,14 +110,13 @@ func (s *site) copyTo(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 }
 
-// joinArgs is the one command by which a node joins.
 func joinArgs(more ...string) []string {
 	return append([]string{"env", "CONSUL_CACERT=/etc/consul.tls/ca.pem", "CONSUL_CLIENT_CERT=/root/client.pem", "CONSUL_CLIENT_KEY=/root/client.key",
 		"redfleet", "join", "--consul", "https://127.0.0.1:8501", "--key", "/root/fleet.key", "--token-file", "/root/agent.token",
 		"--coordinator", "--coordinator-token-file", "/root/coordinator.token"}, more...)
 }
 
-// want checks how a command ended.
+// want checks a command's exit code and output.
 func want(t *testing.T, r machine.Result, code int, text string) {
 	t.Helper()
 	if r.Code != code || !strings.Contains(r.Stdout+r.Stderr, text) {
@@ -126,10 +124,9 @@ func want(t *testing.T, r machine.Result, code int, text string) {
 	}
 }
 
-// TestJoin: from fresh machines without an engine to a verified group, with Consul
-// denying by default and asking for certificates, each machine by one command and under
-// its shipped token; what cannot go well is refused before anything is written; once more
-// is harmless.
+// TestJoin checks that one join command per fresh node, with the generated tokens, leads to a
+// verified group under Consul ACLs and mutual TLS. Invalid joins must write nothing, and joining
+// again must be harmless.
 func TestJoin(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	s := newSite(ctx, t)
@@ -184,7 +181,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// changed is the fleet's spec with one more group, which can be made.
+// changed writes a copy of the spec with an extra valid group and returns its path.
 func changed(t *testing.T, dir string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "fleet.toml"))
@@ -199,7 +196,7 @@ func changed(t *testing.T, dir string) string {
 	return path
 }
 
-// refusedBefore: each of these is told, and leaves the machine as it was.
+// refusedBefore checks that invalid joins are explained and change nothing.
 func (s *site) refusedBefore(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n := s.Nodes[0]
@@ -234,13 +231,13 @@ func (s *site) refusedBefore(ctx context.Context, t *testing.T) {
 	}
 }
 
-// engineComesAlone: apt is no child of redfleet, and goes on when that one is killed;
-// the next join waits for it (hazard M5). What apt cannot do is told with its journal.
+// engineComesAlone checks that apt survives a killed join, so that the next join waits for it
+// (hazard M5), and that an apt failure points to the journal.
 func (s *site) engineComesAlone(ctx context.Context, t *testing.T) {
 	t.Helper()
 	const unit = "redfleet-engine-install.service"
 	n := s.Nodes[2]
-	r, err := n.Run(ctx, joinArgs("--install-engine", "--engine", "valkey")...) // which bookworm does not have
+	r, err := n.Run(ctx, joinArgs("--install-engine", "--engine", "valkey")...) // not in bookworm
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,15 +250,15 @@ func (s *site) engineComesAlone(ctx context.Context, t *testing.T) {
 	want(t, r, 0, "activating")
 }
 
-// etc is what joining would change: the files, and whether units are enabled.
+// etc lists the files and enabled units that join would change.
 func (s *site) etc(ctx context.Context, t *testing.T, n *machine.Node) string {
 	t.Helper()
 	return machinetest.Run(ctx, t, n, "sh", "-c",
 		"cd /etc/redfleet && ls -l --full-time && cat *.toml && ls /etc/systemd/system /etc/systemd/system/multi-user.target.wants")
 }
 
-// noServerOfTheDistribution: the package's own units were masked before it came, and
-// nothing listens on the standard ports (hazard E2).
+// noServerOfTheDistribution checks that Debian's Redis units are masked and never started, and that
+// the standard ports are free (hazard E2).
 func (s *site) noServerOfTheDistribution(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for _, n := range s.Nodes {
@@ -280,8 +277,7 @@ func (s *site) noServerOfTheDistribution(ctx context.Context, t *testing.T) {
 	}
 }
 
-// onceMore: the same command again changes no file, restarts no instance, and ends
-// well.
+// onceMore checks that a second join succeeds without changing files or restarting Redis.
 func (s *site) onceMore(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n := s.Nodes[1]
@@ -300,8 +296,8 @@ func (s *site) onceMore(ctx context.Context, t *testing.T) {
 	}
 }
 
-// refusedAfter: a key of another fleet of the same name, and a name that another
-// machine has.
+// refusedAfter checks that join refuses the key of another fleet with the same name, and a node
+// name that is in use.
 func (s *site) refusedAfter(ctx context.Context, t *testing.T) {
 	t.Helper()
 	other := filepath.Join(t.TempDir(), "other")
@@ -323,7 +319,7 @@ func (s *site) refusedAfter(ctx context.Context, t *testing.T) {
 	}
 	want(t, r, 1, `is not the key of fleet "shop"`)
 
-	// A clone of n1, which comes with n1's token and name.
+	// Simulate a clone of n1, with its token and name.
 	token, err := os.ReadFile(s.management)
 	if err != nil {
 		t.Fatal(err)

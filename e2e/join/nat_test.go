@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestJoinBehindNAT: a node whose address is translated to its own becomes a member, and its server passes the boot fence.
-// Without its bind setting it looks like a clone, and is told so.
+// TestJoinBehindNAT checks that a node behind NAT joins and passes the boot fence. Without its bind
+// setting, the fence must reject it as a clone.
 func TestJoinBehindNAT(t *testing.T) {
 	const outside = "198.51.100.200"
 	ctx := machinetest.Context(t, 4*time.Minute)

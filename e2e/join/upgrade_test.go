@@ -12,8 +12,9 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// upgradeWithACLs: a proxy whose token and client key are systemd credentials can be reloaded. verify names the daemons
-// that run a replaced binary, and a package upgrade replaces all of them without restarting the proxy or Redis.
+// upgradeWithACLs checks that a proxy whose token and client key are systemd credentials can be
+// reloaded, that verify names daemons running a deleted binary, and that a package upgrade replaces
+// them without restarting the proxy or Redis.
 func (s *site) upgradeWithACLs(ctx context.Context, t *testing.T) {
 	const proxy = "redfleet-proxy.service"
 	n, file := s.Nodes[0], s.token("proxy-n1")

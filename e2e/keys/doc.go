@@ -1,2 +1,2 @@
-// Package keys tests fleets whose machines have keys of their own, and the places in which the fleet's key can lie.
+// Package keys tests per-node keys and the stores for the fleet key.
 package keys

@@ -22,16 +22,16 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// patience is for what takes seconds, on a busy machine.
+// patience is a timeout that allows for a busy host.
 const patience = 90 * time.Second
 
-// site is a fleet and its operator.
+// site is a fleet managed through the redfleet binary.
 type site struct {
 	*fleettest.Fleet
 	t       *testing.T
 	program string
 	agents  map[int]*fleettest.Daemon
-	// keys are the files that the agents run with.
+	// keys holds each agent's key file.
 	keys map[int]string
 }
 
@@ -87,7 +87,7 @@ func (s *site) until(what string, holds func(fleet.World) bool) {
 	}
 }
 
-// start runs a node's agent anew with a key file of the fleet's folder, and waits for its report.
+// start starts or restarts an agent with a key file in s.Dir, and waits for its report.
 func (s *site) start(node int, file string) {
 	s.t.Helper()
 	name, boot := fmt.Sprint("n", node), ""
@@ -113,7 +113,7 @@ func (s *site) apply(groups string) {
 	s.run("apply", "fleet.toml", "--yes", "--wait")
 }
 
-// opened wants just these nodes to open a group's secret in Consul with the keys that they have.
+// opened waits until exactly the nodes in want can decrypt the group's secret in Consul.
 func (s *site) opened(group, want string) {
 	s.t.Helper()
 	got := ""
@@ -146,7 +146,8 @@ func (s *site) opened(group, want string) {
 	})
 }
 
-// onDisk wants a key to open what a node keeps of a group, as its boot fence would without Consul.
+// onDisk checks that a key decrypts the node's local copy of a group's secret, as the boot fence
+// requires.
 func (s *site) onDisk(node int, file, group string) {
 	s.t.Helper()
 	key, errKey := secret.LoadKey(filepath.Join(s.Dir, file))
@@ -173,8 +174,9 @@ port = 6380
 tls = "on"
 `
 
-// TestMachinesLong: two nodes move over from the fleet's key, and two begin with their own. Each opens its own group alone,
-// through a rotation, a replacement, the loss of Consul and a new fleet key.
+// TestMachinesLong checks that a node key decrypts only that node's group, across a password
+// rotation, a node replacement, the loss of Consul and a new fleet key. Two nodes migrate from the
+// fleet key.
 func TestMachinesLong(t *testing.T) {
 	t.Parallel()
 	standIn, address := fleettest.StandIn(t)
@@ -228,11 +230,11 @@ func TestMachinesLong(t *testing.T) {
 	newKey("new.key", "new")
 	s.run("verify", "--wait")
 	s.onDisk(5, "new/n5.key", "other")
-	s.keys[1] = filepath.Join(s.Dir, "n1.key") // from the old one
+	s.keys[1] = filepath.Join(s.Dir, "n1.key") // derived from the old fleet key
 	s.opened("main", "n2")
 }
 
-// route waits for that of a group.
+// route waits for the group's route to include certificates.
 func (s *site) route(group string) (route fleet.Route) {
 	s.t.Helper()
 	s.until("the route of "+group, func(fleet.World) bool {

@@ -23,7 +23,8 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// proxy runs one with a key file of the fleet's folder, until it says this of the group main.
+// proxy starts a proxy with a key file in s.Dir. It waits until says accepts the proxy's report or,
+// if says is nil, until the proxy listens.
 func (s *site) proxy(file, consul string, says func(fleet.ProxyGroup) bool) (stop func()) {
 	s.t.Helper()
 	config := specfile.ProxyConfig{Fleet: s.Name, Name: "p1", Address: s.Host(9), StateDir: filepath.Join(s.Dir, "proxy"), KeyFile: filepath.Join(s.Dir, file),
@@ -49,8 +50,8 @@ func (s *site) proxy(file, consul string, says func(fleet.ProxyGroup) bool) (sto
 	return stop
 }
 
-// TestProxyLong: its key opens a group's issuer and no password. With it the proxy serves a client that trusts the fleet's
-// CA, also without Consul; without it no group is moved to TLS.
+// TestProxyLong checks that a proxy key decrypts a group's issuer but no password, and lets the
+// proxy serve TLS even without Consul. Enabling TLS is refused while a proxy lacks the key.
 func TestProxyLong(t *testing.T) {
 	t.Parallel()
 	_, address := fleettest.StandIn(t)

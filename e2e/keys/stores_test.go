@@ -19,7 +19,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-// vault runs a real one for development on the site's net, and gives its address and a way to write to it as root.
+// vault starts a Vault dev server and returns its address and a function that writes with the root
+// token.
 func (s *site) vault() (address string, post func(path string, body any) map[string]any) {
 	s.t.Helper()
 	program, err := exec.CommandContext(s.t.Context(), "../../.ci/vault").Output()
@@ -43,14 +44,15 @@ func (s *site) vault() (address string, post func(path string, body any) map[str
 				return false
 			}
 			defer got.Body.Close()
-			_ = json.NewDecoder(got.Body).Decode(&answer) // some answers are empty
+			_ = json.NewDecoder(got.Body).Decode(&answer) // may be empty
 			return got.StatusCode/100 == 2
 		})
 		return answer
 	}
 }
 
-// TestVaultLong: coordinator and commands have the fleet's key from Vault, by a token that may read it alone, and no disk has it.
+// TestVaultLong checks that the coordinator and CLI read the fleet key from Vault with a restricted
+// token, with no copy on disk.
 func TestVaultLong(t *testing.T) {
 	t.Parallel()
 	_, consul := fleettest.StandIn(t)
@@ -97,7 +99,8 @@ func TestVaultLong(t *testing.T) {
 	}
 }
 
-// TestCredentialOfSystemdLong has the real systemd-creds use a host key of the test's own.
+// TestCredentialOfSystemdLong checks a fleet key encrypted by systemd-creds with a temporary host
+// key.
 func TestCredentialOfSystemdLong(t *testing.T) {
 	_, consul := fleettest.StandIn(t)
 	f := fleettest.New(t, &fleettest.Nets{}, consul)

@@ -20,11 +20,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// clusterRow is an engine for a cluster: the suite's own, or one of .ci/engines that lies beside it.
+// clusterRow selects the suite's engine or, if beside is set, an engine from .ci/engines.
 type clusterRow struct{ engine, version, suite, beside string }
 
-// TestClusters takes a cluster on four machines through creation, a failover and its growth from three shards to
-// four, on each engine, and ends with a table. After each step a key in every slot is compared.
+// TestClusters checks creation, failover and growth from three to four shards on each engine,
+// comparing a key in every slot after each step. It prints a table of timings.
 func TestClusters(t *testing.T) {
 	table := []string{"| cluster of | nodes on | apply to verified | kill to failover | kill to spread | 3 → 4 shards |", "|---|---|---|---|---|---|"}
 	for _, r := range []clusterRow{
@@ -76,7 +76,7 @@ func (r clusterRow) live(t *testing.T) string {
 		created.Seconds(), failover.Seconds(), spread.Seconds(), scaled.Seconds())
 }
 
-// runs fails the test where an instance is not of the row's engine, and returns its version.
+// runs checks that all instances run the row's engine, and returns its version.
 func (r clusterRow) runs(ctx context.Context, t *testing.T, c *machinetest.Cluster) (version string) {
 	t.Helper()
 	for _, s := range slices.Concat(c.Shards...) {
@@ -88,7 +88,7 @@ func (r clusterRow) runs(ctx context.Context, t *testing.T, c *machinetest.Clust
 	return version
 }
 
-// putEngine lays an engine that .ci/engines has fetched beside the own one of each machine.
+// putEngine installs an engine fetched by .ci/engines on each node, alongside the suite's.
 func putEngine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) {
 	t.Helper()
 	cache, err := os.UserCacheDir()

@@ -1,4 +1,3 @@
-// Package matrix takes each engine, on each Debian that has it, through a group's
-// life: bring-up, failover, rejoin. `make e2e-matrix` runs it; it takes too long
-// for each change.
+// Package matrix tests bring-up, failover and rejoin for each engine on each Debian release that
+// has it. It is too slow for every change; run `make e2e-matrix`.
 package matrix

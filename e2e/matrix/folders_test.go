@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 )
 
-// TestFolders tries the table of folders on each engine, from its image, without a machine
-// (hazard D3): what it loads by itself, and after rdb.Begin.
+// TestFolders checks what each engine loads from each data directory in rdbtest.Folders, before and
+// after rdb.Begin (hazard D3). It uses a chroot of the image, not a node.
 func TestFolders(t *testing.T) {
 	for _, r := range rows() {
 		t.Run(r.String(), func(t *testing.T) {
@@ -37,7 +37,7 @@ func TestFolders(t *testing.T) {
 
 func tryFolder(t *testing.T, root, engine string, f rdbtest.Folder) {
 	load := func(dir string, appendonly bool) rdbtest.Outcome {
-		// The folder is mounted for this process alone, and the image stays as it is.
+		// A private bind mount leaves the image unchanged.
 		const enter = `mount --bind "$1" "$2/mnt" && program=$3 root=$2 && shift 3 && exec chroot "$root" "$program" "$@"`
 		return rdbtest.Load(t, []string{"unshare", "--mount", "sh", "-c", enter, "sh", dir, root, "/usr/bin/" + engine + "-server"}, "127.0.0.143", "/mnt", appendonly)
 	}

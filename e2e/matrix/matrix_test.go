@@ -15,16 +15,16 @@ import (
 
 // row is one engine on one Debian.
 type row struct {
-	engine, version string // version is the beginning of what the server says
+	engine, version string // version is a prefix
 	suite           string
 	engines         machine.Engines
-	from            string // where the package comes from, for the table
+	from            string // package source, for the table
 }
 
 func (r row) String() string { return r.engine + " of " + r.from + " on " + r.suite }
 
-// rows are all that is supported (hazard E1). What sid has changes; the table says
-// which version it was.
+// rows returns the supported combinations (hazard E1). Versions in sid change, so the printed table
+// records them.
 func rows() []row {
 	return []row{
 		{"redis", "7.0.", "bullseye", machine.BookwormRedis, "bookworm, with its C library"},
@@ -37,8 +37,7 @@ func rows() []row {
 	}
 }
 
-// TestMatrix takes each of them through bring-up, failover and rejoin, one after
-// the other, and ends with a table.
+// TestMatrix checks bring-up, failover and rejoin for each row, and prints a table of timings.
 func TestMatrix(t *testing.T) {
 	header := []string{"| engine | from | nodes on | install to serving | apply to serving | no write for | power on to whole |",
 		"|---|---|---|---|---|---|---|"}
@@ -64,8 +63,8 @@ func TestMatrix(t *testing.T) {
 	}
 }
 
-// runsEngine fails the test where a server is not of the row's engine, asked by
-// itself and seen as the process that systemd runs, and returns its version.
+// runsEngine checks that INFO and the running binaries match the row's engine, and returns its
+// version.
 func runsEngine(ctx context.Context, t *testing.T, f *machinetest.Fleet, r row) string {
 	t.Helper()
 	var last string
@@ -86,8 +85,7 @@ func runsEngine(ctx context.Context, t *testing.T, f *machinetest.Fleet, r row) 
 	return last
 }
 
-// testTooOld shows that an engine below 6.2 is refused with the reason, and that
-// nothing of it was started.
+// testTooOld checks that an engine older than 6.2 is refused with a reason and never started.
 func testTooOld(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 1, Suite: "bookworm", Engines: machine.BullseyeRedis})

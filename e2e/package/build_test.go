@@ -19,8 +19,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestContents reads the package as dpkg does: each path with owner and mode, and
-// what dpkg asks before it replaces.
+// TestContents checks the package's paths, owners, modes, conffiles and dependencies.
 func TestContents(t *testing.T) {
 	ctx := machinetest.Context(t, 2*time.Minute)
 	deb := machinetest.Package(ctx, t)
@@ -28,7 +27,7 @@ func TestContents(t *testing.T) {
 		ReplaceAllString(command(ctx, t, nil, "dpkg-deb", "--contents", deb), "$1 $2 $3")
 	var got strings.Builder
 	for line := range strings.Lines(list) {
-		if !strings.HasSuffix(line, "/\n") && !strings.Contains(line, "/man1/") { // a page for each verb: cmd/redfleet
+		if !strings.HasSuffix(line, "/\n") && !strings.Contains(line, "/man1/") { // man pages are tested in cmd/redfleet
 			got.WriteString(line)
 		}
 	}
@@ -42,7 +41,7 @@ func TestContents(t *testing.T) {
 	}
 }
 
-// TestOneVersion: the program says the version of its package.
+// TestOneVersion checks that the binary reports the package's version.
 func TestOneVersion(t *testing.T) {
 	ctx := machinetest.Context(t, 2*time.Minute)
 	deb, dir := machinetest.Package(ctx, t), t.TempDir()
@@ -53,8 +52,8 @@ func TestOneVersion(t *testing.T) {
 	}
 }
 
-// TestLintian: Debian's own checks find no error and no warning but those that
-// packaging/lintian-overrides argues against, each of which is still needed.
+// TestLintian checks that lintian reports no errors or warnings, and that every entry in
+// packaging/lintian-overrides is still needed.
 func TestLintian(t *testing.T) {
 	ctx := machinetest.Context(t, 2*time.Minute)
 	out := command(ctx, t, nil, "lintian", "--allow-root", "--fail-on=none", "--show-overrides", machinetest.Package(ctx, t))
@@ -69,9 +68,8 @@ func TestLintian(t *testing.T) {
 	}
 }
 
-// TestReproducible builds one commit in two folders, with another time zone,
-// language and umask, and compares the bytes; a commit that follows has a higher
-// version.
+// TestReproducible checks that builds are identical regardless of directory, time zone, locale and
+// umask, and that a later commit has a higher version.
 func TestReproducible(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
 	one := next(ctx, t, t.TempDir(), "022", "TZ=Asia/Tokyo")
@@ -88,9 +86,8 @@ func TestReproducible(t *testing.T) {
 	command(ctx, t, nil, "dpkg", "--compare-versions", strings.TrimSpace(follows), "gt", strings.TrimSpace(is))
 }
 
-// next builds the package of a commit that follows the newest one of this tree, in
-// a clone of its own: what an upgrade installs. Changes that are not committed are
-// not in it.
+// next builds an upgrade package from an empty commit on top of HEAD, in a clone. Uncommitted
+// changes are not included.
 func next(ctx context.Context, t testing.TB, dir, umask string, env ...string) string {
 	t.Helper()
 	env = append(env, "GIT_AUTHOR_DATE=2099-01-01T00:00:00Z", "GIT_COMMITTER_DATE=2099-01-01T00:00:00Z")
@@ -98,7 +95,7 @@ func next(ctx context.Context, t testing.TB, dir, umask string, env ...string) s
 		"commit", "--quiet", "--allow-empty", "--message=The next version")
 }
 
-// packageOf builds the package in a clone, after a command of git's there.
+// packageOf clones the repository, runs a git command and builds the package.
 func packageOf(ctx context.Context, t testing.TB, dir, umask string, env []string, git ...string) string {
 	t.Helper()
 	masked := func(argv ...string) {
@@ -119,7 +116,7 @@ func root(ctx context.Context, t testing.TB) string {
 	return strings.TrimSpace(command(ctx, t, nil, "git", "rev-parse", "--show-toplevel"))
 }
 
-// command runs a command of the host that has to succeed.
+// command runs a host command and fails the test on error.
 func command(ctx context.Context, t testing.TB, env []string, argv ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)

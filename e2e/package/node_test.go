@@ -16,14 +16,14 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// host is a machine of a test, with the context and the test that use it.
+// host binds a node to a test and its context.
 type host struct {
 	*machine.Node
 	ctx context.Context
 	t   *testing.T
 }
 
-// run runs a command that has to succeed and gives what it wrote.
+// run returns a command's output and fails the test on error.
 func (h host) run(argv ...string) string {
 	h.t.Helper()
 	out, code := h.try(argv...)
@@ -33,7 +33,7 @@ func (h host) run(argv ...string) string {
 	return out
 }
 
-// try runs a command and gives all that it wrote, and its exit status.
+// try returns a command's combined output and exit status.
 func (h host) try(argv ...string) (string, int) {
 	h.t.Helper()
 	argv = append([]string{"env", "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C.UTF-8"}, argv...)
@@ -42,7 +42,7 @@ func (h host) try(argv ...string) (string, int) {
 	return r.Stdout + r.Stderr, r.Code
 }
 
-// put gives the machine a package and the path that it has there.
+// put copies a package to the node and returns its path there.
 func (h host) put(deb string) string {
 	h.t.Helper()
 	text, err := os.ReadFile(deb)
@@ -52,7 +52,7 @@ func (h host) put(deb string) string {
 	return to
 }
 
-// install is dpkg -i, which has to succeed.
+// install runs dpkg -i and fails the test on error.
 func (h host) install(deb string, flags ...string) string {
 	h.t.Helper()
 	out := h.run(append(append([]string{"dpkg"}, flags...), "--install", h.put(deb))...)
@@ -60,7 +60,7 @@ func (h host) install(deb string, flags ...string) string {
 	return out
 }
 
-// audit: dpkg knows of nothing that is only half done.
+// audit checks that no package is partially installed.
 func (h host) audit() {
 	h.t.Helper()
 	if out := h.run("dpkg", "--audit"); out != "" {
@@ -68,7 +68,7 @@ func (h host) audit() {
 	}
 }
 
-// says checks what a message tells.
+// says checks that out contains each string in want.
 func (h host) says(out string, want ...string) {
 	h.t.Helper()
 	for _, text := range want {
@@ -78,7 +78,7 @@ func (h host) says(out string, want ...string) {
 	}
 }
 
-// property is one of a unit's in systemd.
+// property returns a property of a systemd unit.
 func (h host) property(unit, name string) string {
 	h.t.Helper()
 	return strings.TrimSpace(h.run("systemctl", "show", "--value", "--property="+name, unit))
@@ -86,7 +86,7 @@ func (h host) property(unit, name string) string {
 
 func (h host) state(unit string) string { h.t.Helper(); return h.property(unit, "ActiveState") }
 
-// unit is how it runs now; two that are equal are the same process.
+// unit returns the current run of a unit, which must be running.
 func (h host) unit(name string) machinetest.Instance {
 	h.t.Helper()
 	i := machinetest.Unit(h.ctx, h.t, h.Node, name)
@@ -103,10 +103,9 @@ const (
 	sentinel    = "redfleet-sentinel@main-26379.service"
 )
 
-// member makes a machine with the package one that is in a fleet, as far as that
-// can be seen from one machine with no Consul: both daemons enabled and running,
-// a Redis with data and a Sentinel. The fence is another verb that needs the
-// package as it does, and can say yes alone.
+// member simulates a fleet member without Consul: both daemons enabled and running, a server with
+// data, and a sentinel. The fence is replaced by `redfleet version`, which also needs the package
+// but succeeds without peers.
 func (h host) member() {
 	h.t.Helper()
 	key, err := secret.GenerateKey()
@@ -138,7 +137,7 @@ func (h host) member() {
 	h.run("redis-cli", "set", "kept", "data")
 }
 
-// data fails the test unless Redis runs with what member wrote.
+// data checks that Redis still has the key that member wrote.
 func (h host) data() {
 	h.t.Helper()
 	if got := strings.TrimSpace(h.run("redis-cli", "get", "kept")); got != "data" {
@@ -146,8 +145,7 @@ func (h host) data() {
 	}
 }
 
-// files are all paths below a folder, with owners, modes and sums: what must not
-// change.
+// files lists all paths under dir with their owners, modes and checksums.
 func (h host) files(dir string) string {
 	h.t.Helper()
 	return h.run("sh", "-c", `find "$1" -type f | sort | xargs -d '\n' sha256sum; find "$1" -printf '%p %m %u\n' | sort`, "sh", dir)

@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// removeAndReinstall: the servers outlive the package until the machine is off, and
-// nothing starts without the fence.
+// removeAndReinstall checks that servers keep running after the package is removed, but cannot
+// start without the fence.
 func removeAndReinstall(h host) {
 	deb := machinetest.Package(h.ctx, h.t)
 	h.install(deb)
@@ -26,7 +26,7 @@ func removeAndReinstall(h host) {
 			h.t.Errorf("%s is %s after a removal", unit, got)
 		}
 	}
-	// They still end as they should (hazard D2), and Redis stays down then.
+	// The stop timeout still applies (hazard D2), and a killed server stays down.
 	if got := h.property(redis, "TimeoutStopUSec"); got != "2min 30s" {
 		h.t.Errorf("the running server has %s to stop", got)
 	}
@@ -55,26 +55,25 @@ func removeAndReinstall(h host) {
 	}
 }
 
-// failedRemoval: dpkg cannot remove what another package needs; what was stopped for
-// it runs again.
+// failedRemoval checks that a failed removal restarts what it stopped.
 func failedRemoval(h host) {
 	h.install(variant{version: "9999:1", fail: "prerm"}.build(h.ctx, h.t))
 	h.member()
 	before := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
-	h.run("systemctl", "stop", agent) // as prerm does before it fails later on
+	h.run("systemctl", "stop", agent) // as if prerm failed after this step
 	if out, code := h.try("apt-get", "remove", "--yes", "redfleet"); code == 0 {
 		h.t.Errorf("it is removed although its prerm failed:\n%s", out)
 	}
 	h.unit(agent)
 	h.same(before)
 	h.audit()
-	// A newer package with a good script goes over it: dpkg asks the new prerm.
+	// An upgrade still works, because dpkg falls back to the new prerm.
 	h.install(variant{version: "9999:2"}.build(h.ctx, h.t))
 	h.same(before)
 	h.data()
 }
 
-// purgeAndReinstall: no data and no key goes, and what is left is named.
+// purgeAndReinstall checks that a purge keeps and lists the data and keys.
 func purgeAndReinstall(h host) {
 	deb := machinetest.Package(h.ctx, h.t)
 	h.install(deb)

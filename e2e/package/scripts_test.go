@@ -14,8 +14,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// On each Debian every way in which a package comes, changes and goes, each on a
-// machine of its own.
+// TestMaintainerScriptsBookworm checks each install, upgrade and removal path on a separate node.
 func TestMaintainerScriptsBookworm(t *testing.T) { maintainerScripts(t, "bookworm") }
 func TestMaintainerScriptsTrixie(t *testing.T)   { maintainerScripts(t, "trixie") }
 
@@ -72,7 +71,7 @@ func freshInstall(h host) {
 	}
 	h.says(h.run("getent", "passwd", "redfleet"), "/var/lib/redfleet:/usr/sbin/nologin")
 	h.says(h.run("redfleet", "version"), "redfleet ")
-	// Again the same: as after a broken disk, or by mistake.
+	// Reinstalling the same package must change nothing.
 	before := h.files("/etc")
 	h.install(deb)
 	if after := h.files("/etc"); after != before {
@@ -80,8 +79,7 @@ func freshInstall(h host) {
 	}
 }
 
-// withoutSystemd installs into the machine's file system as if nothing ran there:
-// as an image's builder does.
+// withoutSystemd installs in a chroot without a running systemd, as an image builder does.
 func withoutSystemd(h host) {
 	deb := h.put(machinetest.Package(h.ctx, h.t))
 	h.run("mount", "--bind", "/", "/mnt") // without /run, /proc and /dev
@@ -109,7 +107,7 @@ func distributionsRedis(h host) {
 	if after := h.unit("redis-server.service"); after != before {
 		h.t.Errorf("the distribution's server was %+v and is %+v", before, after)
 	}
-	// What the message says, redfleet does.
+	// Preflight must refuse the port, as the message claims.
 	spec := "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\ntopology = \"replication\"\nnodes = [\"distro\", \"n2\"]\n"
 	check(h.t, h.PutFile(h.ctx, "/root/fleet.toml", []byte(spec), 0o644))
 	text, code := h.try("redfleet", "preflight", "--spec", "/root/fleet.toml", "--node", h.Name, "--address", h.Address.String(),
@@ -140,7 +138,7 @@ func upgrade(h host) {
 			h.t.Errorf("%s runs %s", was.Unit, exe)
 		}
 	}
-	// What somebody stopped on purpose stays stopped; what may not be restarted is not.
+	// Stopped units stay stopped, and policy-rc.d is honored.
 	h.run("systemctl", "stop", coordinator)
 	before := h.unit(agent)
 	check(h.t, h.PutFile(h.ctx, "/usr/sbin/policy-rc.d", []byte("#!/bin/sh\nexit 101\n"), 0o755))
@@ -149,14 +147,14 @@ func upgrade(h host) {
 		h.t.Errorf("a coordinator that was stopped is %s after an upgrade", got)
 	}
 	h.same(append(servers, before))
-	// The scripts of the engine's own package, as its upgrade runs them.
+	// Run the engine's maintainer scripts, as its upgrade would.
 	check(h.t, h.PutFile(h.ctx, "/usr/sbin/policy-rc.d", []byte("#!/bin/sh\nexit 0\n"), 0o755))
 	h.run("env", "DPKG_ROOT=", "dpkg-reconfigure", "redis-server")
 	h.same(append(servers, before))
 	h.data()
 }
 
-// same fails the test for each unit that is not the process that it was.
+// same checks that none of the units was restarted.
 func (h host) same(before []machinetest.Instance) {
 	h.t.Helper()
 	for _, was := range before {
@@ -171,7 +169,7 @@ func failedUpgrade(h host) {
 	h.member()
 	before := []machinetest.Instance{h.unit(redis), h.unit(sentinel), h.unit(agent), h.unit(coordinator)}
 	version := h.run("dpkg-query", "--show", "redfleet")
-	// Before anything is unpacked: all is as it was.
+	// A failure before unpacking changes nothing.
 	out, code := h.try("dpkg", "--install", h.put(variant{version: "9999:1", fail: "preinst"}.build(h.ctx, h.t)))
 	if code == 0 {
 		h.t.Errorf("a package whose preinst fails is installed:\n%s", out)
@@ -181,7 +179,7 @@ func failedUpgrade(h host) {
 	if got := h.run("dpkg-query", "--show", "redfleet"); got != version {
 		h.t.Errorf("after the failed upgrade it is %q, before it was %q", got, version)
 	}
-	// After it: dpkg says so, the servers go on, and the next package mends it.
+	// A later failure leaves the servers running, and the next package repairs it.
 	if out, code := h.try("dpkg", "--install", h.put(variant{version: "9999:2", fail: "postinst"}.build(h.ctx, h.t))); code == 0 {
 		h.t.Errorf("a package whose postinst fails is installed:\n%s", out)
 	}
@@ -200,10 +198,9 @@ func changedConffile(h host) {
 	h.member()
 	mine := h.run("cat", "/etc/redfleet/agent.toml")
 	before := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
-	// The package's own file is the same in both versions: nobody is asked.
+	// The packaged file is unchanged, so dpkg does not prompt.
 	h.install(variant{version: "9999:1"}.build(h.ctx, h.t))
-	// It is another one, and there is nobody who can be asked: dpkg stops, and says at
-	// which file.
+	// The packaged file has changed and dpkg cannot prompt, so it stops and names the file.
 	newer := h.put(variant{version: "9999:2", conffile: "# new in this version\n"}.build(h.ctx, h.t))
 	out, code := h.try("dpkg", "--install", newer)
 	if code == 0 {
@@ -212,7 +209,7 @@ func changedConffile(h host) {
 	h.says(out, "/etc/redfleet/agent.toml")
 	h.same(before)
 	h.unit(agent)
-	// As unattended-upgrades is told to: mine stays, theirs lies beside it.
+	// Keep the local file, as with unattended-upgrades; the new one is saved next to it.
 	h.run("dpkg", "--configure", "--force-confold", "redfleet")
 	h.audit()
 	if got := h.run("cat", "/etc/redfleet/agent.toml"); got != mine {

@@ -13,17 +13,15 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// TestUpgradeWhileAClientWrites upgrades a group that serves, machine by machine,
-// to the package of the next commit, while a client writes through the master: it
-// sees no error, no Redis and no Sentinel is another process than before, and the
-// daemons are of the new package (hazards M1, M2).
+// TestUpgradeWhileAClientWrites checks that a node-by-node package upgrade replaces the daemons
+// without failing a write or restarting an instance (hazards M1, M2).
 func TestUpgradeWhileAClientWrites(t *testing.T) {
 	ctx := machinetest.Context(t, 6*time.Minute)
 	upgradeTo(ctx, t, next(ctx, t, t.TempDir(), "022"))
 }
 
-// TestUpgradeOfTheFirstRelease is the same from the package of the first release. Its agent.toml has
-// changed since, in the package and on the machine, and the machine's stays.
+// TestUpgradeOfTheFirstRelease checks the upgrade from 0.1.0. agent.toml has changed both in the
+// package and on the node, whose copy is kept.
 func TestUpgradeOfTheFirstRelease(t *testing.T) {
 	const release = "01d2c8b"
 	ctx := machinetest.Context(t, 8*time.Minute)

@@ -12,12 +12,12 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// variant is the package under test, taken apart, changed and put together again.
+// variant describes a modified copy of the package under test.
 type variant struct {
 	version string
-	// fail is the maintainer script that ends with an error before it does anything.
+	// fail names a maintainer script that should fail immediately.
 	fail string
-	// conffile is what agent.toml ends with.
+	// conffile is appended to agent.toml.
 	conffile string
 }
 

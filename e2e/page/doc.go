@@ -1,3 +1,3 @@
-// Package page tests the coordinators' page in a real browser, on a real lab. `make test-page` runs
-// these tests, prints how soon the page followed each change, and renews the screenshots in docs.
+// Package page tests the web UI in a real browser against a real lab. `make test-page` runs the
+// tests, prints the UI's update latencies and regenerates the screenshots in docs.
 package page

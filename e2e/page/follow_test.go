@@ -26,8 +26,8 @@ nodes = ["n2", "n4"]
 port = 6381
 `
 
-// TestFollowsALostNodeLong: groups come up, a master is moved by its button, and then dies with its node.
-// It runs alone, as most do that measure a time.
+// TestFollowsALostNodeLong checks that the UI follows a bring-up, a switchover and the loss of the
+// master's node. It measures latency, so it is not parallel.
 func TestFollowsALostNodeLong(t *testing.T) {
 	s := newSite(t, 0, "--nodes", "4", "--proxy")
 	s.Await(pagetest.Says("h1", "main is serving"))
@@ -95,8 +95,8 @@ func (s *site) hidesSentinels() {
 	s.Await("!" + pagetest.Has(`[data-kind="sentinel"]`) + "&&" + pagetest.Has(`[data-kind="failover"]`))
 }
 
-// TestFollowsARolloutLong: it is begun, paused and resumed by buttons, and one that waits behind it is aborted.
-// It runs alone: its phases are short, and other browsers would keep this one from the cores for longer.
+// TestFollowsARolloutLong checks that buttons start, pause and resume a rollout, and abort a queued
+// one. It is not parallel, because a browser starved of CPU would miss short phases.
 func TestFollowsARolloutLong(t *testing.T) {
 	s := newSite(t, 1)
 	s.Go("#/group/main")
@@ -110,7 +110,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 	s.follows("rollout-soak", pagetest.Has(`[data-kind="rollout"][data-phase="soak"]`),
 		func() { s.Ask(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))
 	s.Await(pagetest.Says("dialog .printed", "soak"))
-	s.Close() // it goes on
+	s.Close() // the rollout continues
 	first := s.operations(fleet.RequestRollout)[0].ID
 	of := fmt.Sprintf("[data-operation=%q]", first)
 
@@ -132,7 +132,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 	}
 }
 
-// TestShardsLong: those of a cluster have all slots, and the master of one of them moves by its button.
+// TestShardsLong checks that the UI shows a cluster's slots and can switch over one shard.
 func TestShardsLong(t *testing.T) {
 	s := newSite(t, 2, "--topology", "cluster")
 	s.Go("#/group/main")
@@ -148,6 +148,6 @@ func TestShardsLong(t *testing.T) {
 	}
 	s.run("apply", s.add("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
 	s.Await(pagetest.Says(`[aria-label="Backups"]`, "is followed"))
-	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // of the last proven one
+	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // last verified backup
 	fitsAPhone(t, s.Page, "#/group/main")
 }

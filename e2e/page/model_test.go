@@ -19,7 +19,8 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// model is an API for pictures that no lab gives. It lies under a path, as behind a proxy.
+// model is a fake API for snapshots that a lab cannot produce. It is served under a path prefix, as
+// if behind a reverse proxy.
 type model struct {
 	url     string
 	changes chan api.Picture
@@ -91,7 +92,8 @@ func modelNode(name, group, problem string) *api.Node {
 		Engines: []fleet.EngineReport{}, Instances: []verdict.Runs{{ID: fleet.InstanceID(name), Group: group, Kind: fleet.KindRedis, State: fleet.Running}}}}
 }
 
-// TestTenThousandNodesLong: the page draws the sick ones and a page of the rest, and a change leaves focus and scrolling alone.
+// TestTenThousandNodesLong checks that the UI paginates with unhealthy entries first, and that
+// updates preserve focus and scroll position.
 func TestTenThousandNodesLong(t *testing.T) {
 	whole := api.Picture{Whole: true, Fleet: api.Fleet{Name: "large"}, Groups: map[string]*api.Group{}, Nodes: map[string]*api.Node{}}
 	for i := range 2500 {
@@ -103,7 +105,7 @@ func TestTenThousandNodesLong(t *testing.T) {
 		whole.Groups[group] = modelGroup(group, fleet.GroupServing, nodes...)
 	}
 	m := newModel(t, whole)
-	p := pagetest.Open(t, "about:blank") // the browser's own start is not the page's
+	p := pagetest.Open(t, "about:blank") // do not time the browser's startup
 	p.Visit(m.url)
 	p.Await(pagetest.Says("h1", "All 2,500 groups are serving"))
 	first := pagetest.Eval[float64](p, "performance.now()")
@@ -130,7 +132,8 @@ func TestTenThousandNodesLong(t *testing.T) {
 	p.Await(pagetest.Has(`[data-node="n9999"]:only-child`))
 }
 
-// TestEveryTextLong has markup in all that is text, also in names, where a spec would refuse it.
+// TestEveryTextLong checks that markup is escaped in every text field, even in names that a spec
+// would reject.
 func TestEveryTextLong(t *testing.T) {
 	t.Parallel()
 	group := modelGroup(markup, fleet.GroupDegraded, markup, "constructor")

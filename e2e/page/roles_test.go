@@ -19,17 +19,17 @@ import (
 	"github.com/redfleet/redfleet/internal/role"
 )
 
-// markup would be an element, in a text and in an attribute, if anything took it for HTML.
+// markup creates elements if it is parsed as HTML, in text or in an attribute.
 const markup = `"'><img/src=x/onerror=alert(1)><b>bold</b>&amp;`
 
-// staysText: a view shows it letter by letter, and has no element of it.
+// staysText checks that markup is displayed literally and creates no elements.
 func staysText(t *testing.T, p *pagetest.Page, where string) {
 	t.Helper()
 	p.Await(pagetest.Says(where, markup))
 	holds(t, p, "no markup in "+where, "!"+pagetest.Has("b, img:not(.brand img)"))
 }
 
-// TestWithACLLong has a real Consul decide who sees which buttons.
+// TestWithACLLong checks which buttons each role sees, using real Consul ACLs.
 func TestWithACLLong(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
@@ -89,7 +89,8 @@ func TestWithACLLong(t *testing.T) {
 	holds(t, s.Page, "nothing is left", "sessionStorage.length === 0 && !"+pagetest.Says("body", "main"))
 }
 
-// usersText follows a token's description, a setting, a label and an error to where they are shown.
+// usersText checks that a token description, a setting, a label and an error are escaped wherever
+// they appear.
 func (s *site) usersText() {
 	s.Go("#/operations")
 	s.press(pagetest.Button("operations pause"), "paused")

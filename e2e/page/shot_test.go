@@ -15,7 +15,7 @@ import (
 	"slices"
 )
 
-// shoot writes a screenshot of the manual, where a folder is named for them.
+// shoot saves a screenshot for the manual if REDFLEET_PAGE_SHOTS is set.
 func (s *site) shoot(name string) {
 	s.t.Helper()
 	dir := os.Getenv("REDFLEET_PAGE_SHOTS")
@@ -33,7 +33,7 @@ func (s *site) shoot(name string) {
 	}
 }
 
-// fewColours keeps the 256 that are used most, which makes the file much smaller.
+// fewColours reduces shot to its 256 most frequent colors, to shrink the file.
 func fewColours(shot image.Image) image.Image {
 	box, uses := shot.Bounds(), map[color.Color]int{}
 	for y := range box.Dy() {

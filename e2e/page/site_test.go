@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// TestMain builds redfleet once, into a folder that is first on PATH.
+// TestMain builds redfleet once and puts it first in PATH.
 func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "redfleet-page-")
 	var out []byte
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// site is a lab of one test, with its page.
+// site is a lab with its web UI open in a browser.
 type site struct {
 	t   *testing.T
 	dir string
@@ -51,7 +51,8 @@ type site struct {
 	*pagetest.Page
 }
 
-// newSite gives each lab another network: place keeps those of this program apart, the pid those of programs side by side.
+// newSite starts a lab. Its network is derived from place and the PID, to separate concurrent tests
+// and processes.
 func newSite(t *testing.T, place int, flags ...string) *site {
 	t.Helper()
 	s := &site{t: t, dir: filepath.Join(t.TempDir(), "lab")}
@@ -98,7 +99,7 @@ func (s *site) read(file string) string {
 	return string(text)
 }
 
-// add writes more at the end of a file of the lab.
+// add appends text to a lab file and returns its path.
 func (s *site) add(file, text string) string {
 	s.t.Helper()
 	path := filepath.Join(s.dir, file)
@@ -127,7 +128,7 @@ func (s *site) node(name string) verdict.Node {
 	return all[slices.IndexFunc(all, func(n verdict.Node) bool { return n.Name == name })]
 }
 
-// operations are all of a kind, the newest first.
+// operations returns the operations of a kind, newest first.
 func (s *site) operations(kind fleet.RequestKind) []operation.Entry {
 	s.t.Helper()
 	all := slices.DeleteFunc(document[operation.List](s, "operations", "--all").Operations, func(e operation.Entry) bool { return e.Kind != kind })
@@ -135,10 +136,10 @@ func (s *site) operations(kind fleet.RequestKind) []operation.Entry {
 	return all
 }
 
-// until gives the time at which the first look began that found it so.
+// until polls so and returns the start time of the first successful poll.
 func (s *site) until(what string, so func() bool) time.Time {
 	s.t.Helper()
-	// Two sentinels that run for a failover in the same moment try again after two minutes.
+	// After a split vote, sentinels retry only after two minutes.
 	for end := time.Now().Add(150 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if began := time.Now(); so() {
 			return began
@@ -148,7 +149,7 @@ func (s *site) until(what string, so func() bool) time.Time {
 	return time.Time{}
 }
 
-// follows holds that the page shows within a second what the command line finds in Consul, once cause has been done.
+// follows calls cause and checks that the UI shows the result within a second of the CLI.
 func (s *site) follows(what, shows string, cause func(), so func() bool) {
 	s.t.Helper()
 	if pagetest.Eval[bool](s.Page, shows) {
@@ -169,7 +170,7 @@ func (s *site) compare(what string, shown func() time.Time, so func() bool) {
 	}
 }
 
-// press agrees to what a button asks, and wants it to end well with these words.
+// press clicks a button, confirms, and expects success with words in the output.
 func (s *site) press(button, words string) {
 	s.t.Helper()
 	if exit, text := s.Press(button); exit != 0 || !strings.Contains(text, words) {
@@ -177,7 +178,7 @@ func (s *site) press(button, words string) {
 	}
 }
 
-// holds wants a condition to be true of the page now.
+// holds checks that a JavaScript condition is true now.
 func holds(t *testing.T, p *pagetest.Page, what, condition string) {
 	t.Helper()
 	if !pagetest.Eval[bool](p, condition) {
@@ -185,7 +186,7 @@ func holds(t *testing.T, p *pagetest.Page, what, condition string) {
 	}
 }
 
-// fitsAPhone: no view is wider than the screen.
+// fitsAPhone checks that no view is wider than a phone's screen.
 func fitsAPhone(t *testing.T, p *pagetest.Page, views ...string) {
 	t.Helper()
 	p.Screen(375, 740, "dark")
@@ -196,7 +197,7 @@ func fitsAPhone(t *testing.T, p *pagetest.Page, views ...string) {
 	p.Screen(1280, 800, "light")
 }
 
-// visit shows a view with the documents that it reads.
+// visit opens a view and waits for its data to load.
 func visit(p *pagetest.Page, view string) {
 	p.Go(view)
 	p.Await("!" + pagetest.Says(".empty", "Loading"))

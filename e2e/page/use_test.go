@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/lab"
 )
 
-// TestWithoutACLLong: anybody who reaches this page may do everything, but for the page of another site.
+// TestWithoutACLLong checks that without ACLs every action is allowed, except from another origin.
 func TestWithoutACLLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)
@@ -25,7 +25,7 @@ func TestWithoutACLLong(t *testing.T) {
 	s.saysItsAge()
 }
 
-// tabTo presses Tab until the focus is on such an element, where one can see it.
+// tabTo presses Tab until selector has the focus, and checks that the focus is visible.
 func (s *site) tabTo(selector string) {
 	s.t.Helper()
 	s.Await(pagetest.Has(selector))
@@ -39,7 +39,7 @@ func (s *site) tabTo(selector string) {
 	s.t.Fatalf("Tab does not lead to %s", selector)
 }
 
-// byKeyboard drains the master's node and takes that back, and moves a master, without a click.
+// byKeyboard performs a drain, an undrain and a switchover using only the keyboard.
 func (s *site) byKeyboard() {
 	node := s.master("main")
 	s.tabTo(`nav a[href="#/nodes"]`)
@@ -54,7 +54,7 @@ func (s *site) byKeyboard() {
 	s.Await(pagetest.Says("h1", node))
 
 	s.tabTo(pagetest.Button("drain"))
-	for _, leave := range []string{pagetest.Escape, pagetest.Enter} { // a second Enter agrees to nothing
+	for _, leave := range []string{pagetest.Escape, pagetest.Enter} { // a second Enter must not confirm
 		s.Type(pagetest.Enter)
 		s.Await(pagetest.Says("dialog", "Every master on "+node))
 		s.Type(leave)
@@ -88,7 +88,7 @@ func (s *site) byKeyboard() {
 	}
 }
 
-// foreignPage posts in each way that a browser allows, from a server of this test.
+// foreignPage checks that no kind of cross-origin POST has an effect.
 func (s *site) foreignPage() {
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintf(w, `<!doctype html><link rel="icon" href="data:,"><iframe name="answer"></iframe>
@@ -111,13 +111,13 @@ func (s *site) foreignPage() {
 	}
 	s.Visit(s.url)
 	s.Await(pagetest.Has("nav"))
-	// That also shows that a request to another host is noticed.
+	// This also shows that pagetest detects requests to other hosts.
 	if faults := strings.Join(s.Faults(), "\n"); !strings.Contains(faults, "a request to another host: "+s.url+"v1/drain") {
 		s.t.Errorf("the browser did not tell of the posts, but of: %s", faults)
 	}
 }
 
-// saysItsAge when its coordinator is gone, and when Consul is.
+// saysItsAge checks that the UI shows the age of its data while the coordinator or Consul is down.
 func (s *site) saysItsAge() {
 	ages := func(banner string) {
 		s.Await(fmt.Sprintf(`Number(/picture is (\d+) s old/.exec(document.querySelector('[data-banner=%q]')?.innerText)?.[1]) >= 3`, banner))

@@ -7,7 +7,7 @@ package pitr
 type family struct {
 	// kind is the prefix of the keys that $key stands for; empty means any one kind.
 	kind string
-	// needs is a command that only engines with these templates' options have.
+	// needs restricts the family to engines that have this command, and therefore its options.
 	needs string
 	// weight is how often each template is sent in a round.
 	weight    int
@@ -95,7 +95,7 @@ func containerFamilies() []family {
 // flushes are sent in one late round only, so that the other rounds depend on the snapshot.
 const flushes = "FLUSHALL |ASYNC; FLUSHDB |ASYNC"
 
-// excluded are the write commands that no template has, with the reason.
+// excluded returns the write commands without a template, each with the reason.
 func excluded() map[string]string {
 	return map[string]string{
 		"migrate":           "it is replicated as DEL",

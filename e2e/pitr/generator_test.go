@@ -24,7 +24,7 @@ type generator struct {
 	random *rand.Rand
 	deck   []template
 	kinds  []string
-	// minTTL is the shortest time to live that it sets, in milliseconds.
+	// minTTL is the shortest TTL to generate, in milliseconds.
 	minTTL int
 	sent   int
 }

@@ -90,7 +90,7 @@ func startServer(t *testing.T, config string) server {
 	return s
 }
 
-// session uses the client's only connection, so the selected database stays.
+// session uses the client's only connection, so SELECT persists.
 func (s server) session(ctx context.Context) session {
 	return func(args ...any) (any, error) {
 		reply, err := s.Client.Do(ctx, args...).Result()
@@ -101,7 +101,7 @@ func (s server) session(ctx context.Context) session {
 	}
 }
 
-// lab is a group that is backed up, and a server to restore into, of one engine.
+// lab is a group to back up and a server to restore into, for one engine.
 type lab struct {
 	master, replica, target server
 	options                 restore.Options
@@ -124,7 +124,7 @@ func newLab(t *testing.T, path string) *lab {
 	return l
 }
 
-// moment is a second, and what the master held then.
+// moment is a restore point and the master's state at that time.
 type moment struct {
 	second time.Time
 	held   state
@@ -161,7 +161,8 @@ func files(t *testing.T, path string, to time.Time) restore.Source {
 // record takes a backup and its log while the generator writes, and returns a moment after each round.
 func (l *lab) record(t *testing.T, g *generator) (moments []moment) {
 	redistest.Until(t, "the replica is in sync", func() bool { return l.replica.Info("master_link_status") == "up" })
-	// The snapshot is the replica's, which can differ from its master if a field expires while a command is on its way.
+	// The snapshot comes from the replica, which can diverge if a field expires while a command is
+	// in flight.
 	g.minTTL = 5000
 	g.round()
 	g.minTTL = 0
@@ -212,7 +213,7 @@ func (l *lab) nextSecond(t *testing.T) (second time.Time) {
 	return second
 }
 
-// check restores a source, compares the result with what the master held, and returns how many items that were.
+// check restores source, compares the result with held, and returns the number of items compared.
 func (l *lab) check(t *testing.T, what string, source restore.Source, held state) int {
 	redistest.Until(t, "the last restore has disconnected", func() bool {
 		return !strings.Contains(fmt.Sprint(l.target.Client.ClientList(t.Context())), "name=redfleet")

@@ -28,7 +28,7 @@ func (s session) run(commands string) {
 	}
 }
 
-// stop ends the master, and returns its data files as a source.
+// stop stops the group and returns the master's data files as a source.
 func (l *lab) stop(t *testing.T) restore.Source {
 	l.replica.Stop(syscall.SIGKILL)
 	l.master.Stop(syscall.SIGTERM)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// session runs commands on one connection. A nil reply is no error.
+// session runs commands on one connection. A nil reply is not an error.
 type session func(args ...any) (any, error)
 
 func (s session) must(args ...any) any {
@@ -44,7 +44,7 @@ type item struct {
 	KeyExpiry, FieldExpiry int64
 }
 
-// at leaves out what has expired by a time.
+// at returns s without the items that have expired by now.
 func (s state) at(now time.Time) state {
 	passed := func(expiry int64) bool { return expiry != -1 && expiry <= now.UnixMilli() }
 	s = maps.Clone(s)

@@ -13,9 +13,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// testCloned: n1 and n2 have one machine-id (hazard M4). Nothing is installed on
-// them, status and events say why, and once it is mended the group comes up by
-// itself.
+// testCloned checks that a duplicate machine-id blocks installation (hazard M4), that status and
+// events explain why, and that the group forms automatically once it is fixed.
 func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2, n3 := f.Nodes[0], f.Nodes[1], f.Nodes[2]
 	f.Join(ctx, t)
@@ -40,7 +39,7 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		group, err := f.TryStatus(ctx, n3)
 		return err == nil && strings.Contains(group.Reason, "machine-id")
 	})
-	// Both may be told of n2 alone so far.
+	// So far, status and events may mention only n2.
 	machinetest.Eventually(ctx, t, time.Minute, "the report of n1 tells why", func() bool {
 		r, err := n1.Run(ctx, "consul", "kv", "get", "redfleet/"+machinetest.FleetName+"/report/n1")
 		return err == nil && strings.Contains(r.Stdout, reason)
@@ -52,8 +51,7 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 	machineID(ctx, t, n2, "fedcba9876543210fedcba9876543210")
 	f.WaitServing(ctx, t)
-	// Once a group serves, its agents ask the engine for its own settings, which starts one
-	// for a moment.
+	// Once the group serves, each agent briefly starts a server to read the engine's defaults.
 	machinetest.Eventually(ctx, t, time.Minute, "no Redis runs on n1 but redfleet's", func() bool {
 		d = run(ctx, t, f, n1, "preflight", "-o", "json")
 		return status(d, "other-redis") == preflight.OK
@@ -65,8 +63,8 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	expect(t, d, "spec", preflight.OK, "the spec in Consul")
 }
 
-// testFailStatic: with the same fault again, and every agent new, what runs goes
-// on as it is.
+// testFailStatic checks that a duplicate machine-id does not disturb running instances, even after
+// the agents restart.
 func testFailStatic(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	before := f.Runs(ctx, t)
 	w := f.StartWriter(ctx, t)
@@ -84,7 +82,7 @@ func testFailStatic(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	machinetest.SameRuns(t, before, f.Runs(ctx, t))
 }
 
-// machineID gives a machine another machine-id, for its agent too.
+// machineID sets the node's machine-id and restarts its agent.
 func machineID(ctx context.Context, t *testing.T, n *machine.Node, id string) {
 	t.Helper()
 	check(t, n.PutFile(ctx, "/etc/machine-id", []byte(id+"\n"), 0o444))

@@ -1,3 +1,2 @@
-// Package preflight holds the end-to-end tests of `redfleet preflight`, and of the
-// agent's own, on machines.
+// Package preflight tests `redfleet preflight` and the agent's preflight checks on machines.
 package preflight

@@ -16,12 +16,11 @@ import (
 	"github.com/redfleet/redfleet/e2e/machinetest"
 )
 
-// cloned is the machine-id that n1 and n2 have in common from their first boot, as
-// machines that were copied have.
+// cloned is the machine-id that n1 and n2 share, as if cloned from one image.
 const cloned = "0123456789abcdef0123456789abcdef"
 
-// TestPreflight takes three machines from a bare Debian to a group that serves. The
-// cases are in order: a later one finds the machines as the one before left them.
+// TestPreflight checks preflight at each stage from bare Debian to a serving group. The cases share
+// the nodes and must run in order.
 func TestPreflight(t *testing.T) {
 	ctx := machinetest.Context(t, 6*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(node string, o *machine.CreateOptions) {
@@ -41,12 +40,12 @@ func TestPreflight(t *testing.T) {
 		{"machines with one machine-id install nothing", testCloned}, {"what runs goes on", testFailStatic},
 	} {
 		if !t.Run(c.name, func(t *testing.T) { c.test(ctx, t, f) }) {
-			return // what follows builds on it
+			return // later cases depend on this one
 		}
 	}
 }
 
-// before is the command line of a machine without an agent.toml.
+// before returns the preflight arguments for a node that has not joined.
 func before(f *machinetest.Fleet, n *machine.Node, more ...string) []string {
 	args := []string{"preflight", "-o", "json", "--spec", "/root/fleet.toml", "--address", n.Address.String()}
 	for _, other := range f.Others(n) {
@@ -55,7 +54,7 @@ func before(f *machinetest.Fleet, n *machine.Node, more ...string) []string {
 	return append(args, more...)
 }
 
-// run runs a preflight and gives its document, which its exit code has to fit.
+// run runs preflight, checks that the exit code matches the result, and returns the result.
 func run(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node, args ...string) preflight.Document {
 	t.Helper()
 	r := f.Redfleet(ctx, t, n, args...)
@@ -69,7 +68,7 @@ func run(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Nod
 	return d
 }
 
-// expect looks at one check of a document.
+// expect verifies the status and message of one check.
 func expect(t *testing.T, d preflight.Document, name string, status preflight.Status, found string) {
 	t.Helper()
 	for _, c := range d.Checks {
@@ -110,30 +109,30 @@ func testBefore(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	if r := f.Redfleet(ctx, t, n, "preflight", "--ignore", "machineid"); r.Code != 64 || !strings.Contains(r.Stderr, `did you mean "machine-id"?`) {
 		t.Errorf("a slip in --ignore: %+v", r)
 	}
-	// A Redis that is not redfleet's, on the group's port.
+	// Start an unmanaged Redis on the group's port.
 	machinetest.Run(ctx, t, n, "systemctl", "start", "redis-server")
 	d = run(ctx, t, f, n, before(f, n)...)
 	expect(t, d, "other-redis", preflight.Warning, "redis-server (pid ")
 	machinetest.Run(ctx, t, n, "systemctl", "stop", "redis-server")
 }
 
-// testFix sets net.core.somaxconn too low from the host, which is the only setting
-// of the kernel that a machine has for itself here.
+// testFix checks --fix with net.core.somaxconn, the only checked kernel setting that is per node
+// here.
 func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n := f.Nodes[0]
 	check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
 	expect(t, run(ctx, t, f, n, before(f, n)...), "somaxconn", preflight.Warning, "128")
-	r := f.Redfleet(ctx, t, n, "preflight", "--fix") // nobody answers the question
+	r := f.Redfleet(ctx, t, n, "preflight", "--fix") // the prompt gets no answer
 	if !strings.Contains(r.Stderr, "sysctl -w net.core.somaxconn=4096") || !strings.Contains(r.Stderr, "nothing was set") {
 		t.Errorf("a fix that nobody confirmed: %+v", r)
 	}
 	expect(t, run(ctx, t, f, n, before(f, n)...), "somaxconn", preflight.Warning, "128")
 
-	// Beside the package, whose file keeps the setting, nothing is written.
+	// The package's sysctl file persists the setting, so no file is written.
 	r = f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes")
 	machinetest.Run(ctx, t, n, "sh", "-c", "! ls /etc/sysctl.d/61-redfleet-preflight.conf 2>/dev/null")
 	applied(t, r)
-	// Without it the fix writes what the next boot reads.
+	// Without that file, the fix writes its own.
 	check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
 	machinetest.Run(ctx, t, n, "mv", "/usr/lib/sysctl.d/60-redfleet.conf", "/root/")
 	r = f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes")
@@ -149,8 +148,8 @@ func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	machinetest.Run(ctx, t, n, "mv", "/root/60-redfleet.conf", "/usr/lib/sysctl.d/")
 }
 
-// applied: the setting is in force, or the reason why not is told; on a kernel
-// that is shared it depends on the host which of the two.
+// applied checks that the fix either took effect or explained why not. With a shared kernel, the
+// outcome depends on the host.
 func applied(t *testing.T, r machine.Result) {
 	t.Helper()
 	inForce := strings.Contains(r.Stderr, "net.core.somaxconn is 4096")
@@ -161,8 +160,7 @@ func applied(t *testing.T, r machine.Result) {
 	t.Logf("in force: %v, refused: %v", inForce, refused)
 }
 
-// firewall gives a node a rule against another one for one port, and gives its
-// removal.
+// firewall adds a rule on n for one source node and port, and returns a function that removes it.
 func firewall(ctx context.Context, t *testing.T, n, from *machine.Node, port int, verdict string) (remove func()) {
 	t.Helper()
 	check(t, n.Nft(ctx, fmt.Sprintf("table ip firewall { chain in { type filter hook input priority 0; ip saddr %s tcp dport %d %s; }; }",
@@ -182,8 +180,8 @@ func testDrop(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	expect(t, run(ctx, t, f, n1, before(f, n1)...), "reachable", preflight.OK, "4 ports refuse")
 }
 
-// testRefuse: a firewall that refuses looks like a port without a server, until
-// preflights listen on both sides.
+// testRefuse checks that a rejecting firewall is detected only if both sides run preflight
+// --listen.
 func testRefuse(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2 := f.Nodes[0], f.Nodes[1]
 	heal := firewall(ctx, t, n2, n1, machinetest.SentinelPort, "reject with tcp reset")

@@ -20,7 +20,7 @@ import (
 // patience is how long a command may take.
 const patience = 5 * time.Second
 
-// counter adds one to a key of its own all the time, until a command fails, is lost or is doubled.
+// counter increments a key until a command fails, is lost or is applied twice.
 type counter struct {
 	name string
 
@@ -53,7 +53,8 @@ func startCounter(ctx context.Context, t *testing.T, name string, incr func() (i
 	return c
 }
 
-// goesOn wants more commands to succeed, and none to have failed. It gives the longest one since the last call.
+// goesOn waits for 100 more commands and checks that none has failed. It returns the highest
+// latency since the last call.
 func (c *counter) goesOn(ctx context.Context, t *testing.T) (longest time.Duration) {
 	t.Helper()
 	var want int64
@@ -72,7 +73,7 @@ func (c *counter) goesOn(ctx context.Context, t *testing.T) (longest time.Durati
 	return longest
 }
 
-// hearing is go-redis with notifications, which tries no command twice.
+// hearing starts a counter on go-redis, with maintenance notifications and no retries.
 func (s *site) hearing(ctx context.Context, t *testing.T, addr string) *counter {
 	t.Helper()
 	client := goredis.NewClient(&goredis.Options{
@@ -83,7 +84,7 @@ func (s *site) hearing(ctx context.Context, t *testing.T, addr string) *counter 
 	return startCounter(ctx, t, "go-redis", func() (int64, error) { return client.Incr(ctx, t.Name()+":go-redis").Result() })
 }
 
-// deaf has one connection of RESP2, and never makes another.
+// deaf starts a counter on one RESP2 connection that never reconnects.
 func (s *site) deaf(ctx context.Context, t *testing.T, addr string) *counter {
 	t.Helper()
 	conn, replies := s.logIn(ctx, t, addr)
@@ -96,7 +97,7 @@ func (s *site) deaf(ctx context.Context, t *testing.T, addr string) *counter {
 	})
 }
 
-// idle makes connections that say nothing more until they are asked whether they are all there.
+// idle opens n idle connections. stillThere checks that they all still work.
 func (s *site) idle(ctx context.Context, t *testing.T, addr string, n int) (stillThere func()) {
 	t.Helper()
 	all := map[net.Conn]*bufio.Reader{}
@@ -125,7 +126,7 @@ func (s *site) logIn(ctx context.Context, t *testing.T, addr string) (net.Conn, 
 	return conn, replies
 }
 
-// ask is for commands whose reply is one line.
+// ask sends a command and reads a one-line reply.
 func ask(conn net.Conn, replies *bufio.Reader, words ...string) (string, error) {
 	command := fmt.Sprintf("*%d\r\n", len(words))
 	for _, w := range words {
@@ -140,7 +141,7 @@ func ask(conn net.Conn, replies *bufio.Reader, words ...string) (string, error) 
 	return replies.ReadString('\n')
 }
 
-// connects tells whether a new connection is taken within a moment.
+// connects reports whether addr accepts a connection within 100 ms.
 func (s *site) connects(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()

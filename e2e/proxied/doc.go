@@ -1,3 +1,3 @@
-// Package proxied tests proxies on machines, under clients that write all the time: their unit, the package's
-// upgrade, their name in Consul and their virtual address.
+// Package proxied tests proxies on machines under write load: the systemd unit, package upgrades,
+// Consul DNS and the virtual address.
 package proxied

@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/internal/join"
 )
 
-// virtual is free in the machines' network.
+// virtual is an unused address in the lab network.
 const virtual = "198.51.100.100"
 
-// site is three nodes with a group and a proxy each, and an application's machine with a proxy alone.
+// site is a three-node group with a proxy on each node, and an application host with only a proxy.
 type site struct {
 	*machinetest.Fleet
 	nodes    []*machine.Node
@@ -59,7 +59,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	return s
 }
 
-// TestProxies is their life on machines; each part goes on from the one before.
+// TestProxies checks the proxies' life cycle. The subtests must run in order.
 func TestProxies(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	s := newSite(ctx, t)
@@ -80,14 +80,14 @@ func sh(ctx context.Context, t *testing.T, n *machine.Node, script string) strin
 	return strings.TrimSpace(machinetest.Run(ctx, t, n, "sh", "-ec", script))
 }
 
-// program is the proxy's process, and the file that it runs.
+// program returns the proxy's PID and executable.
 func program(ctx context.Context, t *testing.T, n *machine.Node) (pid, file string) {
 	t.Helper()
 	pid = sh(ctx, t, n, "systemctl show --value --property=MainPID "+join.ProxyUnit)
 	return pid, sh(ctx, t, n, "readlink /proc/"+pid+"/exe")
 }
 
-// noKey: an application's machine has none, and on a node the proxy is not handed it.
+// noKey checks that neither the application host nor a node's proxy has the fleet key.
 func (s *site) noKey(ctx context.Context, t *testing.T) {
 	if got := sh(ctx, t, s.app, "grep -rl AGE-SECRET /etc/redfleet /var/lib/redfleet* || true; systemctl is-enabled redfleet-agent || true"); got != "disabled" {
 		t.Errorf("the application's machine has: %s", got)
@@ -98,7 +98,7 @@ func (s *site) noKey(ctx context.Context, t *testing.T) {
 	}
 }
 
-// named waits until Consul's DNS gives these machines for a tag of the proxies' service.
+// named waits until Consul DNS resolves a tag of the proxy service to nodes.
 func (s *site) named(ctx context.Context, t *testing.T, tag string, nodes []*machine.Node) {
 	t.Helper()
 	var want []string
@@ -117,7 +117,7 @@ func (s *site) name(ctx context.Context, t *testing.T) {
 	s.named(ctx, t, "main-read", s.Nodes)
 }
 
-// unnoticed wants no command of either client to fail during a change of the application's proxy.
+// unnoticed checks that no command through the application host's proxy fails during change.
 func (s *site) unnoticed(ctx context.Context, t *testing.T, change func()) {
 	t.Helper()
 	hearing, deaf := s.hearing(ctx, t, at(s.app.Address)), s.deaf(ctx, t, at(s.app.Address))
@@ -128,7 +128,8 @@ func (s *site) unnoticed(ctx context.Context, t *testing.T, change func()) {
 		took.Milliseconds(), deaf.goesOn(ctx, t).Milliseconds(), hearing.goesOn(ctx, t).Milliseconds())
 }
 
-// reload refuses a faulty file and takes up a good one, whose socket any user reaches, also after a restart.
+// reload checks that a reload rejects an invalid file and applies a valid one, whose Unix socket
+// any user can reach.
 func (s *site) reload(ctx context.Context, t *testing.T) {
 	s.unnoticed(ctx, t, func() {
 		sh(ctx, t, s.app, `printf '[group.main]\nsoket = "/run/redfleet-proxy/main.sock"\n' >>/etc/redfleet/proxy.toml`)
@@ -191,7 +192,8 @@ func (s *site) withoutConsul(ctx context.Context, t *testing.T) {
 	s.named(ctx, t, "main", s.Nodes)
 }
 
-// holder waits until one of the machines that are on has the virtual address, and a connection to it is taken.
+// holder waits until exactly one running node has the virtual address and accepts connections, and
+// returns that node.
 func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 	t.Helper()
 	var have []*machine.Node
@@ -204,7 +206,8 @@ func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 	return have[0]
 }
 
-// addressStays where it is, with its connections, through all that is done to its machine's proxy in passing.
+// addressStays checks that the virtual address and its connections survive a proxy restart, an
+// upgrade and a repeated join.
 func (s *site) addressStays(ctx context.Context, t *testing.T) {
 	n := s.holder(ctx, t)
 	deaf := s.deaf(ctx, t, at(virtual))
@@ -216,7 +219,7 @@ func (s *site) addressStays(ctx context.Context, t *testing.T) {
 	}
 }
 
-// addressIsChecked: verify fails while two nodes have the address, or none.
+// addressIsChecked checks that verify fails unless exactly one node has the address.
 func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
 	verifySays := func(code int, text string) {
 		t.Helper()

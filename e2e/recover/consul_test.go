@@ -17,8 +17,8 @@ import (
 
 const snapshotFile = "/root/consul.snapshot"
 
-// snapshotWhenFirstCommitted saves Consul's state as soon as the first goals count, so
-// while the group forms: later goals are newer than it.
+// snapshotWhenFirstCommitted saves a Consul snapshot once the first goals are committed. The group
+// is still forming, so newer goals will follow.
 func snapshotWhenFirstCommitted(ctx context.Context, t *testing.T, n *machine.Node) (epoch uint64) {
 	t.Helper()
 	machinetest.Eventually(ctx, t, machinetest.ServingLimit, "the first goals are committed", func() bool {
@@ -29,7 +29,7 @@ func snapshotWhenFirstCommitted(ctx context.Context, t *testing.T, n *machine.No
 	return epoch
 }
 
-// committed is the epoch of the control record, as who may read all of Consul sees it.
+// committed returns the committed epoch, using the management token if there is one.
 func committed(ctx context.Context, n *machine.Node) (uint64, error) {
 	argv := []string{"consul", "kv", "get"}
 	if r, err := n.Run(ctx, "test", "-e", managementFile); err == nil && r.Code == 0 {
@@ -48,8 +48,7 @@ func committed(ctx context.Context, n *machine.Node) (uint64, error) {
 	return control.Committed, nil
 }
 
-// lose removes all that Consul has, on each of its servers at once, and sets it up
-// anew at the same addresses. Files are put where it is down; nil for none.
+// lose stops all Consul servers, writes files, deletes their data and starts them again.
 func lose(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[string]string) {
 	t.Helper()
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return do(ctx, n, "systemctl", "stop", "consul.service") })
@@ -65,8 +64,8 @@ func lose(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[str
 	f.Each(t, f.Nodes, func(n *machine.Node) error { _, err := n.WaitConsulLeader(ctx); return err })
 }
 
-// recover runs the command as an operator does: until no node is missing, then shown
-// and declined, then agreed to. It returns what was shown.
+// recoverFleet waits until `redfleet recover` finds all nodes, declines its prompt once, then
+// confirms. It returns the output.
 func recoverFleet(ctx context.Context, t *testing.T, n *machine.Node, more ...string) string {
 	t.Helper()
 	argv := append([]string{"redfleet", "recover", "--fleet", machinetest.FleetName}, more...)

@@ -1,3 +1,3 @@
-// Package recover has the tests in which a fleet on real machines loses its Consul for
-// good, or has it put back to an old snapshot, while Redis runs and clients write.
+// Package recover tests the total loss of Consul's data and the restore of an old snapshot, on
+// machines under write load.
 package recover

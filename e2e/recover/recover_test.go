@@ -14,9 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// TestRecover: all of Consul's servers lose their data for good while a client writes,
-// with no ACLs and no snapshot. One command brings the records back: nothing is
-// restarted, no write fails, and verify holds.
+// TestRecover checks that `redfleet recover` rebuilds the records after a Consul without ACLs loses
+// all data. No instance may restart, no write may fail, and verify must pass.
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 4*time.Minute)
@@ -37,10 +36,9 @@ func TestRecover(t *testing.T) {
 	watched.undisturbed(ctx, t)
 }
 
-// TestRecoverWithACLs goes by docs/operations/disaster-recovery.md, "Consul is lost", on a
-// Consul that denies by default. First it is restored from a snapshot of the time when
-// the group formed, then all its servers lose their data, and its tokens with it. At
-// the end the master's machine loses its power and returns.
+// TestRecoverWithACLs follows docs/operations/disaster-recovery.md, "Consul is lost", with
+// default-deny ACLs. It restores an old snapshot, then wipes Consul including its tokens, and
+// finally checks that failover still works.
 func TestRecoverWithACLs(t *testing.T) {
 	t.Parallel()
 	ctx := machinetest.Context(t, 6*time.Minute)
@@ -58,8 +56,8 @@ func TestRecoverWithACLs(t *testing.T) {
 	}
 }
 
-// restored: the goals in Consul are older than those that the agents follow. None goes
-// back to them; the coordinator goes on above the highest epoch.
+// restored checks that agents do not revert to a snapshot's older goals, and that the coordinator
+// continues above the highest epoch.
 func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 	epoch := epochOf(ctx, t, s.first)
 	if epoch <= old {
@@ -77,8 +75,8 @@ func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 	t.Logf("verified %.1f s after the snapshot was restored", time.Since(began).Seconds())
 }
 
-// lost: Consul is set up anew, with another management token, and the fleet's records
-// come back by the recipe of docs/operations/disaster-recovery.md.
+// lost recreates Consul with a new management token and recovers the records as in
+// docs/operations/disaster-recovery.md.
 func (s *site) lost(ctx context.Context, t *testing.T) {
 	epoch := epochOf(ctx, t, s.first)
 	const management = "66666666-7777-8888-9999-000000000000"
@@ -117,8 +115,8 @@ func epochOf(ctx context.Context, t *testing.T, n *machine.Node) uint64 {
 	return epoch
 }
 
-// told: what an operator sees before the answer names each node, the group and its
-// master as it is now, and what would be written.
+// told checks that the output of recover names each node, the group, its current master and the
+// keys to be written.
 func told(ctx context.Context, t *testing.T, f *machinetest.Fleet, shown string) {
 	t.Helper()
 	master := f.Settled(ctx, t, f.Password(ctx, t))
@@ -135,7 +133,7 @@ func told(ctx context.Context, t *testing.T, f *machinetest.Fleet, shown string)
 	t.Logf("redfleet recover shows:\n%s", shown)
 }
 
-// watchedRun is a client that writes, and the processes as they were.
+// watchedRun is a writer and the instances that were running when it started.
 type watchedRun struct {
 	f      *machinetest.Fleet
 	writer *machinetest.Writer
@@ -147,7 +145,7 @@ func watch(ctx context.Context, t *testing.T, f *machinetest.Fleet) watchedRun {
 	return watchedRun{f, f.StartWriter(ctx, t), f.Runs(ctx, t)}
 }
 
-// undisturbed: since watch no write failed or was lost, and no instance was restarted
+// undisturbed checks that no write failed or was lost, and no instance restarted, since watch
 // (promise fail-static).
 func (w watchedRun) undisturbed(ctx context.Context, t *testing.T) {
 	t.Helper()

@@ -14,30 +14,28 @@ import (
 )
 
 const (
-	// folder is the fleet's folder on the first machine, where the operator works.
+	// folder is the operator's fleet directory on the first node.
 	folder = "/root/" + machinetest.FleetName
-	// managementFile and operatorFile hold tokens on the first machine, and the
-	// second one on all.
+	// managementFile exists on the first node, and operatorFile on all nodes.
 	managementFile = "/root/management.token"
 	operatorFile   = "/root/operator.token"
 )
 
-// site is three machines whose Consul denies by default, each under its shipped token.
+// site is three nodes with default-deny ACLs and the tokens from redfleet init.
 type site struct {
 	*machinetest.Fleet
 	first *machine.Node
 }
 
-// denying is Consul's configuration for ACLs with a default policy of deny. It gives a
-// Consul without any data its management token, and its own agents one to be in the
-// catalog with.
+// denying returns a default-deny ACL configuration with an initial management token, which the
+// Consul agents also use to register in the catalog.
 func denying(management string) string {
 	return `{"acl": {"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "` + management + `", "agent": "` + management + `"}}}`
 }
 
 const aclFile = "/etc/consul.d/20-acl.json"
 
-// newSite boots the machines and makes them members; no group is applied yet.
+// newSite boots and joins the nodes without applying a spec.
 func newSite(ctx context.Context, t *testing.T) *site {
 	t.Helper()
 	const management = "11111111-2222-3333-4444-555555555555"
@@ -54,22 +52,21 @@ func newSite(ctx context.Context, t *testing.T) *site {
 		s.put(ctx, t, n, "/root/agent.token", s.read(ctx, t, "tokens/agent-"+n.Name+".token"))
 		s.put(ctx, t, n, "/root/coordinator.token", coordinator)
 	}
-	s.Each(t, s.Nodes, func(n *machine.Node) error { // hugepages are the host's
+	s.Each(t, s.Nodes, func(n *machine.Node) error { // only the host can configure hugepages
 		return do(ctx, n, "redfleet", "join", "--key", "/root/fleet.key", "--token-file", "/root/agent.token",
 			"--coordinator", "--coordinator-token-file", "/root/coordinator.token", "--ignore", "hugepages")
 	})
 	return s
 }
 
-// init is `redfleet init` in the fleet's folder, with a management token; it gives each
-// machine the operator's token for the verbs of the tests.
+// init runs `redfleet init` with the management token and copies the operator token to each node.
 func (s *site) init(ctx context.Context, t *testing.T) {
 	t.Helper()
 	var nodes []string
 	for _, n := range s.Nodes {
 		nodes = append(nodes, fmt.Sprintf("%s=%s", n.Name, n.Address))
 	}
-	// A Consul without data has a leader before that one has made the token.
+	// A new Consul reports a leader before the token exists.
 	machinetest.Eventually(ctx, t, time.Minute, "Consul knows the management token", func() bool {
 		r, err := s.first.Run(ctx, "consul", "acl", "token", "read", "-self", "-token-file", managementFile)
 		return err == nil && r.Code == 0
@@ -82,7 +79,7 @@ func (s *site) init(ctx context.Context, t *testing.T) {
 	}
 }
 
-// read is a file of the fleet's folder.
+// read returns a file from the fleet directory.
 func (s *site) read(ctx context.Context, t *testing.T, name string) string {
 	t.Helper()
 	return machinetest.Run(ctx, t, s.first, "cat", folder+"/"+name)
@@ -95,7 +92,7 @@ func (s *site) put(ctx context.Context, t *testing.T, n *machine.Node, path, tex
 	}
 }
 
-// do runs a command on a node that has to succeed.
+// do runs a command on n and treats a nonzero exit status as an error.
 func do(ctx context.Context, n *machine.Node, argv ...string) error {
 	r, err := n.Run(ctx, argv...)
 	if err == nil && r.Code != 0 {

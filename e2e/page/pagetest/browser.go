@@ -1,5 +1,6 @@
-// Package pagetest uses the page in a headless Chromium, as a person does: with clicks and keys. Whatever else a
-// test looks at, it fails where the page asks another host, breaks its Content-Security-Policy, or throws.
+// Package pagetest drives the web UI in headless Chromium with clicks and key presses. It fails the
+// test if the page contacts another host, violates its Content-Security-Policy or throws an
+// exception.
 package pagetest
 
 import (
@@ -20,7 +21,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience is for one step. A verb that moves a master can take this long.
+// patience is the timeout for one step, long enough for a switchover.
 const patience = 90 * time.Second
 
 // Page is one tab in a browser of its own.
@@ -33,7 +34,7 @@ type Page struct {
 	faults []string
 }
 
-// Open starts the chromium on PATH and shows an address in it, until the test ends.
+// Open starts chromium from PATH and loads address. The browser exits when the test ends.
 func Open(t testing.TB, address string) *Page {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
@@ -42,7 +43,8 @@ func Open(t testing.TB, address string) *Page {
 	}
 	options := append(slices.Clone(chromedp.DefaultExecAllocatorOptions[:]), chromedp.ExecPath(program), chromedp.DisableGPU,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0),
-		// Chromium's own services find no host. A request of the page is seen before that.
+		// Block Chromium's background traffic. The page's requests are recorded before name
+		// resolution.
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.*"), chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("disable-lcd-text", true), chromedp.Flag("font-render-hinting", "none"), chromedp.StartTimeout(patience))
 	browser, end := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
@@ -77,7 +79,7 @@ func (p *Page) watchConsole() {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for m, err := range messages {
-			// The browser notes each call that fails, as one without a token does.
+			// The browser logs every failed API call, such as one without a token.
 			refused := m.Source == "network" && strings.Contains(m.URL, "/v1/")
 			if err == nil && !refused && (m.Type == chromedp.ConsoleError || m.IsException()) {
 				p.mu.Lock()
@@ -95,7 +97,7 @@ func (p *Page) watchConsole() {
 	})
 }
 
-// Faults takes what the page did wrong so far. Those that nobody takes fail the test.
+// Faults returns and clears the recorded faults. Any left at the end fail the test.
 func (p *Page) Faults() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,7 +106,7 @@ func (p *Page) Faults() []string {
 	return slices.Compact(faults)
 }
 
-// Visit loads an address. From then on each other host is a foreign one.
+// Visit loads address. From then on, a request to any other host is a fault.
 func (p *Page) Visit(address string) {
 	p.t.Helper()
 	to, err := url.Parse(address)
@@ -117,7 +119,8 @@ func (p *Page) Visit(address string) {
 	run(p, chromedp.Navigate(address))
 }
 
-// Screen gives the window a size, and a scheme of "light" or "dark". A narrow one is a phone's.
+// Screen sets the window size and the color scheme, "light" or "dark". A width below 600 emulates a
+// phone.
 func (p *Page) Screen(width, height int64, scheme string) {
 	p.t.Helper()
 	var as []chromedp.EmulateViewportOption
@@ -131,21 +134,21 @@ func (p *Page) Screen(width, height int64, scheme string) {
 	}
 }
 
-// Screenshot is a PNG of the window.
+// Screenshot returns a PNG of the window.
 func (p *Page) Screenshot() []byte {
 	p.t.Helper()
 	return run(p, chromedp.CaptureScreenshot())
 }
 
-// Eval gives the value of a JavaScript expression, and waits for it where it is a promise.
+// Eval returns the value of a JavaScript expression, awaiting it if it is a promise.
 func Eval[T any](p *Page, expression string) T {
 	p.t.Helper()
 	return run(p, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
 }
 
-// Quote makes a JavaScript string of a text.
+// Quote returns text as a JavaScript string literal.
 func Quote(text string) string {
-	quoted, _ := json.Marshal(text) // a string has no error
+	quoted, _ := json.Marshal(text) // cannot fail for a string
 	return string(quoted)
 }
 

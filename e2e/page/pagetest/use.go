@@ -10,23 +10,23 @@ import (
 	"github.com/chromedp/chromedp/kb"
 )
 
-// The keys that Type takes beside text.
+// Special keys for Type.
 const (
 	Tab    = kb.Tab
 	Enter  = kb.Enter
 	Escape = kb.Escape
 )
 
-// Has is the condition that an element is there.
+// Has returns a condition that is true if an element matches selector.
 func Has(selector string) string { return fmt.Sprintf("!!document.querySelector(%s)", Quote(selector)) }
 
-// Says is the condition that an element shows a text.
+// Says returns a condition that is true if a matching element contains text.
 func Says(selector, text string) string {
 	return fmt.Sprintf("[...document.querySelectorAll(%s)].some((e) => e.innerText.includes(%s))", Quote(selector), Quote(text))
 }
 
-// Expect begins to look for a condition, in each frame that the browser draws. The function that it gives waits for
-// it, and tells when it first held.
+// Expect starts evaluating condition on every animation frame. held waits for it and returns the
+// time when it first became true.
 func (p *Page) Expect(condition string) (held func() time.Time) {
 	p.t.Helper()
 	n := Eval[int](p, fmt.Sprintf(`(window.expected ??= []).push(new Promise((tell) => {
@@ -43,19 +43,19 @@ func (p *Page) Expect(condition string) (held func() time.Time) {
 	}
 }
 
-// Await waits until a condition holds.
+// Await waits until condition is true.
 func (p *Page) Await(condition string) {
 	p.t.Helper()
 	p.Expect(condition)()
 }
 
-// Text is what the first such element shows; empty where there is none.
+// Text returns the text of the first matching element, or "".
 func (p *Page) Text(selector string) string {
 	p.t.Helper()
 	return Eval[string](p, fmt.Sprintf("document.querySelector(%s)?.innerText ?? ''", Quote(selector)))
 }
 
-// Click waits for an element, and clicks where it is.
+// Click waits for an element and clicks its center.
 func (p *Page) Click(selector string) {
 	p.t.Helper()
 	p.Await(Has(selector))
@@ -68,12 +68,12 @@ func (p *Page) Click(selector string) {
 	run(p, chromedp.MouseClickXY(at[0], at[1]))
 }
 
-// Type presses keys, wherever the focus is.
+// Type sends key presses to the focused element.
 func (p *Page) Type(keys string) {
 	p.t.Helper()
 	for _, key := range keys {
 		events := kb.Encode(key)
-		if len(events) == 3 { // the letter goes with the key, as on a keyboard: a page that takes the key gets no letter
+		if len(events) == 3 { // send the character with keydown, so that preventDefault suppresses it
 			events[0].Text = events[1].Text
 			events = slices.Delete(events, 1, 2)
 		}
@@ -85,17 +85,17 @@ func (p *Page) Type(keys string) {
 	}
 }
 
-// drawn: the page has had two frames to draw what it was told.
+// drawn is a promise that resolves after two animation frames.
 const drawn = "new Promise((tell) => requestAnimationFrame(() => requestAnimationFrame(() => tell(true))))"
 
-// Go shows a view, as "#/group/main", and waits until it is drawn.
+// Go opens a view, such as "#/group/main", and waits until it is rendered.
 func (p *Page) Go(view string) {
 	p.t.Helper()
 	Eval[bool](p, "location.hash = "+Quote(view)+", "+drawn)
 	p.Await(Has("main h1"))
 }
 
-// SignIn gives the page a token in place of the one that it has, and tells whether it was let in.
+// SignIn replaces the page's token and reports whether it was accepted.
 func (p *Page) SignIn(token string) bool {
 	p.t.Helper()
 	p.Go("#/sign-in")
@@ -106,7 +106,7 @@ func (p *Page) SignIn(token string) bool {
 	return Eval[bool](p, Has("nav"))
 }
 
-// Verbs are those for which the views, or else the one that is shown, have a button.
+// Verbs returns the commands that have a button in views, by default the current view.
 func (p *Page) Verbs(views ...string) (verbs []string) {
 	p.t.Helper()
 	if len(views) == 0 {
@@ -120,10 +120,10 @@ func (p *Page) Verbs(views ...string) (verbs []string) {
 	return slices.Compact(verbs)
 }
 
-// Button is the selector of a verb's buttons.
+// Button returns the selector for a command's buttons.
 func Button(verb string) string { return fmt.Sprintf("[data-verb=%q]", verb) }
 
-// Ask clicks a button, and gives what its dialog says once it waits for an answer, or has ended.
+// Ask clicks a button and returns the dialog's text once the command prompts or exits.
 func (p *Page) Ask(button string) string {
 	p.t.Helper()
 	p.Click(button)
@@ -131,7 +131,7 @@ func (p *Page) Ask(button string) string {
 	return p.Text("dialog")
 }
 
-// Answer clicks "yes" or "no" where the dialog asks.
+// Answer clicks "yes" or "no" if the dialog is prompting.
 func (p *Page) Answer(answer string) {
 	p.t.Helper()
 	if button := fmt.Sprintf("dialog [data-answer=%q]", answer); Eval[bool](p, Has(button)) {
@@ -139,7 +139,8 @@ func (p *Page) Answer(answer string) {
 	}
 }
 
-// End waits for the verb's end and closes its dialog. The exit code is -1 where the call itself was refused.
+// End waits for the command to exit and closes its dialog. exit is -1 if the API refused the
+// request.
 func (p *Page) End() (exit int, text string) {
 	p.t.Helper()
 	p.Await(Has(`dialog [data-step="ended"]`))
@@ -155,7 +156,7 @@ func (p *Page) Close() {
 	p.Await(Has("dialog:empty"))
 }
 
-// Press clicks a button, agrees, and waits for the end.
+// Press clicks a button, confirms and returns the result of End.
 func (p *Page) Press(button string) (exit int, text string) {
 	p.t.Helper()
 	p.Ask(button)
