@@ -33,7 +33,7 @@ func (w *watched) caughtUp(ctx context.Context, replica redis.Info) bool {
 // after a direct FLUSHALL. It queries the master once a minute, or immediately if most keys have
 // just disappeared.
 func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) bool {
-	fell := 2*info.Keys < w.keys
+	before, fell := w.keys, 2*info.Keys < w.keys
 	w.keys = info.Keys
 	if info.Role != fleet.RoleReplica || !info.LinkUp || info.Loading {
 		w.lacksKeys = false
@@ -49,6 +49,7 @@ func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) 
 	defer c.Close()
 	master, err := c.Observe(ctx)
 	if err != nil {
+		w.keys = before // so that a drop is checked again at the next poll
 		return w.lacksKeys
 	}
 	if 2*info.Keys >= master.Keys {

@@ -107,6 +107,9 @@ func TestFenceForce(t *testing.T) {
 	force(role.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
 
 	must(t, os.WriteFile(filepath.Join(filepath.Dir(config), "state", "instances", id+".json"), []byte(`{"started": true, "replid": "L1"}`), 0o600))
+	force(role.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
+	const emptySnapshot = "REDIS0009\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	must(t, os.WriteFile(filepath.Join(filepath.Dir(conf), "dump.rdb"), []byte(emptySnapshot), 0o600))
 	force(role.Admin, "no-majority").want(t, exitPending, "", "the writes to one of the two are lost")
 	if log, err := audit.Read(t.Context(), root, "shop"); err != nil || len(log.Entries) > 0 {
 		t.Errorf("the audit log has %+v before anything was forced (%v)", log.Entries, err)

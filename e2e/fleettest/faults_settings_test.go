@@ -3,6 +3,7 @@ package fleettest
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -94,6 +95,12 @@ func settingFaults() []fault {
 			check: assess.CheckOffsets, what: "a replica that was emptied",
 			do: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.master, redisPort, "MSET a 1 b 1 c 1 d 1", "WAIT 2 5000") // or the keys can come after the FLUSHALL
+				eventually(t, servingIn, "the agent has seen the keys", func() bool {
+					w, err := g.World(t.Context())
+					return err == nil && slices.ContainsFunc(w.Reports[node(g.one)].Report.Instances, func(i fleet.InstanceReport) bool {
+						return i.Dataset != nil && i.Dataset.Present
+					})
+				})
 				cli(t, g.Fleet, g.one, redisPort, "CONFIG SET replica-read-only no", "FLUSHALL", "CONFIG SET replica-read-only yes")
 			},
 			names: func(g *group) []string { return []string{node(g.one) + " is in step with", "lacks most of its keys"} },

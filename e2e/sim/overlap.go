@@ -128,7 +128,7 @@ func (o *overlap) begin(ctx context.Context, a action) *submission {
 	ask, pausedAtOnce := a.ask(o.World), false
 	s := o.submit(&submission{command: func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		requests, spec, err := ask(now, create)
-		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && brief(requests[last]) {
+		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && (brief(requests[last]) || a.name == rotateKeyAction) {
 			requests[last].Paused, pausedAtOnce = operatorName, true
 		}
 		return requests, spec, err
