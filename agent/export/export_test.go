@@ -69,6 +69,7 @@ lines:
 
 const anything = ".+"
 
+//suite:engines
 func TestMetricsOfAGroup(t *testing.T) {
 	t.Parallel()
 	master := proxytest.Start(t, "maxmemory 900000000", "maxclients 77", "slowlog-log-slower-than 0")
@@ -113,6 +114,7 @@ func TestMetricsOfAGroup(t *testing.T) {
 	}
 }
 
+//suite:engines
 func TestClusterMetrics(t *testing.T) {
 	t.Parallel()
 	s := proxytest.Cluster(t, 1)[0]
@@ -166,6 +168,7 @@ func TestServersThatHang(t *testing.T) {
 	scrape(t, e).want(t, servers[0], "redis_up", "1")
 }
 
+//suite:engines
 func TestConnections(t *testing.T) {
 	t.Parallel()
 	s := proxytest.Start(t)

@@ -32,6 +32,8 @@ import (
 // TestEverySetting tries several spellings of every directive that CONFIG GET * lists and a spec
 // may set. Each one that passes validation must show no drift after the first start, CONFIG REWRITE
 // and a restart.
+//
+//suite:engines
 func TestEverySetting(t *testing.T) {
 	e := enginetest.Installed(t)
 	layers, directives := accepted(t, e)
@@ -96,6 +98,8 @@ func driftOf(t *testing.T, a *apply.Applier, target apply.Target, server *redis.
 
 // TestAnySettingChangedByHand checks that drift includes directives that neither the spec nor
 // redfleet sets, even after CONFIG REWRITE.
+//
+//suite:engines
 func TestAnySettingChangedByHand(t *testing.T) {
 	e := enginetest.Installed(t)
 	a, target, _ := node(t, e, fleet.Directives{"notify-keyspace-events": {"Ex"}, "maxmemory": {"100mb"}})
@@ -255,6 +259,8 @@ func runs(t *testing.T, e engine.Engine, config fleet.Directives) {
 
 // TestRewriteKeepsNothingByHand checks that redfleet's CONFIG REWRITE does not persist a manually
 // set password or percentile.
+//
+//suite:engines
 func TestRewriteKeepsNothingByHand(t *testing.T) {
 	a, target, dir := node(t, enginetest.Installed(t), fleet.Directives{"maxmemory": {"100mb"}})
 	p, server := started(t, a, target)
@@ -284,6 +290,8 @@ func TestRewriteKeepsNothingByHand(t *testing.T) {
 
 // TestSettingThatNamesLess checks that a client class removed from the spec returns to its default
 // limit.
+//
+//suite:engines
 func TestSettingThatNamesLess(t *testing.T) {
 	const limits = "client-output-buffer-limit"
 	a, target, _ := node(t, enginetest.Installed(t), fleet.Directives{limits: {"replica 512mb 128mb 60", "pubsub 33mb 8mb 60"}})

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"

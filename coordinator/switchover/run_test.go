@@ -7,6 +7,8 @@ import (
 
 // TestPlanned checks that a switchover loses no acknowledged write and that two servers never
 // accept writes at the same time (hazard S13).
+//
+//suite:engines
 func TestPlanned(t *testing.T) {
 	t.Parallel()
 	planned(t, newPatientGroup(t), 1, time.Millisecond)

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// The address plan and the password of e2e/byhand/common.sh.
+// The address plan and the password of e2e/bench/byhand/common.sh.
 const byHandPassword = "by-hand-and-throwaway"
 
 func byHandHost(node int) string { return fmt.Sprintf("127.0.0.%d", 50+node) }
 
-// byHand is a group that e2e/byhand built.
+// byHand is a group that e2e/bench/byhand built.
 type byHand struct {
 	m   *machine
 	dir string

@@ -14,7 +14,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/redfleet/redfleet/e2e/clients"
+	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
 const writePause = 10 * time.Millisecond

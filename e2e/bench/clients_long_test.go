@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/e2e/clients"
+	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
 // TestSnippetsOutlastFailoversLong checks that each snippet in docs/guides/clients.md keeps

@@ -1,4 +1,4 @@
-// Command bench benchmarks redfleet on this host, against a manual setup (e2e/byhand) if there is
+// Command bench benchmarks redfleet on this host, against a manual setup (e2e/bench/byhand) if there is
 // one:
 //
 //	bench bringup     time to a verified group, and failover time
@@ -183,7 +183,7 @@ func parseSizes(flag, list string, least, most int) ([]int, error) {
 type machine struct {
 	redfleet string // the binary, absolute
 	root     string // the repository, absolute
-	scripts  string // e2e/byhand, absolute
+	scripts  string // e2e/bench/byhand, absolute
 	net      string // first three octets of the lab's addresses
 	temp     string // private temporary directory
 	consul   *consulAgent
@@ -202,7 +202,7 @@ func withMachine(ctx context.Context, binary string, f func(*machine) error) (er
 	if m.root, err = filepath.Abs("."); err != nil {
 		return err
 	}
-	m.scripts = filepath.Join(m.root, "e2e", "byhand")
+	m.scripts = filepath.Join(m.root, "e2e", "bench", "byhand")
 	if _, err := os.Stat(m.scripts); err != nil {
 		return fmt.Errorf("%w: run this at the root of the repository", err)
 	}

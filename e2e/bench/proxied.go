@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/clients"
+	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
 // calm is how long all applications write before and after a change.

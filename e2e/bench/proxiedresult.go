@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/clients"
+	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/clients"
-	"github.com/redfleet/redfleet/e2e/fleettest"
+	"github.com/redfleet/redfleet/e2e/harness/clients"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // TestProxiedLong checks the proxy's guarantees for every client and change. `make e2e-proxy` also

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/clients"
+	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
 // proxyBench parses args and returns the proxy benchmark that flags.Name selects.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

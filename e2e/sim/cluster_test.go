@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/keeper"
-	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

@@ -1,5 +1,5 @@
 // Package sim runs a fleet in one process on virtual time. It uses the real agents, coordinators
-// and fences, with models of Redis and Sentinel (e2e/redismodel), systemd, the Consul transport and
+// and fences, with models of Redis and Sentinel (e2e/sim/redismodel), systemd, the Consul transport and
 // the network. It injects faults generated from a seed and checks the promises after every step.
 //
 // A run needs a testing/synctest bubble, whose clock advances only when all goroutines are blocked.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/observe"
-	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 	unitfiles "github.com/redfleet/redfleet/systemd"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/proxy/poll"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net"
 	"os"
 
-	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/proxy/poll"

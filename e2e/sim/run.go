@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/e2e/redismodel"
+	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"

@@ -17,6 +17,8 @@ import (
 )
 
 // TestJudge checks how the engine normalizes several configs in one call.
+//
+//suite:engines
 func TestJudge(t *testing.T) {
 	e := installed(t)
 	got, err := e.Judge(t.Context(),
@@ -115,6 +117,8 @@ func TestJudgeOfManyMistakes(t *testing.T) {
 
 // TestCanonicalIsTheEngines checks that redisconf, which works without an engine, has the same
 // directive aliases as the engine.
+//
+//suite:engines
 func TestCanonicalIsTheEngines(t *testing.T) {
 	e := installed(t)
 	defaults, err := e.Defaults(t.Context())

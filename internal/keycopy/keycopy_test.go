@@ -72,6 +72,8 @@ func copyAll(t testing.TB, from, to *Side) Done {
 const library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
 
 // TestCopyAll uses different encodings on the target, so that most payloads differ.
+//
+//suite:engines
 func TestCopyAll(t *testing.T) {
 	t.Parallel()
 	for name, lines := range map[string][]string{
@@ -113,6 +115,7 @@ func TestCopyAll(t *testing.T) {
 	}
 }
 
+//suite:engines
 func TestCompareNames(t *testing.T) {
 	t.Parallel()
 	a, b := start(t), start(t, "databases 2")
@@ -158,6 +161,8 @@ func TestCompareNames(t *testing.T) {
 
 // TestCopyWhatHasExpired copies from a replica, which retains expired data. A scratch server is
 // also a replica.
+//
+//suite:engines
 func TestCopyWhatHasExpired(t *testing.T) {
 	t.Parallel()
 	a, b := start(t), start(t)
@@ -202,6 +207,7 @@ func TestCopyBySlot(t *testing.T) {
 	}
 }
 
+//suite:engines
 func TestCheckRefuses(t *testing.T) {
 	t.Parallel()
 	a := start(t, "rdbcompression no")

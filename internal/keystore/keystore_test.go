@@ -54,7 +54,7 @@ func TestWhoseKeyItIs(t *testing.T) {
 }
 
 // TestTheWayToVault checks that the token is never sent to an untrusted server or a redirect
-// target. e2e/keys tests a real Vault.
+// target. e2e/loopback/keys tests a real Vault.
 func TestTheWayToVault(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32

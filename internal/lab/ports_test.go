@@ -20,8 +20,8 @@ func listen(t *testing.T, addr string) {
 	t.Cleanup(func() { _ = ln.Close() })
 }
 
-// testNetwork returns a network that no lab or other package uses. e2e/fleettest uses 127.20 to
-// 127.219; cmd/redfleet and e2e/redismodel use the rest up to 127.250.
+// testNetwork returns a network that no lab or other package uses. e2e/loopback/fleettest uses 127.20 to
+// 127.219; cmd/redfleet and e2e/sim/redismodel use the rest up to 127.250.
 func testNetwork() string { return fmt.Sprintf("127.252.%d", os.Getpid()%250) }
 
 func TestCheckPorts(t *testing.T) {

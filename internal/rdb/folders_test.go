@@ -13,6 +13,8 @@ import (
 )
 
 // TestFolders checks a real server, Inspect and Begin against rdbtest.Folders.
+//
+//suite:engines
 func TestFolders(t *testing.T) {
 	t.Parallel()
 	found := enginetest.Installed(t)

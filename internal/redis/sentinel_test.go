@@ -223,6 +223,7 @@ func TestReachedAfterThaw(t *testing.T) {
 	}
 }
 
+//suite:engines
 func TestSentinelObserve(t *testing.T) {
 	t.Parallel()
 	m := secured(t)

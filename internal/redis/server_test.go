@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
+//suite:engines
 func TestObserveMasterAndReplica(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -142,6 +143,7 @@ func TestWritesAndProbeKey(t *testing.T) {
 	}
 }
 
+//suite:engines
 func TestConfig(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

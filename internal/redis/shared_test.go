@@ -19,6 +19,8 @@ import (
 
 // TestOnePeerIsForgotten checks that ForgetPeer removes only one peer of one master, in memory and
 // in sentinel.conf.
+//
+//suite:engines
 func TestOnePeerIsForgotten(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -95,6 +97,8 @@ func TestAnEarIsNoAsker(t *testing.T) {
 }
 
 // TestAskers checks that Askers counts applications but not redfleet's own polls.
+//
+//suite:engines
 func TestAskers(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

@@ -78,6 +78,7 @@ func command(args ...string) string { return string(resp.Command(args...)) }
 
 const manifest = "file a.1.base.rdb seq 1 type b\nfile a.1.incr.aof seq 1 type i\nfile a.2.incr.aof seq 2 type i\n"
 
+//suite:engines
 func TestLoads(t *testing.T) {
 	t.Parallel()
 	base, keys, written := snapshot(t)
@@ -119,6 +120,7 @@ func TestLoads(t *testing.T) {
 	}
 }
 
+//suite:engines
 func TestRefuses(t *testing.T) {
 	t.Parallel()
 	content, _, written := snapshot(t)

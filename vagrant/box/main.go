@@ -20,7 +20,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/e2e/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machine"
 )
 
 const suite = "bookworm"

@@ -29,6 +29,8 @@ func newCluster(t *testing.T) (*rig, []proxytest.Server) {
 
 // TestClusterAsOneServer checks that a client without cluster support works and that no command
 // needs a redirect.
+//
+//suite:engines
 func TestClusterAsOneServer(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
@@ -71,6 +73,8 @@ func TestClusterAsOneServer(t *testing.T) {
 }
 
 // TestClusterSlotMoves migrates a slot key by key without updating the route.
+//
+//suite:engines
 func TestClusterSlotMoves(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)

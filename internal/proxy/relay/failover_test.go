@@ -16,6 +16,8 @@ import (
 )
 
 // TestAPlannedFailover performs a switchover while clients of every kind are active.
+//
+//suite:engines
 func TestAPlannedFailover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -57,6 +59,8 @@ func TestAPlannedFailover(t *testing.T) {
 
 // TestAFailoverThatNobodyToldOf checks that writes rejected by the old master, and the reads after
 // them, are retried on the new one.
+//
+//suite:engines
 func TestAFailoverThatNobodyToldOf(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -73,6 +77,8 @@ func TestAFailoverThatNobodyToldOf(t *testing.T) {
 }
 
 // TestAPause checks that a long pipeline is fully answered after CLIENT PAUSE (hazard E5).
+//
+//suite:engines
 func TestAPause(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -88,6 +94,8 @@ func TestAPause(t *testing.T) {
 
 // TestACrash checks that sent commands fail with INDOUBT and are not retried, unsent commands wait,
 // and blocked clients are closed.
+//
+//suite:engines
 func TestACrash(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
@@ -128,6 +136,8 @@ func TestACrash(t *testing.T) {
 
 // TestWaitCountsWritesOnASharedLink exists because from Redis 7.2 on, WAIT on a new link has no
 // writes to wait for.
+//
+//suite:engines
 func TestWaitCountsWritesOnASharedLink(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)

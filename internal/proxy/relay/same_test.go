@@ -77,6 +77,8 @@ func talk(t *testing.T, address, conversation string, protocol int, pipelined bo
 }
 
 // TestAsAServerWould checks that the relay's replies match a server's byte for byte.
+//
+//suite:engines
 func TestAsAServerWould(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -167,6 +169,8 @@ func TestAStrangerGetsNothing(t *testing.T) {
 }
 
 // TestLoginsAtOnce checks that concurrent logins each get their own result (hazard E6).
+//
+//suite:engines
 func TestLoginsAtOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
@@ -188,6 +192,8 @@ func TestLoginsAtOnce(t *testing.T) {
 
 // TestUsersWithFewRights checks that commands the relay sends on a user's behalf need no extra
 // permissions and leave a shared link unchanged.
+//
+//suite:engines
 func TestUsersWithFewRights(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)

@@ -211,6 +211,8 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 }
 
 // TestARotation checks that the proxy learns a rotated password before any client sends it.
+//
+//suite:engines
 func TestARotation(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)

@@ -1,0 +1,173 @@
+package machinetest
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Cluster is a fleet whose group is a Redis Cluster. Its methods, except Verified, query the
+// instances directly and need neither Consul nor an agent.
+type Cluster struct {
+	*Fleet
+	password string
+	// Shards lists each shard's instances, master first, as of the last Verified.
+	Shards [][]Seat
+	// round is the last value that Fill wrote.
+	round int
+}
+
+// Seat is an instance of the cluster.
+type Seat struct {
+	Node *machine.Node
+	Port int
+}
+
+func (s Seat) String() string { return s.Node.Name + ":" + strconv.Itoa(s.Port) }
+
+// Addr returns the instance's host and port.
+func (s Seat) Addr() string { return fmt.Sprintf("%s:%d", s.Node.Address, s.Port) }
+
+// Unit returns the instance's systemd unit.
+func (s Seat) Unit() string { return fmt.Sprintf("redfleet-redis@%s-%d.service", GroupName, s.Port) }
+
+// ClusterSpec returns a spec with three shards, one replica each, and at most two instances per
+// node. more is appended as TOML for the group, such as its engine.
+func (f *Fleet) ClusterSpec(more string) string {
+	var nodes []string
+	for _, n := range f.Nodes {
+		nodes = append(nodes, strconv.Quote(n.Name))
+	}
+	return fmt.Sprintf("[fleet]\nname = %q\n\n[[group]]\nname = %q\ntopology = \"cluster\"\nnodes = [%s]\nshards = 3\nreplicas = 1\ninstances = 2\n%s",
+		FleetName, GroupName, strings.Join(nodes, ", "), more)
+}
+
+// MakeCluster applies ClusterSpec(more) to the joined nodes and waits until the cluster is
+// verified.
+func (f *Fleet) MakeCluster(ctx context.Context, t testing.TB, more string) *Cluster {
+	t.Helper()
+	logging.Disable() // go-redis would log each poll of a down instance
+	f.Apply(ctx, t, f.ClusterSpec(more))
+	c := &Cluster{Fleet: f}
+	c.Verified(ctx, t)
+	c.password = f.Password(ctx, t)
+	return c
+}
+
+// Verified waits until all checks pass, including master placement, and the cluster would survive
+// the loss of any node.
+func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
+	t.Helper()
+	var a fleet.Assessment
+	if why := poll(ctx, ServingLimit, func() (why string) {
+		if a, why = c.serving(ctx); why == "" && len(a.Indispensable) > 0 {
+			return a.Reason
+		}
+		return why
+	}); why != "" {
+		t.Fatalf("the cluster is not verified within %s: %s", ServingLimit, why)
+	}
+	c.Shards = nil
+	for _, s := range a.Shards {
+		seats := []Seat{{c.Node(t, s.Master.Node), s.Master.Addr.Port}}
+		for _, r := range s.Replicas {
+			seats = append(seats, Seat{c.Node(t, r.Node), r.Addr.Port})
+		}
+		c.Shards = append(c.Shards, seats)
+	}
+	return a
+}
+
+// At returns a client for s. The caller must close it.
+func (c *Cluster) At(s Seat) *goredis.Client {
+	return goredis.NewClient(&goredis.Options{Addr: s.Addr(), Password: c.password, Dialer: c.Lab.Dial,
+		DialTimeout: time.Second, MaxRetries: -1, DialerRetries: 1})
+}
+
+// Info sends an INFO or CLUSTER INFO command to s and returns the fields.
+func (c *Cluster) Info(ctx context.Context, s Seat, command ...any) (map[string]string, error) {
+	server := c.At(s)
+	defer func() { _ = server.Close() }()
+	text, err := server.Do(ctx, command...).Text()
+	fields := map[string]string{}
+	for line := range strings.SplitSeq(text, "\r\n") {
+		key, value, _ := strings.Cut(line, ":")
+		fields[key] = value
+	}
+	return fields, err
+}
+
+// Masters waits until, on the running nodes, each shard has one master with connected replicas and
+// all instances report the cluster as ok. It returns the masters by shard.
+func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []Seat) {
+	t.Helper()
+	if why := poll(ctx, FailoverLimit, func() string {
+		masters = nil
+		for i, seats := range c.Shards {
+			master, why := c.master(ctx, seats)
+			if why != "" {
+				return fmt.Sprintf("shard %d: %s", i+1, why)
+			}
+			masters = append(masters, master)
+		}
+		return ""
+	}); why != "" {
+		t.Fatalf("the cluster is not whole within %s: %s", FailoverLimit, why)
+	}
+	return masters
+}
+
+func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, string) {
+	var masters []Seat
+	follows := map[Seat]string{}
+	for _, s := range seats {
+		if !s.Node.On() {
+			continue
+		}
+		if says, err := c.Info(ctx, s, "CLUSTER", "INFO"); err != nil || says["cluster_slots_ok"] != strconv.Itoa(fleet.SlotCount) || says["cluster_state"] != "ok" {
+			return Seat{}, fmt.Sprintf("%s has the state %q, with %q slots ok (%v)", s, says["cluster_state"], says["cluster_slots_ok"], err)
+		}
+		switch says, err := c.Info(ctx, s, "INFO", "replication"); {
+		case says["role"] == "master":
+			masters = append(masters, s)
+		case says["master_link_status"] == "up":
+			follows[s] = says["master_host"] + ":" + says["master_port"]
+		default:
+			return Seat{}, fmt.Sprintf("%s has no link to a master (%v)", s, err)
+		}
+	}
+	if len(masters) != 1 {
+		return Seat{}, fmt.Sprintf("its masters are %v", masters)
+	}
+	for s, addr := range follows {
+		if addr != masters[0].Addr() {
+			return Seat{}, fmt.Sprintf("%s follows %s, and the master is %s", s, addr, masters[0])
+		}
+	}
+	return masters[0], ""
+}
+
+// KillMaster sends SIGKILL to a shard's master and waits until the shard is healthy again. It
+// returns how long the replica took to be promoted.
+func (c *Cluster) KillMaster(ctx context.Context, t testing.TB, shard int) (failover time.Duration) {
+	t.Helper()
+	old, heir := c.Shards[shard][0], c.Shards[shard][1]
+	Run(ctx, t, old.Node, "systemctl", "kill", "--kill-who=main", "--signal=KILL", old.Unit())
+	began := time.Now()
+	Eventually(ctx, t, FailoverLimit, fmt.Sprintf("%s takes over from %s", heir, old), func() bool {
+		says, _ := c.Info(ctx, heir, "INFO", "replication")
+		return says["role"] == "master"
+	})
+	failover = time.Since(began)
+	c.Masters(ctx, t)
+	return failover
+}

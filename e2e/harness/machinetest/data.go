@@ -1,0 +1,153 @@
+package machinetest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+)
+
+// unsynced is how many acknowledged writes asynchronous replication may lose when the master loses
+// power.
+const unsynced = 20
+
+// server returns a client for the node's server.
+func (f *Fleet) server(n *machine.Node, password string) *goredis.Client {
+	return goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, RedisPort), Password: password,
+		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1})
+}
+
+// Whole queries the servers directly and waits until there is one master, with all others connected
+// to it under the same replication ID.
+func (f *Fleet) Whole(ctx context.Context, t testing.TB) {
+	t.Helper()
+	password := f.Password(ctx, t)
+	if why := poll(ctx, ServingLimit, func() string { return f.objection(ctx, password) }); why != "" {
+		t.Errorf("the group is not whole: %s", why)
+	}
+}
+
+// objection returns why the condition of Whole is not met, or "".
+func (f *Fleet) objection(ctx context.Context, password string) string {
+	var masters, lineages []string
+	following := map[string]string{}
+	for _, n := range f.Nodes {
+		role, lineage, err := f.role(ctx, n, password)
+		switch {
+		case err != nil:
+			return fmt.Sprintf("%s: %v", n.Name, err)
+		case role[0] == "master":
+			masters = append(masters, n.Address.String())
+		case len(role) < 4 || role[3] != "connected":
+			return fmt.Sprintf("%s has no link to its master: %v", n.Name, role)
+		default:
+			following[n.Name] = role[1]
+		}
+		if len(lineages) == 0 || lineages[0] != lineage {
+			lineages = append(lineages, lineage)
+		}
+	}
+	if len(masters) != 1 || len(lineages) != 1 {
+		return fmt.Sprintf("there are %d masters (%s) and %d lineages", len(masters), strings.Join(masters, ", "), len(lineages))
+	}
+	for name, master := range following {
+		if master != masters[0] {
+			return fmt.Sprintf("%s follows %s, and the master is %s", name, master, masters[0])
+		}
+	}
+	return ""
+}
+
+// role returns the ROLE reply and the replication ID.
+func (f *Fleet) role(ctx context.Context, n *machine.Node, password string) (words []string, lineage string, err error) {
+	server := f.server(n, password)
+	defer func() { _ = server.Close() }()
+	reply, err := server.Do(ctx, "ROLE").Slice()
+	if err != nil {
+		return nil, "", err
+	}
+	for _, word := range reply {
+		words = append(words, fmt.Sprint(word))
+	}
+	text, err := server.Info(ctx, "replication").Result()
+	if err != nil {
+		return nil, "", err
+	}
+	_, rest, _ := strings.Cut(text, "master_replid:")
+	lineage, _, _ = strings.Cut(rest, "\r\n")
+	return words, lineage, nil
+}
+
+// Engine returns the name and version of the node's server, ignoring the Redis version that Valkey
+// also reports (hazard E1).
+func (f *Fleet) Engine(ctx context.Context, t testing.TB, n *machine.Node) (name, version string) {
+	t.Helper()
+	server := f.server(n, f.Password(ctx, t))
+	defer func() { _ = server.Close() }()
+	text, err := server.Info(ctx, "server").Result()
+	check(t, err)
+	fields := map[string]string{}
+	for line := range strings.SplitSeq(text, "\r\n") {
+		key, value, _ := strings.Cut(line, ":")
+		fields[key] = value
+	}
+	if version, ok := fields["valkey_version"]; ok {
+		return "valkey", version
+	}
+	return "redis", fields["redis_version"]
+}
+
+// keepsLimit is how long a replica may lag before missing writes count as lost.
+const keepsLimit = 15 * time.Second
+
+// Keeps checks that every server has the acknowledged writes. A few numbered above safe may be
+// missing, since the master may have died before replicating them.
+func (f *Fleet) Keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
+	t.Helper()
+	password := f.Password(ctx, t)
+	for _, n := range f.Nodes {
+		if why := poll(ctx, keepsLimit, func() string { return f.lacks(ctx, n, password, w, safe) }); why != "" {
+			t.Error(why)
+		}
+	}
+}
+
+// lacks describes the node's lost writes, or returns "" if Keeps tolerates them.
+func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w Writes, safe int) string {
+	lost, err := f.lost(ctx, n, password, w)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("looking for %d writes on %s: %v", len(w.Acknowledged), n.Name, err)
+	case len(lost) > unsynced, len(lost) > 0 && lost[0] <= safe:
+		return fmt.Sprintf("%s has lost %d of %d acknowledged writes, from number %d on", n.Name, len(lost), len(w.Acknowledged), lost[0])
+	}
+	return ""
+}
+
+// lost returns the numbers of the acknowledged writes missing on n.
+func (f *Fleet) lost(ctx context.Context, n *machine.Node, password string, w Writes) ([]int, error) {
+	server := f.server(n, password)
+	defer func() { _ = server.Close() }()
+	replies := make([]*goredis.IntCmd, len(w.Acknowledged))
+	_, err := server.Pipelined(ctx, func(p goredis.Pipeliner) error {
+		for i, number := range w.Acknowledged {
+			replies[i] = p.Exists(ctx, key(number))
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var lost []int
+	for i, reply := range replies {
+		if reply.Val() == 0 {
+			lost = append(lost, w.Acknowledged[i])
+		}
+	}
+	return lost, nil
+}

@@ -1,0 +1,169 @@
+package machinetest
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+)
+
+const (
+	// FleetName is the name of the test fleet.
+	FleetName = "e2e"
+	// GroupName is the name of the only group.
+	GroupName = "main"
+	// RedisPort is the servers' port.
+	RedisPort = 6379
+	// SentinelPort is the sentinels' port.
+	SentinelPort = 26379
+	// consulServers is how many of the first nodes run a Consul server and a coordinator. The rest
+	// are Consul clients.
+	consulServers = 3
+)
+
+// Options configures a fleet's nodes. The zero value selects three bookworm nodes with Debian's
+// Redis.
+type Options struct {
+	// Nodes is the number of nodes. The default is 3.
+	Nodes int
+	// Suite is the Debian suite. The default is bookworm.
+	Suite string
+	// Engines selects the installed engines.
+	Engines machine.Engines
+	// Engine is the group's engine. The default is redis.
+	Engine string
+	// NoConsul leaves Consul installed but unconfigured and stopped.
+	NoConsul bool
+	// Packages lists extra packages for the base image.
+	Packages []string
+	// Environment holds extra variables for redfleet commands, such as
+	// CONSUL_HTTP_TOKEN_FILE=/root/operator.token. The test must create any such files.
+	Environment []string
+	// Create, if not nil, customizes each node. It must not change o.Consul.
+	Create func(node string, o *machine.CreateOptions)
+}
+
+// Fleet is a set of machines for running redfleet.
+type Fleet struct {
+	Lab   *machine.Lab
+	Nodes []*machine.Node
+
+	options Options
+	key     string // contents of the fleet key file, once created
+}
+
+// New boots nodes without redfleet and waits for a Consul leader. The nodes are removed when the
+// test ends.
+func New(ctx context.Context, t testing.TB, o Options) *Fleet {
+	t.Helper()
+	if o.Nodes == 0 {
+		o.Nodes = 3
+	}
+	if o.Engine == "" {
+		o.Engine = "redis"
+	}
+	log := logrus.New()
+	log.SetOutput(t.Output())
+	lab, err := machine.New(ctx, machine.Options{Suite: o.Suite, Engines: o.Engines, Packages: o.Packages,
+		ConsulServers: min(o.Nodes, consulServers), Log: log})
+	check(t, err)
+	t.Cleanup(func() {
+		if err := lab.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	f := &Fleet{Lab: lab, options: o}
+	for i := range o.Nodes {
+		f.create(ctx, t, i)
+	}
+	f.boot(ctx, t)
+	return f
+}
+
+// boot starts the machines for the first time.
+func (f *Fleet) boot(ctx context.Context, t testing.TB) {
+	t.Helper()
+	// This cleanup runs before the nodes are removed.
+	t.Cleanup(func() { f.explain(t) })
+	start := time.Now()
+	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.Boot(ctx) })
+	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.WaitRunning(ctx) })
+	if f.options.NoConsul {
+		return
+	}
+	f.Each(t, f.Nodes, func(n *machine.Node) error { _, err := n.WaitConsulLeader(ctx); return err })
+	t.Logf("%d machines with Consul after %.1f s", len(f.Nodes), time.Since(start).Seconds())
+}
+
+func (f *Fleet) create(ctx context.Context, t testing.TB, i int) {
+	t.Helper()
+	role := machine.ConsulServer
+	if i >= consulServers {
+		role = machine.ConsulClient
+	}
+	if f.options.NoConsul {
+		role = machine.NoConsul
+	}
+	name := "n" + strconv.Itoa(i+1)
+	o := machine.CreateOptions{Consul: role}
+	if f.options.Create != nil {
+		f.options.Create(name, &o)
+	}
+	n, err := f.Lab.Create(ctx, name, o)
+	check(t, err)
+	f.Nodes = append(f.Nodes, n)
+}
+
+// Each calls do for all nodes concurrently and fails the test on any error.
+func (f *Fleet) Each(t testing.TB, nodes []*machine.Node, do func(*machine.Node) error) {
+	t.Helper()
+	errs := make([]error, len(nodes))
+	var all sync.WaitGroup
+	for i, n := range nodes {
+		all.Go(func() { errs[i] = do(n) })
+	}
+	all.Wait()
+	for _, err := range errs {
+		check(t, err)
+	}
+}
+
+// Node returns the named node.
+func (f *Fleet) Node(t testing.TB, name string) *machine.Node {
+	t.Helper()
+	for _, n := range f.Nodes {
+		if n.Name == name {
+			return n
+		}
+	}
+	t.Fatalf("the fleet has no machine %q", name)
+	return nil
+}
+
+// Others returns all nodes except the given one.
+func (f *Fleet) Others(except *machine.Node) []*machine.Node {
+	var others []*machine.Node
+	for _, n := range f.Nodes {
+		if n != except {
+			others = append(others, n)
+		}
+	}
+	return others
+}
+
+// coordinators returns the nodes that run a coordinator.
+func (f *Fleet) coordinators() []*machine.Node {
+	return f.Nodes[:min(len(f.Nodes), consulServers)]
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,99 @@
+package machinetest
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+)
+
+// Instance identifies one run of a unit. Equal values mean the same process.
+type Instance struct {
+	Unit string
+	// PID is the PID within the node, or 0 if not running.
+	PID int
+	// Invocation is systemd's InvocationID.
+	Invocation string
+	// Started is the start time on the host's monotonic clock.
+	Started time.Duration
+}
+
+// answerLimit is how long to retry systemctl, which fails briefly during an agent's daemon-reload.
+const answerLimit = 10 * time.Second
+
+// Unit returns the current run of a unit on n.
+func Unit(ctx context.Context, t testing.TB, n *machine.Node, unit string) Instance {
+	t.Helper()
+	var out string
+	if why := poll(ctx, answerLimit, func() string {
+		var err error
+		if out, err = run(ctx, n, "systemctl", "show", "--property=MainPID,InvocationID,ExecMainStartTimestampMonotonic", unit); err != nil {
+			return err.Error()
+		}
+		return ""
+	}); why != "" {
+		t.Fatal(why)
+	}
+	i := Instance{Unit: unit}
+	for line := range strings.Lines(out) {
+		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		switch key {
+		case "MainPID":
+			i.PID = number(t, value)
+		case "InvocationID":
+			i.Invocation = value
+		case "ExecMainStartTimestampMonotonic":
+			i.Started = time.Duration(number(t, value)) * time.Microsecond
+		}
+	}
+	return i
+}
+
+func number(t testing.TB, text string) int {
+	t.Helper()
+	n, err := strconv.Atoi(text)
+	check(t, err)
+	return n
+}
+
+// RedisUnit returns the unit name of the group's server.
+func RedisUnit() string { return fmt.Sprintf("redfleet-redis@%s-%d.service", GroupName, RedisPort) }
+
+// SentinelUnit returns the unit name of the group's sentinel.
+func SentinelUnit() string {
+	return fmt.Sprintf("redfleet-sentinel@%s-%d.service", GroupName, SentinelPort)
+}
+
+// Runs returns the group's current instances by node and unit, for comparison with SameRuns.
+func (f *Fleet) Runs(ctx context.Context, t testing.TB) map[string]Instance {
+	t.Helper()
+	runs := map[string]Instance{}
+	for i, n := range f.Nodes {
+		runs[n.Name+" "+RedisUnit()] = Unit(ctx, t, n, RedisUnit())
+		if i < consulServers {
+			runs[n.Name+" "+SentinelUnit()] = Unit(ctx, t, n, SentinelUnit())
+		}
+	}
+	return runs
+}
+
+// SameRuns fails the test if an instance was restarted or was not running before.
+func SameRuns(t testing.TB, before, after map[string]Instance) {
+	t.Helper()
+	for name, was := range before {
+		switch is := after[name]; {
+		case was.PID == 0:
+			t.Errorf("%s did not run before", name)
+		case is != was:
+			t.Errorf("%s was restarted: process %d, invocation %s became process %d, invocation %s",
+				name, was.PID, was.Invocation, is.PID, is.Invocation)
+		}
+	}
+	if len(before) == 0 {
+		t.Error("no instance was looked at")
+	}
+}

@@ -1,0 +1,71 @@
+package machinetest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+)
+
+// Settled waits until the group is healthy, all sentinels agree on the master and none is failing
+// over. It returns the master.
+//
+// The leader of a failover finishes last, up to failover_timeout later. On Redis 7.0.15, if the new
+// master fails before then and another sentinel leads the next failover, the first adopts the new
+// epoch with the old address and disagrees with its peers permanently.
+//
+// Settled queries only servers and sentinels, so that it works while Consul or the agents are down.
+func (f *Fleet) Settled(ctx context.Context, t testing.TB, password string) *machine.Node {
+	t.Helper()
+	var master *machine.Node
+	if why := poll(ctx, ServingLimit, func() (why string) {
+		master, why = f.settled(ctx, password)
+		return why
+	}); why != "" {
+		t.Fatalf("the group has not settled within %s: %s", ServingLimit, why)
+	}
+	return master
+}
+
+func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, string) {
+	if why := f.objection(ctx, password); why != "" {
+		return nil, why
+	}
+	var master *machine.Node
+	for _, n := range f.Nodes {
+		role, _, err := f.role(ctx, n, password)
+		if err == nil && role[0] == "master" {
+			master = n
+		}
+	}
+	if master == nil {
+		return nil, "the master has gone again"
+	}
+	for _, n := range f.coordinators() {
+		named, err := f.named(ctx, n, password)
+		if err != nil || named != master.Address.String() {
+			return nil, fmt.Sprintf("the sentinel of %s names %s as the master, which is %s (%v)", n.Name, named, master.Address, err)
+		}
+	}
+	return master, ""
+}
+
+// named returns the master's IP according to the node's sentinel, or "failing over".
+func (f *Fleet) named(ctx context.Context, n *machine.Node, password string) (string, error) {
+	s := goredis.NewSentinelClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, SentinelPort), Password: password,
+		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1})
+	defer func() { _ = s.Close() }()
+	master, err := s.Master(ctx, GroupName).Result()
+	if err != nil {
+		return "", err
+	}
+	if strings.Contains(master["flags"], "failover_in_progress") {
+		return "failing over", nil
+	}
+	return master["ip"], nil
+}

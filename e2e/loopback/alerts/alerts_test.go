@@ -1,0 +1,202 @@
+//go:build long
+
+package alerts
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// fullVariable, if set, runs all stages on one fleet of 100 groups.
+	fullVariable = "REDFLEET_ALERTS_FULL"
+	// within is the deadline for a fault's alert.
+	within = 30 * time.Second
+
+	// Nodes 1 to 4 are shared and stay up. Tests that stop a node use their own, from 6 up.
+	spare   = 5
+	proxies = 2
+)
+
+// stage is a scenario and the groups that it needs.
+type stage struct {
+	name   string
+	groups []*group
+	play   func(*testing.T, *site)
+}
+
+// TestAlertsLong checks that planned operations raise no alert, that each fault raises only its
+// own, in time, and that the suggested remedy clears it. By default the stages run in parallel on
+// separate fleets.
+func TestAlertsLong(t *testing.T) {
+	program, nets, score := filepath.Join(t.TempDir(), "redfleet"), &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	stages := []stage{planned(), fleetFaults(), groupFaults()}
+	if os.Getenv(fullVariable) == "" {
+		all := map[string]func(*testing.T){}
+		for _, st := range stages {
+			all[st.name] = func(t *testing.T) { st.play(t, newSite(t, nets, program, score, st.groups)) }
+		}
+		together(t, all)
+	} else {
+		s, count := newSite(t, nets, program, score, hundred(stages)), map[fleet.Topology]int{}
+		for _, g := range s.groups {
+			count[g.topology]++
+		}
+		t.Logf("alerts nodes=%d groups=%v", len(s.nodes), count)
+		for _, st := range stages {
+			t.Run(st.name, func(t *testing.T) { st.play(t, s) })
+		}
+	}
+	t.Logf("alerts faults=%d right=%d false=%d", score.faults, score.right, len(score.seen))
+}
+
+// hundred pads the stages' groups to 100. Every ninth added group has three servers and sentinels,
+// and the rest one server. More idle processes would saturate the two cores shared with Consul and
+// Prometheus.
+func hundred(stages []stage) (groups []*group) {
+	for _, st := range stages {
+		groups = append(groups, st.groups...)
+	}
+	for i := 0; len(groups) < 100; i++ {
+		g := &group{name: fmt.Sprint("g", i), topology: fleet.Replication, nodes: []int{20 + i%5}}
+		if i%9 == 0 {
+			g.topology, g.nodes = fleet.Sentinel, append(g.nodes, 20+(i+1)%5, 20+(i+2)%5)
+		}
+		groups = append(groups, g)
+	}
+	return groups
+}
+
+func watched(name string, nodes ...int) *group {
+	return &group{name: name, topology: fleet.Sentinel, nodes: nodes}
+}
+
+func sharded(name string, nodes ...int) *group {
+	return &group{name: name, topology: fleet.Cluster, nodes: nodes, more: "shards = 3\nreplicas = 1\ninstances = 2"}
+}
+
+// together runs subtests concurrently regardless of -parallel, because they mostly wait.
+func together(t *testing.T, tests map[string]func(*testing.T)) {
+	var all sync.WaitGroup
+	for name, test := range tests {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
+}
+
+type score struct {
+	t             *testing.T
+	mu            sync.Mutex
+	faults, right int
+	// seen is the set of false alerts.
+	seen map[string]bool
+}
+
+func (s *score) wrong(a alert) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if key := fmt.Sprint(a.Labels, a.ActiveAt); !s.seen[key] {
+		s.seen[key] = true
+		s.t.Errorf("a false alert, pending since %s: %v", a.ActiveAt.Format(time.TimeOnly), a.Labels)
+	}
+}
+
+func (s *score) count(right bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.faults++; right {
+		s.right++
+	}
+}
+
+// fault is a failure and the alert that it must raise.
+type fault struct {
+	name, alert string
+	// group is nil for a fault of the whole fleet.
+	group *group
+	// prepare runs before timing starts.
+	prepare func(*testing.T, *site, *group)
+	// inject causes the fault and returns the nodes or proxies that the alert must name, and the
+	// remedy.
+	inject func(*testing.T, *site, *group) ([]string, remedy)
+}
+
+// remedy fixes the fault behind an alert and describes what it did.
+type remedy func(alert) string
+
+func (f fault) try(t *testing.T, s *site) {
+	right := false
+	defer func() { s.score.count(right && !t.Failed()) }()
+	want := wanted{name: "Redfleet" + f.alert}
+	if f.group != nil {
+		want.group = f.group.name
+	}
+	if f.prepare != nil {
+		f.prepare(t, s, f.group)
+	}
+	s.want(want, true)
+	where, mend := f.inject(t, s, f.group)
+	began := time.Now()
+	found := s.await(t, want, true)
+	fired := time.Since(began)
+	if fired > within {
+		t.Errorf("%s took %s", want.name, fired)
+	}
+	for _, a := range found {
+		at := a.Labels["node"] + a.Labels["proxy"]
+		if len(where) > 0 && !slices.Contains(where, at) {
+			t.Errorf("the alert is not of %v: %v", where, a.Labels)
+		}
+		for _, word := range []string{s.Name, want.group, at} {
+			if !strings.Contains(a.Annotations["summary"], word) {
+				t.Errorf("%q does not name %s", a.Annotations["summary"], word)
+			}
+		}
+	}
+	began = time.Now()
+	did := mend(found[0])
+	s.await(t, want, false)
+	s.want(want, false)
+	t.Logf("alerts fault=%s alert=%s fired_s=%.0f ended_s=%.0f %s", f.name, want.name, fired.Seconds(), time.Since(began).Seconds(), did)
+	right = true
+}
+
+// paste returns a remedy that runs the command in an alert's annotation, with yes appended to skip
+// the prompt.
+func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy {
+	return func(a alert) string {
+		s.spec.Lock()
+		defer s.spec.Unlock()
+		s.insist(t, a.Annotations[annotation]+yes, env...)
+		return fmt.Sprintf("verb=%q", a.Annotations[annotation]+yes)
+	}
+}
+
+// byHand returns a manual remedy. The alert's advice, or its output if it is a redfleet command,
+// must contain says.
+func (s *site) byHand(t *testing.T, says, what string, mend func(alert)) remedy {
+	return func(a alert) string {
+		do := a.Annotations["do"]
+		if strings.HasPrefix(do, "redfleet ") {
+			do, _ = s.shell(t.Context(), do) // exits nonzero because the group is unhealthy
+		}
+		if !strings.Contains(do, says) {
+			t.Errorf("%q is missing in: %s", says, do)
+		}
+		mend(a)
+		return fmt.Sprintf("verb=%q by_hand=%q", a.Annotations["do"], what)
+	}
+}

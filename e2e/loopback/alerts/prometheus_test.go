@@ -1,0 +1,147 @@
+//go:build long
+
+package alerts
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+)
+
+const rules = "../../../packaging/prometheus/alerts.yml"
+
+type alert struct {
+	Labels, Annotations map[string]string
+	State               string
+	ActiveAt            time.Time
+}
+
+func (a alert) is() wanted { return wanted{a.Labels["alertname"], a.Labels["group"]} }
+
+// wanted identifies the alert expected for an active fault.
+type wanted struct{ name, group string }
+
+// watcher polls Prometheus and scores each unexpected alert as false.
+type watcher struct {
+	addr  string
+	score *score
+
+	mu     sync.Mutex
+	wanted map[wanted]bool
+	firing []alert
+}
+
+// watch starts Prometheus with the shipped rules and the documented scrape interval.
+func watch(t *testing.T, s *site, score *score) *watcher {
+	t.Helper()
+	w := &watcher{addr: consultest.FreeAddr(t), score: score, wanted: map[wanted]bool{}}
+	file, err := filepath.Abs(rules)
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := func(name string) string {
+		return "- job_name: redfleet-" + name + "\n  honor_labels: true\n  static_configs:\n"
+	}
+	config := fmt.Sprintf("global: {scrape_interval: 5s}\nrule_files: [%q]\nscrape_configs:\n", file) +
+		job("coordinator") + fmt.Sprintf("  - targets: ['%s:6483', '%s:6483']\n", s.Host(1), s.Host(2)) + job("agent")
+	for _, node := range s.nodes {
+		config += fmt.Sprintf("  - {targets: ['%s:6480'], labels: {fleet: %s, node: %s}}\n", s.Host(node), s.Name, name(node))
+	}
+	config += job("proxy")
+	for n := 1; n <= proxies; n++ {
+		config += fmt.Sprintf("  - {targets: ['%s:6481'], labels: {fleet: %s, node: p%d, proxy: p%[3]d}}\n", s.proxyHost(n), s.Name, n)
+	}
+	s.start(t, "prometheus", "prometheus", "--config.file", s.write(t, "prometheus.yml", config), "--storage.tsdb.path", filepath.Join(s.Dir, "tsdb"), "--web.listen-address", w.addr)
+	w.sees(t, "redfleet:newest")
+
+	ctx, stop := context.WithCancel(context.Background())
+	var looking sync.WaitGroup
+	t.Cleanup(func() { stop(); looking.Wait() })
+	looking.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
+			if err := w.look(ctx); err != nil && ctx.Err() == nil {
+				t.Errorf("Prometheus does not tell its alerts: %v", err)
+				return
+			}
+		}
+	})
+	return w
+}
+
+func (w *watcher) ask(ctx context.Context, path string, data any) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+w.addr+"/api/v1/"+path, nil)
+	if err != nil {
+		return err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", path, resp.Status)
+	}
+	return json.NewDecoder(resp.Body).Decode(&struct{ Data any }{data})
+}
+
+func (w *watcher) look(ctx context.Context) error {
+	var data struct{ Alerts []alert }
+	if err := w.ask(ctx, "alerts", &data); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.firing = slices.DeleteFunc(data.Alerts, func(a alert) bool { return a.State != "firing" })
+	for _, a := range w.firing {
+		if !w.wanted[a.is()] {
+			w.score.wrong(a)
+		}
+	}
+	return nil
+}
+
+// sees waits until a query has a result.
+func (w *watcher) sees(t *testing.T, query string) {
+	t.Helper()
+	consultest.Eventually(t, 2*time.Minute, func() (bool, string) {
+		var data struct{ Result []any }
+		err := w.ask(t.Context(), "query?query="+url.QueryEscape(query), &data)
+		time.Sleep(250 * time.Millisecond)
+		return len(data.Result) > 0, fmt.Sprintf("%s gives nothing (%v)", query, err)
+	})
+}
+
+// quiet waits until Prometheus has a fresh scrape and no pending or firing alert.
+func (w *watcher) quiet(t *testing.T) {
+	t.Helper()
+	w.sees(t, fmt.Sprintf("redfleet:newest > %d unless on () ALERTS", time.Now().Unix()+1))
+}
+
+func (w *watcher) want(alert wanted, now bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wanted[alert] = now
+}
+
+// await waits until alerts matching want fire and returns them. If fires is false, it waits for
+// them to clear.
+func (w *watcher) await(t *testing.T, want wanted, fires bool) (found []alert) {
+	t.Helper()
+	consultest.Eventually(t, 90*time.Second, func() (bool, string) {
+		time.Sleep(100 * time.Millisecond)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		found = slices.DeleteFunc(slices.Clone(w.firing), func(a alert) bool { return a.is() != want })
+		return len(found) > 0 == fires, fmt.Sprintf("%v fires: %v, want %v", want, !fires, fires)
+	})
+	return found
+}

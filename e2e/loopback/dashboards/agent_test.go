@@ -1,0 +1,80 @@
+//go:build long
+
+package dashboards
+
+import (
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestAgentInTroubleLong checks an agent's metrics without Consul, after a restart, and while a
+// server hangs.
+func TestAgentInTroubleLong(t *testing.T) {
+	var nets fleettest.Nets
+	consul, addr := fleettest.StandIn(t)
+	f := fleettest.New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel = fleet.SentinelSpec{} })})
+	f.StartCoordinator(1, nil)
+	first := f.StartAgent(1, nil)
+	f.StartAgent(2, nil)
+	f.StartAgent(3, nil)
+	f.WaitServing(time.Minute)
+	password, url := f.Password(), "http://"+f.Host(1)+":6480"
+	tells := func(series, value string) string {
+		t.Helper()
+		var found []string
+		consultest.Eventually(t, 30*time.Second, func() (bool, string) {
+			text, _ := get(url + "/metrics")
+			found = regexp.MustCompile(`(?m)^` + series + `.*} (` + value + `)$`).FindStringSubmatch(text)
+			return found != nil && !strings.Contains(text, password), "no " + series + " " + value
+		})
+		return found[1]
+	}
+	tells("redfleet_agent_consul_up", "1")
+	pid, err := strconv.ParseFloat(tells(`redis_process_id.*kind="redis"`, ".+"), 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if err := first.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	consul.SetError(http.StatusInternalServerError)
+	f.StartAgent(1, func(o *agent.Options) { o.Version = "1.2.3" })
+	tells(`redfleet_agent_build_info.*version="1.2.3"`, "1")
+	tells(`redis_up.*kind="redis"`, "1")
+	tells("redfleet_agent_consul_up", "0")
+	consul.SetError(0)
+	tells("redfleet_agent_consul_up", "1")
+
+	if err := syscall.Kill(int(pid), syscall.SIGSTOP); err != nil { // killed by the fleet's cleanup
+		t.Fatal(err)
+	}
+	var scrapes sync.WaitGroup
+	defer scrapes.Wait()
+	for range 8 {
+		scrapes.Go(func() { _, _ = get(url + "/metrics") }) // the limit is four concurrent scrapes
+	}
+	for began := time.Now(); time.Since(began) < 2*time.Second; time.Sleep(50 * time.Millisecond) {
+		asked := time.Now()
+		if _, err := get(url + "/role/sentinel-main-26379?tag=sentinel"); err != nil || time.Since(asked) > time.Second {
+			t.Fatalf("Consul's check of the sentinel took %s: %v", time.Since(asked), err)
+		}
+	}
+	tells(`redis_up.*kind="redis"`, "0")
+	tells(`redis_up.*kind="sentinel"`, "1")
+	consul.SetError(http.StatusInternalServerError)
+	consul.LoseAll() // closes the watches
+	tells("redfleet_agent_consul_up", "0")
+}

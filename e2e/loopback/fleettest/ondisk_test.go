@@ -1,0 +1,323 @@
+package fleettest
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// bothTopologies returns the spec edits for the non-cluster topologies.
+func bothTopologies() map[string]func(*fleet.GroupSpec) {
+	return map[string]func(*fleet.GroupSpec){
+		"sentinel":    nil,
+		"replication": func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} },
+	}
+}
+
+// TestRestoredDump checks that a backup placed just before `apply` wins the election despite older
+// reports, because nodes inspect their disks again before the first start (promises data-wins,
+// one-election).
+//
+//suite:engines
+func TestRestoredDump(t *testing.T) {
+	t.Parallel()
+	dump := snapshot(t)
+	for name, edit := range bothTopologies() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			_, addr := StandIn(t)
+			f := New(t, &nets, addr)
+			f.StartCoordinator(1, nil)
+			for i := range cutNodes {
+				f.StartAgent(i+1, nil)
+			}
+			eventually(t, servingIn, "all nodes report", func() bool {
+				w, err := f.World(t.Context())
+				return err == nil && len(w.Reports) == cutNodes
+			})
+			dir := apply.Dir(f.AgentConfig(2).DataDir, redisID)
+			if err := os.MkdirAll(dir, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, edit)})
+			checkData(t, f)
+			entries, err := f.Client.List(t.Context(), f.Keys.Events())
+			if err != nil || !slices.ContainsFunc(entries, func(e consul.Entry) bool { return strings.Contains(string(e.Value), "initial master is n2") }) {
+				t.Errorf("no event says that n2 is the initial master: %v", err)
+			}
+		})
+	}
+}
+
+// Saving manyKeys takes keyDelay per key, so that a kill can hit a rewrite.
+const (
+	manyKeys = 2000
+	keyDelay = "500" // µs
+)
+
+func fill(t *testing.T, r *redis.Server, prefix string) {
+	t.Helper()
+	for i := range manyKeys {
+		if err := r.Set(t.Context(), fmt.Sprint(prefix, i), "x"); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func keysAt(t *testing.T, f *Fleet, i int) int64 {
+	t.Helper()
+	info, err := f.Redis(i).Observe(t.Context())
+	if err != nil {
+		return -1
+	}
+	return info.Keys
+}
+
+// allHold waits until every server has exactly want keys and the group is healthy.
+func allHold(t *testing.T, f *Fleet, want int64) {
+	t.Helper()
+	eventually(t, 2*failoverIn, fmt.Sprintf("%d keys on every server", want), func() bool {
+		for i := 1; i <= 3; i++ {
+			if keysAt(t, f, i) != want {
+				return false
+			}
+		}
+		return true
+	})
+	f.WaitServing(failoverIn)
+}
+
+// TestKilledInTheFirstRewrite checks that a group created from a snapshot keeps all keys if its
+// master is killed immediately, and again after restarting.
+//
+//suite:engines
+func TestKilledInTheFirstRewrite(t *testing.T) {
+	t.Parallel()
+	for name, edit := range bothTopologies() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			killedInTheFirstRewrite(t, edit)
+		})
+	}
+}
+
+func killedInTheFirstRewrite(t *testing.T, edit func(*fleet.GroupSpec)) {
+	t.Helper()
+	f := overKeys(t, keysDump(t), edit)
+	for range 2 {
+		eventually(t, servingIn, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
+		kill(t, f, 1, fleet.KindRedis)
+	}
+	allHold(t, f, manyKeys)
+}
+
+// keysDump returns an RDB file with manyKeys keys.
+func keysDump(t *testing.T) []byte {
+	t.Helper()
+	source := bring(t, 1, func(g *fleet.GroupSpec) {
+		g.Topology, g.Sentinel, g.Config = fleet.Replication, fleet.SentinelSpec{}, fleet.Directives{"appendonly": {"no"}}
+	})
+	fill(t, source.Redis(1), "k")
+	signal(t, source, 1, fleet.KindRedis, syscall.SIGTERM)
+	path := filepath.Join(folder(source, 1, fleet.KindRedis), "dump.rdb")
+	eventually(t, servingIn, "the snapshot is written", func() bool {
+		info, err := os.Stat(path)
+		return err == nil && info.Size() > manyKeys
+	})
+	dump, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dump
+}
+
+// overKeys starts a three-node group with slow saves and dump on n1, and waits for the election.
+func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
+	t.Helper()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	dir := apply.Dir(f.AgentConfig(1).DataDir, redisID)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) {
+		if edit != nil {
+			edit(g)
+		}
+		g.Config = fleet.Directives{"rdb-key-save-delay": {keyDelay}, "repl-backlog-size": {"16384"}}
+	})})
+	f.StartCoordinator(1, nil)
+	for i := range 3 {
+		f.StartAgent(i+1, nil)
+	}
+	eventually(t, servingIn, "the group is decided upon", func() bool {
+		w, err := f.World(t.Context())
+		return err == nil && w.Groups["main"].ID != ""
+	})
+	return f
+}
+
+// TestAppendOnlyTurnedOff disables AOF and kills all servers before any snapshot. They must restart
+// with the AOF's data and with AOF disabled.
+//
+//suite:engines
+func TestAppendOnlyTurnedOff(t *testing.T) {
+	t.Parallel()
+	spec := func(appendonly string) func(*fleet.GroupSpec) {
+		return func(g *fleet.GroupSpec) {
+			g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{}
+			g.Config = fleet.Directives{"appendonly": {appendonly}, "save": {"3600 1"}}
+		}
+	}
+	f := bring(t, 3, spec("yes"))
+	fill(t, f.Redis(index(t, f.WaitServing(servingIn).Master.Node)), "k")
+	allHold(t, f, manyKeys)
+	off := func() bool {
+		for i := 1; i <= 3; i++ {
+			if live, file := setting(t, f, i, "appendonly"); live != "no" || file != "no" {
+				return false
+			}
+		}
+		return true
+	}
+	changeSettings(t, f, f.Spec(3, spec("no")))
+	eventually(t, servingIn, "it is off on every server", off)
+	for i := 1; i <= 3; i++ {
+		stopAgent(t, f, i)
+	}
+	for i := 1; i <= 3; i++ {
+		kill(t, f, i, fleet.KindRedis)
+	}
+	for i := 1; i <= 3; i++ {
+		f.StartAgent(i, nil)
+	}
+	allHold(t, f, manyKeys)
+	eventually(t, servingIn, "it is off again", off)
+}
+
+// TestKilledAfterASync powers off all nodes while a replica rewrites its AOF after a full sync. The
+// master returns late. No key may be lost, whichever replica is promoted.
+//
+//suite:engines
+func TestKilledAfterASync(t *testing.T) {
+	t.Parallel()
+	killedAfterASync(t)
+}
+
+func killedAfterASync(t *testing.T) {
+	t.Helper()
+	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"repl-backlog-size": {"16384"}} })
+	master := index(t, f.WaitServing(servingIn).Master.Node)
+	one, other := others(master)[0], others(master)[1]
+	if err := f.Redis(master).Set(t.Context(), "before", "x"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, servingIn, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
+	if err := f.Redis(one).ConfigSet(t.Context(), "rdb-key-save-delay", keyDelay); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Redis(one).ConfigRewrite(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	stopAgent(t, f, one)
+	kill(t, f, one, fleet.KindRedis)
+	fill(t, f.Redis(master), "k")
+	f.StartAgent(one, nil)
+	dir := folder(f, one, fleet.KindRedis)
+	// Valkey 9.1 needs no rewrite, since it reuses the received snapshot.
+	atOnce := enginetest.Installed(t).Name == fleet.EngineValkey
+	eventually(t, failoverIn, "the replica writes its new append-only file", func() bool {
+		return (atOnce || isRewriting(t, dir)) && keysAt(t, f, one) == manyKeys+1
+	})
+	for i := 1; i <= 3; i++ {
+		stopAgent(t, f, i)
+	}
+	for i := 1; i <= 3; i++ {
+		kill(t, f, i, fleet.KindRedis)
+		kill(t, f, i, fleet.KindSentinel)
+	}
+	if !isRewriting(t, dir) {
+		t.Log("its rewrite had ended before the kill")
+	}
+	f.StartAgent(one, nil)
+	f.StartAgent(other, nil)
+	time.Sleep(6 * time.Second) // let the sentinels promote a replica, if one is eligible
+	f.StartAgent(master, nil)
+	eventually(t, failoverIn, "the replica saves at full speed again, as its settings say", func() bool {
+		r := f.Redis(one)
+		return r.ConfigSet(t.Context(), "rdb-key-save-delay", "0") == nil && r.ConfigRewrite(t.Context()) == nil
+	})
+	allHold(t, f, manyKeys+1)
+}
+
+// isRewriting reports whether dir has an unfinished AOF rewrite. The file's path changed in Redis
+// 7.0.
+func isRewriting(t *testing.T, dir string) bool {
+	t.Helper()
+	for _, pattern := range []string{"appendonlydir/temp-appendonly.aof.incr", "temp-rewriteaof-*"} {
+		found, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(found) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// TestSyncedWhileItRan checks that a replica in a full sync would restart ineligible for promotion,
+// because its files are outdated.
+//
+//suite:engines
+func TestSyncedWhileItRan(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, func(g *fleet.GroupSpec) {
+		calm(g)
+		g.Config = fleet.Directives{"repl-backlog-size": {"16384"}, "rdb-key-save-delay": {keyDelay}}
+	})
+	master := index(t, f.WaitServing(servingIn).Master.Node)
+	late := others(master)[0]
+	fill(t, f.Redis(master), "k")
+	allHold(t, f, manyKeys)
+	eventually(t, servingIn, "it may be promoted", func() bool { return !memory(t, f, late).RaisePriority })
+	signal(t, f, late, fleet.KindRedis, syscall.SIGSTOP)
+	cli(t, f, master, redisPort, "CLIENT KILL TYPE replica")
+	fill(t, f.Redis(master), "more")
+	signal(t, f, late, fleet.KindRedis, syscall.SIGCONT)
+	eventually(t, servingIn, "it would start as one that may not be promoted", func() bool { return memory(t, f, late).RaisePriority })
+	allHold(t, f, 2*manyKeys)
+	eventually(t, servingIn, "it may be promoted again", func() bool { return !memory(t, f, late).RaisePriority })
+}
+
+// memory returns the agent's stored state for its server.
+func memory(t *testing.T, f *Fleet, i int) (m converge.Memory) {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(f.AgentConfig(i).StateDir, "instances", "redis-main-6379.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(b, &m); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}

@@ -1,0 +1,162 @@
+package fleettest
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redisconf"
+)
+
+// setting returns a directive's live value and its value in redis.conf on node n<i>.
+func setting(t *testing.T, f *Fleet, i int, name string) (live, file string) {
+	t.Helper()
+	values, err := f.Redis(i).ConfigGet(t.Context(), name)
+	if err != nil {
+		return err.Error(), ""
+	}
+	b, err := os.ReadFile(confFile(f, i))
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf, err := redisconf.Parse(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range conf.Get(name) {
+		file += redisconf.Join(args...)
+	}
+	return values[name], file
+}
+
+func changeSettings(t *testing.T, f *Fleet, spec fleet.Spec) string {
+	t.Helper()
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestSettings, []string{"main"})
+	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: spec})
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// TestChangeSettings checks that a new maxmemory is applied live despite interruptions, reaches a
+// server that was down, and survives restarts. A manual CONFIG SET lasts until a restart, unless
+// saved with CONFIG REWRITE. The next change reverts it either way.
+//
+//suite:engines
+func TestChangeSettings(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.LeaseTTL = cutTTL
+	spec := func(maxmemory string) fleet.Spec {
+		return f.Spec(3, func(g *fleet.GroupSpec) {
+			g.Config = fleet.Directives{"maxmemory": {maxmemory}, "maxmemory-policy": {"allkeys-lru"}}
+		})
+	}
+	f.Apply(fleet.SpecRecord{Spec: spec("32mb")})
+	s := newStory(f, nil)
+	s.coordinator(1)
+	for i := range 3 {
+		s.agent(i + 1)
+	}
+	replica := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
+	before := pids(t, f, 3)
+	everywhere := func(name, want, written string) func() bool {
+		return func() bool {
+			for i := range 3 {
+				if live, file := setting(t, f, i+1, name); live != want || file != written {
+					return false
+				}
+			}
+			return true
+		}
+	}
+	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSettings})
+	id := changeSettings(t, f, spec("64mb"))
+	has64mb := everywhere("maxmemory", fmt.Sprint(64<<20), "64mb")
+	s.until(t, 3*servingIn, "the check drift holds", func() bool {
+		a, err := f.Assessment(t.Context())
+		return err == nil && slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift && c.OK })
+	})
+	if !has64mb() {
+		t.Error("the check drift holds before each server has its settings")
+	}
+	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
+	s.until(t, servingIn, "each server has 64mb", has64mb)
+	for _, c := range s.cuts {
+		if !c.taken.Load() {
+			t.Errorf("%q was never cut at the point %s", c.label, c.at)
+		}
+	}
+	if n := changed(before, pids(t, f, 3)); n > 0 {
+		t.Errorf("%d processes were started anew", n)
+	}
+
+	// Change maxmemory persistently and hz temporarily.
+	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 96mb", "CONFIG REWRITE", "CONFIG SET hz 77")
+	eventually(t, servingIn, "redfleet has tried CONFIG REWRITE since", func() bool {
+		_, hz := setting(t, f, replica, "hz")
+		return hz != "77"
+	})
+	if err := os.Chmod(confFile(f, replica), 0o640); err != nil { // triggers an immediate rewrite
+		t.Fatal(err)
+	}
+	time.Sleep(3 * time.Second) // several polls, none of which may persist hz
+	if _, hz := setting(t, f, replica, "hz"); hz == "77" {
+		t.Error("redfleet wrote down what was set for the moment")
+	}
+	kill(t, f, replica, fleet.KindRedis)
+	eventually(t, servingIn, "it runs again with what was written down alone", func() bool {
+		maxmemory, _ := setting(t, f, replica, "maxmemory")
+		hz, _ := setting(t, f, replica, "hz")
+		return maxmemory == fmt.Sprint(96<<20) && hz == "10"
+	})
+	cli(t, f, replica, redisPort, "CONFIG SET hz 33", "CONFIG REWRITE", "CONFIG SET replica-serve-stale-data no")
+	id = changeSettings(t, f, spec("48mb"))
+	s.until(t, servingIn, "the request is done", isDone(t, f, id))
+	s.until(t, servingIn, "each server has 48mb", everywhere("maxmemory", fmt.Sprint(48<<20), "48mb"))
+	if live, file := setting(t, f, replica, "hz"); live != "10" || file == "33" {
+		t.Errorf("hz is %s, and %q in its file: what was changed by hand is to be taken back", live, file)
+	}
+	if live, _ := setting(t, f, replica, "replica-serve-stale-data"); live != "yes" {
+		t.Errorf("replica-serve-stale-data is %s", live)
+	}
+
+	// A directive removed from the spec returns to its default, also after a restart.
+	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 0")
+	id = changeSettings(t, f, f.Spec(3, nil))
+	s.until(t, servingIn, "the request is done", isDone(t, f, id))
+	s.until(t, servingIn, "no server has a limit", func() bool {
+		return !slices.ContainsFunc([]int{1, 2, 3}, func(i int) bool {
+			limit, written := setting(t, f, i, "maxmemory")
+			policy, _ := setting(t, f, i, "maxmemory-policy")
+			backlog, _ := setting(t, f, i, "repl-backlog-size")
+			return limit != "0" || written != "" && written != "0" || policy != "noeviction" || backlog != fmt.Sprint(64<<20)
+		})
+	})
+}
+
+// TestSetForTheMoment checks that a switchover does not persist a manual CONFIG SET on the master.
+func TestSetForTheMoment(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, calm)
+	old := index(t, f.WaitServing(servingIn).Master.Node)
+	cli(t, f, old, redisPort, "CONFIG SET hz 77")
+	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})
+	r.Node, r.Within, r.Force = fmt.Sprintf("n%d", old), fleet.Duration(servingIn), []string{assess.CheckDrift}
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	eventually(t, failoverIn, "the old master's new role is in its file, and hz is not", func() bool {
+		_, follows := setting(t, f, old, "replicaof")
+		live, hz := setting(t, f, old, "hz")
+		return follows != "" && live == "77" && hz != "77"
+	})
+}

@@ -1,0 +1,246 @@
+//go:build long
+
+package keys
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+)
+
+// patience is a timeout that allows for a busy host.
+const patience = 90 * time.Second
+
+// site is a fleet managed through the redfleet binary.
+type site struct {
+	*fleettest.Fleet
+	t       *testing.T
+	program string
+	agents  map[int]*fleettest.Daemon
+	// keys holds each agent's key file.
+	keys map[int]string
+}
+
+func newSite(t *testing.T, address string) *site {
+	t.Helper()
+	s := &site{Fleet: fleettest.New(t, &fleettest.Nets{}, address), t: t, program: filepath.Join(t.TempDir(), "redfleet"),
+		agents: map[int]*fleettest.Daemon{}, keys: map[int]string{}}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return s
+}
+
+func (s *site) must(err error) {
+	if s.t.Helper(); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) try(args ...string) (string, error) {
+	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
+	cmd.Dir, cmd.Env = s.Dir, append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile())
+	out, err := cmd.CombinedOutput()
+	return strings.TrimSpace(string(out)), err
+}
+
+func (s *site) run(args ...string) string {
+	s.t.Helper()
+	out, err := s.try(args...)
+	if s.t.Logf("$ redfleet %s\n%s", strings.Join(args, " "), out); err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+func (s *site) refused(want string, args ...string) {
+	s.t.Helper()
+	if out, err := s.try(args...); err == nil || !strings.Contains(out, want) {
+		s.t.Fatalf("redfleet %s: %v, want %q:\n%s", strings.Join(args, " "), err, want, out)
+	}
+}
+
+func (s *site) until(what string, holds func(fleet.World) bool) {
+	s.t.Helper()
+	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+		if w, err := s.World(s.t.Context()); err == nil && holds(w) {
+			return
+		}
+		if time.Now().After(end) {
+			status, _ := s.try("status")
+			s.t.Fatalf("%s: not within %s\n%s", what, patience, status)
+		}
+	}
+}
+
+// start starts or restarts an agent with a key file in s.Dir, and waits for its report.
+func (s *site) start(node int, file string) {
+	s.t.Helper()
+	name, boot := fmt.Sprint("n", node), ""
+	if d := s.agents[node]; d != nil {
+		_ = d.Stop()
+		s.until("the last report", func(w fleet.World) bool { boot = w.Reports[name].Report.Boot; return true })
+	}
+	s.keys[node] = filepath.Join(s.Dir, file)
+	s.agents[node] = s.StartAgent(node, func(o *agent.Options) { o.Config.KeyFile = s.keys[node] })
+	s.until("a report of "+name, func(w fleet.World) bool { return w.Reports[name].Alive && w.Reports[name].Report.Boot != boot })
+}
+
+// write writes the spec.
+func (s *site) write(groups string) {
+	s.t.Helper()
+	text := strings.ReplaceAll(groups, "[[group]]", fmt.Sprintf("[[group]]\nengine = %q", enginetest.Installed(s.t).Name))
+	s.must(os.WriteFile(filepath.Join(s.Dir, "fleet.toml"), []byte("[fleet]\nname = \"test\"\n"+text), 0o600))
+}
+
+func (s *site) apply(groups string) {
+	s.t.Helper()
+	s.write(groups)
+	s.run("apply", "fleet.toml", "--yes", "--wait")
+}
+
+// opened waits until exactly the nodes in want can decrypt the group's secret in Consul.
+func (s *site) opened(group, want string) {
+	s.t.Helper()
+	got := ""
+	defer func() {
+		if s.t.Failed() {
+			s.t.Logf("last: %s opens for %s", group, got)
+		}
+	}()
+	s.until(group+" opens for "+want, func(fleet.World) bool {
+		e, _, errGet := s.Client.Get(s.t.Context(), s.Keys.Secret(group))
+		sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
+		s.must(errors.Join(errGet, err))
+		var nodes []string
+		for node := 1; node <= len(s.keys); node++ {
+			key, err := secret.LoadKey(s.keys[node])
+			s.must(err)
+			_, errPassword := key.Open(sec.Sealed, sec.Recipient)
+			issuer, _ := pki.Open(key, sec)
+			if errPassword == nil || issuer != nil {
+				nodes = append(nodes, fmt.Sprint("n", node))
+			}
+			if sec.TLS != nil && key.Machine() != "" {
+				if _, err := pki.OpenAuthority(key, fleet.Authority{Key: sec.TLS.Authority.Key, Chain: sec.TLS.Authority.Chain, Recipient: key.Recipient()}); err == nil {
+					s.t.Fatalf("n%d opens the fleet's CA", node)
+				}
+			}
+		}
+		got = strings.Join(nodes, " ")
+		return got == want
+	})
+}
+
+// onDisk checks that a key decrypts the node's local copy of a group's secret, as the boot fence
+// requires.
+func (s *site) onDisk(node int, file, group string) {
+	s.t.Helper()
+	key, errKey := secret.LoadKey(filepath.Join(s.Dir, file))
+	store, err := state.OpenExisting(s.AgentConfig(node).StateDir)
+	s.must(errors.Join(errKey, err))
+	sec, _, err := store.Secret(group)
+	s.must(err)
+	_, err = state.OpenSecret(key, sec)
+	s.must(err)
+}
+
+const twoGroups = `
+[[group]]
+name = "main"
+topology = "replication"
+nodes = ["n1", "n2"]
+prefer = "n1"
+[[group]]
+name = "other"
+topology = "replication"
+nodes = ["n3", "n4"]
+prefer = "n3"
+port = 6380
+tls = "on"
+`
+
+// TestMachinesLong checks that a node key decrypts only that node's group, across a password
+// rotation, a node replacement, the loss of Consul and a new fleet key. Two nodes migrate from the
+// fleet key.
+func TestMachinesLong(t *testing.T) {
+	t.Parallel()
+	standIn, address := fleettest.StandIn(t)
+	s := newSite(t, address)
+	coordinator := s.StartCoordinator(1, nil)
+	s.run("key", "machine", "n3", "n4", "n5")
+	for node, file := range []string{"fleet.key", "fleet.key", "n3.key", "n4.key", "n5.key"} {
+		s.start(node+1, file)
+	}
+	s.apply(twoGroups)
+	s.opened("other", "n1 n2 n3 n4")
+	s.refused("needs the fleet's key", "credentials", "show", "main", "--key", "n3.key")
+
+	s.run("key", "machine", "n1", "n2")
+	for node := 1; node <= 2; node++ {
+		s.onDisk(node, fmt.Sprintf("n%d.key", node), "main")
+		s.start(node, fmt.Sprintf("n%d.key", node))
+	}
+	s.opened("main", "n1 n2")
+	s.opened("other", "n3 n4")
+
+	s.run("credentials", "rotate", "other", "--grace", "0", "--yes", "--wait")
+	s.run("node", "remove", "n4", "--replace-with", "n5", "--yes", "--wait")
+	s.opened("other", "n3 n5")
+	s.run("verify", "--wait")
+
+	standIn.LoseAll()
+	s.until("each agent's offer", func(fleet.World) bool {
+		offers, _ := s.Client.Keys(t.Context(), s.Keys.Recoveries())
+		return len(offers) == len(s.agents)
+	})
+	s.run("recover", "--yes")
+	s.run("verify", "--wait")
+	s.opened("main", "n1 n2")
+	s.opened("other", "n3 n5")
+
+	newKey := func(file, dir string) {
+		s.run("key", "machine", "n1", "n2", "n3", "n4", "n5", "--key", file, "--dir", dir)
+		_ = coordinator.Stop()
+		s.must(os.Rename(filepath.Join(s.Dir, file), s.KeyFile()))
+		coordinator = s.StartCoordinator(1, nil)
+		for node := 1; node <= 5; node++ {
+			s.start(node, fmt.Sprintf("%s/n%d.key", dir, node))
+		}
+	}
+	s.run("key", "new", "both.key")
+	s.refused("what redfleet key machine makes", "key", "rotate", "--key", "both.key", "--yes")
+	newKey("both.key", "both")
+	s.run("key", "rotate", "--yes", "--wait")
+	s.run("key", "drop", "new.key")
+	newKey("new.key", "new")
+	s.run("verify", "--wait")
+	s.onDisk(5, "new/n5.key", "other")
+	s.keys[1] = filepath.Join(s.Dir, "n1.key") // derived from the old fleet key
+	s.opened("main", "n2")
+}
+
+// route waits for the group's route to include certificates.
+func (s *site) route(group string) (route fleet.Route) {
+	s.t.Helper()
+	s.until("the route of "+group, func(fleet.World) bool {
+		e, _, _ := s.Client.Get(s.t.Context(), s.Keys.Route(group))
+		route, _ = records.Decode[fleet.Route](e.Key, e.Value)
+		return route.Certificates != nil
+	})
+	return route
+}

@@ -1,0 +1,99 @@
+//go:build long
+
+package keys
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/proxy"
+	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+// proxy starts a proxy with a key file in s.Dir. It waits until says accepts the proxy's report or,
+// if says is nil, until the proxy listens.
+func (s *site) proxy(file, consul string, says func(fleet.ProxyGroup) bool) (stop func()) {
+	s.t.Helper()
+	config := specfile.ProxyConfig{Fleet: s.Name, Name: "p1", Address: s.Host(9), StateDir: filepath.Join(s.Dir, "proxy"), KeyFile: filepath.Join(s.Dir, file),
+		Consul: specfile.ConsulConfig{Address: consul}}
+	ctx, cancel := context.WithCancel(s.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		left, err := proxy.Run(ctx, proxy.Options{Config: config.WithDefaults(), Log: s.Logger("proxy")})
+		if err = errors.Join(err, left.Close()); err != nil {
+			s.t.Error(err)
+		}
+	})
+	stop = func() { cancel(); running.Wait() }
+	s.t.Cleanup(stop)
+	s.until("the proxy's word", func(w fleet.World) bool {
+		p := w.Proxies["p1"]
+		if says == nil {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.Host(9)+":7379")
+			return err == nil && conn.Close() == nil
+		}
+		return p.Alive && p.Report.State == fleet.ProxyServing && len(p.Report.Groups) == 1 && says(p.Report.Groups[0])
+	})
+	return stop
+}
+
+// TestProxyLong checks that a proxy key decrypts a group's issuer but no password, and lets the
+// proxy serve TLS even without Consul. Enabling TLS is refused while a proxy lacks the key.
+func TestProxyLong(t *testing.T) {
+	t.Parallel()
+	_, address := fleettest.StandIn(t)
+	s := newSite(t, address)
+	s.StartCoordinator(1, nil)
+	s.start(1, "fleet.key")
+	s.start(2, "fleet.key")
+	const group = "[[group]]\nname = \"main\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\n"
+	s.apply(group)
+	stop := s.proxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
+	s.write(group + `tls = "both"`)
+	s.refused("proxy p1 could not reach the group", "apply", "fleet.toml", "--yes")
+	stop()
+
+	s.run("key", "proxy", "main.key", "--group", "main")
+	s.run("key", "proxy", "other.key", "--group", "other")
+	stop = s.proxy("main.key", s.Consul, func(g fleet.ProxyGroup) bool { return len(g.Keys) > 0 })
+	s.run("apply", "fleet.toml", "--yes", "--wait")
+	route := s.route("main")
+	e, _, errGet := s.Client.Get(t.Context(), s.Keys.Secret("main"))
+	sec, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
+	own, errKey := secret.LoadKey(filepath.Join(s.Dir, "main.key"))
+	issuer, err := pki.Open(s.Key, sec)
+	s.must(errors.Join(errGet, errDecode, errKey, err))
+	if _, err := own.Open(sec.Sealed, sec.Recipient); err == nil || route.Certificates.Authority.Key != "" {
+		t.Error("a proxy gets more than the group's issuer")
+	}
+	client := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: s.Host(9), GetClientCertificate: issuer.ClientConfig().GetClientCertificate}
+	client.RootCAs.AppendCertsFromPEM([]byte(sec.TLS.Authority.Chain))
+	serves := func() {
+		t.Helper()
+		c := proxytest.Connect(t, s.Host(9)+":7379").Secure(client)
+		c.Want("AUTH "+s.Password(), "+OK")
+		c.Want("SET k v", "+OK")
+		_ = c.Close()
+	}
+	serves()
+	stop()
+	stop = s.proxy("main.key", s.Host(9)+":1", nil)
+	serves()
+	stop()
+	s.proxy("other.key", s.Consul, func(g fleet.ProxyGroup) bool {
+		return g.State == fleet.Astray && strings.Contains(g.Why, "not for group main")
+	})
+}

@@ -1,0 +1,122 @@
+//go:build long
+
+package keys
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/keystore"
+	"github.com/redfleet/redfleet/internal/redistest"
+)
+
+// vault starts a Vault dev server and returns its address and a function that writes with the root
+// token.
+func (s *site) vault() (address string, post func(path string, body any) map[string]any) {
+	s.t.Helper()
+	program, err := exec.CommandContext(s.t.Context(), "../../../.ci/vault").Output()
+	s.must(err)
+	listen := fmt.Sprint(s.Host(8), ":", redistest.FreePort(s.t, s.Host(8)))
+	cmd := exec.CommandContext(s.t.Context(), strings.TrimSpace(string(program)), "server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root", "-dev-listen-address="+listen)
+	cmd.Env = []string{"HOME=" + s.t.TempDir(), "PATH=" + os.Getenv("PATH")}
+	s.must(cmd.Start())
+	s.t.Cleanup(func() { _ = cmd.Wait() })
+	address = "http://" + listen
+	return address, func(path string, body any) (answer map[string]any) {
+		s.t.Helper()
+		text, err := json.Marshal(body)
+		s.must(err)
+		s.until("Vault takes "+path, func(fleet.World) bool {
+			ask, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, address+"/v1/"+path, bytes.NewReader(text))
+			s.must(err)
+			ask.Header.Set("X-Vault-Token", "root")
+			got, err := http.DefaultClient.Do(ask)
+			if err != nil {
+				return false
+			}
+			defer got.Body.Close()
+			_ = json.NewDecoder(got.Body).Decode(&answer) // may be empty
+			return got.StatusCode/100 == 2
+		})
+		return answer
+	}
+}
+
+// TestVaultLong checks that the coordinator and CLI read the fleet key from Vault with a restricted
+// token, with no copy on disk.
+func TestVaultLong(t *testing.T) {
+	t.Parallel()
+	_, consul := fleettest.StandIn(t)
+	s := newSite(t, consul)
+	address, post := s.vault()
+	text, err := os.ReadFile(s.KeyFile())
+	s.must(err)
+	post("secret/data/redfleet/test", map[string]any{"data": map[string]string{"key": string(text), "note": "no key"}})
+	post("sys/policies/acl/redfleet", map[string]string{"policy": `path "secret/data/redfleet/*" { capabilities = ["read"] }`})
+	token := post("auth/token/create", map[string]any{"policies": []string{"redfleet"}})["auth"].(map[string]any)["client_token"].(string)
+	tokenFile := filepath.Join(s.Dir, "vault.token")
+	s.must(os.WriteFile(tokenFile, []byte(token+"\r\n"), 0o600))
+	point := func(more string) {
+		s.must(os.WriteFile(s.KeyFile(), fmt.Appendf(nil, "\ufeff[vault]\r\naddress = %q\r\ntoken_file = %q\r\n%s\r\n", address, tokenFile, more), 0o600))
+	}
+	point(`path = "redfleet/test"`)
+	s.StartCoordinator(1, nil)
+	s.run("key", "machine", "n1", "n2")
+	s.start(1, "n1.key")
+	s.start(2, "n2.key")
+	s.apply("[[group]]\nname = \"main\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\n")
+	if got, err := s.try("credentials", "show", "main"); err != nil || got != s.Password() {
+		t.Errorf("credentials show gives another password: %v", err)
+	}
+	if _, err := keystore.Node(t.Context(), s.KeyFile(), "n1"); err == nil || !strings.Contains(err.Error(), "while Vault is away") {
+		t.Errorf("an agent: %v", err)
+	}
+	for _, c := range [][2]string{
+		{`path = "redfleet/other"`, "it has no such secret"},
+		{`path = "elsewhere"`, "may not read secret/data/elsewhere"},
+		{"path = \"redfleet/test\"\nfield = \"nothing\"", `has no field "nothing"`},
+		{"path = \"redfleet/test\"\nfield = \"note\"", "is no age key"},
+	} {
+		point(c[0])
+		s.refused(c[1], "credentials", "show", "main")
+	}
+	point(`path = "redfleet/test"`)
+	post("sys/seal", nil)
+	s.refused("it is sealed", "credentials", "show", "main")
+	s.start(1, "n1.key")
+	s.run("verify", "--wait")
+	if strings.Contains(s.Log.String(), token) {
+		t.Error("the token is in a log")
+	}
+}
+
+// TestCredentialOfSystemdLong checks a fleet key encrypted by systemd-creds with a temporary host
+// key.
+func TestCredentialOfSystemdLong(t *testing.T) {
+	_, consul := fleettest.StandIn(t)
+	f := fleettest.New(t, &fleettest.Nets{}, consul)
+	t.Setenv("SYSTEMD_CREDENTIAL_SECRET", filepath.Join(f.Dir, "host.secret"))
+	path := filepath.Join(t.TempDir(), "fleet.key")
+	if out, err := exec.CommandContext(t.Context(), "systemd-creds", "encrypt", "--with-key=host", "--name=fleet.key", f.KeyFile(), path).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if err := os.Chmod(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if key, err := keystore.Node(t.Context(), path, "n1"); err != nil || key.Recipient() != f.Key.Recipient() {
+		t.Errorf("got %v, %v", key, err)
+	}
+	t.Setenv("SYSTEMD_CREDENTIAL_SECRET", filepath.Join(f.Dir, "another.secret"))
+	if _, err := keystore.Fleet(t.Context(), path); err == nil || !strings.Contains(err.Error(), "the machine that encrypted it") {
+		t.Errorf("with another host key: %v", err)
+	}
+}

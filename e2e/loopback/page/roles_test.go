@@ -1,0 +1,113 @@
+//go:build long
+
+package page
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/lab"
+	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// markup creates elements if it is parsed as HTML, in text or in an attribute.
+const markup = `"'><img/src=x/onerror=alert(1)><b>bold</b>&amp;`
+
+// staysText checks that markup is displayed literally and creates no elements.
+func staysText(t *testing.T, p *pagetest.Page, where string) {
+	t.Helper()
+	p.Await(pagetest.Says(where, markup))
+	holds(t, p, "no markup in "+where, "!"+pagetest.Has("b, img:not(.brand img)"))
+}
+
+// TestWithACLLong checks which buttons each role sees, using real Consul ACLs.
+func TestWithACLLong(t *testing.T) {
+	t.Parallel()
+	acl := consultest.StartACL(t)
+	s := newSite(t, 4, "--consul", acl.Addr, "--token-file", acl.RootFile(t))
+	token := func(p policy.Policy) string {
+		root := acl.Root(t)
+		if err := root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}); err != nil {
+			t.Fatal(err)
+		}
+		made, err := root.CreateToken(t.Context(), markup, p.Name())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return made.Secret
+	}
+	s.Await("document.activeElement.id === 'token'")
+	for _, wrong := range []string{"00000000-1111-2222-3333-444444444444", "two wörds"} {
+		if s.SignIn(wrong) {
+			t.Errorf("%q was let in", wrong)
+		}
+		s.Visit(s.url)
+	}
+
+	s.run("apply", s.add("spec.toml", fmt.Sprintf("[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\nport = 6380\nconfig = { syslog-ident = %s }", strconv.Quote(strconv.Quote(markup)))), "--yes", "--wait")
+	s.run("restart", "main", "--yes", "--soak", "1h") // so that an operation has buttons
+	views := []string{"#/", "#/group/main", "#/nodes", "#/node/n1", "#/operations", "#/events", "#/settings", "#/audit"}
+	offers := func(who, secret string, want ...string) {
+		t.Helper()
+		if !s.SignIn(" " + secret + " ") {
+			t.Fatalf("%s was not let in: %s", who, s.Text("main"))
+		}
+		s.Go("#/group/main")
+		s.Await(pagetest.Has(`[data-master]`) + "&&" + pagetest.Has(`[data-phase="soak"]`))
+		if got := s.Verbs(views...); !slices.Equal(got, want) {
+			t.Errorf("%s has buttons for %q, want %q", who, got, want)
+		}
+		t.Logf("page role=%s buttons=%q", who, want)
+	}
+	offers("viewer", token(policy.OfFleet(lab.Fleet, role.Viewer)))
+	staysText(t, s.Page, ".who")
+	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, role.Operator)), "failover", "operations pause", "restart")
+	s.Go("#/")
+	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
+	secret, err := os.ReadFile(acl.RootFile(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
+
+	s.SignIn(token(policy.OfFleet(lab.Fleet, role.Operator)))
+	s.usersText()
+	s.Visit(s.url)
+	s.Await(pagetest.Has("nav")) // the token outlasts a reload
+	holds(t, s.Page, "the token is kept in the tab alone", "document.cookie === '' && localStorage.length === 0 && sessionStorage.length === 1")
+	s.Click("#sign-out")
+	s.Await(pagetest.Has("#token"))
+	holds(t, s.Page, "nothing is left", "sessionStorage.length === 0 && !"+pagetest.Says("body", "main"))
+}
+
+// usersText checks that a token description, a setting, a label and an error are escaped wherever
+// they appear.
+func (s *site) usersText() {
+	s.Go("#/operations")
+	s.press(pagetest.Button("operations pause"), "paused")
+	staysText(s.t, s.Page, ".operation")
+	for view, where := range map[string]string{"#/audit": `[data-audit="operations pause"]`, "#/events": ".events", "#/group/other": ".facts"} {
+		s.Go(view)
+		staysText(s.t, s.Page, where)
+	}
+	visit(s.Page, "#/audit")
+	holds(s.t, s.Page, "the audit log names the page", pagetest.Says(`[data-audit="operations pause"] [data-title="Through"]`, "page"))
+	holds(s.t, s.Page, "it names the operation", pagetest.Says(`[data-audit="restart"]`, "operation "+s.operations(fleet.RequestRollout)[0].ID))
+	s.Go("#/settings")
+	s.Await(pagetest.Says(".spec", "<b>bold</b>"))
+
+	s.run("lab", "kill", "n3", "--only", "agent")
+	s.add("n3/agent.toml", "[labels]\nrack = "+strconv.Quote(markup))
+	s.run("lab", "start", "n3")
+	s.Go("#/node/n3")
+	staysText(s.t, s.Page, ".facts")
+}

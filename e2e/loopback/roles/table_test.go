@@ -1,0 +1,221 @@
+//go:build long
+
+package roles
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	gocmp "github.com/google/go-cmp/cmp"
+
+	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
+	"github.com/redfleet/redfleet/internal/role"
+)
+
+// table records the interfaces through which each token may run each command.
+type table struct {
+	*site
+	holders []holder
+	page    *pagetest.Page
+	// signed is the holder signed in to the web UI. out holds those that were rejected.
+	signed string
+	out    map[string]bool
+	cells  map[[2]string]string
+	onPage map[string]bool
+	tried  int
+	// used is true if a command may have changed state since trial.before last ran.
+	used bool
+}
+
+// TestRolesLong checks the permission table in docs/security/access-control.md. Set
+// REDFLEET_ROLES_WRITE=1 to update it.
+func TestRolesLong(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	tb := &table{site: s, cells: map[[2]string]string{}, onPage: map[string]bool{}, out: map[string]bool{}, page: pagetest.Open(t, "http://"+s.api+"/"),
+		holders: []holder{{name: "none"}, s.holder("wrong", s.file("wrong.token", "99999999-2222-3333-4444-555555555555")), s.ended()}}
+	for _, group := range []string{"other", "main", ""} {
+		for _, r := range role.All() {
+			tb.holders = append(tb.holders, s.person(string(r), group))
+		}
+	}
+	s.ownGroup()
+	s.forgeries()
+	for _, tr := range s.live() {
+		tb.each(tr)
+	}
+	tb.each(s.rotation()...)
+	own := s.ownSpec(`timeout = "77"`)
+	s.holdUp()
+	for _, tr := range s.waiting(own) {
+		tb.each(tr)
+	}
+	text := tb.text()
+	t.Logf("\n%s\nroles holders=%d verbs=%d tried=%d", text, len(tb.holders), len(role.Verbs()), tb.tried)
+	tb.inDocs(text)
+}
+
+// each runs the trials in order with every token and interface.
+func (tb *table) each(trials ...trial) {
+	began := time.Now()
+	tb.used = true
+	for _, h := range tb.holders {
+		for _, way := range []struct {
+			letter string
+			try    func(holder, trial) bool
+		}{{"C", tb.byCommand}, {"A", tb.byAPI}, {"P", tb.byPage}} {
+			for _, tr := range trials {
+				if tb.onPage[tr.verb] = tr.view != ""; way.letter == "P" && tr.view == "" {
+					continue
+				}
+				if tb.used && tr.before != nil {
+					tr.before()
+				}
+				if tb.used {
+					tb.rest()
+				}
+				v, _ := role.Named(tr.verb)
+				before := tb.state()
+				may := way.try(h, tr)
+				if tb.tried++; may {
+					tb.cells[[2]string{tr.verb, h.name}] += way.letter
+				}
+				if tb.used = may && !v.Reads; !tb.used {
+					if after := tb.state(); !maps.Equal(before, after) {
+						tb.t.Errorf("%s, %s, by %s: Consul has changed:\n%s", tr.verb, h.name, way.letter, gocmp.Diff(before, after))
+					}
+				}
+			}
+		}
+	}
+	tb.t.Logf("%s took %s", trials[0].verb, time.Since(began).Round(time.Second/10))
+}
+
+var (
+	denied = regexp.MustCompile(`missing right|does not know this token`)
+	wayOn  = regexp.MustCompile(`redfleet role policy|--token-file`)
+)
+
+// past checks the outcome of an authorized command and reports whether its output covers group
+// main.
+func (tb *table) past(h holder, tr trial, exit int, said string) bool {
+	tb.t.Helper()
+	// For a fleet-wide role, a single-group spec omits the other groups.
+	if (tr.verb == "plan" || tr.verb == "apply") && !strings.HasSuffix(h.name, " of main") {
+		tr.refused = "leaves it out"
+	}
+	if tr.refused == "" && exit != 0 || tr.refused != "" && (exit != 1 || !strings.Contains(said, tr.refused)) {
+		tb.t.Errorf("%s, %s: exit code %d\n%s", tr.verb, h.name, exit, said)
+	}
+	return strings.Contains(said, tr.shows)
+}
+
+func (tb *table) byCommand(h holder, tr trial) bool {
+	exit, said := tb.command(h, tr.words()...)
+	if !denied.MatchString(said) {
+		return tb.past(h, tr, exit, said)
+	}
+	if exit != 1 || !wayOn.MatchString(said) {
+		tb.t.Errorf("%s, %s: it is refused with exit code %d, and has to say how to go on:\n%s", tr.verb, h.name, exit, said)
+	}
+	return false
+}
+
+func (tb *table) byAPI(h holder, tr trial) bool {
+	query, body, files := url.Values{}, map[string]any{}, map[string]string{}
+	for _, p := range tr.params {
+		name, value, _ := strings.Cut(p, "=")
+		if query[name], body[name] = []string{value}, value; strings.HasSuffix(name, "file") {
+			text, err := os.ReadFile(filepath.Join(tb.Dir, value))
+			tb.check(err)
+			files[value], body["files"] = string(text), files
+		}
+	}
+	method, at, sent := http.MethodGet, "http://"+tb.api+"/v1/"+strings.ReplaceAll(tr.verb, " ", "/"), []byte(nil)
+	if v, _ := role.Named(tr.verb); v.Reads && len(files) == 0 {
+		at += "?" + query.Encode()
+	} else {
+		method = http.MethodPost
+		sent, _ = json.Marshal(body) // strings always encode
+	}
+	status, header, text := tb.send(method, at, h, sent)
+	if status == http.StatusUnauthorized || status == http.StatusForbidden {
+		return false
+	}
+	exit := -1
+	_, _ = fmt.Sscan(header.Get("Redfleet-Exit"), &exit) // absent if the command did not run
+	return tb.past(h, tr, exit, text)
+}
+
+// byPage runs a trial in the web UI. It waits for the element only if the API allowed the command.
+func (tb *table) byPage(h holder, tr trial) bool {
+	p, selector := tb.page, cmp.Or(tr.button, tr.sight)
+	if !tb.out[h.name] && tb.signed != h.name {
+		if h.secret == "" { // the first holder, before any sign-in
+			p.Await(pagetest.Has("#token, nav"))
+			tb.out[h.name] = !pagetest.Eval[bool](p, pagetest.Has("nav"))
+		} else if tb.out[h.name] = !p.SignIn(h.secret); tb.out[h.name] {
+			p.Visit("http://" + tb.api + "/")
+		}
+		tb.signed = h.name
+	}
+	if tb.out[h.name] {
+		return false
+	}
+	if p.Go(tr.view); strings.Contains(tb.cells[[2]string{tr.verb, h.name}], "A") {
+		p.Await(pagetest.Has(selector))
+	}
+	if there := pagetest.Eval[bool](p, pagetest.Has(selector)); !there || tr.button == "" {
+		return there
+	}
+	if tr.verb == "restart" { // the web UI follows the operation, which is blocked
+		p.Ask(tr.button)
+		p.Answer("yes")
+		p.Await(pagetest.Says("dialog", "is made"))
+		p.Close()
+		return true
+	}
+	exit, said := p.Press(tr.button)
+	return tb.past(h, tr, exit, said)
+}
+
+func (tb *table) text() string {
+	head, rows := "| command | web UI |", ""
+	for _, h := range tb.holders {
+		head += " " + strings.NewReplacer("of other", "of another group", "of main", "of the group").Replace(h.name) + " |"
+	}
+	for _, v := range role.Verbs() {
+		offered, tried := tb.onPage[v.Name]
+		if !tried {
+			tb.t.Errorf("the verb %s has no trial", v.Name)
+		}
+		rows += fmt.Sprintf("| `%s` | %s |", v.Name, map[bool]string{true: "yes", false: "no"}[offered])
+		for _, h := range tb.holders {
+			rows += " " + cmp.Or(tb.cells[[2]string{v.Name, h.name}], "–") + " |"
+		}
+		rows += "\n"
+	}
+	return head + "\n|" + strings.Repeat("---|", 2+len(tb.holders)) + "\n" + rows
+}
+
+func (tb *table) inDocs(text string) {
+	const path = "../../../docs/security/access-control.md"
+	doc, err := os.ReadFile(path)
+	tb.check(err)
+	stands := regexp.MustCompile(`(?m)^\| command \| web UI \|.*\n(\|.*\n)*`)
+	if os.Getenv("REDFLEET_ROLES_WRITE") != "" && !tb.t.Failed() {
+		tb.check(os.WriteFile(path, stands.ReplaceAllLiteral(doc, []byte(text)), 0o600))
+	} else if diff := gocmp.Diff(string(stands.Find(doc)), text); diff != "" {
+		tb.t.Errorf("docs/security/access-control.md has another table (- there, + found):\n%s", diff)
+	}
+}

@@ -1,0 +1,150 @@
+//go:build long
+
+package roles
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+// trial describes how to test one command. Group commands target main or the cluster.
+type trial struct {
+	verb string
+	// params lists the arguments and then the flags, by their API names.
+	params []string
+	args   int
+	// refused is part of the error expected despite authorization. If empty, the command must
+	// succeed.
+	refused string
+	// shows is what a command without a group argument must print about main.
+	shows string
+	// view is the web UI route. button and sight select the command's button or output.
+	view, button, sight string
+	// before resets the state so that the command can run again.
+	before func()
+}
+
+// held is the ID of a pending operation on main. Each group has an earlier paused operation, so new
+// ones stay queued and can be deleted.
+const held = "01000000000000000000000009"
+
+func (s *site) holdUp() {
+	for i, group := range []string{"main", "other", "shards"} {
+		r := operation.New(fmt.Sprintf("%s%d", held[:25], i), "test", time.Now(), fleet.RequestRollout, []string{group})
+		r.Paused = "test"
+		s.put(s.Keys.Request(r.ID), r)
+	}
+}
+
+// again returns a function that deletes the operations created since holdUp, restores the spec and
+// recreates held.
+func (s *site) again(spec, paused string) func() {
+	return func() {
+		w, err := s.World(s.t.Context())
+		s.check(err)
+		ops := []consul.Op{consul.Set(s.Keys.Spec(), []byte(spec))}
+		for _, r := range operation.Open(w) {
+			if r.ID > held {
+				ops = append(ops, consul.Delete(s.Keys.Request(r.ID)))
+			}
+		}
+		s.write(ops...)
+		r := operation.Upon(*w.Spec, *w.Spec, operation.New(held, "test", time.Now(), fleet.RequestRollout, []string{"main"}))
+		r.Paused = paused
+		s.put(s.Keys.Request(held), r)
+		s.rest()
+		consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+			f, err := records.LoadFolder(s.t.Context(), s.Client, s.Name, "main", time.Now())
+			filed := f.World.Requests[held]
+			return err == nil && filed.At.Equal(r.At) && len(operation.Open(f.World)) == 2, "the folder of main is behind"
+		})
+	}
+}
+
+func (s *site) well() { s.must("verify", "main", "--wait") }
+
+// live returns the trials that act on the servers or need an unblocked queue.
+func (s *site) live() []trial {
+	main, node := []string{"group=main"}, []string{"node=n4"}
+	return []trial{
+		{verb: "verify", params: append(main, "wait=true"), args: 1},
+		{verb: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.well},
+		{verb: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
+		{verb: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},
+		{verb: "cluster repair", params: []string{"group=shards"}, args: 1, before: func() { s.must("undrain", "n4") }},
+	}
+}
+
+// rotation returns three trials that must run in sequence.
+func (s *site) rotation() []trial {
+	params, n := []string{"group=main", "yes=true", "wait=true"}, 0
+	return []trial{
+		{verb: "credentials rotate", params: append(params, "password-file=new.pass"), args: 1, before: func() {
+			n++
+			s.file("new.pass", fmt.Sprintf("a-new-password-of-the-test-%d\n", n))
+		}},
+		{verb: "credentials revert", params: params, args: 1},
+		{verb: "credentials finish", params: params, args: 1},
+	}
+}
+
+// waiting returns the read-only trials and those whose operations queue behind holdUp.
+func (s *site) waiting(own string) []trial {
+	spec := s.state()[s.Keys.Spec()]
+	fresh, main, shards := s.again(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
+	id, of := []string{"id=" + held}, fmt.Sprintf("[data-operation=%q]", held)
+	s.file("old.pass", "the-password-of-no-server\n")
+	s.file("own.toml", own)
+	return []trial{
+		{verb: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
+		{verb: "events", params: main[:1], args: 1},
+		{verb: "replay", params: main[:1], args: 1},
+		{verb: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
+		{verb: "operations", shows: held, view: "#/operations", sight: of},
+		{verb: "audit", view: "#/audit", sight: "[data-audit]"},
+		{verb: "spec show", shows: `"main"`},
+		{verb: "spec history"},
+		{verb: "spec diff"},
+		{verb: "restart", params: main, args: 1, view: "#/group/main", button: pagetest.Button("restart"), before: fresh},
+		{verb: "operations pause", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations pause"), before: fresh},
+		{verb: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.again(spec, "test")},
+		{verb: "operations abort", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations abort"), before: fresh},
+		{verb: "plan", params: []string{"file=own.toml"}, args: 1, before: fresh},
+		{verb: "apply", params: []string{"file=own.toml", "yes=true"}, args: 1, before: fresh},
+		{verb: "spec revert", params: []string{"yes=true"}, before: fresh},
+		{verb: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "no server would be left"},
+		{verb: "group remove", params: main, args: 1, before: fresh},
+		{verb: "group purge", params: main, args: 1, refused: "main", before: fresh},
+		{verb: "cluster scale", params: append(shards, "shards=4"), args: 1, refused: "has half", before: fresh},
+		{verb: "cluster rebalance", params: shards, args: 1, before: fresh},
+		{verb: "cluster move", params: append(shards, "slots=1", "to=2"), args: 1, before: fresh},
+		{verb: "cluster remove", params: []string{"group=shards", "shard=3", "yes=true"}, args: 2, refused: "shard", before: fresh},
+		{verb: "key rotate", params: []string{"yes=true"}, refused: "key"},
+		{verb: "adopt", params: []string{"group=found", "password-file=old.pass", "yes=true"}, args: 1, refused: "found"},
+		{verb: "fleet migrate", params: []string{"fleet=shop", "back=true", "yes=true"}, args: 1},
+		{verb: "proxy forget", params: []string{"name=app1"}, args: 1, before: func() {
+			s.put(s.Keys.Proxy("app1"), fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyStopped})
+		}},
+	}
+}
+
+// words returns the trial's command line.
+func (t trial) words() []string {
+	words := strings.Fields(t.verb)
+	for i, p := range t.params {
+		if _, value, _ := strings.Cut(p, "="); i < t.args {
+			words = append(words, value)
+		} else {
+			words = append(words, "--"+p)
+		}
+	}
+	return words
+}

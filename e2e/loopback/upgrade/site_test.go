@@ -1,0 +1,295 @@
+//go:build long
+
+package upgrade
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/process"
+	"github.com/redfleet/redfleet/internal/records"
+)
+
+const (
+	nodes      = 3
+	standsFor  = 40 * time.Second // time for a fleet to become healthy on a busy host
+	answersFor = 30 * time.Second // how long one command may take
+)
+
+// site is a three-node fleet on loopback, configured by `redfleet init` 0.1.0. Each daemon is a
+// process of either version.
+type site struct {
+	t                 *testing.T
+	released, present program
+	dir, net, addr    string
+	client            *consul.Client
+	daemons           map[string]*daemon
+}
+
+type daemon struct {
+	program program
+	cmd     *exec.Cmd
+	ended   chan struct{}
+}
+
+func newSite(t *testing.T, nets *fleettest.Nets, released, present program) *site {
+	t.Helper()
+	_, addr := fleettest.StandIn(t)
+	s := &site{t: t, released: released, present: present, net: nets.Take(t), addr: addr, daemons: map[string]*daemon{}}
+	var err error
+	if s.dir, err = os.MkdirTemp("", "redfleet-upgrade-"); err != nil {
+		t.Fatal(err)
+	}
+	if s.client, err = consul.New(consul.Options{Address: addr}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.close)
+	var machines []string
+	for i := range nodes {
+		machines = append(machines, fmt.Sprintf("n%d=%s", i+1, s.host(i+1)))
+	}
+	s.run(released, "init", "--fleet", "shop", "--nodes", strings.Join(machines, ","), "--dir", s.file("shop")).good(t)
+	s.writeSettings()
+	return s
+}
+
+func (s *site) file(names ...string) string {
+	return filepath.Join(append([]string{s.dir}, names...)...)
+}
+
+func (s *site) host(node int) string { return fmt.Sprintf("%s%d", s.net, 10+node) }
+
+// writeSettings adapts the files from init for three nodes sharing a host without systemd.
+func (s *site) writeSettings() {
+	for i := 1; i <= nodes; i++ {
+		node := fmt.Sprintf("n%d", i)
+		s.settings("agent.toml", node, map[string]string{
+			"node": node, "address": s.host(i), "data_dir": s.file(node, "data"), "state_dir": s.file(node, "state"),
+			"supervisor": "process", "key_file": s.file("shop", "fleet.key"),
+		})
+		s.settings("coordinator.toml", node, map[string]string{
+			"name": node, "lease_ttl": "10s", "key_file": s.file("shop", "fleet.key"),
+		})
+	}
+}
+
+func (s *site) settings(name, node string, values map[string]string) {
+	s.t.Helper()
+	text, err := os.ReadFile(s.file("shop", name))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	top, table, _ := strings.Cut(string(text), "\n[consul]\n")
+	for key, value := range values {
+		line := regexp.MustCompile(`(?m)^(# )?` + key + ` = .*$`)
+		if !line.MatchString(top) {
+			s.t.Fatalf("%s of the release has no line for %s:\n%s", name, key, top)
+		}
+		top = line.ReplaceAllLiteralString(top, fmt.Sprintf("%s = %q", key, value))
+	}
+	top += fmt.Sprintf("\n[consul]\naddress = %q\n", s.addr) + strings.Replace(table, "\n# address =", "\n# was:", 1)
+	if err := os.MkdirAll(s.file(node), 0o700); err != nil {
+		s.t.Fatal(err)
+	}
+	if err := os.WriteFile(s.file(node, name), []byte(top), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// start runs a daemon such as "agent n1" with p, replacing the running one.
+func (s *site) start(p program, who string) {
+	s.t.Helper()
+	s.stop(who, syscall.SIGTERM)
+	verb, node, _ := strings.Cut(who, " ")
+	log, err := os.OpenFile(s.file(node, verb+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer log.Close()
+	d := &daemon{program: p, cmd: exec.Command(p.path, verb, "--config", s.file(node, verb+".toml")), ended: make(chan struct{})}
+	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = environment(), log, log
+	// Instances outlive the daemon, which must not outlive the test.
+	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if err := d.cmd.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	go func() { defer close(d.ended); _ = d.cmd.Wait() }()
+	s.daemons[who] = d
+}
+
+// reported waits until the restarted agents have replaced their earlier reports.
+func (s *site) reported(before map[string]fleet.ReportRecord, agents ...string) {
+	s.t.Helper()
+	for _, who := range agents {
+		_, node, _ := strings.Cut(who, " ")
+		eventually(s.t, standsFor, who+" reports after its start", func() string {
+			if r := s.world().Reports[node]; r.Report.Boot == before[node].Report.Boot || !r.Alive {
+				return fmt.Sprintf("its last report is from %s", r.Report.At)
+			}
+			return ""
+		})
+	}
+}
+
+func (s *site) stop(who string, signal syscall.Signal) {
+	d := s.daemons[who]
+	if d == nil {
+		return
+	}
+	delete(s.daemons, who)
+	_ = d.cmd.Process.Signal(signal)
+	select {
+	case <-d.ended:
+	case <-time.After(answersFor):
+		s.t.Errorf("%s of %s does not end on %s", who, d.program, signal)
+		_ = d.cmd.Process.Kill()
+		<-d.ended
+	}
+}
+
+// outcome is the result of a command.
+type outcome struct {
+	what           string
+	code           int
+	stdout, stderr string
+}
+
+func (s *site) run(p program, args ...string) outcome {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*answersFor)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, p.path, args...)
+	cmd.Dir = s.dir
+	cmd.Env = environment("CONSUL_HTTP_ADDR="+s.addr, "REDFLEET_FLEET=shop", "REDFLEET_KEY_FILE="+s.file("shop", "fleet.key"))
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	err := cmd.Run()
+	var exit *exec.ExitError
+	if err != nil && !errors.As(err, &exit) {
+		s.t.Fatal(err)
+	}
+	return outcome{fmt.Sprintf("%s: redfleet %s", p, strings.Join(args, " ")), cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+}
+
+func (o outcome) good(t *testing.T) outcome {
+	t.Helper()
+	if o.code != 0 {
+		t.Fatalf("%s: exit code %d\n%s%s", o.what, o.code, o.stdout, o.stderr)
+	}
+	return o
+}
+
+// servers returns a unique process identity for each instance, keyed by node and name.
+func (s *site) servers() map[string]string {
+	s.t.Helper()
+	out := map[string]string{}
+	s.eachInstance(func(units *process.Supervisor, node string, name fleet.InstanceID) {
+		status, err := units.Status(s.t.Context(), name)
+		if err != nil {
+			s.t.Fatalf("the process of %s on %s: %v", name, node, err)
+		}
+		out[node+" "+string(name)] = fmt.Sprintf("%s pid %d, %s", status.State, status.PID, status.Invocation)
+	})
+	return out
+}
+
+func (s *site) eachInstance(do func(*process.Supervisor, string, fleet.InstanceID)) {
+	quiet := logrus.New()
+	quiet.SetOutput(io.Discard)
+	for i := 1; i <= nodes; i++ {
+		node := fmt.Sprintf("n%d", i)
+		units := process.New(s.file(node, "state", "run"), quiet)
+		names, err := units.List()
+		if err != nil {
+			s.t.Errorf("the processes of %s: %v", node, err)
+		}
+		for _, name := range names {
+			do(units, node, name)
+		}
+		_ = units.Close()
+	}
+}
+
+// killAll kills every daemon and instance, like a power loss.
+func (s *site) killAll() {
+	for who := range s.daemons {
+		s.stop(who, syscall.SIGKILL)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), answersFor)
+	defer cancel()
+	s.eachInstance(func(units *process.Supervisor, node string, name fleet.InstanceID) {
+		if err := units.Kill(ctx, name); err != nil {
+			s.t.Errorf("ending %s on %s: %v", name, node, err)
+		}
+	})
+}
+
+func (s *site) world() fleet.World {
+	s.t.Helper()
+	w, err := records.LoadWorld(s.t.Context(), s.client, "shop", time.Now(), true)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return w
+}
+
+// master returns a group's master address according to 0.1.0, or "".
+func (s *site) master(group string) string {
+	s.t.Helper()
+	var status struct {
+		Groups []struct {
+			Name   string
+			Master struct{ Addr string }
+		}
+	}
+	if err := json.Unmarshal([]byte(s.run(s.released, "status", "-o", "json").good(s.t).stdout), &status); err != nil {
+		s.t.Fatal(err)
+	}
+	for _, g := range status.Groups {
+		if g.Name == group {
+			return g.Master.Addr
+		}
+	}
+	return ""
+}
+
+func (s *site) close() {
+	s.killAll()
+	s.client.Close()
+	if s.t.Failed() {
+		s.tellLogs()
+	}
+	if err := os.RemoveAll(s.dir); err != nil {
+		s.t.Error(err)
+	}
+}
+
+// tellLogs shows the end of each daemon's log.
+func (s *site) tellLogs() {
+	logs, _ := filepath.Glob(s.file("n*", "*.log"))
+	for _, log := range logs {
+		text, err := os.ReadFile(log)
+		if err != nil {
+			continue
+		}
+		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+		s.t.Logf("%s:\n%s", strings.TrimPrefix(log, s.dir), strings.Join(lines[max(0, len(lines)-15):], "\n"))
+	}
+}

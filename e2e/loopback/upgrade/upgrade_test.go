@@ -1,0 +1,316 @@
+//go:build long
+
+package upgrade
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// spec is a typical spec for version 0.1.0.
+const spec = `
+[fleet]
+name = "shop"
+
+[[group]]
+name     = "sessions"
+nodes    = ["n1", "n2", "n3"]
+password = { file = "sessions.password" }
+prefer   = "n1"
+
+[group.sentinel]
+down_after       = "10s"
+failover_timeout = "5s"
+
+[group.config]
+maxmemory        = "512mb"
+maxmemory-policy = "volatile-lru"
+appendonly       = "yes"
+tcp-keepalive    = "120"
+
+[[group]]
+name     = "cache"
+topology = "replication"
+nodes    = ["n1", "n2", "n3"]
+port     = 6380
+password = { file = "sessions.password" }
+`
+
+// later is a group that is added while both versions run.
+const later = `
+[[group]]
+name     = "later"
+topology = "replication"
+nodes    = ["n1", "n2", "n3"]
+port     = 6381
+password = { file = "sessions.password" }
+`
+
+// TestAReleasedFleetGoesOnLong checks that a 0.1.0 fleet with data can be upgraded under writes,
+// agents or coordinators first, and that output stays compatible.
+func TestAReleasedFleetGoesOnLong(t *testing.T) {
+	t.Parallel()
+	released, present := build(t)
+	nets := &fleettest.Nets{}
+	t.Run("verbs and flags", func(t *testing.T) {
+		t.Parallel()
+		sameVerbs(t, released, present)
+	})
+	t.Run("the agents first", func(t *testing.T) {
+		t.Parallel()
+		f := bringUp(t, nets, released, present)
+		f.upgrade("agent n1", "agent n2")
+		f.add("with an old coordinator and new agents", present)
+		f.failover(released)
+		f.crash()
+		f.upgrade("agent n3", "coordinator n1", "coordinator n2")
+		f.failover(present)
+		f.goesOn()
+	})
+	t.Run("the coordinators first", func(t *testing.T) {
+		t.Parallel()
+		f := bringUp(t, nets, released, present)
+		f.upgrade("coordinator n1", "coordinator n2")
+		f.add("with a new coordinator and old agents", released)
+		f.failover(present)
+		f.crash()
+		f.upgrade("agent n1")
+		f.replace(released, "agent n1")
+		f.failover(released)
+		f.upgrade("agent n1", "agent n2", "agent n3")
+		f.goesOn()
+	})
+	t.Run("the spec is kept by group, and as one record again", func(t *testing.T) {
+		t.Parallel()
+		f := bringUp(t, nets, released, present)
+		f.upgrade("agent n1")
+		f.migrate()
+	})
+	t.Run("an old coordinator takes over a removal", func(t *testing.T) {
+		t.Parallel()
+		f := bringUp(t, nets, released, present)
+		f.upgrade("agent n1", "agent n2", "agent n3")
+		f.removedUnderTheRelease()
+	})
+}
+
+// old is a fleet created by 0.1.0, with its clients and expected state.
+type old struct {
+	*site
+	began   time.Time
+	writers []*writer
+	// were holds the instance processes, and services the Consul services.
+	were     map[string]string
+	services map[string]string
+}
+
+// bringUp creates the fleet using only 0.1.0.
+func bringUp(t *testing.T, nets *fleettest.Nets, released, present program) *old {
+	t.Helper()
+	f := &old{site: newSite(t, nets, released, present), began: time.Now()}
+	f.write("sessions.password", password+"\n")
+	f.write("fleet.toml", spec)
+	for _, who := range []string{"coordinator n1", "coordinator n2", "agent n1", "agent n2", "agent n3"} {
+		f.start(released, who)
+	}
+	f.run(released, "apply", "fleet.toml").good(t)
+	f.sameFiles()
+	f.whole("the release alone")
+	f.writers = []*writer{f.startWriter("sessions", "6379", ""), f.startWriter("cache", "6380", f.master("cache"))}
+	f.were, f.services = f.servers(), f.registered()
+	f.look("the release alone")
+	return f
+}
+
+func (f *old) write(name, text string) {
+	f.t.Helper()
+	if err := os.WriteFile(f.file(name), []byte(text), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// upgrade restarts the daemons in turn with the current version.
+func (f *old) upgrade(daemons ...string) {
+	f.t.Helper()
+	for _, who := range daemons {
+		f.replace(f.present, who)
+	}
+}
+
+// replace restarts a daemon with another version and checks that nothing changed.
+func (f *old) replace(by program, who string) {
+	f.t.Helper()
+	before := f.world().Reports
+	f.start(by, who)
+	if strings.HasPrefix(who, "agent ") {
+		f.reported(before, who)
+	}
+	f.look(fmt.Sprintf("%s is run by %s", who, by))
+}
+
+// look checks that the fleet is healthy, no instance restarted, and writes continue.
+func (f *old) look(when string) {
+	f.t.Helper()
+	f.t.Logf("%5.1f s  %s", time.Since(f.began).Seconds(), when)
+	f.whole(when)
+	now := f.servers()
+	for name, was := range f.were {
+		if now[name] != was {
+			f.t.Errorf("%s: %s was restarted: %s before, %s now", when, name, was, now[name])
+		}
+	}
+	f.were = now
+	for _, w := range f.writers {
+		w.more(f.t, when)
+	}
+	f.sameServices(when)
+	f.sameAnswers(when)
+}
+
+// whole waits until verify passes in both versions.
+func (f *old) whole(when string) {
+	f.t.Helper()
+	for _, p := range []program{f.released, f.present} {
+		eventually(f.t, standsFor, fmt.Sprintf("%s: %s verifies the fleet", when, p), func() string {
+			if o := f.run(p, "verify"); o.code != 0 {
+				return fmt.Sprintf("exit code %d\n%s%s", o.code, o.stdout, o.stderr)
+			}
+			return ""
+		})
+	}
+	for node, r := range f.world().Reports {
+		if why := r.Report.Problem + r.Problem; why != "" {
+			f.t.Errorf("%s: the agent of %s reports a problem: %s", when, node, why)
+		}
+	}
+}
+
+// failover performs a switchover with p.
+func (f *old) failover(p program) {
+	f.t.Helper()
+	before := f.master("sessions")
+	f.run(p, "failover", "sessions", "--yes").good(f.t)
+	if f.master("sessions") == before {
+		f.t.Errorf("%s moved nothing: the master is still %s", p, before)
+	}
+	f.look(fmt.Sprintf("failed over by %s", p))
+}
+
+// crash kills the master and waits for the failover.
+func (f *old) crash() {
+	f.t.Helper()
+	const when = "the master crashed with both versions side by side"
+	before := f.master("sessions")
+	for _, r := range f.world().Reports {
+		for _, i := range r.Report.Instances {
+			if i.Addr.String() == before {
+				if err := syscall.Kill(i.Unit.PID, syscall.SIGKILL); err != nil {
+					f.t.Fatal(err)
+				}
+				delete(f.were, r.Report.Node+" "+string(i.ID))
+			}
+		}
+	}
+	eventually(f.t, standsFor, when, func() string {
+		if now := f.master("sessions"); now == before || now == "" {
+			return "the master is " + now
+		}
+		return ""
+	})
+	f.look(when)
+}
+
+// add applies a spec with one more group.
+func (f *old) add(how string, by program) {
+	f.t.Helper()
+	f.write("fleet.toml", spec+later)
+	f.run(by, "apply", "fleet.toml").good(f.t)
+	eventually(f.t, standsFor, "a group is added "+how, func() string {
+		if f.master("later") == "" {
+			return f.run(f.present, "status").stdout
+		}
+		return ""
+	})
+	f.writers = append(f.writers, f.startWriter("later", "6381", f.master("later")))
+	f.look("a group was added " + how)
+}
+
+// goesOn checks that the fully upgraded fleet keeps its data, roles and files across a power loss.
+func (f *old) goesOn() {
+	f.t.Helper()
+	const when = "the power came back to the upgraded fleet"
+	masters := map[string]string{}
+	for _, w := range f.writers {
+		w.end()
+		masters[w.group] = f.master(w.group)
+	}
+	before := f.world().Reports
+	f.killAll()
+	for _, who := range []string{"agent n1", "agent n2", "agent n3", "coordinator n1", "coordinator n2"} {
+		f.start(f.present, who)
+	}
+	f.reported(before, "agent n1", "agent n2", "agent n3")
+	f.whole(when)
+	for group, master := range masters {
+		if now := f.master(group); now != master {
+			f.t.Errorf("%s: the master of %s is %s and was %s", when, group, now, master)
+		}
+	}
+	for _, w := range f.writers {
+		w.nothingLost(f.t, when)
+	}
+	if o := f.run(f.present, "apply", "fleet.toml").good(f.t); !strings.Contains(o.stdout, "nothing to change") {
+		f.t.Errorf("the spec that the release applied is a change to the present one:\n%s%s", o.stdout, o.stderr)
+	}
+	f.sameCommands(when)
+}
+
+// removedUnderTheRelease checks that a 0.1.0 leader refuses a group removal in progress, and that
+// the group can be removed once a current coordinator leads.
+func (f *old) removedUnderTheRelease() {
+	f.t.Helper()
+	asked := func() fleet.Request { return slices.Collect(maps.Values(f.world().Requests))[0] }
+	f.leads(f.present)
+	slow := f.daemons["agent n3"].cmd.Process // freezing it stalls the removal
+	if err := slow.Signal(syscall.SIGSTOP); err != nil {
+		f.t.Fatal(err)
+	}
+	f.run(f.present, "group", "remove", "cache", "--yes").good(f.t)
+	eventually(f.t, standsFor, "n2 has stopped what it ran of the group", func() string {
+		n2 := f.world().Reports["n2"].Report
+		if i := n2.Instance("redis-cache-6380"); i != nil && i.State == fleet.Running {
+			return fmt.Sprintf("the request is %+v", asked())
+		}
+		return ""
+	})
+	f.leads(f.released)
+	eventually(f.t, standsFor, "the release refuses it", func() string {
+		if r := asked(); r.Phase != fleet.RequestDone || !r.Refused {
+			return fmt.Sprintf("the request is %+v", r)
+		}
+		return ""
+	})
+	if err := slow.Signal(syscall.SIGCONT); err != nil {
+		f.t.Fatal(err)
+	}
+	f.leads(f.present)
+	f.run(f.present, "group", "remove", "cache", "--yes", "--wait", "--timeout", "1m").good(f.t)
+	f.run(f.present, "verify", "--wait", "--timeout", "20s").good(f.t)
+}
+
+// leads makes p the only coordinator.
+func (f *old) leads(p program) {
+	for _, who := range []string{"coordinator n1", "coordinator n2"} {
+		f.stop(who, syscall.SIGTERM)
+	}
+	f.start(p, "coordinator n1")
+}

@@ -1,0 +1,259 @@
+//go:build long
+
+package users
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	shop     = `commands = ["+@read +@write +@connection", "-@dangerous"]` + "\n" + `keys = ["~cart:*", "%R~price:*"]` + "\n" + `channels = ["&news"]`
+	reader   = `commands = ["+get", "+ping"]` + "\n" + `keys = ["~*"]`
+	sentinel = `sentinel = { down_after = "3s", failover_timeout = "5s" }`
+	three    = `nodes = ["n1", "n2", "n3"]` + "\n"
+)
+
+// engines runs test on the usual engine, or on all if REDFLEET_USERS_FULL is set. "" is Debian's
+// engine.
+func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
+	all, nets := []string{usual}, &fleettest.Nets{}
+	if os.Getenv("REDFLEET_USERS_FULL") != "" {
+		all = []string{"", "redis-8.8.0", "valkey-9.1.0"}
+	}
+	for _, engine := range all {
+		t.Run(engine, func(t *testing.T) {
+			s := newSite(t, nets, "redis-8.8.0", "valkey-9.1.0")
+			if engine != "" {
+				s.engine = inSpec(engine)
+			}
+			test(t, s)
+		})
+	}
+}
+
+// TestUsersStayLong checks that users survive everything that replaces a group's processes or
+// nodes.
+func TestUsersStayLong(t *testing.T) {
+	t.Parallel()
+	engines(t, "", func(t *testing.T, s *site) {
+		s.group, s.users = three+sentinel, map[string]string{"shop": shop, "audit": reader + fmt.Sprintf("\npassword = { file = %q }", s.file("audit.pass", "of-the-audit\r\n"))}
+		s.apply()
+		s.alike("made")
+		as, through := s.login("shop"), []fleet.Addr{s.proxy()}
+		if audit := s.login("audit"); audit.password != "of-the-audit" {
+			t.Fatalf("the user from a file has the password %q", audit.password)
+		}
+		app := goredis.NewFailoverClient(&goredis.FailoverOptions{MasterName: "main", SentinelAddrs: strings.Fields(strings.Trim(fmt.Sprint(s.sentinels()), "[]")),
+			Username: as.user, Password: as.password, SentinelUsername: as.user, SentinelPassword: as.password})
+		defer app.Close()
+		step := func(name string) {
+			t.Helper()
+			s.alike(name)
+			s.until("the application writes", func() bool { return app.Set(t.Context(), "cart:1", name, 0).Err() == nil })
+			s.says(through, as, name, "GET", "cart:1")
+			s.says(append(s.servers(), through...), as, "NOPERM", "SET", "price:1", "0")
+			other := goredis.NewClient(&goredis.Options{Addr: through[0].String(), Username: as.user, Password: as.password, DB: 1})
+			defer other.Close()
+			if err := other.Set(t.Context(), "cart:2", name, 0).Err(); err != nil {
+				t.Fatalf("database 1 through the proxy: %v", err)
+			}
+			s.onlyAsks(as)
+			s.loggedIn()
+		}
+
+		was := s.WaitServing(patience).Master.Addr
+		s.kill(fleet.KindRedis, was)
+		s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
+		step("failover")
+
+		s.run("backup", "main", "--to", t.TempDir())
+		s.run("failover", "main", "--yes")
+		step("planned-failover")
+
+		s.run("restart", "main", "--yes", "--soak", "1s", "--wait")
+		step("restart")
+
+		s.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
+		step("group-password")
+
+		s.run("node", "remove", "n3", "--replace-with", "n4", "--failover", "--yes", "--wait")
+		s.group = strings.Replace(s.group, "n3", "n4", 1)
+		step("replacement")
+
+		s.recover()
+		step("recover")
+		s.run("plan", s.spec(), "--detailed-exitcode")
+
+		s.says(through, s.root(), "recover", "GET", "cart:1") // the first client with the group's password
+
+		if s.engine == `"redis"` {
+			s.engine = inSpec("redis-8.8.0")
+			s.apply()
+			s.says(slices.Concat(s.servers(), s.sentinels()), s.root(), "redis_version:8.8", "INFO", "server")
+			step("upgrade")
+		}
+	})
+}
+
+// onlyAsks checks that a user can query the sentinels for the master but not control them.
+func (s *site) onlyAsks(as login) {
+	s.t.Helper()
+	all := s.sentinels()
+	s.says(all, as, "6379", "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")
+	for _, command := range []string{"SENTINEL FAILOVER main", "SENTINEL SET main quorum 1", "SENTINEL REMOVE main", "SENTINEL RESET main", "SENTINEL CONFIG GET *",
+		"SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 6379 9 *", "PUBLISH __sentinel__:hello x", "ACL LIST", "CLIENT KILL TYPE normal", "SHUTDOWN"} {
+		var args []any
+		for _, word := range strings.Fields(command) {
+			args = append(args, word)
+		}
+		s.says(all, as, "NOPERM", args...)
+	}
+}
+
+// TestUsersChangeLong adds, changes and removes users of a serving group.
+func TestUsersChangeLong(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, &fleettest.Nets{})
+	s.group = three + sentinel
+	s.apply()
+	servers, all := s.servers(), slices.Concat(s.servers(), s.sentinels())
+	s.says(all, s.root(), "[default]", "ACL", "USERS")
+
+	s.users = map[string]string{"shop": shop}
+	s.apply()
+	s.alike("added")
+	as := s.login("shop")
+
+	// The operator's engine has a command that the nodes' engine lacks.
+	cache, _ := os.UserCacheDir()
+	s.users["audit"], s.users["shop"] = reader, strings.Replace(shop, "+@write", "+hexpire", 1)
+	s.fails(`refuses "+hexpire"`, "apply", s.spec())
+	s.fails("no server was changed", "apply", s.spec(), "--wait", "--redis-server", filepath.Join(cache, "redfleet", "engines", "redis-8.8.0", "bin", "redis-server"))
+	s.says(all, s.root(), "redis: nil", "ACL", "GETUSER", "audit")
+	s.says(servers, s.root(), "OK", "ACL", "DRYRUN", "shop", "SET", "cart:1", "x")
+	s.fails("its users are not those of the spec", "verify")
+	s.users["shop"] = shop
+	s.apply()
+	s.alike("refused")
+
+	s.run("credentials", "rotate", "main", "--user", "shop", "--yes", "--wait")
+	next := s.login("shop")
+	s.says(all, as, "PONG", "PING")
+	s.says(all, next, "PONG", "PING")
+	// The rotation resumes once every agent has reported after the coordinator noticed the loss. An
+	// agent that reported earlier takes another 100 s.
+	s.recover()
+	s.within(100*time.Second+patience, "the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
+	s.run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
+	s.says(all, as, "WRONGPASS", "PING")
+	s.alike("rotation")
+
+	s.says(servers[1:2], s.root(), "OK", "ACL", "SETUSER", "shop", "+flushall")
+	s.says(all[5:], s.root(), "1", "ACL", "DELUSER", "audit")
+	s.says(servers[:1], s.root(), "OK", "ACL", "SETUSER", "guest")
+	s.until("status tells all three", func() bool {
+		return strings.Count(strings.Join(strings.Fields(s.run("status")), " "), "by hand on") == 3
+	})
+	t.Log(s.run("status"))
+	for _, words := range []string{"on n2: user shop was changed to", "on n3: user audit was taken away", `on n1: user "guest" is not in the spec`} {
+		s.fails(words, "verify")
+	}
+	s.says(servers[:1], s.root(), "1", "ACL", "DELUSER", "guest")
+	s.apply("--settings", "main")
+	s.alike("by-hand")
+	s.group += "\n" + `on_drift = "revert"`
+	s.apply()
+	s.says(servers[1:2], s.root(), "1", "ACL", "DELUSER", "shop")
+	s.until("it is set back", func() bool { return s.ask(servers[1], next, "PING") == "PONG" })
+
+	// An offline node misses one user's removal and another's creation.
+	away := s.WaitServing(patience).Replicas[0].Addr
+	audit := s.login("audit")
+	_ = s.agents[s.node(away)].Stop()
+	s.kill(fleet.KindRedis, away)
+	s.kill(fleet.KindSentinel, fleet.Addr{Host: away.Host, Port: fleet.DefaultSentinelPort})
+	s.users = map[string]string{"shop": shop, "late": reader}
+	s.run("apply", s.spec(), "--yes")
+	node := fmt.Sprint("n", s.node(away))
+	s.until("it waits", func() bool {
+		return strings.Contains(strings.Join(strings.Fields(s.run("status")), " "), "--without "+node)
+	})
+	others := slices.DeleteFunc(slices.Clone(all), func(at fleet.Addr) bool { return at.Host == away.Host })
+	s.says(others, audit, "PONG", "PING")
+	s.run("apply", s.spec(), "--yes", "--without", node)
+	s.until("it goes on", func() bool { return strings.Contains(s.run("operations", "--all"), "left out") })
+	s.says(others, audit, "WRONGPASS", "PING")
+	s.agents[s.node(away)] = s.StartAgent(s.node(away), nil)
+	s.alike("node-away")
+
+	s.users = nil
+	s.fails("loses its user shop", "apply", s.spec())
+	s.apply()
+	s.says(all, s.root(), "[default]", "ACL", "USERS")
+	if log := s.Log.String() + s.run("events"); strings.Contains(log, next.password) || strings.Contains(log, as.password) {
+		t.Error("a user's password is in a log")
+	}
+}
+
+// TestUsersOfClusterLong checks that all servers of a cluster have the users, including new and
+// promoted servers.
+func TestUsersOfClusterLong(t *testing.T) {
+	t.Parallel()
+	engines(t, "valkey-9.1.0", func(t *testing.T, s *site) {
+		const cluster = "topology = \"cluster\"\ninstances = 3\ncluster = { node_timeout = \"2s\" }\n"
+		s.group, s.users = three+cluster, map[string]string{"shop": strings.Replace(shop, `"-@dangerous"`, `"-@dangerous", "+cluster|slots"`, 1)}
+		s.apply()
+		s.alike("made")
+		as := s.login("shop")
+		app := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: strings.Fields(strings.Trim(fmt.Sprint(s.servers()), "[]")), Username: as.user, Password: as.password})
+		defer app.Close()
+		through := s.proxy()
+		step := func(name string) {
+			t.Helper()
+			s.alike(name)
+			for i := range 100 {
+				s.until("the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
+			}
+			s.until("it reads through the proxy, from masters and replicas", func() bool {
+				reads := fleet.Addr{Host: through.Host, Port: fleet.DefaultPort + fleet.ProxyReadOffset}
+				return s.ask(through, as, "GET", "cart:1") == name && s.ask(reads, as, "GET", "cart:1") == name
+			})
+			s.says(s.servers(), as, "NOPERM", "SET", "price:1", "0")
+			s.loggedIn()
+		}
+
+		s.users["audit"] = reader
+		s.apply()
+		step("added")
+
+		was := s.WaitServing(patience).Shards[0].Master.Addr
+		s.kill(fleet.KindRedis, was)
+		s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Shards[0].Master != nil && a.Shards[0].Master.Addr != was })
+		step("failover")
+
+		s.group = `nodes = ["n1", "n2", "n3", "n4"]` + "\nshards = 4\n" + cluster
+		s.apply()
+		s.run("backup", "main", "--to", t.TempDir())
+		step("scaled")
+
+		s.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
+		s.recover()
+		step("recover")
+
+		if os.Getenv("REDFLEET_USERS_FULL") != "" {
+			s.run("restart", "main", "--yes", "--soak", "1s", "--wait")
+			step("restart")
+		}
+	})
+}

@@ -1,0 +1,217 @@
+//go:build e2e
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/history"
+)
+
+// garbage is the content of a damaged file. It starts with a zero byte, like a file that lost its
+// blocks. Sentinel treats such a file as empty.
+const garbage = "\\000 this is no file of anybody \\377"
+
+func diskKinds() []kind {
+	return []kind{
+		{"full disk on master", always, func(ctx context.Context, r *run) (*fault, error) {
+			n, err := r.aMaster(ctx)
+			return r.fullDisk(n), err
+		}},
+		{"full disk anywhere", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.fullDisk(r.aNode()), nil }},
+		{"folders not writable", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.notWritable(r.aNode()), nil }},
+		{"read-only disk", sometimes, func(ctx context.Context, r *run) (*fault, error) {
+			n, err := r.aMaster(ctx)
+			return r.readOnlyDisk(n), err
+		}},
+		{"lost data of replicas", sometimes, func(ctx context.Context, r *run) (*fault, error) {
+			places, err := r.replicaPlaces(ctx)
+			return lostData(places, harmless), err
+		}},
+		{"lost data of masters", always, func(ctx context.Context, r *run) (*fault, error) {
+			places, err := r.masterPlaces(ctx)
+			return lostData(places, crash), err
+		}},
+	}
+}
+
+// unwritable returns the claim for a master that cannot write to disk. PING fails, so Sentinel
+// fails over, and the old master resumes once the disk is writable.
+func unwritable(g group) history.Claim { return stalled(g) }
+
+// fullDisk returns a fault that fills n's disk. Replicas and servers with appendfsync always exit,
+// and systemd restarts them. Healing rewrites every AOF, as the manual advises: a Redis 7.0 that
+// has synced since it started truncates its AOF at the wrong offset after a short write, and would
+// not start again (hazard D2).
+func (r *run) fullDisk(n *machine.Node) *fault {
+	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(r.serversOn(n)),
+		start: func(ctx context.Context) error { return n.FillDisk(ctx, dataDir) },
+		heal: func(ctx context.Context) error {
+			if err := n.FreeDisk(dataDir); err != nil {
+				return err
+			}
+			for _, g := range r.groups {
+				server := g.servers[n]
+				if server == nil {
+					continue
+				}
+				if err := shell(ctx, n, damagedAOFAway(g.on(n))); err != nil {
+					return err
+				}
+				if why := r.await(ctx, wholeLimit, func() string { return rewritten(ctx, server) }); why != "" {
+					return fmt.Errorf("group %s: %s", g.name, why)
+				}
+			}
+			return nil
+		}}
+}
+
+// rewritten runs BGREWRITEAOF to completion and returns the reason for failure, or "".
+func rewritten(ctx context.Context, server *goredis.Client) string {
+	if err := server.BgRewriteAOF(ctx).Err(); err != nil {
+		return err.Error() // loading, or already rewriting
+	}
+	for {
+		info, err := server.InfoMap(ctx, "persistence").Result()
+		if err != nil {
+			return err.Error()
+		}
+		p := info["Persistence"]
+		if p["aof_rewrite_in_progress"] == "0" && p["aof_rewrite_scheduled"] == "0" {
+			if p["aof_last_bgrewrite_status"] != "ok" {
+				return "the append-only file was not rewritten"
+			}
+			return ""
+		}
+		if err := pause(ctx, 50*time.Millisecond); err != nil {
+			return err.Error()
+		}
+	}
+}
+
+// notWritable returns a fault that makes n's instance directories read-only. The instances are not
+// root, so saves and rewrites fail, but open files stay writable. A replica whose save fails exits
+// ("Replica was unable to write command to disk"), as on a full disk.
+func (r *run) notWritable(n *machine.Node) *fault {
+	servers, folders := r.serversOn(n), ""
+	for _, p := range servers {
+		folders += " " + p.folder + " " + p.folder + "/appendonlydir"
+	}
+	for _, p := range r.sentinelsOn(n) {
+		folders += " " + p.folder
+	}
+	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(servers),
+		start: func(ctx context.Context) error { return shell(ctx, n, "chmod u-w"+folders) },
+		heal:  func(ctx context.Context) error { return shell(ctx, n, "chmod u+w"+folders) }}
+}
+
+// readOnlyDisk returns a fault that turns n's disk read-only while files are open, as after an I/O
+// error. Unsynced data is lost. Healing follows the manual: power off, check the disk, boot, and
+// move aside any damaged AOF, whose last blocks may be zeros.
+func (r *run) readOnlyDisk(n *machine.Node) *fault {
+	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: allOf([]*machine.Node{n}),
+		start: func(context.Context) error { return n.BreakDisk(dataDir) },
+		heal: func(ctx context.Context) error {
+			if err := n.PowerOff(ctx); err != nil {
+				return err
+			}
+			if err := n.RepairDisk(ctx, dataDir); err != nil {
+				return err
+			}
+			if err := n.BootAgain(ctx); err != nil {
+				return err
+			}
+			for _, p := range r.serversOn(n) {
+				if err := shell(ctx, n, damagedAOFAway(p)); err != nil {
+					return err
+				}
+			}
+			return nil
+		}}
+}
+
+// damagedAOFAway returns a shell command that moves a damaged AOF aside if the server does not
+// start within 5 s.
+func damagedAOFAway(p place) string {
+	return fmt.Sprintf("for i in $(seq 50); do systemctl --quiet is-active %s && exit 0; sleep 0.1; done; cd %s && "+
+		"{ redis-check-aof appendonlydir/appendonly.aof.manifest >&2 || mv appendonlydir appendonlydir.damaged.$$; }", p.unit, p.folder)
+}
+
+// lostData returns a fault that deletes the servers' directories and kills the servers.
+func lostData(places []place, claim func(group) history.Claim) *fault {
+	f := killed(places, claim)
+	f.start = func(ctx context.Context) error {
+		for _, p := range places {
+			if err := do(ctx, p.node, "rm", "-rf", p.folder); err != nil {
+				return err
+			}
+		}
+		return signalAll(ctx, places, "KILL")
+	}
+	return f
+}
+
+func fileKinds() []kind {
+	return []kind{
+		{"corrupt sentinel.conf", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			places := r.sentinelsOn(r.aNode())
+			return corrupted(places, filesOf(places, "sentinel.conf"), harmless), nil
+		}},
+		{"corrupt redis.conf", sometimes, func(ctx context.Context, r *run) (*fault, error) {
+			places, err := r.replicaPlaces(ctx)
+			return corrupted(places, filesOf(places, "redis.conf"), harmless), err
+		}},
+		{"corrupt goal cache", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			n := r.aNode()
+			return corrupted([]place{{node: n, unit: agentUnit}}, []string{dataDir + "/state/goal.json"}, harmless), nil
+		}},
+		{"corrupt instance state", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			n := r.aNode()
+			return corrupted([]place{{node: n, unit: agentUnit}}, []string{dataDir + "/state/instances/" + path.Base(r.serversOn(n)[0].folder) + ".json"}, harmless), nil
+		}},
+	}
+}
+
+func filesOf(places []place, name string) (files []string) {
+	for _, p := range places {
+		files = append(files, p.folder+"/"+name)
+	}
+	return files
+}
+
+// corrupted returns a fault that overwrites a file of each process and kills the process, so that
+// it reads the file. If the file is not repaired automatically, healing follows the manual: it
+// moves the file aside, or removes the sentinel's directory.
+func corrupted(places []place, files []string, claim func(group) history.Claim) *fault {
+	f := killed(places, claim)
+	f.hold = 4 * time.Second
+	file := func(i int) string { return files[min(i, len(files)-1)] }
+	f.start = func(ctx context.Context) error {
+		for i, p := range places {
+			if err := shell(ctx, p.node, fmt.Sprintf("test -f %[1]s && printf '%[2]s' > %[1]s", file(i), garbage)); err != nil {
+				return err
+			}
+		}
+		return signalAll(ctx, places, "KILL")
+	}
+	f.heal = func(ctx context.Context) error {
+		for i, p := range places {
+			mend := fmt.Sprintf("mv %[1]s %[1]s.damaged", file(i))
+			if strings.HasSuffix(file(i), "/sentinel.conf") { // as status advises
+				mend = fmt.Sprintf("{ systemctl stop %s; rm -r %s; }", p.unit, path.Dir(file(i)))
+			}
+			if err := shell(ctx, p.node, fmt.Sprintf("! grep -q 'this is no file' %s || %s", file(i), mend)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return f
+}

@@ -1,0 +1,91 @@
+//go:build e2e
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/history"
+)
+
+// joinProxies starts a proxy on each node.
+func (r *run) joinProxies(ctx context.Context) {
+	r.Each(r.t, r.Nodes, func(n *machine.Node) error { return do(ctx, n, "redfleet", "join", "--proxy") })
+}
+
+// proxyOn returns the group's write address on n's proxy. All shards share one port.
+func (g group) proxyOn(n *machine.Node) string {
+	port := g.port
+	if g.shard > 0 {
+		port = machinetest.RedisPort
+	}
+	return fmt.Sprintf("%s:%d", n.Address, port+fleet.ProxyOffset)
+}
+
+// proxyKinds returns the proxy faults. Killing a proxy disconnects its clients. The other faults
+// only delay them.
+func proxyKinds() []kind {
+	return []kind{
+		{"kill proxy", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			n := r.aNode()
+			f := killed([]place{{node: n, unit: proxyUnit}}, harmless)
+			f.takes = []string{n.Name}
+			return f, nil
+		}},
+		{"freeze proxy", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			return frozen([]place{{node: r.aNode(), unit: proxyUnit}}, 3*time.Second, harmless), nil
+		}},
+		{"freeze proxy over a failover", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			f, stop := r.plannedFailover(r.groups[r.random.IntN(len(r.groups))].group), frozen([]place{{node: r.aNode(), unit: proxyUnit}}, 0, nil)
+			move := f.start
+			f.target, f.heal = stop.target+", "+f.target, stop.heal
+			f.start = func(ctx context.Context) error { return errors.Join(stop.start(ctx), move(ctx)) }
+			return f, nil
+		}},
+		{"reload proxies", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			return &fault{target: "all machines", claim: harmless, heal: nothing, hold: time.Second, start: func(ctx context.Context) error {
+				return each(r.Nodes, func(n *machine.Node) error { return do(ctx, n, "systemctl", "reload", proxyUnit) })
+			}}, nil
+		}},
+		{"restart proxies", sometimes, func(_ context.Context, r *run) (*fault, error) {
+			f := restarted(r.everywhere(proxyUnit))
+			f.claim = harmless
+			return f, nil
+		}},
+	}
+}
+
+// taken returns the nodes whose proxies the fault takes down.
+func (f *fault) taken() []string {
+	nodes := f.takes
+	for _, t := range f.touches {
+		if t.Unit == "" {
+			nodes = append(nodes, t.Node)
+		}
+	}
+	return nodes
+}
+
+// proxyFigures formats the totals of the writers that use proxies. The "planned" figures cover
+// faults that claim no errors or no loss. proxy_cut_ms is the longest time that a partitioned
+// node's proxy acknowledged writes.
+func proxyFigures(r history.Result) string {
+	var longest time.Duration
+	for _, k := range r.Kinds() {
+		for _, held := range k.Groups {
+			if held.Claim.Lost == 0 {
+				longest = max(longest, held.Found.Proxied.Longest)
+			}
+		}
+	}
+	p := r.Total.Proxied
+	lost, failed := r.ProxiedAgainstClaim()
+	return fmt.Sprintf("proxy_acked=%d proxy_failed=%d proxy_in_doubt=%d proxy_failed_planned=%d proxy_lost=%d proxy_lost_planned=%d proxy_doubled=%d "+
+		"proxy_wait_planned_ms=%d proxy_cut_ms=%d", p.Acknowledged, p.Failed, p.InDoubt, failed, p.Lost, lost, p.Twice, longest.Milliseconds(), p.Isolated.Milliseconds())
+}

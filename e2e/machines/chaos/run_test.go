@@ -1,0 +1,175 @@
+//go:build e2e
+
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/history/record"
+)
+
+// run is one fleet under faults, with the clients that record what they see.
+type run struct {
+	*machinetest.Fleet
+	t      *testing.T
+	epoch  time.Time
+	random *rand.Rand
+	groups []*watched
+	units  []history.Unit
+	faults []history.Fault
+	// snapshot is Consul's state when the groups formed, at snapshotEpoch.
+	snapshot      []byte
+	snapshotEpoch uint64
+}
+
+// watched is a group with its recorder and a connection to each of its processes.
+type watched struct {
+	group
+	recorder  *record.Recorder
+	servers   map[*machine.Node]*goredis.Client
+	sentinels []*goredis.SentinelClient // in the order of the fleet's nodes; a shard has none
+}
+
+// start brings up three nodes with proxies and either three groups or a cluster, and starts
+// recording once they are verified.
+func start(ctx context.Context, t *testing.T, seed uint64) *run {
+	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) {
+		o.BlockDisks = map[string]int64{dataDir: dataDirSize}
+	}})
+	r := &run{Fleet: f, t: t, random: rand.New(rand.NewPCG(seed, seed))}
+	f.Install(ctx, t)
+	f.Join(ctx, t)
+	text, all := spec(), groups
+	if clustered(t) {
+		text, all = clusterSpec(f), func() []group { return r.shards(ctx) }
+	}
+	f.Apply(ctx, t, text)
+	r.takeSnapshot(ctx)
+	if why := r.await(ctx, bringUpLimit, func() string { return r.verified(ctx) }); why != "" {
+		t.Fatalf("the groups do not serve: %s", why)
+	}
+	r.joinProxies(ctx)
+	r.epoch = time.Now()
+	for _, g := range all() {
+		r.groups = append(r.groups, r.watch(ctx, g))
+	}
+	return r
+}
+
+const bringUpLimit = 90 * time.Second
+
+func (r *run) watch(ctx context.Context, g group) *watched {
+	shown := r.Redfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.inSpec())
+	if shown.Code != 0 {
+		r.t.Fatalf("the password of %s: %s", g.name, shown.Stderr)
+	}
+	password := strings.TrimRight(shown.Stdout, "\n")
+	w := &watched{group: g, servers: map[*machine.Node]*goredis.Client{}}
+	o := record.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Proxies: map[string]string{}, Password: password,
+		Dial: r.Lab.Dial, Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
+	for _, n := range r.Nodes {
+		server, sentinel := fmt.Sprintf("%s:%d", n.Address, g.portOn(n)), fmt.Sprintf("%s:%d", n.Address, g.sentinel)
+		options := func(address string) *goredis.Options {
+			return &goredis.Options{Addr: address, Password: password, Dialer: r.Lab.Dial, Protocol: 2, DisableIdentity: true,
+				DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1, DialerRetries: 1, PoolSize: 4, PipelinePoolSize: -1}
+		}
+		o.Proxies[n.Name] = g.proxyOn(n)
+		if g.portOn(n) != 0 {
+			o.Servers[n.Name], w.servers[n] = server, goredis.NewClient(options(server))
+		}
+		if g.shard > 0 {
+			o.Cluster, o.Prefix = append(o.Cluster, fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort)), "{"+g.tag+"}"
+			continue
+		}
+		o.Sentinels = append(o.Sentinels, sentinel)
+		w.sentinels = append(w.sentinels, goredis.NewSentinelClient(options(sentinel)))
+	}
+	recorder, err := record.Start(context.WithoutCancel(ctx), o)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	w.recorder = recorder
+	r.t.Cleanup(func() { // also if the test failed
+		recorder.Stop()
+		for _, s := range w.servers {
+			_ = s.Close()
+		}
+		for _, s := range w.sentinels {
+			_ = s.Close()
+		}
+		_ = recorder.Close()
+	})
+	return w
+}
+
+// now returns the time since recording began.
+func (r *run) now() time.Duration { return time.Since(r.epoch) }
+
+// do runs a command on n. A nonzero exit status is an error.
+func do(ctx context.Context, n *machine.Node, argv ...string) error {
+	_, err := output(ctx, n, argv...)
+	return err
+}
+
+func output(ctx context.Context, n *machine.Node, argv ...string) (string, error) {
+	result, err := n.Run(ctx, argv...)
+	if err == nil && result.Code != 0 {
+		err = fmt.Errorf("%s on %s: exit status %d: %s%s", strings.Join(argv, " "), n.Name, result.Code, result.Stdout, result.Stderr)
+	}
+	return result.Stdout, err
+}
+
+func shell(ctx context.Context, n *machine.Node, line string) error {
+	return do(ctx, n, "/bin/sh", "-c", line)
+}
+
+// each calls do for all nodes concurrently.
+func each(nodes []*machine.Node, do func(*machine.Node) error) error {
+	errs := make(chan error, len(nodes))
+	for _, n := range nodes {
+		go func() { errs <- do(n) }()
+	}
+	var all error
+	for range nodes {
+		all = errors.Join(all, <-errs)
+	}
+	return all
+}
+
+// await polls objection until it returns "" or limit expires, and returns its last result.
+func (r *run) await(ctx context.Context, limit time.Duration, objection func() string) string {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		why := objection()
+		if why == "" {
+			return ""
+		}
+		if pause(ctx, 100*time.Millisecond) != nil {
+			return why
+		}
+	}
+}
+
+// pause sleeps for d or until ctx is done.
+func pause(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-timer.C:
+		return nil
+	}
+}

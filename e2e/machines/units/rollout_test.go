@@ -1,0 +1,46 @@
+//go:build e2e
+
+package units
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+)
+
+// TestRollout checks that under systemd, where the fence writes redis.conf, a saved plan and its
+// revert restart every server but no sentinel, and lose no writes.
+func TestRollout(t *testing.T) {
+	ctx := machinetest.Context(t, 4*time.Minute)
+	f := machinetest.New(ctx, t, machinetest.Options{})
+	f.BringUp(ctx, t)
+	n := f.Nodes[0]
+	if err := n.PutFile(ctx, "/root/next.toml", []byte(f.Spec("[group.config]\ntcp-backlog = 100\n")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ want, commands string }{
+		{"100", "plan /root/next.toml --soak 2s --out /root/next.plan; apply /root/next.plan --wait"},
+		{"511", "spec revert --soak 2s --yes --wait"},
+	} {
+		before, w := f.Runs(ctx, t), f.StartWriter(ctx, t)
+		for command := range strings.SplitSeq(tt.commands, "; ") {
+			if r := f.Redfleet(ctx, t, n, strings.Fields(command)...); r.Code != 0 {
+				t.Fatalf("redfleet %s: exit status %d:\n%s%s", command, r.Code, r.Stdout, r.Stderr)
+			}
+		}
+		writes := w.Stop()
+		fmt.Printf("| rollout of tcp-backlog %s | no write for %.2f s | %d errors |\n", tt.want, writes.Gap.Seconds(), len(writes.Failed))
+		f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+		for name, now := range f.Runs(ctx, t) {
+			if anew := now.Invocation != before[name].Invocation; anew != strings.HasSuffix(name, machinetest.RedisUnit()) {
+				t.Errorf("%s was started anew: %v", name, anew)
+			}
+		}
+		if got, err := f.Client(ctx, t).ConfigGet(ctx, "tcp-backlog").Result(); got["tcp-backlog"] != tt.want || writes.Gap > unmoved {
+			t.Errorf("the master has %v (%v); no write was acknowledged for %s", got, err, writes.Gap)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+//go:build e2e
+
+package units
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// unmoved bounds the write gap below that of an unplanned failover (down-after plus the election).
+// It allows for clients of the leading sentinel, which learn the new master last and get READONLY
+// for up to a second.
+const unmoved = 4 * time.Second
+
+// TestYield checks that stopping a master or shutting down its node triggers a switchover and loses
+// no writes.
+func TestYield(t *testing.T) {
+	ctx := machinetest.Context(t, 3*time.Minute)
+	f := machinetest.New(ctx, t, machinetest.Options{})
+	f.BringUp(ctx, t)
+	for _, tt := range []struct {
+		name       string
+		end, begin func(*machine.Node, context.Context) error
+	}{
+		{"restart", func(n *machine.Node, ctx context.Context) error {
+			machinetest.Run(ctx, t, n, "systemctl", "restart", machinetest.RedisUnit())
+			return nil
+		}, nil},
+		{"SHUTDOWN by hand", func(n *machine.Node, ctx context.Context) error {
+			machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
+			return nil
+		}, nil},
+		{"shutdown", (*machine.Node).Shutdown, (*machine.Node).BootAgain},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := f.StartWriter(ctx, t)
+			w.WaitMore(ctx, t, 200)
+			old := f.Master(ctx, t)
+			began := time.Now()
+			if err := tt.end(old, ctx); err != nil {
+				t.Fatal(err)
+			}
+			took := time.Since(began)
+			w.WaitMore(ctx, t, 200)
+			writes := w.Stop()
+			fmt.Printf("| %s of the master | took %.1f s | no write for %.2f s | %d errors |\n", tt.name, took.Seconds(), writes.Gap.Seconds(), len(writes.Failed))
+			if writes.Gap > unmoved {
+				t.Errorf("no write was acknowledged for %s", writes.Gap)
+			}
+			if tt.begin != nil {
+				if err := tt.begin(old, ctx); err != nil {
+					t.Fatal(err)
+				}
+			}
+			f.WaitServing(ctx, t)
+			if now := f.Master(ctx, t); now == old {
+				t.Errorf("%s is master still", old.Name)
+			}
+			f.Whole(ctx, t)
+			f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+		})
+	}
+	t.Run("the machine of the leading coordinator is down", func(t *testing.T) { yieldBesideADeadOne(ctx, t, f) })
+}
+
+// yieldBesideADeadOne shuts down the master's node after the leading coordinator's node was lost.
+// Without a switchover, the last sentinel could not elect a master.
+func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
+	old := f.Master(ctx, t)
+	machinetest.Eventually(ctx, t, time.Minute, "a coordinator leads elsewhere than on "+old.Name, func() bool {
+		leader := f.Leader(ctx, t, old)
+		if leader == old.Name {
+			machinetest.Run(ctx, t, old, "systemctl", "restart", "redfleet-coordinator")
+		}
+		return leader != "" && leader != old.Name
+	})
+	dead := f.Node(t, f.Leader(ctx, t, old))
+	left := f.Others(old)[0]
+	if left == dead {
+		left = f.Others(old)[1]
+	}
+	if err := dead.PowerOff(ctx); err != nil {
+		t.Fatal(err)
+	}
+	machinetest.Eventually(ctx, t, time.Minute, "status misses "+dead.Name, func() bool {
+		group, err := f.TryStatus(ctx, left)
+		return err == nil && group.State == fleet.GroupDegraded
+	})
+	w := f.StartWriter(ctx, t)
+	w.WaitMore(ctx, t, 100)
+	began := time.Now()
+	if err := old.Shutdown(ctx); err != nil {
+		t.Fatal(err)
+	}
+	took := time.Since(began)
+	w.WaitMore(ctx, t, 100)
+	writes := w.Stop()
+	fmt.Printf("| shutdown of the master, the leader's machine is down | took %.1f s | no write for %.2f s | %d errors |\n", took.Seconds(), writes.Gap.Seconds(), len(writes.Failed))
+	if writes.Gap > unmoved {
+		t.Errorf("no write was acknowledged for %s", writes.Gap)
+	}
+}

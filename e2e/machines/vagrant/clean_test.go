@@ -1,0 +1,91 @@
+//go:build e2e
+
+package vagrant
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+)
+
+// dirVariable sets the lab directory of a TestUp run that will be interrupted. It is normally
+// empty.
+const dirVariable = "REDFLEET_VAGRANT_TEST_DIR"
+
+// TestNothingIsLeftBehind checks that an interrupted run cleans up the host, and that the next run
+// cleans up after a killed one.
+func TestNothingIsLeftBehind(t *testing.T) {
+	ctx := machinetest.Context(t, 5*time.Minute)
+	for _, c := range []struct {
+		name   string
+		signal syscall.Signal
+		sweep  bool // cleanup needs a new lab
+	}{
+		{name: "interrupt", signal: syscall.SIGINT},
+		{name: "killed", signal: syscall.SIGKILL, sweep: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			before, err := machine.Snapshot()
+			check(t, err)
+			dir := t.TempDir()
+			out := cutOff(ctx, t, dir, c.signal)
+			if c.sweep {
+				l, err := machine.New(ctx, machine.Options{Bare: true, Dir: dir})
+				check(t, err)
+				check(t, l.Close())
+			}
+			left, err := machine.Leftovers(ctx, before)
+			check(t, err)
+			folders, err := filepath.Glob(filepath.Join(dir, "rf*"))
+			check(t, err)
+			if left = append(left, folders...); len(left) > 0 {
+				t.Errorf("left behind:\n%s\nafter:\n%s", strings.Join(left, "\n"), out)
+			}
+		})
+	}
+}
+
+// cutOff runs TestUp in a subprocess and signals it while `vagrant up` is provisioning a container.
+// The run must fail.
+func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestUp$", "-test.v")
+	cmd.Env = append(os.Environ(), dirVariable+"="+dir)
+	cmd.WaitDelay = 5 * time.Second
+	var out strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &out
+	check(t, cmd.Start())
+	uploads := filepath.Join(dir, "rf*", "containers", "*", "rootfs", "home", "vagrant", "lab")
+	inTheMiddle := waitFor(ctx, uploads)
+	check(t, cmd.Process.Signal(signal))
+	if err := cmd.Wait(); err == nil || !inTheMiddle {
+		t.Errorf("the run was to be cut off in the middle of vagrant up (%v, %v):\n%s", inTheMiddle, err, out.String())
+	}
+	return out.String()
+}
+
+// waitFor reports whether a file matches pattern before ctx is done.
+func waitFor(ctx context.Context, pattern string) bool {
+	pause := time.NewTicker(50 * time.Millisecond)
+	defer pause.Stop()
+	for {
+		if found, err := filepath.Glob(pattern); err == nil && len(found) > 0 {
+			return true
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-pause.C:
+		}
+	}
+}

@@ -1,0 +1,338 @@
+// Simulate runs the simulation (e2e/sim) with one process per core and prints the results:
+//
+//	go run ./e2e/sim/simulate --seeds 10000
+//	go run ./e2e/sim/simulate --topology cluster  the cluster seeds
+//	go run ./e2e/sim/simulate --topology overlap  every operation against every interruption
+//	go run ./e2e/sim/simulate --seed 123          one seed, with a full trace
+//	go run ./e2e/sim/simulate --schedule file     a schedule that a failing seed printed
+//	go run ./e2e/sim/simulate --bugs --seeds 2000 check that each planted bug is found
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/sim"
+	"github.com/redfleet/redfleet/e2e/sim/bugs"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const pkg = "./e2e/sim"
+
+func main() {
+	seeds := flag.Int("seeds", 300, "how many seeds")
+	first := flag.Uint64("first", 1, "the first of them")
+	known := flag.String("known", "", "seeds that break a promise and are not mended: they are printed and counted, and do not fail the run; as 1,2")
+	seed := flag.Uint64("seed", 0, "this one alone, with all that happens")
+	schedule := flag.String("schedule", "", "this schedule alone, with all that happens")
+	withBugs := flag.Bool("bugs", false, "plant each bug and look for it")
+	only := flag.String("only", "", "with --bugs: those whose name contains this")
+	topology := flag.String("topology", string(fleet.Sentinel), "sentinel, cluster, or proxies for cuts around the master of a group with proxies; each has seeds of its own")
+	cells := flag.String("cells", "", "with --topology overlap: only the cells that match this regular expression")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	var err error
+	switch {
+	case *topology != string(fleet.Sentinel) && *topology != string(fleet.Cluster) && *topology != bugs.InProxies && *topology != overlapTable:
+		err = fmt.Errorf("topology %q is not simulated; use sentinel, cluster, proxies or overlap", *topology)
+	case *seed != 0 || *schedule != "":
+		err = replay(*topology, *seed, *schedule)
+	case *topology == overlapTable:
+		err = overlap(ctx, *cells)
+	case *withBugs:
+		err = findBugs(ctx, *only, *first, *seeds)
+	default:
+		err = many(ctx, *topology, *first, *seeds, strings.Split(*known, ","))
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "sim:", err)
+		os.Exit(1)
+	}
+}
+
+func replay(topology string, seed uint64, schedule string) error {
+	args := []string{"test", pkg, "-count=1", "-run=^TestOne$", "-v", "-args", "-sim.topology=" + topology, fmt.Sprintf("-sim.seed=%d", seed)}
+	if schedule != "" {
+		abs, err := filepath.Abs(schedule)
+		if err != nil {
+			return err
+		}
+		args = append(args, "-sim.schedule="+abs)
+	}
+	cmd := exec.Command("go", args...)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	return cmd.Run()
+}
+
+// build compiles the test binary with an optional overlay.
+func build(dir, overlay string) (string, error) {
+	program := filepath.Join(dir, "sim.test")
+	args := []string{"test", "-c", "-o", program}
+	if overlay != "" {
+		args = append(args, "-overlay="+overlay)
+	}
+	out, err := exec.Command("go", append(args, pkg)...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("build the simulation: %w\n%s", err, out)
+	}
+	return program, nil
+}
+
+// total accumulates the results of all seeds.
+type total struct {
+	seeds, steps int
+	bad          []sim.Line
+	unlike       []sim.Line
+	cover        *sim.Coverage
+}
+
+// search selects the seeds to run.
+type search struct {
+	topology string
+	first    uint64
+	seeds    int
+	// with selects the seeds that schedule a fault with this name prefix.
+	with string
+	// each, if set, is called after each seed with the running total.
+	each func(t *total, l sim.Line)
+	// enough, if set, reports whether a failing seed ends the search.
+	enough func(sim.Line) bool
+}
+
+// runSeeds distributes seeds over GOMAXPROCS processes. It returns partial results if ctx is done
+// or s.enough ends the search.
+func runSeeds(ctx context.Context, program string, s search) (total, error) {
+	t := total{cover: sim.NewCoverage()}
+	runs, err := os.MkdirTemp(sim.TempRoot(), "redfleet-sim-") // killed workers leave their files here
+	if err != nil {
+		return t, err
+	}
+	defer os.RemoveAll(runs)
+	var mu sync.Mutex
+	var group sync.WaitGroup
+	var failed error
+	workers := min(runtime.GOMAXPROCS(0), s.seeds)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	for worker := range workers {
+		group.Go(func() {
+			err := work(ctx, program, runs, s, worker, workers, func(l sim.Line) {
+				mu.Lock()
+				defer mu.Unlock()
+				t.seeds++
+				t.steps += l.Steps
+				t.cover.Add(l.Coverage)
+				if l.Unlike != "" {
+					t.unlike = append(t.unlike, l)
+				}
+				if s.each != nil {
+					s.each(&t, l)
+				}
+				if len(l.Violations) == 0 || s.enough != nil && (ctx.Err() != nil || !s.enough(l)) {
+					return
+				}
+				t.bad = append(t.bad, l)
+				if s.enough != nil {
+					stop()
+				}
+			})
+			if err != nil {
+				mu.Lock()
+				failed = err
+				mu.Unlock()
+			}
+		})
+	}
+	group.Wait()
+	return t, failed
+}
+
+// work runs one worker's share of the seeds in a process that prints one JSON line per seed.
+func work(ctx context.Context, program, runs string, s search, worker, workers int, each func(sim.Line)) error {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	cmd := exec.CommandContext(ctx, program, "-test.run=^TestWorker$", "-test.timeout=0", "-sim.dir="+runs, fmt.Sprintf("-sim.first=%d", s.first+uint64(worker)),
+		fmt.Sprintf("-sim.every=%d", workers), fmt.Sprintf("-sim.seeds=%d", (s.seeds+workers-1)/workers), "-sim.with="+s.with, "-sim.topology="+s.topology)
+	if s.enough != nil || s.topology == overlapTable {
+		cmd.Args = append(cmd.Args, "-sim.no-shrink")
+	} else {
+		cmd.Args = append(cmd.Args, "-sim.repeat=1")
+	}
+	// One core and no preemption make runs deterministic. GC is off because a run needs little
+	// memory and GC takes a twelfth of its time.
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=off", "GOMEMLIMIT=1GiB")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	lines := bufio.NewScanner(out)
+	lines.Buffer(nil, 64<<20)
+	for lines.Scan() {
+		text, ok := strings.CutPrefix(lines.Text(), sim.LinePrefix)
+		if !ok {
+			continue
+		}
+		l := sim.Line{}
+		if err := json.Unmarshal([]byte(text), &l); err != nil && ctx.Err() == nil {
+			end() // or the worker blocks on the pipe
+			return errors.Join(err, cmd.Wait())
+		} else if err == nil { // a killed worker can leave a partial line
+			each(l)
+		}
+	}
+	err = errors.Join(lines.Err(), cmd.Wait())
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// progressEvery is the number of seeds between progress lines.
+const progressEvery = 1000
+
+// many runs seeds and prints the results, even if interrupted.
+func many(ctx context.Context, topology string, first uint64, seeds int, known []string) error {
+	dir, err := os.MkdirTemp("", "redfleet-sim-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	program, err := build(dir, "")
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, each: func(t *total, l sim.Line) {
+		if len(l.Violations) > 0 {
+			fmt.Printf("\nseed %d broke:\n  %s\nthe shrunk schedule, to replay with make sim SCHEDULE=file:\n%s", l.Seed, strings.Join(l.Violations, "\n  "), l.Schedule)
+		}
+		if t.seeds%progressEvery == 0 {
+			fmt.Printf("%d of %d seeds after %s\n", t.seeds, seeds, time.Since(began).Round(time.Second))
+		}
+	}})
+	if err != nil {
+		return err
+	}
+	fmt.Print(t.cover)
+	for _, l := range t.unlike {
+		fmt.Printf("\nseed %d gave another run the second time:\n%s", l.Seed, l.Unlike)
+	}
+	fmt.Printf("sim seeds=%d steps=%d violations=%d seeds_per_s=%.1f\n", t.seeds, t.steps, len(t.bad), float64(t.seeds)/time.Since(began).Seconds())
+	return t.judge(topology, seeds, known)
+}
+
+// judge returns all failures of the run, except violations by the known seeds.
+func (t total) judge(topology string, seeds int, known []string) error {
+	var errs []error
+	if t.seeds < seeds {
+		errs = append(errs, fmt.Errorf("only %d of %d seeds were run", t.seeds, seeds))
+	}
+	bad := slices.DeleteFunc(slices.Clone(t.bad), func(l sim.Line) bool { return slices.Contains(known, strconv.FormatUint(l.Seed, 10)) })
+	if len(bad) > 0 {
+		errs = append(errs, fmt.Errorf("%d of %d seeds broke a promise", len(bad), t.seeds))
+	}
+	if len(t.unlike) > 0 {
+		errs = append(errs, fmt.Errorf("%d seeds gave two different runs, so a seed that fails may not fail again", len(t.unlike)))
+	}
+	missing := t.cover.Missing(seeds)
+	if topology == string(fleet.Cluster) {
+		missing = t.cover.MissingInClusters(seeds)
+	} else if topology == bugs.InProxies { // proxy schedules use few fault kinds
+		missing = nil
+	}
+	if len(missing) > 0 {
+		errs = append(errs, fmt.Errorf("never came up in %d seeds: %s", seeds, strings.Join(missing, "; ")))
+	}
+	return errors.Join(errs...)
+}
+
+// findBugs plants each bug in turn and searches for a seed that fails with it and passes without
+// it.
+func findBugs(ctx context.Context, only string, first uint64, seeds int) error {
+	root, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "redfleet-sim-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	asItIs, err := build(dir, "")
+	if err != nil {
+		return err
+	}
+	found, all := 0, slices.DeleteFunc(bugs.All(), func(b bugs.Bug) bool { return !strings.Contains(b.Name, only) })
+	for _, b := range all {
+		began := time.Now()
+		l, tried, err := findBug(ctx, b, root, asItIs, first, seeds)
+		took := time.Since(began).Round(time.Second)
+		switch {
+		case ctx.Err() != nil:
+			fmt.Printf("ended after %d runs, %v: %s (%s)\n", tried, took, b.Name, b.Breaks)
+			return ctx.Err()
+		case err != nil:
+			return err
+		case l == nil:
+			fmt.Printf("not found up to seed %d, %d runs, %v: %s (%s)\n", first+uint64(seeds)-1, tried, took, b.Name, b.Breaks)
+			continue
+		}
+		found++
+		fmt.Printf("found at seed %d, %d runs, %v: %s: %s\n", l.Seed, tried, took, b.Name, l.Violations[0])
+	}
+	fmt.Printf("sim-bugs planted=%d found=%d seeds=%d\n", len(all), found, seeds)
+	if found < len(all) {
+		return fmt.Errorf("%d of %d bugs were not found", len(all)-found, len(all))
+	}
+	return nil
+}
+
+func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64, seeds int) (*sim.Line, int, error) {
+	dir, err := os.MkdirTemp("", "redfleet-sim-bug-")
+	if err != nil {
+		return nil, 0, err
+	}
+	defer os.RemoveAll(dir)
+	overlay, err := b.Overlay(root, dir)
+	if err != nil {
+		return nil, 0, err
+	}
+	program, err := build(dir, overlay)
+	if err != nil {
+		return nil, 0, fmt.Errorf("%s: %w", b.Name, err)
+	}
+	var errs error
+	topology, with := string(fleet.Sentinel), b.With
+	if with == bugs.InCluster || with == bugs.InProxies {
+		topology, with = with, ""
+	}
+	t, err := runSeeds(ctx, program, search{topology: topology, first: first, seeds: seeds, with: with, enough: func(l sim.Line) bool {
+		without, err := runSeeds(ctx, asItIs, search{topology: topology, first: l.Seed, seeds: 1, enough: func(sim.Line) bool { return true }})
+		errs = errors.Join(errs, err)
+		return err == nil && without.seeds > 0 && len(without.bad) == 0
+	}})
+	if err = errors.Join(errs, err); err != nil || len(t.bad) == 0 {
+		return nil, t.seeds, err
+	}
+	return &t.bad[0], t.seeds, nil
+}
