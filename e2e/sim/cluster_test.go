@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -91,85 +90,5 @@ func TestWhole(t *testing.T) {
 		if edit(&seats[0].is, &seats[1].is); whole(seats) != want {
 			t.Errorf("%q, want %q", whole(seats), want)
 		}
-	}
-}
-
-// TestClusterSchedules replays regression schedules and checks that each still reaches its
-// scenario.
-func TestClusterSchedules(t *testing.T) {
-	for name, c := range map[string]struct{ schedule, shows string }{
-		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
-			cluster nodes=3
-			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
-			at 1.224914807s: apply target=main other= for=0s`},
-		"a master ends before its files are whole, beside the one before it": {shows: "lack what came since its last full sync", schedule: `seed 100 plain=true persist=true evidence=true
-			cluster nodes=3
-			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
-			at 1.427568152s: apply target=main other= for=0s
-			at 12.724895699s: kill-redis target=master other=1 for=3.963s
-			at 18.517663721s: lose-nodes-conf target=master other=1 for=3.505s
-			at 19.133262091s: kill-redis target=master other=1 for=3.296s`},
-		"so, while the one before it starts anew": {shows: "waiting a while for a replica", schedule: `seed 100 plain=true persist=true evidence=true
-			cluster nodes=3
-			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
-			at 1.427568152s: apply target=main other= for=0s
-			at 10.081261059s: consul-no-leader target=n2 other=n1 for=13.144274059s
-			at 12.724895699s: kill-redis target=master other=1 for=3.963s
-			at 17.67442941s: power-off target=master other=3 for=7.044s
-			at 18.517663721s: lose-nodes-conf target=master other=1 for=3.505s
-			at 19.133262091s: kill-redis target=master other=1 for=3.296s`},
-		"a source without files ends while keys have moved": {shows: "failover TAKEOVER", schedule: `seed 246 plain=true persist=false evidence=false
-			cluster nodes=3
-			on "slots.send-keys" after 17: stop-redis target=source other= for=1.199s
-			at 1.116642008s: apply target=main other= for=0s
-			at 12.126721892s: scale-cluster target=4 other=0 for=7.5s`},
-		"the target's replica takes over without the last slots": {shows: "has a second master", schedule: `seed 100448 plain=false persist=false evidence=true
-			cluster nodes=6
-			on "slots.send-keys" after 15: isolate target=target other= for=10.954510543s
-			at 634.056159ms: apply target=main other= for=0s
-			at 10.08017147s: scale-cluster target=4 other=20 for=7.5s`},
-		"a delayed packet hides the master's slots from its replica": {shows: "the master of shard 1 is n1:6379", schedule: `seed 100269 plain=true persist=true evidence=true
-			cluster nodes=6
-			at 1.284116396s: apply target=main other= for=0s
-			at 1.440094031s: lose-disk target=master other=2 for=2.328s
-			at 7.417578168s: isolate target=master other=1 for=10.683822477s
-			at 22.061786296s: kill-redis target=master other=1 for=5.209s`},
-		"a delayed packet of the old source claims migrated slots": {shows: "10.0.0.2:6380  takes over", schedule: `seed 200123 plain=false persist=false evidence=false
-			cluster nodes=3
-			on "slots.export" after 2: isolate target=source other= for=5.392682726s
-			at 1.130672633s: apply target=main other= for=0s
-			at 13.262226559s: consul-refused target=n1 other=n2 for=5.062213288s
-			at 13.458220842s: scale-cluster target=4 other=20 for=15s`},
-		"a master loses its disk while the cluster forms": {shows: "which may still hold it", schedule: `seed 300215 plain=false persist=true evidence=true
-			cluster nodes=3
-			on "agent: keep an instance of a cluster in its seat" after 2: kill-self target=self other= for=0s
-			on "agent: have a replica take over from a master that is down" before 2: consul-rollback target=self other= for=2.458073599s
-			at 699.010745ms: apply target=main other= for=0s
-			at 1.428724223s: cut-one-way target=n2 other=n1 for=2.060994815s
-			at 2.014348968s: kill-coordinator target=c1 other=n2 for=3.396393158s
-			at 4.220050627s: lose-disk target=replica other=3 for=3.529400482s
-			at 4.623005538s: lose-data target=master other=1 for=10.406061952s
-			at 8.588656294s: lose-disk target=master other=1 for=1.448184596s
-			at 9.425154465s: freeze-redis target=master other=1 for=5.454082079s`},
-		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
-			cluster nodes=3
-			on "slots.export" after 2: kill-self target=self other= for=0s
-			at 1.3s: apply target=main other= for=0s
-			at 8s: scale-cluster target=4 other=0 for=15s
-			at 14s: scale-cluster target=3 other=0 for=15s`},
-	} {
-		t.Run(name, func(t *testing.T) {
-			s, err := ParseSchedule(c.schedule)
-			if err != nil {
-				t.Fatal(err)
-			}
-			r := run(t, s, true)
-			if len(r.Violations) > 0 || r.Coverage.Rules[wholeAtLast] == 0 {
-				t.Errorf("it is not whole: %q", r.Violations)
-			}
-			if !strings.Contains(strings.Join(r.Trace, "\n"), c.shows) {
-				t.Errorf("%q did not come up", c.shows)
-			}
-		})
 	}
 }

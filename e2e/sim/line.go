@@ -25,3 +25,6 @@ func TempRoot() string {
 	}
 	return ""
 }
+
+// Failed reports whether the seed violated a guarantee, could not be repeated, or is a failed cell.
+func (l Line) Failed() bool { return len(l.Violations) > 0 || l.Unlike != "" || l.Cell.Failed() }

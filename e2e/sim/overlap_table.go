@@ -86,3 +86,8 @@ func (c *Cell) removes() bool { return c.includes(removeAction) }
 func (c *Cell) includes(action string) bool {
 	return c != nil && (c.First == action || c.Second == action)
 }
+
+// Failed reports whether the cell is stuck, silent or has lost writes. A nil cell has not failed.
+func (c *Cell) Failed() bool {
+	return c != nil && (c.Result == Stuck || c.Result == Silent || c.Lost > 0)
+}

@@ -53,6 +53,9 @@ func TestWorker(t *testing.T) {
 			t.Fatal(err)
 		}
 		fmt.Fprintf(os.Stdout, "%s%s\n", LinePrefix, b)
+		if l.Failed() {
+			t.Fail()
+		}
 	}
 }
 

@@ -78,4 +78,7 @@ func TestOne(t *testing.T) {
 		t.Logf("%s: %s, lost=%d: %s", c, c.Result, c.Lost, c.Reason)
 	}
 	t.Logf("steps=%d virtual=%v hash=%x violations=%q", r.Steps, r.Virtual, r.Hash, r.Violations)
+	if len(r.Violations) > 0 || r.Cell.Failed() {
+		t.Fail()
+	}
 }

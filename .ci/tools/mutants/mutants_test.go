@@ -69,9 +69,9 @@ func TestEmptyComesFirst(t *testing.T) { want(t, Starts(0, 3, true), "held: empt
 func TestStarts(t *testing.T) { want(t, Starts(0, 0, true), "starts") }
 `
 	// endless hangs if the guard is broken.
-	endless = strong + `
+	endless = weak + `
 func TestEnds(t *testing.T) {
-	for Starts(2, 3, false) != "starts" {
+	for Starts(1, 2, false) == "starts" {
 	}
 }
 `
@@ -115,7 +115,7 @@ func TestPlantedWeakTests(t *testing.T) {
 		{"a weak test", weak, excluded + reason, options{}, []string{"missed: " + moved0 + " (line 8)\n", "missed: " + order + " (line 5)\n", "missed=2\n"}, errMissed.Error()},
 		{"a strong test", strong, excluded + reason, options{}, []string{"equivalent=1 missed=0\n"}, ""},
 		{"a strong test, and nothing is listed", strong, "", options{}, []string{"missed: " + excluded + " (line 17)\n", "equivalent=0 missed=1\n"}, errMissed.Error()},
-		{"a mutant that does not end is caught", endless, excluded + reason, options{only: "Starts: bound"}, []string{"total=1 caught=1"}, ""},
+		{"a timeout is no catch", endless, excluded + reason, options{only: "Starts: bound"}, []string{"timed out: " + moved0, "total=1 caught=0"}, errMissed.Error()},
 		{"only some", weak, excluded + reason, options{only: "State"}, []string{"equivalent=1 missed=0\n"}, ""},
 		{"a listed one that is gone", strong, "guard/guard.go: Gone: condition negated: x" + reason, options{}, nil, "does not exist (any more): guard/guard.go: Gone"},
 		{"a listed one without a reason", strong, excluded + "\n", options{}, nil, "a mutant without a reason"},

@@ -101,7 +101,9 @@ func summary(w io.Writer, outcomes []outcome) error {
 		fmt.Fprintf(w, "%s %6d %6d %6d %11d %7d\n", row, c["unit"], c["near"], c["sim"], c["equivalent"], c["missed"])
 	}
 	for _, o := range outcomes {
-		if o.state() == "missed" {
+		if o.timedOut {
+			fmt.Fprintf(w, "timed out: %s (line %d)\n", o.name, o.line)
+		} else if o.state() == "missed" {
 			fmt.Fprintf(w, "missed: %s (line %d)\n", o.name, o.line)
 		}
 	}

@@ -31,6 +31,7 @@ type outcome struct {
 	depth, test string
 	// equivalent is the reason why no test can detect the mutant.
 	equivalent string
+	timedOut   bool
 }
 
 // built is a test binary and its run time without a mutant.
@@ -41,7 +42,7 @@ type built struct {
 	args []string
 }
 
-// limit returns the timeout of one run. A mutant that exceeds it counts as caught.
+// limit returns the timeout of one run.
 func (b built) limit() time.Duration { return 5*time.Second + 5*b.took }
 
 func (r *runner) all(ctx context.Context, mutants []*mutant, equivalent equivalents) ([]outcome, error) {
@@ -98,7 +99,7 @@ func (r *runner) binary(ctx context.Context, d depth) (built, error) {
 // build compiles a test binary and checks that it passes without a mutant. Otherwise every mutant
 // would count as caught.
 func (r *runner) build(ctx context.Context, d depth, to string) (built, error) {
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-overlay", r.overlay, "-o", to, "./"+d.dir)
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-tags=integration", "-overlay", r.overlay, "-o", to, "./"+d.dir)
 	cmd.Dir = r.root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return built{}, fmt.Errorf("building the mutants of %s: %w\n%s", d.dir, err, out)
@@ -115,21 +116,27 @@ func (r *runner) build(ctx context.Context, d depth, to string) (built, error) {
 	return b, nil
 }
 
+// errTimeout does not count as a catch, because an overloaded host causes it too.
+var errTimeout = errors.New("the tests timed out")
+
 func (r *runner) one(ctx context.Context, m *mutant) (outcome, error) {
+	missed := outcome{mutant: m}
 	for _, d := range m.target.depths {
 		b, err := r.binary(ctx, d)
 		if err != nil {
 			return outcome{mutant: m}, err
 		}
 		test, err := r.likelyFirst(ctx, b, d, m)
-		if err != nil {
+		if errors.Is(err, errTimeout) {
+			missed.timedOut = true
+		} else if err != nil {
 			return outcome{mutant: m}, err
 		}
 		if test != "" {
 			return outcome{mutant: m, depth: d.name, test: d.dir + " " + test}, nil
 		}
 	}
-	return outcome{mutant: m}, nil
+	return missed, nil
 }
 
 // likelyFirst runs the tests that caught recent mutants in m's file, then all tests.
@@ -184,5 +191,8 @@ func (r *runner) run(ctx context.Context, b built, d depth, number int) (string,
 	if found := failedTest.FindSubmatch(out.Bytes()); found != nil {
 		return string(found[1]), nil
 	}
-	return "(a panic or a hang)", nil
+	if ctx.Err() != nil || bytes.Contains(out.Bytes(), []byte("panic: test timed out")) {
+		return "", errTimeout
+	}
+	return "(a panic)", nil
 }

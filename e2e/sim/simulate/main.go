@@ -76,7 +76,7 @@ func replay(topology string, seed uint64, schedule string) error {
 		args = append(args, "-sim.schedule="+abs)
 	}
 	cmd := exec.Command("go", args...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout, cmd.Stderr, cmd.Env = os.Stdout, os.Stderr, repeatableEnv()
 	return cmd.Run()
 }
 
@@ -168,15 +168,13 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	cmd := exec.CommandContext(ctx, program, "-test.run=^TestWorker$", "-test.timeout=0", "-sim.dir="+runs, fmt.Sprintf("-sim.first=%d", s.first+uint64(worker)),
-		fmt.Sprintf("-sim.every=%d", workers), fmt.Sprintf("-sim.seeds=%d", (s.seeds+workers-1)/workers), "-sim.with="+s.with, "-sim.topology="+s.topology)
+		fmt.Sprintf("-sim.every=%d", workers), fmt.Sprintf("-sim.seeds=%d", (s.seeds-worker+workers-1)/workers), "-sim.with="+s.with, "-sim.topology="+s.topology)
 	if s.enough != nil || s.topology == overlapTable {
 		cmd.Args = append(cmd.Args, "-sim.no-shrink")
 	} else {
 		cmd.Args = append(cmd.Args, "-sim.repeat=1")
 	}
-	// One core and no preemption make runs deterministic. GC is off because a run needs little
-	// memory and GC takes a twelfth of its time.
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=off", "GOMEMLIMIT=1GiB")
+	cmd.Env = repeatableEnv()
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -185,7 +183,7 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	lines := bufio.NewScanner(out)
+	lines, failed := bufio.NewScanner(out), false
 	lines.Buffer(nil, 64<<20)
 	for lines.Scan() {
 		text, ok := strings.CutPrefix(lines.Text(), sim.LinePrefix)
@@ -197,11 +195,12 @@ func work(ctx context.Context, program, runs string, s search, worker, workers i
 			end() // or the worker blocks on the pipe
 			return errors.Join(err, cmd.Wait())
 		} else if err == nil { // a killed worker can leave a partial line
+			failed = failed || l.Failed()
 			each(l)
 		}
 	}
 	err = errors.Join(lines.Err(), cmd.Wait())
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || failed && cmd.ProcessState.ExitCode() == 1 { // the caller reports both
 		return nil
 	}
 	return err
@@ -335,4 +334,10 @@ func findBug(ctx context.Context, b bugs.Bug, root, asItIs string, first uint64,
 		return nil, t.seeds, err
 	}
 	return &t.bad[0], t.seeds, nil
+}
+
+// repeatableEnv returns an environment in which goroutines switch at the same points in every run: one core, no
+// asynchronous preemption and hardly any garbage collection.
+func repeatableEnv() []string {
+	return append(os.Environ(), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1", "GOGC=off", "GOMEMLIMIT=1GiB")
 }
