@@ -2,7 +2,6 @@ package drill
 
 import (
 	"net"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -59,22 +58,6 @@ func TestNothingIsDone(t *testing.T) {
 	said(Isolate(t.Context(), cfg, g, time.Second, effect.New(nil)), "only where systemd runs the instances")
 	_, _, err = peersOf(t.Context(), cfg, g)
 	said(err, "no machine but this one; nothing was done")
-}
-
-// TestKernelTakesTheRules loads the rules in a private network namespace and checks that the peers
-// expire automatically.
-func TestKernelTakesTheRules(t *testing.T) {
-	t.Parallel()
-	text := rules([]net.IP{net.ParseIP("10.0.0.2")}, []int{6379}, 3*time.Second)
-	// Load twice to check that earlier rules are replaced, then wait for expiry.
-	script := "nft -f - <<'E'\n" + text + "E\nnft -f - <<'E'\n" + text + "E\nnft list table inet redfleet_drill\n" +
-		"for i in $(seq 300); do nft list table inet redfleet_drill | grep -q 10.0.0.2 || break; sleep 0.1; done\n" +
-		"echo LATER; nft list table inet redfleet_drill"
-	out, err := exec.CommandContext(t.Context(), "unshare", "-rn", "sh", "-ec", script).CombinedOutput()
-	before, after, _ := strings.Cut(string(out), "LATER")
-	if err != nil || !strings.Contains(before, "10.0.0.2") || strings.Contains(after, "10.0.0.2") {
-		t.Errorf("%v\n%s", err, out)
-	}
 }
 
 // TestPeersOfACluster checks that all other nodes and the bus ports are included.

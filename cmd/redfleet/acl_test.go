@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package main
 
 import (
@@ -57,13 +59,6 @@ func fill(t *testing.T, root *consul.Client, name string) {
 		list, err := root.Services(t.Context(), name+"-main")
 		return err == nil && len(list) == 1, "the service is not in the catalog"
 	})
-}
-
-// moreGroups writes a spec that adds a group to fill's fleet.
-func moreGroups(t *testing.T, name string) string {
-	t.Helper()
-	text := strings.Replace(shopSpec, `"shop"`, `"`+name+`"`, 1)
-	return file(t, "spec.toml", text+"\n[[group]]\nname = \"b\"\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 7000\n[group.sentinel]\nport = 27000\n")
 }
 
 // under runs redfleet with a token that has only policy p.

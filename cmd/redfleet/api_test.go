@@ -1,26 +1,11 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
-	"net/http"
 	"os"
-	"runtime"
-	"slices"
 	"strings"
 	"testing"
-	"time"
-	"weak"
-
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/jsonschema-go/jsonschema"
-
-	"github.com/redfleet/redfleet/coordinator/api"
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
 // TestOffered compares the API with testdata/api.txt, which later releases must keep supporting.
@@ -47,169 +32,10 @@ func TestOffered(t *testing.T) {
 	}
 }
 
-// called is an API response.
-type called struct {
-	status int
-	body   string
-}
-
-// callAPI sends a POST, or a GET if body is nil.
-func callAPI(t *testing.T, url, token string, body any) called {
-	t.Helper()
-	resp := openAPICall(t, url, token, body)
-	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return called{resp.StatusCode, string(text)}
-}
-
-func openAPICall(t *testing.T, url, token string, body any) *http.Response {
-	t.Helper()
-	method, text := http.MethodGet, []byte(nil)
-	if body != nil {
-		method = http.MethodPost
-		text, _ = json.Marshal(body)
-	}
-	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"bearer " + token}}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return resp
-}
-
-func (c called) want(t *testing.T, status int, has string) called {
-	t.Helper()
-	if c.status != status || !strings.Contains(c.body, has) {
-		t.Errorf("%d %s\nwant %d with %q", c.status, c.body, status, has)
-	}
-	return c
-}
-
 func decoded[T any](t *testing.T, text string) (v T) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(text), &v); err != nil {
 		t.Fatalf("%v in %s", err, text)
 	}
 	return v
-}
-
-// described validates a response against the OpenAPI schema for path.
-func described(t *testing.T, description, path string, c called) {
-	t.Helper()
-	type operation struct {
-		Responses map[string]struct {
-			Content map[string]struct{ Schema json.RawMessage }
-		}
-	}
-	doc := decoded[struct {
-		Paths      map[string]map[string]operation
-		Components struct{ Schemas json.RawMessage }
-	}](t, strings.ReplaceAll(description, "#/components/schemas/", "#/$defs/"))
-	if len(doc.Paths[path]) != 1 {
-		t.Fatalf("%s is not described", path)
-	}
-	for _, op := range doc.Paths[path] {
-		r, ok := op.Responses[fmt.Sprint(c.status)]
-		if !ok {
-			r = op.Responses["default"]
-		}
-		schema, err := decoded[*jsonschema.Schema](t, fmt.Sprintf(`{"allOf": [%s], "$defs": %s}`, r.Content["application/json"].Schema, doc.Components.Schemas)).Resolve(nil)
-		if err == nil {
-			err = schema.Validate(decoded[any](t, c.body))
-		}
-		if err != nil {
-			t.Errorf("%s: %v\n%s", path, err, c.body)
-		}
-	}
-}
-
-// answering runs redfleet with answer as standard input.
-func answering(t *testing.T, answer string, args ...string) outcome {
-	t.Helper()
-	var stdout, stderr bytes.Buffer
-	root := newRoot(&stdout, &stderr)
-	root.SetIn(strings.NewReader(answer))
-	root.SetArgs(args)
-	end := endOf(root.ExecuteContextC(t.Context()))
-	return outcome{end.Exit, stdout.String(), stderr.String() + end.Error}
-}
-
-// TestAPIOfALab changes a real group over HTTP and with --api, and checks that each change is in
-// the audit log.
-func TestAPIOfALab(t *testing.T) {
-	t.Parallel()
-	l := newLabSite(t, 27)
-	page := l.up().Page
-	description := callAPI(t, page+"v1/openapi.json", "", nil).body
-	call := func(path string, body any) called {
-		t.Helper()
-		c := callAPI(t, page+"v1/"+path, "", body)
-		described(t, description, "/v1/"+strings.Split(path, "?")[0], c)
-		return c
-	}
-	type fields = map[string]any
-	if diff := cmp.Diff(l.verb("spec", "show", "-o", "json").stdout, call("spec/show", nil).body); diff != "" {
-		t.Error(diff)
-	}
-	call("status?group=mian", nil).want(t, http.StatusBadRequest, `did you mean \"main\"`)
-	call("failover", fields{"group": "main"}).want(t, http.StatusPreconditionRequired, "Do this?")
-	answering(t, "n\n", "failover", "main", "--api", page).want(t, exitPending, "", "Do this?")
-	answering(t, "y\n", "failover", "main", "--api", page).want(t, exitGood, "the master was on n1", "Do this?")
-
-	spec := l.verb("spec", "show").stdout + "[group.config]\ntimeout = \"300\"\n"
-	plan := call("plan", fields{"file": "a.toml", "files": fields{"a.toml": spec}}).want(t, http.StatusOK, "config.timeout")
-	redfleet(t, "apply", file(t, "a.plan", plan.body), "--wait", "--api", page, "--fleet", "lab").want(t, exitGood, "is verified", "")
-	redfleet(t, "status", "--api", page, "--fleet", "shop").want(t, exitUsage, "", `is of fleet "lab"`)
-	redfleet(t, "plan", "a.toml", "--out", "a.plan", "--api", page).want(t, exitUsage, "", "-o json > FILE")
-	redfleet(t, "status", "--api", l.net+".10:8500").want(t, exitUnreachable, "", "no coordinator of redfleet")
-
-	const password = "a-password-of-the-caller"
-	redfleet(t, "credentials", "rotate", "main", "--password-file", file(t, "p", password+"\n"), "--grace", "1h", "--wait", "--yes", "--api", page).want(t, exitGood, "move the clients", "")
-	l.verb("credentials", "show", "main", "--key", l.dir+"/fleet.key").want(t, exitGood, password, "")
-	call("operations/pause", fields{}).want(t, http.StatusOK, `"paused": "api at 127.`)
-	l.verb("operations", "resume").want(t, exitGood, "goes on", "")
-	for _, path := range []string{"self", "status", "verify", "nodes", "operations?all", "events?since=1h", "spec/history", "spec/diff"} {
-		call(path, nil).want(t, http.StatusOK, "")
-	}
-
-	text := call("audit?group=main", nil).body
-	entries := decoded[audit.Log](t, text).Entries
-	var got []string
-	for _, a := range entries {
-		got = append(got, fmt.Sprintf("%s by %s, seen by %q, %d operation", a.Verb, a.Via, a.Witness, len(a.Operations)))
-	}
-	if diff := cmp.Diff([]string{
-		`failover by command line, seen by "c1", 1 operation`, `apply by command line, seen by "c1", 1 operation`, `credentials rotate by command line, seen by "c1", 1 operation`,
-		`operations pause by api, seen by "c1", 1 operation`, `operations resume by command line, seen by "", 1 operation`,
-	}, got); diff != "" {
-		t.Fatal(diff)
-	}
-	if id := decoded[change.Saved](t, plan.body).ID; id == "" || entries[1].Plan != id || strings.Contains(text, password) {
-		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
-	}
-	l.verb("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
-		t.Error("redfleet events shows the audit log")
-	}
-}
-
-// TestACallLeavesNothing checks that the command tree built for each API call is garbage collected.
-func TestACallLeavesNothing(t *testing.T) {
-	t.Parallel()
-	out := &bytes.Buffer{}
-	kept := weak.Make(out)
-	if end := (apiCall{}).run(t.Context(), api.Call{Words: []string{"status", "--help"}, Out: out, Err: io.Discard}); end.Exit != exitGood || out.Len() == 0 {
-		t.Fatalf("%+v", end)
-	}
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
-		runtime.GC()
-		return kept.Value() == nil, "the call's output is still held"
-	})
 }

@@ -19,8 +19,6 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
@@ -36,48 +34,6 @@ func TestForetold(t *testing.T) {
 			t.Errorf("%s: %q", kind, got)
 		}
 	}
-}
-
-// TestDrill runs failover and kill drills on a real group, and checks the reported write gap,
-// losses, recovery time and key cleanup.
-func TestDrill(t *testing.T) {
-	t.Parallel()
-	l := newLabSite(t, 12)
-	l.up("--down-after", "3s")
-	session, err := l.client().CreateSession(t.Context(), "another drill", 10*time.Second, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if mine, err := l.client().Acquire(t.Context(), fleet.KeysOf("lab").Drill(), []byte("somebody"), session); !mine || err != nil {
-		t.Fatalf("acquired %v, %v", mine, err)
-	}
-	l.drill("failover").want(t, exitLocked, "", "redfleet drill failover: a drill or failover of this fleet is under way (somebody)")
-	if err := l.client().DestroySession(t.Context(), session); err != nil {
-		t.Fatal(err)
-	}
-	l.verb("drill", "failover", "main", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitPending, "", "Do this? [y/N]")
-
-	svg, all := filepath.Join(t.TempDir(), "drill.svg"), filepath.Join(t.TempDir(), "drill.json")
-	r := l.drilled(l.drill("failover", "--svg", svg, "--history", all))
-	if r.MasterAfter == r.MasterBefore || r.Lost != 0 || r.DualMS != 0 {
-		t.Errorf("the failover: %+v", r)
-	}
-	l.verb("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // run by the coordinator
-	var h history.History
-	if text, err := os.ReadFile(all); err != nil || json.Unmarshal(text, &h) != nil || len(h.Faults) != 1 || len(h.Groups[0].Writes) < 100 {
-		t.Errorf("the history has %d faults (%v)", len(h.Faults), err)
-	}
-	if text, err := os.ReadFile(svg); err != nil || !strings.Contains(string(text), "<svg") {
-		t.Errorf("the drawing: %v", err)
-	}
-
-	r = l.drilled(l.drill("kill", "--via", l.via()+" {node}"))
-	if r.GapMS < 50 || r.LostWaited != 0 {
-		t.Errorf("the kill: %+v", r)
-	}
-	l.failover()
-	l.verb("verify").want(t, exitGood, "checks hold", "")
-	l.removeMaster()
 }
 
 // removeMaster removes the master's node, which requires a switchover first.

@@ -22,6 +22,8 @@ import (
 
 // TestGroupTokenReadsNothingOfOtherGroupsLong changes two groups on the same nodes together. The name, user and settings of one
 // contain a marker, which must not be in anything that the admin of the other can get from Consul, the CLI or the API.
+//
+//suite:ci
 func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 	t.Parallel()
 	const marker = "zqzq"

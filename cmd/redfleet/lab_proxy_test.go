@@ -1,9 +1,10 @@
+//go:build integration || long
+
 package main
 
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,64 +19,10 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/specfile"
 )
-
-func (l *labSite) password() string {
-	l.t.Helper()
-	return strings.TrimSpace(l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key")).stdout)
-}
-
-// proxiesLead checks that all three proxies answer PING on the first attempt.
-func (l *labSite) proxiesLead(doc labUpDocument) {
-	l.t.Helper()
-	if len(doc.Proxies) != 3 || doc.Proxies[1].Address.String() != l.net+".12:7379" || len(doc.Status.Groups[0].Proxies) != 3 {
-		l.t.Fatalf("lab up said %+v", doc)
-	}
-	for _, p := range doc.Proxies {
-		for _, at := range []fleet.Addr{p.Address, p.ReadAddress} {
-			if err := redis.Probe(l.t.Context(), at, l.password()); err != nil {
-				l.t.Errorf("the proxy at %s: %v", at, err)
-			}
-		}
-	}
-	l.awaitVerify(exitGood, "n1 leads, n2 leads, n3 leads")
-}
-
-// awaitVerify waits for a result of verify that depends on the next report of a proxy.
-func (l *labSite) awaitVerify(code int, text string) {
-	l.t.Helper()
-	consultest.Eventually(l.t, 20*time.Second, func() (bool, string) {
-		out := l.verb("verify")
-		return out.code == code && strings.Contains(out.stdout, text), out.stdout
-	})
-}
-
-// hangUp sends SIGHUP to the daemons of n1: the proxy reloads twice, and none of them exits.
-func (l *labSite) hangUp() {
-	l.t.Helper()
-	client, before := proxytest.Connect(l.t, l.net+".11:7379"), l.processes()
-	client.Want("AUTH "+l.password(), "+OK")
-	logged := map[string]string{"agent": "SIGHUP ignored", "coordinator": "SIGHUP ignored", "proxy": "taken over"}
-	for round := 1; round <= 2; round++ {
-		for daemon, line := range logged {
-			if err := syscall.Kill(before["n1/"+daemon+"-n1"].PID, syscall.SIGHUP); err != nil {
-				l.t.Fatal(err)
-			}
-			consultest.Eventually(l.t, 20*time.Second, func() (bool, string) {
-				log, _ := os.ReadFile(filepath.Join(l.dir, "n1", "log", daemon+".log"))
-				return strings.Count(string(log), line) == round, string(log)
-			})
-		}
-		client.Want("INCR hangups", fmt.Sprint(":", round))
-	}
-	if after := l.processes(); !maps.Equal(before, after) {
-		l.t.Errorf("the processes were %v and are %v", before, after)
-	}
-}
 
 // TestLabGetsProxies checks that proxies added to a running lab persist, and that losing all of
 // them fails only verify.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -121,27 +120,6 @@ func masterIn(o outcome) string {
 
 func holds(o outcome) bool { return o.code == exitGood }
 
-func TestLab(t *testing.T) {
-	t.Parallel()
-	l := newLabSite(t, 0)
-	// Keep the default down-after of 5 s. After a full stop, a master that returns within half of
-	// that needs no failover.
-	doc := l.up()
-	if !doc.Started || doc.TookS <= 0 || doc.Status.Groups[0].State != fleet.GroupServing {
-		t.Errorf("lab up said %+v", doc)
-	}
-	l.verb("verify").want(t, exitGood, "checks hold", "")
-	l.run("up", "--net", l.net).want(t, exitGood, "runs already", "")
-	l.run("up", "--nodes", "5").want(t, exitOther, "", "--nodes is 3 here, not 5")
-	redfleet(t, "lab", "up", "--dir", l.dir+"2", "--net", l.net).want(t, exitOther, "", "another lab runs in "+l.dir)
-	if _, err := os.Stat(l.dir + "2"); err == nil {
-		t.Error("a lab that cannot be started left a folder")
-	}
-	l.showsNoPassword()
-	l.killsAndStarts()
-	l.comesBackAsItWas()
-}
-
 // showsNoPassword checks that only credentials show prints the password.
 func (l *labSite) showsNoPassword() {
 	out := l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key"))
@@ -241,32 +219,6 @@ func (l *labSite) comesBackEmptied(master fleet.Addr) {
 	l.run("start", "n1").want(l.t, exitGood, "", "")
 	redistest.Until(l.t, "the master is back", func() bool { return c.Ping(l.t.Context()).Err() == nil })
 	l.up()
-}
-
-func TestLabOfReplication(t *testing.T) {
-	t.Parallel()
-	l := newLabSite(t, 1)
-	doc := l.up("--topology", "replication", "--nodes", "2", "--coordinators", "2")
-	g := doc.Status.Groups[0]
-	if g.Topology != fleet.Replication || len(g.Replicas) != 1 || len(g.Sentinels) != 0 || g.Quorum != nil {
-		t.Errorf("the group is %+v", g)
-	}
-	l.verb("verify").want(t, exitGood, "", "")
-	other := filepath.Join(t.TempDir(), "redis-server")
-	real, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(real, other); err != nil {
-		t.Fatal(err)
-	}
-	l.run("up", "--redis-server", other).want(t, exitOther, "", "lab down --keep-data")
-	l.comesBackEmptied(g.Master.Addr)
-	l.run("down", "--keep-data").want(t, exitGood, "", "")
-	l.up("--redis-server", other)
-	if text, err := os.ReadFile(filepath.Join(l.dir, "n1", "agent.toml")); err != nil || !strings.Contains(string(text), other) {
-		t.Errorf("the agents run another engine: %s (%v)", text, err)
-	}
 }
 
 func TestLabFindsOutBeforeItStarts(t *testing.T) {

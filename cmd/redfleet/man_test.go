@@ -3,7 +3,6 @@ package main
 import (
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -51,34 +50,6 @@ func TestEachVerbHasAManualPage(t *testing.T) {
 		b, errB := os.ReadFile(filepath.Join(again, name))
 		if errA != nil || errB != nil || string(a) != string(b) {
 			t.Errorf("%s differs between two runs (%v, %v)", name, errA, errB)
-		}
-	}
-}
-
-// TestManualPagesRender checks that groff renders every page without warnings. A deliberately
-// broken page verifies the check.
-func TestManualPagesRender(t *testing.T) {
-	dir := t.TempDir()
-	redfleet(t, "man", dir).want(t, exitGood, "", "")
-	if err := os.WriteFile(filepath.Join(dir, "planted.1"), []byte(".TH X 1\n.SH NAME\nx \\- y\n\\f[NOSUCH]z\n.nosuchrequest\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	pages, err := filepath.Glob(filepath.Join(dir, "*.1"))
-	if err != nil || len(pages) < 10 {
-		t.Fatalf("%d pages, %v", len(pages), err)
-	}
-	for _, page := range pages {
-		cmd := exec.Command("man", "--warnings", "--encoding=UTF-8", "--local-file", page)
-		cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8", "MANWIDTH=100", "MANROFFSEQ=")
-		var warnings strings.Builder
-		cmd.Stderr = &warnings
-		out, err := cmd.Output()
-		planted := filepath.Base(page) == "planted.1"
-		switch {
-		case err != nil || !strings.Contains(string(out), "NAME"):
-			t.Errorf("man %s: %v: %s", filepath.Base(page), err, out)
-		case (warnings.Len() > 0) != planted:
-			t.Errorf("man %s: warnings %q", filepath.Base(page), warnings.String())
 		}
 	}
 }

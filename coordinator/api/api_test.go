@@ -268,59 +268,6 @@ func TestStream(t *testing.T) {
 	}
 }
 
-// TestManyAndSlowClients checks that 1,000 streams receive a change, and that stalled clients are
-// disconnected without blocking other calls.
-func TestManyAndSlowClients(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	streams := make([]pictures, 1000)
-	for i := range streams {
-		streams[i] = s.stream()
-	}
-	s.tell("01", "news")
-	began := time.Now()
-	for i, p := range streams {
-		if _, err := p.until(func(p Picture) bool { return p.Events["01"] != nil }); err != nil {
-			t.Fatalf("stream %d: %v", i, err)
-		}
-	}
-	t.Logf("%d streams had a change after %s", len(streams), time.Since(began).Round(time.Millisecond))
-
-	s = newSite(t)
-	for i := range 40 { // more than the socket buffers hold
-		s.tell(fmt.Sprint("1", i), strings.Repeat("x", 200<<10))
-	}
-	slow := map[string]net.Conn{}
-	for name, text := range map[string]string{
-		"reads nothing": "GET /v1/stream HTTP/1.1\r\nHost: localhost\r\n\r\n",
-		"half a head":   "GET /v1/self HTTP/1.1\r\nHo",
-		"half a body":   "POST /v1/do/it HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 99\r\n\r\n{",
-	} {
-		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(s.base, "http://"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = c.Close() }()
-		if _, err := io.WriteString(c, text); err != nil {
-			t.Fatal(err)
-		}
-		slow[name] = c
-	}
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.streams) == 1, "the slow stream has not begun" })
-	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK {
-		t.Errorf("a call beside slow ones: %d", resp.StatusCode)
-	}
-	consultest.Eventually(t, 4*slowest, func() (bool, string) {
-		return len(s.server.streams) == 0, "a client that reads nothing keeps its stream"
-	})
-	for name, c := range slow {
-		_ = c.SetReadDeadline(time.Now().Add(2 * slowest))
-		if _, err := io.Copy(io.Discard, c); err != nil {
-			t.Errorf("%s: the connection was not closed: %v", name, err)
-		}
-	}
-}
-
 // TestLoopbackWithoutACL checks that the API listens only on loopback without ACLs. 127.0.0.2
 // represents the host's other addresses.
 func TestLoopbackWithoutACL(t *testing.T) {

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -110,51 +108,6 @@ func restartable(o *office) {
 	for node := range o.w.Reports {
 		o.report(node, func(r *fleet.ReportRecord) { r.Report.HTTP = "10.0.0.1:6480" })
 	}
-}
-
-// TestAGroupHoldsItsOwnOperations checks that a group operator can pause only the group's own
-// operations, and cannot opt out of a multi-group operation.
-func TestAGroupHoldsItsOwnOperations(t *testing.T) {
-	t.Parallel()
-	inOffice(t, func(o *office) {
-		restartable(o)
-		own := desks()["operator"]
-		for _, c := range []struct {
-			kind   fleet.RequestKind
-			groups string
-			may    bool
-		}{{fleet.RequestRollout, "main1", true}, {fleet.RequestRollout, "main2", false}, {fleet.RequestReplace, "main1", false}, {fleet.RequestDrain, "", false}, {fleet.RequestRollout, "main1 main2", false}} {
-			r := operation.New(ulid.Make().String(), "root", o.w.Now, c.kind, strings.Fields(c.groups))
-			o.set(o.Keys.Request(r.ID), r)
-			answer, w := o.asked(own, fleet.Ask{Hold: &fleet.Hold{ID: r.ID}})
-			if (w.Requests[r.ID].Paused == "ann") != c.may {
-				t.Errorf("%+v: %+v", c, answer)
-			}
-			if answer, w = o.asked(fleet.Desk{}, fleet.Ask{Hold: &fleet.Hold{ID: r.ID, Resume: c.may}}); (w.Requests[r.ID].Paused == "") != c.may {
-				t.Errorf("%+v, by the fleet's operator: %+v", c, answer)
-			}
-			o.w.Requests = w.Requests
-		}
-		restart := fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
-		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "among others") {
-			t.Errorf("a restart during the fleet's rollout: %+v", answer)
-		}
-		o.w.Requests = map[string]fleet.Request{}
-		for i := range mostOpen + 1 {
-			answer, w := o.asked(own, restart)
-			if (answer.Refused == "") != (i < mostOpen) {
-				t.Fatalf("restart %d: %+v", i, answer)
-			}
-			o.w.Requests[answer.Request] = w.Requests[answer.Request]
-		}
-		o.w.Now = o.w.Now.Add(answerStays + time.Second)
-		for range 2 * mostOpen {
-			o.work()
-		}
-		if left := o.list(o.Keys.Desk(own)); len(left) > 0 {
-			t.Errorf("%d answers that nobody has fetched are left", len(left))
-		}
-	})
 }
 
 // TestTheSettingsOfAGroupsAdmin checks that only permitted settings are written to the spec, in

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package switchover
 
 import (
@@ -47,14 +49,6 @@ func TestStoppedWhileItWaits(t *testing.T) {
 		t.Errorf("%+v, %v", out, err)
 	}
 	g.goesOn(out)
-}
-
-// unasked is a hook that fails the test if a failover is requested.
-func (g *group) unasked(_ context.Context, l effect.Label, at effect.Point) error {
-	if l == LabelAsk && at == effect.Before {
-		g.t.Error("a sentinel was asked")
-	}
-	return nil
 }
 
 // TestRefused checks the conditions that prevent even the write pause.

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package switchover
 
 import (
@@ -36,16 +38,4 @@ func planned(t *testing.T, g *group, rounds int, pause time.Duration) {
 		g.writing(100)
 	}
 	judged(t, g.judge(began...), outcomes)
-}
-
-// goesOn checks that the master is unchanged, accepts writes and has lost none.
-func (g *group) goesOn(out Outcome) {
-	g.t.Helper()
-	g.writing(100)
-	if found := g.judge()[0]; found.Lost > 0 || found.Dual > 0 {
-		g.t.Errorf("%+v", found)
-	}
-	if master := g.whole(); master.Node != out.From.Node {
-		g.t.Errorf("%s is master, and not %s", master.Node, out.From.Node)
-	}
 }

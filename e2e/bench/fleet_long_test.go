@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 )
 
 // TestFleetLong checks that a fleet of seven agents yields plausible measurements.
@@ -48,7 +50,7 @@ func builtHere(t *testing.T) string {
 	t.Helper()
 	t.Chdir("../..")
 	binary := filepath.Join(t.TempDir(), "redfleet")
-	if _, err := command(t.Context(), "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-o", binary, "./cmd/redfleet"); err != nil {
+	if err := prebuilt.Install(binary); err != nil {
 		t.Fatal(err)
 	}
 	return binary

@@ -1,3 +1,5 @@
+//go:build integration
+
 package join
 
 import (
@@ -13,35 +15,9 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/systemd"
 )
-
-// withProxy adds a proxy to the join options. If alone is set, it omits the agent.
-func (m *machine) withProxy(alone bool) *machine {
-	m.o.Proxy = &ProxyOptions{TokenFile: m.acl.TokenFile(m.t, policy.Proxy("shop", n1()).HCL())}
-	if alone {
-		m.o.KeyFile, m.o.TokenFile, m.o.Fleet = "", "", "shop"
-	}
-	return m
-}
-
-func (m *machine) writes(want ...string) {
-	m.t.Helper()
-	if got := m.join(); !slices.Equal(got, want) {
-		m.t.Errorf("it wrote %v, want %v", got, want)
-	}
-}
-
-func (m *machine) proxy() specfile.ProxyConfig {
-	m.t.Helper()
-	c, err := specfile.ReadProxy(filepath.Join(m.o.Etc, "proxy.toml"), "")
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	return c
-}
 
 // TestAProxyAlone checks that a proxy-only join installs no key or agent, and that a second run
 // needs no flags.

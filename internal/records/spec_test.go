@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -241,16 +240,4 @@ func TestOneGroupOfASpec(t *testing.T) {
 	if err != nil || w.Spec == nil || len(w.Spec.Spec.Groups) != 1 || w.Spec.Spec.Groups[0].Name != "g1" || w.Spec.Passwords["g1"] != "sealed" {
 		t.Errorf("%+v, %v", w.Spec, err)
 	}
-}
-
-// TestSpecOfTenThousandGroups checks that real Consul rejects the spec as one record and accepts it
-// per group.
-func TestSpecOfTenThousandGroups(t *testing.T) {
-	t.Parallel()
-	s, rec := &shelf{t: t, client: consultest.StartACL(t).Root(t)}, manyGroups(10000)
-	if _, err := s.change(rec, false).Write(t.Context(), s.client); !errors.Is(err, consul.ErrTooLarge) {
-		t.Errorf("as one record: %v", err)
-	}
-	s.write(rec, true)
-	s.has(rec, 10001)
 }

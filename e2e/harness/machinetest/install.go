@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 )
 
-// PackageVariable is the environment variable for a prebuilt package. `make e2e` sets it.
+// PackageVariable is the environment variable for a prebuilt package. .ci/machines sets it.
 const PackageVariable = "REDFLEET_DEB"
 
 // packagePath is the package's path on a node.

@@ -5,7 +5,6 @@ package alerts
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,13 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 const (
 	// fullVariable, if set, runs all stages on one fleet of 100 groups.
-	fullVariable = "REDFLEET_ALERTS_FULL"
+	fullVariable = "REDFLEET_FULL"
 	// within is the deadline for a fault's alert.
 	within = 30 * time.Second
 
@@ -40,8 +40,8 @@ type stage struct {
 // separate fleets.
 func TestAlertsLong(t *testing.T) {
 	program, nets, score := filepath.Join(t.TempDir(), "redfleet"), &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(program); err != nil {
+		t.Fatal(err)
 	}
 	stages := []stage{planned(), fleetFaults(), groupFaults()}
 	if os.Getenv(fullVariable) == "" {

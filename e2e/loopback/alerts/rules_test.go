@@ -21,6 +21,8 @@ func read(t *testing.T, path string) string {
 
 // TestAlertRulesLong checks that the rules pass promtool, each trouble kind has a rule, and each
 // rule is documented.
+//
+//suite:ci
 func TestAlertRulesLong(t *testing.T) {
 	for _, args := range [][]string{{"check", "rules", rules}, {"test", "rules", "testdata/rules.yml"}} {
 		if out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput(); err != nil {

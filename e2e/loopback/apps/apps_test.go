@@ -13,6 +13,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/redistest"
 )
@@ -25,7 +26,7 @@ type configuration struct {
 }
 
 func configurations() []configuration {
-	if os.Getenv("REDFLEET_APPS_FULL") == "" {
+	if os.Getenv("REDFLEET_FULL") == "" {
 		return []configuration{
 			{topology: "sentinel", defaultUser: true},
 			{topology: "cluster", tls: true, namedUsers: true},
@@ -42,13 +43,10 @@ func configurations() []configuration {
 // control has the results of a plain server, by event and application.
 type control map[[2]string]result
 
+//suite:ci
 func TestApplicationsLong(t *testing.T) {
-	// REDFLEET_APPS_BINARY selects another binary, such as that of an earlier release.
-	binary := os.Getenv("REDFLEET_APPS_BINARY")
-	if binary == "" {
-		binary = filepath.Join(t.TempDir(), "redfleet")
-		output(t, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-o", binary, "../../../cmd/redfleet")
-	}
+	binary := filepath.Join(t.TempDir(), "redfleet")
+	must(t, prebuilt.Install(binary))
 	programs := t.TempDir()
 	must(t, os.CopyFS(programs, os.DirFS("programs")))
 	modules := output(t, "../../../.ci/node-clients", "e2e/loopback/apps/programs")

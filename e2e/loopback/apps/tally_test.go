@@ -11,6 +11,8 @@ import (
 )
 
 // TestTallyLong checks which lost and repeated jobs a crash explains. Real crashes rarely produce any.
+//
+//suite:ci
 func TestTallyLong(t *testing.T) {
 	// Submission n takes from second n to n.5. The replicas have submissions 0 to 2, and the master stops after 3.
 	var submissions []submission

@@ -137,6 +137,8 @@ func (r *rig) lostSince(group, pattern string, last []int64) (lost int) {
 
 // TestImportLong imports a Sentinel group into a cluster, then the cluster into another Sentinel
 // group with a switchover on each side.
+//
+//suite:ci
 func TestImportLong(t *testing.T) {
 	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
 	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(clusterGroup("wide", 7000, 3)), patient(sentinelGroup("back", 6401)))

@@ -49,6 +49,8 @@ func (r *rig) exits(code int, words string, args ...string) {
 
 // TestRestoreToTheSecondLong checks point-in-time recovery against the send and reply times of
 // writes to unique keys.
+//
+//suite:ci
 func TestRestoreToTheSecondLong(t *testing.T) {
 	t.Parallel()
 	for name, group := range map[string]string{"group": strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"4s"`, 1), "cluster": clusterGroup("main", 6379, 3)} {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/shards"
 )
@@ -28,15 +29,15 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "redfleet")
-	if out, err := exec.Command("go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("%v\n%s", err, out))
+	if err := prebuilt.Install(program); err != nil {
+		panic(err)
 	}
 	m.Run()
 }
 
 // sized returns full under `make e2e-backup`, and small otherwise.
 func sized(small, full int) int {
-	if os.Getenv("REDFLEET_BACKUP_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		return full
 	}
 	return small

@@ -15,6 +15,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -46,8 +47,8 @@ func newSite(t *testing.T, engines ...string) *site {
 	s := &site{Fleet: fleettest.New(t, &fleettest.Nets{}, consul), t: t, program: filepath.Join(t.TempDir(), "redfleet"),
 		main:  &group{name: "main", port: 6379, engine: `"redis"`, nodes: three, sentinels: three, downAfter: "5s"},
 		other: &group{name: "other", port: 6380, engine: `"redis"`, nodes: three, sentinels: three, downAfter: "5s"}}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(s.program); err != nil {
+		t.Fatal(err)
 	}
 	s.ForgetGap = time.Second
 	s.StartCoordinator(1, nil)

@@ -15,6 +15,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
@@ -33,8 +34,8 @@ type site struct {
 func newSite(t *testing.T, agents int, group string) *site {
 	_, consul := fleettest.StandIn(t)
 	s := &site{Fleet: fleettest.New(t, &nets, consul), t: t, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(s.program); err != nil {
+		t.Fatal(err)
 	}
 	if !full() {
 		s.ForgetGap = 2 * time.Second
@@ -49,7 +50,7 @@ func newSite(t *testing.T, agents int, group string) *site {
 
 var nets fleettest.Nets
 
-func full() bool { return os.Getenv("REDFLEET_CLUSTER_FULL") != "" }
+func full() bool { return os.Getenv("REDFLEET_FULL") != "" }
 
 // spec writes the cluster's spec file and returns its path.
 func (s *site) spec(group string) string {

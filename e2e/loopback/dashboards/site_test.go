@@ -15,6 +15,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
@@ -97,7 +98,9 @@ maxmemory = "100mb"
 func newSite(t *testing.T) *site {
 	var nets fleettest.Nets
 	s := &site{t: t, consul: consultest.StartACL(t), net: nets.Take(t), program: filepath.Join(t.TempDir(), "redfleet")}
-	output(t, []string{"CGO_ENABLED=0"}, "go", "build", "-trimpath", "-buildvcs=false", "-o", s.program, root+"/cmd/redfleet")
+	if err := prebuilt.Install(s.program); err != nil {
+		t.Fatal(err)
+	}
 	dir, token := filepath.Join(t.TempDir(), "lab"), s.consul.RootFile(t)
 	s.env = []string{"REDFLEET_LAB_DIR=" + dir, "REDFLEET_FLEET=lab", "REDFLEET_KEY_FILE=" + filepath.Join(dir, "fleet.key"),
 		"CONSUL_HTTP_ADDR=" + s.consul.Addr, "CONSUL_HTTP_TOKEN_FILE=" + token}

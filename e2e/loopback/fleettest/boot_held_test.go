@@ -1,10 +1,11 @@
+//go:build integration || long
+
 package fleettest
 
 import (
 	"context"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -76,73 +77,6 @@ func TestBootOfAReplicaAlone(t *testing.T) {
 	f, master := dark(t, 5*time.Second)
 	start, err := fenceOn(t, f, master%3+1, 0)
 	startsAs(t, start, err, addrOf(f, master), "as-it-was")
-}
-
-// TestBootOfAStaleMaster checks that a master that was replaced while offline starts as a replica.
-func TestBootOfAStaleMaster(t *testing.T) {
-	t.Parallel()
-	f, master := dark(t, 2*time.Second) // too short for the young-sentinels rule
-	for _, i := range others(master) {
-		withoutFailover(t, f, i)
-		startUnit(t, f, i, sentinelID)
-		start, err := fenceOn(t, f, i, 10*time.Second)
-		startsAs(t, start, err, addrOf(f, master), start.Rule)
-		startUnit(t, f, i, redisID)
-	}
-	for _, i := range others(master) {
-		eventually(t, servingIn, "the others are there, and their sentinels could promote one", func() bool {
-			view, err := f.Sentinel(i).Observe(t.Context(), "main", false)
-			return err == nil && f.Redis(i).Ping(t.Context()) == nil &&
-				slices.ContainsFunc(view.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable })
-		})
-	}
-	heldSoon(t, f, master, "await-failover")
-	withFailover(t, f, others(master)...)
-	start, err := fenceOn(t, f, master, failoverIn)
-	now := newMaster(t, f, master, start.Follow)
-	startsAs(t, start, err, addrOf(f, now), "follow")
-	startUnit(t, f, master, redisID)
-	for i := 1; i <= 3; i++ {
-		if i != now {
-			whole(t, f, now, i)
-		}
-	}
-}
-
-// withoutFailover sets an unreachable quorum on the stopped sentinel of node n<i> until
-// withFailover is called. Even on a slow host, a test can then see the fence wait for the failover.
-func withoutFailover(t *testing.T, f *Fleet, i int) {
-	t.Helper()
-	path := filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")
-	before := read(t, path)
-	after := regexp.MustCompile(`(?m)^(sentinel monitor main \S+ 6379) 2$`).ReplaceAllString(before, "$1 9")
-	if after == before {
-		t.Fatalf("no line to be changed in:\n%s", redacted(before))
-	}
-	if err := os.WriteFile(path, []byte(after), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func withFailover(t *testing.T, f *Fleet, nodes ...int) {
-	t.Helper()
-	for _, i := range nodes {
-		if said := cli(t, f, i, sentinelPort, "SENTINEL SET main quorum 2"); strings.TrimSpace(said) != "OK\nOK" {
-			t.Fatalf("the quorum of n%d: %s", i, said)
-		}
-	}
-}
-
-// newMaster returns the node at addr, which must not be old.
-func newMaster(t *testing.T, f *Fleet, old int, addr fleet.Addr) int {
-	t.Helper()
-	for _, i := range others(old) {
-		if addrOf(f, i) == addr {
-			return i
-		}
-	}
-	t.Fatalf("%v is none of the others' servers", addr)
-	return 0
 }
 
 // TestBootWithoutItsData checks that a master that lost its data is held while others have it, and
@@ -285,25 +219,4 @@ func connections(t *testing.T, f *Fleet, i, port int) int {
 	}
 	t.Fatalf("INFO of n%d:%d counts no connections", i, port)
 	return 0
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
-}
-
-// redacted removes the passwords from conf, for failure messages.
-func redacted(conf string) string {
-	var b strings.Builder
-	for line := range strings.Lines(conf) {
-		if strings.Contains(line, "pass") || strings.Contains(line, "auth") || strings.HasPrefix(line, "user ") {
-			line = redact(line) + "\n"
-		}
-		b.WriteString(line)
-	}
-	return b.String()
 }

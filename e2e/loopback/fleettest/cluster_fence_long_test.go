@@ -253,7 +253,7 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 	c.whole("a ghost")
 
 	// Since Redis 7.2, a FORGET is gossiped for a minute.
-	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
+	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && os.Getenv("REDFLEET_FULL") == "" {
 		return
 	}
 	c.say(master, "CLUSTER FORGET "+other.ID, "CLUSTER FORGET "+replica.ID)

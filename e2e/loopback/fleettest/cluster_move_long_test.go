@@ -25,12 +25,12 @@ import (
 
 var errMoveCut = errors.New("cut by the test")
 
-// moveEngines runs a test on the installed engine, and with REDFLEET_CLUSTER_FULL=1 on the newest ones too.
+// moveEngines runs a test on the installed engine, and with REDFLEET_FULL=1 on the newest ones too.
 func moveEngines(t *testing.T, test func(t *testing.T, engine string)) {
 	t.Helper()
 	t.Parallel()
 	engines := []string{""}
-	if os.Getenv("REDFLEET_CLUSTER_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		engines = append(engines, "redis-7.4.7", "redis-8.8.0", "valkey-9.1.0")
 	}
 	for _, engine := range engines {
@@ -295,7 +295,7 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 func TestClusterMoveBusyLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		keys, slots, rate := 20_000, 1024, 50_000
-		if os.Getenv("REDFLEET_CLUSTER_FULL") != "" {
+		if os.Getenv("REDFLEET_FULL") != "" {
 			keys, slots, rate = 100_000, 4096, 80_000
 		}
 		r := newMoveRig(t, engine, keys)
@@ -337,7 +337,7 @@ func TestClusterMoveWholeLong(t *testing.T) {
 			run("cut", false, func(_, _ nodesconf.View) error { return errMoveCut })
 			run("source killed", false, func(from, _ nodesconf.View) error { return r.kill(from.Myself) })
 			run("target killed", false, func(_, to nodesconf.View) error { return r.kill(to.Myself) })
-			if os.Getenv("REDFLEET_CLUSTER_FULL") == "" {
+			if os.Getenv("REDFLEET_FULL") == "" {
 				return
 			}
 			// An hour-long snapshot blocks the fork that each task needs.

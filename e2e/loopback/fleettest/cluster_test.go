@@ -1,8 +1,9 @@
+//go:build integration || long
+
 package fleettest
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,75 +12,12 @@ import (
 	"testing"
 	"time"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
 	"github.com/redfleet/redfleet/internal/nodesconf"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 )
-
-// bringCluster starts a coordinator and n agents, and waits until their cluster serves.
-func bringCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
-	t.Helper()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(n, edit)})
-	f.StartCoordinator(1, nil)
-	for i := range n {
-		f.StartAgent(i+1, nil)
-	}
-	f.WaitServing(servingIn)
-	return f
-}
-
-// clusterClient returns a go-redis cluster client with default options.
-func clusterClient(t *testing.T, f *Fleet) *goredis.ClusterClient {
-	t.Helper()
-	o := &goredis.ClusterOptions{Password: f.Password()}
-	for _, i := range f.Cluster().Servers {
-		o.Addrs = append(o.Addrs, i.Addr.String())
-	}
-	c := goredis.NewClusterClient(o)
-	t.Cleanup(func() { _ = c.Close() })
-	return c
-}
-
-// fillCluster writes n keys and waits for their replication. kept checks that they all still exist.
-func fillCluster(t *testing.T, f *Fleet, n int) (kept func()) {
-	t.Helper()
-	c := clusterClient(t, f)
-	_, err := c.Pipelined(t.Context(), func(p goredis.Pipeliner) error {
-		for i := range n {
-			p.Set(t.Context(), "kept-"+strconv.Itoa(i), i, 0)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range f.Cluster().Shards {
-		if err := f.At(s.Master.Addr).Nudge(t.Context(), len(s.Servers)-1, 5*time.Second); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return func() {
-		t.Helper()
-		replies, err := clusterClient(t, f).Pipelined(t.Context(), func(p goredis.Pipeliner) error {
-			for i := range n {
-				p.Get(t.Context(), "kept-"+strconv.Itoa(i))
-			}
-			return nil
-		})
-		for i, r := range replies {
-			if got := r.(*goredis.StringCmd).Val(); got != strconv.Itoa(i) {
-				t.Fatalf("kept-%d is %q: %v, %v", i, got, r.Err(), err)
-			}
-		}
-	}
-}
 
 // seatNode returns the number of the instance's node.
 func seatNode(i *health.Instance) int {
@@ -104,28 +42,6 @@ func killSeat(t *testing.T, f *Fleet, i *health.Instance) {
 // wholeCluster reports whether all checks pass, ignoring master placement.
 func wholeCluster(a fleet.Assessment) bool {
 	return a.State != fleet.GroupDown && !slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return !c.OK && c.Name != cluster.CheckMasters })
-}
-
-//suite:engines
-func TestClusterBringUp(t *testing.T) {
-	t.Parallel()
-	for _, n := range []int{6, 3} {
-		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
-			t.Parallel()
-			f := bringCluster(t, n, nil)
-			a := f.WaitFor(servingIn, "verified", assess.Verified)
-			if len(a.Shards) != 3 || len(a.Indispensable) > 0 {
-				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Indispensable)
-			}
-			for _, s := range a.Shards {
-				if len(s.Replicas) != 1 || s.Replicas[0].Node == s.Master.Node || s.Slots.Count() < 5461 {
-					t.Errorf("shard %+v", s)
-				}
-			}
-			fillCluster(t, f, 1000)()
-			checkReportSizes(t, f)
-		})
-	}
 }
 
 // TestClusterComesBack kills a master with intact files, one with a corrupt nodes.conf, and one

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package fleettest
 
 import (
@@ -28,16 +30,6 @@ func TestOnRealConsul(t *testing.T) {
 	names(t, f, dns, "master.test-main", []int{now})
 	names(t, f, dns, "replica.test-main", others(now))
 	checkReplication(t, f, 3)
-}
-
-func others(master int) []int {
-	var out []int
-	for i := 1; i <= 3; i++ {
-		if i != master {
-			out = append(out, i)
-		}
-	}
-	return out
 }
 
 // names waits until a Consul DNS name resolves to exactly these nodes.

@@ -1,9 +1,10 @@
+//go:build integration || long
+
 package fleettest
 
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -124,15 +125,6 @@ func highestEpoch(t *testing.T, f *Fleet) uint64 {
 		t.Fatal(err)
 	}
 	return epoch(w)
-}
-
-// client returns a single-connection client for the server of node n<i>.
-func (f *Fleet) client(t *testing.T, i int) *goredis.Client {
-	c := goredis.NewClient(&goredis.Options{
-		Addr: net.JoinHostPort(f.Host(i), "6379"), Password: f.Password(), Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1,
-	})
-	t.Cleanup(func() { _ = c.Close() })
-	return c
 }
 
 // ledger records each acknowledged key, and whether WAIT confirmed it on both replicas.

@@ -25,7 +25,7 @@ import (
 )
 
 // manyVariable, if set, runs TestChangeManyGroupsLong at full size.
-const manyVariable = "REDFLEET_CHANGE_FULL"
+const manyVariable = "REDFLEET_FULL"
 
 // TestChangeManyGroupsLong rolls out a change to many groups. An independent observer checks that
 // each server restarts once, one per group at a time, and that all masters switch within one

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package fleettest
 
 import (
@@ -5,86 +7,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/sirupsen/logrus"
-
-	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
-
-// orderVariable names an order file. If it is set, the test binary runs as a daemon.
-const orderVariable = "REDFLEET_TEST_ORDER"
-
-func TestMain(m *testing.M) {
-	if path := os.Getenv(orderVariable); path != "" {
-		if err := obey(path); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
-		os.Exit(0)
-	}
-	os.Exit(m.Run())
-}
-
-// order configures a daemon subprocess and the point at which it gets SIGKILL.
-type order struct {
-	Agent       *specfile.AgentConfig
-	Coordinator *specfile.CoordinatorConfig
-	Label       effect.Label
-	At          effect.Point
-}
-
-func (o order) who() string {
-	if o.Agent != nil {
-		return "agent " + o.Agent.Node
-	}
-	return "coordinator " + o.Coordinator.Name
-}
-
-// obey runs the daemon of an order file until it is killed, or the parent test exits and so closes
-// stdin.
-func obey(path string) error {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	var o order
-	if err := json.Unmarshal(b, &o); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go func() {
-		defer cancel()
-		_, _ = io.Copy(io.Discard, os.Stdin)
-	}()
-	log := logrus.New()
-	log.SetOutput(os.Stdout)
-	if o.Agent != nil {
-		return agent.Run(ctx, agent.Options{Config: *o.Agent, Log: log.WithField("who", o.who()), Hook: o.hook})
-	}
-	return coordinator.Run(ctx, coordinator.Options{Config: *o.Coordinator, Log: log.WithField("who", o.who()), Hook: o.hook})
-}
-
-// hook sends SIGKILL to the current process at the order's point.
-func (o order) hook(_ context.Context, l effect.Label, at effect.Point) error {
-	if l != o.Label || at != o.At {
-		return nil
-	}
-	if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
-		return err
-	}
-	select {} // wait for the signal
-}
 
 // killed is a daemon subprocess that gets SIGKILL once, at an effect, and is restarted immediately.
 type killed struct {

@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package fleettest
 
 import (
@@ -74,15 +76,6 @@ func TestNodeThatCannotServe(t *testing.T) {
 			}
 		})
 	}
-}
-
-func holds(text string, parts ...string) bool {
-	for _, p := range parts {
-		if !strings.Contains(text, p) {
-			return false
-		}
-	}
-	return true
 }
 
 // TestPortInUse checks that status names the process holding a port, that bootstrap resumes once

@@ -1,12 +1,11 @@
+//go:build integration || long
+
 package fleettest
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -45,25 +44,4 @@ func replaced(t *testing.T, nodes int, edit func(*fleet.GroupSpec), hook func(f 
 	})
 	told := fmt.Sprintf("on n%d is replica, was master: most sentinels had replaced it", old)
 	eventually(t, failoverIn, told, func() bool { return strings.Contains(toldEvents(t, f), told) })
-}
-
-// untagged returns a hook that delays the demotion until the node has lost its master tag.
-func (f *Fleet) untagged(node int) effect.Hook {
-	return func(ctx context.Context, l effect.Label, at effect.Point) error {
-		if l != agent.LabelDepose || at != effect.Before {
-			return nil
-		}
-		for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-			entries, err := f.Client.Services(ctx, "test-main")
-			if err == nil && !slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool {
-				return e.Addr == addrOf(f, node) && slices.Contains(e.Tags, "master")
-			}) {
-				return nil
-			}
-			if time.Since(began) > knownIn {
-				f.t.Errorf("Consul leads to n%d while its agent asks the group (%v)", node, err)
-				return nil
-			}
-		}
-	}
 }

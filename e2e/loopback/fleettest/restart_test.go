@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package fleettest
 
 import (
@@ -17,20 +19,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 )
-
-// stopDaemons stops n agents and the coordinator, leaving the instances running.
-func (f *Fleet) stopDaemons(n int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for i := 1; i <= n; i++ {
-		if d := f.running[fmt.Sprintf("agent-%d", i)]; d != nil {
-			_ = d.Stop()
-		}
-	}
-	if d := f.running["coordinator-1"]; d != nil {
-		_ = d.Stop()
-	}
-}
 
 // TestFailStatic checks that restarting the daemons affects no instance (promise fail-static).
 func TestFailStatic(t *testing.T) {
@@ -116,26 +104,6 @@ func TestStateSurvivesTheAgent(t *testing.T) {
 			t.Errorf("%s does not hold %q", path, want)
 		}
 	}
-}
-
-func redact(line string) string { return strings.SplitN(line, " ", 2)[0] + " …" }
-
-// confs returns every instance's configuration file, by path.
-func confs(t *testing.T, f *Fleet) map[string]string {
-	t.Helper()
-	out := map[string]string{}
-	paths, _ := filepath.Glob(filepath.Join(f.Dir, "n*", "data", "*", "*.conf"))
-	for _, p := range paths {
-		b, err := os.ReadFile(p)
-		if err != nil {
-			t.Fatal(err)
-		}
-		out[p] = string(b)
-	}
-	if len(out) != 6 {
-		t.Fatalf("found %d files, want 6", len(out))
-	}
-	return out
 }
 
 // TestPowerLoss checks that the master and its data survive killing and restarting everything.

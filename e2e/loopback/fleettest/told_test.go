@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package fleettest
 
 import (
@@ -14,9 +16,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 )
-
-// knownIn is how outdated a status may be.
-const knownIn = 10 * time.Second
 
 // TestPowerLossIsKnown powers off all nodes. Although their sessions last for minutes, no status
 // may show the group serving after knownIn, including the surviving coordinator's.

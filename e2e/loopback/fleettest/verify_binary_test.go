@@ -1,3 +1,5 @@
+//go:build integration || long
+
 package fleettest
 
 import (
@@ -13,6 +15,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -42,9 +45,8 @@ type verdictJSON struct {
 func TestVerifyBinary(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Join(t.TempDir(), "redfleet")
-	// Use -race to reuse the build cache of make test.
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-race", "-o", bin, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(bin); err != nil {
+		t.Fatal(err)
 	}
 	s, addr := StandIn(t)
 	f := bringOn(t, addr, 3, calm)

@@ -1,7 +1,8 @@
+//go:build integration || long
+
 package fleettest
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -169,7 +170,5 @@ func seen(a fleet.Assessment, check string, names []string) bool {
 	}
 	return !slices.ContainsFunc(names, func(n string) bool { return !strings.Contains(a.Checks[i].Seen, n) })
 }
-
-func node(i int) string { return fmt.Sprintf("n%d", i) }
 
 func oneReplica(g *group) []string { return []string{node(g.one)} }

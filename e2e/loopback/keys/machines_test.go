@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -39,8 +40,8 @@ func newSite(t *testing.T, address string) *site {
 	t.Helper()
 	s := &site{Fleet: fleettest.New(t, &fleettest.Nets{}, address), t: t, program: filepath.Join(t.TempDir(), "redfleet"),
 		agents: map[int]*fleettest.Daemon{}, keys: map[int]string{}}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(s.program); err != nil {
+		t.Fatal(err)
 	}
 	return s
 }

@@ -16,18 +16,17 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// TestMain builds redfleet once and puts it first in PATH.
+// TestMain puts redfleet first in PATH.
 func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "redfleet-page-")
-	var out []byte
 	if err == nil {
-		build := exec.CommandContext(context.Background(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, "github.com/redfleet/redfleet/cmd/redfleet")
-		out, err = build.CombinedOutput()
+		err = prebuilt.Install(dir + "/redfleet")
 	}
 	if err == nil {
 		err = os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
@@ -36,7 +35,7 @@ func TestMain(m *testing.M) {
 	if err == nil {
 		code = m.Run()
 	} else {
-		fmt.Fprintf(os.Stderr, "building redfleet: %v\n%s", err, out)
+		fmt.Fprintf(os.Stderr, "building redfleet: %v\n", err)
 	}
 	_ = os.RemoveAll(dir)
 	os.Exit(code)

@@ -17,6 +17,8 @@ import (
 )
 
 // TestWithoutACLLong checks that without ACLs every action is allowed, except from another origin.
+//
+//suite:ci
 func TestWithoutACLLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 3)

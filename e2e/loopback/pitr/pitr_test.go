@@ -33,6 +33,8 @@ const rounds = 6
 
 // TestRestoreEqualsTheMasterLong runs one random seed on each engine. REDFLEET_PITR_SEED sets the seed, and
 // REDFLEET_PITR_SEEDS the number of consecutive seeds. A seed fixes the commands, but not their timing.
+//
+//suite:ci
 func TestRestoreEqualsTheMasterLong(t *testing.T) {
 	first, path := number(t, "REDFLEET_PITR_SEED", rand.Uint64N(1e9)), os.Getenv("PATH")
 	for n := range number(t, "REDFLEET_PITR_SEEDS", 1) {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
@@ -45,8 +46,8 @@ func newSite(t *testing.T) *site {
 	t.Helper()
 	acl := consultest.StartACL(t)
 	s := &site{Fleet: fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil), t: t, acl: acl, program: filepath.Join(t.TempDir(), "redfleet")}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(s.program); err != nil {
+		t.Fatal(err)
 	}
 	s.root, s.api = s.holder("root", acl.RootFile(t)), s.Host(1)+":6482"
 	spec := s.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(10 * time.Second) })

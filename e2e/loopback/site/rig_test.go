@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
@@ -41,8 +42,8 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(dir)
 	program = filepath.Join(dir, "redfleet")
-	if out, err := exec.Command("go", "build", "-o", program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("%v\n%s", err, out))
+	if err := prebuilt.Install(program); err != nil {
+		panic(err)
 	}
 	m.Run()
 }

@@ -128,11 +128,11 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 }
 
 // TestRenewalsLong checks that one-minute certificates are renewed without a coordinator and
-// without dropping connections. REDFLEET_TLS_FULL selects 60 renewals, which take 20 minutes.
+// without dropping connections. REDFLEET_FULL selects 60 renewals, which take 20 minutes.
 func TestRenewalsLong(t *testing.T) {
 	t.Parallel()
 	renewals := 4 // enough for the first certificates to expire
-	if os.Getenv("REDFLEET_TLS_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		renewals = 60
 	}
 	r := newRig(t, fleet.Sentinel, "")

@@ -25,10 +25,10 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// eachEngine runs test on the host's engine and, with REDFLEET_TLS_FULL, on those of .ci/engines.
+// eachEngine runs test on the host's engine and, with REDFLEET_FULL, on those of .ci/engines.
 func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 	engines := []string{""}
-	if os.Getenv("REDFLEET_TLS_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		engines = append(engines, "redis-7.2.11", "redis-8.8.0", "valkey-9.1.0")
 	}
 	t.Parallel()
@@ -39,6 +39,8 @@ func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 
 // TestLadderLong turns TLS on and off again, killing the master's node and the coordinator at each
 // stage.
+//
+//suite:ci
 func TestLadderLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).walk() })
 }

@@ -24,10 +24,10 @@ import (
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
 
 // TestOnMachines turns TLS on and off again, powering off a master's node at each stage. The
-// application has its own user. REDFLEET_TLS_FULL adds clusters and every Debian engine.
+// application has its own user. REDFLEET_FULL adds clusters and every Debian engine.
 func TestOnMachines(t *testing.T) {
 	all, topologies := map[string]machinetest.Options{"redis-7.0": {}}, []fleet.Topology{fleet.Sentinel}
-	if os.Getenv("REDFLEET_TLS_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		all["redis-8.0"] = machinetest.Options{Suite: "trixie"}
 		all["valkey-8.1"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey}
 		all["valkey-9"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey, Engines: machine.SidValkey}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -56,8 +57,8 @@ func newRig(t *testing.T, topology fleet.Topology, engine string) *rig {
 	_, address := fleettest.StandIn(t)
 	r := &rig{Fleet: fleettest.New(t, &fleettest.Nets{}, address), t: t, program: filepath.Join(t.TempDir(), "redfleet"), topology: topology,
 		engine: strconv.Quote(enginetest.Installed(t).Name), agents: map[int]*fleettest.Daemon{}}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", r.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(r.program); err != nil {
+		t.Fatal(err)
 	}
 	r.coordinator = r.StartCoordinator(1, r.pause)
 	for i := 1; i <= 3; i++ {

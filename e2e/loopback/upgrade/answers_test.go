@@ -117,6 +117,8 @@ func nameOf(i int, element any) string {
 }
 
 // TestMissingLong checks the comparison itself.
+//
+//suite:ci
 func TestMissingLong(t *testing.T) {
 	const was = `{"ok": true, "checks": [{"name": "roles", "ok": true, "seen": "a", "age_s": 1}], "none": []}`
 	if lost := missing(`{"found": null}`, `{"found": []}`); len(lost) > 0 {

@@ -57,6 +57,8 @@ password = { file = "sessions.password" }
 
 // TestAReleasedFleetGoesOnLong checks that a 0.1.0 fleet with data can be upgraded under writes,
 // agents or coordinators first, and that output stays compatible.
+//
+//suite:ci
 func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	t.Parallel()
 	released, present := build(t)

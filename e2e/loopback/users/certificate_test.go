@@ -34,7 +34,7 @@ func (s *site) issue(name string) {
 func TestLoginByCertificateLong(t *testing.T) {
 	t.Parallel()
 	all, nets := []string{"redis-8.8.0"}, &fleettest.Nets{}
-	if os.Getenv("REDFLEET_USERS_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		all = append(all, "valkey-9.1.0")
 	}
 	for _, engine := range all {

@@ -15,6 +15,8 @@ import (
 
 // TestUserThroughAProxyLong checks that a named user stays connected through a proxy that has only
 // the proxy key.
+//
+//suite:ci
 func TestUserThroughAProxyLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "redis-8.8.0", func(t *testing.T, s *site) {

@@ -35,7 +35,7 @@ type work struct {
 // and is denied if any one is removed.
 func TestEachRightIsNeededLong(t *testing.T) {
 	all, nets := []string{"", "valkey-9.1.0"}, &fleettest.Nets{}
-	if os.Getenv("REDFLEET_USERS_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		all = append(all, "redis-8.8.0")
 	}
 	tried := map[string]bool{}
@@ -60,7 +60,7 @@ func TestEachRightIsNeededLong(t *testing.T) {
 					})
 				}
 			}
-			if os.Getenv("REDFLEET_USERS_FULL") != "" {
+			if os.Getenv("REDFLEET_FULL") != "" {
 				clear(tried) // otherwise each permission is removed only on the first engine that has it
 			}
 		})

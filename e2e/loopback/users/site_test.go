@@ -17,6 +17,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -44,8 +45,8 @@ type site struct {
 func newSite(t *testing.T, nets *fleettest.Nets, engines ...string) *site {
 	standIn, address := fleettest.StandIn(t)
 	s := &site{Fleet: fleettest.New(t, nets, address), t: t, standIn: standIn, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}, engine: `"redis"`}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", s.program, "github.com/redfleet/redfleet/cmd/redfleet").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	if err := prebuilt.Install(s.program); err != nil {
+		t.Fatal(err)
 	}
 	s.ForgetGap = time.Second
 	s.StartCoordinator(1, nil)

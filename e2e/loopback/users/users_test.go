@@ -24,11 +24,11 @@ const (
 	three    = `nodes = ["n1", "n2", "n3"]` + "\n"
 )
 
-// engines runs test on the usual engine, or on all if REDFLEET_USERS_FULL is set. "" is Debian's
+// engines runs test on the usual engine, or on all if REDFLEET_FULL is set. "" is Debian's
 // engine.
 func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 	all, nets := []string{usual}, &fleettest.Nets{}
-	if os.Getenv("REDFLEET_USERS_FULL") != "" {
+	if os.Getenv("REDFLEET_FULL") != "" {
 		all = []string{"", "redis-8.8.0", "valkey-9.1.0"}
 	}
 	for _, engine := range all {
@@ -251,7 +251,7 @@ func TestUsersOfClusterLong(t *testing.T) {
 		s.recover()
 		step("recover")
 
-		if os.Getenv("REDFLEET_USERS_FULL") != "" {
+		if os.Getenv("REDFLEET_FULL") != "" {
 			s.run("restart", "main", "--yes", "--soak", "1s", "--wait")
 			step("restart")
 		}

@@ -21,6 +21,8 @@ import (
 
 // TestChaos injects FAULTS faults (default 12) scheduled from SEED (default 1), or the kinds listed
 // in KINDS.
+//
+//suite:ci
 func TestChaos(t *testing.T) {
 	seed, count := uint64(number(t, "SEED", 1)), number(t, "FAULTS", 12)
 	list := schedule(rand.New(rand.NewPCG(seed, seed)), kindsOf(t), count)

@@ -65,6 +65,8 @@ func namesOfKinds(kinds []kind) (names []string) {
 // TestSchedule checks that a long run has every kind, and that short runs repeat none, are
 // determined by the seed and together cover all but the longOnly kinds. It also checks selection by
 // name.
+//
+//suite:ci
 func TestSchedule(t *testing.T) {
 	names := func(seed uint64, faults int) []string {
 		return namesOfKinds(schedule(rand.New(rand.NewPCG(seed, seed)), kinds(), faults))

@@ -13,6 +13,8 @@ import (
 
 // TestThreeNodes checks a group's life cycle on three nodes that are also the Consul servers, as in
 // many small fleets.
+//
+//suite:ci
 func TestThreeNodes(t *testing.T)  { life(t, 3) }
 func TestSixNodes(t *testing.T)    { life(t, 6) }
 func TestTwelveNodes(t *testing.T) { life(t, 12) }

@@ -20,6 +20,8 @@ import (
 )
 
 // TestContents checks the package's paths, owners, modes, conffiles and dependencies.
+//
+//suite:ci
 func TestContents(t *testing.T) {
 	ctx := machinetest.Context(t, 2*time.Minute)
 	deb := machinetest.Package(ctx, t)

@@ -15,6 +15,8 @@ import (
 
 // TestUpgradeWhileAClientWrites checks that a node-by-node package upgrade replaces the daemons
 // without failing a write or restarting an instance (hazards M1, M2).
+//
+//suite:ci
 func TestUpgradeWhileAClientWrites(t *testing.T) {
 	ctx := machinetest.Context(t, 6*time.Minute)
 	upgradeTo(ctx, t, next(ctx, t, t.TempDir(), "022"))

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+func TestSuite(t *testing.T) {
+	const (
+		head = "package p\nimport \"testing\"\n"
+		long = "//go:build long\n\n" + head
+		good = "func TestGood(t *testing.T) { t.Log(\"figure=1\") }\n"
+		bad  = "func TestBad(t *testing.T) { t.Error(\"the reason\") }\n"
+	)
+	for name, tc := range map[string]struct{ source, args, prints, err string }{
+		"a pass":                  {head + good, "", "1 passed, 0 failed", "<nil>"},
+		"a failure":               {head + good + bad, "", "the reason", "failed: ./p TestBad"},
+		"a skipped subtest":       {head + `func TestA(t *testing.T) { t.Run("b", (*testing.T).SkipNow) }`, "", "1 failed", "skipped: ./p TestA/b"},
+		"a timeout":               {head + "func TestA(t *testing.T) { select {} }", "-timeout=1s", "test timed out", "failed: ./p"},
+		"a compile error":         {head + good + "var _ = missing", "", "undefined: missing", "failed: ./p"},
+		"TestMain runs nothing":   {head + good + "func TestMain(m *testing.M) {}", "", "0 passed", "did not finish: ./p TestGood"},
+		"an empty suite":          {long + good, "", "", "no test is selected"},
+		"a package without tests": {head + good, "./p ./q", "", "no test in ./q"},
+		"an unknown tag":          {"//go:build slow\n\n" + head + good, "", "", "no suite runs"},
+		"a mark":                  {long + "//suite:ci\n" + good + bad, "-tag=long -marked=ci", "1 passed, 0 failed", "<nil>"},
+		"patterns and logs":       {head + good + bad, "-v -run=Good|Bad -skip=Bad p/", "figure=1", "<nil>"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if err := os.CopyFS(".", fstest.MapFS{"go.mod": {Data: []byte("module m\n")}, "p/p_test.go": {Data: []byte(tc.source)}}); err != nil {
+				t.Fatal(err)
+			}
+			var out strings.Builder
+			err := run(t.Context(), &out, strings.Fields(tc.args))
+			if !strings.Contains(fmt.Sprint(err), tc.err) || !strings.Contains(out.String(), tc.prints) {
+				t.Errorf("got error %v and this output, want %q and %q:\n%s", err, tc.err, tc.prints, &out)
+			}
+		})
+	}
+}

@@ -1,0 +1,66 @@
+//go:build integration || long
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/replay"
+)
+
+// TestReplayThroughAProxy checks that a failover's event ID selects its replay, which includes the
+// client's delay.
+func TestReplayThroughAProxy(t *testing.T) {
+	t.Parallel()
+	l := newLabSite(t, 19)
+	l.up("--proxy")
+	l.verb("replay", "main").want(t, exitOther, "", "the history has no failover of group main")
+	l.verb("replay", "main", "--list", "-o", "json").want(t, exitGood, `"failovers": []`, "")
+	l.verb("replay", "mian").want(t, exitUsage, "", `"main"`)
+
+	c := goredis.NewClient(&goredis.Options{Addr: l.net + ".12:7379", Password: l.password(), ReadTimeout: time.Minute})
+	defer c.Close()
+	ctx, stop := context.WithCancel(t.Context())
+	var longest time.Duration
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer stop()
+	writing.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+			began := time.Now()
+			c.Incr(ctx, "n")
+			longest = max(longest, time.Since(began))
+		}
+	})
+	l.verb("failover", "main", "--yes").want(t, exitGood, "", "")
+	var r replay.Replay
+	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
+		var doc eventsDocument
+		_ = json.Unmarshal([]byte(l.verb("events", "main", "-o", "json").stdout), &doc)
+		i := slices.IndexFunc(doc.Events, func(e shownEvent) bool { return e.Kind == fleet.EventFailover })
+		if i < 0 {
+			return false, "no event of a failover"
+		}
+		said := l.verb("replay", "main", "--event", doc.Events[i].ID, "-o", "json")
+		return json.Unmarshal([]byte(said.stdout), &r) == nil && len(r.Clients.Proxies) > 0, said.stdout + said.stderr
+	})
+	stop()
+	writing.Wait()
+	if p := r.Clients.Proxies; len(p) != 1 || p[0].Name != "n2" || p[0].Waited == 0 || p[0].Errors != 0 || p[0].LongestMS > longest.Milliseconds()+1 || p[0].LongestMS < longest.Milliseconds()/2 {
+		t.Errorf("a client of proxy n2 waited for %s; the replay says %+v", longest, p)
+	}
+	l.verb("replay", "main", "--at", "1h").want(t, exitGood, "the master moved from "+r.From+" to "+r.To, "")
+	l.verb("replay", "main", "-o", "svg").want(t, exitGood, "</svg>", "")
+	l.verb("replay", "main", "--list").want(t, exitGood, r.Event, "")
+	l.verb("replay", "main", "--event", "01X").want(t, exitOther, "", "--list shows them")
+	l.verb("replay", "main", "--list", "--at", "1h").want(t, exitUsage, "", "give one of")
+}

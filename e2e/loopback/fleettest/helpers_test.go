@@ -1,0 +1,570 @@
+package fleettest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/specfile"
+)
+
+// withoutFailover sets an unreachable quorum on the stopped sentinel of node n<i> until
+// withFailover is called. Even on a slow host, a test can then see the fence wait for the failover.
+func withoutFailover(t *testing.T, f *Fleet, i int) {
+	t.Helper()
+	path := filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")
+	before := read(t, path)
+	after := regexp.MustCompile(`(?m)^(sentinel monitor main \S+ 6379) 2$`).ReplaceAllString(before, "$1 9")
+	if after == before {
+		t.Fatalf("no line to be changed in:\n%s", redacted(before))
+	}
+	if err := os.WriteFile(path, []byte(after), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func withFailover(t *testing.T, f *Fleet, nodes ...int) {
+	t.Helper()
+	for _, i := range nodes {
+		if said := cli(t, f, i, sentinelPort, "SENTINEL SET main quorum 2"); strings.TrimSpace(said) != "OK\nOK" {
+			t.Fatalf("the quorum of n%d: %s", i, said)
+		}
+	}
+}
+
+// newMaster returns the node at addr, which must not be old.
+func newMaster(t *testing.T, f *Fleet, old int, addr fleet.Addr) int {
+	t.Helper()
+	for _, i := range others(old) {
+		if addrOf(f, i) == addr {
+			return i
+		}
+	}
+	t.Fatalf("%v is none of the others' servers", addr)
+	return 0
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// redacted removes the passwords from conf, for failure messages.
+func redacted(conf string) string {
+	var b strings.Builder
+	for line := range strings.Lines(conf) {
+		if strings.Contains(line, "pass") || strings.Contains(line, "auth") || strings.HasPrefix(line, "user ") {
+			line = redact(line) + "\n"
+		}
+		b.WriteString(line)
+	}
+	return b.String()
+}
+
+// The instances on each node.
+const (
+	redisID    fleet.InstanceID = "redis-main-6379"
+	sentinelID fleet.InstanceID = "sentinel-main-26379"
+)
+
+// fenceOn runs the boot fence of node n<i>'s server.
+func fenceOn(t *testing.T, f *Fleet, i int, wait time.Duration) (boot.Start, error) {
+	t.Helper()
+	return boot.Fence(t.Context(), boot.Options{
+		Config: f.AgentConfig(i), Instance: redisID, Wait: wait,
+		Tell: func(h boot.Held) { f.Logger(fmt.Sprintf("fence n%d", i)).Info(h.Error()) },
+	})
+}
+
+// startUnit starts an instance as its unit would, without any agent.
+func startUnit(t *testing.T, f *Fleet, i int, id fleet.InstanceID, args ...string) {
+	t.Helper()
+	server, err := exec.LookPath("redis-server")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := apply.Dir(f.AgentConfig(i).DataDir, id)
+	conf := "redis.conf"
+	if id == sentinelID {
+		conf, args = "sentinel.conf", []string{"--sentinel"}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	err = f.Units(i).Start(ctx, fleet.Unit{
+		Name: id, Dir: dir, Log: filepath.Join(dir, "boot.log"), Argv: append([]string{server, filepath.Join(dir, conf)}, args...),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// darken simulates a power loss: it stops all daemons and instances and keeps their files.
+func darken(t *testing.T, f *Fleet) {
+	t.Helper()
+	f.stopDaemons(3)
+	f.killAll()
+}
+
+// dark brings up a group with data, calls darken, and returns the fleet and its last master.
+func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
+	t.Helper()
+	f = bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
+	master = index(t, f.WaitServing(servingIn).Master.Node)
+	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, servingIn, "every agent has seen the data", func() bool {
+		for i := 1; i <= 3; i++ {
+			b, _ := os.ReadFile(memoryFile(f, i))
+			if !strings.Contains(string(b), `"had_data": true`) || !strings.Contains(string(b), `"served": true`) {
+				return false
+			}
+		}
+		return true
+	})
+	for i := 1; i <= 3; i++ {
+		onDisk(t, f, i)
+	}
+	darken(t, f)
+	return f, master
+}
+
+// onDisk waits until the data of node n<i> is in its AOF and would survive a kill. The rewrite
+// after the first sync can be late, and a slow fsync delays writes by 2 s.
+func onDisk(t *testing.T, f *Fleet, i int) {
+	t.Helper()
+	eventually(t, servingIn, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
+		info := cli(t, f, i, redisPort, "INFO persistence")
+		return holds(info, "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_last_bgrewrite_status:ok\r\n", "aof_buffer_length:0\r\n")
+	})
+}
+
+func memoryFile(f *Fleet, i int) string {
+	return filepath.Join(f.AgentConfig(i).StateDir, "instances", string(redisID)+".json")
+}
+
+// addrOf returns the server address of node n<i>.
+func addrOf(f *Fleet, i int) fleet.Addr { return fleet.Addr{Host: f.Host(i), Port: redisPort} }
+
+// heldSoon reruns the fence until it holds the server under one of the rules. Another rule can
+// apply while peers are starting or take over 0.4 s to reply. The fence must never allow a start.
+func heldSoon(t *testing.T, f *Fleet, i int, rules ...string) {
+	t.Helper()
+	var held *boot.Held
+	eventually(t, servingIn, fmt.Sprintf("n%d is held by the rule %s", i, strings.Join(rules, " or ")), func() bool {
+		start, err := fenceOn(t, f, i, 0)
+		if !errors.As(err, &held) || held.Reason == "" {
+			t.Fatalf("the fence gave %v, %v, want it to hold the server by the rule %s", start, err, strings.Join(rules, " or "))
+		}
+		return slices.Contains(rules, held.Rule)
+	})
+}
+
+// startsAs checks that the fence allowed a start under one of the rules, as a replica of follow or
+// as master if follow is zero.
+func startsAs(t *testing.T, start boot.Start, err error, follow fleet.Addr, rules ...string) {
+	t.Helper()
+	if err != nil || start.Follow != follow || !slices.Contains(rules, start.Rule) {
+		t.Fatalf("the fence gave %v, %v; want a start following %q by the rule %s", start, err, follow, strings.Join(rules, " or "))
+	}
+}
+
+// whole waits until the given servers have the data and the replicas are connected to master.
+func whole(t *testing.T, f *Fleet, master int, replicas ...int) {
+	t.Helper()
+	for _, i := range append([]int{master}, replicas...) {
+		r := f.Redis(i)
+		eventually(t, failoverIn, fmt.Sprintf("n%d shows the data in its role", i), func() bool {
+			got, _, err := r.Get(t.Context(), "kept")
+			info, errInfo := r.Observe(t.Context())
+			if errors.Join(err, errInfo) != nil || got != "yes" {
+				return false
+			}
+			if i == master {
+				return info.Role == fleet.RoleMaster
+			}
+			return info.Role == fleet.RoleReplica && info.LinkUp && info.Master == addrOf(f, master)
+		})
+	}
+}
+
+const (
+	redisPort    = 6379
+	sentinelPort = 26379
+)
+
+// cli runs redis-cli against node n<i> and fails the test if a command is rejected. It sends the
+// password with AUTH on stdin, never in an argument or the environment (promise
+// secrets-stay-secret).
+func cli(t *testing.T, f *Fleet, i, port int, lines ...string) string {
+	t.Helper()
+	return cliWith(t, f, i, port, f.Password(), lines...)
+}
+
+// cliWith is like cli with an explicit password.
+func cliWith(t *testing.T, f *Fleet, i, port int, password string, lines ...string) string {
+	t.Helper()
+	out := cliTry(t, f, i, port, password, lines...)
+	for line := range strings.Lines(out) {
+		for _, refused := range []string{"ERR ", "NOAUTH", "WRONGPASS", "NOPERM", "Could not connect", "AUTH failed"} {
+			if strings.HasPrefix(line, refused) {
+				t.Fatalf("redis-cli on n%d:%d with %q: %s", i, port, lines, out)
+			}
+		}
+	}
+	return out
+}
+
+// cliTry is like cliWith but allows error replies.
+func cliTry(t *testing.T, f *Fleet, i, port int, password string, lines ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "redis-cli", "-h", f.Host(i), "-p", strconv.Itoa(port), "--no-auth-warning")
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	cmd.Stdin = strings.NewReader(strings.Join(append([]string{"AUTH " + password}, lines...), "\n") + "\n")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("redis-cli on n%d:%d with %q: %v\n%s", i, port, lines, err, out)
+	}
+	return string(out)
+}
+
+// folder returns the directory of an instance on node n<i>.
+func folder(f *Fleet, i int, kind fleet.Kind) string {
+	port := redisPort
+	if kind == fleet.KindSentinel {
+		port = sentinelPort
+	}
+	return filepath.Join(f.AgentConfig(i).DataDir, string(fleet.NewInstanceID(kind, "main", port)))
+}
+
+// bringCluster starts a coordinator and n agents, and waits until their cluster serves.
+func bringCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
+	t.Helper()
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(n, edit)})
+	f.StartCoordinator(1, nil)
+	for i := range n {
+		f.StartAgent(i+1, nil)
+	}
+	f.WaitServing(servingIn)
+	return f
+}
+
+// clusterClient returns a go-redis cluster client with default options.
+func clusterClient(t *testing.T, f *Fleet) *goredis.ClusterClient {
+	t.Helper()
+	o := &goredis.ClusterOptions{Password: f.Password()}
+	for _, i := range f.Cluster().Servers {
+		o.Addrs = append(o.Addrs, i.Addr.String())
+	}
+	c := goredis.NewClusterClient(o)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// fillCluster writes n keys and waits for their replication. kept checks that they all still exist.
+func fillCluster(t *testing.T, f *Fleet, n int) (kept func()) {
+	t.Helper()
+	c := clusterClient(t, f)
+	_, err := c.Pipelined(t.Context(), func(p goredis.Pipeliner) error {
+		for i := range n {
+			p.Set(t.Context(), "kept-"+strconv.Itoa(i), i, 0)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range f.Cluster().Shards {
+		if err := f.At(s.Master.Addr).Nudge(t.Context(), len(s.Servers)-1, 5*time.Second); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return func() {
+		t.Helper()
+		replies, err := clusterClient(t, f).Pipelined(t.Context(), func(p goredis.Pipeliner) error {
+			for i := range n {
+				p.Get(t.Context(), "kept-"+strconv.Itoa(i))
+			}
+			return nil
+		})
+		for i, r := range replies {
+			if got := r.(*goredis.StringCmd).Val(); got != strconv.Itoa(i) {
+				t.Fatalf("kept-%d is %q: %v, %v", i, got, r.Err(), err)
+			}
+		}
+	}
+}
+
+func others(master int) []int {
+	var out []int
+	for i := 1; i <= 3; i++ {
+		if i != master {
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+// client returns a single-connection client for the server of node n<i>.
+func (f *Fleet) client(t *testing.T, i int) *goredis.Client {
+	c := goredis.NewClient(&goredis.Options{
+		Addr: net.JoinHostPort(f.Host(i), "6379"), Password: f.Password(), Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1,
+	})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// errCut is returned for the interrupted effect and all of the daemon's later effects.
+var errCut = errors.New("the daemon was cut here")
+
+// cut is an interruption point. It kills the first daemon that reaches it.
+type cut struct {
+	label  effect.Label
+	at     effect.Point
+	taken  atomic.Bool
+	victim chan *mortal
+}
+
+// wait returns the interrupted daemon once it has exited.
+func (c *cut) wait(t *testing.T, f *Fleet, limit time.Duration) *mortal {
+	t.Helper()
+	select {
+	case m := <-c.victim:
+		_ = m.daemon.Wait(t, 10*time.Second)
+		return m
+	case <-time.After(limit):
+		a, err := f.Assessment(t.Context())
+		t.Fatalf("no daemon came to %q within %s; the group is %s (%s), %v\n%s\n%s",
+			c.label, limit, a.State, a.Reason, err, failing(a), tail(f.Log.String()))
+		return nil
+	}
+}
+
+// mortal is an in-process daemon that can simulate kill -9. Once dead, it changes nothing on its
+// node or in Consul, not even to clean up.
+type mortal struct {
+	line   *line
+	dead   atomic.Bool
+	cancel context.CancelFunc
+	daemon *Daemon
+	// node is the number of an agent's node; 0 for a coordinator.
+	node int
+	// again restarts the daemon.
+	again func() *mortal
+}
+
+// die simulates kill -9.
+func (m *mortal) die() {
+	m.dead.Store(true)
+	m.line.cut()
+	m.cancel()
+}
+
+// hook returns a hook that kills the daemon at c and rejects all later effects.
+func (m *mortal) hook(c *cut) effect.Hook {
+	return func(_ context.Context, l effect.Label, at effect.Point) error {
+		if m.dead.Load() {
+			return errCut
+		}
+		if c != nil && l == c.label && at == c.at && c.taken.CompareAndSwap(false, true) {
+			m.die()
+			c.victim <- m
+			return errCut
+		}
+		return nil
+	}
+}
+
+// mortalAgent starts the agent of node n<i>; c may be nil.
+func (f *Fleet) mortalAgent(i int, c *cut) *mortal {
+	o := agent.Options{Config: f.AgentConfig(i), Log: f.Logger(fmt.Sprintf("agent n%d", i))}
+	m := &mortal{node: i, again: func() *mortal { return f.mortalAgent(i, nil) }}
+	return f.runMortal(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.line.Addr(), m.hook(c)
+		return agent.Run(ctx, o)
+	})
+}
+
+func (f *Fleet) coordinatorConfig(i int) specfile.CoordinatorConfig {
+	return specfile.CoordinatorConfig{
+		Fleet: f.Name, Name: fmt.Sprintf("c%d", i), KeyFile: f.KeyFile(),
+		Consul: specfile.ConsulConfig{Address: f.Consul}, LeaseTTL: fleet.Duration(f.LeaseTTL),
+	}
+}
+
+// mortalCoordinator starts coordinator c<i>; c may be nil.
+func (f *Fleet) mortalCoordinator(i int, c *cut) *mortal {
+	o := coordinator.Options{Config: f.coordinatorConfig(i), Log: f.Logger(fmt.Sprintf("coordinator c%d", i))}
+	m := &mortal{again: func() *mortal { return f.mortalCoordinator(i, nil) }}
+	return f.runMortal(m, fmt.Sprintf("coordinator-%d", i), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.line.Addr(), m.hook(c)
+		return coordinator.Run(ctx, o)
+	})
+}
+
+func (f *Fleet) runMortal(m *mortal, name string, run func(context.Context) error) *mortal {
+	m.line = newLine(f.t, f.Consul)
+	ready := make(chan struct{})
+	m.daemon = f.run(name, func(ctx context.Context) error {
+		ctx, m.cancel = context.WithCancel(ctx)
+		defer m.cancel()
+		<-ready
+		return run(ctx)
+	})
+	close(ready)
+	return m
+}
+
+// orderVariable names an order file. If it is set, the test binary runs as a daemon.
+const orderVariable = "REDFLEET_TEST_ORDER"
+
+// order configures a daemon subprocess and the point at which it gets SIGKILL.
+type order struct {
+	Agent       *specfile.AgentConfig
+	Coordinator *specfile.CoordinatorConfig
+	Label       effect.Label
+	At          effect.Point
+}
+
+func (o order) who() string {
+	if o.Agent != nil {
+		return "agent " + o.Agent.Node
+	}
+	return "coordinator " + o.Coordinator.Name
+}
+
+// obey runs the daemon of an order file until it is killed, or the parent test exits and so closes
+// stdin.
+func obey(path string) error {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	var o order
+	if err := json.Unmarshal(b, &o); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		defer cancel()
+		_, _ = io.Copy(io.Discard, os.Stdin)
+	}()
+	log := logrus.New()
+	log.SetOutput(os.Stdout)
+	if o.Agent != nil {
+		return agent.Run(ctx, agent.Options{Config: *o.Agent, Log: log.WithField("who", o.who()), Hook: o.hook})
+	}
+	return coordinator.Run(ctx, coordinator.Options{Config: *o.Coordinator, Log: log.WithField("who", o.who()), Hook: o.hook})
+}
+
+// hook sends SIGKILL to the current process at the order's point.
+func (o order) hook(_ context.Context, l effect.Label, at effect.Point) error {
+	if l != o.Label || at != o.At {
+		return nil
+	}
+	if err := syscall.Kill(os.Getpid(), syscall.SIGKILL); err != nil {
+		return err
+	}
+	select {} // wait for the signal
+}
+
+func holds(text string, parts ...string) bool {
+	for _, p := range parts {
+		if !strings.Contains(text, p) {
+			return false
+		}
+	}
+	return true
+}
+
+// untagged returns a hook that delays the demotion until the node has lost its master tag.
+func (f *Fleet) untagged(node int) effect.Hook {
+	return func(ctx context.Context, l effect.Label, at effect.Point) error {
+		if l != agent.LabelDepose || at != effect.Before {
+			return nil
+		}
+		for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+			entries, err := f.Client.Services(ctx, "test-main")
+			if err == nil && !slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool {
+				return e.Addr == addrOf(f, node) && slices.Contains(e.Tags, "master")
+			}) {
+				return nil
+			}
+			if time.Since(began) > knownIn {
+				f.t.Errorf("Consul leads to n%d while its agent asks the group (%v)", node, err)
+				return nil
+			}
+		}
+	}
+}
+
+// stopDaemons stops n agents and the coordinator, leaving the instances running.
+func (f *Fleet) stopDaemons(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for i := 1; i <= n; i++ {
+		if d := f.running[fmt.Sprintf("agent-%d", i)]; d != nil {
+			_ = d.Stop()
+		}
+	}
+	if d := f.running["coordinator-1"]; d != nil {
+		_ = d.Stop()
+	}
+}
+
+func redact(line string) string { return strings.SplitN(line, " ", 2)[0] + " …" }
+
+// confs returns every instance's configuration file, by path.
+func confs(t *testing.T, f *Fleet) map[string]string {
+	t.Helper()
+	out := map[string]string{}
+	paths, _ := filepath.Glob(filepath.Join(f.Dir, "n*", "data", "*", "*.conf"))
+	for _, p := range paths {
+		b, err := os.ReadFile(p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		out[p] = string(b)
+	}
+	if len(out) != 6 {
+		t.Fatalf("found %d files, want 6", len(out))
+	}
+	return out
+}
+
+// knownIn is how outdated a status may be.
+const knownIn = 10 * time.Second
+
+func node(i int) string { return fmt.Sprintf("n%d", i) }

@@ -1,0 +1,76 @@
+package fleettest
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// TestBootOfAStaleMaster checks that a master that was replaced while offline starts as a replica.
+func TestBootOfAStaleMaster(t *testing.T) {
+	t.Parallel()
+	f, master := dark(t, 2*time.Second) // too short for the young-sentinels rule
+	for _, i := range others(master) {
+		withoutFailover(t, f, i)
+		startUnit(t, f, i, sentinelID)
+		start, err := fenceOn(t, f, i, 10*time.Second)
+		startsAs(t, start, err, addrOf(f, master), start.Rule)
+		startUnit(t, f, i, redisID)
+	}
+	for _, i := range others(master) {
+		eventually(t, servingIn, "the others are there, and their sentinels could promote one", func() bool {
+			view, err := f.Sentinel(i).Observe(t.Context(), "main", false)
+			return err == nil && f.Redis(i).Ping(t.Context()) == nil &&
+				slices.ContainsFunc(view.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable })
+		})
+	}
+	heldSoon(t, f, master, "await-failover")
+	withFailover(t, f, others(master)...)
+	start, err := fenceOn(t, f, master, failoverIn)
+	now := newMaster(t, f, master, start.Follow)
+	startsAs(t, start, err, addrOf(f, now), "follow")
+	startUnit(t, f, master, redisID)
+	for i := 1; i <= 3; i++ {
+		if i != now {
+			whole(t, f, now, i)
+		}
+	}
+}
+
+//suite:engines
+func TestClusterBringUp(t *testing.T) {
+	t.Parallel()
+	for _, n := range []int{6, 3} {
+		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
+			t.Parallel()
+			f := bringCluster(t, n, nil)
+			a := f.WaitFor(servingIn, "verified", assess.Verified)
+			if len(a.Shards) != 3 || len(a.Indispensable) > 0 {
+				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Indispensable)
+			}
+			for _, s := range a.Shards {
+				if len(s.Replicas) != 1 || s.Replicas[0].Node == s.Master.Node || s.Slots.Count() < 5461 {
+					t.Errorf("shard %+v", s)
+				}
+			}
+			fillCluster(t, f, 1000)()
+			checkReportSizes(t, f)
+		})
+	}
+}
+
+func TestMain(m *testing.M) {
+	if path := os.Getenv(orderVariable); path != "" {
+		if err := obey(path); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	os.Exit(m.Run())
+}
