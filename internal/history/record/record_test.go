@@ -15,7 +15,10 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// TestMain ignores the redial loop of go-redis, which notices a closed client only after a second.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
+}
 
 const password = "correct-horse"
 

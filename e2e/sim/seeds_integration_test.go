@@ -1,0 +1,28 @@
+//go:build integration
+
+package sim
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestSeeds checks a few seeds and prints the shrunk schedule of any that fail. `make sim` runs
+// many more.
+func TestSeeds(t *testing.T) {
+	n := 12
+	if raceEnabled {
+		n = 2
+	}
+	cover := NewCoverage()
+	for i := range n {
+		l := runSeed(t, *firstFlag+uint64(i))
+		cover.Add(l.Coverage)
+		if len(l.Violations) > 0 {
+			t.Errorf("seed %d broke:\n%s\nshrunk schedule:\n%s", l.Seed, strings.Join(l.Violations, "\n"), l.Schedule)
+		}
+	}
+	if cover.States["prepared to running"] == 0 || cover.Safe == 0 {
+		t.Errorf("the runs did not come far:\n%s", cover)
+	}
+}
