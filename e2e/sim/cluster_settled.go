@@ -33,8 +33,8 @@ func (w *World) settleCluster(ctx context.Context) {
 		pause(ctx, time.Second)
 		if why = whole(w.seated()); why == "" && !excused {
 			why = cmp.Or(w.unmaintained(ctx), w.unfinished())
-		} else if w.schedule.has(DrainNode) && strings.Contains(w.verdict(), "redfleet undrain") {
-			w.unmaintained(ctx)
+		} else {
+			w.undrainAsAdvised(ctx)
 		}
 		w.keepOwners()
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/admin"
@@ -149,4 +150,11 @@ func (w *World) servers() (all []fleet.Addr) {
 		all = append(all, fleet.Addr{Host: n.host, Port: 6379})
 	}
 	return all
+}
+
+// undrainAsAdvised undrains a node if status advises it, also while the group is not healthy.
+func (w *World) undrainAsAdvised(ctx context.Context) {
+	if w.schedule.has(DrainNode) && strings.Contains(w.verdict(), "redfleet undrain") {
+		w.unmaintained(ctx)
+	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -48,14 +47,13 @@ func (w *World) settle(ctx context.Context) {
 			w.restartLeader()
 			w.askAble(ctx)
 			w.mindRestored()
+			w.undrainAsAdvised(ctx)
 			continue
 		}
 		if verdict = w.verdict(); verdict == "" && !excused {
 			verdict = cmp.Or(w.strangers(ctx), w.undone(ctx), w.unmaintained(ctx), w.unsecured(), w.unadopted(), w.misfiled())
 		}
-		if strings.Contains(verdict, "redfleet undrain") {
-			w.unmaintained(ctx)
-		}
+		w.undrainAsAdvised(ctx)
 		w.finishTLS()
 		w.flushUnwritten(verdict)
 		w.stopStrays(ctx, verdict)
