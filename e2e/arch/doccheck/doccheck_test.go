@@ -52,7 +52,7 @@ func TestWhatIsPlantedIsFound(t *testing.T) {
 	root := fstest.MapFS{
 		"README.md":    file("`TestGood` and `TestGone`, [a](docs/a.md), [b](docs/b.md#part), [c](https://example.com)"),
 		"docs/a.md":    file("[back](../README.md) [here](#here) [lost](lost.md)"),
-		"docs/d/e.md":  file("# Top\n[ok](#top) [ok](../../../CHANGELOG.md#020) [bad](../a.md#top)\n```\nf[0](x)\n```\n"),
+		"docs/d/e.md":  file("# Top\n[ok](#top) [ok](../../CHANGELOG.md#020) [bad](../a.md#top)\n```\nf[0](x)\n```\n"),
 		"CHANGELOG.md": file("## 0.2.0\n[ok](docs/d/e.md#top) [old](docs/e.md)"),
 		"x/x_test.go":  file("package x\n\nfunc TestGood(t *testing.T) {}\n"),
 	}
