@@ -36,7 +36,8 @@ func (a *agent) supervise(configFile string) error {
 		}
 	}
 	units := systemd.New(systemd.Options{User: a.cfg.User, Config: configFile, Log: a.log,
-		DataDir: a.cfg.DataDir, Engines: []string{a.cfg.RedisServer, a.cfg.ValkeyServer, cmp.Or(a.cfg.EnginesDir, engine.UsualFolder)}})
+		DataDir: a.cfg.DataDir, RedisServer: a.cfg.RedisServer, ValkeyServer: a.cfg.ValkeyServer,
+		EnginesDir: cmp.Or(a.cfg.EnginesDir, engine.UsualFolder)})
 	if err := units.IsolateExisting(); err != nil {
 		a.log.WithError(err).Warn("cannot update the units of existing instances to hide each other's directories")
 	}

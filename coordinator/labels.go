@@ -12,7 +12,7 @@ const (
 	LabelKeys     effect.Label = "coordinator: make keys to watch"
 	LabelPrune    effect.Label = "coordinator: prune events and requests"
 	LabelRequest  effect.Label = "coordinator: carry out a request"
-	LabelOffered  effect.Label = "coordinator: merge or remove what agents offered"
+	LabelOffered  effect.Label = "coordinator: remove what agents offered to an empty Consul"
 )
 
 // Labels returns the effect labels declared above.

@@ -40,7 +40,7 @@ func (s *Supervisor) isolate(b *unitText, name fleet.InstanceID) {
 	for _, dir := range slices.Compact([]string{own, realPath(own)}) {
 		b.line("BindPaths", quote("-"+dir))
 	}
-	for _, engine := range s.options.Engines {
+	for _, engine := range []string{s.options.RedisServer, s.options.ValkeyServer, s.options.EnginesDir} {
 		for _, dir := range []string{filepath.Clean(s.options.DataDir), hidden} {
 			if rest, inside := strings.CutPrefix(filepath.Clean(engine), dir+"/"); inside {
 				top, _, _ := strings.Cut(rest, "/") // its libraries may be next to its bin directory

@@ -17,7 +17,7 @@ func TestDropInHidesOtherInstances(t *testing.T) {
 	if err := errors.Join(os.Mkdir(data, 0o700), os.Mkdir(disk, 0o700), os.Symlink(data, link), os.Symlink(disk, data+"/redis-main-1")); err != nil {
 		t.Fatal(err)
 	}
-	s := &Supervisor{options: Options{DataDir: link, Engines: []string{"", "/usr/bin/redis-server", link + "/valkey/bin/valkey-server"}}}
+	s := &Supervisor{options: Options{DataDir: link, RedisServer: "/usr/bin/redis-server", ValkeyServer: link + "/valkey/bin/valkey-server"}}
 	got, err := s.dropIn(fleet.Unit{Name: "redis-main-1", Dir: link + "/redis-main-1", Argv: []string{"/s"}})
 	want := strings.ReplaceAll(`TemporaryFileSystem="ROOT/da\\:ta:ro"
 BindPaths="-ROOT/da:ta/redis-main-1"

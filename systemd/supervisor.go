@@ -40,9 +40,10 @@ type Options struct {
 	Config string
 	// DataDir holds the instances' directories. Each unit sees only its own there. If it is empty, nothing is hidden.
 	DataDir string
-	// Engines are the engines' binaries, or directories with them. They stay visible if they are in DataDir.
-	Engines []string
-	Log     logrus.FieldLogger
+	// RedisServer, ValkeyServer and EnginesDir locate the engines. They stay visible if they are in DataDir.
+	RedisServer, ValkeyServer, EnginesDir string
+
+	Log logrus.FieldLogger
 }
 
 // Supervisor runs instances as systemd units, which outlive it (promise fail-static). It reconnects

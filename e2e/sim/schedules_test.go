@@ -23,7 +23,7 @@ func TestSentinelSchedules(t *testing.T) {
 		"the coordinator dies while the old master's agent is frozen": {shows: string(agent.LabelDepose), schedule: `seed 200761 plain=false persist=true evidence=true
 			on "agent: write the probe key" before 2: power-off target=self other= for=3.731958048s
 			on "coordinator: prune events and requests" before 3: freeze-self target=self other= for=1.616001251s
-			on "coordinator: merge or remove what agents offered" after 2: freeze-self target=self other= for=14.998841127s
+			on "coordinator: remove what agents offered to an empty Consul" after 2: freeze-self target=self other= for=14.998841127s
 			on "agent: write the identity of an instance" before 1: kill-self target=self other= for=0s
 			on "agent: tell the other sentinels of the promotion" before 2: power-off target=n3 other= for=6.263748199s
 			on "switchover: have the other replicas follow the new master" before 1: kill-self target=self other= for=0s
@@ -34,7 +34,7 @@ func TestSentinelSchedules(t *testing.T) {
 			at 20.57651447s: failover target=master other= for=15s`},
 		"the master crashes before its restarted replicas have synced": {shows: fence.RuleQuickRestart, schedule: `seed 200814 plain=false persist=true evidence=true
 			on "agent: bring changed settings to a server" before 2: consul-rollback target=self other= for=4.296200668s
-			on "coordinator: merge or remove what agents offered" before 2: kill-self target=self other= for=0s
+			on "coordinator: remove what agents offered to an empty Consul" before 2: kill-self target=self other= for=0s
 			on "agent: set a sentinel's quorum" after 1: power-off target=self other= for=4.729321247s
 			on "agent: start an instance" after 2: kill-self target=self other= for=0s
 			on "agent: claim a group for a failover" after 1: kill-self target=self other= for=1.547090653s
