@@ -1,0 +1,39 @@
+// Package request plans the removal or replacement of a node, with the API of version 0.1.0.
+//
+// Deprecated: Use coordinator/operation and coordinator/operation/replace.
+package request
+
+import (
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/replace"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// ForgetGap is [replace.ForgetGap].
+const ForgetGap = replace.ForgetGap
+
+// Types that moved to package replace.
+type (
+	Change        = replace.Change
+	Document      = replace.Document
+	DocumentGroup = replace.DocumentGroup
+	Membership    = replace.Membership
+	Plan          = replace.Plan
+)
+
+// Replace calls [replace.Replace].
+func Replace(w fleet.World, node, with string) Plan { return replace.Replace(w, node, with) }
+
+// Made calls [replace.Made].
+func Made(id, by string, now time.Time, p Plan) fleet.Request { return replace.Made(id, by, now, p) }
+
+// NewSpec calls [replace.NewSpec].
+func NewSpec(rec fleet.SpecRecord, p Plan) fleet.SpecRecord { return replace.NewSpec(rec, p) }
+
+// Open calls [operation.Open].
+func Open(w fleet.World) []fleet.Request { return operation.Open(w) }
+
+// InWords describes a node removal and its progress.
+func InWords(r fleet.Request) string { return operation.Kinds{replace.Kind()}.InWords(r) }
