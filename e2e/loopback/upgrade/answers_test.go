@@ -20,7 +20,7 @@ func (f *old) sameAnswers(when string) {
 }
 
 // differs runs a command with both versions and describes any change that would break a script
-// written for 0.1.0, or returns "".
+// written for the release, or returns "".
 func (f *old) differs(args ...string) string {
 	f.t.Helper()
 	was, is := f.run(f.released, args...), f.run(f.present, args...)

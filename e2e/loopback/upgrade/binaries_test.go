@@ -4,17 +4,21 @@ package upgrade
 
 import (
 	"bytes"
+	"crypto/rand"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 )
 
-// release is the commit of version 0.1.0, the compatibility baseline.
-const release = "01d2c8b"
+// The commits of the releases that the current tree must stay compatible with.
+const (
+	release010 = "01d2c8b"
+	release020 = "9ca68cbf"
+)
 
 // program is one version's redfleet binary.
 type program struct {
@@ -25,39 +29,41 @@ type program struct {
 // String returns the name used in test output.
 func (p program) String() string { return p.name }
 
-// build compiles version 0.1.0 from git and the current tree.
-func build(t *testing.T) (released, present program) {
+// build returns the binaries of a release and of the current tree. The former is cached.
+func build(t *testing.T, commit string) (released, present program) {
 	t.Helper()
-	root := command(t, ".", "git", "rev-parse", "--show-toplevel")
-	tree, dir := t.TempDir(), t.TempDir()
-	archive := filepath.Join(dir, "release.tar")
-	if out, err := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "--output", archive, release).CombinedOutput(); err != nil {
-		t.Fatalf("the release %s cannot be taken out of git, and this test needs its binary: %v\n%sIn a clone without the whole history: git fetch --unshallow",
-			release, err, out)
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	released = program{"the released redfleet", filepath.Join(cache, "redfleet", "redfleet-"+commit)}
+	if _, err := os.Stat(released.path); err != nil {
+		compile(t, commit, released.path)
 	}
-	command(t, tree, "tar", "-xf", archive)
-	released = program{"the released redfleet", filepath.Join(dir, "released")}
-	compile(t, tree, released.path, false)
-	present = program{"the present redfleet", filepath.Join(dir, "present")}
-	compile(t, root, present.path, raceDetector())
+	present = program{"the present redfleet", filepath.Join(t.TempDir(), "present")}
+	must(t, prebuilt.Install(present.path))
 	return released, present
 }
 
-// compile builds redfleet as `make build` does. Without -trimpath, the temporary directory would
-// defeat the build cache.
-func compile(t *testing.T, tree, to string, race bool) {
+// compile builds a commit as `make build` does, and installs the binary atomically. Without
+// -trimpath, the temporary directory would defeat the build cache.
+func compile(t *testing.T, commit, to string) {
 	t.Helper()
-	args := []string{"CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", to, "./cmd/redfleet"}
-	if race { // reuse the build cache of make test
-		args = []string{"go", "build", "-race", "-buildvcs=false", "-o", to, "./cmd/redfleet"}
+	root, tree := command(t, ".", "git", "rev-parse", "--show-toplevel"), t.TempDir()
+	archive := filepath.Join(tree, "release.tar")
+	if out, err := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "--output", archive, commit).CombinedOutput(); err != nil {
+		t.Fatalf("cannot export commit %s: %v\n%sIn a shallow clone, run git fetch --unshallow", commit, err, out)
 	}
-	command(t, tree, "env", args...)
+	command(t, tree, "tar", "-xf", archive)
+	partial := to + "." + rand.Text()
+	defer os.Remove(partial)
+	command(t, tree, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", partial, "./cmd/redfleet")
+	must(t, os.Rename(partial, to))
 }
 
-// raceDetector reports whether the test was built with -race.
-func raceDetector() bool {
-	info, _ := debug.ReadBuildInfo()
-	return info != nil && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func command(t *testing.T, dir, name string, args ...string) string {

@@ -1,4 +1,4 @@
-// Package upgrade tests that a fleet created by version 0.1.0 (commit 01d2c8b) can be upgraded node
-// by node, keeping its data, records and files, without affecting clients or scripts. It runs both
-// binaries on loopback.
+// Package upgrade tests that fleets created by versions 0.1.0 and 0.2.0 can be upgraded node by
+// node, keeping their data, records and files, without affecting clients or scripts. It runs the
+// released and the current binary on loopback.
 package upgrade

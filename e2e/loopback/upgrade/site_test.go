@@ -33,14 +33,16 @@ const (
 	answersFor = 30 * time.Second // how long one command may take
 )
 
-// site is a three-node fleet on loopback, configured by `redfleet init` 0.1.0. Each daemon is a
-// process of either version.
+// site is a three-node fleet on loopback, configured by `redfleet init` of a release. Each daemon
+// is a process of either version.
 type site struct {
 	t                 *testing.T
 	released, present program
 	dir, net, addr    string
 	client            *consul.Client
 	daemons           map[string]*daemon
+	// env holds extra environment variables for commands.
+	env []string
 }
 
 type daemon struct {
@@ -49,9 +51,11 @@ type daemon struct {
 	ended   chan struct{}
 }
 
-func newSite(t *testing.T, nets *fleettest.Nets, released, present program) *site {
+var nets fleettest.Nets
+
+// newSite runs init for a fleet that uses the Consul at addr.
+func newSite(t *testing.T, addr string, released, present program) *site {
 	t.Helper()
-	_, addr := fleettest.StandIn(t)
 	s := &site{t: t, released: released, present: present, net: nets.Take(t), addr: addr, daemons: map[string]*daemon{}}
 	var err error
 	if s.dir, err = os.MkdirTemp("", "redfleet-upgrade-"); err != nil {
@@ -104,7 +108,7 @@ func (s *site) settings(name, node string, values map[string]string) {
 		}
 		top = line.ReplaceAllLiteralString(top, fmt.Sprintf("%s = %q", key, value))
 	}
-	top += fmt.Sprintf("\n[consul]\naddress = %q\n", s.addr) + strings.Replace(table, "\n# address =", "\n# was:", 1)
+	top += fmt.Sprintf("\n[consul]\naddress = %q\n", s.addr) + strings.Replace(table, "\naddress =", "\n# address =", 1)
 	if err := os.MkdirAll(s.file(node), 0o700); err != nil {
 		s.t.Fatal(err)
 	}
@@ -124,7 +128,7 @@ func (s *site) start(p program, who string) {
 	}
 	defer log.Close()
 	d := &daemon{program: p, cmd: exec.Command(p.path, verb, "--config", s.file(node, verb+".toml")), ended: make(chan struct{})}
-	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = environment(), log, log
+	d.cmd.Dir, d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = s.file(node), environment(), log, log
 	// Instances outlive the daemon, which must not outlive the test.
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := d.cmd.Start(); err != nil {
@@ -178,6 +182,7 @@ func (s *site) run(p program, args ...string) outcome {
 	cmd := exec.CommandContext(ctx, p.path, args...)
 	cmd.Dir = s.dir
 	cmd.Env = environment("CONSUL_HTTP_ADDR="+s.addr, "REDFLEET_FLEET=shop", "REDFLEET_KEY_FILE="+s.file("shop", "fleet.key"))
+	cmd.Env = append(cmd.Env, s.env...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
@@ -250,7 +255,7 @@ func (s *site) world() fleet.World {
 	return w
 }
 
-// master returns a group's master address according to 0.1.0, or "".
+// master returns a group's master address according to the release, or "".
 func (s *site) master(group string) string {
 	s.t.Helper()
 	var status struct {

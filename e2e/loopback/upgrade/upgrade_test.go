@@ -61,15 +61,14 @@ password = { file = "sessions.password" }
 //suite:ci
 func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	t.Parallel()
-	released, present := build(t)
-	nets := &fleettest.Nets{}
+	released, present := build(t, release010)
 	t.Run("verbs and flags", func(t *testing.T) {
 		t.Parallel()
 		sameVerbs(t, released, present)
 	})
 	t.Run("the agents first", func(t *testing.T) {
 		t.Parallel()
-		f := bringUp(t, nets, released, present)
+		f := bringUp(t, released, present)
 		f.upgrade("agent n1", "agent n2")
 		f.add("with an old coordinator and new agents", present)
 		f.failover(released)
@@ -80,7 +79,7 @@ func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	})
 	t.Run("the coordinators first", func(t *testing.T) {
 		t.Parallel()
-		f := bringUp(t, nets, released, present)
+		f := bringUp(t, released, present)
 		f.upgrade("coordinator n1", "coordinator n2")
 		f.add("with a new coordinator and old agents", released)
 		f.failover(present)
@@ -93,32 +92,33 @@ func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	})
 	t.Run("the spec is kept by group, and as one record again", func(t *testing.T) {
 		t.Parallel()
-		f := bringUp(t, nets, released, present)
+		f := bringUp(t, released, present)
 		f.upgrade("agent n1")
 		f.migrate()
 	})
 	t.Run("an old coordinator takes over a removal", func(t *testing.T) {
 		t.Parallel()
-		f := bringUp(t, nets, released, present)
+		f := bringUp(t, released, present)
 		f.upgrade("agent n1", "agent n2", "agent n3")
 		f.removedUnderTheRelease()
 	})
 }
 
-// old is a fleet created by 0.1.0, with its clients and expected state.
+// old is a fleet created by a release, with its clients and expected state.
 type old struct {
 	*site
 	began   time.Time
 	writers []*writer
-	// were holds the instance processes, and services the Consul services.
+	// were holds the instance processes, and services the Consul services of a 0.1.0 fleet.
 	were     map[string]string
 	services map[string]string
 }
 
 // bringUp creates the fleet using only 0.1.0.
-func bringUp(t *testing.T, nets *fleettest.Nets, released, present program) *old {
+func bringUp(t *testing.T, released, present program) *old {
 	t.Helper()
-	f := &old{site: newSite(t, nets, released, present), began: time.Now()}
+	_, addr := fleettest.StandIn(t)
+	f := &old{site: newSite(t, addr, released, present), began: time.Now()}
 	f.write("sessions.password", password+"\n")
 	f.write("fleet.toml", spec)
 	for _, who := range []string{"coordinator n1", "coordinator n2", "agent n1", "agent n2", "agent n3"} {
@@ -174,7 +174,9 @@ func (f *old) look(when string) {
 	for _, w := range f.writers {
 		w.more(f.t, when)
 	}
-	f.sameServices(when)
+	if f.services != nil {
+		f.sameServices(when)
+	}
 	f.sameAnswers(when)
 }
 

@@ -3,6 +3,7 @@
 package upgrade
 
 import (
+	"maps"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -10,13 +11,20 @@ import (
 	"testing"
 )
 
-// sameVerbs checks that every command and flag of 0.1.0 still exists, with the same shorthand and
-// arity.
+// sameVerbs checks that every command, documented exit code and flag of a release still exists.
+// Flags must keep their shorthand and arity.
 func sameVerbs(t *testing.T, released, present program) {
 	known := 0
-	for verb, flags := range commandsOf(t, released) {
-		now := flagsOf(help(t, present, strings.Fields(verb)...))
-		for _, flag := range flags {
+	for verb, was := range commandsOf(t, released) {
+		is := help(t, present, strings.Fields(verb)...)
+		if !strings.Contains(is, "Usage:\n  redfleet "+verb) { // an unknown subcommand prints its parent's help
+			t.Errorf("redfleet %s no longer exists", verb)
+		}
+		if lost := removed(exitCodesOf(was), exitCodesOf(is)); lost != "" {
+			t.Errorf("redfleet %s no longer documents these exit codes: %s", verb, lost)
+		}
+		now := flagsOf(is)
+		for _, flag := range flagsOf(was) {
 			known++
 			if !slices.Contains(now, flag) {
 				t.Errorf("redfleet %s: the release has %s; now there are %s", verb, flag, strings.Join(now, ", "))
@@ -31,23 +39,25 @@ func sameVerbs(t *testing.T, released, present program) {
 var (
 	subcommands = regexp.MustCompile(`(?ms)^Available Commands:\n(.*?)\n\n`)
 	flagLine    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+)( \S+)?  `)
+	exitCodes   = regexp.MustCompile(`(?s)Exit codes?:.*?\n\n`)
+	exitCode    = regexp.MustCompile(`(?m)(?:[:·]|^)\s+(\d+)\s`)
 )
 
-// commandsOf returns p's commands with their flags.
-func commandsOf(t *testing.T, p program, verb ...string) map[string][]string {
+// commandsOf returns p's commands with their help.
+func commandsOf(t *testing.T, p program, verb ...string) map[string]string {
 	t.Helper()
 	text := help(t, p, verb...)
-	out := map[string][]string{strings.Join(verb, " "): flagsOf(text)}
+	out := map[string]string{strings.Join(verb, " "): text}
 	if found := subcommands.FindStringSubmatch(text); found != nil {
 		for line := range strings.Lines(found[1]) {
 			name := strings.Fields(line)[0]
-			for more, flags := range commandsOf(t, p, slices.Concat(verb, []string{name})...) {
-				out[more] = flags
-			}
+			maps.Copy(out, commandsOf(t, p, slices.Concat(verb, []string{name})...))
 		}
 	}
 	return out
 }
+
+func exitCodesOf(help string) []string { return captures(exitCode, exitCodes.FindString(help)) }
 
 // flagsOf returns the flags in help as "-o --output VALUE".
 func flagsOf(help string) []string {

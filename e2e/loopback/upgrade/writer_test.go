@@ -16,14 +16,16 @@ import (
 
 const password = "written-down-in-a-file"
 
-// writer continuously writes new keys and records those that all servers acknowledged.
+// writer continuously writes new keys and records those that were acknowledged.
 type writer struct {
-	s      *site
-	group  string
-	port   string
-	client *goredis.Client
-	stop   context.CancelFunc
-	ended  chan struct{}
+	s        *site
+	group    string
+	port     string
+	prefix   string
+	replicas int // how many replicas must acknowledge a write
+	client   *goredis.Client
+	stop     context.CancelFunc
+	ended    chan struct{}
 
 	mu      sync.Mutex
 	written []string
@@ -36,8 +38,7 @@ func (s *site) startWriter(group, port, address string) *writer {
 	for i := 1; i <= nodes; i++ {
 		sentinels = append(sentinels, net.JoinHostPort(s.host(i), "26379"))
 	}
-	ctx, stop := context.WithCancel(s.t.Context())
-	w := &writer{s: s, group: group, port: port, stop: stop, ended: make(chan struct{})}
+	w := &writer{s: s, group: group, port: port, prefix: group, replicas: nodes - 1}
 	if address != "" {
 		w.client = goredis.NewClient(&goredis.Options{Addr: address, Password: password, MaxRetries: -1})
 	} else {
@@ -46,20 +47,24 @@ func (s *site) startWriter(group, port, address string) *writer {
 			DialTimeout: time.Second, ReadTimeout: time.Second, MaxRetries: -1,
 		})
 	}
+	return w.start(s.t)
+}
+
+// start returns after the first acknowledged write.
+func (w *writer) start(t *testing.T) *writer {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	w.stop, w.ended = stop, make(chan struct{})
 	go w.run(ctx)
-	s.t.Cleanup(w.end)
-	w.more(s.t, "at the beginning")
+	t.Cleanup(func() { w.end(); _ = w.client.Close() })
+	w.more(t, "at the beginning")
 	return w
 }
 
 func (w *writer) run(ctx context.Context) {
 	defer close(w.ended)
 	for i := 0; ctx.Err() == nil; i++ {
-		key := fmt.Sprintf("%s:%d", w.group, i)
-		pipe := w.client.Pipeline() // WAIT covers only its own connection's writes
-		pipe.Set(ctx, key, i, 0)
-		everywhere := pipe.Do(ctx, "WAIT", nodes-1, 200)
-		if _, err := pipe.Exec(ctx); err == nil && everywhere.Val() == int64(nodes-1) {
+		if key := fmt.Sprintf("%s:%d", w.prefix, i); w.set(ctx, key) {
 			w.mu.Lock()
 			w.written = append(w.written, key)
 			w.mu.Unlock()
@@ -68,10 +73,21 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
+// set writes a key and reports whether the write was acknowledged.
+func (w *writer) set(ctx context.Context, key string) bool {
+	if w.replicas == 0 {
+		return w.client.Set(ctx, key, key, 0).Err() == nil
+	}
+	pipe := w.client.Pipeline() // WAIT covers only its own connection's writes
+	pipe.Set(ctx, key, key, 0)
+	acknowledged := pipe.Do(ctx, "WAIT", w.replicas, 200)
+	_, err := pipe.Exec(ctx)
+	return err == nil && acknowledged.Val() == int64(w.replicas)
+}
+
 func (w *writer) end() {
 	w.stop()
 	<-w.ended
-	_ = w.client.Close()
 }
 
 func (w *writer) keys() []string {
@@ -84,7 +100,7 @@ func (w *writer) keys() []string {
 func (w *writer) more(t *testing.T, when string) {
 	t.Helper()
 	had := len(w.keys())
-	eventually(t, standsFor, fmt.Sprintf("%s: the client of group %s writes to every server", when, w.group), func() string {
+	eventually(t, standsFor, fmt.Sprintf("%s: the client %s writes", when, w.prefix), func() string {
 		if len(w.keys()) <= had {
 			return fmt.Sprintf("%d keys, and no more", had)
 		}
@@ -98,26 +114,30 @@ func (w *writer) nothingLost(t *testing.T, when string) {
 	keys := w.keys()
 	for i := 1; i <= nodes; i++ {
 		c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(w.s.host(i), w.port), Password: password, ReadTimeout: answersFor})
-		var lost []string
-		pipe := c.Pipeline()
-		there := make([]*goredis.IntCmd, len(keys))
-		for i, key := range keys {
-			there[i] = pipe.Exists(t.Context(), key)
-		}
-		if _, err := pipe.Exec(t.Context()); err != nil {
-			t.Errorf("%s: reading the keys of group %s on n%d: %v", when, w.group, i, err)
-		}
+		lost := absentKeys(t, c, keys)
 		_ = c.Close()
-		for i, reply := range there {
-			if reply.Val() != 1 {
-				lost = append(lost, keys[i])
-			}
-		}
 		if len(lost) > 0 {
 			t.Errorf("%s: n%d lacks %d of the %d keys of group %s that every server had: %s …",
 				when, i, len(lost), len(keys), w.group, strings.Join(lost[:min(3, len(lost))], ", "))
 		}
 	}
+}
+
+// absentKeys returns the keys that do not have the value that a writer gave them.
+func absentKeys(t *testing.T, c *goredis.Client, keys []string) (absent []string) {
+	t.Helper()
+	pipe := c.Pipeline()
+	for _, key := range keys {
+		pipe.MGet(t.Context(), key) // unlike GET, returns no error for an absent key
+	}
+	replies, err := pipe.Exec(t.Context())
+	must(t, err)
+	for i, reply := range replies {
+		if reply.(*goredis.SliceCmd).Val()[0] != keys[i] {
+			absent = append(absent, keys[i])
+		}
+	}
+	return absent
 }
 
 // eventually waits until missing returns "".
