@@ -53,7 +53,7 @@ func TestEvidenceLong(t *testing.T) {
 	t.Run("it stands still before it asks", func(t *testing.T) {
 		t.Parallel()
 		s := newCrash(t, nil, evident)
-		s.stall.Store(int64(evidence.Patience(fleet.Monitor{DownAfter: fleet.Duration(12 * time.Second)}) + 500*time.Millisecond))
+		s.stall.Store(int64(evidence.Patience(fleet.Monitor{DownAfter: evidentDownAfter}) + 500*time.Millisecond))
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
 		s.says("(too-late)")
 		s.notAsked()

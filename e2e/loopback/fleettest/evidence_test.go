@@ -21,10 +21,12 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// evident sets a down-after that leaves an agent on a busy host time to request a failover before
-// Sentinel starts its own.
+// evidentDownAfter is the shortest down-after that gives an agent the maximum evidence.Patience.
+const evidentDownAfter = fleet.Duration(20 * time.Second)
+
+// evident gives an agent time to request a failover before Sentinel starts its own.
 func evident(g *fleet.GroupSpec) {
-	g.Sentinel.DownAfter, g.Sentinel.FailoverTimeout = fleet.Duration(12*time.Second), fleet.Duration(10*time.Second)
+	g.Sentinel.DownAfter, g.Sentinel.FailoverTimeout = evidentDownAfter, fleet.Duration(10*time.Second)
 }
 
 // crashScene is a group whose master is about to be killed, with clients.
@@ -32,8 +34,6 @@ type crashScene struct {
 	*Fleet
 	t      *testing.T
 	consul *devconsul.Server
-	// faults are injected into Consul while a crash is handled.
-	faults devconsul.Faults
 	// old is the node of the master that dies.
 	old int
 	rec *record.Recorder
@@ -76,33 +76,6 @@ func (s *crashScene) ready() {
 		return err == nil && len(in.Replicas) == 2 && !slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State != "online" })
 	})
 	time.Sleep(masterLook) // let its agent see that too
-}
-
-// crash kills the master up to three times, until met returns true. On a busy host, the agent can
-// stall or time out on a sentinel, a replica or Consul, and then requests no failover
-// (TestEvidenceLong). The group recovers between attempts.
-func (s *crashScene) crash(met func() bool) {
-	s.t.Helper()
-	const nobody = "asks nobody for a failover"
-	for range 3 {
-		before, asked := strings.Count(s.Log.String(), nobody), s.asked.Load()
-		s.consul.SetFaults(s.faults)
-		kill(s.t, s.Fleet, s.old, fleet.KindRedis)
-		eventually(s.t, failoverIn, "the crash is met, or nobody is asked", func() bool {
-			return met() || strings.Count(s.Log.String(), nobody) > before
-		})
-		s.consul.SetFaults(devconsul.Faults{})
-		if met() {
-			return
-		}
-		said := s.Log.String()
-		said, _, _ = strings.Cut(said[strings.LastIndex(said, nobody):], "\n")
-		s.t.Logf("the master is killed again: the agent %s", said)
-		s.asked.Store(asked) // the hook counts before the agent's last deadline check
-		s.answer()
-		s.ready()
-	}
-	s.t.Fatal("the agent asked nobody three times")
 }
 
 // answer waits until all servers reply to PING.
@@ -229,7 +202,8 @@ func TestEvidence(t *testing.T) {
 		t.Parallel()
 		s := newCrash(t, nil, evident)
 		began := time.Now()
-		s.crash(func() bool { return strings.Contains(s.Log.String(), "asked the sentinel on") })
+		kill(t, s.Fleet, s.old, fleet.KindRedis)
+		s.says("asked the sentinel on")
 		tagged(t, s)
 		t.Logf("Consul leads to another master %v after the kill", time.Since(began).Round(time.Millisecond))
 		if now := s.whole(); now == s.old || s.asked.Load() != 1 {
@@ -249,14 +223,17 @@ func TestEvidence(t *testing.T) {
 		t.Parallel()
 		s := newCrash(t, nil, evident)
 		s.hold()
-		s.crash(func() bool { return strings.Contains(s.Log.String(), "(no-claim)") })
+		kill(t, s.Fleet, s.old, fleet.KindRedis)
+		s.says("(no-claim)")
 		s.notAsked()
 	})
 	t.Run("Consul's answer is lost", func(t *testing.T) {
 		t.Parallel()
 		s := newCrash(t, nil, evident)
-		s.faults = devconsul.Faults{Path: "/v1/txn", AfterEffect: true, Drop: true}
-		s.crash(func() bool { return strings.Contains(s.Log.String(), "(no-claim)") })
+		s.consul.SetFaults(devconsul.Faults{Path: "/v1/txn", AfterEffect: true, Drop: true})
+		kill(t, s.Fleet, s.old, fleet.KindRedis)
+		s.says("(no-claim)")
+		s.consul.SetFaults(devconsul.Faults{})
 		s.notAsked()
 		s.whole()
 	})
@@ -311,14 +288,8 @@ func cutCrashes(t *testing.T, places ...cutPlace) {
 			if p.label == agent.LabelTakeUp {
 				s.hold()
 			}
-			// On a busy host the effect itself can fail, so the point after it is never reached and
-			// the cut is skipped.
-			s.crash(func() bool {
-				return len(c.victim) > 0 || holds(s.Log.String(), "leaves the rest of the failover to the sentinels")
-			})
-			if !c.taken.CompareAndSwap(false, true) {
-				c.wait(t, s.Fleet, cutServingIn).again()
-			}
+			kill(t, s.Fleet, s.old, fleet.KindRedis)
+			c.wait(t, s.Fleet, cutServingIn).again()
 			if p.label == agent.LabelTakeUp { // the other session keeps its claim
 				s.WaitServing(failoverIn)
 				s.judge()
