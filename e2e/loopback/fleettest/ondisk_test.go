@@ -234,13 +234,10 @@ func killedAfterASync(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, servingIn, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
-	if err := f.Redis(one).ConfigSet(t.Context(), "rdb-key-save-delay", keyDelay); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Redis(one).ConfigRewrite(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	onDisk(t, f, one)
 	stopAgent(t, f, one)
+	const stalled = "rdb-key-save-delay 100000" // the rewrite would take 200 s
+	cli(t, f, one, redisPort, "CONFIG SET "+stalled, "CONFIG REWRITE")
 	kill(t, f, one, fleet.KindRedis)
 	fill(t, f.Redis(master), "k")
 	f.StartAgent(one, nil)
@@ -253,12 +250,17 @@ func killedAfterASync(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		stopAgent(t, f, i)
 	}
+	killWithChildren(t, f, one)
 	for i := 1; i <= 3; i++ {
 		kill(t, f, i, fleet.KindRedis)
 		kill(t, f, i, fleet.KindSentinel)
 	}
-	if !isRewriting(t, dir) {
-		t.Log("its rewrite had ended before the kill")
+	if !atOnce && !isRewriting(t, dir) {
+		t.Fatal("the rewrite finished before the kill")
+	}
+	conf := strings.Replace(read(t, confFile(f, one)), stalled, "rdb-key-save-delay "+keyDelay, 1)
+	if err := os.WriteFile(confFile(f, one), []byte(conf), 0o600); err != nil {
+		t.Fatal(err)
 	}
 	f.StartAgent(one, nil)
 	f.StartAgent(other, nil)
@@ -269,6 +271,18 @@ func killedAfterASync(t *testing.T) {
 		return r.ConfigSet(t.Context(), "rdb-key-save-delay", "0") == nil && r.ConfigRewrite(t.Context()) == nil
 	})
 	allHold(t, f, manyKeys+1)
+}
+
+// killWithChildren kills the process group of node n<i>'s server, which includes an AOF rewrite.
+func killWithChildren(t *testing.T, f *Fleet, i int) {
+	t.Helper()
+	st, err := f.Units(i).Status(t.Context(), redisID)
+	if err != nil || st.PID <= 1 {
+		t.Fatalf("the server on n%d is not running: %+v, %v", i, st, err)
+	}
+	if err := syscall.Kill(-st.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // isRewriting reports whether dir has an unfinished AOF rewrite. The file's path changed in Redis

@@ -39,8 +39,9 @@ type story struct {
 	f       *Fleet
 	victims chan *mortal
 	down    atomic.Int32 // killed daemons awaiting restart
-	mu      sync.Mutex   // guards cuts
+	mu      sync.Mutex   // guards cuts and watcher
 	cuts    []*cut
+	watcher func(node int, l effect.Label, at effect.Point)
 	// strandedFor sets agent.Options.StrandedFor.
 	strandedFor time.Duration
 }
@@ -69,10 +70,23 @@ func (s *story) armed() []*cut {
 	return s.cuts
 }
 
+// watch makes the daemons call watcher before and after each effect. A coordinator's node is 0.
+func (s *story) watch(watcher func(node int, l effect.Label, at effect.Point)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watcher = watcher
+}
+
 func (s *story) hook(m *mortal) effect.Hook {
 	return func(_ context.Context, l effect.Label, at effect.Point) error {
 		if m.dead.Load() {
 			return errCut
+		}
+		s.mu.Lock()
+		watcher := s.watcher
+		s.mu.Unlock()
+		if watcher != nil {
+			watcher(m.node, l, at)
 		}
 		for _, c := range s.armed() {
 			if l != c.label || at != c.at {

@@ -235,8 +235,8 @@ func TestChangeRotationLong(t *testing.T) {
 	f.WaitServing(servingIn)
 	t.Log("change kind=rotation", done())
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)
-	if n := changed(before, pids(t, f, 3)); n != 0 || strings.Contains(told(t, f), "a login from") {
-		t.Errorf("%d processes were started anew, or a login is said to have failed:\n%s", n, told(t, f))
+	if n := changed(before, pids(t, f, 3)); n != 0 || strings.Contains(toldEvents(t, f), "a login from") {
+		t.Errorf("%d processes were started anew, or a login is said to have failed:\n%s", n, toldEvents(t, f))
 	}
 	rotationOnly(t, f, password, old, false)
 	for _, place := range (searcher{t: t, f: f}).places() {
@@ -255,8 +255,8 @@ func TestChangeRotationBackLong(t *testing.T) {
 	use, done := rotationClients(t, f, true)
 	id, password := rotationBegin(t, f, rotationGrace)
 	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
-	if told := told(t, f); strings.Contains(told, "degraded") {
-		t.Errorf("the group was called degraded:\n%s", told)
+	if events := toldEvents(t, f); strings.Contains(events, "state is degraded, was serving") {
+		t.Errorf("the group was called degraded:\n%s", events)
 	}
 	use(password)
 	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -105,16 +106,23 @@ func TestChangeSettings(t *testing.T) {
 
 	// Change maxmemory persistently and hz temporarily.
 	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 96mb", "CONFIG REWRITE", "CONFIG SET hz 77")
-	eventually(t, servingIn, "redfleet has tried CONFIG REWRITE since", func() bool {
-		_, hz := setting(t, f, replica, "hz")
-		return hz != "77"
+	var began, rewritten atomic.Bool
+	s.watch(func(node int, l effect.Label, at effect.Point) {
+		if node != replica || l != apply.LabelRewrite {
+			return
+		}
+		if at == effect.Before {
+			began.Store(true)
+		} else {
+			rewritten.Store(began.Load())
+		}
 	})
 	if err := os.Chmod(confFile(f, replica), 0o640); err != nil { // triggers an immediate rewrite
 		t.Fatal(err)
 	}
-	time.Sleep(3 * time.Second) // several polls, none of which may persist hz
-	if _, hz := setting(t, f, replica, "hz"); hz == "77" {
-		t.Error("redfleet wrote down what was set for the moment")
+	eventually(t, 2*servingIn, "the agent has run CONFIG REWRITE", rewritten.Load)
+	if live, file := setting(t, f, replica, "hz"); live != "77" || file == "77" {
+		t.Errorf("hz is %s, and %q in redis.conf; want 77 in memory only", live, file)
 	}
 	kill(t, f, replica, fleet.KindRedis)
 	eventually(t, servingIn, "it runs again with what was written down alone", func() bool {

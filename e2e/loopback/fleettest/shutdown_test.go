@@ -23,13 +23,16 @@ import (
 )
 
 // TestShutdownByHand sends SIGTERM to a master, which stops accepting writes and waits for its
-// replicas. A replica with all confirmed writes must take over.
+// replicas. A replica with all confirmed writes must take over. Down-after exceeds the timeouts, so
+// only the agent can trigger the failover.
 func TestShutdownByHand(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * failoverIn) })
+	s := &crashScene{Fleet: f, t: t}
 	l := &ledger{written: map[string]bool{}}
 	for round := range 3 {
-		master := index(t, f.WaitServing(failoverIn).Master.Node)
+		s.ready()
+		master := s.old
 		enough := l.confirmed() + 50
 		w := l.start(t, f, master, fmt.Sprint(round))
 		eventually(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })

@@ -3,17 +3,13 @@
 package fleettest
 
 import (
-	"context"
 	"fmt"
-	"net"
-	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
-	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
@@ -97,54 +93,32 @@ func switchAllCut(t *testing.T, s *story) {
 	}
 }
 
-// switchGaps writes continuously through the sentinels. longest returns the longest gap between
-// acknowledged writes since its last call.
-func switchGaps(t *testing.T, f *Fleet) (longest func() time.Duration) {
-	o := &goredis.FailoverOptions{MasterName: "main", Password: f.Password(), SentinelPassword: f.Password(), DisableIdentity: true}
-	for i := range 3 {
-		o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(i+1), "26379"))
-	}
-	c := goredis.NewFailoverClient(o)
-	ctx, cancel := context.WithCancel(t.Context())
-	var work sync.WaitGroup
-	t.Cleanup(func() { cancel(); work.Wait(); _ = c.Close() })
-	var mu sync.Mutex
-	gap, last := time.Duration(0), time.Now()
-	work.Go(func() {
-		for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
-			if c.Incr(ctx, "gap").Err() == nil {
-				mu.Lock()
-				gap, last = max(gap, time.Since(last)), time.Now()
-				mu.Unlock()
-			}
-		}
-	})
-	return func() (seen time.Duration) {
-		mu.Lock()
-		defer mu.Unlock()
-		seen, gap = max(gap, time.Since(last)), 0
-		return seen
-	}
-}
-
 // TestChangeSwitchoverLong moves the master around all nodes in both directions, under writes.
+// Switchovers are short because the coordinator announces the new master. The test disables the
+// sentinels' INFO during each write pause, so that they cannot detect the promotion themselves.
 func TestChangeSwitchoverLong(t *testing.T) {
 	t.Parallel()
 	f, s := switchStory(t)
 	first := index(t, f.WaitServing(servingIn).Master.Node)
 	a, b := others(first)[0], others(first)[1]
-	before, done, longest := pids(t, f, 3), application(t, f), switchGaps(t, f)
-	var gaps []time.Duration
+	before, done := pids(t, f, 3), application(t, f)
 	for _, node := range []int{a, b, first, b, a} {
+		var announced atomic.Bool
+		s.watch(func(_ int, l effect.Label, at effect.Point) {
+			switch {
+			case l == switchover.LabelPause && at == effect.Before:
+				renameForSentinels(t, f, "INFO", "PING")
+			case l == switchover.LabelUnpause && at == effect.Before:
+				announced.Store(sentinelsNaming(t, f, node) >= 2)
+				renameForSentinels(t, f, "INFO", "INFO")
+			}
+		})
 		switchLeads(t, s, node)
-		gaps = append(gaps, longest().Round(time.Millisecond))
+		if !announced.Load() {
+			t.Errorf("writes resumed before n%d was announced to the sentinels", node)
+		}
 	}
-	slices.Sort(gaps)
-	median := gaps[len(gaps)/2]
-	t.Log("change kind=switchover", done(), fmt.Sprintf("median_gap_ms=%d", median.Milliseconds()))
-	if t.Log("gaps:", gaps); gaps[0] >= time.Second { // the shortest, since a busy host can lengthen any gap
-		t.Error("each gap is as long as where the sentinels have to hear of it by themselves")
-	}
+	t.Log("change kind=switchover", done())
 	if r := switchTo(t, s, a); r.Refused || !strings.Contains(r.Outcome, "did not move it") {
 		t.Errorf("to the master itself: %s", r.Outcome)
 	}

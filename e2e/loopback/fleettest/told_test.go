@@ -3,12 +3,17 @@
 package fleettest
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -86,29 +91,68 @@ func TestFrozenAgentIsNoDeadServer(t *testing.T) {
 	f.WaitServing(servingIn)
 }
 
-// TestTwoMastersAreTold checks that two masters are reported when a frozen master resumes after a
-// failover.
+// TestTwoMastersAreTold checks that status reports two masters when a frozen master resumes after a
+// failover. Neither the agents nor the sentinels can demote it until then.
 func TestTwoMastersAreTold(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	_, addr := StandIn(t)
+	f := New(t, &nets, addr)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.StartCoordinator(1, nil)
+	var reported atomic.Bool
+	blockDemotion := func(_ context.Context, l effect.Label, _ effect.Point) error {
+		if l == agent.LabelDepose && !reported.Load() {
+			return errors.New("blocked by the test")
+		}
+		return nil
+	}
+	for i := range 3 {
+		f.StartAgent(i+1, func(o *agent.Options) { o.Hook = blockDemotion })
+	}
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
-	f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Node != fmt.Sprintf("n%d", old) })
+	eventually(t, failoverIn, "SENTINEL FAILOVER is accepted", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
+	eventually(t, failoverIn, "no sentinel names the old master", func() bool { return sentinelsNaming(t, f, old) == 0 })
+	renameForSentinels(t, f, "SLAVEOF", "DISABLED")
+	renameForSentinels(t, f, "REPLICAOF", "DISABLED")
 	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
-	told := false
-	eventually(t, failoverIn, "the old master is a replica", func() bool {
-		r, err := f.Redis(old).Role(t.Context())
-		if err != nil {
-			return false
-		}
-		a, err := f.Assessment(t.Context())
-		says := fmt.Sprintf("What clients write to n%d (%s:6379) since the failover is lost", old, f.Host(old))
-		told = told || err == nil && strings.Contains(a.Reason, says)
-		return r.Role == fleet.RoleReplica
+	warning := fmt.Sprintf("What clients write to n%d (%s) since the failover is lost", old, addrOf(f, old))
+	f.WaitFor(failoverIn, "status reports two masters", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, warning) })
+	reported.Store(true)
+	server := f.Redis(old)
+	eventually(t, failoverIn, "an agent demotes the old master", func() bool {
+		r, err := server.Role(t.Context())
+		return err == nil && r.Role == fleet.RoleReplica
 	})
-	if !told && !strings.Contains(f.Log.String(), "most sentinels have replaced this master") { // the demotion can come first
-		t.Error("nobody said that there were two masters")
+}
+
+// renameForSentinels makes the three sentinels send substitute in place of command.
+func renameForSentinels(t *testing.T, f *Fleet, command, substitute string) {
+	t.Helper()
+	for i := 1; i <= 3; i++ {
+		c := goredis.NewClient(&goredis.Options{
+			Addr: fleet.Addr{Host: f.Host(i), Port: sentinelPort}.String(), Password: f.Password(), Protocol: 2, DisableIdentity: true, ReadTimeout: answersIn,
+		})
+		if err := errors.Join(c.Do(t.Context(), "SENTINEL", "SET", "main", "rename-command", command, substitute).Err(), c.Close()); err != nil {
+			t.Error(err) // not Fatal, because hooks call this
+		}
 	}
+}
+
+// sentinelsNaming returns how many of the three sentinels name node n<master> as the master.
+func sentinelsNaming(t *testing.T, f *Fleet, master int) (n int) {
+	t.Helper()
+	for i := 1; i <= 3; i++ {
+		c := f.Sentinel(i)
+		v, err := c.Observe(t.Context(), "main", false)
+		_ = c.Close()
+		if err != nil {
+			t.Error(err)
+		} else if v.Report.Master == addrOf(f, master) {
+			n++
+		}
+	}
+	return n
 }
 
 // TestMovesAreTold checks that each failover writes one event with both masters and the reason,
