@@ -11,6 +11,11 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 )
 
+// unmoved bounds the write gap below that of an unplanned failover (down-after plus the election).
+// It allows for clients of the leading sentinel, which learn the new master last and get READONLY
+// for up to a second.
+const unmoved = 4 * time.Second
+
 // TestRollout checks that under systemd, where the fence writes redis.conf, a saved plan and its
 // revert restart every server but no sentinel, and lose no writes.
 func TestRollout(t *testing.T) {

@@ -13,30 +13,26 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// unmoved bounds the write gap below that of an unplanned failover (down-after plus the election).
-// It allows for clients of the leading sentinel, which learn the new master last and get READONLY
-// for up to a second.
-const unmoved = 4 * time.Second
-
 // TestYield checks that stopping a master or shutting down its node triggers a switchover and loses
-// no writes.
+// no writes. Down-after exceeds the test's timeout, so Sentinel cannot fail over on its own.
 func TestYield(t *testing.T) {
 	ctx := machinetest.Context(t, 3*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
-	f.BringUp(ctx, t)
+	f.BringUp(ctx, t, "down_after = \"4m\"\n")
 	for _, tt := range []struct {
 		name       string
+		switchover bool // false if the server stops first, so that writes fail until the promotion
 		end, begin func(*machine.Node, context.Context) error
 	}{
-		{"restart", func(n *machine.Node, ctx context.Context) error {
+		{"restart", true, func(n *machine.Node, ctx context.Context) error {
 			machinetest.Run(ctx, t, n, "systemctl", "restart", machinetest.RedisUnit())
 			return nil
 		}, nil},
-		{"SHUTDOWN by hand", func(n *machine.Node, ctx context.Context) error {
+		{"SHUTDOWN by hand", false, func(n *machine.Node, ctx context.Context) error {
 			machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
 			return nil
 		}, nil},
-		{"shutdown", (*machine.Node).Shutdown, (*machine.Node).BootAgain},
+		{"shutdown", true, (*machine.Node).Shutdown, (*machine.Node).BootAgain},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := f.StartWriter(ctx, t)
@@ -50,8 +46,8 @@ func TestYield(t *testing.T) {
 			w.WaitMore(ctx, t, 200)
 			writes := w.Stop()
 			fmt.Printf("| %s of the master | took %.1f s | no write for %.2f s | %d errors |\n", tt.name, took.Seconds(), writes.Gap.Seconds(), len(writes.Failed))
-			if writes.Gap > unmoved {
-				t.Errorf("no write was acknowledged for %s", writes.Gap)
+			if tt.switchover {
+				atMostOneError(t, writes)
 			}
 			if tt.begin != nil {
 				if err := tt.begin(old, ctx); err != nil {
@@ -72,6 +68,7 @@ func TestYield(t *testing.T) {
 // yieldBesideADeadOne shuts down the master's node after the leading coordinator's node was lost.
 // Without a switchover, the last sentinel could not elect a master.
 func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
+	f.Apply(ctx, t, f.Spec(""), "--yes", "--wait") // the default down-after, so that Sentinel detects the lost node
 	old := f.Master(ctx, t)
 	machinetest.Eventually(ctx, t, time.Minute, "a coordinator leads elsewhere than on "+old.Name, func() bool {
 		leader := f.Leader(ctx, t, old)
@@ -102,7 +99,13 @@ func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet
 	w.WaitMore(ctx, t, 100)
 	writes := w.Stop()
 	fmt.Printf("| shutdown of the master, the leader's machine is down | took %.1f s | no write for %.2f s | %d errors |\n", took.Seconds(), writes.Gap.Seconds(), len(writes.Failed))
-	if writes.Gap > unmoved {
-		t.Errorf("no write was acknowledged for %s", writes.Gap)
+	atMostOneError(t, writes)
+}
+
+// atMostOneError allows only the write that the switchover paused to fail.
+func atMostOneError(t *testing.T, writes machinetest.Writes) {
+	t.Helper()
+	if len(writes.Failed) > 1 {
+		t.Errorf("%d writes failed, want at most 1: %v", len(writes.Failed), writes.Failed)
 	}
 }
