@@ -203,7 +203,12 @@ func (s *stage) promoted(n, sentinels int) {
 		return true
 	})
 	lost := s.state(1).ConfigEpoch - 1
-	s.time("promotion", took-time.Duration(lost)*2*s.timeout, 3*time.Second)
+	took -= time.Duration(lost) * 2 * s.timeout
+	s.time("promotion", took, 3*time.Second)
+	// Virtual time allows a tighter bound: down-after, up to one ping period, and the election.
+	if _, virtual := s.g.(models); virtual && (took < s.downAfter || took > s.downAfter+1500*time.Millisecond) {
+		s.t.Errorf("the model promoted a replica after %v, with a down-after of %v", took, s.downAfter)
+	}
 }
 
 // see records an observation. Both backends must produce the same sequence.
