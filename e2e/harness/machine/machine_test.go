@@ -222,9 +222,26 @@ func testBrokenDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	run(ctx, t, n, write...)
 }
 
-// testConsul powers off the Consul leader and waits for a new one. The election can stall while a
-// server is down (seen on 1.20.1), so a leader is required only after the node is back.
+// waitVoters waits until all nodes vote in Consul. A server that has rejoined has no vote until
+// autopilot promotes it.
+func waitVoters(ctx context.Context, t *testing.T, nodes []*Node) {
+	t.Helper()
+	for {
+		r, err := nodes[0].Run(ctx, "consul", "operator", "raft", "list-peers")
+		if err == nil && strings.Count(r.Stdout, " true ") == len(nodes) {
+			return
+		}
+		if sleep(ctx, time.Second) != nil {
+			t.Fatalf("not all Consul servers are voters: %+v, %v", r, err)
+		}
+	}
+}
+
+// testConsul powers off the Consul leader. The other two servers must elect a new one.
 func testConsul(ctx context.Context, t *testing.T, nodes []*Node) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	waitVoters(ctx, t, nodes)
 	old, err := nodes[0].WaitConsulLeader(ctx)
 	check(t, err)
 	var dead *Node
@@ -240,15 +257,15 @@ func testConsul(ctx context.Context, t *testing.T, nodes []*Node) {
 		t.Fatalf("the leader %s is none of the nodes", old)
 	}
 	check(t, dead.PowerOff(ctx))
-	soon, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for soon.Err() == nil {
-		first, _ := others[0].WaitConsulLeader(soon)
-		second, err := others[1].WaitConsulLeader(soon)
-		if err == nil && first == second && first != old {
+	for {
+		first, err := others[0].WaitConsulLeader(ctx)
+		check(t, err)
+		second, err := others[1].WaitConsulLeader(ctx)
+		check(t, err)
+		if first == second && first != old {
 			break
 		}
-		_ = sleep(soon, 50*time.Millisecond)
+		check(t, sleep(ctx, 50*time.Millisecond))
 	}
 	check(t, dead.BootAgain(ctx))
 	_, err = dead.WaitConsulLeader(ctx)
