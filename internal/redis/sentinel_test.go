@@ -71,21 +71,20 @@ func peer(v redis.View, addr fleet.Addr) fleet.SeenInstance {
 }
 
 // TestHello checks that Hello makes sentinels discover and reach each other, and changes nothing
-// else.
+// else. The sentinels' own hellos are disabled.
 func TestHello(t *testing.T) {
 	t.Parallel()
 	m := secured(t)
 	var all []*process
 	var clients []*redis.SentinelClient
 	for n := range 3 {
-		all = append(all, sentinel(t, n, m.addr))
+		all = append(all, sentinel(t, n, m.addr, "sentinel rename-command main PUBLISH DISABLED"))
 		clients = append(clients, dialSentinel(t, all[n].addr))
 	}
 	before := make([]redis.View, 3)
 	for n, c := range clients {
 		before[n] = observe(t, c, false)
 	}
-	begin := time.Now()
 	for n, c := range clients {
 		for p := range all {
 			if p == n {
@@ -110,8 +109,6 @@ func TestHello(t *testing.T) {
 			return len(v.Report.Peers) == 2
 		})
 	}
-	// Sentinel's own hellos take up to 2 s (hazard S1).
-	t.Logf("each ordered pair reached after %v", time.Since(begin).Round(time.Millisecond))
 	for n, c := range clients {
 		after := observe(t, c, true)
 		for p := range all {

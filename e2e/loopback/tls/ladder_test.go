@@ -79,7 +79,8 @@ func (r *rig) failOver(app *application) bool {
 	_ = r.coordinator.Stop()
 	app.crash(func() { r.kill(node) })
 	if !app.goesOn() {
-		r.t.Errorf("no writes without n%d: %v", node, app.failed()[0])
+		errs := app.failed()
+		r.t.Errorf("no writes without n%d: %v", node, errs[:min(len(errs), 1)])
 		return false
 	}
 	start, err := boot.Fence(r.t.Context(), boot.Options{Config: r.AgentConfig(node), Instance: fleet.NewInstanceID(fleet.KindRedis, "main", old.Port), Wait: patience})

@@ -228,14 +228,9 @@ func (s *site) acl(at fleet.Addr) string {
 
 func (s *site) until(what string, ok func() bool) {
 	s.t.Helper()
-	s.within(patience, what, ok)
-}
-
-func (s *site) within(limit time.Duration, what string, ok func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(limit); !ok(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			s.t.Fatalf("not within %s: %s", limit, what)
+			s.t.Fatalf("not within %s: %s", patience, what)
 		}
 	}
 }

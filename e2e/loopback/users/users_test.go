@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -151,10 +150,8 @@ func TestUsersChangeLong(t *testing.T) {
 	next := s.login("shop")
 	s.says(all, as, "PONG", "PING")
 	s.says(all, next, "PONG", "PING")
-	// The rotation resumes once every agent has reported after the coordinator noticed the loss. An
-	// agent that reported earlier takes another 100 s.
-	s.recover()
-	s.within(100*time.Second+patience, "the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
+	s.recover() // the rotation resumes
+	s.until("the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
 	s.run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 	s.says(all, as, "WRONGPASS", "PING")
 	s.alike("rotation")

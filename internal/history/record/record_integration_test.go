@@ -26,6 +26,7 @@ func TestRecordOfACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	more(t, r, 200)
+	redistest.Until(t, "WAIT has confirmed 50 writes", func() bool { return confirmedWrites(r) >= 50 })
 	if err := r.Look(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -55,9 +56,8 @@ func TestRecordOfACrash(t *testing.T) {
 	if calm.Lost+dying.Lost+fault.Lost+calm.Credentials+dying.Credentials+fault.Credentials > 0 || calm.Dual+dying.Dual+fault.Dual > 0 || calm.Failed > 0 {
 		t.Errorf("found %+v, then %+v, then %+v", calm, dying, fault)
 	}
-	// The number of successful WAITs depends on the host. One reply from the dead master may be
-	// read after its exit.
-	if calm.Waited == 0 || fault.Waited > 1 || fault.Acknowledged < 190 {
+	// One reply from the dead master may be read after its exit.
+	if calm.Waited < 50 || fault.Waited > 1 || fault.Acknowledged < 190 {
 		t.Errorf("acknowledged and waited for: %+v, then %+v", calm, fault)
 	}
 	// The gap starts at the last reply read from the dead master.
@@ -75,6 +75,18 @@ func TestRecordOfACrash(t *testing.T) {
 	if left := g.servers["n2"].Do("DBSIZE"); left != int64(0) {
 		t.Errorf("%v keys stay", left)
 	}
+}
+
+// confirmedWrites returns how many writes WAIT has confirmed so far.
+func confirmedWrites(r *Recorder) (n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.group.Writes {
+		if w.Waited > 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // late returns how long after n1's exit its last reply was read.

@@ -3,8 +3,10 @@ package relay_test
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,6 +21,17 @@ import (
 
 const mb = 1 << 20
 
+// writeUnlessClosed returns an error if the proxy has closed c. A timeout fails the test.
+func writeUnlessClosed(t *testing.T, c *proxytest.Client, p []byte) error {
+	t.Helper()
+	_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
+	_, err := c.Write(p)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatal("the proxy stopped reading but did not close the connection")
+	}
+	return err
+}
+
 // TestAClientThatNeverReads checks that the client is throttled and then closed at its buffer
 // limit.
 func TestAClientThatNeverReads(t *testing.T) {
@@ -28,8 +41,7 @@ func TestAClientThatNeverReads(t *testing.T) {
 	c, other := r.client(), r.client()
 	gets := []byte(strings.Repeat("GET large\r\n", 20000))
 	for err := error(nil); err == nil; {
-		_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
-		_, err = c.Write(gets)
+		err = writeUnlessClosed(t, c, gets)
 		if other.Want("PING", "+PONG"); r.Stats().Buffered > 10*mb {
 			t.Fatalf("%+v", r.Stats())
 		}
@@ -45,8 +57,7 @@ func TestAStrangerThatNeverReads(t *testing.T) {
 	r := newRig(t, relay.Limits{})
 	c, pings := proxytest.Connect(t, r.Writes), []byte(strings.Repeat("PING\r\n", 10000))
 	for err := error(nil); err == nil; {
-		_ = c.SetWriteDeadline(time.Now().Add(redistest.Patience))
-		if _, err = c.Write(pings); r.Stats().Buffered > mb {
+		if err = writeUnlessClosed(t, c, pings); r.Stats().Buffered > mb {
 			t.Fatalf("%+v", r.Stats())
 		}
 	}
