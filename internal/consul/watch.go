@@ -117,23 +117,26 @@ type poll func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error)
 // one when something changed or the wait is over.
 func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]Entry)) error {
 	var (
-		index   uint64
-		seen    uint64 // the last index, kept across errors
-		last    []Entry
-		told    bool
-		failing bool
-		retry   = newBackoff(50*time.Millisecond, 10*time.Second, c.jitter, what)
-		idle    = newBackoff(10*time.Millisecond, time.Second, c.jitter, what)
+		index     uint64
+		seen      uint64 // the last index, kept across errors
+		last      []Entry
+		lastRound context.Context
+		told      bool
+		failing   bool
+		retry     = newBackoff(50*time.Millisecond, 10*time.Second, c.jitter, what)
+		idle      = newBackoff(10*time.Millisecond, time.Second, c.jitter, what)
 	)
 	for ctx.Err() == nil {
 		request, round, done := c.inRound(ctx)
+		if round != lastRound { // LookAgain can also come between two requests
+			index, lastRound = 0, round
+		}
 		entries, meta, wait, err := c.blockingQuery(request, what, index, ask)
 		done()
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if round.Err() != nil { // the response may predate a restore
-			index = 0
 			continue
 		}
 		if err != nil {
