@@ -1,5 +1,5 @@
 # For promtool: what takes too long on a real fleet, or is hard to bring about there.
-rule_files: [../../../packaging/prometheus/alerts.yml]
+rule_files: [../../../../packaging/prometheus/alerts.yml]
 evaluation_interval: 5s
 tests:
   - name: those that wait, each once although two coordinators tell
