@@ -66,6 +66,16 @@ func TestClusterSchedules(t *testing.T) {
 			at 4.623005538s: lose-data target=master other=1 for=10.406061952s
 			at 8.588656294s: lose-disk target=master other=1 for=1.448184596s
 			at 9.425154465s: freeze-redis target=master other=1 for=5.454082079s`},
+		"a frozen target returns after its replica has taken over": {shows: "open on n4:6380 alone", schedule: `seed 410661 plain=false persist=true evidence=false
+			cluster nodes=6
+			on "agent: keep who it is" after 1: consul-late target=self other= for=4.106699533s
+			on "recover: write spec and control" before 1: consul-answers-lost target=self other= for=6.554824898s
+			on "agent: have a replica take over from a master that is down" before 2: kill-self target=self other= for=0s
+			on "slots.take" before 12: freeze-redis target=target other= for=11.291898728s
+			at 1.490180958s: apply target=main other= for=0s
+			at 10.39453902s: lose-nodes-conf target=master other=1 for=0s
+			at 14.22184141s: scale-cluster target=4 other=0 for=15s
+			at 16.484030365s: kill-and-restart-redis target=master other=1 for=50ms`},
 		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s

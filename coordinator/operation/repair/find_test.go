@@ -254,3 +254,13 @@ func TestFind(t *testing.T) {
 		t.Errorf("not what %s says (%v):\n%s", file, err, &got)
 	}
 }
+
+func TestReplacedTargetStopsImporting(t *testing.T) {
+	s := newScene()
+	s.master("b2", "", 1)
+	s.Views["b2"].Importing[100], s.Views["b3"].Importing[100] = "a1", "a1"
+	found := Find(s.Seen, s.choice)
+	if len(found) != 1 || len(found[0].Acts) != 1 || found[0].Acts[0].Deed != Close || found[0].Acts[0].From != "b2" {
+		t.Errorf("got %+v, want the slot closed on b2 only", found)
+	}
+}

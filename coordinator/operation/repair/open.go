@@ -40,9 +40,11 @@ func (f finder) open() (found []Finding) {
 			found, taken = append(found, f.merge(what, astray, m.ID, owner.ID, owner.ID)...), taken.With(astray)
 		}
 	}
-	for _, m := range f.masters {
-		if stale := f.Views[m.ID].Open().Without(taken); len(stale) > 0 {
-			found = append(found, f.closed(m.ID, stale))
+	// This includes a target that was replaced in a failover. It stays a master for as long as it imports.
+	for _, seat := range f.Layout.Seats() {
+		v := f.Views[seat.ID]
+		if stale := v.Open().Without(taken); len(stale) > 0 && !v.Self().Replica {
+			found = append(found, f.closed(seat.ID, stale))
 		}
 	}
 	return found
