@@ -29,10 +29,12 @@ type told[T any] struct {
 	// there is set if the key has a value. Watched keys are created empty.
 	there  bool
 	record T
+	index  uint64
 	err    error
 }
 
 func tell[T any](e consul.Entry) (t told[T]) {
+	t.index = e.Index
 	if t.there = len(e.Value) > 0; t.there {
 		t.record, t.err = records.Decode[T](e.Key, e.Value)
 	}
@@ -46,6 +48,13 @@ func (o offer) counts() bool {
 		return false
 	}
 	return !o.goal.there || o.goal.err == nil && o.goal.record.FleetID == o.control.record.FleetID && o.goal.record.Epoch <= o.control.record.Committed
+}
+
+// goalMayBeLost reports whether the control record commits the goal although it was written neither with nor after
+// it. Consul was then restored in between, and the goal's watch waits for an index that no longer exists (hazard K4).
+func (o offer) goalMayBeLost() bool {
+	together := o.control.index == o.goal.index && o.control.record.Committed == o.goal.record.Epoch
+	return o.goal.there && o.counts() && o.control.index <= o.goal.index && !together
 }
 
 // watches feeds a.offers from blocking queries on the goal and the control record. The latter
@@ -66,9 +75,15 @@ func (a *agent) watches(ctx context.Context) error {
 		})
 	}()
 	go func() {
+		var rechecked uint64 // a goal that was imported manually keeps looking lost
 		done <- a.client.FollowKey(ctx, a.keys.Control(), changed, func(e consul.Entry, found bool) (more bool) {
 			a.offers.set(func(o *offer) { o.control, o.controlGone = tell[fleet.Control](e), !found })
-			return !a.offers.get().counts()
+			o := a.offers.get()
+			if o.goalMayBeLost() && rechecked != o.goal.index {
+				rechecked = o.goal.index
+				a.client.LookAgain()
+			}
+			return !o.counts()
 		})
 	}()
 	err := <-done
