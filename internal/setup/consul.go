@@ -76,9 +76,6 @@ func (g *Grant) personal(ctx context.Context, c ACL) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(g.File))
 	}
-	if token.Secret == "<hidden>" {
-		return fmt.Errorf("cannot write %s: Consul hides the token's secret; use a token with the permission acl = \"write\"", g.File)
-	}
 	g.NewToken = true
 	return nil
 }
@@ -100,6 +97,9 @@ func (g *Grant) token(ctx context.Context, c ACL) error {
 	token, found, err := c.FindToken(ctx, g.Policy.Name())
 	if err != nil {
 		return err
+	}
+	if token.Secret == "<hidden>" {
+		return fmt.Errorf("cannot write %s: Consul hides the token's secret; use a token with the permission acl = \"write\"", g.File)
 	}
 	old, err := os.ReadFile(g.File)
 	switch {
