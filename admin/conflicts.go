@@ -27,6 +27,9 @@ func Reshaping(now fleet.World, p replace.Plan) error {
 // spec.
 func Queued(now fleet.World) error {
 	for _, r := range operation.Open(now) {
+		if kind, _ := kinds.All().Of(r.Kind); r.Rotates() && kind.KeepsSpec {
+			continue // it runs alongside a removal, and would itself wait for a dead node
+		}
 		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // these change no existing group, or yield
 			return fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))
 		}
