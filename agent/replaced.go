@@ -45,7 +45,7 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 		servers, sentinels := group.Look(ctx)
 		for _, old := range servers {
 			by, yes := switchover.Replaced(old.Addr, servers, sentinels)
-			if !yes {
+			if !yes || old.Addr != g.Addr && g.Adopted != nil { // an adopted peer may still run under its original unit
 				continue
 			}
 			log := a.log.WithField("instance", g.ID)
@@ -54,6 +54,8 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
 				a.gaveWay[g.ID] = "most sentinels had replaced it by the server on " + by.Node + ", and its agent had it follow that one"
+			} else {
+				a.pub.Tell(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it by the server on " + by.Node})
 			}
 		}
 		group.Close()

@@ -11,8 +11,8 @@ import (
 // writes accepted until then are lost.
 //
 // Most sentinels must name the successor, with no disagreement in the highest epoch. The successor
-// must report being master and descend from self's replication history. Only another failover can
-// undo that.
+// must report being master and descend from self's replication history, or have been promoted later
+// and be named by all sentinels. Only another failover can undo that.
 func Replaced(self fleet.Addr, servers []Server, sentinels []Sentinel) (by fleet.Member, yes bool) {
 	f := Facts{Servers: servers, Sentinels: sentinels}
 	old, epoch, votes := f.server(self), uint64(0), 0
