@@ -71,7 +71,7 @@ func (r *report) handle(e event) {
 	case e.Action == "fail" && e.Test == "":
 		r.failPackage(dir)
 	case e.Action == "fail" && !subtest:
-		r.problems = append(r.problems, "failed: "+key)
+		r.problems = append(r.problems, "failed: "+key+lastMessages(r.output[key]))
 		r.flush(key)
 		delete(r.pending, key)
 	case e.Action == "pass" && e.Test != "" && !subtest:
@@ -81,6 +81,19 @@ func (r *report) handle(e event) {
 		delete(r.output, key)
 		delete(r.pending, key)
 	}
+}
+
+// lastMessages returns the first line of a test's last few messages. The cause of a failure is usually among them, but
+// hard to find in the whole output, which ends with the daemons' logs.
+func lastMessages(output []string) string {
+	const most = 5
+	var lines []string
+	for _, line := range output {
+		if logPrefix.MatchString(line) {
+			lines = append(lines, fmt.Sprintf("\n    %.600s", strings.TrimSpace(line)))
+		}
+	}
+	return strings.Join(lines[max(0, len(lines)-most):], "")
 }
 
 // failPackage also prints the output of tests that a panic or a timeout kept from ending.
