@@ -112,6 +112,7 @@ func (p *pair) handOver(ctx context.Context, slots fleet.Slots) error {
 			return err
 		}
 		p.handed = p.handed.With(slots)
+		p.hears(ctx, p.From, p.To, slots) // if it does not, the command has to tell it
 		return p.mark(ctx, LabelSlotGive, p.source.AssignSlots, slots, p.To)
 	}
 	return inTurn(

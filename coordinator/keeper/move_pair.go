@@ -86,30 +86,36 @@ func (m *moving) between(ctx context.Context, w slotmove.Work) error {
 
 // introduceSource makes the target learn that the source owns slots, which it has missed in a failover of the source.
 //
-// It has to learn that over the cluster bus. After CLUSTER SETSLOT alone, Redis 7.0.15 still considers the slots
-// unclaimed, and deletes their keys when a delayed packet of the old master arrives (hazard R9). A node ignores claims on
-// the slots that it imports, so the open ones are closed meanwhile, and the mark on the source keeps the move resumable.
+// A node ignores claims on the slots that it imports, so the open ones are closed meanwhile, and the mark on the source
+// keeps the move resumable.
 func (p *pair) introduceSource(ctx context.Context, slots, open fleet.Slots) error {
 	if len(slots) == 0 {
 		return nil
 	}
 	ping := func(ctx context.Context) error { return p.source.Meet(ctx, p.target.Addr()) }
-	heard := func(ctx context.Context) (bool, error) {
-		v, err := p.view(ctx, p.To)
-		return len(slots.Without(slotmove.Owned(v, p.From))) == 0, err
-	}
 	return inTurn(
 		func() error { return p.mark(ctx, LabelSlotExport, p.source.ExportSlots, open, p.To) },
 		func() error { return p.closeSlots(ctx, p.To, open) },
 		func() error { return p.act(ctx, LabelSlotGive, answerWithin, ping) },
 		func() error {
-			if await(ctx, agreeWithin, "", heard) == nil {
+			if p.hears(ctx, p.To, p.From, slots) {
 				return nil
 			}
 			return p.mark(ctx, LabelSlotGive, p.target.AssignSlots, slots, p.From) // it knows an owner with a higher epoch
 		},
 		func() error { return p.mark(ctx, LabelSlotImport, p.target.ImportSlots, open, p.From) },
 	)
+}
+
+// hears waits briefly until instance id has learned over the cluster bus that owner has slots, and reports whether it has.
+//
+// If CLUSTER SETSLOT overtakes the owner's earlier packets, Redis 7.0.15 marks the slots as unclaimed. The mark remains
+// when the instance later takes these slots, and one delayed packet then makes it delete their keys (hazard R9).
+func (p *pair) hears(ctx context.Context, id, owner string, slots fleet.Slots) bool {
+	return await(ctx, agreeWithin, "", func(ctx context.Context) (bool, error) {
+		v, err := p.view(ctx, id)
+		return len(slots.Without(slotmove.Owned(v, owner))) == 0, err
+	}) == nil
 }
 
 // findLinked records master's connected replicas. New migrations require all reachable replicas to

@@ -82,13 +82,12 @@ func (m Mover) AssignSlots(ctx context.Context, slots fleet.Slots, owner string)
 }
 
 // TakeSlots is AssignSlots for an importing Redis server. Redis broadcasts each completed import,
-// which loads the whole cluster. TakeSlots triggers that only for the first and last slot, which
-// announces them all. It does not suit Valkey, whose SETSLOT waits for replicas and cannot run in a
-// transaction.
+// which loads the whole cluster. TakeSlots triggers that only for the last slot, which announces them
+// all. It does not suit Valkey, whose SETSLOT waits for replicas and cannot run in a transaction.
 func (m Mover) TakeSlots(ctx context.Context, slots fleet.Slots, own string) error {
 	var commands [][]any
 	for slot := range slots.All() {
-		if slot != slots[0].First && slot != slots[len(slots)-1].Last {
+		if slot != slots[len(slots)-1].Last {
 			commands = append(commands, command("CLUSTER", "SETSLOT", slot, "STABLE"))
 		}
 		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "NODE", own))
