@@ -89,6 +89,9 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 		return s, true
 	}
 	if nodes := outside(behind(w, all), r.Rotation.Without); len(nodes) > 0 {
+		if at := slices.IndexFunc(nodes, func(node string) bool { return !heard(w, node) }); at >= 0 {
+			return operation.Wait(r, "waits for "+nodes[at]+", whose agent does not report; start it, or run: redfleet key rotate --without "+nodes[at])
+		}
 		return operation.Wait(r, "waits for "+some(nodes))
 	}
 	s, _ = operation.Finish(w, r, false, "done: all secrets are sealed for the new key; redfleet key drop takes the old one out of the file")

@@ -332,6 +332,8 @@ func TestKey(t *testing.T) {
 	needed("first: redfleet key rotate")
 	to.keys = []string{"k1", "k2"}
 	to.rest(id, fleet.RequestBegun, "waits for n2")
+	to.Dead["n2"] = true
+	to.rest(id, fleet.RequestBegun, "redfleet key rotate --without n2")
 	needed("the disk of n2 may")
 	needed("", "n2")
 	if to.wants(4, "new@k2", "", "old@k2"); to.secrets["main"].Changed != 3 {
