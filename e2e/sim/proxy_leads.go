@@ -94,9 +94,13 @@ func (s *passage) lead(ctx context.Context) {
 	if s == nil {
 		return
 	}
-	if slices.ContainsFunc(s.proxies, func(x *proxy) bool { return x.known.Load() == nil }) && s.w.verdict() != "" {
+	routeless := func(x *proxy) bool { return x.known.Load() == nil }
+	if slices.ContainsFunc(s.proxies, routeless) && s.w.verdict() != "" {
 		s.w.cover.rule("through a proxy: nothing, since Consul never had the group as one that serves")
 		return
+	}
+	if slices.ContainsFunc(s.proxies, routeless) && s.w.schedule.has(Rollback) {
+		pause(ctx, 25*time.Second) // only a leader writes the first route, and a restored lease has to expire first
 	}
 	since := s.w.now()
 	for why := s.astray(since); why != ""; why = s.astray(since) {
