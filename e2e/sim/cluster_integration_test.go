@@ -13,6 +13,15 @@ import (
 // scenario.
 func TestClusterSchedules(t *testing.T) {
 	for name, c := range map[string]struct{ schedule, shows string }{
+		"both masters of a move fail over, and the scale is reversed": {shows: "has keys that no client reaches", schedule: `seed 520049 plain=true persist=true evidence=true
+			cluster nodes=6
+			on "slots.export" after 14: freeze-redis target=source other= for=3.632630803s
+			on "coordinator: carry out a request" before 11: lose-disk target=source other= for=2.227s
+			at 806.950454ms: apply target=main other= for=0s
+			at 8.31991121s: scale-cluster target=4 other=0 for=7.5s
+			at 14.236566137s: kill-and-restart-redis target=replica other=1 for=2.987s
+			at 15.829163593s: power-off target=replica other=1 for=2.834s
+			at 16.5s: scale-cluster target=3 other=0 for=15s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s

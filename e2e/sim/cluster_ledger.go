@@ -27,6 +27,8 @@ type ledger struct {
 	// termed marks members that received SIGTERM from a fault.
 	termed map[string]bool
 	twice  lookout
+	// opened are the slots that were ever seen open.
+	opened fleet.Slots
 }
 
 type entry struct {
@@ -85,7 +87,8 @@ func (l *ledger) look() {
 			for _, other := range seats { // a promoted replica does not know which slots are open
 				s.is.Open = s.is.Open.With(other.is.Open)
 			}
-			l.complete(s)
+			l.opened = l.opened.With(s.is.Open)
+			l.complete(s, seats)
 		}
 	}
 	if l.w.schedule.oneMaster() && l.twice.tooLong(l.w.now(), rivals(seats)) {
@@ -112,7 +115,7 @@ func (l *ledger) settle(master seated, shard []seated) {
 
 // complete checks that a serving master has every settled key of its stable slots
 // (no-empty-master).
-func (l *ledger) complete(s seated) {
+func (l *ledger) complete(s seated, seats []seated) {
 	if !s.is.Serves {
 		return
 	}
@@ -120,6 +123,8 @@ func (l *ledger) complete(s seated) {
 	for key, e := range l.keys {
 		switch {
 		case !e.settled || !own.Has(e.slot) || s.is.Keys[key] != "":
+		case l.opened.Has(e.slot) && slices.ContainsFunc(seats, func(o seated) bool { return o.shard != s.shard && o.is.Keys[key] != "" }):
+			// Both masters of a migration failed over, and their marks are gone. The key must be readable at the end.
 		case e.torn && slices.ContainsFunc([]Kind{Cut, CutOneWay, Isolate, FreezeHost, RollOut}, l.w.schedule.has):
 			delete(l.keys, key) // unsynced at a power loss, and the replica may have been partitioned or restarted
 		default:

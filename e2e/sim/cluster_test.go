@@ -69,7 +69,7 @@ func TestLedger(t *testing.T) {
 		l.acknowledged("k")
 		l.settle(c.before[0], c.before)
 		c.faults(l)
-		if l.complete(empty[0]); len(w.failures) > 0 != c.broken {
+		if l.complete(empty[0], nil); len(w.failures) > 0 != c.broken {
 			t.Errorf("%s: %q", name, w.failures)
 		}
 	}

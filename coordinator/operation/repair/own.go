@@ -35,7 +35,7 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 		}
 		r := New("", byItself, w.Now, g.Name, fleet.RepairChoice{})
 		_, busy := o.Job(r)
-		slots, sign := fault(assess.Cluster(w, g.Name))
+		slots, sign := fault(assess.Cluster(w, g.Name), uncheckedMove(w, g.Name))
 		if o.Shown(g.Name, sign) < lasts || sign == "" || busy || !rested(w, g.Name) {
 			continue
 		}
@@ -51,7 +51,7 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 // fault returns a fingerprint of the automatically repairable faults, or "". Lost masters and unmet
 // peers are left to Redis Cluster and the agents. slots is the part that a failover does not
 // change.
-func fault(g health.Group) (slots faultySlots, sign string) {
+func fault(g health.Group, unchecked bool) (slots faultySlots, sign string) {
 	rest, seen := fleet.AllSlots(), map[string]bool{}
 	var open fleet.Slots
 	for _, i := range health.Live(g.Servers) {
@@ -64,10 +64,28 @@ func fault(g health.Group) (slots faultySlots, sign string) {
 		}
 	}
 	headless := slices.ContainsFunc(g.Shards, func(s health.Shard) bool { return s.Master == nil })
-	if len(rest) > 0 && headless || len(rest)+len(open) == 0 && len(seen) < 2 && !slices.ContainsFunc(g.Shards, hasTwoOwners) {
+	sound := len(rest)+len(open) == 0 && len(seen) < 2 && !slices.ContainsFunc(g.Shards, hasTwoOwners)
+	if len(rest) > 0 && headless || sound && (!unchecked || headless) {
 		return slots, ""
 	}
 	return faultySlots{rest, open}, fmt.Sprint(rest, "/", open, slices.Sorted(maps.Keys(seen)))
+}
+
+// uncheckedMove reports whether a slot move was paused, halted or replaced after a failed job, and no repair has
+// succeeded since. If both of its masters failed over, no slot is marked as open, yet keys remain on the target.
+func uncheckedMove(w fleet.World, group string) bool {
+	var failed, repaired time.Time
+	for _, r := range w.Requests {
+		stopped := r.Halted || r.Cluster.Failures > 0 && (r.Paused != "" || r.Refused)
+		switch {
+		case !slices.Contains(r.Groups, group):
+		case len(r.Cluster.Moves) > 0 && stopped && r.Cluster.Ended.After(failed):
+			failed = r.Cluster.Ended
+		case r.Kind == fleet.RequestRepair && r.Phase == fleet.RequestDone && !r.Refused && r.Since.After(repaired):
+			repaired = r.Since
+		}
+	}
+	return failed.After(repaired)
 }
 
 // hasTwoOwners reports whether a server other than the shard's master owns slots.

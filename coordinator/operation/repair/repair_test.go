@@ -90,10 +90,32 @@ func TestOwn(t *testing.T) {
 			}
 		}
 	}
+	// move adds a slot move whose last job ended an hour ago, and past repairs.
+	move := func(r fleet.Request, failures int, repairs string, ago time.Duration) func(fleet.World) {
+		return func(w fleet.World) {
+			after(repairs, ago)(w)
+			says(w, 1, 0).Open = nil
+			r.Groups, r.Cluster = []string{at.Group}, fleet.ClusterRequest{Moves: []fleet.SlotMove{{}}, Failures: failures, Ended: w.Now.Add(-time.Hour)}
+			w.Requests["00"] = r
+		}
+	}
+	halted := fleet.Request{Halted: true}
 	for i, c := range []struct {
 		harm func(fleet.World)
 		due  bool
 	}{
+		{move(fleet.Request{}, 1, "", 0), false},
+		{move(fleet.Request{Paused: "ann"}, 0, "", 0), false},
+		{move(fleet.Request{Paused: "ann"}, 1, "", 0), true},
+		{move(fleet.Request{Refused: true}, 1, "", 0), true},
+		{move(halted, 0, "v", 2*time.Hour), true},
+		{move(halted, 0, "r", time.Minute), true},
+		{move(halted, 0, "v", time.Minute), false},
+		{func(w fleet.World) {
+			move(halted, 0, "", 0)(w)
+			at.MoveSlots(w, says(w, 2, 0).Slots, 3)
+			at.StopSeat(w, at.Seat(w, 2, 0))
+		}, false},
 		{func(fleet.World) {}, false},
 		{open, true},
 		{func(w fleet.World) { says(w, 1, 0).Slots, says(w, 1, 1).Slots = set("1-5460"), set("0") }, true},
