@@ -21,10 +21,8 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
-
-// within is a generous timeout for all waits.
-const within = time.Minute
 
 // scene is an in-memory Consul with fake node reports and a coordinator's settings.
 type scene struct {
@@ -157,11 +155,12 @@ func (s *scene) world() fleet.World {
 
 func (s *scene) waitFor(what string, ok func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(within); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("%s: not within %s; the log:\n%s", what, within, s.log)
+	waittest.NoError(s.t, waittest.Limit, func() error {
+		if ok() {
+			return nil
 		}
-	}
+		return fmt.Errorf("%s; the log:\n%s", what, s.log)
+	})
 }
 
 // formed reports whether all groups exist and every node has a committed goal that includes them.
@@ -222,9 +221,12 @@ func TestLostAnswers(t *testing.T) {
 					once.Do(func() {
 						s.server.SetFaults(devconsul.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
 						go func() { // keep the fault until a response is lost
-							for s.log.count("a write to Consul failed") == 0 && t.Context().Err() == nil {
-								time.Sleep(5 * time.Millisecond)
-							}
+							_ = waittest.Poll(t.Context(), waittest.Limit, func() error {
+								if s.log.count("a write to Consul failed") == 0 {
+									return errors.New("no write has failed") // asserted below
+								}
+								return nil
+							})
 							s.server.SetFaults(devconsul.Faults{})
 						}()
 					})

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestRenderedFilesMakeAGroup starts a real group from rendered files. It checks replication with
@@ -42,7 +43,7 @@ func (g *group) testComplete(t *testing.T) {
 func (g *group) testReplication(t *testing.T) {
 	g.nodes[0].redisProc.Do("SET", "k", "v")
 	for _, n := range g.nodes[1:] {
-		redistest.Until(t, n.name+" has what was written on the master", func() bool {
+		waittest.For(t, waittest.Limit, n.name+" has what was written on the master", func() bool {
 			v, err := n.redisProc.Client.Get(t.Context(), "k").Result()
 			return err == nil && v == "v"
 		})
@@ -53,7 +54,7 @@ func (g *group) testReplication(t *testing.T) {
 		}
 	}
 	for _, n := range g.nodes {
-		redistest.Until(t, n.name+" reaches all by PING", func() bool {
+		waittest.For(t, waittest.Limit, n.name+" reaches all by PING", func() bool {
 			reply, err := n.sentinelProc.Client.Do(t.Context(), "SENTINEL", "CKQUORUM", "shop").Text()
 			return err == nil && len(reply) > 2 && reply[:2] == "OK"
 		})
@@ -62,20 +63,20 @@ func (g *group) testReplication(t *testing.T) {
 
 func (g *group) testFailoverIsKept(t *testing.T) {
 	old := g.master().String()
-	redistest.Until(t, "a failover is accepted", func() bool {
+	waittest.For(t, waittest.Limit, "a failover is accepted", func() bool {
 		return g.nodes[0].sentinelProc.Client.Do(t.Context(), "SENTINEL", "FAILOVER", "shop").Err() == nil
 	})
 	for _, n := range g.nodes {
-		redistest.Until(t, n.name+" names another master", func() bool { return g.masterSeenBy(n) != old })
+		waittest.For(t, waittest.Limit, n.name+" names another master", func() bool { return g.masterSeenBy(n) != old })
 	}
 	now := g.masterSeenBy(g.nodes[0])
 	// Demote as a switchover does (S13). Sentinel would take 8 s (S12).
 	g.nodes[0].redisProc.Do("REPLICAOF", host(t, now), port(t, now))
-	redistest.Until(t, "the old master follows", func() bool {
+	waittest.For(t, waittest.Limit, "the old master follows", func() bool {
 		return g.nodes[0].redisProc.Info("role") == "slave" && g.nodes[0].redisProc.Info("master_link_status") == "up"
 	})
 	for _, n := range g.nodes[1:] {
-		redistest.Until(t, n.name+" is the master or follows it", func() bool {
+		waittest.For(t, waittest.Limit, n.name+" is the master or follows it", func() bool {
 			follows := net.JoinHostPort(n.redisProc.Info("master_host"), n.redisProc.Info("master_port"))
 			return n.server.Addr.String() == now || follows == now
 		})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -131,7 +132,7 @@ func TestRealServers(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = c.Close() })
-			redistest.Until(t, "the client is counted", func() bool { return p.Info("connected_clients") == "2" })
+			waittest.For(t, waittest.Limit, "the client is counted", func() bool { return p.Info("connected_clients") == "2" })
 		}, want: Refuse, said: "1 client"},
 		"a replica": {use: func(_ *testing.T, p *redistest.Proc, _ string) { p.Do("REPLICAOF", "127.0.0.1", "1") }, want: Refuse, said: "is a replica"},
 		"data on disk alone": {use: func(_ *testing.T, p *redistest.Proc, _ string) {
@@ -158,7 +159,7 @@ func TestRealServers(t *testing.T) {
 			redistest.Write(t, dir, "redis.conf", []byte(text+tc.after))
 			u := systemd.Unit{Name: "redis-server.service", Fragment: shippedUnit, Running: true, Argv: []string{"/usr/bin/redis-server", conf}}
 			var got Finding
-			redistest.Until(t, "the verdict is "+string(tc.want), func() bool {
+			waittest.For(t, waittest.Limit, "the verdict is "+string(tc.want), func() bool {
 				got = judge(gather(t.Context(), u, nil))
 				return got.Verdict == tc.want && strings.Contains(got.Found, tc.said)
 			})
@@ -182,16 +183,16 @@ func TestRealSentinel(t *testing.T) {
 	if got := judge(gather(t.Context(), u, nil)); got.Verdict != Refuse || !strings.Contains(got.Found, "1 client") {
 		t.Errorf("with a client: %+v", got)
 	}
-	redistest.Until(t, "the sentinel has both of its connections", func() bool { return server.Info("connected_clients") == "3" })
+	waittest.For(t, waittest.Limit, "the sentinel has both of its connections", func() bool { return server.Info("connected_clients") == "3" })
 	_ = server.Client.Close()
 	_ = p.Client.Close()
 	var unused Finding
-	redistest.Until(t, "an unused sentinel can be taken out", func() bool {
+	waittest.For(t, waittest.Limit, "an unused sentinel can be taken out", func() bool {
 		unused = judge(gather(t.Context(), u, nil))
 		return unused.Verdict == TakeOut && unused.clients != ""
 	})
 	u = systemd.Unit{Name: "redis-server.service", Fragment: shippedUnit, Running: true, Argv: []string{"/usr/bin/redis-server", serverConf}}
-	redistest.Until(t, "the server that it watches is unused too", func() bool {
+	waittest.For(t, waittest.Limit, "the server that it watches is unused too", func() bool {
 		return judge(gather(t.Context(), u, []string{unused.clients})).Verdict == TakeOut
 	})
 	if got := judge(gather(t.Context(), u, []string{"sentinel-00000000-"})); got.Verdict != Refuse || !strings.Contains(got.Found, "2 clients") {

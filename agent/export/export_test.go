@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
-	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func target(t *testing.T, s proxytest.Server, password string) Target {
@@ -77,7 +77,7 @@ func TestMetricsOfAGroup(t *testing.T) {
 	sentinel := proxytest.Sentinel(t, master)
 	sentinel.Do("SENTINEL", "SET", "main", "auth-pass", proxytest.Password)
 	sentinel.Do("SENTINEL", "RESET", "main") // forces an immediate refresh
-	redistest.Until(t, "the sentinel knows the replica", func() bool { return strings.Contains(sentinel.Info("master0"), "slaves=1") })
+	waittest.For(t, waittest.Limit, "the sentinel knows the replica", func() bool { return strings.Contains(sentinel.Info("master0"), "slaves=1") })
 	master.Do("SET", "private-key", "private-value", "EX", 1000)
 	master.Do("GET", "private-key")
 	if err := master.Client.Eval(t.Context(), `return redis.error_reply("private-error here")`, nil).Err(); err == nil {
@@ -150,7 +150,7 @@ func TestServersThatHang(t *testing.T) {
 	signal(syscall.SIGSTOP, pids)
 	began, done := time.Now(), make(chan page)
 	go func() { done <- scrape(t, e) }()
-	redistest.Until(t, "the scrape waits for the three", func() bool {
+	waittest.For(t, waittest.Limit, "the scrape waits for the three", func() bool {
 		e.mu.Lock() // as the agent's loop does
 		defer e.mu.Unlock()
 		return len(e.idle) == 1
@@ -175,7 +175,7 @@ func TestConnections(t *testing.T) {
 	e := exporterOf(t, s)
 	clients := func(n string) {
 		t.Helper()
-		redistest.Until(t, "the server has "+n+" clients", func() bool { return s.Info("connected_clients") == n })
+		waittest.For(t, waittest.Limit, "the server has "+n+" clients", func() bool { return s.Info("connected_clients") == n })
 	}
 	clients("1") // only the test's connection before a scrape
 	scrape(t, e)

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestABackupOverAnEmptyServer checks that a backup placed in a stopped server's directory is
@@ -98,7 +99,7 @@ func TestAnAOFThatWasRemoved(t *testing.T) {
 	}
 	s.Do("CONFIG", "SET", "appendonly", "no")
 	s.Do("CONFIG", "SET", "appendonly", "yes")
-	redistest.Until(t, "the files are back", func() bool { return s.Info("aof_rewrite_in_progress") == "0" && o.aofMark(g.ID) != "" })
+	waittest.For(t, waittest.Limit, "the files are back", func() bool { return s.Info("aof_rewrite_in_progress") == "0" && o.aofMark(g.ID) != "" })
 	s.Stop(syscall.SIGKILL)
 	if s = redistest.Start(t, conf, g.Addr.String(), ""); s.Do("EXISTS", "precious") != int64(1) {
 		t.Error("its data is gone")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestOldMasterWaitsForASync checks that a diverged former master cannot be promoted until its slow
@@ -28,7 +29,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	}
 	inSync := func(p *redistest.Proc) {
 		t.Helper()
-		redistest.Until(t, "the replica is in step", func() bool { return p.Info("master_link_status") == "up" })
+		waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return p.Info("master_link_status") == "up" })
 	}
 	o := New(t.TempDir(), nil, nil, time.Now)
 	defer o.Close()
@@ -54,7 +55,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	}
 	next.Do("CONFIG", "SET", "rdb-key-save-delay", "3000000")
 	follow(old, 1)
-	redistest.Until(t, "the old master is known for what it is", branched)
+	waittest.For(t, waittest.Limit, "the old master is known for what it is", branched)
 	if old.Info("master_link_status") == "up" {
 		t.Error("it was in step before")
 	}
@@ -87,7 +88,7 @@ func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
 	master, at := start("repl-ping-replica-period 3600\n")
 	master.Do("MSET", "a", "1", "b", "1", "c", "1")
 	replica, its := start(fmt.Sprintf("replicaof %s %d\nreplica-read-only no\n", at.Host, at.Port))
-	redistest.Until(t, "the replica is in step", func() bool { return replica.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return replica.Info("master_link_status") == "up" })
 	replica.Do("FLUSHALL")
 	o := New(t.TempDir(), nil, nil, time.Now)
 	defer o.Close()

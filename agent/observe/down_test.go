@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/topology/replication"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestServerThatLoads checks that the fence does not mistake a loading server, whose INFO shows no
@@ -55,7 +56,7 @@ func TestOnlyTheProbe(t *testing.T) {
 	} {
 		server.Do(step.do...)
 		var views []fence.ServerView
-		redistest.Until(t, "the server answers within askTimeout", func() bool {
+		waittest.For(t, waittest.Limit, "the server answers within askTimeout", func() bool {
 			views = askServers(t.Context(), redis.Network{Dialer: Machine{}}, g, "pw")
 			return len(views) == 1 && views[0].Answered
 		})

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestFileLineageWithoutAKey checks that the replication ID in an empty server's files is recorded.
@@ -45,7 +46,7 @@ func TestFileLineageWithoutAKey(t *testing.T) {
 	}
 
 	synced, _ := start(dir, fmt.Sprintf("appendonly yes\nreplicaof 127.0.0.1 %d\n", at.Port))
-	redistest.Until(t, "the replica is in step", func() bool { return synced.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return synced.Info("master_link_status") == "up" })
 	first := master.Info("master_replid")
 	synced.Stop(syscall.SIGKILL)
 	if err := os.RemoveAll(filepath.Join(dir, rdb.DefaultNames().AOFDir)); err != nil { // the kill may have interrupted its rewrite
@@ -55,7 +56,7 @@ func TestFileLineageWithoutAKey(t *testing.T) {
 	alone, self := start(dir, "appendonly yes\n")
 	g.Addr = self
 	var seen Seen
-	redistest.Until(t, "the server answers a look in time", func() bool {
+	waittest.For(t, waittest.Limit, "the server answers a look in time", func() bool {
 		seen = o.Look(t.Context(), g, password)
 		return seen.Info != nil
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestMarkOfRedisConf checks that anything that can break CONFIG REWRITE changes the mark, which
@@ -78,7 +79,7 @@ func TestRewriteOfANewRole(t *testing.T) {
 	g := fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, "main", 6379), Kind: fleet.KindRedis, Group: "main", Assigned: fleet.Running, Addr: at}
 	due := func() bool {
 		var seen Seen
-		redistest.Until(t, "the server answers a look in time", func() bool {
+		waittest.For(t, waittest.Limit, "the server answers a look in time", func() bool {
 			seen = o.Look(t.Context(), g, secret.Password{})
 			return seen.Info != nil
 		})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const id fleet.InstanceID = "redis-main-6379"
@@ -72,13 +73,7 @@ func TestDownFor(t *testing.T) {
 		t.Errorf("before any note it was down for %v", d)
 	}
 	note()
-	began := time.Now()
-	for downFor() < 30*time.Millisecond {
-		if time.Since(began) > 10*time.Second {
-			t.Fatal("the time does not go on")
-		}
-		time.Sleep(time.Millisecond)
-	}
+	waittest.For(t, waittest.Limit, "the downtime grows", func() bool { return downFor() >= 30*time.Millisecond })
 	note()
 	if d := downFor(); d < 30*time.Millisecond {
 		t.Errorf("a second note began anew: %v", d)

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // guarded starts a default-deny Consul with the records of fleet "shop", including a secret.
@@ -55,9 +56,9 @@ func fill(t *testing.T, root *consul.Client, name string) {
 		t.Fatal(err)
 	}
 	// Consul's catalog sync can fail just after startup, and is retried 15 to 30 s later (K10).
-	consultest.Eventually(t, 45*time.Second, func() (bool, string) {
+	waittest.For(t, waittest.Limit, "the service is in the catalog", func() bool {
 		list, err := root.Services(t.Context(), name+"-main")
-		return err == nil && len(list) == 1, "the service is not in the catalog"
+		return err == nil && len(list) == 1
 	})
 }
 

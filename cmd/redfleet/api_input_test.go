@@ -1,11 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus/hooks/test"
 
@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // serveAPI serves the API of the site's fleet, and returns its address.
@@ -27,9 +28,12 @@ func (s *site) serveAPI() string {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(stop)
-	consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+	waittest.NoError(s.t, waittest.Limit, func() error {
 		got := redfleet(s.t, "operations", "--api", address)
-		return got.code != exitUnreachable, got.stderr
+		if got.code != exitUnreachable {
+			return nil
+		}
+		return errors.New(got.stderr)
 	})
 	return address
 }

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 	"weak"
 
 	"github.com/google/go-cmp/cmp"
@@ -21,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/internal/audit"
 	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // called is an API response.
@@ -177,8 +176,8 @@ func TestACallLeavesNothing(t *testing.T) {
 	if end := (apiCall{}).run(t.Context(), api.Call{Words: []string{"status", "--help"}, Out: out, Err: io.Discard}); end.Exit != exitGood || out.Len() == 0 {
 		t.Fatalf("%+v", end)
 	}
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+	waittest.For(t, waittest.Limit, "the call's output is released", func() bool {
 		runtime.GC()
-		return kept.Value() == nil, "the call's output is still held"
+		return kept.Value() == nil
 	})
 }

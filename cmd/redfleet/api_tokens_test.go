@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/role"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // guardedAPI serves the API with a management token, so any denial is due to the caller's token.
@@ -40,9 +41,9 @@ func guardedAPI(t *testing.T, acl *consultest.ACL) (base string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(stop)
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+	waittest.For(t, waittest.Limit, "the API listens beyond 127.0.0.1", func() bool {
 		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", "127.0.0.2:"+port)
-		return err == nil && c.Close() == nil, "it does not listen beyond 127.0.0.1"
+		return err == nil && c.Close() == nil
 	})
 	return "http://127.0.0.2:" + port + "/v1/"
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // ailing is a test cluster with helpers to damage and repair it.
@@ -91,18 +93,10 @@ func (c *ailing) off(all ...*health.Instance) {
 // offers waits until cluster repair suggests all flags.
 func (c *ailing) offers(flags ...string) {
 	c.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		o, all := c.run("cluster repair main"), true
-		for _, flag := range flags {
-			all = all && strings.Contains(o.stdout, "  "+flag)
-		}
-		if all && o.code == exitPending {
-			return
-		}
-		if time.Now().After(end) {
-			c.t.Fatalf("no repair offers %q", flags)
-		}
-	}
+	waittest.For(c.t, waittest.Limit, fmt.Sprintf("cluster repair suggests %q", flags), func() bool {
+		o := c.run("cluster repair main")
+		return o.code == exitPending && !slices.ContainsFunc(flags, func(flag string) bool { return !strings.Contains(o.stdout, "  "+flag) })
+	})
 }
 
 func (c *ailing) has(i *health.Instance, key, value string) {
@@ -202,18 +196,18 @@ func TestClusterMaintenanceLong(t *testing.T) {
 	}
 	var hand sync.WaitGroup
 	hand.Go(func() {
-		for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-			if said, err := os.ReadFile(asked); err == nil {
-				cfg := c.AgentConfig(ailingNode(string(said)))
-				g, err := machine.Instance(cfg, "main", 2)
-				if err == nil {
-					_, err = machine.Kill(t.Context(), cfg, g, effect.New(nil))
-				}
-				if err != nil || !strings.Contains(string(said), "drill act kill main --yes --shard 2") {
-					t.Errorf("%s: %v", said, err)
-				}
-				return
-			}
+		var said []byte
+		if err := waittest.Poll(t.Context(), waittest.Limit, func() (err error) { said, err = os.ReadFile(asked); return err }); err != nil {
+			t.Error(err)
+			return
+		}
+		cfg := c.AgentConfig(ailingNode(string(said)))
+		g, err := machine.Instance(cfg, "main", 2)
+		if err == nil {
+			_, err = machine.Kill(t.Context(), cfg, g, effect.New(nil))
+		}
+		if err != nil || !strings.Contains(string(said), "drill act kill main --yes --shard 2") {
+			t.Errorf("%s: %v", said, err)
 		}
 	})
 	c.run("drill kill main --shard 2 --yes --key", c.KeyFile(), "--via", "sh "+asked+".sh {node}").want(t, exitGood, "whole again", "")

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestOneRuleOpensOneGroup checks that a token with one key_prefix rule can view and fail over its
@@ -40,7 +42,13 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	const rule = `key_prefix "redfleet/shop.groups/main/" { policy = %q }`
 	viewer, operator, whole := with(fmt.Sprintf(rule, "read")), with(fmt.Sprintf(rule, "write")), with(policy.Operator("shop", operatorsNode()).HCL())
 
-	consultest.Eventually(t, time.Minute, func() (bool, string) { o := viewer("verify", "main"); return holds(o), o.stdout + o.stderr })
+	waittest.NoError(t, waittest.Limit, func() error {
+		o := viewer("verify", "main")
+		if holds(o) {
+			return nil
+		}
+		return errors.New(o.stdout + o.stderr)
+	})
 	whole("fleet", "migrate", "shop", "--yes").want(t, exitGood, "is kept by group now", "")
 	if own, all := viewer("status", "main", "-o", "json"), whole("status", "main", "-o", "json"); own != all || masterIn(own) != master || strings.Contains(own.stdout, "main-b") {
 		t.Errorf("status says\n%+v\nand with a token for the fleet\n%+v", own, all)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -8,12 +9,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // moreGroups writes a spec that adds a group to fill's fleet.
@@ -47,9 +47,12 @@ func (l *labSite) proxiesLead(doc labUpDocument) {
 // awaitVerify waits for a result of verify that depends on the next report of a proxy.
 func (l *labSite) awaitVerify(code int, text string) {
 	l.t.Helper()
-	consultest.Eventually(l.t, 20*time.Second, func() (bool, string) {
+	waittest.NoError(l.t, waittest.Limit, func() error {
 		out := l.verb("verify")
-		return out.code == code && strings.Contains(out.stdout, text), out.stdout
+		if out.code == code && strings.Contains(out.stdout, text) {
+			return nil
+		}
+		return errors.New(out.stdout)
 	})
 }
 
@@ -64,9 +67,12 @@ func (l *labSite) hangUp() {
 			if err := syscall.Kill(before["n1/"+daemon+"-n1"].PID, syscall.SIGHUP); err != nil {
 				l.t.Fatal(err)
 			}
-			consultest.Eventually(l.t, 20*time.Second, func() (bool, string) {
+			waittest.NoError(l.t, waittest.Limit, func() error {
 				log, _ := os.ReadFile(filepath.Join(l.dir, "n1", "log", daemon+".log"))
-				return strings.Count(string(log), line) == round, string(log)
+				if strings.Count(string(log), line) == round {
+					return nil
+				}
+				return errors.New(string(log))
 			})
 		}
 		client.Want("INCR hangups", fmt.Sprint(":", round))

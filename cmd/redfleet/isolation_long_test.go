@@ -4,7 +4,7 @@ package main
 
 import (
 	"bufio"
-	"fmt"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/role"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestGroupTokenReadsNothingOfOtherGroupsLong changes two groups on the same nodes together. The name, user and settings of one
@@ -64,12 +65,15 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 		t.Fatal(err)
 	}
 	documents := map[string]string{}
-	consultest.Eventually(t, 30*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		entries, err := client.List(t.Context(), f.Keys.Folder("main"))
 		for _, e := range entries {
 			documents[e.Key] = string(e.Value)
 		}
-		return strings.Contains(documents[f.Keys.History("main")], "paused"), fmt.Sprint("the pause is not in the group's events: ", err)
+		if strings.Contains(documents[f.Keys.History("main")], "paused") {
+			return nil
+		}
+		return errors.Join(errors.New("the pause is not in the group's events"), err)
 	})
 	names, err := client.OpenKeys(t.Context(), "redfleet/") // Keys fails if Consul hides any name from the token
 	if documents["key names"] = strings.Join(names, " "); err != nil || !slices.Contains(names, f.Keys.History("main")) {

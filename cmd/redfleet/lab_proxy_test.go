@@ -13,7 +13,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
@@ -22,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestLabGetsProxies checks that proxies added to a running lab persist, and that losing all of
@@ -72,10 +72,10 @@ func TestAProxyUnderItsPolicy(t *testing.T) {
 	l, acl := newLabSite(t, 6), consultest.StartACL(t)
 	l.up("--topology", "replication")
 	root, keys := acl.Root(t), fleet.KeysOf("lab")
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+	waittest.For(t, waittest.Limit, "the lab has a route", func() bool {
 		e, found, _ := l.client().Get(t.Context(), keys.Route("main"))
 		_, err := root.Txn(t.Context(), consul.Set(keys.Route("main"), e.Value))
-		return found && err == nil, "the lab has no route"
+		return found && err == nil
 	})
 	p := policy.Proxy("lab", policy.Node{Name: "app1", Consul: consultest.NodeName})
 	config := file(t, "proxy.toml", specfile.CommentedProxy(specfile.ProxyConfig{Fleet: "lab", Name: "app1", Address: l.net + ".20", StateDir: t.TempDir(),
@@ -97,9 +97,12 @@ func TestAProxyUnderItsPolicy(t *testing.T) {
 		return fmt.Sprintf("%s held=%t services=%d events=%t leads=%t", r.State, e.Session != "", len(services), len(events) > 0, leads)
 	}
 	password := l.password()
-	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		err, now := redis.Probe(t.Context(), fleet.Addr{Host: l.net + ".20", Port: 7379}, password), says()
-		return err == nil && now == "serving held=true services=2 events=true leads=true", fmt.Sprint(now, err)
+		if err == nil && now == "serving held=true services=2 events=true leads=true" {
+			return nil
+		}
+		return errors.Join(errors.New(now), err)
 	})
 	err := errors.Join(daemon.Process.Signal(syscall.SIGTERM), ended())
 	if now := says(); err != nil || strings.Contains(log.String(), "missing right") || !strings.HasPrefix(now, "stopped held=false services=0") {

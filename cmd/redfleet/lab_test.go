@@ -15,8 +15,8 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
-	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // labSite is a lab with its own directory and loopback network.
@@ -67,17 +67,12 @@ func (l *labSite) verb(args ...string) outcome {
 // between two sentinels, which retry after twice the 60 s failover-timeout.
 func (l *labSite) eventually(good func(outcome) bool, args ...string) {
 	l.t.Helper()
-	deadline := time.Now().Add(150 * time.Second)
-	for {
-		out := l.verb(args...)
-		if good(out) {
-			return
+	waittest.NoError(l.t, 150*time.Second, func() error {
+		if out := l.verb(args...); !good(out) {
+			return fmt.Errorf("%v:\n%s%s", args, out.stdout, out.stderr)
 		}
-		if time.Now().After(deadline) {
-			l.t.Fatalf("%v: not in time:\n%s%s", args, out.stdout, out.stderr)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // processes returns the lab's processes by name.
@@ -217,7 +212,7 @@ func (l *labSite) comesBackEmptied(master fleet.Addr) {
 	}
 	l.run("down", "--keep-data").want(l.t, exitGood, "", "")
 	l.run("start", "n1").want(l.t, exitGood, "", "")
-	redistest.Until(l.t, "the master is back", func() bool { return c.Ping(l.t.Context()).Err() == nil })
+	waittest.For(l.t, waittest.Limit, "the master is back", func() bool { return c.Ping(l.t.Context()).Err() == nil })
 	l.up()
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // serve writes the records of a group serving on n1, n2 and n3, with one session holding all
@@ -89,7 +90,7 @@ func TestNodeRemoveWaits(t *testing.T) {
 	got := make(chan outcome, 1)
 	go func() { got <- s.run("node", "remove", "n3", "--yes", "--wait") }()
 	var r fleet.Request
-	for deadline := time.Now().Add(time.Minute); r.ID == "" && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	waittest.For(t, waittest.Limit, "the operation is submitted", func() bool {
 		entries, err := s.client.List(t.Context(), s.keys.Requests())
 		if err != nil {
 			t.Fatal(err)
@@ -97,7 +98,8 @@ func TestNodeRemoveWaits(t *testing.T) {
 		for _, e := range entries {
 			r, _ = records.Decode[fleet.Request](e.Key, e.Value)
 		}
-	}
+		return r.ID != ""
+	})
 	r.Phase, r.Outcome = fleet.RequestDone, "done by the test"
 	s.put(s.keys.Request(r.ID), r)
 	o := <-got

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // mix runs varied workloads through a lab's three proxies without reconnecting. Every reply is
@@ -118,7 +119,7 @@ func (m *mix) through(change func()) {
 	goOn := func() {
 		for _, steps := range m.steps {
 			had := steps.Load()
-			redistest.Until(m.t, "an application goes on", func() bool { return steps.Load() > had+keys || m.t.Failed() })
+			waittest.For(m.t, redistest.Patience, "an application goes on", func() bool { return steps.Load() > had+keys || m.t.Failed() })
 		}
 		if m.t.Failed() {
 			m.t.FailNow()
@@ -148,7 +149,7 @@ func (m *mix) reload() {
 				_ = syscall.Kill(p.PID, syscall.SIGUSR2)
 			}
 		}
-		redistest.Until(m.t, "three proxies have taken their connections over", func() bool { return taken() == before+3 })
+		waittest.For(m.t, waittest.Limit, "three proxies have taken their connections over", func() bool { return taken() == before+3 })
 	})
 }
 

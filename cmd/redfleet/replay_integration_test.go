@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -12,9 +13,9 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/replay"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestReplayThroughAProxy checks that a failover's event ID selects its replay, which includes the
@@ -43,15 +44,18 @@ func TestReplayThroughAProxy(t *testing.T) {
 	})
 	l.verb("failover", "main", "--yes").want(t, exitGood, "", "")
 	var r replay.Replay
-	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		var doc eventsDocument
 		_ = json.Unmarshal([]byte(l.verb("events", "main", "-o", "json").stdout), &doc)
 		i := slices.IndexFunc(doc.Events, func(e shownEvent) bool { return e.Kind == fleet.EventFailover })
 		if i < 0 {
-			return false, "no event of a failover"
+			return errors.New("no event of a failover")
 		}
 		said := l.verb("replay", "main", "--event", doc.Events[i].ID, "-o", "json")
-		return json.Unmarshal([]byte(said.stdout), &r) == nil && len(r.Clients.Proxies) > 0, said.stdout + said.stderr
+		if json.Unmarshal([]byte(said.stdout), &r) == nil && len(r.Clients.Proxies) > 0 {
+			return nil
+		}
+		return errors.New(said.stdout + said.stderr)
 	})
 	stop()
 	writing.Wait()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestHangup checks that SIGHUP causes a graceful exit, so that a switchover completes if the
@@ -51,7 +52,7 @@ func daemon(t *testing.T, by string) *exec.Cmd {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	redistest.Until(t, "it serves", func() bool {
+	waittest.For(t, waittest.Limit, "it serves", func() bool {
 		c, err := net.Dial("tcp", address)
 		if err != nil {
 			return false

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestManyAndSlowClients checks that 1,000 streams receive a change, and that stalled clients are
@@ -52,12 +52,12 @@ func TestManyAndSlowClients(t *testing.T) {
 		}
 		slow[name] = c
 	}
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.streams) == 1, "the slow stream has not begun" })
+	waittest.For(t, waittest.Limit, "the slow stream starts", func() bool { return len(s.server.streams) == 1 })
 	if resp := s.do("POST", "/v1/do/it", `{"yes": true}`); resp.StatusCode != http.StatusOK {
 		t.Errorf("a call beside slow ones: %d", resp.StatusCode)
 	}
-	consultest.Eventually(t, 4*slowest, func() (bool, string) {
-		return len(s.server.streams) == 0, "a client that reads nothing keeps its stream"
+	waittest.For(t, 4*slowest, "the stalled stream is closed", func() bool {
+		return len(s.server.streams) == 0
 	})
 	for name, c := range slow {
 		_ = c.SetReadDeadline(time.Now().Add(2 * slowest))

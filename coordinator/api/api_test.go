@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // site serves the API of fleet "shop" on a Consul without ACLs. Its only command echoes its
@@ -56,7 +57,7 @@ func newSite(t *testing.T) *site {
 	running.Go(func() { pictures.Run(ctx) })
 	running.Go(func() { s.server.Serve(ctx, address) })
 	t.Cleanup(func() { cancel(); running.Wait(); s.client.Close(); s.stand.Close(); stand.Close() })
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return answers(t, address), "it does not listen" })
+	waittest.For(t, waittest.Limit, "the API listens", func() bool { return answers(t, address) })
 	return s
 }
 
@@ -195,7 +196,7 @@ func TestQuestions(t *testing.T) {
 		}
 	}
 	_ = left.Body.Close()
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return len(s.server.acts) == 0, "a verb waits for somebody who has left" })
+	waittest.For(t, 10*time.Second, "the command stops after its client disconnects", func() bool { return len(s.server.acts) == 0 })
 }
 
 // pictures reads snapshots from /v1/stream.
@@ -278,7 +279,7 @@ func TestLoopbackWithoutACL(t *testing.T) {
 	var running sync.WaitGroup
 	defer func() { cancel(); running.Wait() }()
 	running.Go(func() { s.server.Serve(ctx, "0.0.0.0:"+port) })
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) { return answers(t, "127.0.0.1:"+port), "it does not listen" })
+	waittest.For(t, waittest.Limit, "the API listens", func() bool { return answers(t, "127.0.0.1:"+port) })
 	if answers(t, "127.0.0.2:"+port) {
 		t.Error("it listens at every address, and anybody may change the fleet")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/shards"
 	"github.com/redfleet/redfleet/internal/specfile"
 	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // site is a master, a replica and a backup directory.
@@ -71,16 +72,18 @@ func (s *site) lead(until func(fleet.Backups) bool) {
 	s.t.Helper()
 	var running sync.WaitGroup
 	defer running.Wait()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	log := logrus.New()
 	log.SetOutput(s.t.Output())
 	schedule := New(Options{Fleet: "f", Config: specfile.BackupConfig{SpoolDir: s.t.TempDir() + "/spool"}, Log: log, Wake: func() {}, Running: &running})
-	for schedule.Hand(ctx, map[string]Group{"g": s.Group}); !until(*schedule.Standing("g")); time.Sleep(10 * time.Millisecond) {
-		if ctx.Err() != nil {
-			s.t.Fatalf("the record stays at %+v", schedule.Standing("g"))
+	schedule.Hand(ctx, map[string]Group{"g": s.Group})
+	waittest.NoError(s.t, 30*time.Second, func() error {
+		if record := *schedule.Standing("g"); !until(record) {
+			return fmt.Errorf("the record stays at %+v", record)
 		}
-	}
+		return nil
+	})
 	time.Sleep(300 * time.Millisecond)
 	s.Record.Backups = schedule.Standing("g")
 	for _, e := range schedule.Events() {

@@ -26,9 +26,8 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
-
-const patience = 20 * time.Second
 
 func quick() *limits {
 	l := usualLimits()
@@ -130,7 +129,7 @@ func (s *scene) ask(method, path string, body []byte) []byte {
 
 func (s *scene) await(what string, holds func() bool) {
 	s.t.Helper()
-	consultest.Eventually(s.t, patience, func() (bool, string) { return holds(), what })
+	waittest.For(s.t, waittest.Limit, what, holds)
 }
 
 // endSession simulates the expiry of a dead sender's session.
@@ -287,14 +286,14 @@ func (h *hook) back() { h.answers(nil) }
 // want waits until h has accepted exactly whats since the last call, and returns their bodies.
 func (h *hook) want(whats ...string) (bodies []map[string]any) {
 	h.t.Helper()
-	consultest.Eventually(h.t, patience, func() (bool, string) {
+	waittest.NoError(h.t, waittest.Limit, func() error {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if !slices.Equal(h.whats, whats) {
-			return false, fmt.Sprintf("%s took %q, want %q", h.Name, h.whats, whats)
+			return fmt.Errorf("%s took %q, want %q", h.Name, h.whats, whats)
 		}
 		bodies, h.whats, h.bodies = h.bodies, nil, nil
-		return true, ""
+		return nil
 	})
 	return bodies
 }

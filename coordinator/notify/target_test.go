@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // exampleSecret comes from the Standard Webhooks test suite.
@@ -135,9 +136,12 @@ func TestCommandLeavesNothing(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), want) || len(pid) == 0 {
 			t.Fatalf("%s: %v", then, err)
 		}
-		consultest.Eventually(t, 5*time.Second, func() (bool, string) {
+		waittest.NoError(t, 5*time.Second, func() error {
 			stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")
-			return err != nil || strings.Contains(string(stat), ") Z "), string(stat)
+			if err != nil || strings.Contains(string(stat), ") Z ") {
+				return nil
+			}
+			return errors.New(string(stat))
 		})
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestWhoLooksAfterADozeGetsNoOldPicture checks that records cached while the follower was idle are
@@ -30,10 +30,10 @@ func TestWhoLooksAfterADozeGetsNoOldPicture(t *testing.T) {
 	defer func() { cancel(); running.Wait(); client.Close(); stand.Close(); server.Close() }()
 
 	for _, id := range []string{"first", "second"} {
-		consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+		waittest.For(t, waittest.Limit, "the follower is idle", func() bool {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			return f.newest == nil, "it makes pictures for nobody"
+			return f.newest == nil
 		})
 		if _, err := client.Txn(ctx, consul.Set(fleet.KeysOf("shop").Control(), []byte(`{"format":1,"fleet_id":"`+id+`"}`))); err != nil {
 			t.Fatal(err)

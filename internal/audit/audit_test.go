@@ -13,9 +13,9 @@ import (
 	"github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestKeep checks, with two coordinators and a full log, that an event writer cannot alter an
@@ -53,9 +53,12 @@ func TestKeep(t *testing.T) {
 	log, _ := test.NewNullLogger()
 	running.Go(func() { Keep(ctx, c, keys, log) })
 	running.Go(func() { Keep(ctx, c, keys, log) })
-	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		has, _ := c.Keys(ctx, keys.Audit())
-		return len(has) == Kept+1, fmt.Sprintf("the log has %d entries", len(has))
+		if len(has) == Kept+1 {
+			return nil
+		}
+		return fmt.Errorf("the log has %d entries", len(has))
 	})
 	_, err = c.Txn(ctx, consul.Delete(keys.Event(last.ID)))
 	must(err)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestFollow checks that the log continues from an earlier backup and resumes after a restart.
@@ -85,7 +85,7 @@ func TestAGap(t *testing.T) {
 	}
 	syncs := source.Info("sync_full")
 	f := r.follow(FollowOptions{})
-	redistest.Until(t, "it wants a backup", func() bool { return !f.now().NeedsBase.IsZero() && !f.now().Until.IsZero() })
+	waittest.For(t, waittest.Limit, "it wants a backup", func() bool { return !f.now().NeedsBase.IsZero() && !f.now().Until.IsZero() })
 	refused(t, r.unpackFails("", f.now().Until), "no backup leads to")
 	if now := source.Info("sync_full"); now != syncs {
 		t.Errorf("there were %s full syncs, and now %s", syncs, now)

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // writeOn calls write repeatedly until stop.
@@ -79,7 +80,7 @@ func TestTheLogIsExactLong(t *testing.T) {
 	t.Log("the source is promoted")
 	mu.Lock()
 	for _, s := range r.servers {
-		redistest.Until(t, "all have all", func() bool { return s.number("b") == len(sent) })
+		waittest.For(t, waittest.Limit, "all have all", func() bool { return s.number("b") == len(sent) })
 	}
 	master.Stop(syscall.SIGKILL)
 	source.Do("REPLICAOF", "NO", "ONE")
@@ -94,8 +95,8 @@ func TestTheLogIsExactLong(t *testing.T) {
 	f = r.follow(FollowOptions{Room: 16 << 10})
 	r.second(f)
 	back := r.away()
-	redistest.Until(t, "it tells of the store", func() bool { return strings.Contains(f.now().Problem, r.folder) })
-	redistest.Until(t, "it lets go", func() bool { return other.Info("connected_slaves") == "0" })
+	waittest.For(t, waittest.Limit, "it tells of the store", func() bool { return strings.Contains(f.now().Problem, r.folder) })
+	waittest.For(t, redistest.Patience, "it lets go", func() bool { return other.Info("connected_slaves") == "0" })
 	back()
 	r.second(f)
 
@@ -108,7 +109,7 @@ func TestTheLogIsExactLong(t *testing.T) {
 			}
 			return nil
 		}).follow(FollowOptions{})
-		redistest.Until(t, "it is killed", dead.Load)
+		waittest.For(t, waittest.Limit, "it is killed", dead.Load)
 		f.stop()
 		f = next
 	}
@@ -157,10 +158,10 @@ func newCluster(t *testing.T) *rig {
 	}
 	for i, s := range r.servers[2:] {
 		id := r.servers[i].Do("CLUSTER", "MYID")
-		redistest.Until(t, "it follows", func() bool { return s.Client.Do(t.Context(), "CLUSTER", "REPLICATE", id).Err() == nil })
+		waittest.For(t, waittest.Limit, "it follows", func() bool { return s.Client.Do(t.Context(), "CLUSTER", "REPLICATE", id).Err() == nil })
 	}
 	for i, s := range r.servers[:2] {
-		redistest.Until(t, "the cluster stands", func() bool {
+		waittest.For(t, waittest.Limit, "the cluster stands", func() bool {
 			found, err := r.way().Find(t.Context())
 			return err == nil && len(found[i].Replicas) == 1 && strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "state:ok") &&
 				r.servers[2+i].Info("master_link_status") == "up"
@@ -228,11 +229,11 @@ func TestAClusterAtOneMomentLong(t *testing.T) {
 	to := masters[1].Do("CLUSTER", "MYID")
 	_, err := r.at(LabelPause, effect.Before, func() { masters[0].Do("CLUSTER", "SETSLOT", 0, "MIGRATING", to) }).try(TakeOptions{})
 	refused(t, err, ErrMoving.Error())
-	redistest.Until(t, "the log waits", func() bool { return strings.Contains(f.now().Problem, ErrMoving.Error()) })
+	waittest.For(t, waittest.Limit, "the log waits", func() bool { return strings.Contains(f.now().Problem, ErrMoving.Error()) })
 	moved := time.Now()
 	masters[1].Do("CLUSTER", "SETSLOT", 0, "NODE", to)
 	masters[0].Do("CLUSTER", "SETSLOT", 0, "NODE", to)
-	redistest.Until(t, "the log wants a backup", func() bool { return f.now().NeedsBase.After(moved) })
+	waittest.For(t, waittest.Limit, "the log wants a backup", func() bool { return f.now().NeedsBase.After(moved) })
 	m := r.take()
 	if found := r.find("", r.second(f)); found.Manifest.ID != m.ID || m.Shards[0].Slots.String() != "0,8192-16383" {
 		t.Errorf("%+v", found.Manifest)
@@ -264,13 +265,13 @@ func TestNoSentinelLearnsABackupLong(t *testing.T) {
 	must(t, err)
 	_, err = conn.Write(resp.Command("PSYNC", master.Info("master_replid"), master.Info("repl_backlog_first_byte_offset")))
 	must(t, err)
-	redistest.Until(t, "the master lists it", func() bool { return strings.Contains(master.Info("slave1"), redis.BackupHost) })
+	waittest.For(t, waittest.Limit, "the master lists it", func() bool { return strings.Contains(master.Info("slave1"), redis.BackupHost) })
 
 	port := redistest.FreePort(t, "127.0.0.1")
 	conf := fmt.Sprintf("bind 127.0.0.1\nport %d\nsentinel monitor main %s %d 1\nsentinel auth-pass main %s\n", port, master.addr.Host, master.addr.Port, password)
 	sentinel := redistest.Start(t, redistest.Write(t, t.TempDir(), "sentinel.conf", []byte(conf)), fmt.Sprint("127.0.0.1:", port), "", "--sentinel")
 	var known []any
-	redistest.Until(t, "the sentinel has looked", func() bool {
+	waittest.For(t, waittest.Limit, "the sentinel has looked", func() bool {
 		known = sentinel.Do("SENTINEL", "REPLICAS", "main").([]any)
 		return len(known) > 0
 	})

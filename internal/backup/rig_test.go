@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/shards"
 	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const password = "of-the-group"
@@ -80,7 +81,7 @@ func (s server) follow(t *testing.T, master server) {
 
 func (s server) awaitStream(t *testing.T, master server) {
 	t.Helper()
-	redistest.Until(t, "the link is up", func() bool { return s.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the link is up", func() bool { return s.Info("master_link_status") == "up" })
 	master.Do("SET", "{b}fed", s.addr.Port)
 	master.Do("DEL", "{b}fed")
 }
@@ -215,12 +216,13 @@ func (f *following) now() LogState {
 // second waits for and returns a restorable second later than now.
 func (r *rig) second(f *following) (second time.Time) {
 	r.t.Helper()
-	for after := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+	after := time.Now()
+	waittest.NoError(r.t, waittest.Limit, func() error {
 		if w := r.list().Windows; len(w) > 0 && w[len(w)-1].To.After(after) {
-			return w[len(w)-1].To
+			second = w[len(w)-1].To
+			return nil
 		}
-		if time.Since(after) > 2*redistest.Patience {
-			r.t.Fatalf("the log does not go on: %+v", f.now())
-		}
-	}
+		return fmt.Errorf("the log does not advance: %+v", f.now())
+	})
+	return second
 }

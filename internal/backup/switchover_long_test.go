@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // counter increments key "b" on a master and records the times.
@@ -78,7 +79,7 @@ func TestSwitchoverLeavesNoGapLong(t *testing.T) {
 		old := c.master
 		old.Do("CLIENT", "PAUSE", 60000, "WRITE")
 		for _, s := range r.servers {
-			redistest.Until(t, "all are in sync", func() bool { return s.number("b") == len(c.sent) })
+			waittest.For(t, waittest.Limit, "all are in sync", func() bool { return s.number("b") == len(c.sent) })
 		}
 		next.Do("REPLICAOF", "NO", "ONE")
 		next.Do("CLIENT", "KILL", "TYPE", "normal")
@@ -86,7 +87,7 @@ func TestSwitchoverLeavesNoGapLong(t *testing.T) {
 		if round == 2 { // a PING after the promotion forces both other servers into a full sync
 			offset := old.Info("master_repl_offset")
 			old.Do("CONFIG", "SET", "repl-ping-replica-period", 1)
-			redistest.Until(t, "it has sent a PING", func() bool { return old.Info("master_repl_offset") != offset })
+			waittest.For(t, waittest.Limit, "it has sent a PING", func() bool { return old.Info("master_repl_offset") != offset })
 			n, _ := strconv.Atoi(syncs)
 			syncs = strconv.Itoa(n + 2)
 		}
@@ -106,7 +107,7 @@ func TestSwitchoverLeavesNoGapLong(t *testing.T) {
 			t.Errorf("round %d: the new master has made %s full syncs, want %s", round, got, syncs)
 		}
 	}
-	redistest.Until(t, "the log has left the master", func() bool { return c.master.Info("connected_slaves") == "2" })
+	waittest.For(t, redistest.Patience, "the log has left the master", func() bool { return c.master.Info("connected_slaves") == "2" })
 	c.checkEverySecond(r, f, first)
 }
 
@@ -123,7 +124,7 @@ func TestClusterSwitchoverLeavesNoGapLong(t *testing.T) {
 	// The old master cannot log in at the new one, so the shard has no replica to read from for a while.
 	old.Do("CONFIG", "SET", "masterauth", "wrong")
 	next.Do("CLUSTER", "FAILOVER")
-	redistest.Until(t, "the roles have changed", func() bool { return old.Info("role") == "slave" })
+	waittest.For(t, waittest.Limit, "the roles have changed", func() bool { return old.Info("role") == "slave" })
 	c.master = next
 	c.countUntil(0)
 	old.Do("CONFIG", "SET", "masterauth", password)

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestTake checks that a backup equals the master's data at the pause, with or without diskless
@@ -136,7 +137,7 @@ func TestTheSourceIsLost(t *testing.T) {
 			_, err := r.at(LabelSync, c.at, func() { c.do(source) }).Take(t.Context(), Group{Servers: way}, TakeOptions{Spool: r.spool})
 			refused(t, err, c.words, source.addr.String())
 			if strings.HasPrefix(name, "promoted") {
-				redistest.Until(t, "it is left", func() bool { return source.Info("connected_slaves") == "0" })
+				waittest.For(t, waittest.Limit, "it is left", func() bool { return source.Info("connected_slaves") == "0" })
 			}
 			if c.at == effect.Before && source.Info("sync_full") != syncs {
 				t.Error("a master was asked for a sync")
@@ -291,7 +292,7 @@ func TestRate(t *testing.T) {
 	var began time.Time
 	const rate = 50_000
 	m, err := r.at(LabelPiece, effect.Before, func() {
-		redistest.Until(t, "the replica is left", func() bool { return r.servers[1].Info("connected_slaves") == "0" })
+		waittest.For(t, waittest.Limit, "the replica is left", func() bool { return r.servers[1].Info("connected_slaves") == "0" })
 		if began.IsZero() {
 			began = time.Now()
 		}

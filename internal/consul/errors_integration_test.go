@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestTokens checks that a real Consul's ACL denials surface as errors, not empty results (K5), and
@@ -32,9 +33,9 @@ func TestTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	rooted := newClient(t, consul.Options{Address: addr, TokenFile: file})
-	consultest.Eventually(t, 20*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		_, err := rooted.Txn(t.Context(), consul.Set("redfleet/shop/spec", []byte("{}")))
-		return err == nil, "writing with the right token: " + errorText(err)
+		return err
 	})
 	poor := newClient(t, consul.Options{Address: addr, Token: poorToken(t, addr, root)})
 	if list, err := poor.List(t.Context(), "redfleet/"); !errors.Is(err, consul.ErrDenied) {

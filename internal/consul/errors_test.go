@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // calls returns the client's non-blocking requests by name.
@@ -173,8 +173,11 @@ func TestWatchesAreIdleAtRest(t *testing.T) {
 		<-told
 	}
 	// Wait for both blocking queries.
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
-		return server.Waiting() == 2, fmt.Sprintf("%d queries wait, want 2", server.Waiting())
+	waittest.NoError(t, waittest.Limit, func() error {
+		if server.Waiting() == 2 {
+			return nil
+		}
+		return fmt.Errorf("%d queries wait, want 2", server.Waiting())
 	})
 	before := seen.requests.Load()
 	time.Sleep(500 * time.Millisecond)

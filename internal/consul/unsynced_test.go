@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestUnsyncedCheck covers hazard K10: after a failed anti-entropy sync, a Consul agent does not
@@ -48,13 +49,16 @@ func TestUnsyncedCheck(t *testing.T) {
 	for try := 1; ; try++ {
 		up.Store(false)
 		// Allow for the agent's retry delay after a failed sync.
-		consultest.Eventually(t, time.Minute, func() (bool, string) { return !passing(), "it is passing, and its check fails" })
+		waittest.For(t, waittest.Limit, "the service is critical", func() bool { return !passing() })
 		a.StopSync(t)
 		answered.Store(0)
 		up.Store(true)
-		consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+		waittest.NoError(t, waittest.Limit, func() error {
 			n := answered.Load()
-			return n >= 2, fmt.Sprintf("the check has passed %d times", n)
+			if n >= 2 {
+				return nil
+			}
+			return fmt.Errorf("the check has passed %d times", n)
 		})
 		if !passing() {
 			break

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const key = "redfleet/shop/goal/n1"
@@ -70,9 +70,12 @@ func watch(t *testing.T, addr string) *watched {
 
 func (w *watched) await(t *testing.T, want string) {
 	t.Helper()
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		got := w.value.Load()
-		return got == want, fmt.Sprintf("the watch knows %v, want %q", got, want)
+		if got == want {
+			return nil
+		}
+		return fmt.Errorf("the watch knows %v, want %q", got, want)
 	})
 }
 
@@ -80,8 +83,11 @@ func (w *watched) await(t *testing.T, want string) {
 // block until its index recurs.
 func settled(t *testing.T, server *devconsul.Server) {
 	t.Helper()
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
-		return server.Waiting() == 1, fmt.Sprintf("%d queries wait, want 1", server.Waiting())
+	waittest.NoError(t, waittest.Limit, func() error {
+		if server.Waiting() == 1 {
+			return nil
+		}
+		return fmt.Errorf("%d queries wait, want 1", server.Waiting())
 	})
 }
 
@@ -101,8 +107,8 @@ func TestWatchOutlivesAnOutage(t *testing.T) {
 			w := watch(t, addr)
 			w.await(t, "1")
 			server.SetFaults(faults)
-			consultest.Eventually(t, 10*time.Second, func() (bool, string) {
-				return w.errors.Load() >= 3, "the watch hears of no error"
+			waittest.For(t, waittest.Limit, "the watch reports errors", func() bool {
+				return w.errors.Load() >= 3
 			})
 			if got := w.value.Load(); got != "1" {
 				t.Errorf("while Consul is out the watch tells %v", got)
@@ -158,8 +164,8 @@ func TestStateLostDuringAnOutage(t *testing.T) {
 	w.await(t, "19")
 	settled(t, server)
 	server.Drop(true)
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
-		return w.errors.Load() > 0, "the watch has not noticed the outage"
+	waittest.For(t, waittest.Limit, "the watch reports the outage", func() bool {
+		return w.errors.Load() > 0
 	})
 	server.LoseAll()
 	server.Drop(false)

@@ -3,17 +3,16 @@ package devconsul_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestFaultsOverHTTP(t *testing.T) {
@@ -80,9 +79,9 @@ func TestServe(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- devconsul.Serve(ctx, addr) }()
 	c := clients(addr)(t)
-	consultest.Eventually(t, 10*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		_, err := c.Leader(t.Context())
-		return err == nil, fmt.Sprint(err)
+		return err
 	})
 	put(t, c, "1")
 	w := watch(t, addr)

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestDirectives(t *testing.T) {
@@ -273,9 +273,7 @@ func TestAStartThatHangsIsEnded(t *testing.T) {
 	watched := make(chan struct{})
 	go func() { // canceling before the start would yield a different error
 		defer close(watched)
-		for _, err := os.Stat(started); err != nil && ctx.Err() == nil; _, err = os.Stat(started) {
-			time.Sleep(time.Millisecond)
-		}
+		_ = waittest.Poll(ctx, waittest.Limit, func() error { _, err := os.Stat(started); return err })
 		cancel()
 	}()
 	defer func() { cancel(); <-watched }()

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 var stopped = CutOver{Pause: usual.Pause, WritersStopped: true}
@@ -242,7 +243,7 @@ func TestClusterSourceWithRestrictedUser(t *testing.T) {
 	t.Parallel()
 	s := newEmptyScene(t, "cluster-enabled yes", fmt.Sprint("cluster-port ", redistest.FreePort(t, "127.0.0.1")))
 	s.run("CLUSTER ADDSLOTSRANGE 0 16383")
-	redistest.Until(t, "the cluster is up",
+	waittest.For(t, waittest.Limit, "the cluster is up",
 		func() bool { return s.old.Get(t.Context(), "k").Err().Error() == "redis: nil" })
 	keytest.Fill(t, s.old, "k", 50)
 	s.loginAs("~* +@read +ping +info")

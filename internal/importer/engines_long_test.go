@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/keycopy/keytest"
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestModuleSourceLong(t *testing.T) {
@@ -84,7 +84,7 @@ func TestImportAcrossFormatsLong(t *testing.T) {
 			s.CutOver = nil
 			s.follow()
 			s.run("SADD later a b")
-			redistest.Until(t, "the change is copied",
+			waittest.For(t, waittest.Limit, "the change is copied",
 				func() bool { return s.new.SCard(t.Context(), "later").Val() == 2 })
 			s.cutOver(usual)
 		})

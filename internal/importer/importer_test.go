@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const password = "a-password"
@@ -129,7 +130,7 @@ func (s *scene) write() (stop func() int64) {
 	})
 	stop = func() int64 { ended.Store(true); running.Wait(); return last.Load() }
 	s.t.Cleanup(func() { stop() })
-	redistest.Until(s.t, "it writes", func() bool { return last.Load() > 0 })
+	waittest.For(s.t, waittest.Limit, "it writes", func() bool { return last.Load() > 0 })
 	return stop
 }
 
@@ -149,7 +150,7 @@ func TestWhatTheSourceDoesNotTell(t *testing.T) {
 	s.do("SET", "moved", "1")
 	s.do("MOVE", "moved", 5)
 	s.do("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)")
-	redistest.Until(t, "the stream is there", func() bool { return s.new.Exists(t.Context(), "later").Val() == 1 })
+	waittest.For(t, waittest.Limit, "the stream is there", func() bool { return s.new.Exists(t.Context(), "later").Val() == 1 })
 	for _, stream := range []string{"jobs", "later"} {
 		s.do("XGROUP", "CREATE", stream, "workers", "0")
 		s.do("XREADGROUP", "GROUP", "workers", "ann", "STREAMS", stream, ">")

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 type server struct {
@@ -34,7 +35,7 @@ func start(t testing.TB, lines ...string) server {
 func (s server) replica(t testing.TB) server {
 	host, port, _ := net.SplitHostPort(s.Addr)
 	r := start(t, "replicaof "+host+" "+port)
-	redistest.Until(t, "the link is up", func() bool { return r.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the link is up", func() bool { return r.Info("master_link_status") == "up" })
 	return r
 }
 
@@ -185,7 +186,7 @@ func TestCopyWhatHasExpired(t *testing.T) {
 		if d, err := Compare(t.Context(), from, to); err != nil || d.Differing() != 0 {
 			t.Errorf("%s, %v", d, err)
 		}
-		redistest.Until(t, "what has expired is gone", func() bool { return b.Do("DBSIZE") == int64(want) })
+		waittest.For(t, waittest.Limit, "what has expired is gone", func() bool { return b.Do("DBSIZE") == int64(want) })
 	}
 }
 
@@ -299,7 +300,7 @@ func TestMarkClearClaim(t *testing.T) {
 		t.Errorf("a second claim: %v", err)
 	}
 	first.Close()
-	redistest.Until(t, "the claim ends with its side", func() bool { return second.Claim(ctx, "two") == nil })
+	waittest.For(t, waittest.Limit, "the claim ends with its side", func() bool { return second.Claim(ctx, "two") == nil })
 }
 
 func TestCut(t *testing.T) {

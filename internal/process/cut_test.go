@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // asSupervisor is the environment variable that makes the test binary run cutSupervisor.
@@ -48,7 +49,7 @@ func TestCut(t *testing.T) {
 			if first.State != fleet.UnitActive {
 				t.Errorf("status: %+v", first)
 			}
-			until(t, "the program ran", func() bool {
+			waittest.For(t, waittest.Limit, "the program ran", func() bool {
 				b, _ := os.ReadFile(u.Log)
 				return strings.Contains(string(b), "ran\n")
 			})
@@ -116,7 +117,7 @@ func TestRealRedis(t *testing.T) {
 	if err := lock.Close(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "redis-server has its own title", func() bool {
+	waittest.For(t, waittest.Limit, "redis-server has its own title", func() bool {
 		b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		return strings.Contains(string(b), "overwritten") && !strings.Contains(string(b), conf)
 	})
@@ -124,7 +125,7 @@ func TestRealRedis(t *testing.T) {
 		t.Errorf("status %+v; want pid %d", st, pid)
 	}
 	// Redis creates the socket file before it listens.
-	until(t, "redis-server serves", func() bool {
+	waittest.For(t, waittest.Limit, "redis-server serves", func() bool {
 		return exec.CommandContext(ctx, "/usr/bin/redis-cli", "-s", socket, "ping").Run() == nil
 	})
 	if err := exec.CommandContext(ctx, "/usr/bin/redis-cli", "-s", socket, "set", "a", "b").Run(); err != nil {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/process/supervisortest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) {
@@ -128,9 +129,7 @@ func TestLeftovers(t *testing.T) {
 			next := u
 			u.Argv = []string{"/bin/bash", "-c", `(exec -a "$0" bash -c 'echo >began; '"$1") & wait`, title, work}
 			start(t, ctx, s, u)
-			for _, err := os.Stat(filepath.Join(u.Dir, "began")); err != nil && ctx.Err() == nil; _, err = os.Stat(filepath.Join(u.Dir, "began")) {
-				time.Sleep(time.Millisecond)
-			}
+			waittest.NoError(t, waittest.Limit, func() error { _, err := os.Stat(filepath.Join(u.Dir, "began")); return err })
 			if err := s.Kill(ctx, u.Name); err != nil {
 				t.Fatal(err)
 			}
@@ -166,7 +165,7 @@ func TestLeftover(t *testing.T) {
 	u.Argv = []string{"/bin/sh", "-c", `sleep 600 & echo child $!; wait`}
 	start(t, ctx, s, u)
 	child := 0
-	until(t, "the child is there", func() bool {
+	waittest.For(t, waittest.Limit, "the child is there", func() bool {
 		b, _ := os.ReadFile(u.Log)
 		_, err := fmt.Sscanf(string(b), "child %d\n", &child)
 		return err == nil
@@ -193,7 +192,7 @@ func TestLeftover(t *testing.T) {
 		t.Errorf("start after the end of the child: %v", err)
 	}
 	// The second process has a child too, which must not outlive the test.
-	until(t, "the second child is there", func() bool {
+	waittest.For(t, waittest.Limit, "the second child is there", func() bool {
 		b, _ := os.ReadFile(u.Log)
 		lines := strings.Split(strings.TrimSpace(string(b)), "\n")
 		if len(lines) != 2 {
@@ -298,15 +297,6 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 10s: %s", what)
-		}
-	}
-}
-
 func TestParseStat(t *testing.T) {
 	t.Parallel()
 	const rest = " S 1 77 77 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 123456 1000 200"
@@ -339,13 +329,13 @@ func TestNotice(t *testing.T) {
 	u.Argv = []string{"/bin/sh", "-c", "echo $NOTIFY_SOCKET; exec sleep 600"}
 	start(t, ctx, s, u)
 	var at string
-	until(t, "the process knows where to", func() bool {
+	waittest.For(t, waittest.Limit, "the process knows where to", func() bool {
 		b, _ := os.ReadFile(u.Log)
 		at = strings.TrimSpace(string(b))
 		return at != ""
 	})
 	told := func(s *Supervisor) {
-		until(t, "the supervisor listens", func() bool {
+		waittest.For(t, waittest.Limit, "the supervisor listens", func() bool {
 			w, err := s.find(u.Name)
 			return err == nil && w.notices.Load() != nil
 		})

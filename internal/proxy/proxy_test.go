@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // site is a Consul that has the route to one server.
@@ -88,7 +89,7 @@ func get(c specfile.ProxyConfig, path string) (status int, text string) {
 
 func (s site) awaitReady(c specfile.ProxyConfig) {
 	s.t.Helper()
-	redistest.Until(s.t, "the proxy is ready", func() bool { status, _ := get(c, "/ready/main"); return status == http.StatusOK })
+	waittest.For(s.t, waittest.Limit, "the proxy is ready", func() bool { status, _ := get(c, "/ready/main"); return status == http.StatusOK })
 }
 
 // await waits until the summary of a proxy's report and services starts with want.
@@ -100,7 +101,7 @@ func (s site) await(name, want string) {
 			s.t.Log("last: " + got)
 		}
 	}()
-	redistest.Until(s.t, want, func() bool {
+	waittest.For(s.t, waittest.Limit, want, func() bool {
 		e, _, _ := s.consul.Get(s.t.Context(), s.keys.Proxy(name))
 		r, _ := records.Decode[fleet.ProxyReport](e.Key, e.Value)
 		services, _ := s.consul.Services(s.t.Context(), "shop-proxy")

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestReportThatCameLate covers a write that times out in a partition and reaches Consul after a
@@ -46,11 +47,12 @@ func TestReportThatCameLate(t *testing.T) {
 	}()
 	key := fleet.KeysOf(c.Fleet).Proxy(c.Name)
 	newest := func() (e consul.Entry) {
-		for began := time.Now(); !bytes.Contains(e.Value, []byte("newer")); time.Sleep(10 * time.Millisecond) {
-			if e, _, err = client.Get(ctx, key); err != nil || time.Since(began) > 10*time.Second {
-				t.Fatalf("Consul has %s (%v)", e.Value, err)
+		waittest.For(t, 10*time.Second, "Consul has the newer report", func() bool {
+			if e, _, err = client.Get(ctx, key); err != nil {
+				t.Fatal(err)
 			}
-		}
+			return bytes.Contains(e.Value, []byte("newer"))
+		})
 		return e
 	}
 	e := newest()

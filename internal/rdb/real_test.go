@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const host = "127.0.0.141"
@@ -71,7 +72,7 @@ func TestFilesOfAShutdown(t *testing.T) {
 			master := newServer(t, settings)
 			replica := newServer(t, settings+fmt.Sprintf("replicaof %s %d\n", host, master.port))
 			master.Do("SET", "k", "v")
-			redistest.Until(t, "the replica has caught up", func() bool {
+			waittest.For(t, waittest.Limit, "the replica has caught up", func() bool {
 				return replica.Info("master_link_status") == "up" && replica.Do("DBSIZE") == int64(1) && replica.atRest()
 			})
 			lineage, replicaAt := master.Info("master_replid"), replica.offset()
@@ -137,7 +138,7 @@ func TestOnlyRDBWarnsOfD3(t *testing.T) {
 	}
 	s.start("appendonly no\n")
 	s.Do("CONFIG", "SET", "appendonly", "yes")
-	redistest.Until(t, "the AOF is written", s.atRest)
+	waittest.For(t, waittest.Limit, "the AOF is written", s.atRest)
 	s.Stop(syscall.SIGKILL)
 	s.start("appendonly yes\n")
 	if n := s.Do("DBSIZE"); n != int64(1) {

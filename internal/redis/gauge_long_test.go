@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestClusterGaugeLong checks that each measuring method finds the slot with ten times the memory
@@ -34,7 +35,7 @@ func TestClusterGaugeLong(t *testing.T) {
 			}
 			p := redistest.Start(t, redistest.Write(t, t.TempDir(), "redis.conf", []byte(conf)), addr.String(), "secret")
 			p.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-			redistest.Until(t, "it serves", func() bool { return strings.Contains(fmt.Sprint(p.Do("CLUSTER", "INFO")), "state:ok") })
+			waittest.For(t, waittest.Limit, "it serves", func() bool { return strings.Contains(fmt.Sprint(p.Do("CLUSTER", "INFO")), "state:ok") })
 			const heavy, light = "a \"b\"\n\xff", "c"
 			round := func() {
 				for i := range 100 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestPause checks that a pause blocks only writes, that a blocked write fails if the server is
@@ -40,7 +41,7 @@ func TestPause(t *testing.T) {
 	}
 	replica := dial(t, r.addr, password)
 	// The master reports a replica as online while it is still loading.
-	until(t, "the replica is in step", func() bool {
+	waittest.For(t, waittest.Limit, "the replica is in step", func() bool {
 		in, err := replica.Observe(ctx)
 		return err == nil && !in.Loading && in.LinkUp && in.Offset >= held.Offset
 	})
@@ -60,5 +61,5 @@ func TestPause(t *testing.T) {
 	if err := old.EndClients(ctx); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the connection ended", func() bool { now, err := other.ClientID(ctx); return err == nil && now != id })
+	waittest.For(t, waittest.Limit, "the connection ended", func() bool { now, err := other.ClientID(ctx); return err == nil && now != id })
 }

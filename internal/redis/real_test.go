@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -72,7 +73,7 @@ func (p *process) start(t *testing.T) {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, p.kind+" answers", func() bool { return answers(p.addr) })
+	waittest.For(t, waittest.Limit, p.kind+" answers", func() bool { return answers(p.addr) })
 }
 
 // answers reports whether a server replies to PING, even with an error. The kernel accepts
@@ -126,25 +127,13 @@ func dialSentinel(t *testing.T, addr fleet.Addr) *redis.SentinelClient {
 	return c
 }
 
-// until polls a condition. The limit allows for several rounds of Sentinel hellos, which are sent
-// every 2 s.
-func until(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	const limit = 30 * time.Second
-	for end := time.Now().Add(limit); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", limit, what)
-		}
-	}
-}
-
 // replicaOf starts a replica and waits until it is online.
 func replicaOf(t *testing.T, master *process, lines ...string) *process {
 	t.Helper()
 	r := secured(t, append(lines, fmt.Sprintf("replicaof %s %d", master.addr.Host, master.addr.Port),
 		"replica-announce-ip "+host)...)
 	c := dial(t, master.addr, password)
-	until(t, "the replica is online", func() bool {
+	waittest.For(t, waittest.Limit, "the replica is online", func() bool {
 		in, err := c.Observe(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // downAfter is long enough that CPU contention never causes s_down.
@@ -99,7 +100,7 @@ func TestHello(t *testing.T) {
 		}
 	}
 	for n, c := range clients {
-		until(t, "every peer has answered", func() bool {
+		waittest.For(t, waittest.Limit, "every peer has answered", func() bool {
 			v := observe(t, c, false)
 			for p := range all {
 				if p != n && !peer(v, all[p].addr).Reached {
@@ -172,7 +173,7 @@ func TestReachedIsAnAnswer(t *testing.T) {
 			}
 			looks := dialSentinel(t, sentinel(t, 0, m.addr, append(c.lines, looksSoon(), knows(addr, 1))...).addr)
 			if c.want {
-				until(t, "the peer is reached", func() bool { return peer(observe(t, looks, false), addr).Reached })
+				waittest.For(t, waittest.Limit, "the peer is reached", func() bool { return peer(observe(t, looks, false), addr).Reached })
 			}
 			// The result must hold at every poll over two PING periods.
 			looked := 0
@@ -189,7 +190,7 @@ func TestReachedIsAnAnswer(t *testing.T) {
 			}
 			t.Logf("%d looks", looked)
 			usable := map[bool]int{true: 2, false: 1}[c.want]
-			until(t, "flags, CKQUORUM and the usable ones say the same", func() bool {
+			waittest.For(t, waittest.Limit, "flags, CKQUORUM and the usable ones say the same", func() bool {
 				v := observe(t, looks, true)
 				down := strings.Contains(peer(v, addr).Flags, "s_down")
 				return down != c.want && v.Report.Usable == usable && (v.Report.CKQuorum == "") == c.want
@@ -210,9 +211,9 @@ func TestReachedAfterThaw(t *testing.T) {
 		t.Errorf("a frozen peer is reached: %+v", v.Report.Peers)
 	}
 	cont(t, p)
-	until(t, "the peer is reached", func() bool { return peer(observe(t, looks, false), p.addr).Reached })
+	waittest.For(t, waittest.Limit, "the peer is reached", func() bool { return peer(observe(t, looks, false), p.addr).Reached })
 	p.kill()
-	until(t, "the peer is down", func() bool {
+	waittest.For(t, waittest.Limit, "the peer is down", func() bool {
 		return strings.Contains(peer(observe(t, looks, false), p.addr).Flags, "s_down")
 	})
 	if v := observe(t, looks, false); !peer(v, p.addr).Reached {
@@ -231,7 +232,7 @@ func TestSentinelObserve(t *testing.T) {
 		fmt.Sprintf("sentinel known-replica main %s %d", none.addr.Host, none.addr.Port))
 	c := dialSentinel(t, s.addr)
 	var v redis.View
-	until(t, "INFO of both replicas is there", func() bool {
+	waittest.For(t, waittest.Limit, "INFO of both replicas is there", func() bool {
 		v = observe(t, c, true)
 		return len(v.Replicas) == 2 && v.Replicas[0].LinkUp && v.Replicas[1].LinkUp && len(v.Master.RunID) == 40 &&
 			v.Report.Replicas[0].Reached && v.Report.Replicas[1].Reached
@@ -306,7 +307,7 @@ func TestFailover(t *testing.T) {
 	r := replicaOf(t, m)
 	c := dialSentinel(t, sentinel(t, 0, m.addr,
 		fmt.Sprintf("sentinel known-replica main %s %d", r.addr.Host, r.addr.Port)).addr)
-	until(t, "the replica can be promoted", func() bool {
+	waittest.For(t, waittest.Limit, "the replica can be promoted", func() bool {
 		v := observe(t, c, false)
 		return len(v.Report.Replicas) == 1 && v.Report.Replicas[0].Promotable
 	})
@@ -321,7 +322,7 @@ func TestFailover(t *testing.T) {
 		t.Errorf("during a failover: %+v", v.Master)
 	}
 	cont(t, r)
-	until(t, "the replica is the master", func() bool {
+	waittest.For(t, waittest.Limit, "the replica is the master", func() bool {
 		v := observe(t, c, false)
 		return v.Report.Master == r.addr && v.Report.ConfigEpoch == 1
 	})
@@ -335,14 +336,14 @@ func TestHelloLeadsToTheMaster(t *testing.T) {
 	r := replicaOf(t, m)
 	old := sentinel(t, 0, m.addr, fmt.Sprintf("sentinel known-replica main %s %d", r.addr.Host, r.addr.Port))
 	c := dialSentinel(t, old.addr)
-	until(t, "the replica can be promoted", func() bool {
+	waittest.For(t, waittest.Limit, "the replica can be promoted", func() bool {
 		v := observe(t, c, false)
 		return len(v.Report.Replicas) == 1 && v.Report.Replicas[0].Promotable
 	})
 	if err := c.Failover(t.Context(), "main"); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the replica is the master", func() bool { return observe(t, c, false).Report.Master == r.addr })
+	waittest.For(t, waittest.Limit, "the replica is the master", func() bool { return observe(t, c, false).Report.Master == r.addr })
 	m.kill()
 	late := dialSentinel(t, sentinel(t, 1, m.addr).addr)
 	if v := observe(t, late, false); v.Report.Master != m.addr || len(v.Report.Peers) > 0 {
@@ -352,11 +353,11 @@ func TestHelloLeadsToTheMaster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the late one names the master", func() bool {
+	waittest.For(t, waittest.Limit, "the late one names the master", func() bool {
 		v := observe(t, late, false)
 		return v.Report.Master == r.addr && v.Report.ConfigEpoch == 1
 	})
-	until(t, "the other one knows it", func() bool { return len(observe(t, c, false).Report.Peers) == 1 })
+	waittest.For(t, waittest.Limit, "the other one knows it", func() bool { return len(observe(t, c, false).Report.Peers) == 1 })
 }
 
 func TestSentinelPassword(t *testing.T) {
@@ -385,7 +386,7 @@ func TestReset(t *testing.T) {
 	if err := c.Hello(t.Context(), hello); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the peer is known", func() bool { return len(observe(t, c, false).Report.Peers) == 1 })
+	waittest.For(t, waittest.Limit, "the peer is known", func() bool { return len(observe(t, c, false).Report.Peers) == 1 })
 	before := observe(t, c, false)
 	b.kill() // or it would announce itself again
 	for _, pattern := range []string{"*", "m?in", "[m]ain", "other"} {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 //suite:engines
@@ -33,7 +34,7 @@ func TestObserveMasterAndReplica(t *testing.T) {
 		}
 	}
 	var master, replica redis.Info
-	until(t, "the replica has all of it", func() bool {
+	waittest.For(t, waittest.Limit, "the replica has all of it", func() bool {
 		var err1, err2 error
 		master, err1 = mc.Observe(ctx)
 		replica, err2 = rc.Observe(ctx)
@@ -82,7 +83,7 @@ func TestRole(t *testing.T) {
 	if err != nil || master.Role != fleet.RoleMaster {
 		t.Errorf("role of the master: %+v, %v", master, err)
 	}
-	until(t, "the replica is connected", func() bool {
+	waittest.For(t, waittest.Limit, "the replica is connected", func() bool {
 		got, err := rc.Role(ctx)
 		return err == nil && cmp.Equal(got, redis.Role{
 			Role: fleet.RoleReplica, Master: m.addr, LinkState: "connected", Offset: got.Offset,
@@ -129,7 +130,7 @@ func TestWritesAndProbeKey(t *testing.T) {
 	if err := mc.Set(ctx, key, "seen"); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the replica shows the key", func() bool {
+	waittest.For(t, waittest.Limit, "the replica shows the key", func() bool {
 		v, found, err := rc.Get(ctx, key)
 		return err == nil && found && v == "seen"
 	})
@@ -266,7 +267,7 @@ func TestTimeLimits(t *testing.T) {
 	sleeper := redis.DialTimeout(m.addr, password, 300*time.Millisecond)
 	defer func() { _ = sleeper.Close() }()
 	// Retry, because the timeout is short for a busy host.
-	until(t, "an answer within the limit", func() bool { return sleeper.Ping(t.Context()) == nil })
+	waittest.For(t, waittest.Limit, "an answer within the limit", func() bool { return sleeper.Ping(t.Context()) == nil })
 	stop(t, m)
 	defer cont(t, m)
 	first, again := sleeper.Ping(t.Context()), sleeper.Ping(t.Context())
@@ -275,7 +276,7 @@ func TestTimeLimits(t *testing.T) {
 	}
 	// One fast return shows that the context ended the call. A busy host can delay any single
 	// attempt.
-	until(t, "the context's deadline of 20 ms ends a call before the client's own limit", func() bool {
+	waittest.For(t, waittest.Limit, "the context's deadline of 20 ms ends a call before the client's own limit", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
 		begin := time.Now()
@@ -392,7 +393,7 @@ func TestRejectedClient(t *testing.T) {
 	t.Parallel()
 	m := secured(t, "maxclients 1")
 	c := dial(t, m.addr, password)
-	until(t, "the only place", func() bool { return c.Ping(t.Context()) == nil })
+	waittest.For(t, waittest.Limit, "the only place", func() bool { return c.Ping(t.Context()) == nil })
 	before, err := c.Observe(t.Context())
 	if err != nil {
 		t.Fatal(err)

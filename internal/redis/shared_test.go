@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestOnePeerIsForgotten checks that ForgetPeer removes only one peer of one master, in memory and
@@ -74,7 +75,7 @@ func TestAnEarIsNoAsker(t *testing.T) {
 	go func() {
 		ended <- redis.Network{}.Hear(ctx, p.addr, password, []string{"-monitor"}, func(word, text string) { heard <- word + " " + text })
 	}()
-	redistest.Until(t, "it listens", func() bool {
+	waittest.For(t, waittest.Limit, "it listens", func() bool {
 		names, _ := c.OtherClients(ctx)
 		return slices.Contains(names, "redfleet-events")
 	})

@@ -17,17 +17,19 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// Patience is how long a condition may take before a test fails.
+// Patience is the timeout of a single step, such as a reply or a shutdown.
 const Patience = 10 * time.Second
 
 // Proc is one running process.
 type Proc struct {
-	t      testing.TB
-	cmd    *exec.Cmd
-	exited chan struct{}
-	output *bytes.Buffer
+	t       testing.TB
+	cmd     *exec.Cmd
+	running context.Context // done when the process has exited
+	output  *bytes.Buffer
 	// Client is an authenticated client.
 	Client *redis.Client
 }
@@ -36,14 +38,15 @@ type Proc struct {
 // ("--sentinel") and waits until it answers PING at addr.
 func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 	t.Helper()
-	p := &Proc{t: t, exited: make(chan struct{}), output: &bytes.Buffer{}}
+	running, exited := context.WithCancel(context.Background())
+	p := &Proc{t: t, running: running, output: &bytes.Buffer{}}
 	p.cmd = exec.Command("redis-server", append([]string{conf}, args...)...)
 	p.cmd.Dir = filepath.Dir(conf)
 	p.cmd.Stdout, p.cmd.Stderr = p.output, p.output
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	started := make(chan error)
 	go func() {
-		defer close(p.exited)
+		defer exited()
 		runtime.LockOSThread() // Pdeathsig fires when this thread exits
 		err := p.cmd.Start()
 		if started <- err; err == nil {
@@ -66,28 +69,14 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 
 func (p *Proc) awaitPing() {
 	p.t.Helper()
-	deadline := time.Now().Add(Patience)
-	for {
-		err := p.Client.Ping(context.Background()).Err()
-		if err == nil {
-			return
-		}
-		if gone := p.gone(); gone || time.Now().After(deadline) {
-			p.Stop(syscall.SIGKILL)
-			p.t.Fatalf("redis-server does not answer (ended: %v): %v\n%s", gone, err, p.output)
-		}
-		time.Sleep(5 * time.Millisecond)
+	err := waittest.Poll(p.running, waittest.Limit, func() error { return p.Client.Ping(context.Background()).Err() })
+	if gone := p.gone(); err != nil {
+		p.Stop(syscall.SIGKILL)
+		p.t.Fatalf("redis-server does not answer (ended: %v): %v\n%s", gone, err, p.output)
 	}
 }
 
-func (p *Proc) gone() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Proc) gone() bool { return p.running.Err() != nil }
 
 // Stop sends a signal and waits for the process to exit.
 func (p *Proc) Stop(sig syscall.Signal) {
@@ -101,10 +90,10 @@ func (p *Proc) Stop(sig syscall.Signal) {
 		p.t.Errorf("signal redis-server: %v", err)
 	}
 	select {
-	case <-p.exited:
+	case <-p.running.Done():
 	case <-time.After(Patience):
 		_ = p.cmd.Process.Kill()
-		<-p.exited
+		<-p.running.Done()
 		p.t.Errorf("redis-server did not end on %v", sig)
 	}
 }
@@ -128,17 +117,6 @@ func (p *Proc) Info(field string) string {
 		}
 	}
 	return ""
-}
-
-// Until polls until ok returns true, or fails the test with what.
-func Until(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(Patience); !ok(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", Patience, what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
 }
 
 // Write creates a file with mode 0600 in dir and returns its path.

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 	"github.com/redfleet/redfleet/internal/scratch"
 	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // aofSource returns a source with one AOF file for each text of commands, written an hour apart.
@@ -52,7 +53,7 @@ func TestRestoresOneFilePerShard(t *testing.T) {
 		return nil
 	})
 	prepare := func(texts ...string) (*Restore, error) {
-		redistest.Until(t, "the last claim has ended", func() bool {
+		waittest.For(t, waittest.Limit, "the last claim has ended", func() bool {
 			return !strings.Contains(fmt.Sprint(group.Do("CLIENT", "LIST")), "name=redfleet")
 		})
 		return Prepare(t.Context(), aofSource(t, texts...), shards.Servers{Addrs: []fleet.Addr{at}}, o)

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/resp"
 	"github.com/redfleet/redfleet/internal/scratch"
 	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestShardsTakeTurns restores two shards on a host that fits only one, with a client write between
@@ -53,7 +54,7 @@ func TestShardsTakeTurns(t *testing.T) {
 		t.Fatalf("%+v, %v", r.Plan, err)
 	}
 	r.Close()
-	redistest.Until(t, "its claim has ended", func() bool { return !strings.Contains(fmt.Sprint(group.Do("CLIENT", "LIST")), "name=redfleet") })
+	waittest.For(t, waittest.Limit, "its claim has ended", func() bool { return !strings.Contains(fmt.Sprint(group.Do("CLIENT", "LIST")), "name=redfleet") })
 
 	r = prepare()
 	if _, err := r.Run(t.Context(), false); !errors.Is(err, ErrNotNamed) || r.Lost.Absent != 1 || r.Lost.Changed != 1 {

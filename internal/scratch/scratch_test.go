@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // snapshot returns an RDB file from the installed engine with 100 live keys and one expired key.
@@ -197,7 +198,7 @@ func TestEndsWithItsOwner(t *testing.T) {
 	}
 	_ = owner.Process.Kill()
 	_ = owner.Wait()
-	redistest.Until(t, "the server is gone", func() bool {
+	waittest.For(t, waittest.Limit, "the server is gone", func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		return err != nil || strings.Contains(string(stat), ") Z ")
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // management is the initial management token of the test Consul.
@@ -39,12 +40,12 @@ func StartACL(t testing.TB) *ACL {
 }`, management, management, management))
 	a := &ACL{Addr: agent.addr, DNS: agent.dns, log: agent.log}
 	root := a.Root(t)
-	Eventually(t, 30*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		id, err := root.CreateSession(t.Context(), "ready?", time.Minute, 0)
 		if err != nil {
-			return false, err.Error()
+			return err
 		}
-		return root.DestroySession(t.Context(), id) == nil, "the session cannot be destroyed"
+		return root.DestroySession(t.Context(), id)
 	})
 	return a
 }
@@ -90,8 +91,8 @@ func (a *ACL) StopSync(t testing.TB) {
 	// A token change triggers a sync within 3 s, which fails as the token does not exist yet.
 	late := fmt.Sprintf("99999999-2222-3333-4444-%012d", time.Now().UnixNano()%1e12)
 	a.put(t, "/v1/agent/token/agent", fmt.Sprintf(`{"Token": %q}`, late))
-	Eventually(t, synced, func() (bool, string) {
-		return failures() > before, "the Consul agent has not failed to compare"
+	waittest.For(t, synced, "a sync of the Consul agent fails", func() bool {
+		return failures() > before
 	})
 	a.put(t, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "global-management"}]}`, late))
 }

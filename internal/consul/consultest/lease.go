@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func leaseCases() map[string]func(*testing.T, *env) {
@@ -166,12 +167,15 @@ func leaseChaos(t *testing.T, e *env) {
 		}))
 	}
 	killer := e.newClient(t)
-	Eventually(t, 30*time.Second, func() (bool, string) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		entry, _, err := killer.Get(ctx, e.key("lease"))
 		if err == nil && entry.Session != "" && log.grown() {
 			err = killer.DestroySession(ctx, entry.Session)
 		}
-		return log.terms() >= wantTerms, name("%d terms, last error %v", log.terms(), err)
+		if log.terms() >= wantTerms {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("%d terms", log.terms()), err)
 	})
 	cancel()
 	for _, ended := range all {

@@ -3,6 +3,7 @@ package consultest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // StartReal runs `consul agent -dev` on free loopback ports until the test ends, and returns its
@@ -154,26 +156,28 @@ func (a *agent) awaitReady(answerOnly bool) error {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	var last error
-	for ctx.Err() == nil {
-		if _, last = client.Leader(ctx); last == nil {
-			if answerOnly {
-				return nil
-			}
-			var id string
-			if id, last = client.CreateSession(ctx, "ready?", time.Minute, 0); last == nil {
-				return client.DestroySession(ctx, id)
-			}
-		}
+	err = waittest.Poll(ctx, waittest.Limit, func() error {
 		select {
 		case <-a.ended:
-			return fmt.Errorf("it ended by itself; the end of its log: %s", a.tail())
-		case <-time.After(20 * time.Millisecond):
+			cancel()
+			return errors.New("the process exited")
+		default:
 		}
+		if _, err := client.Leader(ctx); err != nil || answerOnly {
+			return err
+		}
+		id, err := client.CreateSession(ctx, "ready?", time.Minute, 0)
+		if err != nil {
+			return err
+		}
+		return client.DestroySession(ctx, id)
+	})
+	if err != nil {
+		return fmt.Errorf("not ready: %w; the end of its log: %s", err, a.tail())
 	}
-	return fmt.Errorf("it was not ready within 30 s: %w; the end of its log: %s", last, a.tail())
+	return nil
 }
 
 func (a *agent) tail() []byte {

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // serverCases returns the cases that bypass redfleet's client and use plain HTTP.
@@ -123,10 +125,13 @@ func healthFilters(t *testing.T, e *env) {
 	e.register(t, master)
 	e.register(t, replica)
 	for query, want := range map[string]int{"": 2, "?passing": 1, "?tag=master": 1, "?tag=replica": 1, "?tag=replica&passing": 0} {
-		Eventually(t, synced, func() (bool, string) {
+		waittest.NoError(t, synced, func() error {
 			_, text := e.send(t, "GET", "/v1/health/service/"+e.name+query, "")
 			n := strings.Count(text, `"serfHealth"`)
-			return n == want, name("%q gives %d instances, want %d", query, n, want)
+			if n == want {
+				return nil
+			}
+			return fmt.Errorf("%q gives %d instances, want %d", query, n, want)
 		})
 	}
 	_, text := e.send(t, "GET", "/v1/catalog/services", "")

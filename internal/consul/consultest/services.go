@@ -2,6 +2,8 @@ package consultest
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func serviceCases() map[string]func(*testing.T, *env) {
@@ -63,17 +66,17 @@ func (e *env) service(url, status string, tags ...string) consul.Service {
 // awaitService waits until a catalog entry satisfies ok. The catalog lags the agent.
 func (e *env) awaitService(t *testing.T, what string, ok func(fleet.ServiceEntry) bool) {
 	t.Helper()
-	Eventually(t, synced, func() (bool, string) {
+	waittest.NoError(t, synced, func() error {
 		list, err := e.Services(t.Context(), e.name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range list {
 			if ok(s) {
-				return true, ""
+				return nil
 			}
 		}
-		return false, name("want one that is %s, have %+v", what, list)
+		return fmt.Errorf("want one that is %s, have %+v", what, list)
 	})
 }
 
@@ -110,9 +113,12 @@ func registerAndBack(t *testing.T, e *env) {
 			t.Errorf("deregistering: %v", err)
 		}
 	}
-	Eventually(t, synced, func() (bool, string) {
+	waittest.NoError(t, synced, func() error {
 		list, err := e.Services(t.Context(), e.name)
-		return err == nil && len(list) == 0, name("still there: %v, error %v", list, err)
+		if err == nil && len(list) == 0 {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("still there: %v", list), err)
 	})
 }
 
@@ -161,7 +167,7 @@ func checkFlips(t *testing.T, e *env) {
 	e.register(t, e.service(x.url, "", "master"))
 	e.awaitService(t, "passing", passing)
 	// The first result after a registration applies immediately, so let it pass.
-	Eventually(t, soon, func() (bool, string) { return x.asked.Load() > 0, "the check is not made" })
+	waittest.For(t, soon, "the check runs", func() bool { return x.asked.Load() > 0 })
 	x.down.Store(true)
 	e.awaitService(t, "critical", critical)
 	if n := x.failed.Load(); n < 3 {
@@ -257,7 +263,7 @@ func twoInstances(t *testing.T, e *env) {
 	two.ID, two.Addr.Host = e.name+"-2", "127.0.0.8"
 	e.register(t, one)
 	e.register(t, two)
-	Eventually(t, synced, func() (bool, string) {
+	waittest.NoError(t, synced, func() error {
 		list, err := e.Services(t.Context(), e.name)
 		if err != nil {
 			t.Fatal(err)
@@ -268,6 +274,9 @@ func twoInstances(t *testing.T, e *env) {
 		}
 		slices.Sort(got)
 		want := []string{"127.0.0.7 master", "127.0.0.8 replica"}
-		return slices.Equal(got, want), name("have %v, want %v", got, want)
+		if slices.Equal(got, want) {
+			return nil
+		}
+		return fmt.Errorf("have %v, want %v", got, want)
 	})
 }

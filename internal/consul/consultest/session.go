@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func sessionCases() map[string]func(*testing.T, *env) {
@@ -99,12 +100,12 @@ func lockDelay(t *testing.T, e *env) {
 	acquire(t, e, key, second, false)
 	_, err = e.Txn(t.Context(), consul.Lock(key, nil, second))
 	wantConflict(t, err, 0)
-	Eventually(t, 5*delay, func() (bool, string) {
+	waittest.For(t, 5*delay, "the lock-delay ends", func() bool {
 		got, err := e.Acquire(t.Context(), key, nil, second)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return got, "the lock-delay does not end"
+		return got
 	})
 	if took := time.Since(ended); took < delay-50*time.Millisecond {
 		t.Errorf("acquired %v after the end, before the lock-delay of %v was over", took, delay)

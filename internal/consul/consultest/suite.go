@@ -139,23 +139,6 @@ func (e *env) wantValue(t *testing.T, key, want string) {
 	}
 }
 
-// Eventually polls ok until it returns true. On timeout it fails the test with the last message
-// from ok.
-func Eventually(t testing.TB, within time.Duration, ok func() (bool, string)) {
-	t.Helper()
-	deadline := time.Now().Add(within)
-	for {
-		done, seen := ok()
-		if done {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", within, seen)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 func repeat(text string, n int) []byte { return []byte(strings.Repeat(text, n)) }
 
 func name(format string, args ...any) string { return fmt.Sprintf(format, args...) }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestRecordOfACrash kills a real master and checks the recorded gap, writable servers and WAIT
@@ -26,7 +26,7 @@ func TestRecordOfACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	more(t, r, 200)
-	redistest.Until(t, "WAIT has confirmed 50 writes", func() bool { return confirmedWrites(r) >= 50 })
+	waittest.For(t, waittest.Limit, "WAIT has confirmed 50 writes", func() bool { return confirmedWrites(r) >= 50 })
 	if err := r.Look(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestRecordOfACrash(t *testing.T) {
 	}
 	// headless is how long the sentinel names no new master.
 	var headless time.Duration
-	redistest.Until(t, "the sentinel names the replica", func() bool {
+	waittest.For(t, waittest.Limit, "the sentinel names the replica", func() bool {
 		asked := r.now()
 		if addr := g.sentinel.Do("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main"); net.JoinHostPort(fmt.Sprint(addr.([]any)[0]), fmt.Sprint(addr.([]any)[1])) == g.addresses["n2"] {
 			return true
@@ -71,7 +71,7 @@ func TestRecordOfACrash(t *testing.T) {
 		t.Error(err)
 	}
 	// The sentinel closed the earlier connection.
-	redistest.Until(t, "the new master answers", func() bool { return g.servers["n2"].Client.Ping(ctx).Err() == nil })
+	waittest.For(t, waittest.Limit, "the new master answers", func() bool { return g.servers["n2"].Client.Ping(ctx).Err() == nil })
 	if left := g.servers["n2"].Do("DBSIZE"); left != int64(0) {
 		t.Errorf("%v keys stay", left)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestMain ignores the redial loop of go-redis, which notices a closed client only after a second.
@@ -39,14 +40,14 @@ func startGroup(t *testing.T) group {
 	master := redistest.FreePort(t, "127.0.0.1")
 	g.start(t, "n1", master, "")
 	g.start(t, "n2", redistest.FreePort(t, "127.0.0.1"), fmt.Sprintf("replicaof 127.0.0.1 %d\n", master))
-	redistest.Until(t, "the replica gets each write", func() bool { return strings.Contains(g.servers["n1"].Info("slave0"), "state=online") })
+	waittest.For(t, waittest.Limit, "the replica gets each write", func() bool { return strings.Contains(g.servers["n1"].Info("slave0"), "state=online") })
 	port := redistest.FreePort(t, "127.0.0.1")
 	g.sentinelAddress = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	conf := fmt.Sprintf("port %d\nbind 127.0.0.1\nrequirepass %s\nsentinel monitor main 127.0.0.1 %d 1\n"+
 		"sentinel auth-pass main %s\nsentinel down-after-milliseconds main 1000\n", port, password, master, password)
 	g.sentinel = redistest.Start(t, redistest.Write(t, t.TempDir(), "sentinel.conf", []byte(conf)), g.sentinelAddress, password, "--sentinel")
 	// Sentinel skips a replica that it has merely discovered, and retries minutes later.
-	redistest.Until(t, "the sentinel could promote the replica", func() bool {
+	waittest.For(t, waittest.Limit, "the sentinel could promote the replica", func() bool {
 		return strings.Contains(fmt.Sprint(g.sentinel.Do("SENTINEL", "REPLICAS", "main")), "master-link-status ok")
 	})
 	return g
@@ -69,7 +70,7 @@ func (g *group) options() Options {
 func more(t *testing.T, r *Recorder, n int) {
 	t.Helper()
 	had, _ := r.Acknowledged()
-	redistest.Until(t, fmt.Sprintf("%d more acknowledged writes", n), func() bool {
+	waittest.For(t, waittest.Limit, fmt.Sprintf("%d more acknowledged writes", n), func() bool {
 		has, _ := r.Acknowledged()
 		return has >= had+n
 	})
@@ -91,13 +92,13 @@ func TestRecordFindsALoss(t *testing.T) {
 	host, port, _ := net.SplitHostPort(g.addresses["n2"])
 	g.servers["n2"].Do("REPLICAOF", "NO", "ONE")
 	more(t, r, 100) // only on the old master
-	redistest.Until(t, "both take the probes' writes for a while", func() bool {
+	waittest.For(t, waittest.Limit, "both take the probes' writes for a while", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return accepted(r.group.Probes, "n1", "n2") > 200*time.Millisecond
 	})
 	g.servers["n1"].Do("REPLICAOF", host, port)
-	redistest.Until(t, "the old master follows", func() bool { return g.servers["n1"].Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the old master follows", func() bool { return g.servers["n1"].Info("master_link_status") == "up" })
 	if err := r.Look(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +134,7 @@ func TestRefusedPassword(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redistest.Until(t, "refusals are seen", func() bool {
+	waittest.For(t, waittest.Limit, "refusals are seen", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		tries := 0

@@ -3,6 +3,7 @@ package supervisortest
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Supervisor is the interface under test.
@@ -154,11 +156,12 @@ func (b *bench) kill(t *testing.T) {
 // until polls a condition.
 func (b *bench) until(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for end := time.Now().Add(wait); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s; log: %s", wait, what, b.log(t))
+	waittest.NoError(t, wait, func() error {
+		if holds() {
+			return nil
 		}
-	}
+		return fmt.Errorf("%s; log: %s", what, b.log(t))
+	})
 }
 
 // told waits for the unit to appear on Exits.

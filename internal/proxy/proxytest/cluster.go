@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // ClusterReplicas starts one replica for each of the masters, and waits until all servers know their roles.
@@ -28,12 +29,12 @@ func ClusterReplicas(t testing.TB, masters ...Server) (replicas []Server) {
 	}
 	for i, replica := range replicas {
 		id := masters[i].Do("CLUSTER", "MYID")
-		redistest.Until(t, "the replica knows its master", func() bool {
+		waittest.For(t, waittest.Limit, "the replica knows its master", func() bool {
 			return replica.Client.Do(t.Context(), "CLUSTER", "REPLICATE", id).Err() == nil
 		})
 	}
 	for _, s := range all {
-		redistest.Until(t, "all servers know the replicas", func() bool {
+		waittest.For(t, waittest.Limit, "all servers know the replicas", func() bool {
 			return strings.Count(fmt.Sprint(s.Do("CLUSTER", "NODES")), "slave ") == len(replicas) &&
 				strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "cluster_state:ok") &&
 				s.Info("master_link_status") != "down"

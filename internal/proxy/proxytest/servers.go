@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Host is the listen address of all test servers.
@@ -42,9 +43,9 @@ func (s Server) Follow(t testing.TB, master Server) Server {
 // AwaitInStep waits until s has caught up with master.
 func (s Server) AwaitInStep(t testing.TB, master Server) {
 	t.Helper()
-	redistest.Until(t, "the replica is linked", func() bool { return s.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the replica is linked", func() bool { return s.Info("master_link_status") == "up" })
 	master.Do("PUBLISH", "in-step", "")
-	redistest.Until(t, "the replica is in step", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
+	waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
 }
 
 // Sentinel starts a sentinel that monitors master as "main" and never fails over automatically.
@@ -74,7 +75,7 @@ func Cluster(t testing.TB, masters int) (servers []Server) {
 		servers = append(servers, s)
 	}
 	for _, s := range servers {
-		redistest.Until(t, "the cluster serves", func() bool { return strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "cluster_state:ok") })
+		waittest.For(t, waittest.Limit, "the cluster serves", func() bool { return strings.Contains(fmt.Sprint(s.Do("CLUSTER", "INFO")), "cluster_state:ok") })
 	}
 	return servers
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // closeInDoubt starts a new relay with in_doubt = "close".
@@ -164,7 +165,7 @@ func TestARefusedProxyLoginClosesNoClient(t *testing.T) {
 	waiter.Want("SET a 1", "+OK")
 	r.master.Do("CONFIG", "SET", "requirepass", "new")
 	waiter.Send("WAIT 0 0")
-	redistest.Until(t, "the watcher is told", func() bool { return r.refusals.Load() > 0 })
+	waittest.For(t, waittest.Limit, "the watcher is told", func() bool { return r.refusals.Load() > 0 })
 	other.Want("GET a", "1")
 }
 

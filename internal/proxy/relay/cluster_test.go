@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // newCluster starts a relay and three masters, which own the keys b, c and a in that order.
@@ -142,7 +143,7 @@ func TestAValueComesBeforeItsEnd(t *testing.T) {
 	c.Want("MSET a 1 b old", "+OK")
 	servers[2].Do("CLIENT", "PAUSE", 20000, "WRITE")
 	c.Send("INCR a", "GET b")
-	redistest.Until(t, "b is read", func() bool { return calls(servers[0], "get") == 1 })
+	waittest.For(t, waittest.Limit, "b is read", func() bool { return calls(servers[0], "get") == 1 })
 	servers[0].Do("SET", "b", "new")
 	c.Waits()
 	servers[2].Do("CLIENT", "UNPAUSE")

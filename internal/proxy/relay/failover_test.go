@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestAPlannedFailover performs a switchover while clients of every kind are active.
@@ -118,7 +119,7 @@ func TestACrash(t *testing.T) {
 	impatient.Send("INCR i")
 	impatient.Waits()
 	_ = impatient.Close() // like a client library before a retry
-	redistest.Until(t, "the client is gone", func() bool { return r.Stats().Clients == 4 })
+	waittest.For(t, redistest.Patience, "the client is gone", func() bool { return r.Stats().Clients == 4 })
 	r.replica.Do("REPLICAOF", "NO", "ONE")
 	r.route.Lineage++
 	r.lead(r.replica, relay.Open)
@@ -205,7 +206,7 @@ func TestNothingArrivesLate(t *testing.T) {
 	r.lead(r.master, relay.Open)
 	c.Gets("-INDOUBT…", "-INDOUBT…")
 	_ = syscall.Kill(pid, syscall.SIGCONT)
-	redistest.Until(t, "the server has missed the link", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST")), "redfleet-proxy") })
+	waittest.For(t, redistest.Patience, "the server has missed the link", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST")), "redfleet-proxy") })
 	if n := r.master.Do("DBSIZE"); n != int64(0) {
 		t.Errorf("%v writes have arrived", n)
 	}
@@ -252,7 +253,7 @@ func TestAClientThatDoesNotWait(t *testing.T) {
 	c := proxytest.Connect(t, r.Writes)
 	c.Send("AUTH "+proxytest.Password, "SELECT 0", "INCR n", "INCR n")
 	_ = c.Close()
-	redistest.Until(t, "both are carried out", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
+	waittest.For(t, waittest.Limit, "both are carried out", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
 }
 
 func TestThePasswordChanges(t *testing.T) {
@@ -261,7 +262,7 @@ func TestThePasswordChanges(t *testing.T) {
 	c := r.client()
 	r.master.Do("CONFIG", "SET", "requirepass", "new")
 	c.Send("INCR n")
-	redistest.Until(t, "the watcher hears of it", func() bool { return r.refusals.Load() > 0 })
+	waittest.For(t, waittest.Limit, "the watcher hears of it", func() bool { return r.refusals.Load() > 0 })
 	r.route.Password = "new"
 	r.lead(r.master, relay.Open)
 	c.Gets(":1") // authenticated clients stay logged in

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const mb = 1 << 20
@@ -96,7 +97,7 @@ func TestTheLargestClientGoes(t *testing.T) {
 	half := func(size int) *proxytest.Client {
 		c, before := r.client(), r.Stats()
 		_, _ = c.Write(resp.Command("SET", "a", strings.Repeat("x", size))[:size])
-		redistest.Until(t, "it has come", func() bool { now := r.Stats(); return now.Buffered == before.Buffered+size || now.Evicted > 0 })
+		waittest.For(t, waittest.Limit, "it has come", func() bool { now := r.Stats(); return now.Buffered == before.Buffered+size || now.Evicted > 0 })
 		return c
 	}
 	large, small := half(3*mb), half(2*mb)

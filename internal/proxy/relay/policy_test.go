@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // replicatedCluster has three masters, and as its fourth server a replica of the third.
@@ -143,7 +144,7 @@ func (r replicatedCluster) checkPubSub(t *testing.T, protocol string) {
 	for _, subscriber := range []*proxytest.Client{writes, reads, direct} {
 		_ = subscriber.Close()
 	}
-	redistest.Until(t, "the subscribers are gone", func() bool {
+	waittest.For(t, redistest.Patience, "the subscribers are gone", func() bool {
 		return c.Do("PUBSUB SHARDCHANNELS")+c.Do("PUBSUB CHANNELS") == "[][]"
 	})
 }
@@ -224,7 +225,7 @@ func (r replicatedCluster) checkScriptKill(t *testing.T) {
 	c.Want("CONFIG SET lua-time-limit 10", "+OK")
 	c.Want("SCRIPT KILL", "-NOTBUSY…")
 	looper.Send(`EVAL "while true do end" 1 c`)
-	redistest.Until(t, "the script runs", func() bool { return strings.HasPrefix(observer.Do("PING"), "-BUSY") })
+	waittest.For(t, waittest.Limit, "the script runs", func() bool { return strings.HasPrefix(observer.Do("PING"), "-BUSY") })
 	c.Want("SCRIPT KILL", "+OK")
 	looper.Gets("-ERR…")
 }
@@ -234,7 +235,7 @@ func (r replicatedCluster) checkMonitor(t *testing.T) {
 	c, monitor := r.client(), r.client()
 	defer monitor.Close()
 	monitor.Want("MONITOR", "+OK")
-	redistest.Until(t, "each master is monitored", func() bool { return !slices.Contains(r.reached("monitor")[:3], 0) })
+	waittest.For(t, waittest.Limit, "each master is monitored", func() bool { return !slices.Contains(r.reached("monitor")[:3], 0) })
 	c.Want("GET a", "nil")
 	for got := ""; !strings.HasSuffix(got, `"GET" "a"`); {
 		if got = monitor.Next(); got[0] != '+' {

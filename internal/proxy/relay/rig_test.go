@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -103,7 +104,7 @@ func (r *rig) failOver(meanwhile func()) {
 
 func (r *rig) awaitBlocked(s proxytest.Server, n int) {
 	r.t.Helper()
-	redistest.Until(r.t, fmt.Sprint(n, " clients are blocked"), func() bool { return s.Info("blocked_clients") == fmt.Sprint(n) })
+	waittest.For(r.t, waittest.Limit, fmt.Sprint(n, " clients are blocked"), func() bool { return s.Info("blocked_clients") == fmt.Sprint(n) })
 }
 
 // calls returns how often a server has executed command.

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // conversations returns semicolon-separated commands. A leading digit is the command's number of
@@ -103,7 +104,7 @@ func TestASubscriberChangesItsProtocol(t *testing.T) {
 	c.Want("HELLO 3", "%7…")
 	c.Want("SUBSCRIBE a", ">[subscribe a :1]")
 	c.Want("HELLO 2", "[server…")
-	redistest.Until(t, "its link has followed", func() bool {
+	waittest.For(t, redistest.Patience, "its link has followed", func() bool {
 		return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST", "TYPE", "pubsub")), "resp=3")
 	})
 	r.master.Do("PUBLISH", "a", 1)
@@ -183,7 +184,7 @@ func TestLoginsAtOnce(t *testing.T) {
 	for i, c := range clients {
 		c.Send("AUTH " + []string{proxytest.Password, "wrong"}[i%2])
 	}
-	redistest.Until(t, "all wait", func() bool { return r.Stats().Waiting == len(clients) })
+	waittest.For(t, waittest.Limit, "all wait", func() bool { return r.Stats().Waiting == len(clients) })
 	r.lead(r.master, relay.Open)
 	for i, c := range clients {
 		c.Gets([]string{"+OK", "-WRONGPASS…"}[i%2])
@@ -232,7 +233,7 @@ func TestUsersWithFewRights(t *testing.T) {
 	a.Want("DEL n", "-NOPERM…")
 	before := r.Stats().Links
 	r.master.Do("ACL", "DELUSER", "no-channels")
-	redistest.Until(t, "the user's links have ended", func() bool { return r.Stats().Links <= before-3 })
+	waittest.For(t, redistest.Patience, "the user's links have ended", func() bool { return r.Stats().Links <= before-3 })
 	a.Want("GET n", "closed")
 }
 

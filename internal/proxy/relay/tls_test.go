@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // securedRig has TLS on both sides.
@@ -102,7 +103,7 @@ func TestTLSRefuses(t *testing.T) {
 	for _, config := range []*tls.Config{other, none} {
 		proxytest.Connect(t, r.Writes).Secure(config).Want("AUTH "+proxytest.Password, "closed")
 	}
-	redistest.Until(t, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
+	waittest.For(t, redistest.Patience, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
 	if n := calls(r.master, "auth"); n > 2 { // the test's own logins
 		t.Errorf("the server has judged %d passwords", n)
 	}
@@ -114,7 +115,7 @@ func TestTLSRefuses(t *testing.T) {
 
 	for n := range 2 { // an unfinished handshake counts as a client
 		_, _ = proxytest.Connect(t, r.Writes).Write([]byte{0x16})
-		redistest.Until(t, "it has begun", func() bool { return r.Stats().Encrypted == 4+n })
+		waittest.For(t, waittest.Limit, "it has begun", func() bool { return r.Stats().Encrypted == 4+n })
 	}
 	proxytest.Connect(t, r.Writes).Gets("-ERR max number of clients reached")
 }
@@ -150,7 +151,7 @@ func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
 	n := 0
 	writes := func(what string, until func() bool) {
 		t.Helper()
-		redistest.Until(t, what, func() bool {
+		waittest.For(t, redistest.Patience, what, func() bool {
 			n += 2
 			writer.Send("INCR n", "INCR n")
 			writer.Gets(fmt.Sprint(":", n-1), fmt.Sprint(":", n))

@@ -7,7 +7,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestItsOwnUser checks that the proxy user suffices to route named users and receive notices, and
@@ -39,7 +39,7 @@ func TestItsOwnUser(t *testing.T) {
 	steers := redis.Network{}.For(fleet.ForRedfleet, fleet.OwnUsersUsed).Server(server.Addr, proxytest.Password)
 	defer steers.Close()
 	count := func(want int) {
-		redistest.Until(t, "the proxy is counted, or holds", func() bool { n, err := steers.Proxies(t.Context()); return err == nil && n == want })
+		waittest.For(t, waittest.Limit, "the proxy is counted, or holds", func() bool { n, err := steers.Proxies(t.Context()); return err == nil && n == want })
 	}
 	count(1)
 	if err := steers.HoldProxies(t.Context(), time.Minute, 1); err != nil {
@@ -59,7 +59,7 @@ func TestItsOwnUser(t *testing.T) {
 	proxytest.LogIn(t, p.Writes).Want("INCR n", ":2")
 	server.Do("ACL", "SETUSER", "default", "resetpass", ">missed")
 	server.Do("CLIENT", "KILL", "USER", "default")
-	redistest.Until(t, "it forgets the password of before", func() bool { return len(p.Knowledge().Passwords) == 0 })
+	waittest.For(t, waittest.Limit, "it forgets the password of before", func() bool { return len(p.Knowledge().Passwords) == 0 })
 	p.await(t, fleet.Leads, server)
 	shop.Want("INCR n", ":3")
 	root := proxytest.Connect(t, p.Writes)

@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -75,7 +76,7 @@ func start(t *testing.T, route fleet.Route) *proxy {
 
 func (p *proxy) await(t *testing.T, state fleet.Leading, masters ...proxytest.Server) {
 	t.Helper()
-	redistest.Until(t, fmt.Sprint("the proxy says ", state), func() bool {
+	waittest.For(t, waittest.Limit, fmt.Sprint("the proxy says ", state), func() bool {
 		s := p.Status()
 		return s.State == state && slices.EqualFunc(s.Masters, masters, func(a fleet.Addr, m proxytest.Server) bool { return a == m.Addr })
 	})
@@ -165,7 +166,7 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	defer master.Close()
 	count := func(want int) {
 		t.Helper()
-		redistest.Until(t, fmt.Sprint(want, " proxies may write"), func() bool { n, err := master.Proxies(t.Context()); return err == nil && n == want })
+		waittest.For(t, waittest.Limit, fmt.Sprint(want, " proxies may write"), func() bool { n, err := master.Proxies(t.Context()); return err == nil && n == want })
 	}
 	hold := func(d time.Duration) {
 		t.Helper()
@@ -224,12 +225,12 @@ func TestARotation(t *testing.T) {
 		s.Do("ACL", "SETUSER", "default", ">new")
 	}
 	g.master.Do("CONFIG", "SET", "masterauth", "new")
-	redistest.Until(t, "the proxy has it", func() bool { return p.Knowledge().Passwords[0] == "new" })
+	waittest.For(t, waittest.Limit, "the proxy has it", func() bool { return p.Knowledge().Passwords[0] == "new" })
 	for _, s := range all {
 		s.Do("ACL", "SETUSER", "default", "<"+proxytest.Password)
 		s.Do("CLIENT", "KILL", "TYPE", "normal")
 	}
-	redistest.Until(t, "its links have ended", func() bool { return p.Stats().Links == 0 })
+	waittest.For(t, redistest.Patience, "its links have ended", func() bool { return p.Stats().Links == 0 })
 	c.Want("INCR n", ":2")
 
 	// The proxy learns a manually changed password only when clients log in again.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Load runs the command server on dir, reads its keys, and kills it. dir is the path as the server
@@ -37,20 +38,19 @@ func Load(t testing.TB, server []string, host, dir string, appendonly bool) Outc
 		_ = cmd.Process.Kill()
 		<-ended
 	}()
-	for deadline := time.Now().Add(3 * redistest.Patience); ; time.Sleep(5 * time.Millisecond) {
-		keys, err := keysOf(fmt.Sprintf("%s:%d", host, port))
-		if err == nil {
-			return Outcome{Keys: strings.Join(keys, " ")}
-		}
+	var outcome Outcome
+	waittest.NoError(t, waittest.Limit, func() error {
 		select {
 		case <-ended:
-			return Outcome{Refuses: true}
+			outcome = Outcome{Refuses: true}
+			return nil
 		default:
+			keys, err := keysOf(fmt.Sprintf("%s:%d", host, port))
+			outcome.Keys = strings.Join(keys, " ")
+			return err
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%v does not answer: %v", server, err)
-		}
-	}
+	})
+	return outcome
 }
 
 // keysOf returns all keys, which must be plain words.

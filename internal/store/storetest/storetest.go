@@ -16,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const host = "127.0.0.1"
@@ -49,17 +50,11 @@ func run(t testing.TB, dir, program string, args ...string) {
 
 func await(t testing.TB, try func(context.Context) error) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	waittest.NoError(t, waittest.Limit, func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		err := try(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the store's server does not come up: %v", err)
-		}
-	}
+		defer cancel()
+		return try(ctx)
+	})
 }
 
 func must(t testing.TB, err error) {
