@@ -3,7 +3,6 @@
 package consul_test
 
 import (
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -46,27 +45,14 @@ func TestUnsyncedCheck(t *testing.T) {
 	if err := c.Register(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
-	for try := 1; ; try++ {
-		up.Store(false)
-		// Allow for the agent's retry delay after a failed sync.
-		waittest.For(t, waittest.Limit, "the service is critical", func() bool { return !passing() })
-		a.StopSync(t)
-		answered.Store(0)
-		up.Store(true)
-		waittest.NoError(t, waittest.Limit, func() error {
-			n := answered.Load()
-			if n >= 2 {
-				return nil
-			}
-			return fmt.Errorf("the check has passed %d times", n)
-		})
-		if !passing() {
-			break
-		}
-		if try == 3 {
-			t.Fatal("the Consul agent told the catalog three times that the check passes: it does not come to the state that this test is about")
-		}
+	waittest.For(t, waittest.Limit, "the service is critical", func() bool { return !passing() })
+	allowSync := a.StopSync(t)
+	up.Store(true)
+	waittest.For(t, waittest.Limit, "the check passes twice", func() bool { return answered.Load() >= 2 })
+	if passing() {
+		t.Fatal("the Consul agent updated the catalog after a failed sync")
 	}
+	allowSync()
 	s.Renewed = time.Now()
 	if err := c.Register(t.Context(), s); err != nil {
 		t.Fatal(err)

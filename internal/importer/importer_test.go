@@ -72,7 +72,7 @@ func newEmptyScene(t *testing.T, sourceConfig ...string) *scene {
 	return s
 }
 
-var usual = CutOver{Pause: 10 * time.Second}
+var usual = CutOver{Pause: 30 * time.Second}
 
 // follow starts the import and waits until it is in sync.
 func (s *scene) follow() {
@@ -201,19 +201,18 @@ func TestImportIsCut(t *testing.T) {
 				t.Parallel()
 				s, cut := newScene(t), false
 				stop := s.write()
-				s.CutOver = &CutOver{Pause: time.Second}
+				s.CutOver = &usual
 				s.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
 					if cut = cut || l == label && at == point; cut {
 						return errors.New("killed")
 					}
 					return nil
 				}
-				for !cut { // a busy host can miss the pause
-					if _, err := Run(t.Context(), s.Options); !cut && !errors.Is(err, errRefused) {
-						t.Fatalf("it was not cut: %v", err)
-					}
-					s.Overwrite = true
+				if _, err := Run(t.Context(), s.Options); !cut {
+					t.Fatalf("the import was not interrupted: %v", err)
 				}
+				s.do("CLIENT", "UNPAUSE") // instead of waiting for the pause to expire
+				s.Overwrite = true
 				if s.old.Set(t.Context(), "probe", 1, 0).Err() == nil {
 					s.Hook, s.CutOver = nil, &usual
 					if _, err := Run(t.Context(), s.Options); err != nil {
@@ -302,6 +301,9 @@ func TestAPauseThatRunsOut(t *testing.T) {
 			if once && l == slow && at == effect.Before {
 				once = false
 				time.Sleep(800 * time.Millisecond)
+				if slow == LabelLast {
+					return s.old.Set(t.Context(), "late", 1, 0).Err() // blocks unless the pause expires
+				}
 			}
 			return nil
 		}

@@ -115,14 +115,14 @@ func secured(t *testing.T, lines ...string) *process {
 
 func dial(t *testing.T, addr fleet.Addr, password string) *redis.Server {
 	t.Helper()
-	c := redis.Dial(addr, password)
+	c := redis.DialTimeout(addr, password, waittest.Limit)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
 func dialSentinel(t *testing.T, addr fleet.Addr) *redis.SentinelClient {
 	t.Helper()
-	c := redis.DialSentinel(addr, password)
+	c := redis.DialSentinelTimeout(addr, password, waittest.Limit)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }

@@ -266,25 +266,19 @@ func TestTimeLimits(t *testing.T) {
 	m := secured(t, "enable-debug-command yes")
 	sleeper := redis.DialTimeout(m.addr, password, 300*time.Millisecond)
 	defer func() { _ = sleeper.Close() }()
-	// Retry, because the timeout is short for a busy host.
-	waittest.For(t, waittest.Limit, "an answer within the limit", func() bool { return sleeper.Ping(t.Context()) == nil })
+	waittest.NoError(t, waittest.Limit, func() error { return sleeper.Ping(t.Context()) }) // until it is connected
 	stop(t, m)
 	defer cont(t, m)
 	first, again := sleeper.Ping(t.Context()), sleeper.Ping(t.Context())
 	if !errors.Is(first, redis.ErrUnreachable) || fmt.Sprint(first) != fmt.Sprint(again) {
 		t.Errorf("own limit: %v, then %v", first, again)
 	}
-	// One fast return shows that the context ended the call. A busy host can delay any single
-	// attempt.
-	waittest.For(t, waittest.Limit, "the context's deadline of 20 ms ends a call before the client's own limit", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		defer cancel()
-		begin := time.Now()
-		if err := redis.Probe(ctx, m.addr, password); !errors.Is(err, redis.ErrUnreachable) {
-			t.Errorf("limit of the context: %v", err)
-		}
-		return time.Since(begin) < redis.DefaultTimeout
-	})
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	began := time.Now()
+	if err := dial(t, m.addr, password).Ping(ctx); !errors.Is(err, redis.ErrUnreachable) || time.Since(began) >= waittest.Limit {
+		t.Errorf("got %v after %v, want the context's deadline to end the call before the client's timeout", err, time.Since(began))
+	}
 }
 
 // TestLoading checks that Observe reports a loading server without an error.

@@ -75,10 +75,9 @@ func (a *ACL) TokenFile(t testing.TB, rules string) string {
 }
 
 // StopSync makes the Consul agent's anti-entropy sync fail and waits for the failure. Check results
-// do not reach the catalog until the agent retries, 15 to 30 s later (K10). If two syncs were due,
-// as just after a leader election, the second may succeed, so callers must check and call StopSync
-// again.
-func (a *ACL) StopSync(t testing.TB) {
+// do not reach the catalog until the agent retries, 15 to 30 s later (K10). Every sync fails until
+// allow is called.
+func (a *ACL) StopSync(t testing.TB) (allow func()) {
 	t.Helper()
 	failures := func() int {
 		log, err := os.ReadFile(a.log)
@@ -94,7 +93,9 @@ func (a *ACL) StopSync(t testing.TB) {
 	waittest.For(t, synced, "a sync of the Consul agent fails", func() bool {
 		return failures() > before
 	})
-	a.put(t, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "global-management"}]}`, late))
+	return func() {
+		a.put(t, "/v1/acl/token", fmt.Sprintf(`{"SecretID": %q, "Policies": [{"Name": "global-management"}]}`, late))
+	}
 }
 
 // Revoke deletes a token.
