@@ -1,6 +1,7 @@
 package redisconf
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -132,13 +133,15 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// FuzzMerge checks that Merge keeps directives that redfleet does not own and is idempotent (hazard
+// FuzzMerge checks that Merge applies owned directives, keeps all others and is idempotent (hazard
 // S3, promise sentinel-state-kept).
 func FuzzMerge(f *testing.F) {
 	for _, seed := range [][2]string{
 		{"port 1\nmaxmemory 5\nreplicaof h 1\n", "port 2\n"},
 		{"sentinel monitor m h 1 2\nsentinel known-replica m h 2\nsentinel myid a\nport 1", "port 2\nsentinel down-after-milliseconds m 5\n"},
 		{"user default on #a #b\nrequirepass x", "requirepass y"}, {"", "port 1"}, {"save 1 1\nsave 2 2", "save 3 3"},
+		{"replicaof new 1\nsave 1 1\nsentinel myid a", "replicaof old 1\nport 1\nsentinel myid b"},
+		{"sentinel monitor m new 1 2\nsentinel config-epoch m 7", "sentinel monitor m old 1 2\nsentinel config-epoch m 0"},
 	} {
 		f.Add([]byte(seed[0]), []byte(seed[1]))
 	}
@@ -153,9 +156,14 @@ func FuzzMerge(f *testing.F) {
 			return
 		}
 		merged, _ := Merge(onDisk, rendered, owned)
-		for _, name := range []string{"dir", "maxmemory", "sentinel known-replica", "sentinel myid"} {
-			if len(onDisk.Get(name)) > 0 && len(rendered.Get(name)) == 0 && !cmp.Equal(merged.Get(name), onDisk.Get(name)) {
-				t.Errorf("%s was %q and is %q", name, onDisk.Get(name), merged.Get(name))
+		for _, k := range append(onDisk.keys(), rendered.keys()...) {
+			got, before, want := merged.linesOf(k), onDisk.linesOf(k), rendered.linesOf(k)
+			newMaster := k.master != "" && !onDisk.monitors(k.master) && len(want) > 0
+			if owned(k.name) && !sameLines(k.name, got, want) {
+				t.Errorf("%v is %v, want the rendered %v", k, got, want)
+			}
+			if !owned(k.name) && !newMaster && len(before) > 0 && !slices.EqualFunc(got, before, line.equal) {
+				t.Errorf("%v is %v, want %v as on disk", k, got, before)
 			}
 		}
 		again, err := Parse(merged.Bytes())

@@ -192,16 +192,16 @@ waiting for n3: no agent has reported from there yet; their groups form when one
 	}
 }
 
-// TestColour checks that escape sequences appear only with Style.Color.
+// TestColour checks that escape sequences appear only with Style.Color, and change neither the text
+// nor its alignment.
 func TestColour(t *testing.T) {
+	text.EnableColors() // regardless of NO_COLOR and TERM
 	with := func(s Style) string {
 		return render(t, func(b *strings.Builder) error { return Status(b, degraded(), s) })
 	}
-	if plain := with(Style{}); strings.Contains(plain, "\x1b") {
-		t.Errorf("colour where none is wanted: %q", plain)
-	}
-	if colour := with(Style{Color: true}); !strings.Contains(colour, "\x1b[") {
-		t.Errorf("no colour: %q", colour)
+	plain, colour := with(Style{}), with(Style{Color: true})
+	if colour == plain || text.StripEscape(colour) != plain {
+		t.Errorf("with colour:\n%q\nwithout:\n%q", colour, plain)
 	}
 }
 
