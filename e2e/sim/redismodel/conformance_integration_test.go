@@ -6,20 +6,22 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestConformance checks that each script makes the same observations on the models, in virtual
-// time, as on real Redis and Sentinel.
+// time, as on real Redis and Sentinel. It ignores durations, which depend on the host's speed.
 func TestConformance(t *testing.T) {
 	for _, sc := range scripts() {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
-			compare(t, sc)
+			compare(t, sc, false)
 		})
 	}
 }
 
-func compare(t *testing.T, sc script) {
+func compare(t *testing.T, sc script, timed bool) {
 	var model *stage
 	synctest.Test(t, func(t *testing.T) {
 		model = newStage(t, newModels(t, 1))
@@ -29,6 +31,9 @@ func compare(t *testing.T, sc script) {
 		return
 	}
 	actual := newStage(t, newReal(t))
+	if !timed {
+		actual.minWait = waittest.Limit
+	}
 	sc.run(actual)
 	for i := range max(len(model.seen), len(actual.seen)) {
 		m, r := at(model.seen, i), at(actual.seen, i)
@@ -38,7 +43,7 @@ func compare(t *testing.T, sc script) {
 	}
 	for what, took := range actual.took {
 		d := took - model.took[what]
-		if d.Abs() > actual.fits[what] {
+		if timed && d.Abs() > actual.fits[what] {
 			t.Errorf("%s took %v in the model and %v in reality, more than %v apart", what, model.took[what], took, actual.fits[what])
 		}
 		t.Logf("%s: model %v, real %v", what, model.took[what].Round(time.Millisecond), took.Round(time.Millisecond))

@@ -48,6 +48,8 @@ type stage struct {
 	fits map[string]time.Duration
 	// late is the total time that the test overslept on a busy host.
 	late time.Duration
+	// minWait is a lower bound on the limits of await.
+	minWait time.Duration
 
 	password  string
 	downAfter time.Duration
@@ -174,6 +176,7 @@ func (s *stage) signal(addr fleet.Addr, sig syscall.Signal) { s.procs[s.name(add
 func (s *stage) await(what string, limit time.Duration, ok func() bool) time.Duration {
 	s.t.Helper()
 	const pause = 10 * time.Millisecond
+	limit = max(limit, s.minWait)
 	began := time.Now()
 	for !ok() {
 		if time.Since(began) > limit {

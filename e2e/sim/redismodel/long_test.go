@@ -4,13 +4,12 @@ package redismodel
 
 import "testing"
 
-// TestLongConformance is TestConformance for scripts that wait on Sentinel's slow timers. It needs
-// neither machines nor root.
+// TestLongConformance is TestConformance for all scripts, and also compares their durations.
 func TestLongConformance(t *testing.T) {
-	for _, sc := range longScripts() {
+	for _, sc := range append(scripts(), longScripts()...) {
 		t.Run(sc.name, func(t *testing.T) {
 			t.Parallel()
-			compare(t, sc)
+			compare(t, sc, true)
 		})
 	}
 }

@@ -15,15 +15,15 @@ import (
 
 func clusterScripts() []script {
 	return []script{
-		{name: "a cluster from seeded files", why: "R8: nobody is met, and a master waits 2 s", run: seededCluster},
 		{name: "an open slot", why: "ASK, MIGRATE, and the epoch of who imported", run: openSlot},
 		{name: "the keys of a lost slot", why: "deleted on the master alone, and back after its start", run: lostSlot},
-		{name: "a planned failover in a cluster", why: "R4: no write is lost, and the way back has to wait", run: plannedInCluster},
 	}
 }
 
 func longClusterScripts() []script {
 	return []script{
+		{name: "a cluster from seeded files", why: "R8: nobody is met, and a master waits 2 s", run: seededCluster},
+		{name: "a planned failover in a cluster", why: "R4: no write is lost, and the way back has to wait", run: plannedInCluster},
 		{name: "a failover in a cluster", why: "votes, and the return of the old master", run: clusterFailover},
 		{name: "a restarted replica in a cluster", why: "it is not promoted but by FORCE", run: restartedReplica},
 		{name: "a minority of masters", why: "R2: no votes, but TAKEOVER", run: minorityOfMasters},
@@ -36,7 +36,7 @@ const keyA, keyB, keySlot = "{b}1", "{b}2", "3300"
 
 // clusterConf writes a cluster instance's configuration file and nodes.conf.
 func (s *stage) clusterConf(n int, v nodesconf.View) {
-	s.serverConf(n, "cluster-enabled yes", "cluster-node-timeout 1500", "cluster-announce-ip "+s.g.host(n), "cluster-allow-replica-migration no", "appendonly yes")
+	s.serverConf(n, "cluster-enabled yes", fmt.Sprint("cluster-node-timeout ", s.downAfter.Milliseconds()), "cluster-announce-ip "+s.g.host(n), "cluster-allow-replica-migration no", "appendonly yes")
 	v.Myself = myID(n)
 	if err := os.WriteFile(s.nodesPath(n), []byte(v.Format(nil)), 0o600); err != nil {
 		s.t.Fatal(err)
@@ -150,6 +150,7 @@ func seededCluster(s *stage) {
 }
 
 func openSlot(s *stage) {
+	s.downAfter = 15 * time.Second
 	s.cluster()
 	const set, migrate = "CLUSTER SETSLOT " + keySlot, "MIGRATE @2 6379  0 5000 AUTH sesame KEYS "
 	s.say(1, migrate+keyA)
@@ -181,9 +182,12 @@ func openSlot(s *stage) {
 }
 
 func lostSlot(s *stage) {
+	s.downAfter = 15 * time.Second
 	s.cluster()
+	s.signal(s.redis(1), syscall.SIGSTOP) // or its next PING would restore the deleted slot
 	s.say(2, "CLUSTER DELSLOTS "+keySlot, "GET "+keyA)
 	s.say(2, "CLUSTER BUMPEPOCH", "CLUSTER SETSLOT "+keySlot+" IMPORTING #1", "CLUSTER SETSLOT "+keySlot+" NODE #2")
+	s.signal(s.redis(1), syscall.SIGCONT)
 	s.serving(1, 2, 3, 4)
 	s.see("%s", s.view(1))
 	s.say(1, "DBSIZE")

@@ -18,6 +18,7 @@ func (s *stage) tellSentinel(n int, commands ...string) {
 }
 
 func sentinelReplies(s *stage) {
+	s.downAfter, s.timeout = 30*time.Second, time.Minute
 	s.group(2)
 	for _, password := range []string{"", "wrong"} {
 		v, err := s.send(s.sentinel(1), password, []string{"SENTINEL", "MYID"})
@@ -25,7 +26,7 @@ func sentinelReplies(s *stage) {
 	}
 	s.tellSentinel(1, "PING", "ROLE", "SENTINEL MYID", "SENTINEL CKQUORUM main", "SENTINEL CKQUORUM other", "SENTINEL MASTER other",
 		"SENTINEL GET-MASTER-ADDR-BY-NAME other", "SENTINEL REPLICAS other", "SENTINEL FAILOVER other", "SENTINEL SET main quorum 0",
-		"SENTINEL SET main nonsense 1", "SENTINEL MONITOR main 1.2.3.4 6379 2", "SENTINEL MONITOR more 1.2.3.4 6379 0", "SENTINEL REMOVE other",
+		"SENTINEL SET main nonsense 1", "SENTINEL MONITOR main "+s.g.host(8)+" 6379 2", "SENTINEL MONITOR more "+s.g.host(8)+" 6379 0", "SENTINEL REMOVE other",
 		"SENTINEL RESET other", "PUBLISH other x", "SET a b", "ACL WHOAMI", "SENTINEL FLUSHCONFIG", "INFO sentinel")
 	for _, field := range []string{"name", "flags", "num-slaves", "num-other-sentinels", "quorum", "failover-timeout", "parallel-syncs", "config-epoch", "role-reported", "down-after-milliseconds", "failover-state"} {
 		s.see("%s: %s", field, s.entry(1, field))
@@ -48,7 +49,7 @@ func sentinelReplies(s *stage) {
 	s.tellSentinel(1, "SENTINEL RESET main")
 	s.see("right after a RESET: %s peers, %s replicas", s.entry(1, "num-other-sentinels"), s.entry(1, "num-slaves"))
 	s.see("the file: %d sentinels, %d replicas", len(s.state(1).KnownSentinels), len(s.state(1).KnownReplicas))
-	s.tellSentinel(1, "SENTINEL REMOVE main", "SENTINEL MASTERS", "SENTINEL MONITOR more 1.2.3.4 6379 2", "SENTINEL GET-MASTER-ADDR-BY-NAME more")
+	s.tellSentinel(1, "SENTINEL REMOVE main", "SENTINEL MASTERS", "SENTINEL MONITOR more "+s.g.host(8)+" 6379 2", "SENTINEL GET-MASTER-ADDR-BY-NAME more")
 	s.see("it heard a master that nobody reaches: %t", s.heard(1, "more"))
 	s.end(s.sentinel(1), syscall.SIGKILL)
 	s.sentinelConf(1, 2, s.redis(1), nil, fmt.Sprintf("sentinel monitor main %s 6379 2", s.g.host(1)))
@@ -150,7 +151,7 @@ func emptyReplica(s *stage) {
 // earlyRestart requests a failover and restarts the old master before the sentinels consider it
 // down.
 func earlyRestart(s *stage) {
-	s.downAfter = 30 * time.Second
+	s.downAfter, s.timeout = 30*time.Second, time.Minute
 	s.prefer(2)
 	s.group(3, "appendonly yes")
 	s.end(s.redis(1), syscall.SIGKILL)

@@ -30,7 +30,7 @@ func masterReplies(s *stage) {
 	s.tell(1, "PING", "ROLE", "SET a b", "GET a", "GET none", "SET a c NX", "SET a c XX", "DEL a none", "INCR n", "INCR n", "APPEND t x", "EXISTS t",
 		"DBSIZE", "KEYS n*", "ECHO x", "NONSENSE x", "GET", "SELECT 99", "CONFIG GET requirepass", "CONFIG GET repl-backlog-size", "CONFIG GET nothing",
 		"CONFIG GET replica-priority", "CONFIG GET slave-priority", "CONFIG SET replica-priority 7", "CONFIG GET replica-priority",
-		"CONFIG SET nonsense 1", "CONFIG SET databases 3", "WAIT 1 50", "WAIT 0 50", "REPLICAOF NO ONE", "REPLICAOF 1.2.3.4 99999",
+		"CONFIG SET nonsense 1", "CONFIG SET databases 3", "WAIT 1 50", "WAIT 0 50", "REPLICAOF NO ONE", "REPLICAOF "+s.g.host(8)+" 99999",
 		"ACL WHOAMI", "ACL GETUSER nobody", "CLIENT GETNAME", "EXEC", "DISCARD-X", "SUBSCRIBE c", "PUBLISH c m", "AUTH wrong", "HELLO 9",
 		"CONFIG SET min-replicas-to-write 1", "SET a b", "GET t", "CONFIG SET min-replicas-to-write 0", "SET a b", "ACL GETUSER default")
 	v, err := s.send(s.redis(1), s.password, []string{"MULTI"}, []string{"SET", "m", "1"}, []string{"INCR", "m"}, []string{"EXEC"})
@@ -198,6 +198,7 @@ func histories(s *stage) {
 }
 
 func unwritableFile(s *stage) {
+	s.downAfter, s.timeout = 30*time.Second, time.Minute
 	s.prefer(2)
 	s.group(3)
 	s.tell(1, "SET k v")
@@ -280,12 +281,12 @@ func goesOnAfterAll(s *stage) {
 	left := func() int { return atoi(s.info(s.redis(1), "server", "shutdown_in_milliseconds")) }
 	s.tell(1, "SET k v", "SHUTDOWN ABORT")
 	s.see("before: %d", left())
+	stopped := time.Now()
 	s.signal(s.redis(1), syscall.SIGTERM)
 	s.await("it waits", 2*time.Second, func() bool { return left() > 0 })
-	s.see("for ten seconds: %t", left() > 8000 && left() <= 10000)
-	s.tell(1, "CLIENT PAUSE 700 WRITE", "GET k")
+	s.see("for ten seconds: %t", left()+int(time.Since(stopped).Milliseconds()) > 9000 && left() <= 10000)
 	began := time.Now()
-	s.tell(1, "SHUTDOWN ABORT", "SET k w")
+	s.tell(1, "CLIENT PAUSE 700 WRITE", "GET k", "SHUTDOWN ABORT", "SET k w")
 	s.see("after: %d; the write waited: %t", left(), time.Since(began) >= 600*time.Millisecond)
 	s.signal(s.redis(2), syscall.SIGCONT)
 	s.await("2 has it", 15*time.Second, func() bool { return s.ask(s.redis(2), "GET", "k") == "w" })

@@ -10,7 +10,6 @@ import (
 
 func scripts() []script {
 	return append(clusterScripts(), []script{
-		{name: "kill the master", why: "one replica is promoted, and the files say so", run: killMaster},
 		{name: "replies of a master", why: "auth, refusals, CONFIG, ACL", run: masterReplies},
 		{name: "replies of a replica", why: "S9, READONLY, the link's state", run: replicaReplies},
 		{name: "what a proxy asks", why: "PUBSUB NUMSUB, and UNSUBSCRIBE of one channel", run: proxyQuestions},
@@ -20,22 +19,24 @@ func scripts() []script {
 		{name: "a file that cannot be rewritten", why: "S15", run: unwritableFile},
 		{name: "a master without its data", why: "D1", run: masterWithoutData},
 		{name: "two masters after an early restart", why: "S20", run: earlyRestart},
-		{name: "a frozen master", why: "a failover while it sleeps, and what it says when it wakes", run: frozenMaster},
 		{name: "refusing to end", why: "D2", run: refusesToEnd},
 		{name: "data files", why: "D1, D3: what is on disk, and what a start makes of it", run: dataFiles},
 		{name: "a first AOF", why: "D3: until its first rewrite has ended it is nothing, or that of before", run: firstAOF},
 		{name: "a later AOF", why: "a rewrite takes nothing from an AOF that is whole", run: laterAOF},
-		{name: "a synced replica", why: "D3: a start passes over the newer snapshot", run: syncedReplica},
-		{name: "a sync out of another history", why: "S19: until it loads, a replica says how far it came in its own", run: otherHistory},
-		{name: "a sync by way of the disk", why: "what it leaves on the master", run: syncByDisk},
 		{name: "a replica that cannot save", why: "MISCONF, and its end with the next write", run: unsavedReplica},
-		{name: "online too early", why: "state=online before the stream begins", run: onlineTooEarly},
 	}...)
 }
 
-// longScripts returns the scripts that take more than a few seconds of real time.
+// longScripts returns the scripts that take more than a few seconds of real time, or whose
+// observations depend on a short timer of Redis.
 func longScripts() []script {
 	return append(longClusterScripts(), []script{
+		{name: "kill the master", why: "one replica is promoted, and the files say so", run: killMaster},
+		{name: "a frozen master", why: "a failover while it sleeps, and what it says when it wakes", run: frozenMaster},
+		{name: "a synced replica", why: "D3: a start passes over the newer snapshot", run: syncedReplica},
+		{name: "a sync out of another history", why: "S19: until it loads, a replica says how far it came in its own", run: otherHistory},
+		{name: "a sync by way of the disk", why: "what it leaves on the master", run: syncByDisk},
+		{name: "online too early", why: "state=online before the stream begins", run: onlineTooEarly},
 		{name: "no good replica", why: "S6: priority 0, and CKQUORUM is content", run: noGoodReplica},
 		{name: "failover without a vote", why: "S18", run: failoverWithoutVote},
 		{name: "an empty replica is promoted", why: "S19", run: emptyReplica},
