@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // resting returns an idle fleet with every kind of record, including news keys.
@@ -178,6 +179,7 @@ func TestSignsOfLifeWakeNobody(t *testing.T) {
 	t.Parallel()
 	s, session := resting(t)
 	s.atRest(func(_ context.Context, wr *writer, entries func() []consul.Entry) {
+		waittest.For(t, waittest.Limit, "the watches of the mirror and the lease block", func() bool { return s.server.Waiting() > len(wr.mirror.Watches()) })
 		for quiet := false; !quiet; { // drain the initial watch results
 			select {
 			case <-wr.mirror.Changed():

@@ -1,7 +1,9 @@
 package export
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -9,11 +11,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -127,6 +131,34 @@ func TestClusterMetrics(t *testing.T) {
 	p.want(t, s, "redis_cluster_messages_sent_total", anything)
 }
 
+// silentDialer connects to servers that never respond.
+type silentDialer struct{}
+
+func (silentDialer) DialContext(context.Context, string, string) (net.Conn, error) {
+	c, _ := net.Pipe()
+	return c, nil
+}
+
+// TestScrapeTimeout checks that unresponsive servers share one timeout and do not block Set.
+func TestScrapeTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := exporterOf(t)
+		for port := range 3 {
+			e.targets = append(e.targets, Target{Addr: fleet.Addr{Host: "n1", Port: 1 + port}, Network: redis.Network{Dialer: silentDialer{}}})
+		}
+		began, done := time.Now(), make(chan page)
+		go func() { done <- scrape(t, e) }()
+		if synctest.Wait(); e.mu.TryLock() {
+			e.mu.Unlock()
+		} else {
+			t.Error("the scrape holds the lock while it waits")
+		}
+		if <-done; time.Since(began) != patience {
+			t.Errorf("the scrape took %s, want %s", time.Since(began), patience)
+		}
+	})
+}
+
 func TestServersThatHang(t *testing.T) {
 	t.Parallel()
 	servers := []proxytest.Server{proxytest.Start(t), proxytest.Start(t), proxytest.Start(t), proxytest.Start(t)}
@@ -148,20 +180,7 @@ func TestServersThatHang(t *testing.T) {
 	}
 	scrape(t, e)
 	signal(syscall.SIGSTOP, pids)
-	began, done := time.Now(), make(chan page)
-	go func() { done <- scrape(t, e) }()
-	waittest.For(t, waittest.Limit, "the scrape waits for the three", func() bool {
-		e.mu.Lock() // as the agent's loop does
-		defer e.mu.Unlock()
-		return len(e.idle) == 1
-	})
-	if took := time.Since(began); took >= patience {
-		t.Errorf("the loop waited for %s", took)
-	}
-	p := <-done
-	if took := time.Since(began); took >= 2*patience {
-		t.Errorf("the scrape took %s", took)
-	}
+	p := scrape(t, e)
 	p.want(t, servers[0], "redis_up", "0")
 	p.want(t, servers[3], "redis_up", "1")
 	signal(syscall.SIGCONT, pids)

@@ -65,9 +65,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 		info, err := c.Observe(t.Context())
 		return err == nil && o.cutOff(t.Context(), g, &watched{}, info)
 	}
-	if !cutOff() {
-		t.Error("it has no link, and its master answers")
-	}
+	waittest.For(t, waittest.Limit, "the replica has no link while its master responds", cutOff)
 	if inSync(old); cutOff() {
 		t.Error("it has its link")
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 	"github.com/redfleet/redfleet/templates"
 )
 
@@ -122,7 +123,7 @@ func started(t *testing.T, a *apply.Applier, target apply.Target) (*redistest.Pr
 		t.Fatal(err)
 	}
 	p := redistest.Start(t, apply.Dir(a.DataDir, id)+"/redis.conf", addr.String(), password)
-	server := redis.Dial(addr, password)
+	server := redis.DialTimeout(addr, password, waittest.Limit)
 	t.Cleanup(func() { _ = server.Close() })
 	return p, server
 }

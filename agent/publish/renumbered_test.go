@@ -1,50 +1,25 @@
 package publish
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 )
-
-// shortSessions returns a client for a Consul that shortens session TTLs to ttl.
-func shortSessions(t *testing.T, ttl time.Duration) *consul.Client {
-	t.Helper()
-	stand := devconsul.New(devconsul.Options{MinTTL: ttl, TTLFactor: 1})
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/session/create" {
-			body, err := io.ReadAll(r.Body)
-			if err != nil {
-				t.Error(err)
-			}
-			body = bytes.ReplaceAll(body, []byte(sessionTTL.String()), []byte(ttl.String()))
-			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-		}
-		stand.Handler().ServeHTTP(w, r)
-	}))
-	t.Cleanup(func() { stand.Close(); server.Close() })
-	client, err := consul.New(consul.Options{Address: strings.TrimPrefix(server.URL, "http://")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
-}
 
 // life runs a publisher until it reports or fails, then stops it without cleanup. session is the ID
 // that the agent stores between runs.
@@ -73,34 +48,36 @@ func life(t *testing.T, client *consul.Client, address, boot string, session *st
 // TestANewAddress checks that an agent with a new address regains its node name once its old
 // session expires. Restarting repeatedly, as under systemd, must not renew that stored session.
 func TestANewAddress(t *testing.T) {
-	const ttl = time.Second
-	client := shortSessions(t, ttl)
-	var session string
-	if err := life(t, client, "10.0.0.1", "boot 0", &session); err != nil || session == "" {
-		t.Fatalf("the first life: session %q, %v", session, err)
-	}
-	began, refused := time.Now(), 0
-	for i := 1; ; i++ {
-		err := life(t, client, "10.0.0.9", fmt.Sprintf("boot %d", i), &session)
-		if err == nil {
-			break
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = sessionTTL
+		client := devconsultest.InProcess(t, devconsul.Options{TTLFactor: 1})
+		var session string
+		if err := life(t, client, "10.0.0.1", "boot 0", &session); err != nil || session == "" {
+			t.Fatalf("the first life: session %q, %v", session, err)
 		}
-		if !errors.Is(err, ErrNameTaken) || !strings.Contains(err.Error(), "10.0.0.1 ") || !strings.Contains(err.Error(), "10.0.0.9") {
-			t.Fatalf("start %d: %v; want that the name is taken, with both addresses", i, err)
+		began, refused := time.Now(), 0
+		for i := 1; ; i++ {
+			err := life(t, client, "10.0.0.9", fmt.Sprintf("boot %d", i), &session)
+			if err == nil {
+				break
+			}
+			if !errors.Is(err, ErrNameTaken) || !strings.Contains(err.Error(), "10.0.0.1 ") || !strings.Contains(err.Error(), "10.0.0.9") {
+				t.Fatalf("start %d: %v; want that the name is taken, with both addresses", i, err)
+			}
+			if refused++; time.Since(began) > 10*ttl {
+				t.Fatalf("after %d starts in %s the name is still taken by the earlier life, whose session ends after %s: %v", i, time.Since(began), ttl, err)
+			}
+			time.Sleep(ttl / 20)
 		}
-		if refused++; time.Since(began) > 10*ttl {
-			t.Fatalf("after %d starts in %s the name is still taken by the earlier life, whose session ends after %s: %v", i, time.Since(began), ttl, err)
+		if refused == 0 {
+			t.Error("the name was given to another address at once: a clone of a living machine would get it too")
 		}
-		time.Sleep(ttl / 20)
-	}
-	if refused == 0 {
-		t.Error("the name was given to another address at once: a clone of a living machine would get it too")
-	}
-	entry, _, err := client.Get(t.Context(), fleet.KeysOf("shop").Report("n1"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r, err := records.Decode[fleet.Report](entry.Key, entry.Value); err != nil || r.Address != "10.0.0.9" {
-		t.Errorf("the report is from %q, %v", r.Address, err)
-	}
+		entry, _, err := client.Get(t.Context(), fleet.KeysOf("shop").Report("n1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r, err := records.Decode[fleet.Report](entry.Key, entry.Value); err != nil || r.Address != "10.0.0.9" {
+			t.Errorf("the report is from %q, %v", r.Address, err)
+		}
+	})
 }

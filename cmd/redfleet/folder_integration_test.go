@@ -79,9 +79,10 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	if err := coordinator.Stop(); err != nil {
 		t.Fatal(err)
 	}
+	token := acl.TokenFile(t, fmt.Sprintf(rule, "read"))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // status would wait for a new leader
 	defer cancel()
-	got = redfleetContext(ctx, "status", "main", "--consul", acl.Addr, "--token-file", acl.TokenFile(t, fmt.Sprintf(rule, "read")), "--fleet", "shop")
+	got = redfleetContext(ctx, "status", "main", "--consul", acl.Addr, "--token-file", token, "--fleet", "shop")
 	if got.want(t, exitUnreachable, "", "no coordinator keeps the folder"); got.stdout != "" {
 		t.Errorf("without a coordinator it says %s", got.stdout)
 	}

@@ -129,14 +129,15 @@ func TestCommand(t *testing.T) {
 // TestCommandLeavesNothing checks that child processes are killed after both timeout and success.
 func TestCommandLeavesNothing(t *testing.T) {
 	t.Parallel()
-	for then, want := range map[string]string{"wait": "has not ended within 1s", "true": "<nil>"} {
+	for then, want := range map[string]string{"wait": "has not ended within 3s", "true": "<nil>"} {
+		timeout := map[string]time.Duration{"wait": 3 * time.Second, "true": waittest.Limit}[then]
 		out := filepath.Join(t.TempDir(), "pid")
-		err := Try(t.Context(), "shop", "ann", specfile.Receiver{Timeout: fleet.Duration(time.Second), Command: []string{"sh", "-c", `sleep 30 & echo $! >"$0"; ` + then, out}})
+		err := Try(t.Context(), "shop", "ann", specfile.Receiver{Timeout: fleet.Duration(timeout), Command: []string{"sh", "-c", `sleep 300 & echo $! >"$0"; ` + then, out}})
 		pid, _ := os.ReadFile(out)
 		if !strings.Contains(fmt.Sprint(err), want) || len(pid) == 0 {
 			t.Fatalf("%s: %v", then, err)
 		}
-		waittest.NoError(t, 5*time.Second, func() error {
+		waittest.NoError(t, waittest.Limit, func() error {
 			stat, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/stat")
 			if err != nil || strings.Contains(string(stat), ") Z ") {
 				return nil

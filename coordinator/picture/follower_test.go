@@ -2,13 +2,14 @@ package picture
 
 import (
 	"context"
-	"net/http/httptest"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -16,32 +17,29 @@ import (
 // TestWhoLooksAfterADozeGetsNoOldPicture checks that records cached while the follower was idle are
 // refreshed before they are served.
 func TestWhoLooksAfterADozeGetsNoOldPicture(t *testing.T) {
-	stand := devconsul.New(devconsul.Options{})
-	server := httptest.NewServer(stand.Handler())
-	client, err := consul.New(consul.Options{Address: server.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := Follow(client, "shop")
-	f.linger, f.doze = 100*time.Millisecond, 10*time.Millisecond
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	running.Go(func() { f.Run(ctx) })
-	defer func() { cancel(); running.Wait(); client.Close(); stand.Close(); server.Close() }()
+	synctest.Test(t, func(t *testing.T) {
+		client := devconsultest.InProcess(t, devconsul.Options{})
+		f := Follow(client, "shop")
+		f.linger, f.doze = 100*time.Millisecond, 10*time.Millisecond
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { f.Run(ctx) })
+		defer func() { cancel(); running.Wait() }()
 
-	for _, id := range []string{"first", "second"} {
-		waittest.For(t, waittest.Limit, "the follower is idle", func() bool {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			return f.newest == nil
-		})
-		if _, err := client.Txn(ctx, consul.Set(fleet.KeysOf("shop").Control(), []byte(`{"format":1,"fleet_id":"`+id+`"}`))); err != nil {
-			t.Fatal(err)
+		for _, id := range []string{"first", "second"} {
+			waittest.For(t, waittest.Limit, "the follower is idle", func() bool {
+				f.mu.Lock()
+				defer f.mu.Unlock()
+				return f.newest == nil
+			})
+			if _, err := client.Txn(ctx, consul.Set(fleet.KeysOf("shop").Control(), []byte(`{"format":1,"fleet_id":"`+id+`"}`))); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * f.doze)
+			p, err := f.Now(ctx)
+			if err != nil || p.World.Control == nil || p.World.Control.FleetID != id {
+				t.Fatalf("the picture lacks the %s write: %+v, %v", id, p, err)
+			}
 		}
-		time.Sleep(5 * f.doze)
-		p, err := f.Now(ctx)
-		if err != nil || p.World.Control == nil || p.World.Control.FleetID != id {
-			t.Fatalf("the picture lacks the %s write: %+v, %v", id, p, err)
-		}
-	}
+	})
 }

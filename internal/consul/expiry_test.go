@@ -1,4 +1,4 @@
-//go:build integration
+//go:build long
 
 package consul_test
 
@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
-// TestExpiry waits about 35 s for a real Consul to expire a session.
+// TestExpiry waits about 35 s for a real Consul to expire a session. It asserts on real time.
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)

@@ -2,6 +2,7 @@ package devconsul_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -24,10 +25,10 @@ func TestConformance(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	t.Parallel()
-	// A tenth of the TTL must cover scheduling delays.
-	const ttl = 2 * time.Second
-	_, addr := devconsultest.Start(t, devconsul.Options{MinTTL: ttl})
-	consultest.RunExpiry(t, clients(addr), consultest.Options{TTL: ttl})
+	synctest.Test(t, func(t *testing.T) {
+		c := devconsultest.InProcess(t, devconsul.Options{})
+		consultest.RunExpiry(t, func(*testing.T) *consul.Client { return c }, consultest.Options{TTL: 10 * time.Second})
+	})
 }
 
 func clients(addr string) func(t *testing.T) *consul.Client {

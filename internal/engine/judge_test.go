@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -71,24 +71,30 @@ func TestJudgeKeepsMaxclients(t *testing.T) {
 	}
 }
 
+// limitStarts returns the installed engine, and fails the test if it is started more than limit times.
+func limitStarts(t *testing.T, limit int) Engine {
+	e, log := installed(t), filepath.Join(t.TempDir(), "starts")
+	e.Server = program(t, fmt.Sprintf(`echo >>'%s'; exec '%s' "$@"`, log, e.Server))
+	t.Cleanup(func() {
+		if starts, err := os.ReadFile(log); err != nil || len(starts) > limit {
+			t.Errorf("the engine was started %d times, want at most %d: %v", len(starts), limit, err)
+		}
+	})
+	return e
+}
+
 // TestJudgeOfManyGroups checks that many configs need only a few engine starts, which dominate the
 // run time.
 func TestJudgeOfManyGroups(t *testing.T) {
-	e := installed(t)
+	e := limitStarts(t, 20)
 	var configs []fleet.Directives
 	for i := range 1000 {
 		configs = append(configs, fleet.Directives{"maxmemory": {fmt.Sprintf("%dmb", 100+i)}, "appendonly": {"yes"},
 			"maxmemory-policy": {[]string{"allkeys-lru", "noeviction", "volatile-ttl"}[i%3]}, "databases": {fmt.Sprint(16 + i%2)}})
 	}
-	began := time.Now()
 	got, err := e.Judge(t.Context(), configs...)
 	if err != nil {
 		t.Fatal(err)
-	}
-	took := time.Since(began)
-	t.Logf("%d groups in %s", len(configs), took)
-	if took > 5*time.Second { // one start per config takes about 20 s
-		t.Errorf("it took %s", took)
 	}
 	for i, v := range got {
 		if want := fmt.Sprint((100 + i) << 20); v.Settings["maxmemory"].Value != want {
@@ -100,18 +106,17 @@ func TestJudgeOfManyGroups(t *testing.T) {
 // TestJudgeOfManyMistakes checks that many unknown directives are rejected without a start for
 // each.
 func TestJudgeOfManyMistakes(t *testing.T) {
-	e := installed(t)
+	e := limitStarts(t, 20)
 	config := fleet.Directives{"hz": {"20"}}
 	for i := range 3000 {
 		config[fmt.Sprintf("made-up-%d", i)] = []string{"1"}
 	}
-	began := time.Now()
 	got, err := e.Judge(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); len(got[0].Problems) != 3000 || got[0].Refused("hz") || took > 20*time.Second { // one start per line takes over 30 s
-		t.Errorf("%d problems after %s", len(got[0].Problems), took)
+	if len(got[0].Problems) != 3000 || got[0].Refused("hz") {
+		t.Errorf("%d problems; hz is refused: %t", len(got[0].Problems), got[0].Refused("hz"))
 	}
 }
 

@@ -103,8 +103,9 @@ func TestCopyAll(t *testing.T) {
 			if d := keytest.Differing(keytest.Read(t, a.Client), keytest.Read(t, replica.Client)); len(d) > 0 {
 				t.Errorf("the replica differs in %q", d)
 			}
-			if off := time.Until(expiry) - b.Client.PTTL(t.Context(), "dated").Val(); off.Abs() > time.Second {
-				t.Errorf("the expiry is off by %s", off)
+			most, ttl, least := time.Until(expiry), b.Client.PTTL(t.Context(), "dated").Val(), time.Until(expiry)
+			if ttl > most+time.Second || ttl < least-time.Second {
+				t.Errorf("the key expires in %s, want %s", ttl, least)
 			}
 			if a.has("function") && b.Do("FCALL", "one", 0) != int64(1) || !strings.HasPrefix(b.Info("db5"), "keys=1,") {
 				t.Error("the function or database 5 is missing")

@@ -57,7 +57,7 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 		t.Fatal(err)
 	}
 	p.Client = redis.NewClient(&redis.Options{
-		Addr: addr, Password: password, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1,
+		Addr: addr, Password: password, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1, ReadTimeout: waittest.Limit,
 	})
 	t.Cleanup(func() {
 		p.Stop(syscall.SIGKILL)

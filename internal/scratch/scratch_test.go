@@ -29,8 +29,12 @@ func snapshot(t *testing.T) (content []byte, keys keytest.Contents, written time
 	p := redistest.Start(t, redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "port %d\nbind 127.0.0.1\n", port)), fmt.Sprint("127.0.0.1:", port), "")
 	keytest.Fill(t, p.Client, "k", 100)
 	keys = keytest.Read(t, p.Client)
-	p.Do("SET", "brief", 1, "PX", 500)
-	p.Do("SAVE")
+	pipe := p.Client.Pipeline() // so that no expiry cycle runs before the save
+	pipe.Set(t.Context(), "brief", 1, 500*time.Millisecond)
+	pipe.Save(t.Context())
+	if _, err := pipe.Exec(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	content, err := os.ReadFile(filepath.Join(dir, "dump.rdb"))
 	head, headErr := rdb.ReadAux(filepath.Join(dir, "dump.rdb"))
 	if err = errors.Join(err, headErr); err != nil {

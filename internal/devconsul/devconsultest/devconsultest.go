@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
 )
 
@@ -21,6 +22,20 @@ func Start(t testing.TB, o devconsul.Options) (server *devconsul.Server, addr st
 		srv.Close()
 	})
 	return s, strings.TrimPrefix(srv.URL, "http://")
+}
+
+// InProcess runs a server until the test ends and returns a client for it. It uses no sockets, so it
+// works under synctest.
+func InProcess(t testing.TB, o devconsul.Options) *consul.Client {
+	t.Helper()
+	s := devconsul.New(o)
+	t.Cleanup(s.Close)
+	c, err := consul.New(consul.Options{Address: "consul", Transport: Direct{Handler: s.Handler()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
 }
 
 // Direct is a transport that calls a devconsul handler in-process. It supports all faults except

@@ -31,8 +31,12 @@ func TestRecordOfACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	killed := r.now()
+	// Otherwise the kill could fall between the reply to a write and its replication.
+	g.servers["n1"].Do("CLIENT", "PAUSE", 60000, "WRITE")
+	g.servers["n1"].Do("PING")
 	g.servers["n1"].Stop(syscall.SIGKILL)
 	dead := r.now()
+	g.sentinel.Do("SENTINEL", "SET", "main", "down-after-milliseconds", 2000)
 	if err := r.Look(ctx); err == nil {
 		t.Error("a look at a group with a dead server says nothing")
 	}

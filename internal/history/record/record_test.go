@@ -44,7 +44,7 @@ func startGroup(t *testing.T) group {
 	port := redistest.FreePort(t, "127.0.0.1")
 	g.sentinelAddress = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	conf := fmt.Sprintf("port %d\nbind 127.0.0.1\nrequirepass %s\nsentinel monitor main 127.0.0.1 %d 1\n"+
-		"sentinel auth-pass main %s\nsentinel down-after-milliseconds main 1000\n", port, password, master, password)
+		"sentinel auth-pass main %s\nsentinel down-after-milliseconds main 60000\n", port, password, master, password)
 	g.sentinel = redistest.Start(t, redistest.Write(t, t.TempDir(), "sentinel.conf", []byte(conf)), g.sentinelAddress, password, "--sentinel")
 	// Sentinel skips a replica that it has merely discovered, and retries minutes later.
 	waittest.For(t, waittest.Limit, "the sentinel could promote the replica", func() bool {

@@ -18,8 +18,8 @@ import (
 )
 
 // closeInDoubt starts a new relay with in_doubt = "close".
-func (r *rig) closeInDoubt(limits relay.Limits) {
-	r.Relay = proxytest.Run(r.t, relay.Options{Watcher: r, Limits: limits, CloseInDoubt: true})
+func (r *rig) closeInDoubt() {
+	r.Relay = proxytest.Run(r.t, relay.Options{Watcher: r, CloseInDoubt: true})
 	r.lead(r.master, relay.Open)
 }
 
@@ -42,7 +42,7 @@ func (r *rig) useProxyUser(topology fleet.Topology, servers ...proxytest.Server)
 func TestACrashClosesClientsInDoubt(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
-	r.closeInDoubt(relay.Limits{})
+	r.closeInDoubt()
 	sent, multi, idle, reader := r.client(), r.client(), r.client(), r.client()
 	reader.Send("XREAD BLOCK 0 STREAMS x 0")
 	r.awaitBlocked(r.master, 1)
@@ -68,19 +68,22 @@ func TestACrashClosesClientsInDoubt(t *testing.T) {
 
 func TestALongOutageClosesClients(t *testing.T) {
 	t.Parallel()
-	limits := relay.Limits{Wait: 300 * time.Millisecond}
-	r := newRig(t, limits)
+	const wait = 300 * time.Millisecond
+	r := newRig(t, relay.Limits{})
 	outage := func(command string) {
 		c := r.client()
+		r.SetWait(wait)
+		defer r.SetWait(waittest.Limit)
 		r.lead(r.master, relay.Closed)
 		c.Want(command, "closed")
 	}
 	outage("BRPOP l 0")
-	r.closeInDoubt(limits)
+	r.closeInDoubt()
 	outage("INCR n")
 
 	r.lead(r.master, relay.Open)
 	named := r.addUser("app")
+	r.SetWait(wait)
 	r.route.Why = "the proxy has no key"
 	r.SetLockout(relay.Lockout{Why: r.route.Why, Lasting: true})
 	r.lead(r.master, relay.Closed)
@@ -203,7 +206,7 @@ func TestANamedUserStaysLoggedInAfterARotation(t *testing.T) {
 func TestOneLargeReplyFailsOnlyItsClient(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
-	r.closeInDoubt(relay.Limits{})
+	r.closeInDoubt()
 	r.master.Do("CONFIG", "SET", "client-output-buffer-limit", "normal 1mb 0 0")
 	r.master.Do("SETRANGE", "large", 20<<20, "x")
 	r.SetGroup(fleet.Route{LimitsClients: true})

@@ -154,8 +154,9 @@ func TestWaitCountsWritesOnASharedLink(t *testing.T) {
 
 func TestNoMasterInTime(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, relay.Limits{Wait: 300 * time.Millisecond})
+	r := newRig(t, relay.Limits{})
 	c := r.client()
+	r.SetWait(300 * time.Millisecond)
 	r.route.Why = "the sentinels differ"
 	r.lead(r.master, relay.Closed)
 	began := time.Now()
@@ -164,6 +165,11 @@ func TestNoMasterInTime(t *testing.T) {
 	if c.Gets(unsent, unsent, "+OK", "+QUEUED", unsent); time.Since(began) < 300*time.Millisecond {
 		t.Errorf("it gave up after %s", time.Since(began))
 	}
+	began = time.Now()
+	if c.Want("INCR n", unsent); time.Since(began) < 300*time.Millisecond {
+		t.Errorf("the next command waited for only %s", time.Since(began))
+	}
+	r.SetWait(waittest.Limit)
 	c.Send("INCR n")
 	c.Waits()
 	r.lead(r.master, relay.Open)

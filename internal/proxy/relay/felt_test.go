@@ -21,6 +21,7 @@ func TestWhatClientsFelt(t *testing.T) {
 	r.failOver(func() {
 		sent = time.Now()
 		writer.Send("INCR n", "INCR n", "RPUSH l a")
+		r.Stats() // waits until the relay has woken up for them
 		time.Sleep(6 * relay.SlowFrom)
 	})
 	writer.Gets(":1", ":2", ":1")

@@ -123,7 +123,7 @@ func TestTLSRefuses(t *testing.T) {
 // TestAServerOfAnotherGroupIsShownNoPassword also rules out a fallback to plaintext.
 func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
 	t.Parallel()
-	r := newSecuredRig(t, relay.Limits{Wait: 200 * time.Millisecond})
+	r := newSecuredRig(t, relay.Limits{Wait: 3 * time.Second}) // as long as a handshake with a server may take
 	r.master, r.tls.Way = proxytest.Certify(t).Start(t)
 	r.SetTLS(r.tls)
 	r.lead(r.master, relay.Open)

@@ -18,7 +18,7 @@ func TestItsOwnUser(t *testing.T) {
 	for _, purpose := range []fleet.Purpose{fleet.ForProxy, fleet.ForRedfleet} {
 		user, password := purpose.Login(proxytest.Password)
 		made := redis.NewUser(user, []string{password}, redis.Rights(purpose, fleet.InstanceGoal{Kind: fleet.KindRedis}))
-		root := redis.Dial(server.Addr, proxytest.Password)
+		root := redis.DialTimeout(server.Addr, proxytest.Password, waittest.Limit)
 		if err := root.SetUsers(t.Context(), []redis.User{made}, nil); err != nil {
 			t.Fatal(err)
 		}
