@@ -159,7 +159,7 @@ func FuzzMerge(f *testing.F) {
 		for _, k := range append(onDisk.keys(), rendered.keys()...) {
 			got, before, want := merged.linesOf(k), onDisk.linesOf(k), rendered.linesOf(k)
 			newMaster := k.master != "" && !onDisk.monitors(k.master) && len(want) > 0
-			if owned(k.name) && !sameLines(k.name, got, want) {
+			if owned(k.name) && !slices.EqualFunc(got, want, line.equal) && !sameLines(k.name, got, want) {
 				t.Errorf("%v is %v, want the rendered %v", k, got, want)
 			}
 			if !owned(k.name) && !newMaster && len(before) > 0 && !slices.EqualFunc(got, before, line.equal) {
