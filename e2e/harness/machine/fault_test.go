@@ -4,10 +4,13 @@ package machine
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // pings reports whether pinging the peer succeeds within a second.
@@ -21,19 +24,12 @@ func pings(ctx context.Context, t *testing.T, from, to *Node) bool {
 // reaches retries pings, because a busy host can stall for a second.
 func reaches(ctx context.Context, t *testing.T, from, to *Node) bool {
 	t.Helper()
-	return soon(ctx, func() bool { return pings(ctx, t, from, to) })
-}
-
-// soon reports whether holds returns true within 10 s.
-func soon(ctx context.Context, holds func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	for !holds() {
-		if sleep(ctx, 50*time.Millisecond) != nil {
-			return false
+	return waittest.Poll(ctx, 10*time.Second, func() error {
+		if !pings(ctx, t, from, to) {
+			return errors.New("no reply")
 		}
-	}
-	return true
+		return nil
+	}) == nil
 }
 
 // received returns the number of pings that the node has received.
@@ -99,9 +95,7 @@ func testOneWay(ctx context.Context, t *testing.T, nodes []*Node) {
 	if now := received(ctx, t, n2); now != at2 {
 		t.Errorf("%d pings of n1 reached n2", now-at2)
 	}
-	if !soon(ctx, func() bool { return received(ctx, t, n1) > at1 }) {
-		t.Error("no ping of n2 reached n1: the open direction is closed too")
-	}
+	waittest.For(t, 10*time.Second, "a ping from n2 reaches n1", func() bool { return received(ctx, t, n1) > at1 })
 	check(t, n1.Heal(ctx))
 	if !reaches(ctx, t, n1, n2) {
 		t.Error("n2 does not answer after healing")

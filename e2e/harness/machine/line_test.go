@@ -4,12 +4,15 @@ package machine
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // echoes sends count pings and returns the number of replies and the range of round-trip times.
@@ -41,9 +44,7 @@ func testDisturbed(ctx context.Context, t *testing.T, nodes []*Node) {
 	// Use the kernel's counter, since ping waits only two round trips for the last replies.
 	before := counted(ctx, t, n1, "InEchoReps")
 	_, shortest, longest := echoes(ctx, t, n1, n2, 50)
-	if !soon(ctx, func() bool { return counted(ctx, t, n1, "InEchoReps") == before+50 }) {
-		t.Errorf("of 50 pings through a slow line %d were answered", counted(ctx, t, n1, "InEchoReps")-before)
-	}
+	waittest.For(t, 10*time.Second, "all 50 pings are answered", func() bool { return counted(ctx, t, n1, "InEchoReps") == before+50 })
 	if shortest < 40*time.Millisecond || longest < 70*time.Millisecond {
 		t.Errorf("delay 40 ms ± 20 ms each way: answers after %s to %s", shortest, longest)
 	}
@@ -90,8 +91,7 @@ func testBytes(ctx context.Context, t *testing.T, n *Node) {
 	t.Helper()
 	many := strings.Repeat("redfleet\n", 50_000)
 	client := &http.Client{Transport: &http.Transport{DialContext: n.lab.Dial, DisableKeepAlives: true}}
-	said := ""
-	if !soon(ctx, func() bool {
+	waittest.NoError(t, 10*time.Second, func() error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+n.ConsulAddress()+"/v1/kv/many", strings.NewReader(many))
 		check(t, err)
 		resp, err := client.Do(req)
@@ -99,16 +99,12 @@ func testBytes(ctx context.Context, t *testing.T, n *Node) {
 		text, err := io.ReadAll(resp.Body)
 		check(t, err)
 		check(t, resp.Body.Close())
-		said = resp.Status + " " + string(text)
-		return resp.StatusCode == http.StatusOK && string(text) == "true"
-	}) {
-		t.Fatalf("450 kB through a disturbed line: %s", said)
-	}
-	got := ""
-	if !soon(ctx, func() bool {
-		got = run(ctx, t, n, "curl", "--silent", "http://127.0.0.1:8500/v1/kv/many?raw")
-		return got == many
-	}) {
-		t.Errorf("450 kB went through a disturbed line, and %d other bytes came", len(got))
-	}
+		if resp.StatusCode != http.StatusOK || string(text) != "true" {
+			return fmt.Errorf("%s: %s", resp.Status, text)
+		}
+		return nil
+	})
+	waittest.For(t, 10*time.Second, "the large value arrives intact", func() bool {
+		return run(ctx, t, n, "curl", "--silent", "http://127.0.0.1:8500/v1/kv/many?raw") == many
+	})
 }

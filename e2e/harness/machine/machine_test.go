@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestMachines checks every harness feature on three Consul servers. The cases share the nodes and
@@ -113,16 +115,12 @@ func testCommands(ctx context.Context, t *testing.T, nodes []*Node) {
 		_, err := n.Run(short, "sleep", "60")
 		ended <- err
 	}()
-	if !soon(ctx, func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 0 }) {
-		t.Error("the command does not run")
-	}
+	waittest.For(t, 10*time.Second, "the command runs", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 0 })
 	cancel()
 	if <-ended == nil {
 		t.Error("a command outlasts its context without an error")
 	}
-	if !soon(ctx, func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 1 }) {
-		t.Error("a command goes on after its context")
-	}
+	waittest.For(t, 10*time.Second, "the command stops with its context", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 1 })
 }
 
 // testCapabilities checks that a command in a node cannot set the host's clock or load a module.
@@ -162,14 +160,10 @@ func testFiles(ctx context.Context, t *testing.T, nodes []*Node) {
 
 func testJournal(ctx context.Context, t *testing.T, nodes []*Node) {
 	run(ctx, t, nodes[0], "systemd-run", "--quiet", "--wait", "--unit=hello", "echo", "hello from n1")
-	var text string
-	if !soon(ctx, func() (has bool) { // journald writes asynchronously
-		var err error
-		text, err = nodes[0].Journal(ctx, "hello.service")
+	waittest.For(t, 10*time.Second, "the journal has the output", func() bool { // journald writes asynchronously
+		text, err := nodes[0].Journal(ctx, "hello.service")
 		return err == nil && strings.Contains(text, "hello from n1")
-	}) {
-		t.Fatalf("the journal has %q", text)
-	}
+	})
 }
 
 func testFullDisk(ctx context.Context, t *testing.T, nodes []*Node) {
@@ -203,12 +197,10 @@ func testBrokenDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	if err != nil || r.Code == 0 || !strings.Contains(r.Stderr, "Read-only file system") {
 		t.Errorf("writing to the broken disk: %+v, %v", r, err)
 	}
-	if !soon(ctx, func() bool {
+	waittest.For(t, 10*time.Second, "writing to the open file fails", func() bool {
 		r, err := n.Run(ctx, "systemctl", "is-failed", "holds-a-file")
 		return err == nil && r.Code == 0
-	}) {
-		t.Fatal("who had a file open goes on writing")
-	}
+	})
 	if err := n.RepairDisk(ctx, disk); err == nil {
 		t.Error("a disk is repaired under a running node")
 	}
@@ -226,15 +218,10 @@ func testBrokenDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 // autopilot promotes it.
 func waitVoters(ctx context.Context, t *testing.T, nodes []*Node) {
 	t.Helper()
-	for {
+	waittest.For(t, 3*time.Minute, "all Consul servers are voters", func() bool {
 		r, err := nodes[0].Run(ctx, "consul", "operator", "raft", "list-peers")
-		if err == nil && strings.Count(r.Stdout, " true ") == len(nodes) {
-			return
-		}
-		if sleep(ctx, time.Second) != nil {
-			t.Fatalf("not all Consul servers are voters: %+v, %v", r, err)
-		}
-	}
+		return err == nil && strings.Count(r.Stdout, " true ") == len(nodes)
+	})
 }
 
 // testConsul powers off the Consul leader. The other two servers must elect a new one.
@@ -257,16 +244,13 @@ func testConsul(ctx context.Context, t *testing.T, nodes []*Node) {
 		t.Fatalf("the leader %s is none of the nodes", old)
 	}
 	check(t, dead.PowerOff(ctx))
-	for {
+	waittest.For(t, 3*time.Minute, "Consul has a new leader", func() bool {
 		first, err := others[0].WaitConsulLeader(ctx)
 		check(t, err)
 		second, err := others[1].WaitConsulLeader(ctx)
 		check(t, err)
-		if first == second && first != old {
-			break
-		}
-		check(t, sleep(ctx, 50*time.Millisecond))
-	}
+		return first == second && first != old
+	})
 	check(t, dead.BootAgain(ctx))
 	_, err = dead.WaitConsulLeader(ctx)
 	check(t, err)

@@ -2,6 +2,7 @@ package machinetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Cluster is a fleet whose group is a Redis Cluster. Its methods, except Verified, query the
@@ -68,14 +70,12 @@ func (f *Fleet) MakeCluster(ctx context.Context, t testing.TB, more string) *Clu
 func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
 	t.Helper()
 	var a fleet.Assessment
-	if why := poll(ctx, ServingLimit, func() (why string) {
-		if a, why = c.serving(ctx); why == "" && len(a.Indispensable) > 0 {
-			return a.Reason
+	waittest.NoError(t, ServingLimit, func() (err error) {
+		if a, err = c.serving(ctx); err == nil && len(a.Indispensable) > 0 {
+			return errors.New(a.Reason)
 		}
-		return why
-	}); why != "" {
-		t.Fatalf("the cluster is not verified within %s: %s", ServingLimit, why)
-	}
+		return err
+	})
 	c.Shards = nil
 	for _, s := range a.Shards {
 		seats := []Seat{{c.Node(t, s.Master.Node), s.Master.Addr.Port}}
@@ -110,23 +110,21 @@ func (c *Cluster) Info(ctx context.Context, s Seat, command ...any) (map[string]
 // all instances report the cluster as ok. It returns the masters by shard.
 func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []Seat) {
 	t.Helper()
-	if why := poll(ctx, FailoverLimit, func() string {
+	waittest.NoError(t, FailoverLimit, func() error {
 		masters = nil
 		for i, seats := range c.Shards {
-			master, why := c.master(ctx, seats)
-			if why != "" {
-				return fmt.Sprintf("shard %d: %s", i+1, why)
+			master, err := c.master(ctx, seats)
+			if err != nil {
+				return fmt.Errorf("shard %d: %w", i+1, err)
 			}
 			masters = append(masters, master)
 		}
-		return ""
-	}); why != "" {
-		t.Fatalf("the cluster is not whole within %s: %s", FailoverLimit, why)
-	}
+		return nil
+	})
 	return masters
 }
 
-func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, string) {
+func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, error) {
 	var masters []Seat
 	follows := map[Seat]string{}
 	for _, s := range seats {
@@ -134,7 +132,7 @@ func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, string) {
 			continue
 		}
 		if says, err := c.Info(ctx, s, "CLUSTER", "INFO"); err != nil || says["cluster_slots_ok"] != strconv.Itoa(fleet.SlotCount) || says["cluster_state"] != "ok" {
-			return Seat{}, fmt.Sprintf("%s has the state %q, with %q slots ok (%v)", s, says["cluster_state"], says["cluster_slots_ok"], err)
+			return Seat{}, errors.Join(fmt.Errorf("%s has the state %q, with %q slots ok", s, says["cluster_state"], says["cluster_slots_ok"]), err)
 		}
 		switch says, err := c.Info(ctx, s, "INFO", "replication"); {
 		case says["role"] == "master":
@@ -142,18 +140,18 @@ func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, string) {
 		case says["master_link_status"] == "up":
 			follows[s] = says["master_host"] + ":" + says["master_port"]
 		default:
-			return Seat{}, fmt.Sprintf("%s has no link to a master (%v)", s, err)
+			return Seat{}, errors.Join(fmt.Errorf("%s has no link to a master", s), err)
 		}
 	}
 	if len(masters) != 1 {
-		return Seat{}, fmt.Sprintf("its masters are %v", masters)
+		return Seat{}, fmt.Errorf("its masters are %v", masters)
 	}
 	for s, addr := range follows {
 		if addr != masters[0].Addr() {
-			return Seat{}, fmt.Sprintf("%s follows %s, and the master is %s", s, addr, masters[0])
+			return Seat{}, fmt.Errorf("%s follows %s, and the master is %s", s, addr, masters[0])
 		}
 	}
-	return masters[0], ""
+	return masters[0], nil
 }
 
 // KillMaster sends SIGKILL to a shard's master and waits until the shard is healthy again. It
@@ -163,7 +161,7 @@ func (c *Cluster) KillMaster(ctx context.Context, t testing.TB, shard int) (fail
 	old, heir := c.Shards[shard][0], c.Shards[shard][1]
 	Run(ctx, t, old.Node, "systemctl", "kill", "--kill-who=main", "--signal=KILL", old.Unit())
 	began := time.Now()
-	Eventually(ctx, t, FailoverLimit, fmt.Sprintf("%s takes over from %s", heir, old), func() bool {
+	waittest.For(t, FailoverLimit, fmt.Sprintf("%s takes over from %s", heir, old), func() bool {
 		says, _ := c.Info(ctx, heir, "INFO", "replication")
 		return says["role"] == "master"
 	})

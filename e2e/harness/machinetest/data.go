@@ -10,6 +10,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // unsynced is how many acknowledged writes asynchronous replication may lose when the master loses
@@ -27,24 +28,22 @@ func (f *Fleet) server(n *machine.Node, password string) *goredis.Client {
 func (f *Fleet) Whole(ctx context.Context, t testing.TB) {
 	t.Helper()
 	password := f.Password(ctx, t)
-	if why := poll(ctx, ServingLimit, func() string { return f.objection(ctx, password) }); why != "" {
-		t.Errorf("the group is not whole: %s", why)
-	}
+	waittest.NoError(t, ServingLimit, func() error { return f.checkReplication(ctx, password) })
 }
 
-// objection returns why the condition of Whole is not met, or "".
-func (f *Fleet) objection(ctx context.Context, password string) string {
+// checkReplication returns why the condition of Whole is not met, or nil.
+func (f *Fleet) checkReplication(ctx context.Context, password string) error {
 	var masters, lineages []string
 	following := map[string]string{}
 	for _, n := range f.Nodes {
 		role, lineage, err := f.role(ctx, n, password)
 		switch {
 		case err != nil:
-			return fmt.Sprintf("%s: %v", n.Name, err)
+			return fmt.Errorf("%s: %w", n.Name, err)
 		case role[0] == "master":
 			masters = append(masters, n.Address.String())
 		case len(role) < 4 || role[3] != "connected":
-			return fmt.Sprintf("%s has no link to its master: %v", n.Name, role)
+			return fmt.Errorf("%s has no link to its master: %v", n.Name, role)
 		default:
 			following[n.Name] = role[1]
 		}
@@ -53,14 +52,14 @@ func (f *Fleet) objection(ctx context.Context, password string) string {
 		}
 	}
 	if len(masters) != 1 || len(lineages) != 1 {
-		return fmt.Sprintf("there are %d masters (%s) and %d lineages", len(masters), strings.Join(masters, ", "), len(lineages))
+		return fmt.Errorf("there are %d masters (%s) and %d lineages", len(masters), strings.Join(masters, ", "), len(lineages))
 	}
 	for name, master := range following {
 		if master != masters[0] {
-			return fmt.Sprintf("%s follows %s, and the master is %s", name, master, masters[0])
+			return fmt.Errorf("%s follows %s, and the master is %s", name, master, masters[0])
 		}
 	}
-	return ""
+	return nil
 }
 
 // role returns the ROLE reply and the replication ID.
@@ -111,22 +110,20 @@ func (f *Fleet) Keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
 	t.Helper()
 	password := f.Password(ctx, t)
 	for _, n := range f.Nodes {
-		if why := poll(ctx, keepsLimit, func() string { return f.lacks(ctx, n, password, w, safe) }); why != "" {
-			t.Error(why)
-		}
+		waittest.NoError(t, keepsLimit, func() error { return f.lacks(ctx, n, password, w, safe) })
 	}
 }
 
-// lacks describes the node's lost writes, or returns "" if Keeps tolerates them.
-func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w Writes, safe int) string {
+// lacks describes the node's lost writes, or returns nil if Keeps tolerates them.
+func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w Writes, safe int) error {
 	lost, err := f.lost(ctx, n, password, w)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("looking for %d writes on %s: %v", len(w.Acknowledged), n.Name, err)
+		return fmt.Errorf("looking for %d writes on %s: %w", len(w.Acknowledged), n.Name, err)
 	case len(lost) > unsynced, len(lost) > 0 && lost[0] <= safe:
-		return fmt.Sprintf("%s has lost %d of %d acknowledged writes, from number %d on", n.Name, len(lost), len(w.Acknowledged), lost[0])
+		return fmt.Errorf("%s has lost %d of %d acknowledged writes, from number %d on", n.Name, len(lost), len(w.Acknowledged), lost[0])
 	}
-	return ""
+	return nil
 }
 
 // lost returns the numbers of the acknowledged writes missing on n.

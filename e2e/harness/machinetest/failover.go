@@ -2,10 +2,12 @@ package machinetest
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // FailoverLimit is the timeout for a failover. It covers down-after, the election and one retry,
@@ -25,13 +27,13 @@ type Failover struct {
 func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	t.Helper()
 	w := f.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 200)
+	w.WaitMore(t, 200)
 	old := f.Master(ctx, t)
 	safe := w.Last()
-	w.WaitMore(ctx, t, 50)
+	w.WaitMore(t, 50)
 	check(t, old.PowerOff(ctx))
 	now := f.WaitOtherMaster(ctx, t, old)
-	w.WaitMore(ctx, t, 200)
+	w.WaitMore(t, 200)
 	on := time.Now()
 	check(t, old.BootAgain(ctx))
 	f.WaitServing(ctx, t)
@@ -39,7 +41,7 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	if again := f.Master(ctx, t); again == old {
 		t.Errorf("%s came back as the master, and %s was it meanwhile", old.Name, now.Name)
 	}
-	w.WaitMore(ctx, t, 200)
+	w.WaitMore(t, 200)
 	writes := w.Stop()
 	took.Gap = writes.Gap
 	t.Logf("%s took over from %s; no write was acknowledged for %.1f s; %d acknowledged, %d errors",
@@ -53,25 +55,20 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 func (f *Fleet) WaitOtherMaster(ctx context.Context, t testing.TB, old *machine.Node) *machine.Node {
 	t.Helper()
 	var master string
-	why := poll(ctx, FailoverLimit, func() string {
+	waittest.NoError(t, FailoverLimit, func() error {
 		n, err := f.asked()
 		if err != nil {
-			return err.Error()
+			return err
 		}
 		group, err := f.status(ctx, n)
-		switch {
-		case err != nil:
-			return err.Error()
-		case group.Master == nil:
-			return "the group has no master: " + group.Reason
-		case group.Master.Node == old.Name:
-			return old.Name + " still counts as the master: " + group.Reason
+		if err != nil {
+			return err
+		}
+		if group.Master == nil || group.Master.Node == old.Name {
+			return fmt.Errorf("no master other than %s: %s", old.Name, group.Reason)
 		}
 		master = group.Master.Node
-		return ""
+		return nil
 	})
-	if why != "" {
-		t.Fatalf("no other master than %s within %s: %s", old.Name, FailoverLimit, why)
-	}
 	return f.Node(t, master)
 }

@@ -2,13 +2,14 @@ package machinetest
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // inside is the environment variable that RunInside sets.
@@ -31,16 +32,16 @@ func RunInside(ctx context.Context, t testing.TB, n *machine.Node, test string) 
 	Run(ctx, t, n, "systemd-run", "--quiet", "--unit="+insideUnit, "--property=RemainAfterExit=yes",
 		"--property=StandardOutput=truncate:/root/inside.log", "--property=StandardError=inherit",
 		"--setenv="+inside+"=1", "/root/inside.test", "-test.run="+test, "-test.v", "-test.timeout="+insideLimit.String())
-	ended := poll(ctx, insideLimit+time.Minute, func() string {
+	err = waittest.Poll(ctx, insideLimit+time.Minute, func() error {
 		state, err := run(ctx, n, "systemctl", "show", "--property=SubState", "--value", insideUnit)
-		if state = strings.TrimSpace(state); err == nil && (state == "exited" || state == "failed") {
-			return ""
+		if state = strings.TrimSpace(state); err == nil && state != "exited" && state != "failed" {
+			return errors.New("the test is " + state)
 		}
-		return fmt.Sprintf("it is %s, %v", state, err) // also while systemd restarts itself
+		return err // systemctl fails while systemd restarts itself
 	})
 	out := Run(ctx, t, n, "cat", "/root/inside.log")
-	if ended != "" || !strings.HasSuffix(out, "\nPASS\n") || !strings.Contains(out, "--- PASS: ") {
-		t.Fatalf("%s on %s did not pass (%s):\n%s", test, n.Name, ended, out)
+	if err != nil || !strings.HasSuffix(out, "\nPASS\n") || !strings.Contains(out, "--- PASS: ") {
+		t.Fatalf("%s on %s did not pass (%v):\n%s", test, n.Name, err, out)
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Instance identifies one run of a unit. Equal values mean the same process.
@@ -29,15 +30,10 @@ const answerLimit = 10 * time.Second
 func Unit(ctx context.Context, t testing.TB, n *machine.Node, unit string) Instance {
 	t.Helper()
 	var out string
-	if why := poll(ctx, answerLimit, func() string {
-		var err error
-		if out, err = run(ctx, n, "systemctl", "show", "--property=MainPID,InvocationID,ExecMainStartTimestampMonotonic", unit); err != nil {
-			return err.Error()
-		}
-		return ""
-	}); why != "" {
-		t.Fatal(why)
-	}
+	waittest.NoError(t, answerLimit, func() (err error) {
+		out, err = run(ctx, n, "systemctl", "show", "--property=MainPID,InvocationID,ExecMainStartTimestampMonotonic", unit)
+		return err
+	})
 	i := Instance{Unit: unit}
 	for line := range strings.Lines(out) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")

@@ -25,38 +25,3 @@ func Context(t testing.TB, limit time.Duration) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
-
-// Eventually fails the test unless holds returns true within limit.
-func Eventually(ctx context.Context, t testing.TB, limit time.Duration, what string, holds func() bool) {
-	t.Helper()
-	if why := poll(ctx, limit, func() string {
-		if holds() {
-			return ""
-		}
-		return "it does not hold"
-	}); why != "" {
-		t.Fatalf("%s: not within %s: %s", what, limit, why)
-	}
-}
-
-// pollPause is the polling interval. Each poll runs a command on a node.
-const pollPause = 50 * time.Millisecond
-
-// poll calls objection until it returns "" or limit expires, and returns the last result.
-func poll(ctx context.Context, limit time.Duration, objection func() string) string {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	pause := time.NewTicker(pollPause)
-	defer pause.Stop()
-	for {
-		why := objection()
-		if why == "" {
-			return ""
-		}
-		select {
-		case <-ctx.Done():
-			return why
-		case <-pause.C:
-		}
-	}
-}

@@ -2,6 +2,7 @@ package machinetest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Settled waits until the group is healthy, all sentinels agree on the master and none is failing
@@ -23,18 +25,16 @@ import (
 func (f *Fleet) Settled(ctx context.Context, t testing.TB, password string) *machine.Node {
 	t.Helper()
 	var master *machine.Node
-	if why := poll(ctx, ServingLimit, func() (why string) {
-		master, why = f.settled(ctx, password)
-		return why
-	}); why != "" {
-		t.Fatalf("the group has not settled within %s: %s", ServingLimit, why)
-	}
+	waittest.NoError(t, ServingLimit, func() (err error) {
+		master, err = f.settled(ctx, password)
+		return err
+	})
 	return master
 }
 
-func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, string) {
-	if why := f.objection(ctx, password); why != "" {
-		return nil, why
+func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, error) {
+	if err := f.checkReplication(ctx, password); err != nil {
+		return nil, err
 	}
 	var master *machine.Node
 	for _, n := range f.Nodes {
@@ -44,15 +44,15 @@ func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, st
 		}
 	}
 	if master == nil {
-		return nil, "the master has gone again"
+		return nil, errors.New("the master has gone again")
 	}
 	for _, n := range f.coordinators() {
 		named, err := f.named(ctx, n, password)
 		if err != nil || named != master.Address.String() {
-			return nil, fmt.Sprintf("the sentinel of %s names %s as the master, which is %s (%v)", n.Name, named, master.Address, err)
+			return nil, errors.Join(fmt.Errorf("the sentinel of %s names %s as the master, which is %s", n.Name, named, master.Address), err)
 		}
 	}
-	return master, ""
+	return master, nil
 }
 
 // named returns the master's IP according to the node's sentinel, or "failing over".

@@ -8,6 +8,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // SlotKeys returns one key per slot, indexed by slot.
@@ -70,6 +71,6 @@ func (c *Cluster) copied(ctx context.Context, t testing.TB, master Seat, seats [
 	}
 	want := offset(master)
 	for _, s := range seats {
-		Eventually(ctx, t, keepsLimit, s.String()+" has all that was written", func() bool { return !s.Node.On() || offset(s) >= want })
+		waittest.For(t, keepsLimit, s.String()+" has all that was written", func() bool { return !s.Node.On() || offset(s) >= want })
 	}
 }

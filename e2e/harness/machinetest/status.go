@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // ServingLimit is the timeout for a group to serve, with a wide margin for a busy host.
@@ -64,40 +65,37 @@ func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Figur
 func (f *Fleet) WaitServing(ctx context.Context, t testing.TB) fleet.Assessment {
 	t.Helper()
 	var group fleet.Assessment
-	why := poll(ctx, ServingLimit, func() (why string) {
-		group, why = f.serving(ctx)
-		return why
+	waittest.NoError(t, ServingLimit, func() (err error) {
+		group, err = f.serving(ctx)
+		return err
 	})
-	if why != "" {
-		t.Fatalf("the group does not serve within %s: %s", ServingLimit, why)
-	}
 	return group
 }
 
 // serving returns the group's status and, unless it is verified, the reason.
-func (f *Fleet) serving(ctx context.Context) (fleet.Assessment, string) {
+func (f *Fleet) serving(ctx context.Context) (fleet.Assessment, error) {
 	n, err := f.asked()
 	if err != nil {
-		return fleet.Assessment{}, err.Error()
+		return fleet.Assessment{}, err
 	}
 	group, err := f.status(ctx, n)
 	if err != nil {
-		return group, err.Error()
+		return group, err
 	}
 	if group.State != fleet.GroupServing {
-		return group, fmt.Sprintf("it is %s: %s", group.State, group.Reason)
+		return group, fmt.Errorf("it is %s: %s", group.State, group.Reason)
 	}
 	v, err := f.verify(ctx, n)
 	if err != nil {
-		return group, err.Error()
+		return group, err
 	}
 	for _, c := range v.Failed() {
-		return group, fmt.Sprintf("check %s: seen %s; want %s", c.Name, c.Seen, c.Want)
+		return group, fmt.Errorf("check %s: seen %s; want %s", c.Name, c.Seen, c.Want)
 	}
 	if !v.OK {
-		return group, "verify says no, and names no check"
+		return group, errors.New("verify says no, and names no check")
 	}
-	return group, ""
+	return group, nil
 }
 
 // Status returns the group's status from `redfleet status -o json` on n. The command waits if

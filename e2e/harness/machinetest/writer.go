@@ -9,6 +9,8 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // writePause limits a writer to a few hundred writes per second.
@@ -73,7 +75,7 @@ func (f *Fleet) StartWriter(ctx context.Context, t testing.TB) *Writer {
 	w := &Writer{client: f.Client(ctx, t).WithTimeout(writeLimit), stop: stop, ended: make(chan struct{})}
 	go w.run(ctx)
 	t.Cleanup(func() { stop(); <-w.ended })
-	w.WaitMore(ctx, t, 1)
+	w.WaitMore(t, 1)
 	w.mu.Lock()
 	w.report.Failed, w.report.Gap = nil, 0 // ignore startup errors
 	w.mu.Unlock()
@@ -114,10 +116,10 @@ func (w *Writer) note(i int, err error) {
 }
 
 // WaitMore waits for the given number of further acknowledged writes.
-func (w *Writer) WaitMore(ctx context.Context, t testing.TB, more int) {
+func (w *Writer) WaitMore(t testing.TB, more int) {
 	t.Helper()
 	want := w.Count() + more
-	Eventually(ctx, t, time.Minute, fmt.Sprintf("%d more acknowledged writes", more), func() bool { return w.Count() >= want })
+	waittest.For(t, time.Minute, fmt.Sprintf("%d more acknowledged writes", more), func() bool { return w.Count() >= want })
 }
 
 // Count returns the number of acknowledged writes.

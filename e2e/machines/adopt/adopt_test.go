@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestAdopt checks that adopting a manually built group restarts nothing, drops no connection and
@@ -42,7 +43,7 @@ func TestAdopt(t *testing.T) {
 	waitMoved(ctx, t, f, 0)
 	for _, n := range f.Nodes {
 		for _, unit := range []string{server, sentinel} {
-			machinetest.Eventually(ctx, t, time.Minute, unit+" of "+n.Name+" gives way at its next start", func() bool {
+			waittest.For(t, time.Minute, unit+" of "+n.Name+" gives way at its next start", func() bool {
 				r, err := n.Run(ctx, "systemctl", "show", "--value", "--property=DropInPaths", unit)
 				return err == nil && strings.Contains(r.Stdout, "redfleet")
 			})
@@ -87,7 +88,7 @@ func dryRun(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	n := f.Nodes[0]
 	said := ""
-	machinetest.Eventually(ctx, t, time.Minute, "a dry run finds the group", func() bool {
+	waittest.For(t, time.Minute, "a dry run finds the group", func() bool {
 		r := f.Redfleet(ctx, t, n, "adopt", machinetest.GroupName, "--dry-run")
 		said = r.Stdout + r.Stderr
 		return r.Code == 0
@@ -131,7 +132,7 @@ func crashWithoutAgent(ctx context.Context, t *testing.T, f *machinetest.Fleet, 
 	t.Helper()
 	machinetest.Run(ctx, t, n, "systemctl", "stop", "redfleet-agent")
 	machinetest.Run(ctx, t, n, "systemctl", "kill", "--signal=SIGKILL", sentinel)
-	machinetest.Eventually(ctx, t, time.Minute, "the sentinel runs as redfleet's, without an agent", func() bool {
+	waittest.For(t, time.Minute, "the sentinel runs as redfleet's, without an agent", func() bool {
 		return machinetest.Unit(ctx, t, n, machinetest.SentinelUnit()).PID != 0
 	})
 	machinetest.Run(ctx, t, n, "systemctl", "start", "redfleet-agent")
@@ -141,7 +142,7 @@ func crashWithoutAgent(ctx context.Context, t *testing.T, f *machinetest.Fleet, 
 func waitMoved(ctx context.Context, t *testing.T, f *machinetest.Fleet, moved int) {
 	t.Helper()
 	start := time.Now()
-	machinetest.Eventually(ctx, t, 90*time.Second, "as many have moved as were restarted", func() bool {
+	waittest.For(t, 90*time.Second, "as many have moved as were restarted", func() bool {
 		g, err := f.TryStatus(ctx, f.Nodes[0])
 		return err == nil && g.Adopted != nil && g.Adopted.Moved == moved && g.Adopted.Of == 6 && len(g.Adopted.Waiting) == 6-moved
 	})
@@ -160,7 +161,7 @@ func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	for _, n := range f.Nodes {
 		for _, unit := range []string{server, sentinel} {
-			machinetest.Eventually(ctx, t, time.Minute, unit+" of "+n.Name+" is masked", func() bool {
+			waittest.For(t, time.Minute, unit+" of "+n.Name+" is masked", func() bool {
 				r, err := n.Run(ctx, "systemctl", "show", "--value", "--property=UnitFileState,MainPID", unit)
 				return err == nil && slices.Equal(strings.Fields(r.Stdout), []string{"0", "masked"}) || slices.Equal(strings.Fields(r.Stdout), []string{"masked", "0"})
 			})

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // roleFleet is a fleet built by byRole, with redfleet installed.
@@ -76,7 +77,7 @@ func (f roleFleet) dies(ctx context.Context, t *testing.T, n *machine.Node, wrot
 		t.Fatal(err)
 	}
 	f.Fleet = &machinetest.Fleet{Lab: f.Lab, Nodes: f.Others(n)} // a pending dial would outlast the test
-	machinetest.Eventually(ctx, t, time.Minute, "the own sentinels name another master", func() bool {
+	waittest.For(t, time.Minute, "the own sentinels name another master", func() bool {
 		views := f.views(ctx, f.cache, f.cache.own, "ip", "flags")
 		return allAre(views, views[0]) && strings.HasSuffix(views[0], " master") && !strings.Contains(views[0], n.Address.String()+" ")
 	})
@@ -109,7 +110,7 @@ func (f roleFleet) look(ctx context.Context, t *testing.T) {
 			t.Logf("the last dry run:\n%s", r.Stderr)
 		}
 	}()
-	machinetest.Eventually(ctx, t, time.Minute, "a dry run finds the groups", func() bool {
+	waittest.For(t, time.Minute, "a dry run finds the groups", func() bool {
 		r = f.Redfleet(ctx, t, f.Nodes[0], "adopt", "--all", "--dry-run", "-o", "json")
 		return r.Code == 0
 	})
@@ -204,7 +205,7 @@ func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 // successor waits until all six sentinels agree on a new master and its config epoch.
 func (f roleFleet) successor(ctx context.Context, t *testing.T, m watched, old *machine.Node) (master *machine.Node) {
 	t.Helper()
-	machinetest.Eventually(ctx, t, time.Minute, "both sets of sentinels name one new master", func() bool {
+	waittest.For(t, time.Minute, "both sets of sentinels name one new master", func() bool {
 		fields := []string{"ip", "num-other-sentinels", "config-epoch"}
 		views := append(f.views(ctx, m, sharedPort, fields...), f.views(ctx, m, m.own, fields...)...)
 		for _, master = range f.Others(old) {
@@ -230,7 +231,7 @@ func (f roleFleet) promotions(ctx context.Context, t *testing.T) (lines int) {
 func (f roleFleet) leave(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n, start := f.Nodes[0], time.Now()
-	machinetest.Eventually(ctx, t, time.Minute, "the shared sentinels have no clients", func() bool {
+	waittest.For(t, time.Minute, "the shared sentinels have no clients", func() bool {
 		return f.Redfleet(ctx, t, n, "adopt", "--all", "--leave-shared", "--dry-run").Code == 0
 	})
 	r := f.Redfleet(ctx, t, n, "adopt", "--all", "--leave-shared", "--yes", "--wait", "--timeout", "90s")
@@ -251,7 +252,7 @@ func (f roleFleet) leave(ctx context.Context, t *testing.T) {
 func (f roleFleet) restart(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	machinetest.Run(ctx, t, n, "systemctl", "restart", f.cache.unit())
-	machinetest.Eventually(ctx, t, time.Minute, "the old unit is disabled", func() bool {
+	waittest.For(t, time.Minute, "the old unit is disabled", func() bool {
 		r, err := n.Run(ctx, "systemctl", "is-enabled", f.cache.unit())
 		return err == nil && r.Stdout == "disabled\n"
 	})

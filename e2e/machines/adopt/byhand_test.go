@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -60,7 +61,7 @@ func byHand(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			t.Fatal(err)
 		}
 	}
-	machinetest.Eventually(ctx, t, time.Minute, "the group built by hand is whole", func() bool {
+	waittest.For(t, time.Minute, "the group built by hand is whole", func() bool {
 		for _, n := range f.Nodes {
 			r, err := n.Run(ctx, "redis-cli", "-p", "26379", "SENTINEL", "CKQUORUM", masterName)
 			if err != nil || r.Stdout == "" || r.Stdout[:2] != "OK" || len(replicasOf(ctx, n)) != 2 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // clusterConf is for an instance of Debian's template unit.
@@ -54,7 +55,7 @@ func TestAdoptCluster(t *testing.T) {
 		t.Helper()
 		var r machine.Result
 		defer func() { t.Logf("the dry run:\n%s%s", r.Stdout, r.Stderr) }()
-		machinetest.Eventually(ctx, t, time.Minute, "a dry run says "+want, func() bool {
+		waittest.For(t, time.Minute, "a dry run says "+want, func() bool {
 			r = f.Redfleet(ctx, t, n1, "adopt", machinetest.GroupName, "--dry-run")
 			return r.Code == code && strings.Contains(r.Stdout, want)
 		})
@@ -79,13 +80,13 @@ func TestAdoptCluster(t *testing.T) {
 	out := must(ctx, t, f, n1, "adopt", machinetest.GroupName, "--password-file", "/root/redis.password", "--yes", "--wait")
 	moved := func(want int) {
 		t.Helper()
-		machinetest.Eventually(ctx, t, 90*time.Second, strconv.Itoa(want)+" have moved", func() bool {
+		waittest.For(t, 90*time.Second, strconv.Itoa(want)+" have moved", func() bool {
 			g, err := f.TryStatus(ctx, n1)
 			return err == nil && g.Adopted != nil && g.Adopted.Moved == want && g.Adopted.Of == 6
 		})
 		f.WaitServing(ctx, t)
 		for i := range keys {
-			machinetest.Eventually(ctx, t, 30*time.Second, "a client as ever finds its key", func() bool {
+			waittest.For(t, 30*time.Second, "a client as ever finds its key", func() bool {
 				return c.Get(ctx, fmt.Sprintf("theirs:%d", i)).Val() == strconv.Itoa(i)
 			})
 		}
@@ -96,7 +97,7 @@ func TestAdoptCluster(t *testing.T) {
 	moved(0)
 	for _, n := range f.Nodes {
 		for _, port := range clusterPorts() {
-			machinetest.Eventually(ctx, t, time.Minute, "each unit gives way at its next start", func() bool {
+			waittest.For(t, time.Minute, "each unit gives way at its next start", func() bool {
 				r, err := n.Run(ctx, "systemctl", "show", "--value", "--property=DropInPaths", clusterUnit(port))
 				return err == nil && strings.Contains(r.Stdout, "redfleet")
 			})

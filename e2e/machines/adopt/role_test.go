@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // watched describes a master and its replicas for byRole.
@@ -96,7 +97,7 @@ func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...
 	}
 	for _, m := range masters {
 		master := direct(t, f, f.Nodes[m.master], m.port, m.password)
-		machinetest.Eventually(ctx, t, time.Minute, "the replicas of "+m.name+" are in step", func() bool {
+		waittest.For(t, time.Minute, "the replicas of "+m.name+" are in step", func() bool {
 			return strings.Count(master.Info(ctx, "replication").Val(), "state=online") == len(f.Nodes)-1
 		})
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func daemons() []string {
@@ -83,7 +84,7 @@ func bootsCutOff(ctx context.Context, t *testing.T, g *group) {
 	now := g.WaitOtherMaster(ctx, t, old)
 	must(t, old.Cut(ctx))
 	must(t, old.BootAgain(ctx))
-	machinetest.Eventually(ctx, t, time.Minute, "the fence has refused once and is run again", func() bool {
+	waittest.For(t, time.Minute, "the fence has refused once and is run again", func() bool {
 		return strings.Count(fenceSaid(ctx, t, old), "nothing is started") >= 1
 	})
 	if i := machinetest.Unit(ctx, t, old, machinetest.RedisUnit()); i.PID != 0 {
@@ -105,10 +106,10 @@ func bootsCutOff(ctx context.Context, t *testing.T, g *group) {
 func masterKilled(ctx context.Context, t *testing.T, g *group) {
 	old := g.Settled(ctx, t, g.password)
 	w := g.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 200)
+	w.WaitMore(t, 200)
 	safe := w.Last()
 	must(t, do(ctx, old, "systemctl", "kill", "--signal=KILL", machinetest.RedisUnit()))
-	w.WaitMore(ctx, t, 200)
+	w.WaitMore(t, 200)
 	now := g.Settled(ctx, t, g.password)
 	if now == old {
 		t.Errorf("%s was master again at once, though replicas could be promoted", old.Name)
@@ -138,13 +139,13 @@ func agentsGone(ctx context.Context, t *testing.T, g *group) {
 	}
 	kill("KILL")
 	for _, n := range g.Nodes {
-		machinetest.Eventually(ctx, t, time.Minute, "systemd has started the agent of "+n.Name+" again", func() bool {
+		waittest.For(t, time.Minute, "systemd has started the agent of "+n.Name+" again", func() bool {
 			i := machinetest.Unit(ctx, t, n, "redfleet-agent.service")
 			return i.PID != 0 && i.Invocation != agents[n.Name].Invocation
 		})
 	}
 	kill("STOP")
-	w.WaitMore(ctx, t, 500)
+	w.WaitMore(t, 500)
 	kill("CONT")
 	w.Stop().NoError(t)
 	machinetest.SameRuns(t, before, g.Runs(ctx, t))

@@ -56,7 +56,7 @@ func TestBoots(t *testing.T) {
 func (g *group) write(ctx context.Context, t *testing.T) {
 	t.Helper()
 	w := g.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 200)
+	w.WaitMore(t, 200)
 	g.kept = w.Stop()
 	g.kept.NoError(t)
 	g.Settled(ctx, t, g.password)

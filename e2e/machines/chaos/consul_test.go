@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // tagsLimit is how soon after Consul is back its tags must name the right master.
@@ -77,13 +78,13 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 		// Wait for a master first, because Sentinel's second failover attempt comes after
 		// tagsLimit.
 		for _, g := range r.groups {
-			if why := r.await(ctx, wholeLimit, func() string { _, why := g.oneMaster(ctx, r.Nodes); return why }); why != "" {
-				return fmt.Errorf("group %s: %s", g.name, why)
+			if err := waittest.Poll(ctx, wholeLimit, func() error { _, err := g.oneMaster(ctx, r.Nodes); return err }); err != nil {
+				return fmt.Errorf("group %s: %w", g.name, err)
 			}
 		}
 		back := time.Now()
-		if why := r.await(ctx, tagsLimit, func() string { return r.tagsObjection(ctx) }); why != "" {
-			return fmt.Errorf("%s after Consul is back its tags are not right: %s", tagsLimit, why)
+		if err := waittest.Poll(ctx, tagsLimit, func() error { return r.checkTags(ctx) }); err != nil {
+			return fmt.Errorf("%s after Consul is back its tags are not right: %w", tagsLimit, err)
 		}
 		f.seen = append(f.seen, fmt.Sprintf("tags right %.1f s after Consul had a leader again and each group a master", time.Since(back).Seconds()))
 		return nil
@@ -137,13 +138,13 @@ func (r *run) committed(ctx context.Context) (uint64, error) {
 	return control.Committed, nil
 }
 
-// tagsObjection describes a service whose passing master tag is not on exactly the agreed master,
-// or returns "".
-func (r *run) tagsObjection(ctx context.Context) string {
+// checkTags describes a service whose passing master tag is not on exactly the agreed master,
+// or returns nil.
+func (r *run) checkTags(ctx context.Context) error {
 	for _, g := range r.groups {
-		master, why := g.oneMaster(ctx, r.Nodes)
-		if why != "" {
-			return "group " + g.name + ": " + why
+		master, err := g.oneMaster(ctx, r.Nodes)
+		if err != nil {
+			return fmt.Errorf("group %s: %w", g.name, err)
 		}
 		tag := "master"
 		if g.shard > 0 {
@@ -151,35 +152,28 @@ func (r *run) tagsObjection(ctx context.Context) string {
 		}
 		text, err := r.Consul(ctx, r.Nodes[0], http.MethodGet, "/v1/health/service/e2e-"+g.inSpec()+"?passing=1&tag="+tag, nil)
 		if err != nil {
-			return err.Error()
+			return err
 		}
 		var entries []struct{ Service struct{ Address string } }
 		if err := json.Unmarshal(text, &entries); err != nil {
-			return err.Error()
+			return err
 		}
 		if len(entries) != 1 || entries[0].Service.Address != master.Address.String() {
-			return fmt.Sprintf("group %s: the master is %s (%s), Consul's tag is on %+v", g.name, master.Name, master.Address, entries)
+			return fmt.Errorf("group %s: the master is %s (%s), Consul's tag is on %+v", g.name, master.Name, master.Address, entries)
 		}
 	}
-	return ""
+	return nil
 }
 
 // takeSnapshot saves Consul's state once the first goals are committed, while the groups are
 // forming.
 func (r *run) takeSnapshot(ctx context.Context) {
-	why := r.await(ctx, bringUpLimit, func() string {
-		var err error
+	waittest.NoError(r.t, bringUpLimit, func() (err error) {
 		if r.snapshotEpoch, err = r.committed(ctx); err == nil {
 			r.snapshot, err = r.Consul(ctx, r.Nodes[0], http.MethodGet, "/v1/snapshot", nil)
 		}
-		if err != nil {
-			return err.Error()
-		}
-		return ""
+		return err
 	})
-	if why != "" {
-		r.t.Fatalf("no snapshot of Consul: %s", why)
-	}
 }
 
 // restore restores the Consul snapshot.

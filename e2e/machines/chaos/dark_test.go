@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // alone returns the units to mask for a boot without Consul.
@@ -40,8 +41,8 @@ func (r *run) dark(order []*machine.Node, consul bool) *fault {
 		}
 		var err error
 		for _, g := range r.groups {
-			if why := r.await(ctx, wholeLimit, func() string { _, why := g.oneMaster(ctx, r.Nodes); return why }); why != "" {
-				err = errors.Join(err, fmt.Errorf("without Consul group %s does not come back: %s", g.name, why))
+			if cause := waittest.Poll(ctx, wholeLimit, func() error { _, err := g.oneMaster(ctx, r.Nodes); return err }); cause != nil {
+				err = errors.Join(err, fmt.Errorf("without Consul group %s does not come back: %w", g.name, cause))
 			}
 		}
 		return errors.Join(err, each(order, func(n *machine.Node) error {
@@ -94,9 +95,7 @@ func faults(t *testing.T, seed uint64, name string, list []kind) (history.Histor
 	began := time.Now()
 	r := start(ctx, t, seed)
 	t.Logf("the three machines serve after %.1f s", time.Since(began).Seconds())
-	if why := r.await(ctx, wholeLimit, func() string { return r.whole(ctx, 0) }); why != "" {
-		t.Fatalf("the fleet is not whole before the first fault: %s", why)
-	}
+	waittest.NoError(t, wholeLimit, func() error { return r.whole(ctx, 0) })
 	for i, k := range list {
 		if !r.inject(ctx, i+1, k) {
 			t.Errorf("after fault %d of %d the fleet is not whole: the others are left out", i+1, len(list))

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/proxy/lead"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // kind is a kind of fault.
@@ -171,19 +172,20 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 		h.Broken = append(h.Broken, err.Error())
 	}
 	last := "" // what took longest, for the log
-	h.Why = r.await(ctx, cmp.Or(f.within, wholeLimit), func() string {
-		why := r.whole(ctx, h.Healed)
-		if why != "" {
-			last = why
+	err = waittest.Poll(ctx, cmp.Or(f.within, wholeLimit), func() error {
+		err := r.whole(ctx, h.Healed)
+		if err != nil {
+			last = err.Error()
 		}
-		return why
+		return err
 	})
-	if h.Why == "" {
+	if err == nil {
 		h.Whole = r.now()
 		if f.after != nil {
 			h.Broken = append(h.Broken, f.after(ctx)...)
 		}
 	} else {
+		h.Why = err.Error()
 		h.Broken = append(h.Broken, "it is not whole again: "+h.Why)
 	}
 	if err := r.sampleUnits(ctx); err != nil {
@@ -197,9 +199,9 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 
 // master returns the node of g's master. The fleet must be healthy.
 func (r *run) master(ctx context.Context, g *watched) (*machine.Node, error) {
-	n, why := g.oneMaster(ctx, r.Nodes)
-	if why != "" {
-		return nil, fmt.Errorf("group %s: %s", g.name, why)
+	n, err := g.oneMaster(ctx, r.Nodes)
+	if err != nil {
+		return nil, fmt.Errorf("group %s: %w", g.name, err)
 	}
 	return n, nil
 }

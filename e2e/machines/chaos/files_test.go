@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // garbage is the content of a damaged file. It starts with a zero byte, like a file that lost its
@@ -65,35 +67,31 @@ func (r *run) fullDisk(n *machine.Node) *fault {
 				if err := shell(ctx, n, damagedAOFAway(g.on(n))); err != nil {
 					return err
 				}
-				if why := r.await(ctx, wholeLimit, func() string { return rewritten(ctx, server) }); why != "" {
-					return fmt.Errorf("group %s: %s", g.name, why)
+				if err := waittest.Poll(ctx, wholeLimit, func() error { return rewritten(ctx, server) }); err != nil {
+					return fmt.Errorf("group %s: %w", g.name, err)
 				}
 			}
 			return nil
 		}}
 }
 
-// rewritten runs BGREWRITEAOF to completion and returns the reason for failure, or "".
-func rewritten(ctx context.Context, server *goredis.Client) string {
+// rewritten runs BGREWRITEAOF to completion.
+func rewritten(ctx context.Context, server *goredis.Client) error {
 	if err := server.BgRewriteAOF(ctx).Err(); err != nil {
-		return err.Error() // loading, or already rewriting
+		return err // loading, or already rewriting
 	}
-	for {
-		info, err := server.InfoMap(ctx, "persistence").Result()
-		if err != nil {
-			return err.Error()
+	var info *goredis.StringCmd
+	err := waittest.Poll(ctx, wholeLimit, func() error {
+		info = server.Info(ctx, "persistence")
+		if strings.Contains(info.Val(), "aof_rewrite_in_progress:1") || strings.Contains(info.Val(), "aof_rewrite_scheduled:1") {
+			return errors.New("the AOF rewrite has not finished")
 		}
-		p := info["Persistence"]
-		if p["aof_rewrite_in_progress"] == "0" && p["aof_rewrite_scheduled"] == "0" {
-			if p["aof_last_bgrewrite_status"] != "ok" {
-				return "the append-only file was not rewritten"
-			}
-			return ""
-		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
-			return err.Error()
-		}
+		return nil
+	})
+	if err == nil && !strings.Contains(info.Val(), "aof_last_bgrewrite_status:ok") {
+		return errors.Join(errors.New("the AOF rewrite failed"), info.Err())
 	}
+	return err
 }
 
 // notWritable returns a fault that makes n's instance directories read-only. The instances are not

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/history/record"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // run is one fleet under faults, with the clients that record what they see.
@@ -56,9 +57,7 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	}
 	f.Apply(ctx, t, text)
 	r.takeSnapshot(ctx)
-	if why := r.await(ctx, bringUpLimit, func() string { return r.verified(ctx) }); why != "" {
-		t.Fatalf("the groups do not serve: %s", why)
-	}
+	waittest.NoError(t, bringUpLimit, func() error { return r.verified(ctx) })
 	r.joinProxies(ctx)
 	r.epoch = time.Now()
 	for _, g := range all() {
@@ -145,21 +144,6 @@ func each(nodes []*machine.Node, do func(*machine.Node) error) error {
 		all = errors.Join(all, <-errs)
 	}
 	return all
-}
-
-// await polls objection until it returns "" or limit expires, and returns its last result.
-func (r *run) await(ctx context.Context, limit time.Duration, objection func() string) string {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	for {
-		why := objection()
-		if why == "" {
-			return ""
-		}
-		if pause(ctx, 100*time.Millisecond) != nil {
-			return why
-		}
-	}
 }
 
 // pause sleeps for d or until ctx is done.

@@ -4,13 +4,13 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Units that belong to no group.
@@ -35,15 +35,12 @@ func (r *run) sampleUnits(ctx context.Context) error {
 		// systemd may refuse the query during a daemon-reload.
 		var at time.Duration
 		var out string
-		if why := r.await(ctx, 10*time.Second, func() string {
+		if err := waittest.Poll(ctx, 10*time.Second, func() (err error) {
 			at = r.now()
-			var err error
-			if out, err = output(ctx, n, argv...); err != nil {
-				return err.Error()
-			}
-			return ""
-		}); why != "" {
-			return errors.New(why)
+			out, err = output(ctx, n, argv...)
+			return err
+		}); err != nil {
+			return err
 		}
 		mu.Lock()
 		defer mu.Unlock()

@@ -14,54 +14,54 @@ import (
 	"github.com/redfleet/redfleet/internal/verdict"
 )
 
-// whole returns why the fleet is unhealthy, or "". In a healthy fleet, every group has one master
+// whole returns why the fleet is unhealthy, or nil. In a healthy fleet, every group has one master
 // that all sentinels agree on, replicas in sync and no failover in progress. Clients write directly
 // and through each proxy, `redfleet verify` passes, and every acknowledged write is on every server
 // or recorded as lost.
-func (r *run) whole(ctx context.Context, since time.Duration) string {
-	objections := make([]string, len(r.groups))
+func (r *run) whole(ctx context.Context, since time.Duration) error {
+	errs := make([]error, len(r.groups))
 	var all sync.WaitGroup
 	for i, g := range r.groups {
-		all.Go(func() { objections[i] = g.whole(ctx, r.Nodes, since) })
+		all.Go(func() { errs[i] = g.whole(ctx, r.Nodes, since) })
 	}
 	all.Wait()
-	for i, why := range objections {
-		if why != "" {
-			return "group " + r.groups[i].name + ": " + why
+	for i, err := range errs {
+		if err != nil {
+			return fmt.Errorf("group %s: %w", r.groups[i].name, err)
 		}
 	}
-	if why := r.verified(ctx); why != "" {
-		return why
+	if err := r.verified(ctx); err != nil {
+		return err
 	}
 	for _, g := range r.groups {
 		if err := g.recorder.Look(ctx); err != nil {
-			return "group " + g.name + ": " + err.Error()
+			return fmt.Errorf("group %s: %w", g.name, err)
 		}
 	}
-	return ""
+	return nil
 }
 
-// verified returns the first failure of `redfleet verify`, or "".
-func (r *run) verified(ctx context.Context) string {
+// verified returns the first failure of `redfleet verify`, or nil.
+func (r *run) verified(ctx context.Context) error {
 	n, err := r.asked()
 	if err != nil {
-		return err.Error()
+		return err
 	}
 	result, err := r.redfleet(ctx, n, "verify", "-o", "json")
 	if err != nil {
-		return err.Error()
+		return err
 	}
 	var v verdict.Verdict
 	if err := json.Unmarshal([]byte(result.Stdout), &v); err != nil {
-		return fmt.Sprintf("redfleet verify on %s: exit status %d: %s%s", n.Name, result.Code, result.Stdout, result.Stderr)
+		return fmt.Errorf("redfleet verify on %s: exit status %d: %s%s", n.Name, result.Code, result.Stdout, result.Stderr)
 	}
 	for _, c := range v.Failed() {
-		return fmt.Sprintf("verify: group %s: check %s: seen %s", c.Group, c.Name, c.Seen)
+		return fmt.Errorf("verify: group %s: check %s: seen %s", c.Group, c.Name, c.Seen)
 	}
 	if !v.OK || len(v.Checks) == 0 {
-		return "verify says no, and names no check"
+		return errors.New("verify says no, and names no check")
 	}
-	return ""
+	return nil
 }
 
 func (r *run) redfleet(ctx context.Context, n *machine.Node, args ...string) (machine.Result, error) {
@@ -78,35 +78,35 @@ func (r *run) asked() (*machine.Node, error) {
 	return nil, errors.New("every machine is off")
 }
 
-// whole returns why the group is unhealthy, or "", without consulting redfleet.
-func (w *watched) whole(ctx context.Context, nodes []*machine.Node, since time.Duration) string {
-	master, why := w.oneMaster(ctx, nodes)
-	if why != "" {
-		return why
+// whole returns why the group is unhealthy, or nil, without consulting redfleet.
+func (w *watched) whole(ctx context.Context, nodes []*machine.Node, since time.Duration) error {
+	master, err := w.oneMaster(ctx, nodes)
+	if err != nil {
+		return err
 	}
 	for i, s := range w.sentinels {
 		seen, err := s.Master(ctx, w.name).Result()
 		switch {
 		case err != nil:
-			return fmt.Sprintf("the sentinel of %s: %v", nodes[i].Name, err)
+			return fmt.Errorf("the sentinel of %s: %w", nodes[i].Name, err)
 		case seen["ip"] != master.Address.String():
-			return fmt.Sprintf("the sentinel of %s names %s, the master is %s", nodes[i].Name, seen["ip"], master.Name)
+			return fmt.Errorf("the sentinel of %s names %s, the master is %s", nodes[i].Name, seen["ip"], master.Name)
 		case seen["flags"] != "master" || seen["num-slaves"] != "2" || seen["num-other-sentinels"] != "2":
-			return fmt.Sprintf("the sentinel of %s: flags %s, %s replicas, %s peers", nodes[i].Name, seen["flags"], seen["num-slaves"], seen["num-other-sentinels"])
+			return fmt.Errorf("the sentinel of %s: flags %s, %s replicas, %s peers", nodes[i].Name, seen["flags"], seen["num-slaves"], seen["num-other-sentinels"])
 		}
 	}
 	if _, last := w.recorder.Acknowledged(); last <= since {
-		return "no client has written since"
+		return errors.New("no client has written since")
 	}
 	if writer := w.recorder.Stuck(since); writer != "" {
-		return "client " + writer + " has not written since"
+		return errors.New("client " + writer + " has not written since")
 	}
-	return ""
+	return nil
 }
 
 // oneMaster returns the master if all other servers are its connected replicas, and otherwise the
 // problem.
-func (w *watched) oneMaster(ctx context.Context, nodes []*machine.Node) (*machine.Node, string) {
+func (w *watched) oneMaster(ctx context.Context, nodes []*machine.Node) (*machine.Node, error) {
 	var master *machine.Node
 	following := map[string]string{}
 	for i, n := range nodes {
@@ -116,24 +116,24 @@ func (w *watched) oneMaster(ctx context.Context, nodes []*machine.Node) (*machin
 		role, err := w.servers[n].Do(ctx, "ROLE").Slice()
 		switch {
 		case err != nil:
-			return nil, fmt.Sprintf("the server of %s: %v", nodes[i].Name, err)
+			return nil, fmt.Errorf("the server of %s: %w", nodes[i].Name, err)
 		case role[0] == "master" && master != nil:
-			return nil, fmt.Sprintf("%s and %s are masters", master.Name, nodes[i].Name)
+			return nil, fmt.Errorf("%s and %s are masters", master.Name, nodes[i].Name)
 		case role[0] == "master":
 			master = nodes[i]
 		case len(role) < 4 || role[3] != "connected":
-			return nil, fmt.Sprintf("%s has no link to its master: %v", nodes[i].Name, role)
+			return nil, fmt.Errorf("%s has no link to its master: %v", nodes[i].Name, role)
 		default:
 			following[nodes[i].Name] = fmt.Sprint(role[1])
 		}
 	}
 	if master == nil {
-		return nil, "there is no master"
+		return nil, errors.New("there is no master")
 	}
 	for name, address := range following {
 		if address != master.Address.String() {
-			return nil, fmt.Sprintf("%s follows %s, and the master is %s", name, address, master.Name)
+			return nil, fmt.Errorf("%s follows %s, and the master is %s", name, address, master.Name)
 		}
 	}
-	return master, ""
+	return master, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestCutOffWithTheUsualTimeout runs cutOff with the default node timeout. TestSixNodes uses a
@@ -56,7 +57,7 @@ func cutOff(timeout time.Duration) func(context.Context, *testing.T, *machinetes
 		if err == nil || err.Error() != "CLUSTERDOWN The cluster is down" {
 			t.Errorf("%s after the cut a write gives %v; want CLUSTERDOWN within %s", took, err, bound)
 		}
-		machinetest.Eventually(ctx, t, machinetest.FailoverLimit, heir.String()+" takes over", func() bool {
+		waittest.For(t, machinetest.FailoverLimit, heir.String()+" takes over", func() bool {
 			says, _ := c.Info(ctx, heir, "INFO", "replication")
 			return says["role"] == "master"
 		})

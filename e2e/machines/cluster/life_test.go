@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // nodeTimeout is short because a shard cannot fail over again for four node timeouts (hazard R4).
@@ -78,7 +79,7 @@ func create(ctx context.Context, t *testing.T, f *machinetest.Fleet, timeout tim
 // be on three nodes, each apart from its replica.
 func spread(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	t.Helper()
-	machinetest.Eventually(ctx, t, machinetest.ServingLimit, "status names the masters that there are", func() bool {
+	waittest.For(t, machinetest.ServingLimit, "status names the masters that there are", func() bool {
 		c.Verified(ctx, t)
 		return slices.EqualFunc(c.Masters(ctx, t), c.Shards, func(master machinetest.Seat, seats []machinetest.Seat) bool { return master == seats[0] })
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // testPreflight checks that an unusable bus port is detected before any node joins (hazard R3).
@@ -35,7 +36,7 @@ func testPreflight(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 
 	bus := fmt.Sprintf("%s:16380", n1.Address)
 	machinetest.Run(ctx, t, n1, "systemd-run", "--quiet", "--unit=taker", "systemd-socket-activate", "--accept", "--listen="+bus, "/bin/true")
-	machinetest.Eventually(ctx, t, time.Minute, "the port is taken", func() bool {
+	waittest.For(t, time.Minute, "the port is taken", func() bool {
 		c, err := f.Lab.Dial(ctx, "tcp", bus)
 		return err == nil && c.Close() == nil
 	})

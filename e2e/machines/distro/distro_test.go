@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const server, sentinel = "redis-server.service", "redis-sentinel.service"
@@ -39,18 +40,18 @@ func TestDistributionsUnits(t *testing.T) {
 	f.Apply(ctx, t, f.Spec(""))
 	for n, units := range map[*machine.Node][]string{empty: {server, sentinel}, locked: {server}} {
 		for _, unit := range units {
-			machinetest.Eventually(ctx, t, time.Minute, unit+" of "+n.Name+" is masked and down", func() bool {
+			waittest.For(t, time.Minute, unit+" of "+n.Name+" is masked and down", func() bool {
 				return masked(ctx, n, unit)
 			})
 		}
 	}
-	machinetest.Eventually(ctx, t, time.Minute, "the fleet's history tells of it", func() bool {
+	waittest.For(t, time.Minute, "the fleet's history tells of it", func() bool {
 		r := f.Redfleet(ctx, t, empty, "events")
 		return strings.Contains(r.Stdout, server+" was stopped and masked") && strings.Contains(r.Stdout, "systemctl unmask")
 	})
 
 	var said string
-	machinetest.Eventually(ctx, t, time.Minute, "the journal of "+used.Name+" tells what is in the way", func() bool {
+	waittest.For(t, time.Minute, "the journal of "+used.Name+" tells what is in the way", func() bool {
 		said = machinetest.Run(ctx, t, used, "journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=redfleet-agent.service")
 		return strings.Contains(said, "distribution: "+server+": it holds 1 key") &&
 			strings.Contains(said, "systemctl disable --now redis-server") && !strings.Contains(said, "geheim")

@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // cut is how long the master's node is isolated, which is enough for a failover.
@@ -135,7 +136,7 @@ func gone(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			"table": {"nft", "list", "table", "inet", "redfleet_drill"},
 			"timer": {"systemctl", "is-active", "redfleet-drill-isolate.timer"},
 		} {
-			machinetest.Eventually(ctx, t, 10*time.Second, n.Name+" has no "+what+" of a cut", func() bool {
+			waittest.For(t, 10*time.Second, n.Name+" has no "+what+" of a cut", func() bool {
 				r, err := n.Run(ctx, argv...)
 				return err == nil && r.Code != 0
 			})

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/history/record"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // writers is the number of clients. One uses WAIT for all replicas and the other does not.
@@ -48,7 +49,7 @@ func start(ctx context.Context, t *testing.T) *scene {
 	s.recorder, err = record.Start(context.WithoutCancel(ctx), o)
 	check(t, err)
 	t.Cleanup(func() { s.recorder.Stop(); _ = s.recorder.Close() })
-	machinetest.Eventually(ctx, t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > 50 })
+	waittest.For(t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > 50 })
 	return s
 }
 
@@ -67,10 +68,10 @@ func (s *scene) other(ctx context.Context, t *testing.T, old *machine.Node) *mac
 func (s *scene) whole(ctx context.Context, t *testing.T) {
 	t.Helper()
 	s.WaitServing(ctx, t)
-	machinetest.Eventually(ctx, t, time.Minute, "the claim is given up", func() bool { return s.holder(ctx) == "" })
+	waittest.For(t, time.Minute, "the claim is given up", func() bool { return s.holder(ctx) == "" })
 	// Outlast one call's timeout, so that the WAIT client also writes.
 	seen, _ := s.recorder.Acknowledged()
-	machinetest.Eventually(ctx, t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > seen+100 })
+	waittest.For(t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > seen+100 })
 	ctx, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
 	check(t, s.recorder.Look(ctx))

@@ -51,7 +51,7 @@ func bringUp(ctx context.Context, t *testing.T, f *machinetest.Fleet) machinetes
 	figures := f.BringUp(ctx, t)
 	f.Whole(ctx, t)
 	w := f.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 100)
+	w.WaitMore(t, 100)
 	w.Stop().NoError(t)
 	return figures
 }

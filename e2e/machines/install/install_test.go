@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // reader simulates a user who follows the manual on three fresh machines.
@@ -132,7 +133,7 @@ func (r reader) consulByAnsible(ctx context.Context) {
 // consulRuns repeats the manual's check until Consul has all members and a leader.
 func (r reader) consulRuns(ctx context.Context, look string) {
 	r.t.Helper()
-	machinetest.Eventually(ctx, r.t, time.Minute, "Consul runs on all machines", func() bool {
+	waittest.For(r.t, time.Minute, "Consul runs on all machines", func() bool {
 		out, err := r.try(ctx, r.Nodes[2], look)
 		return err == nil && out.Code == 0 && strings.Count(out.Stdout, "alive") == len(r.Nodes) && strings.Contains(out.Stdout, "leader")
 	})

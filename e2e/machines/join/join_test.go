@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -56,7 +57,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 		t.Fatal(err)
 	}
 	// A new Consul reports a leader before the token exists.
-	machinetest.Eventually(ctx, t, time.Minute, "Consul knows the management token", func() bool {
+	waittest.For(t, time.Minute, "Consul knows the management token", func() bool {
 		r, err := s.Nodes[0].Run(ctx, "consul", "acl", "token", "read", "-self", "-token", management)
 		return err == nil && r.Code == 0
 	})
@@ -158,12 +159,12 @@ func TestJoin(t *testing.T) {
 
 	want(t, s.host(ctx, t, "apply", filepath.Join(s.dir, "fleet.toml"), "--key", filepath.Join(s.dir, "fleet.key"), "--token-file", s.token("operator")), 0, "applied")
 	var last machine.Result
-	machinetest.Eventually(ctx, t, machinetest.ServingLimit, "verify, as a viewer", func() bool {
+	waittest.For(t, machinetest.ServingLimit, "verify, as a viewer", func() bool {
 		last = s.host(ctx, t, "verify", "--fleet", fleetName, "--token-file", s.token("viewer"))
 		return last.Code == 0
 	})
 	t.Logf("verified %.1f s after the first join", time.Since(began).Seconds())
-	machinetest.Eventually(ctx, t, 10*time.Second, "events, as a viewer, tell of it", func() bool {
+	waittest.For(t, 10*time.Second, "events, as a viewer, tell of it", func() bool {
 		last = s.host(ctx, t, "events", "--fleet", fleetName, "--token-file", s.token("viewer"))
 		return last.Code == 0 && strings.Contains(last.Stdout, "state is serving")
 	})

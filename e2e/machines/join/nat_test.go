@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestJoinBehindNAT checks that a node behind NAT joins and passes the boot fence. Without its bind
@@ -38,7 +39,7 @@ func TestJoinBehindNAT(t *testing.T) {
 	}
 
 	machinetest.Run(ctx, t, n, "sh", "-ec", "sed -i /^bind/d /etc/redfleet/agent.toml; systemctl restart --no-block "+machinetest.RedisUnit())
-	machinetest.Eventually(ctx, t, time.Minute, "the fence names the missing address", func() bool {
+	waittest.For(t, time.Minute, "the fence names the missing address", func() bool {
 		journal, _ := n.Journal(ctx, machinetest.RedisUnit())
 		return strings.Contains(journal, "this machine does not have the address "+outside)
 	})

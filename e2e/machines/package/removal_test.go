@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // removeAndReinstall checks that servers keep running after the package is removed, but cannot
@@ -31,7 +32,7 @@ func removeAndReinstall(h host) {
 		h.t.Errorf("the running server has %s to stop", got)
 	}
 	h.run("systemctl", "kill", "--signal=KILL", redis)
-	machinetest.Eventually(h.ctx, h.t, 10*time.Second, "the killed server is down", func() bool {
+	waittest.For(h.t, 10*time.Second, "the killed server is down", func() bool {
 		return h.state(redis) == "failed"
 	})
 	if out, code := h.try("systemctl", "start", redis); code == 0 {

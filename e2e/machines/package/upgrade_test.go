@@ -41,9 +41,9 @@ func upgradeTo(ctx context.Context, t *testing.T, newer string, flags ...string)
 	w := f.StartWriter(ctx, t)
 	start := time.Now()
 	for _, n := range f.Nodes {
-		w.WaitMore(ctx, t, 50)
+		w.WaitMore(t, 50)
 		host{n, ctx, t}.install(newer, flags...)
-		w.WaitMore(ctx, t, 50)
+		w.WaitMore(t, 50)
 	}
 	took := time.Since(start)
 	f.WaitServing(ctx, t)

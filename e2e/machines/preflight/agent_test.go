@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // testCloned checks that a duplicate machine-id blocks installation (hazard M4), that status and
@@ -18,7 +19,7 @@ import (
 func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2, n3 := f.Nodes[0], f.Nodes[1], f.Nodes[2]
 	f.Join(ctx, t)
-	machinetest.Eventually(ctx, t, time.Minute, "n1 finds its twin", func() bool {
+	waittest.For(t, time.Minute, "n1 finds its twin", func() bool {
 		return status(run(ctx, t, f, n1, "preflight", "-o", "json"), "machine-id") == preflight.Error
 	})
 	d := run(ctx, t, f, n1, "preflight", "-o", "json")
@@ -32,15 +33,15 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 
 	f.Apply(ctx, t, f.Spec(""))
 	const reason = "preflight found errors, so nothing new is installed here: machine-id: n1"
-	machinetest.Eventually(ctx, t, time.Minute, "the events tell why", func() bool {
+	waittest.For(t, time.Minute, "the events tell why", func() bool {
 		return strings.Contains(f.Redfleet(ctx, t, n3, "events").Stdout, "installs nothing new")
 	})
-	machinetest.Eventually(ctx, t, time.Minute, "the status tells why", func() bool {
+	waittest.For(t, time.Minute, "the status tells why", func() bool {
 		group, err := f.TryStatus(ctx, n3)
 		return err == nil && strings.Contains(group.Reason, "machine-id")
 	})
 	// So far, status and events may mention only n2.
-	machinetest.Eventually(ctx, t, time.Minute, "the report of n1 tells why", func() bool {
+	waittest.For(t, time.Minute, "the report of n1 tells why", func() bool {
 		r, err := n1.Run(ctx, "consul", "kv", "get", "redfleet/"+machinetest.FleetName+"/report/n1")
 		return err == nil && strings.Contains(r.Stdout, reason)
 	})
@@ -52,7 +53,7 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	machineID(ctx, t, n2, "fedcba9876543210fedcba9876543210")
 	f.WaitServing(ctx, t)
 	// Once the group serves, each agent briefly starts a server to read the engine's defaults.
-	machinetest.Eventually(ctx, t, time.Minute, "no Redis runs on n1 but redfleet's", func() bool {
+	waittest.For(t, time.Minute, "no Redis runs on n1 but redfleet's", func() bool {
 		d = run(ctx, t, f, n1, "preflight", "-o", "json")
 		return status(d, "other-redis") == preflight.OK
 	})
@@ -73,10 +74,10 @@ func testFailStatic(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		_, err := n.Run(ctx, "systemctl", "restart", "redfleet-agent.service")
 		return err
 	})
-	machinetest.Eventually(ctx, t, time.Minute, "n1 finds its twin again", func() bool {
+	waittest.For(t, time.Minute, "n1 finds its twin again", func() bool {
 		return status(run(ctx, t, f, f.Nodes[0], "preflight", "-o", "json"), "machine-id") == preflight.Error
 	})
-	w.WaitMore(ctx, t, 100)
+	w.WaitMore(t, 100)
 	f.WaitServing(ctx, t)
 	w.Stop().NoError(t)
 	machinetest.SameRuns(t, before, f.Runs(ctx, t))

@@ -14,7 +14,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // patience is how long a command may take.
@@ -49,16 +49,16 @@ func startCounter(ctx context.Context, t *testing.T, name string, incr func() (i
 		}
 	})
 	t.Cleanup(func() { stop(); running.Wait() })
-	c.goesOn(ctx, t)
+	c.goesOn(t)
 	return c
 }
 
 // goesOn waits for 100 more commands and checks that none has failed. It returns the highest
 // latency since the last call.
-func (c *counter) goesOn(ctx context.Context, t *testing.T) (longest time.Duration) {
+func (c *counter) goesOn(t *testing.T) (longest time.Duration) {
 	t.Helper()
 	var want int64
-	machinetest.Eventually(ctx, t, time.Minute, "more commands of "+c.name, func() bool {
+	waittest.For(t, time.Minute, "more commands of "+c.name, func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.failed != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/join"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // virtual is an unused address in the lab network.
@@ -106,7 +107,7 @@ func (s *site) named(ctx context.Context, t *testing.T, tag string, nodes []*mac
 		want = append(want, n.Address.String())
 	}
 	name := tag + "." + fleet.ProxyService(machinetest.FleetName) + ".service.consul"
-	machinetest.Eventually(ctx, t, 45*time.Second, fmt.Sprintf("%s is %v", name, want), func() bool {
+	waittest.For(t, 45*time.Second, fmt.Sprintf("%s is %v", name, want), func() bool {
 		// An answer over UDP has three addresses at most.
 		return fleet.SameNames(want, strings.Fields(sh(ctx, t, s.nodes[0], "dig +short +tcp @127.0.0.1 -p 8600 "+name)))
 	})
@@ -125,7 +126,7 @@ func (s *site) unnoticed(ctx context.Context, t *testing.T, change func()) {
 	change()
 	took := time.Since(began)
 	fmt.Printf("proxied change=%s failed=0 broken=0 took_ms=%d longest_plain_ms=%d longest_go_redis_ms=%d\n", t.Name()[len("TestProxies/"):],
-		took.Milliseconds(), deaf.goesOn(ctx, t).Milliseconds(), hearing.goesOn(ctx, t).Milliseconds())
+		took.Milliseconds(), deaf.goesOn(t).Milliseconds(), hearing.goesOn(t).Milliseconds())
 }
 
 // reload checks that a reload rejects an invalid file and applies a valid one, whose Unix socket
@@ -143,7 +144,7 @@ func (s *site) reload(ctx context.Context, t *testing.T) {
 
 func (s *site) socketAnswers(ctx context.Context, t *testing.T) {
 	t.Helper()
-	machinetest.Eventually(ctx, t, 10*time.Second, "the unix socket answers", func() bool {
+	waittest.For(t, 10*time.Second, "the unix socket answers", func() bool {
 		return strings.Contains(sh(ctx, t, s.app, "runuser -u nobody -- redis-cli -s /run/redfleet-proxy/main.sock get x 2>&1 || true"), "NOAUTH")
 	})
 }
@@ -163,7 +164,7 @@ func (s *site) upgrade(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
 	s.unnoticed(ctx, t, func() {
 		sh(ctx, t, s.app, "dpkg --install /root/redfleet.deb")
-		machinetest.Eventually(ctx, t, 10*time.Second, "the same process runs the new file", func() bool {
+		waittest.For(t, 10*time.Second, "the same process runs the new file", func() bool {
 			pid, file := program(ctx, t, s.app)
 			return pid == before && file == "/usr/bin/redfleet" // the old one is "(deleted)"
 		})
@@ -175,7 +176,7 @@ func (s *site) stop(ctx context.Context, t *testing.T) {
 	began := time.Now()
 	sh(ctx, t, s.app, "systemctl stop "+join.ProxyUnit)
 	took := time.Since(began)
-	fmt.Printf("proxied change=stop failed=0 took_ms=%d longest_go_redis_ms=%d\n", took.Milliseconds(), hearing.goesOn(ctx, t).Milliseconds())
+	fmt.Printf("proxied change=stop failed=0 took_ms=%d longest_go_redis_ms=%d\n", took.Milliseconds(), hearing.goesOn(t).Milliseconds())
 	s.named(ctx, t, "main", s.nodes)
 	if all := s.WaitServing(ctx, t).Proxies; len(all) != 4 || all[3].State != string(fleet.ProxyStopped) {
 		t.Errorf("status shows the proxies %+v", all)
@@ -197,7 +198,7 @@ func (s *site) withoutConsul(ctx context.Context, t *testing.T) {
 func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 	t.Helper()
 	var have []*machine.Node
-	machinetest.Eventually(ctx, t, 20*time.Second, "one machine has the virtual address", func() bool {
+	waittest.For(t, 20*time.Second, "one machine has the virtual address", func() bool {
 		have = slices.DeleteFunc(slices.Clone(s.nodes), func(n *machine.Node) bool {
 			return !n.On() || sh(ctx, t, n, "ip -brief address show to "+virtual) == ""
 		})
@@ -213,7 +214,7 @@ func (s *site) addressStays(ctx context.Context, t *testing.T) {
 	deaf := s.deaf(ctx, t, at(virtual))
 	sh(ctx, t, n, "systemctl restart "+join.ProxyUnit+"; dpkg --install /root/redfleet.deb; redfleet join --proxy --virtual-address "+virtual)
 	time.Sleep(5 * time.Second) // keepalived would have moved it by now
-	deaf.goesOn(ctx, t)
+	deaf.goesOn(t)
 	if now := s.holder(ctx, t); now != n {
 		t.Errorf("it went from %s to %s", n.Name, now.Name)
 	}
@@ -223,7 +224,7 @@ func (s *site) addressStays(ctx context.Context, t *testing.T) {
 func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
 	verifySays := func(code int, text string) {
 		t.Helper()
-		machinetest.Eventually(ctx, t, 20*time.Second, "verify says "+text, func() bool {
+		waittest.For(t, 20*time.Second, "verify says "+text, func() bool {
 			r := s.Redfleet(ctx, t, s.nodes[0], "verify", "-o", "json")
 			return r.Code == code && strings.Contains(r.Stdout, text)
 		})
@@ -249,9 +250,7 @@ func (s *site) addressMoves(ctx context.Context, t *testing.T) {
 	moves := func(change string, from *machine.Node, do func()) *machine.Node {
 		began := time.Now()
 		do()
-		for !s.connects(ctx, at(virtual)) && time.Since(began) < 20*time.Second {
-			time.Sleep(10 * time.Millisecond)
-		}
+		waittest.For(t, 20*time.Second, "the virtual address accepts connections", func() bool { return s.connects(ctx, at(virtual)) })
 		took := time.Since(began)
 		to := s.holder(ctx, t)
 		if to == from {

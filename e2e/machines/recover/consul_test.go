@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const snapshotFile = "/root/consul.snapshot"
@@ -21,7 +22,7 @@ const snapshotFile = "/root/consul.snapshot"
 // is still forming, so newer goals will follow.
 func snapshotWhenFirstCommitted(ctx context.Context, t *testing.T, n *machine.Node) (epoch uint64) {
 	t.Helper()
-	machinetest.Eventually(ctx, t, machinetest.ServingLimit, "the first goals are committed", func() bool {
+	waittest.For(t, machinetest.ServingLimit, "the first goals are committed", func() bool {
 		epoch, _ = committed(ctx, n)
 		return epoch > 0
 	})
@@ -70,7 +71,7 @@ func recoverFleet(ctx context.Context, t *testing.T, n *machine.Node, more ...st
 	t.Helper()
 	argv := append([]string{"redfleet", "recover", "--fleet", machinetest.FleetName}, more...)
 	var last machine.Result
-	machinetest.Eventually(ctx, t, time.Minute, "redfleet recover misses no node", func() bool {
+	waittest.For(t, time.Minute, "redfleet recover misses no node", func() bool {
 		var err error
 		last, err = n.Run(ctx, append(argv, "-o", "json")...)
 		return err == nil && last.Code == 2

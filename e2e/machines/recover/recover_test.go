@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestRecover checks that `redfleet recover` rebuilds the records after a Consul without ACLs loses
@@ -66,7 +67,7 @@ func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 	began := time.Now()
 	machinetest.Run(ctx, t, s.first, "consul", "snapshot", "restore", "-token-file", managementFile, snapshotFile)
 	var now uint64
-	machinetest.Eventually(ctx, t, time.Minute, "the coordinator has overtaken the snapshot", func() bool {
+	waittest.For(t, time.Minute, "the coordinator has overtaken the snapshot", func() bool {
 		now, _ = committed(ctx, s.first)
 		return now > epoch
 	})

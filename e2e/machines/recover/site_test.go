@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -67,7 +68,7 @@ func (s *site) init(ctx context.Context, t *testing.T) {
 		nodes = append(nodes, fmt.Sprintf("%s=%s", n.Name, n.Address))
 	}
 	// A new Consul reports a leader before the token exists.
-	machinetest.Eventually(ctx, t, time.Minute, "Consul knows the management token", func() bool {
+	waittest.For(t, time.Minute, "Consul knows the management token", func() bool {
 		r, err := s.first.Run(ctx, "consul", "acl", "token", "read", "-self", "-token-file", managementFile)
 		return err == nil && r.Code == 0
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestNewAddresses checks that a fleet can move to secondary addresses and back. A power loss
@@ -23,13 +24,13 @@ func TestNewAddresses(t *testing.T) {
 	f := machinetest.New(ctx, t, machinetest.Options{Create: func(_ string, o *machine.CreateOptions) { o.NetAdmin = true }})
 	f.BringUp(ctx, t, "down_after = \"15s\"\n")
 	master, writer := f.Master(ctx, t), f.StartWriter(ctx, t)
-	writer.WaitMore(ctx, t, 100)
+	writer.WaitMore(t, 100)
 	writes := writer.Stop()
 	second := func(n *machine.Node) string { return "198.51.100.2" + n.Name[1:] + "0" }
 	first := func(n *machine.Node) string { return n.Address.String() }
 	servesAt := func(host string) {
 		t.Helper()
-		machinetest.Eventually(ctx, t, 2*time.Minute, "the master is at "+host, func() bool {
+		waittest.For(t, 2*time.Minute, "the master is at "+host, func() bool {
 			a, err := f.TryStatus(ctx, master)
 			return err == nil && a.Master != nil && a.Master.Addr.Host == host
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // settings shortens repl-timeout. Until it expires the master lists a dead replica, so no sentinel
@@ -90,7 +91,7 @@ func TestReplaceSameName(t *testing.T) {
 		t.Fatal("the new machine has the old one's address")
 	}
 	s.Join(ctx, t, again)
-	machinetest.Eventually(ctx, t, 2*time.Minute, "the new n4 runs", func() bool { return active(ctx, again) })
+	waittest.For(t, 2*time.Minute, "the new n4 runs", func() bool { return active(ctx, again) })
 	s.WaitServing(ctx, t)
 	for name, now := range stays(ctx, t, s.Fleet) {
 		if strings.HasSuffix(name, machinetest.SentinelUnit()) {
@@ -146,7 +147,7 @@ func units(ctx context.Context, t *testing.T, n *machine.Node, want string) {
 	t.Helper()
 	enabled := map[string]string{"active": "enabled", "inactive": "disabled"}[want]
 	for _, unit := range []string{machinetest.RedisUnit(), machinetest.SentinelUnit()} {
-		machinetest.Eventually(ctx, t, time.Minute, fmt.Sprintf("%s on %s is %s and %s", unit, n.Name, want, enabled), func() bool {
+		waittest.For(t, time.Minute, fmt.Sprintf("%s on %s is %s and %s", unit, n.Name, want, enabled), func() bool {
 			return says(ctx, n, "is-active", unit) == want && says(ctx, n, "is-enabled", unit) == enabled
 		})
 	}
@@ -179,9 +180,9 @@ func forceLeave(ctx context.Context, t *testing.T, n *machine.Node, node string)
 		}
 		return "gone"
 	}
-	machinetest.Eventually(ctx, t, time.Minute, "Consul counts "+node+" as failed", func() bool { return member() == "failed" })
+	waittest.For(t, time.Minute, "Consul counts "+node+" as failed", func() bool { return member() == "failed" })
 	machinetest.Run(ctx, t, n, "consul", "force-leave", "-prune", node)
-	machinetest.Eventually(ctx, t, time.Minute, "Consul has forgotten "+node, func() bool { return member() == "gone" })
+	waittest.For(t, time.Minute, "Consul has forgotten "+node, func() bool { return member() == "gone" })
 }
 
 func check(t *testing.T, err error) {

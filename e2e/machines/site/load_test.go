@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
-	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // write is an acknowledged write and the replication offset after it.
@@ -92,17 +92,17 @@ func (l *load) session(ctx context.Context, n *machine.Node) {
 }
 
 // more waits for n more writes.
-func (l *load) more(ctx context.Context, t *testing.T, n int) {
+func (l *load) more(t *testing.T, n int) {
 	t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
 	want := count() + n
-	machinetest.Eventually(ctx, t, patience, "writes are taken", func() bool { return count() >= want })
+	waittest.For(t, patience, "writes are taken", func() bool { return count() >= want })
 }
 
 // refusedBy waits until each server of a site has refused a write.
-func (l *load) refusedBy(ctx context.Context, t *testing.T, s *place) {
+func (l *load) refusedBy(t *testing.T, s *place) {
 	t.Helper()
-	machinetest.Eventually(ctx, t, patience, "each server at "+s.name+" refuses a write", func() bool {
+	waittest.For(t, patience, "each server at "+s.name+" refuses a write", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return !slices.ContainsFunc(s.Nodes, func(n *machine.Node) bool { return !l.refused[n] })

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -74,7 +75,7 @@ func (s *place) is(ctx context.Context, t *testing.T, state fleet.SiteState) {
 		fleet.SiteActive: fleet.GroupServing, fleet.SiteStandby: fleet.GroupStandby, fleet.SiteFenced: fleet.GroupDown,
 	}[state]
 	began := time.Now()
-	machinetest.Eventually(ctx, t, patience, fmt.Sprintf("%s is %s", s.name, state), func() bool {
+	waittest.For(t, patience, fmt.Sprintf("%s is %s", s.name, state), func() bool {
 		a, err := s.TryStatus(ctx, s.Nodes[0])
 		return err == nil && a.Site != nil && a.Site.State == state && a.State == want &&
 			(state == fleet.SiteFenced || s.Redfleet(ctx, t, s.Nodes[0], "verify").Code == 0)
@@ -90,7 +91,7 @@ func (s *place) sentinels(ctx context.Context, t *testing.T, run bool) {
 		active, enabled = []string{"active"}, "enabled"
 	}
 	for _, n := range s.Nodes {
-		machinetest.Eventually(ctx, t, patience, fmt.Sprintf("the sentinel of %s is %s and %s", n.Name, active[0], enabled), func() bool {
+		waittest.For(t, patience, fmt.Sprintf("the sentinel of %s is %s and %s", n.Name, active[0], enabled), func() bool {
 			return slices.Contains(active, sentinel(ctx, n, "is-active")) && sentinel(ctx, n, "is-enabled") == enabled
 		})
 	}
@@ -118,7 +119,7 @@ func (s *place) lacks(ctx context.Context, n *machine.Node, writes []write) ([]w
 func (s *place) has(ctx context.Context, t *testing.T, writes []write) {
 	t.Helper()
 	for _, n := range s.Nodes {
-		machinetest.Eventually(ctx, t, patience, fmt.Sprintf("%s has %d writes", n.Name, len(writes)), func() bool {
+		waittest.For(t, patience, fmt.Sprintf("%s has %d writes", n.Name, len(writes)), func() bool {
 			lost, err := s.lacks(ctx, n, writes)
 			return err == nil && len(lost) == 0
 		})

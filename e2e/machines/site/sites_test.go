@@ -53,7 +53,7 @@ func TestSites(t *testing.T) {
 // keep stops l and waits until both sites have all writes in p.kept.
 func (p *pair) keep(ctx context.Context, t *testing.T, l *load) {
 	t.Helper()
-	l.more(ctx, t, 100)
+	l.more(t, 100)
 	p.kept = append(p.kept, l.stop()...)
 	p.home.has(ctx, t, p.kept)
 	p.away.has(ctx, t, p.kept)
@@ -68,7 +68,7 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 	home.password = home.Password(ctx, t)
 	away.password = home.password
 	l := p.load(ctx, t, home, away)
-	l.more(ctx, t, 100)
+	l.more(t, 100)
 	home.Apply(ctx, t, home.Spec(away.named()))
 	must(t, away.Nodes[0].PutFile(ctx, "/root/main.pass", []byte(home.password+"\n"), 0o600))
 	away.Apply(ctx, t, away.Spec("[group.password]\nfile = \"/root/main.pass\"\n\n"+home.named()+"standby = true\n"))
@@ -82,7 +82,7 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 func (p *pair) standbyReboots(ctx context.Context, t *testing.T) {
 	l, n := p.load(ctx, t, p.home, p.away), p.away.Nodes[0]
 	must(t, n.Shutdown(ctx))
-	l.more(ctx, t, 100)
+	l.more(t, 100)
 	must(t, n.BootAgain(ctx))
 	p.keep(ctx, t, l)
 	startedParked(ctx, t, n)
@@ -95,13 +95,13 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	p.old = home.Master(ctx, t)
 	l := p.load(ctx, t, home)
-	l.more(ctx, t, 100)
+	l.more(t, 100)
 	for _, from := range home.Nodes {
 		for _, to := range away.Nodes {
 			must(t, home.Lab.CutOneWay(ctx, from, to))
 		}
 	}
-	l.more(ctx, t, 300)
+	l.more(t, 300)
 	home.Each(t, home.Nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
 	writes := l.stop()
 
@@ -128,7 +128,7 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	}
 	l, stray := p.load(ctx, t, away), p.load(ctx, t, home)
 	home.Each(t, home.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
-	stray.refusedBy(ctx, t, home)
+	stray.refusedBy(t, home)
 	home.sentinels(ctx, t, false)
 	home.is(ctx, t, fleet.SiteFenced)
 	for _, n := range home.Nodes {
@@ -160,11 +160,11 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 func (p *pair) backHome(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	l := p.load(ctx, t, home, away)
-	l.more(ctx, t, 100)
+	l.more(t, 100)
 	if said := home.switches(ctx, t, "promote").Promote; !said.Planned {
 		t.Errorf("it was announced so: %s", said.Says)
 	}
-	l.more(ctx, t, 100)
+	l.more(t, 100)
 	away.is(ctx, t, fleet.SiteFenced)
 	if said := away.switches(ctx, t, "demote").Demote; said.Discards {
 		t.Errorf("it was announced so: %s", said.Says)

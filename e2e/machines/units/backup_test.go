@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestBackupsInTheSandbox checks that a coordinator unit configured as in the manual can read its
@@ -35,7 +36,7 @@ func TestBackupsInTheSandbox(t *testing.T) {
 			systemctl daemon-reload; systemctl restart redfleet-coordinator`, "sh", block("[Service]"), block("[backup]"), strings.ReplaceAll(block("[default]"), "…", "x"))
 	}
 	until := func(what string, holds func(fleet.BackupStatus) bool) {
-		machinetest.Eventually(ctx, t, time.Minute, what, func() bool {
+		waittest.For(t, time.Minute, what, func() bool {
 			b := f.Status(ctx, t, f.Nodes[0]).Backup
 			return b != nil && holds(*b)
 		})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestFleet checks the shipped units: Redis works in the sandbox, files are private, daemons report
@@ -91,10 +92,10 @@ func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			for i, w := range words {
 				argv[i] = w
 			}
-			machinetest.Eventually(ctx, t, 10*time.Second, command+" is taken on "+n.Name, func() bool {
+			waittest.For(t, 10*time.Second, command+" is taken on "+n.Name, func() bool {
 				return c.Do(ctx, argv...).Err() == nil // a child may still be running
 			})
-			machinetest.Eventually(ctx, t, 10*time.Second, command+" has succeeded on "+n.Name, func() bool {
+			waittest.For(t, 10*time.Second, command+" has succeeded on "+n.Name, func() bool {
 				p := c.Info(ctx, "persistence").Val()
 				return !strings.Contains(p, "in_progress:1") && !strings.Contains(p, "scheduled:1") &&
 					strings.Contains(p, "rdb_last_bgsave_status:ok") && strings.Contains(p, "aof_last_bgrewrite_status:ok")
@@ -102,7 +103,7 @@ func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		}
 	}
 	w := f.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 50)
+	w.WaitMore(t, 50)
 	w.Stop().NoError(t)
 }
 
@@ -161,7 +162,7 @@ func logFile(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 	machinetest.Run(ctx, t, n, "/bin/sh", "-c", "cp "+path+" "+path+".1 && truncate --size=0 "+path)
 	check(t, direct(t, f, n, f.Password(ctx, t)).ConfigRewrite(ctx).Err())
-	machinetest.Eventually(ctx, t, 5*time.Second, "the log goes on after a rotation", func() bool {
+	waittest.For(t, 5*time.Second, "the log goes on after a rotation", func() bool {
 		text := machinetest.Run(ctx, t, n, "cat", path)
 		return strings.Contains(text, "CONFIG REWRITE") && !strings.Contains(text, "\x00")
 	})

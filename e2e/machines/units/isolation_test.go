@@ -32,7 +32,7 @@ func TestIsolation(t *testing.T) {
 		isolated(ctx, t, n)
 	}
 	w := f.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 50)
+	w.WaitMore(t, 50)
 	writes := w.Stop()
 	f.Keeps(ctx, t, writes, len(writes.Acknowledged))
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // The command receiver writes to the journal, as the sandbox allows little else.
@@ -62,14 +63,14 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		began := time.Now()
 		r := f.Redfleet(ctx, t, from, "failover", machinetest.GroupName, "--yes")
 		took := time.Since(began)
-		if w.WaitMore(ctx, t, 20); r.Code != 0 || took > machinetest.FailoverLimit {
+		if w.WaitMore(t, 20); r.Code != 0 || took > machinetest.FailoverLimit {
 			t.Fatalf("%s the failover ends with %d after %s: %s", when, r.Code, took, r.Stderr)
 		}
 		w.Stop()
 		t.Logf("%s `redfleet failover` took %.1f s", when, took.Seconds())
 		to := f.WaitOtherMaster(ctx, t, from)
 		what := "master is " + to.Name + ", was " + from.Name
-		machinetest.Eventually(ctx, t, 45*time.Second, "the webhook and the command are told: "+what, func() bool {
+		waittest.For(t, 45*time.Second, "the webhook and the command are told: "+what, func() bool {
 			return strings.Contains(all("cat", "/root/requests"), what) && strings.Contains(all("journalctl", "-o", "cat", "-t", "told"), what)
 		})
 		if i == 0 {
@@ -97,7 +98,7 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 // restart.
 func journalFields(ctx context.Context, t *testing.T, n, master *machine.Node, what string) {
 	var entries []map[string]any
-	machinetest.Eventually(ctx, t, 10*time.Second, "the journal of "+n.Name+" has the failover", func() bool {
+	waittest.For(t, 10*time.Second, "the journal of "+n.Name+" has the failover", func() bool {
 		entries = nil
 		for line := range strings.Lines(machinetest.Run(ctx, t, n, "journalctl", "-o", "json", "-u", coordinatorUnit, "-t", "redfleet")) {
 			var e map[string]any

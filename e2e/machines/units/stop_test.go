@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -30,7 +31,7 @@ func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
 	machinetest.Run(ctx, t, n, "chmod", "700", dir, dir+"/appendonlydir")
 	// Signal again once the directory is writable (docs/operations/troubleshooting.md).
 	machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
-	machinetest.Eventually(ctx, t, 20*time.Second, "the server ends", func() bool {
+	waittest.For(t, 20*time.Second, "the server ends", func() bool {
 		return machinetest.Unit(ctx, t, n, machinetest.RedisUnit()).PID != before.PID
 	})
 }

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // unreachable checks that while systemd is unreachable, the supervisor gets the status of running
@@ -26,7 +26,7 @@ func unreachable(t *testing.T) {
 	before := await(ctx, t, s, u.Name, fleet.UnitActive)
 	restore := line.cut()
 	defer restore()
-	machinetest.Eventually(ctx, t, 10*time.Second, "systemd cannot be reached", func() bool {
+	waittest.For(t, 10*time.Second, "systemd cannot be reached", func() bool {
 		_, err := s.Status(ctx, other.Name)
 		return err != nil && strings.Contains(err.Error(), "cannot be reached")
 	})
@@ -37,7 +37,7 @@ func unreachable(t *testing.T) {
 		t.Error("a unit was started without systemd")
 	}
 	restore()
-	machinetest.Eventually(ctx, t, 10*time.Second, "systemd can be reached again", func() bool {
+	waittest.For(t, 10*time.Second, "systemd can be reached again", func() bool {
 		st, err := s.Status(ctx, other.Name)
 		return err == nil && st.State == fleet.UnitInactive
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -49,7 +50,7 @@ func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			t.Logf("the agents say %q, the coordinators %q", agents, coordinators)
 		}
 	})
-	machinetest.Eventually(ctx, t, 20*time.Second, "every daemon says how it is, one coordinator that it leads", func() bool {
+	waittest.For(t, 20*time.Second, "every daemon says how it is, one coordinator that it leads", func() bool {
 		agents, coordinators = nil, nil
 		leads, good := 0, true
 		for _, n := range f.Nodes {
@@ -112,7 +113,7 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 	machinetest.Run(ctx, t, n, "/bin/sh", "-c", script)
 	return func() {
 		machinetest.Run(ctx, t, n, "mv", "/root/kept", "/var/lib/redfleet/state/instances/redis-main-6379.json")
-		machinetest.Eventually(ctx, t, 30*time.Second, "the agent of "+n.Name+" works again", func() bool {
+		waittest.For(t, 30*time.Second, "the agent of "+n.Name+" works again", func() bool {
 			r, err := n.Run(ctx, "systemctl", "is-active", agentUnit)
 			return err == nil && r.Code == 0
 		})
@@ -123,7 +124,7 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 func awaitAnother(ctx context.Context, t *testing.T, n *machine.Node, before machinetest.Instance) {
 	t.Helper()
 	start := time.Now()
-	machinetest.Eventually(ctx, t, 40*time.Second, before.Unit+" of "+n.Name+" is restarted", func() bool {
+	waittest.For(t, 40*time.Second, before.Unit+" of "+n.Name+" is restarted", func() bool {
 		now := machinetest.Unit(ctx, t, n, before.Unit)
 		return now.PID != 0 && now.PID != before.PID
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestYield checks that stopping a master or shutting down its node triggers a switchover and loses
@@ -36,14 +37,14 @@ func TestYield(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := f.StartWriter(ctx, t)
-			w.WaitMore(ctx, t, 200)
+			w.WaitMore(t, 200)
 			old := f.Master(ctx, t)
 			began := time.Now()
 			if err := tt.end(old, ctx); err != nil {
 				t.Fatal(err)
 			}
 			took := time.Since(began)
-			w.WaitMore(ctx, t, 200)
+			w.WaitMore(t, 200)
 			writes := w.Stop()
 			fmt.Printf("| %s of the master | took %.1f s | no write for %.2f s | %d errors |\n", tt.name, took.Seconds(), writes.Gap.Seconds(), len(writes.Failed))
 			if tt.switchover {
@@ -70,7 +71,7 @@ func TestYield(t *testing.T) {
 func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	f.Apply(ctx, t, f.Spec(""), "--yes", "--wait") // the default down-after, so that Sentinel detects the lost node
 	old := f.Master(ctx, t)
-	machinetest.Eventually(ctx, t, time.Minute, "a coordinator leads elsewhere than on "+old.Name, func() bool {
+	waittest.For(t, time.Minute, "a coordinator leads elsewhere than on "+old.Name, func() bool {
 		leader := f.Leader(ctx, t, old)
 		if leader == old.Name {
 			machinetest.Run(ctx, t, old, "systemctl", "restart", "redfleet-coordinator")
@@ -85,18 +86,18 @@ func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet
 	if err := dead.PowerOff(ctx); err != nil {
 		t.Fatal(err)
 	}
-	machinetest.Eventually(ctx, t, time.Minute, "status misses "+dead.Name, func() bool {
+	waittest.For(t, time.Minute, "status misses "+dead.Name, func() bool {
 		group, err := f.TryStatus(ctx, left)
 		return err == nil && group.State == fleet.GroupDegraded
 	})
 	w := f.StartWriter(ctx, t)
-	w.WaitMore(ctx, t, 100)
+	w.WaitMore(t, 100)
 	began := time.Now()
 	if err := old.Shutdown(ctx); err != nil {
 		t.Fatal(err)
 	}
 	took := time.Since(began)
-	w.WaitMore(ctx, t, 100)
+	w.WaitMore(t, 100)
 	writes := w.Stop()
 	fmt.Printf("| shutdown of the master, the leader's machine is down | took %.1f s | no write for %.2f s | %d errors |\n", took.Seconds(), writes.Gap.Seconds(), len(writes.Failed))
 	atMostOneError(t, writes)

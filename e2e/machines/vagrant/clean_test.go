@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // dirVariable sets the lab directory of a TestUp run that will be interrupted. It is normally
@@ -66,26 +67,15 @@ func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal
 	cmd.Stdout, cmd.Stderr = &out, &out
 	check(t, cmd.Start())
 	uploads := filepath.Join(dir, "rf*", "containers", "*", "rootfs", "home", "vagrant", "lab")
-	inTheMiddle := waitFor(ctx, uploads)
+	inTheMiddle := waittest.Poll(ctx, 2*time.Minute, func() error {
+		if found, _ := filepath.Glob(uploads); len(found) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	}) == nil
 	check(t, cmd.Process.Signal(signal))
 	if err := cmd.Wait(); err == nil || !inTheMiddle {
 		t.Errorf("the run was to be cut off in the middle of vagrant up (%v, %v):\n%s", inTheMiddle, err, out.String())
 	}
 	return out.String()
-}
-
-// waitFor reports whether a file matches pattern before ctx is done.
-func waitFor(ctx context.Context, pattern string) bool {
-	pause := time.NewTicker(50 * time.Millisecond)
-	defer pause.Stop()
-	for {
-		if found, err := filepath.Glob(pattern); err == nil && len(found) > 0 {
-			return true
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-pause.C:
-		}
-	}
 }

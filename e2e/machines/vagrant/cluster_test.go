@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestClusterOfThree checks that the TOPOLOGY=cluster lab comes up verified and survives a node's
@@ -22,12 +23,12 @@ func TestClusterOfThree(t *testing.T) {
 	ctx := machinetest.Context(t, 9*time.Minute)
 	l := clusterUp(ctx, t, 3)
 	l.vagrant(ctx, t, "halt", "n1")
-	machinetest.Eventually(ctx, t, time.Minute, "each shard has its key without n1", func() bool { return eachShard(ctx, l, "GET", "") == "1 1 1" })
+	waittest.For(t, time.Minute, "each shard has its key without n1", func() bool { return eachShard(ctx, l, "GET", "") == "1 1 1" })
 	if got := eachShard(ctx, l, "SET", "2"); got != "OK OK OK" {
 		t.Fatalf("writing to each shard without n1: %s", got)
 	}
 	l.vagrant(ctx, t, "up", "n1")
-	machinetest.Eventually(ctx, t, 90*time.Second, "the cluster is verified again", func() bool { return l.verified(ctx, "n2") == "" })
+	waittest.For(t, 90*time.Second, "the cluster is verified again", func() bool { return l.verified(ctx, "n2") == "" })
 	if got := eachShard(ctx, l, "GET", ""); got != "2 2 2" {
 		t.Errorf("after the return of n1 the shards have %s", got)
 	}

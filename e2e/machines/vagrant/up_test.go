@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func nodes() []string { return []string{"n1", "n2", "n3"} }
@@ -39,7 +40,7 @@ func TestUp(t *testing.T) {
 	write(ctx, t, l, master, "before", "1")
 	for _, node := range nodes() {
 		get := `REDISCLI_AUTH=$(redfleet credentials show --fleet lab main) redis-cli -h "$(hostname -i)" -p 7379 GET before`
-		machinetest.Eventually(ctx, t, 30*time.Second, "the proxy on "+node+" leads to the master", func() bool {
+		waittest.For(t, 30*time.Second, "the proxy on "+node+" leads to the master", func() bool {
 			out, err := l.ssh(ctx, node, get)
 			return err == nil && out == "1"
 		})
@@ -51,7 +52,7 @@ func TestUp(t *testing.T) {
 
 	start = time.Now()
 	l.vagrant(ctx, t, "up", master)
-	machinetest.Eventually(ctx, t, 90*time.Second, "the group is verified again", func() bool { return l.verified(ctx, next) == "" })
+	waittest.For(t, 90*time.Second, "the group is verified again", func() bool { return l.verified(ctx, next) == "" })
 	rejoin := time.Since(start)
 	for key, want := range map[string]string{"before": "1", "during": "2"} {
 		if got := redis(ctx, t, l, master, "GET "+key); got != want {
@@ -142,7 +143,7 @@ func haltMaster(ctx context.Context, t *testing.T, l *lab, master string) (time.
 		halted <- err
 	}()
 	var next string
-	machinetest.Eventually(ctx, t, 60*time.Second, "another machine has become the master", func() bool {
+	waittest.For(t, 60*time.Second, "another machine has become the master", func() bool {
 		var err error
 		next, err = l.master(ctx, others[0])
 		return err == nil && slices.Contains(others, next) && redis(ctx, t, l, next, "ROLE") == "master"
