@@ -23,6 +23,13 @@ func (f *Fleet) server(n *machine.Node, password string) *goredis.Client {
 		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1})
 }
 
+// Connect returns a client for one instance, without retries. It is closed when the test ends.
+func (f *Fleet) Connect(t testing.TB, n *machine.Node, port int, password string) *goredis.Client {
+	c := goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, port), Password: password, Dialer: f.Lab.Dial, MaxRetries: -1})
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
 // Whole queries the servers directly and waits until there is one master, with all others connected
 // to it under the same replication ID.
 func (f *Fleet) Whole(ctx context.Context, t testing.TB) {
@@ -89,7 +96,7 @@ func (f *Fleet) Engine(ctx context.Context, t testing.TB, n *machine.Node) (name
 	server := f.server(n, f.Password(ctx, t))
 	defer func() { _ = server.Close() }()
 	text, err := server.Info(ctx, "server").Result()
-	check(t, err)
+	Check(t, err)
 	fields := map[string]string{}
 	for line := range strings.SplitSeq(text, "\r\n") {
 		key, value, _ := strings.Cut(line, ":")

@@ -31,11 +31,11 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	old := f.Master(ctx, t)
 	safe := w.Last()
 	w.WaitMore(t, 50)
-	check(t, old.PowerOff(ctx))
+	Check(t, old.PowerOff(ctx))
 	now := f.WaitOtherMaster(ctx, t, old)
 	w.WaitMore(t, 200)
 	on := time.Now()
-	check(t, old.BootAgain(ctx))
+	Check(t, old.BootAgain(ctx))
 	f.WaitServing(ctx, t)
 	took := Failover{Rejoin: time.Since(on)}
 	if again := f.Master(ctx, t); again == old {
@@ -56,11 +56,11 @@ func (f *Fleet) WaitOtherMaster(ctx context.Context, t testing.TB, old *machine.
 	t.Helper()
 	var master string
 	waittest.NoError(t, FailoverLimit, func() error {
-		n, err := f.asked()
+		n, err := f.RunningNode()
 		if err != nil {
 			return err
 		}
-		group, err := f.status(ctx, n)
+		group, err := f.TryStatus(ctx, n)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package machinetest
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 	"testing"
@@ -71,7 +72,7 @@ func New(ctx context.Context, t testing.TB, o Options) *Fleet {
 	log.SetOutput(t.Output())
 	lab, err := machine.New(ctx, machine.Options{Suite: o.Suite, Engines: o.Engines, Packages: o.Packages,
 		ConsulServers: min(o.Nodes, consulServers), Log: log})
-	check(t, err)
+	Check(t, err)
 	t.Cleanup(func() {
 		if err := lab.Close(); err != nil {
 			t.Error(err)
@@ -115,22 +116,25 @@ func (f *Fleet) create(ctx context.Context, t testing.TB, i int) {
 		f.options.Create(name, &o)
 	}
 	n, err := f.Lab.Create(ctx, name, o)
-	check(t, err)
+	Check(t, err)
 	f.Nodes = append(f.Nodes, n)
 }
 
 // Each calls do for all nodes concurrently and fails the test on any error.
 func (f *Fleet) Each(t testing.TB, nodes []*machine.Node, do func(*machine.Node) error) {
 	t.Helper()
-	errs := make([]error, len(nodes))
+	Check(t, Parallel(nodes, do))
+}
+
+// Parallel calls do for all items concurrently and joins the errors.
+func Parallel[T any](items []T, do func(T) error) error {
+	errs := make([]error, len(items))
 	var all sync.WaitGroup
-	for i, n := range nodes {
-		all.Go(func() { errs[i] = do(n) })
+	for i, item := range items {
+		all.Go(func() { errs[i] = do(item) })
 	}
 	all.Wait()
-	for _, err := range errs {
-		check(t, err)
-	}
+	return errors.Join(errs...)
 }
 
 // Node returns the named node.
@@ -161,7 +165,8 @@ func (f *Fleet) coordinators() []*machine.Node {
 	return f.Nodes[:min(len(f.Nodes), consulServers)]
 }
 
-func check(t testing.TB, err error) {
+// Check stops the test if err is not nil.
+func Check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

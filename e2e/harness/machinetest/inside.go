@@ -15,25 +15,24 @@ import (
 // inside is the environment variable that RunInside sets.
 const inside = "REDFLEET_TEST_INSIDE"
 
-// Inside reports whether RunInside started this test binary. If so, TestMain should only run the
-// tests.
+// Inside reports whether RunInside started this test binary.
 func Inside() bool { return os.Getenv(inside) != "" }
 
 // RunInside copies this test binary to n, runs one test there as root, and returns the output.
 func RunInside(ctx context.Context, t testing.TB, n *machine.Node, test string) string {
 	t.Helper()
 	self, err := os.Executable()
-	check(t, err)
+	Check(t, err)
 	binary, err := os.ReadFile(self)
-	check(t, err)
-	check(t, n.PutFile(ctx, "/root/inside.test", binary, 0o755))
+	Check(t, err)
+	Check(t, n.PutFile(ctx, "/root/inside.test", binary, 0o755))
 	// Use a detached unit: some tests stop D-Bus, which would hang a waiting command.
-	_, _ = run(ctx, n, "/bin/sh", "-c", "systemctl stop "+insideUnit+"; systemctl reset-failed "+insideUnit) // left by the previous test
+	_, _ = Output(ctx, n, "/bin/sh", "-c", "systemctl stop "+insideUnit+"; systemctl reset-failed "+insideUnit) // left by the previous test
 	Run(ctx, t, n, "systemd-run", "--quiet", "--unit="+insideUnit, "--property=RemainAfterExit=yes",
 		"--property=StandardOutput=truncate:/root/inside.log", "--property=StandardError=inherit",
 		"--setenv="+inside+"=1", "/root/inside.test", "-test.run="+test, "-test.v", "-test.timeout="+insideLimit.String())
 	err = waittest.Poll(ctx, insideLimit+time.Minute, func() error {
-		state, err := run(ctx, n, "systemctl", "show", "--property=SubState", "--value", insideUnit)
+		state, err := Output(ctx, n, "systemctl", "show", "--property=SubState", "--value", insideUnit)
 		if state = strings.TrimSpace(state); err == nil && state != "exited" && state != "failed" {
 			return errors.New("the test is " + state)
 		}

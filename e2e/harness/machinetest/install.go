@@ -42,7 +42,7 @@ func Package(ctx context.Context, t testing.TB) string {
 func moduleRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()
-	check(t, err)
+	Check(t, err)
 	for ; ; dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
 			return dir
@@ -65,12 +65,12 @@ func (f *Fleet) Install(ctx context.Context, t testing.TB, nodes ...*machine.Nod
 func (f *Fleet) install(ctx context.Context, t testing.TB, path string, nodes []*machine.Node) {
 	t.Helper()
 	deb, err := os.ReadFile(path)
-	check(t, err)
+	Check(t, err)
 	f.Each(t, nodes, func(n *machine.Node) error {
 		if err := n.PutFile(ctx, packagePath, deb, 0o644); err != nil {
 			return err
 		}
-		if _, err := run(ctx, n, "dpkg", "--install", packagePath); err != nil {
+		if _, err := Output(ctx, n, "dpkg", "--install", packagePath); err != nil {
 			return fmt.Errorf("installing the package: %w", err)
 		}
 		return nil

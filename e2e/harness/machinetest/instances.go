@@ -3,6 +3,7 @@ package machinetest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,7 +32,7 @@ func Unit(ctx context.Context, t testing.TB, n *machine.Node, unit string) Insta
 	t.Helper()
 	var out string
 	waittest.NoError(t, answerLimit, func() (err error) {
-		out, err = run(ctx, n, "systemctl", "show", "--property=MainPID,InvocationID,ExecMainStartTimestampMonotonic", unit)
+		out, err = Output(ctx, n, "systemctl", "show", "--property=MainPID,InvocationID,ExecMainStartTimestampMonotonic", unit)
 		return err
 	})
 	i := Instance{Unit: unit}
@@ -52,7 +53,7 @@ func Unit(ctx context.Context, t testing.TB, n *machine.Node, unit string) Insta
 func number(t testing.TB, text string) int {
 	t.Helper()
 	n, err := strconv.Atoi(text)
-	check(t, err)
+	Check(t, err)
 	return n
 }
 
@@ -67,11 +68,18 @@ func SentinelUnit() string {
 // Runs returns the group's current instances by node and unit, for comparison with SameRuns.
 func (f *Fleet) Runs(ctx context.Context, t testing.TB) map[string]Instance {
 	t.Helper()
+	runs := Units(ctx, t, f.Nodes, RedisUnit())
+	maps.Copy(runs, Units(ctx, t, f.coordinators(), SentinelUnit()))
+	return runs
+}
+
+// Units is like Runs for the given nodes and units.
+func Units(ctx context.Context, t testing.TB, nodes []*machine.Node, units ...string) map[string]Instance {
+	t.Helper()
 	runs := map[string]Instance{}
-	for i, n := range f.Nodes {
-		runs[n.Name+" "+RedisUnit()] = Unit(ctx, t, n, RedisUnit())
-		if i < consulServers {
-			runs[n.Name+" "+SentinelUnit()] = Unit(ctx, t, n, SentinelUnit())
+	for _, n := range nodes {
+		for _, unit := range units {
+			runs[n.Name+" "+unit] = Unit(ctx, t, n, unit)
 		}
 	}
 	return runs

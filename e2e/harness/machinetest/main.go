@@ -13,7 +13,12 @@ import (
 
 // Main runs a package's tests and returns the exit status for TestMain. It fails if processes,
 // mounts, namespaces or cgroups are left on the host.
-func Main(m *testing.M) int { return machine.NothingLeft(m.Run, os.Stderr) }
+func Main(m *testing.M) int {
+	if Inside() {
+		return m.Run()
+	}
+	return machine.NothingLeft(m.Run, os.Stderr)
+}
 
 // Context returns a test context that is also canceled after limit and on Ctrl-C, so that cleanup
 // runs.

@@ -25,7 +25,7 @@ func TestEveryPackageLooksForLeftovers(t *testing.T) {
 		looks[path.Dir(file)] = looks[path.Dir(file)] || main
 		return nil
 	})
-	check(t, err)
+	Check(t, err)
 	for dir, does := range looks {
 		if !does {
 			t.Errorf("%s has tests on machines and no TestMain with os.Exit(machinetest.Main(m))", dir)

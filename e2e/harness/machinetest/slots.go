@@ -55,7 +55,7 @@ func (c *Cluster) Fill(ctx context.Context, t testing.TB) {
 		}
 		return nil
 	})
-	check(t, err)
+	Check(t, err)
 	for i, master := range c.Masters(ctx, t) {
 		c.copied(ctx, t, master, c.Shards[i])
 	}
@@ -66,7 +66,7 @@ func (c *Cluster) copied(ctx context.Context, t testing.TB, master Seat, seats [
 	t.Helper()
 	offset := func(s Seat) int {
 		says, err := c.Info(ctx, s, "INFO", "replication")
-		check(t, err)
+		Check(t, err)
 		return number(t, says["master_repl_offset"])
 	}
 	want := offset(master)

@@ -34,10 +34,8 @@ func (f *Fleet) Spec(more string) string {
 func (f *Fleet) Apply(ctx context.Context, t testing.TB, spec string, flags ...string) {
 	t.Helper()
 	n := f.Nodes[0]
-	check(t, n.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644))
-	if r := f.Redfleet(ctx, t, n, append([]string{"apply", "/root/fleet.toml"}, flags...)...); r.Code != 0 {
-		t.Fatalf("redfleet apply on %s: exit status %d:\n%s%s", n.Name, r.Code, r.Stdout, r.Stderr)
-	}
+	Check(t, n.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644))
+	f.MustRedfleet(ctx, t, n, append([]string{"apply", "/root/fleet.toml"}, flags...)...)
 }
 
 // Figures holds the timings of BringUp.
@@ -74,49 +72,34 @@ func (f *Fleet) WaitServing(ctx context.Context, t testing.TB) fleet.Assessment 
 
 // serving returns the group's status and, unless it is verified, the reason.
 func (f *Fleet) serving(ctx context.Context) (fleet.Assessment, error) {
-	n, err := f.asked()
+	n, err := f.RunningNode()
 	if err != nil {
 		return fleet.Assessment{}, err
 	}
-	group, err := f.status(ctx, n)
+	group, err := f.TryStatus(ctx, n)
 	if err != nil {
 		return group, err
 	}
 	if group.State != fleet.GroupServing {
 		return group, fmt.Errorf("it is %s: %s", group.State, group.Reason)
 	}
-	v, err := f.verify(ctx, n)
-	if err != nil {
-		return group, err
-	}
-	for _, c := range v.Failed() {
-		return group, fmt.Errorf("check %s: seen %s; want %s", c.Name, c.Seen, c.Want)
-	}
-	if !v.OK {
-		return group, errors.New("verify says no, and names no check")
-	}
-	return group, nil
+	return group, f.Verify(ctx)
 }
 
 // Status returns the group's status from `redfleet status -o json` on n. The command waits if
 // Consul has no leader.
 func (f *Fleet) Status(ctx context.Context, t testing.TB, n *machine.Node) fleet.Assessment {
 	t.Helper()
-	group, err := f.status(ctx, n)
-	check(t, err)
+	group, err := f.TryStatus(ctx, n)
+	Check(t, err)
 	return group
-}
-
-// TryStatus is like Status but returns errors, for polling while Consul may have no leader.
-func (f *Fleet) TryStatus(ctx context.Context, n *machine.Node) (fleet.Assessment, error) {
-	return f.status(ctx, n)
 }
 
 // Leader returns the node of the leading coordinator according to n, or "" if there is none.
 func (f *Fleet) Leader(ctx context.Context, t testing.TB, n *machine.Node) string {
 	t.Helper()
 	doc, err := f.document(ctx, n)
-	check(t, err)
+	Check(t, err)
 	if doc.Leader == nil {
 		t.Fatalf("status on %s does not say who leads", n.Name)
 	}
@@ -125,7 +108,7 @@ func (f *Fleet) Leader(ctx context.Context, t testing.TB, n *machine.Node) strin
 
 func (f *Fleet) document(ctx context.Context, n *machine.Node) (verdict.Status, error) {
 	var doc verdict.Status
-	r, err := f.redfleet(ctx, n, "status", "-o", "json")
+	r, err := f.TryRedfleet(ctx, n, "status", "-o", "json")
 	if err != nil {
 		return doc, err
 	}
@@ -135,7 +118,8 @@ func (f *Fleet) document(ctx context.Context, n *machine.Node) (verdict.Status, 
 	return doc, nil
 }
 
-func (f *Fleet) status(ctx context.Context, n *machine.Node) (fleet.Assessment, error) {
+// TryStatus is like Status but returns errors, for polling while Consul may have no leader.
+func (f *Fleet) TryStatus(ctx context.Context, n *machine.Node) (fleet.Assessment, error) {
 	doc, err := f.document(ctx, n)
 	if err != nil {
 		return fleet.Assessment{}, err
@@ -148,21 +132,29 @@ func (f *Fleet) status(ctx context.Context, n *machine.Node) (fleet.Assessment, 
 	return fleet.Assessment{}, errors.New("redfleet status names no group " + GroupName)
 }
 
-// verify returns the output of `redfleet verify -o json`, even if checks fail.
-func (f *Fleet) verify(ctx context.Context, n *machine.Node) (verdict.Verdict, error) {
-	var v verdict.Verdict
-	r, err := f.redfleet(ctx, n, "verify", "-o", "json")
+// Verify returns the first failed check of `redfleet verify` on a running node.
+func (f *Fleet) Verify(ctx context.Context) error {
+	n, err := f.RunningNode()
 	if err != nil {
-		return v, err
+		return err
 	}
-	if err := json.Unmarshal([]byte(r.Stdout), &v); err != nil {
-		return v, fmt.Errorf("redfleet verify on %s: exit status %d: %s%s", n.Name, r.Code, r.Stdout, r.Stderr)
+	r, err := f.TryRedfleet(ctx, n, "verify", "-o", "json")
+	if err != nil {
+		return err
 	}
-	return v, nil
+	var v verdict.Verdict
+	err = json.Unmarshal([]byte(r.Stdout), &v)
+	for _, c := range v.Failed() {
+		return fmt.Errorf("group %s: check %s: seen %s; want %s", c.Group, c.Name, c.Seen, c.Want)
+	}
+	if err != nil || !v.OK || len(v.Checks) == 0 {
+		return fmt.Errorf("redfleet verify on %s: exit status %d: %s%s", n.Name, r.Code, r.Stdout, r.Stderr)
+	}
+	return nil
 }
 
-// asked returns a running node to query.
-func (f *Fleet) asked() (*machine.Node, error) {
+// RunningNode returns a running node to query.
+func (f *Fleet) RunningNode() (*machine.Node, error) {
 	for _, n := range f.Nodes {
 		if n.On() {
 			return n, nil
@@ -174,8 +166,8 @@ func (f *Fleet) asked() (*machine.Node, error) {
 // Master returns the master's node according to status. It fails the test if there is none.
 func (f *Fleet) Master(ctx context.Context, t testing.TB) *machine.Node {
 	t.Helper()
-	n, err := f.asked()
-	check(t, err)
+	n, err := f.RunningNode()
+	Check(t, err)
 	group := f.Status(ctx, t, n)
 	if group.Master == nil {
 		t.Fatalf("the group has no master; it is %s: %s", group.State, group.Reason)
@@ -186,11 +178,7 @@ func (f *Fleet) Master(ctx context.Context, t testing.TB) *machine.Node {
 // Password returns the group's password from `redfleet credentials show`.
 func (f *Fleet) Password(ctx context.Context, t testing.TB) string {
 	t.Helper()
-	n, err := f.asked()
-	check(t, err)
-	r := f.Redfleet(ctx, t, n, "credentials", "show", GroupName)
-	if r.Code != 0 {
-		t.Fatalf("the group's password: exit status %d: %s", r.Code, r.Stderr)
-	}
-	return strings.TrimRight(r.Stdout, "\n")
+	n, err := f.RunningNode()
+	Check(t, err)
+	return strings.TrimRight(f.MustRedfleet(ctx, t, n, "credentials", "show", GroupName), "\n")
 }

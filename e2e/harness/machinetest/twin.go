@@ -15,10 +15,10 @@ func (f *Fleet) Twin(ctx context.Context, t testing.TB) *Fleet {
 	twin := &Fleet{Lab: f.Lab, options: Options{Engine: f.options.Engine}}
 	for i := range consulServers {
 		n, err := f.Lab.Create(ctx, fmt.Sprintf("m%d", i+1), machine.CreateOptions{Consul: machine.ConsulServer})
-		check(t, err)
+		Check(t, err)
 		twin.Nodes = append(twin.Nodes, n)
 	}
-	check(t, machine.OwnConsul(twin.Nodes))
+	Check(t, machine.OwnConsul(twin.Nodes))
 	twin.boot(ctx, t)
 	return twin
 }

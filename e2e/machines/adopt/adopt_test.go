@@ -4,8 +4,6 @@ package adopt
 
 import (
 	"context"
-	"iter"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +24,7 @@ func TestAdopt(t *testing.T) {
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	t.Cleanup(func() { explain(t, f) })
 	byHand(ctx, t, f)
-	before := runs(ctx, t, f)
+	before := machinetest.Units(ctx, t, f.Nodes, server, sentinel)
 	clients := connect(ctx, t, f)
 	sums := files(ctx, t, f)
 
@@ -37,7 +35,7 @@ func TestAdopt(t *testing.T) {
 	write(ctx, t, n1, "/root/redis.password", password+"\n")
 	machinetest.Run(ctx, t, n1, "chmod", "600", "/root/redis.password")
 	start := time.Now()
-	out := must(ctx, t, f, n1, "adopt", machinetest.GroupName, "--password-file", "/root/redis.password", "--yes")
+	out := f.MustRedfleet(ctx, t, n1, "adopt", machinetest.GroupName, "--password-file", "/root/redis.password", "--yes")
 	f.WaitServing(ctx, t)
 	t.Logf("adopted and verified after %.1f s", time.Since(start).Seconds())
 	waitMoved(ctx, t, f, 0)
@@ -49,7 +47,7 @@ func TestAdopt(t *testing.T) {
 			})
 		}
 	}
-	machinetest.SameRuns(t, before, runs(ctx, t, f))
+	machinetest.SameRuns(t, before, machinetest.Units(ctx, t, f.Nodes, server, sentinel))
 	clients.same(ctx, t)
 	if now := files(ctx, t, f); now != sums {
 		t.Errorf("files were changed by the adoption; they were\n%sand are\n%s", sums, now)
@@ -65,12 +63,8 @@ func TestAdopt(t *testing.T) {
 	machinetest.Run(ctx, t, n2, "systemctl", "stop", server)
 	waitMoved(ctx, t, f, 3)
 
-	if err := n3.PowerOff(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := n3.Boot(ctx); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, n3.PowerOff(ctx))
+	machinetest.Check(t, n3.Boot(ctx))
 	waitMoved(ctx, t, f, 5)
 	clients.sameOn(ctx, t, n1.Name+" "+server)
 
@@ -122,7 +116,7 @@ func applied(ctx context.Context, t *testing.T, f *machinetest.Fleet, out string
 		t.Fatalf("adopt shows no group:\n%s", out)
 	}
 	write(ctx, t, f.Nodes[0], "/root/fleet.toml", "[fleet]\nname = \""+machinetest.FleetName+"\"\n\n[[group]]"+group)
-	if said := must(ctx, t, f, f.Nodes[0], "apply", "/root/fleet.toml"); !strings.Contains(said, "nothing to change") {
+	if said := f.MustRedfleet(ctx, t, f.Nodes[0], "apply", "/root/fleet.toml"); !strings.Contains(said, "nothing to change") {
 		t.Errorf("applying the group that adopt shows: %s", said)
 	}
 }
@@ -162,8 +156,7 @@ func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for _, n := range f.Nodes {
 		for _, unit := range []string{server, sentinel} {
 			waittest.For(t, time.Minute, unit+" of "+n.Name+" is masked", func() bool {
-				r, err := n.Run(ctx, "systemctl", "show", "--value", "--property=UnitFileState,MainPID", unit)
-				return err == nil && slices.Equal(strings.Fields(r.Stdout), []string{"0", "masked"}) || slices.Equal(strings.Fields(r.Stdout), []string{"masked", "0"})
+				return machinetest.Masked(ctx, n, unit)
 			})
 		}
 		if left := machinetest.Run(ctx, t, n, "find", "/var/lib/redis", "-name", "*.rdb"); left != "" {
@@ -176,18 +169,6 @@ func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	if got, err := c.Get(ctx, "theirs:7").Result(); err != nil || got != "7" {
 		t.Errorf("a client as ever gets %q, %v", got, err)
 	}
-}
-
-// runs returns the processes of the distribution's units.
-func runs(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]machinetest.Instance {
-	t.Helper()
-	out := map[string]machinetest.Instance{}
-	for _, n := range f.Nodes {
-		for _, unit := range []string{server, sentinel} {
-			out[n.Name+" "+unit] = machinetest.Unit(ctx, t, n, unit)
-		}
-	}
-	return out
 }
 
 // files returns the checksums of redis.conf and the distribution's unit files.
@@ -235,24 +216,5 @@ func (c connected) sameOn(ctx context.Context, t *testing.T, name string) {
 	t.Helper()
 	if id, err := c[name].conn.ClientID(ctx).Result(); err != nil || id != c[name].id {
 		t.Errorf("the connection to %s was number %d, is %d, %v", name, c[name].id, id, err)
-	}
-}
-
-func must(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node, args ...string) string {
-	t.Helper()
-	r := f.Redfleet(ctx, t, n, args...)
-	if r.Code != 0 {
-		t.Fatalf("redfleet %s: exit status %d:\n%s%s", strings.Join(args, " "), r.Code, r.Stdout, r.Stderr)
-	}
-	return r.Stdout
-}
-
-func lines(text string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for line := range strings.Lines(text) {
-			if line = strings.TrimSpace(line); line != "" && !yield(line) {
-				return
-			}
-		}
 	}
 }

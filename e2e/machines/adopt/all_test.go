@@ -73,9 +73,7 @@ func TestAdoptAll(t *testing.T) {
 // dies powers off the first group's master and checks that the group's own sentinels replace it.
 func (f roleFleet) dies(ctx context.Context, t *testing.T, n *machine.Node, wrote *application) {
 	t.Helper()
-	if err := n.PowerOff(ctx); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, n.PowerOff(ctx))
 	f.Fleet = &machinetest.Fleet{Lab: f.Lab, Nodes: f.Others(n)} // a pending dial would outlast the test
 	waittest.For(t, time.Minute, "the own sentinels name another master", func() bool {
 		views := f.views(ctx, f.cache, f.cache.own, "ip", "flags")
@@ -93,7 +91,7 @@ func (f roleFleet) asBuilt(ctx context.Context, t *testing.T) (map[string]machin
 	for _, n := range f.Nodes {
 		processes[n.Name+" "+sharedUnit] = machinetest.Unit(ctx, t, n, sharedUnit)
 		for _, m := range []watched{f.cache, f.queue} {
-			h := &held{conn: direct(t, f.Fleet, n, m.port, m.password).Conn()}
+			h := &held{conn: f.Connect(t, n, m.port, m.password).Conn()}
 			h.id = h.conn.ClientID(ctx).Val()
 			processes[n.Name+" "+m.unit()], clients[n.Name+" "+m.unit()] = machinetest.Unit(ctx, t, n, m.unit()), h
 		}
@@ -131,9 +129,7 @@ func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n, command := f.Nodes[0], []string{"adopt", "--all", "--yes"}
 	with := func(m watched) {
-		if err := n.PutFile(ctx, "/root/"+m.group, []byte(m.password+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, n.PutFile(ctx, "/root/"+m.group, []byte(m.password+"\n"), 0o600))
 		command = append(command, "--password-file", "/root/"+m.group)
 	}
 	with(f.cache)
@@ -147,15 +143,15 @@ func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 		t.Fatalf("exit status %d", r.Code)
 	}
 	f.verified(ctx, t)
-	t.Logf("both sets of sentinels watch after %.1f s:\n%s", time.Since(start).Seconds(), must(ctx, t, f.Fleet, n, "status"))
-	if said := must(ctx, t, f.Fleet, n, command...); said != "adopted already: cache, job-queue\n" {
+	t.Logf("both sets of sentinels watch after %.1f s:\n%s", time.Since(start).Seconds(), f.MustRedfleet(ctx, t, n, "status"))
+	if said := f.MustRedfleet(ctx, t, n, command...); said != "adopted already: cache, job-queue\n" {
 		t.Errorf("once more: %s", said)
 	}
 }
 
 func (f roleFleet) verified(ctx context.Context, t *testing.T) {
 	t.Helper()
-	must(ctx, t, f.Fleet, f.Nodes[0], "verify", "--wait", "--timeout", "60s")
+	f.MustRedfleet(ctx, t, f.Nodes[0], "verify", "--wait", "--timeout", "60s")
 }
 
 // views returns the given fields of master m, one string for each sentinel on port.
@@ -184,7 +180,7 @@ func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 	t.Helper()
 	m := f.queue
 	a := startApplication(ctx, t, f.Fleet, m, sharedPort)
-	must(ctx, t, f.Fleet, f.Nodes[0], "failover", m.group, "--yes")
+	f.MustRedfleet(ctx, t, f.Nodes[0], "failover", m.group, "--yes")
 	old := f.successor(ctx, t, m, f.Nodes[m.master])
 	a.stop()
 	if lost := a.lost(ctx, t, f.Fleet, m); lost > 0 {

@@ -5,6 +5,7 @@ package adopt
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,14 +58,12 @@ func byHand(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 	conn := dial(t, f, master, 6379)
 	for i := range keys {
-		if err := conn.Set(ctx, fmt.Sprintf("theirs:%d", i), i, 0).Err(); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, conn.Set(ctx, fmt.Sprintf("theirs:%d", i), i, 0).Err())
 	}
 	waittest.For(t, time.Minute, "the group built by hand is whole", func() bool {
 		for _, n := range f.Nodes {
-			r, err := n.Run(ctx, "redis-cli", "-p", "26379", "SENTINEL", "CKQUORUM", masterName)
-			if err != nil || r.Stdout == "" || r.Stdout[:2] != "OK" || len(replicasOf(ctx, n)) != 2 {
+			out, _ := machinetest.Output(ctx, n, "redis-cli", "-p", "26379", "SENTINEL", "MASTER", masterName)
+			if !strings.Contains(out, "num-slaves\n2\n") || !strings.Contains(out, "num-other-sentinels\n2\n") {
 				return false
 			}
 		}
@@ -73,19 +72,6 @@ func byHand(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 }
 
 const keys = 500
-
-// replicasOf returns the replica addresses that n's sentinel lists.
-func replicasOf(ctx context.Context, n *machine.Node) []string {
-	r, err := n.Run(ctx, "/bin/sh", "-c", "redis-cli -p 26379 SENTINEL REPLICAS "+masterName+" | grep -A1 '^ip$' | grep -v -e '^ip$' -e '^--$'")
-	if err != nil {
-		return nil
-	}
-	var out []string
-	for line := range lines(r.Stdout) {
-		out = append(out, line)
-	}
-	return out
-}
 
 // count returns the number of keys on n's server, or -1 on error.
 func count(ctx context.Context, f *machinetest.Fleet, t *testing.T, n *machine.Node) int64 {
@@ -119,9 +105,7 @@ func dial(t *testing.T, f *machinetest.Fleet, n *machine.Node, port int) *goredi
 
 func write(ctx context.Context, t *testing.T, n *machine.Node, path, text string) {
 	t.Helper()
-	if err := n.PutFile(ctx, path, []byte(text), 0o640); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, n.PutFile(ctx, path, []byte(text), 0o640))
 }
 
 // explain logs the journals of the distribution's units if the test failed.

@@ -46,7 +46,7 @@ func TestAdoptCluster(t *testing.T) {
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	n1, n2, n3 := f.Nodes[0], f.Nodes[1], f.Nodes[2]
 	clusterByHand(ctx, t, f)
-	ids, before := clusterIDs(ctx, t, f), clusterRuns(ctx, t, f)
+	ids, before := clusterIDs(ctx, t, f), machinetest.Units(ctx, t, f.Nodes, clusterUnit(7000), clusterUnit(7001))
 	f.Install(ctx, t)
 	f.Join(ctx, t)
 	write(ctx, t, n1, "/root/redis.password", password+"\n")
@@ -73,11 +73,9 @@ func TestAdoptCluster(t *testing.T) {
 	c := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: []string{n1.Address.String() + ":7000", n2.Address.String() + ":7000"}, Password: password, Dialer: f.Lab.Dial})
 	t.Cleanup(func() { _ = c.Close() })
 	for i := range keys {
-		if err := c.Set(ctx, fmt.Sprintf("theirs:%d", i), i, 0).Err(); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, c.Set(ctx, fmt.Sprintf("theirs:%d", i), i, 0).Err())
 	}
-	out := must(ctx, t, f, n1, "adopt", machinetest.GroupName, "--password-file", "/root/redis.password", "--yes", "--wait")
+	out := f.MustRedfleet(ctx, t, n1, "adopt", machinetest.GroupName, "--password-file", "/root/redis.password", "--yes", "--wait")
 	moved := func(want int) {
 		t.Helper()
 		waittest.For(t, 90*time.Second, strconv.Itoa(want)+" have moved", func() bool {
@@ -103,7 +101,7 @@ func TestAdoptCluster(t *testing.T) {
 			})
 		}
 	}
-	machinetest.SameRuns(t, before, clusterRuns(ctx, t, f))
+	machinetest.SameRuns(t, before, machinetest.Units(ctx, t, f.Nodes, clusterUnit(7000), clusterUnit(7001)))
 	applied(ctx, t, f, out)
 
 	machinetest.Run(ctx, t, n1, "systemctl", "restart", clusterUnit(7001))
@@ -111,12 +109,8 @@ func TestAdoptCluster(t *testing.T) {
 	machinetest.Run(ctx, t, n1, "systemctl", "kill", "--signal=SIGKILL", clusterUnit(7000))
 	moved(2)
 	for i, n := range []*machine.Node{n2, n3} {
-		if err := n.PowerOff(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.Boot(ctx); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, n.PowerOff(ctx))
+		machinetest.Check(t, n.Boot(ctx))
 		moved(4 + 2*i)
 	}
 	for _, n := range f.Nodes {
@@ -158,15 +152,4 @@ func clusterIDs(ctx context.Context, t *testing.T, f *machinetest.Fleet) (ids st
 		}
 	}
 	return ids
-}
-
-func clusterRuns(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]machinetest.Instance {
-	t.Helper()
-	out := map[string]machinetest.Instance{}
-	for _, n := range f.Nodes {
-		for _, port := range clusterPorts() {
-			out[n.Name+" "+clusterUnit(port)] = machinetest.Unit(ctx, t, n, clusterUnit(port))
-		}
-	}
-	return out
 }

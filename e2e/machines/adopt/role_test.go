@@ -96,7 +96,7 @@ func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...
 		}
 	}
 	for _, m := range masters {
-		master := direct(t, f, f.Nodes[m.master], m.port, m.password)
+		master := f.Connect(t, f.Nodes[m.master], m.port, m.password)
 		waittest.For(t, time.Minute, "the replicas of "+m.name+" are in step", func() bool {
 			return strings.Count(master.Info(ctx, "replication").Val(), "state=online") == len(f.Nodes)-1
 		})
@@ -104,13 +104,6 @@ func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...
 	for _, n := range f.Nodes {
 		install(n, strings.TrimSuffix(sharedUnit, ".service"), sharedPort, "forking", "--sentinel", monitors)
 	}
-}
-
-// direct returns a single-connection client for one instance.
-func direct(t *testing.T, f *machinetest.Fleet, n *machine.Node, port int, password string) *goredis.Client {
-	c := goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, port), Password: password, Dialer: f.Lab.Dial, PoolSize: 1, MaxRetries: -1})
-	t.Cleanup(func() { _ = c.Close() })
-	return c
 }
 
 // application continuously writes unique keys to a master that it finds through Sentinel.

@@ -4,7 +4,6 @@ package boot
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -18,24 +17,15 @@ func daemons() []string {
 	return []string{"redfleet-agent.service", "redfleet-coordinator.service"}
 }
 
-// do runs a command on n and treats a nonzero exit status as an error.
-func do(ctx context.Context, n *machine.Node, argv ...string) error {
-	r, err := n.Run(ctx, argv...)
-	if err == nil && r.Code != 0 {
-		err = fmt.Errorf("%s on %s: exit status %d: %s", strings.Join(argv, " "), n.Name, r.Code, r.Stderr)
-	}
-	return err
-}
-
 // allBootAlone checks that systemd and the fence recover the group after a boot without Consul or
 // agents (promise fail-static).
 func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 	was := g.Settled(ctx, t, g.password)
 	g.Each(t, g.Nodes, func(n *machine.Node) error {
-		if err := do(ctx, n, append([]string{"systemctl", "mask", "--quiet"}, daemons()...)...); err != nil {
+		if err := machinetest.Try(ctx, n, append([]string{"systemctl", "mask", "--quiet"}, daemons()...)...); err != nil {
 			return err
 		}
-		if err := do(ctx, n, "systemctl", "disable", "--quiet", "consul.service"); err != nil {
+		if err := machinetest.Try(ctx, n, "systemctl", "disable", "--quiet", "consul.service"); err != nil {
 			return err
 		}
 		return n.PowerOff(ctx)
@@ -56,49 +46,43 @@ func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 		if n == was {
 			role = "starts as the master"
 		}
-		said := fenceSaid(ctx, t, n)
+		said := machinetest.BootJournal(ctx, t, n, machinetest.RedisUnit())
 		follows := master != was && strings.Contains(said, "starts as a replica of "+master.Address.String())
 		if !strings.Contains(said, role) && !follows {
 			t.Errorf("the fence of %s said nothing of %q; the master was %s and is %s:\n%s", n.Name, role, was.Name, master.Name, said)
 		}
 	}
 	g.Each(t, g.Nodes, func(n *machine.Node) error {
-		if err := do(ctx, n, append([]string{"systemctl", "unmask", "--quiet"}, daemons()...)...); err != nil {
+		if err := machinetest.Try(ctx, n, append([]string{"systemctl", "unmask", "--quiet"}, daemons()...)...); err != nil {
 			return err
 		}
-		return do(ctx, n, append([]string{"systemctl", "enable", "--quiet", "--now", "consul.service"}, daemons()...)...)
+		return machinetest.Try(ctx, n, append([]string{"systemctl", "enable", "--quiet", "--now", "consul.service"}, daemons()...)...)
 	})
-}
-
-// fenceSaid returns the server unit's journal since boot.
-func fenceSaid(ctx context.Context, t *testing.T, n *machine.Node) string {
-	t.Helper()
-	return machinetest.Run(ctx, t, n, "journalctl", "--no-pager", "--quiet", "--boot", "--output=cat", "--unit="+machinetest.RedisUnit())
 }
 
 // bootsCutOff checks that a replaced master that boots into a partition does not start from its
 // stale configuration, and becomes a replica once the partition heals.
 func bootsCutOff(ctx context.Context, t *testing.T, g *group) {
 	old := g.Settled(ctx, t, g.password)
-	must(t, old.PowerOff(ctx))
+	machinetest.Check(t, old.PowerOff(ctx))
 	now := g.WaitOtherMaster(ctx, t, old)
-	must(t, old.Cut(ctx))
-	must(t, old.BootAgain(ctx))
+	machinetest.Check(t, old.Cut(ctx))
+	machinetest.Check(t, old.BootAgain(ctx))
 	waittest.For(t, time.Minute, "the fence has refused once and is run again", func() bool {
-		return strings.Count(fenceSaid(ctx, t, old), "nothing is started") >= 1
+		return strings.Count(machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()), "nothing is started") >= 1
 	})
 	if i := machinetest.Unit(ctx, t, old, machinetest.RedisUnit()); i.PID != 0 {
-		t.Errorf("a server runs on %s, which reaches nobody:\n%s", old.Name, fenceSaid(ctx, t, old))
+		t.Errorf("a server runs on %s, which reaches nobody:\n%s", old.Name, machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()))
 	}
-	if said := fenceSaid(ctx, t, old); !strings.Contains(said, "the rule no-majority") {
+	if said := machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()); !strings.Contains(said, "the rule no-majority") {
 		t.Errorf("the fence did not say why:\n%s", said)
 	}
-	must(t, old.Heal(ctx))
+	machinetest.Check(t, old.Heal(ctx))
 	if again := g.Settled(ctx, t, g.password); again != now {
 		t.Errorf("the master moved from %s to %s", now.Name, again.Name)
 	}
 	// A Consul server that booted in isolation waits minutes before retrying its peers.
-	must(t, do(ctx, old, "systemctl", "restart", "consul.service"))
+	machinetest.Check(t, machinetest.Try(ctx, old, "systemctl", "restart", "consul.service"))
 }
 
 // masterKilled checks that a killed master, which systemd restarts after a second, waits for the
@@ -108,7 +92,7 @@ func masterKilled(ctx context.Context, t *testing.T, g *group) {
 	w := g.StartWriter(ctx, t)
 	w.WaitMore(t, 200)
 	safe := w.Last()
-	must(t, do(ctx, old, "systemctl", "kill", "--signal=KILL", machinetest.RedisUnit()))
+	machinetest.Check(t, machinetest.Try(ctx, old, "systemctl", "kill", "--signal=KILL", machinetest.RedisUnit()))
 	w.WaitMore(t, 200)
 	now := g.Settled(ctx, t, g.password)
 	if now == old {
@@ -117,7 +101,7 @@ func masterKilled(ctx context.Context, t *testing.T, g *group) {
 	writes := w.Stop()
 	g.Keeps(ctx, t, writes, safe)
 	// Either the agent's failover finishes before the restart, or the fence waits for Sentinel's.
-	if said := fenceSaid(ctx, t, old); !strings.Contains(said, "by the rule follow") {
+	if said := machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()); !strings.Contains(said, "by the rule follow") {
 		t.Errorf("the fence of %s did not make it a replica:\n%s", old.Name, said)
 	}
 	t.Logf("no write was acknowledged for %.1f s; %d acknowledged, %d errors", writes.Gap.Seconds(), len(writes.Acknowledged), len(writes.Failed))
@@ -134,7 +118,7 @@ func agentsGone(ctx context.Context, t *testing.T, g *group) {
 	w := g.StartWriter(ctx, t)
 	kill := func(signal string) {
 		g.Each(t, g.Nodes, func(n *machine.Node) error {
-			return do(ctx, n, "systemctl", "kill", "--signal="+signal, "redfleet-agent.service")
+			return machinetest.Try(ctx, n, "systemctl", "kill", "--signal="+signal, "redfleet-agent.service")
 		})
 	}
 	kill("KILL")

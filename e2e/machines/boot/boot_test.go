@@ -63,19 +63,12 @@ func (g *group) write(ctx context.Context, t *testing.T) {
 	g.Keeps(ctx, t, g.kept, g.kept.Acknowledged[len(g.kept.Acknowledged)-1])
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // eachRebooted cleanly reboots each node in turn. The master hands over and returns as a replica.
 func eachRebooted(ctx context.Context, t *testing.T, g *group) {
 	for _, n := range g.Nodes {
 		was := g.Settled(ctx, t, g.password)
-		must(t, n.Shutdown(ctx))
-		must(t, n.BootAgain(ctx))
+		machinetest.Check(t, n.Shutdown(ctx))
+		machinetest.Check(t, n.BootAgain(ctx))
 		now := g.Settled(ctx, t, g.password)
 		if n != was && now != was {
 			t.Errorf("the reboot of a replica's machine, %s, moved the master from %s to %s", n.Name, was.Name, now.Name)

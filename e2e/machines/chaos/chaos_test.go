@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/view"
 )
@@ -109,7 +110,7 @@ func (r *run) journals(ctx context.Context, base string) {
 		if !n.On() {
 			continue
 		}
-		text, err := output(ctx, n, "journalctl", "--output=short-precise", "--no-pager")
+		text, err := machinetest.Output(ctx, n, "journalctl", "--output=short-precise", "--no-pager")
 		if err == nil {
 			err = os.WriteFile(filepath.Join(r.results(), base+"."+n.Name+".journal"), []byte(text), 0o600)
 		}

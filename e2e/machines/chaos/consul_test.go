@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -59,14 +60,14 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 		// Use SIGKILL: on a graceful stop, Consul 1.20.1 can keep running without a leader until
 		// systemd kills it after 90 s.
 		gone := "systemctl kill --kill-who=all --signal=KILL " + consulUnit + "; systemctl stop " + consulUnit
-		if err := each(nodes, func(n *machine.Node) error { return shell(ctx, n, gone) }); err != nil {
+		if err := machinetest.Parallel(nodes, func(n *machine.Node) error { return shell(ctx, n, gone) }); err != nil {
 			return err
 		}
 		return signalAll(ctx, killed, "KILL")
 	}
 	f.heal = func(ctx context.Context) error {
-		err := each(nodes, func(n *machine.Node) error {
-			if err := do(ctx, n, "systemctl", "start", consulUnit); err != nil {
+		err := machinetest.Parallel(nodes, func(n *machine.Node) error {
+			if err := machinetest.Try(ctx, n, "systemctl", "start", consulUnit); err != nil {
 				return err
 			}
 			_, err := n.WaitConsulLeader(ctx)

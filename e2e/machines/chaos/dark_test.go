@@ -29,11 +29,11 @@ func (r *run) dark(order []*machine.Node, consul bool) *fault {
 	}
 	f.target = nodeNames(order) + ", without Consul"
 	f.start = func(ctx context.Context) error {
-		err := each(order, func(n *machine.Node) error {
-			return errors.Join(do(ctx, n, append([]string{"systemctl", "mask", "--quiet"}, alone()...)...),
-				do(ctx, n, "systemctl", "disable", "--quiet", consulUnit))
+		err := machinetest.Parallel(order, func(n *machine.Node) error {
+			return errors.Join(machinetest.Try(ctx, n, append([]string{"systemctl", "mask", "--quiet"}, alone()...)...),
+				machinetest.Try(ctx, n, "systemctl", "disable", "--quiet", consulUnit))
 		})
-		return errors.Join(err, each(order, func(n *machine.Node) error { return n.PowerOff(ctx) }))
+		return errors.Join(err, machinetest.Parallel(order, func(n *machine.Node) error { return n.PowerOff(ctx) }))
 	}
 	f.heal = func(ctx context.Context) error {
 		if err := bootInOrder(ctx, order); err != nil {
@@ -45,9 +45,9 @@ func (r *run) dark(order []*machine.Node, consul bool) *fault {
 				err = errors.Join(err, fmt.Errorf("without Consul group %s does not come back: %w", g.name, cause))
 			}
 		}
-		return errors.Join(err, each(order, func(n *machine.Node) error {
-			return errors.Join(do(ctx, n, append([]string{"systemctl", "unmask", "--quiet"}, alone()...)...),
-				do(ctx, n, append([]string{"systemctl", "enable", "--quiet", "--now", consulUnit}, alone()...)...))
+		return errors.Join(err, machinetest.Parallel(order, func(n *machine.Node) error {
+			return errors.Join(machinetest.Try(ctx, n, append([]string{"systemctl", "unmask", "--quiet"}, alone()...)...),
+				machinetest.Try(ctx, n, append([]string{"systemctl", "enable", "--quiet", "--now", consulUnit}, alone()...)...))
 		}))
 	}
 	return f

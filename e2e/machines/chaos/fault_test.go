@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/proxy/lead"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -144,9 +145,7 @@ func deaf(hold time.Duration) func(g group) history.Claim {
 
 // inject starts and heals one fault, and reports whether the fleet recovered.
 func (r *run) inject(ctx context.Context, number int, k kind) bool {
-	if err := r.sampleUnits(ctx); err != nil {
-		r.t.Fatal(err)
-	}
+	machinetest.Check(r.t, r.sampleUnits(ctx))
 	f, err := k.make(ctx, r)
 	if err != nil {
 		r.t.Fatalf("fault %d (%s): %v", number, k.name, err)

@@ -13,6 +13,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -147,7 +148,7 @@ func lostData(places []place, claim func(group) history.Claim) *fault {
 	f := killed(places, claim)
 	f.start = func(ctx context.Context) error {
 		for _, p := range places {
-			if err := do(ctx, p.node, "rm", "-rf", p.folder); err != nil {
+			if err := machinetest.Try(ctx, p.node, "rm", "-rf", p.folder); err != nil {
 				return err
 			}
 		}

@@ -4,13 +4,14 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 )
 
@@ -33,7 +34,7 @@ func nodeNames(nodes []*machine.Node) string {
 func off(nodes []*machine.Node, hold time.Duration, claim func(group) history.Claim) *fault {
 	return &fault{target: nodeNames(nodes), touches: allOf(nodes), hold: hold, claim: claim,
 		start: func(ctx context.Context) error {
-			return each(nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
+			return machinetest.Parallel(nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
 		},
 		heal: func(ctx context.Context) error { return bootInOrder(ctx, nodes) }}
 }
@@ -42,21 +43,12 @@ func off(nodes []*machine.Node, hold time.Duration, claim func(group) history.Cl
 const bootStagger = 500 * time.Millisecond
 
 func bootInOrder(ctx context.Context, nodes []*machine.Node) error {
-	errs := make(chan error, len(nodes))
-	for i, n := range nodes {
-		go func() {
-			err := pause(ctx, time.Duration(i)*bootStagger)
-			if err == nil {
-				err = n.BootAgain(ctx)
-			}
-			errs <- err
-		}()
-	}
-	var all error
-	for range nodes {
-		all = errors.Join(all, <-errs)
-	}
-	return all
+	return machinetest.Parallel(nodes, func(n *machine.Node) error {
+		if err := pause(ctx, time.Duration(slices.Index(nodes, n))*bootStagger); err != nil {
+			return err
+		}
+		return n.BootAgain(ctx)
+	})
 }
 
 // shuffled returns the nodes in random order.
@@ -143,7 +135,7 @@ func (r *run) plannedFailover(g group) *fault {
 			return c
 		},
 		start: func(ctx context.Context) error {
-			n, err := r.asked()
+			n, err := r.RunningNode()
 			if err != nil {
 				return err
 			}
@@ -151,7 +143,7 @@ func (r *run) plannedFailover(g group) *fault {
 			if g.shard > 0 {
 				args = append(args, "--shard", strconv.Itoa(g.shard))
 			}
-			result, err := r.redfleet(ctx, n, args...)
+			result, err := r.TryRedfleet(ctx, n, args...)
 			if err == nil && result.Code != 0 {
 				err = fmt.Errorf("redfleet drill failover %s: exit status %d: %s%s", g.name, result.Code, result.Stdout, result.Stderr)
 			}
@@ -164,7 +156,7 @@ func (r *run) plannedFailover(g group) *fault {
 func (r *run) reinstall() *fault {
 	f := &fault{target: "all machines", claim: func(g group) history.Claim { return harmless(g) }, heal: nothing,
 		start: func(ctx context.Context) error {
-			return each(r.Nodes, func(n *machine.Node) error { return do(ctx, n, "dpkg", "--install", "/root/redfleet.deb") })
+			return machinetest.Parallel(r.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "dpkg", "--install", "/root/redfleet.deb") })
 		}}
 	for _, n := range r.Nodes {
 		f.touches = append(f.touches, history.Touch{Node: n.Name, Unit: agentUnit}, history.Touch{Node: n.Name, Unit: coordinatorUnit})
@@ -175,11 +167,11 @@ func (r *run) reinstall() *fault {
 // saysWhy checks that status fails with an explanation while only a minority of the nodes is up. It
 // returns the violations.
 func (r *run) saysWhy(ctx context.Context) (broken []string) {
-	n, err := r.asked()
+	n, err := r.RunningNode()
 	if err != nil {
 		return []string{err.Error()}
 	}
-	result, err := r.redfleet(ctx, n, "status")
+	result, err := r.TryRedfleet(ctx, n, "status")
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -4,12 +4,12 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 )
 
@@ -22,24 +22,11 @@ type place struct {
 }
 
 func (p place) signal(ctx context.Context, signal string) error {
-	return do(ctx, p.node, "systemctl", "kill", "--kill-who=main", "--signal="+signal, p.unit)
-}
-
-// atOnce calls do for all places concurrently.
-func atOnce(places []place, do func(place) error) error {
-	errs := make(chan error, len(places))
-	for _, p := range places {
-		go func() { errs <- do(p) }()
-	}
-	var all error
-	for range places {
-		all = errors.Join(all, <-errs)
-	}
-	return all
+	return machinetest.Try(ctx, p.node, "systemctl", "kill", "--kill-who=main", "--signal="+signal, p.unit)
 }
 
 func signalAll(ctx context.Context, places []place, signal string) error {
-	return atOnce(places, func(p place) error { return p.signal(ctx, signal) })
+	return machinetest.Parallel(places, func(p place) error { return p.signal(ctx, signal) })
 }
 
 func touchesOf(places []place) (touches []history.Touch) {
@@ -167,6 +154,6 @@ func processKinds() []kind {
 func restarted(places []place) *fault {
 	return &fault{target: namesOf(places), touches: touchesOf(places), claim: planned, heal: nothing,
 		start: func(ctx context.Context) error {
-			return atOnce(places, func(p place) error { return do(ctx, p.node, "systemctl", "restart", p.unit) })
+			return machinetest.Parallel(places, func(p place) error { return machinetest.Try(ctx, p.node, "systemctl", "restart", p.unit) })
 		}}
 }

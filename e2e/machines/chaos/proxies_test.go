@@ -16,7 +16,7 @@ import (
 
 // joinProxies starts a proxy on each node.
 func (r *run) joinProxies(ctx context.Context) {
-	r.Each(r.t, r.Nodes, func(n *machine.Node) error { return do(ctx, n, "redfleet", "join", "--proxy") })
+	r.Each(r.t, r.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "redfleet", "join", "--proxy") })
 }
 
 // proxyOn returns the group's write address on n's proxy. All shards share one port.
@@ -50,7 +50,7 @@ func proxyKinds() []kind {
 		}},
 		{"reload proxies", sometimes, func(_ context.Context, r *run) (*fault, error) {
 			return &fault{target: "all machines", claim: harmless, heal: nothing, hold: time.Second, start: func(ctx context.Context) error {
-				return each(r.Nodes, func(n *machine.Node) error { return do(ctx, n, "systemctl", "reload", proxyUnit) })
+				return machinetest.Parallel(r.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "reload", proxyUnit) })
 			}}, nil
 		}},
 		{"restart proxies", sometimes, func(_ context.Context, r *run) (*fault, error) {

@@ -4,7 +4,6 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -57,7 +56,7 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 	}
 	f.Apply(ctx, t, text)
 	r.takeSnapshot(ctx)
-	waittest.NoError(t, bringUpLimit, func() error { return r.verified(ctx) })
+	waittest.NoError(t, bringUpLimit, func() error { return r.Verify(ctx) })
 	r.joinProxies(ctx)
 	r.epoch = time.Now()
 	for _, g := range all() {
@@ -69,11 +68,7 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 const bringUpLimit = 90 * time.Second
 
 func (r *run) watch(ctx context.Context, g group) *watched {
-	shown := r.Redfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.inSpec())
-	if shown.Code != 0 {
-		r.t.Fatalf("the password of %s: %s", g.name, shown.Stderr)
-	}
-	password := strings.TrimRight(shown.Stdout, "\n")
+	password := strings.TrimRight(r.MustRedfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.inSpec()), "\n")
 	w := &watched{group: g, servers: map[*machine.Node]*goredis.Client{}}
 	o := record.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Proxies: map[string]string{}, Password: password,
 		Dial: r.Lab.Dial, Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
@@ -95,9 +90,7 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 		w.sentinels = append(w.sentinels, goredis.NewSentinelClient(options(sentinel)))
 	}
 	recorder, err := record.Start(context.WithoutCancel(ctx), o)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	machinetest.Check(r.t, err)
 	w.recorder = recorder
 	r.t.Cleanup(func() { // also if the test failed
 		recorder.Stop()
@@ -115,35 +108,8 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 // now returns the time since recording began.
 func (r *run) now() time.Duration { return time.Since(r.epoch) }
 
-// do runs a command on n. A nonzero exit status is an error.
-func do(ctx context.Context, n *machine.Node, argv ...string) error {
-	_, err := output(ctx, n, argv...)
-	return err
-}
-
-func output(ctx context.Context, n *machine.Node, argv ...string) (string, error) {
-	result, err := n.Run(ctx, argv...)
-	if err == nil && result.Code != 0 {
-		err = fmt.Errorf("%s on %s: exit status %d: %s%s", strings.Join(argv, " "), n.Name, result.Code, result.Stdout, result.Stderr)
-	}
-	return result.Stdout, err
-}
-
 func shell(ctx context.Context, n *machine.Node, line string) error {
-	return do(ctx, n, "/bin/sh", "-c", line)
-}
-
-// each calls do for all nodes concurrently.
-func each(nodes []*machine.Node, do func(*machine.Node) error) error {
-	errs := make(chan error, len(nodes))
-	for _, n := range nodes {
-		go func() { errs <- do(n) }()
-	}
-	var all error
-	for range nodes {
-		all = errors.Join(all, <-errs)
-	}
-	return all
+	return machinetest.Try(ctx, n, "/bin/sh", "-c", line)
 }
 
 // pause sleeps for d or until ctx is done.

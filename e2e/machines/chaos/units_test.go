@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -24,7 +25,7 @@ const (
 // sampleUnits records the state of the redfleet and Consul units on running nodes.
 func (r *run) sampleUnits(ctx context.Context) error {
 	var mu sync.Mutex
-	return each(r.Nodes, func(n *machine.Node) error {
+	return machinetest.Parallel(r.Nodes, func(n *machine.Node) error {
 		if !n.On() {
 			return nil
 		}
@@ -37,7 +38,7 @@ func (r *run) sampleUnits(ctx context.Context) error {
 		var out string
 		if err := waittest.Poll(ctx, 10*time.Second, func() (err error) {
 			at = r.now()
-			out, err = output(ctx, n, argv...)
+			out, err = machinetest.Output(ctx, n, argv...)
 			return err
 		}); err != nil {
 			return err

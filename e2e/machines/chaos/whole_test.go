@@ -4,14 +4,12 @@ package chaos
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
-	"github.com/redfleet/redfleet/internal/verdict"
 )
 
 // whole returns why the fleet is unhealthy, or nil. In a healthy fleet, every group has one master
@@ -30,7 +28,7 @@ func (r *run) whole(ctx context.Context, since time.Duration) error {
 			return fmt.Errorf("group %s: %w", r.groups[i].name, err)
 		}
 	}
-	if err := r.verified(ctx); err != nil {
+	if err := r.Verify(ctx); err != nil {
 		return err
 	}
 	for _, g := range r.groups {
@@ -39,43 +37,6 @@ func (r *run) whole(ctx context.Context, since time.Duration) error {
 		}
 	}
 	return nil
-}
-
-// verified returns the first failure of `redfleet verify`, or nil.
-func (r *run) verified(ctx context.Context) error {
-	n, err := r.asked()
-	if err != nil {
-		return err
-	}
-	result, err := r.redfleet(ctx, n, "verify", "-o", "json")
-	if err != nil {
-		return err
-	}
-	var v verdict.Verdict
-	if err := json.Unmarshal([]byte(result.Stdout), &v); err != nil {
-		return fmt.Errorf("redfleet verify on %s: exit status %d: %s%s", n.Name, result.Code, result.Stdout, result.Stderr)
-	}
-	for _, c := range v.Failed() {
-		return fmt.Errorf("verify: group %s: check %s: seen %s", c.Group, c.Name, c.Seen)
-	}
-	if !v.OK || len(v.Checks) == 0 {
-		return errors.New("verify says no, and names no check")
-	}
-	return nil
-}
-
-func (r *run) redfleet(ctx context.Context, n *machine.Node, args ...string) (machine.Result, error) {
-	return n.Run(ctx, append([]string{"env", "REDFLEET_FLEET=e2e", "redfleet"}, args...)...)
-}
-
-// asked returns a running node.
-func (r *run) asked() (*machine.Node, error) {
-	for _, n := range r.Nodes {
-		if n.On() {
-			return n, nil
-		}
-	}
-	return nil, errors.New("every machine is off")
 }
 
 // whole returns why the group is unhealthy, or nil, without consulting redfleet.

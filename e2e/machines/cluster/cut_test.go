@@ -37,7 +37,7 @@ func cutOff(timeout time.Duration) func(context.Context, *testing.T, *machinetes
 		defer func() { _ = client.Close() }()
 		conn := client.Conn()
 		defer func() { _ = conn.Close() }()
-		must(t, conn.RPush(ctx, list, "before").Err())
+		machinetest.Check(t, conn.RPush(ctx, list, "before").Err())
 		if copies, err := conn.Wait(ctx, 1, 10*time.Second).Result(); copies != 1 {
 			t.Fatalf("%s has not got the write before the cut: %v", heir, err)
 		}
@@ -62,7 +62,7 @@ func cutOff(timeout time.Duration) func(context.Context, *testing.T, *machinetes
 			return says["role"] == "master"
 		})
 		failover := time.Since(cut)
-		must(t, old.Node.Nft(ctx, "delete table ip cut"))
+		machinetest.Check(t, old.Node.Nft(ctx, "delete table ip cut"))
 
 		master := c.At(c.Masters(ctx, t)[shard])
 		defer func() { _ = master.Close() }()
@@ -93,6 +93,6 @@ func part(ctx context.Context, t *testing.T, n *machine.Node, peers []*machine.N
 	for _, p := range peers {
 		set += p.Address.String() + ","
 	}
-	must(t, n.Nft(ctx, fmt.Sprintf("table ip cut { chain in { type filter hook input priority 0; ip saddr { %[1]s } drop; }; "+
+	machinetest.Check(t, n.Nft(ctx, fmt.Sprintf("table ip cut { chain in { type filter hook input priority 0; ip saddr { %[1]s } drop; }; "+
 		"chain out { type filter hook output priority 0; ip daddr { %[1]s } drop; }; }", set)))
 }

@@ -103,7 +103,7 @@ func eachKilled(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 		spread(ctx, t, c)
 		fmt.Printf("cluster_kill nodes=%d shard=%d failover_s=%.2f rejoin_s=%.2f spread_s=%.2f\n",
 			len(c.Nodes), i+1, failover.Seconds(), rejoin.Seconds(), time.Since(began).Seconds())
-		if said := fenceSaid(ctx, t, old); !strings.Contains(said, "by the rule follow") {
+		if said := machinetest.BootJournal(ctx, t, old.Node, old.Unit()); !strings.Contains(said, "by the rule follow") {
 			t.Errorf("the fence of %s did not make it a replica:\n%s", old, said)
 		}
 		c.Fill(ctx, t)
@@ -115,13 +115,13 @@ func eachKilled(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 func losesPower(node int) func(context.Context, *testing.T, *machinetest.Cluster) {
 	return func(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 		n := c.Nodes[node]
-		must(t, n.PowerOff(ctx))
+		machinetest.Check(t, n.PowerOff(ctx))
 		off := time.Now()
 		c.Masters(ctx, t)
 		failover := time.Since(off)
 		c.Fill(ctx, t)
 		on := time.Now()
-		must(t, n.BootAgain(ctx))
+		machinetest.Check(t, n.BootAgain(ctx))
 		spread(ctx, t, c)
 		fmt.Printf("cluster_power node=%s failover_s=%.2f on_to_spread_s=%.2f\n", n.Name, failover.Seconds(), time.Since(on).Seconds())
 	}
@@ -148,18 +148,5 @@ func allBootAlone(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	}
 	for _, n := range c.Nodes {
 		machinetest.Run(ctx, t, n, "sh", "-ec", "systemctl unmask --quiet "+daemons+"; systemctl start --no-block consul.service "+daemons)
-	}
-}
-
-// fenceSaid returns the instance's journal for the current boot.
-func fenceSaid(ctx context.Context, t *testing.T, s machinetest.Seat) string {
-	t.Helper()
-	return machinetest.Run(ctx, t, s.Node, "journalctl", "--no-pager", "--quiet", "--boot", "--output=cat", "--unit="+s.Unit())
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

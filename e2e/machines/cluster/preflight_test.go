@@ -4,9 +4,7 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,11 +25,11 @@ func testPreflight(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		from, to *machine.Node
 		port     int
 	}{{n1, n2, 16379}, {n2, n1, 16380}} {
-		must(t, n2.Nft(ctx, fmt.Sprintf("table ip firewall { chain bus { type filter hook %s priority 0; ip saddr %s ip daddr %s tcp dport %d drop; }; }",
+		machinetest.Check(t, n2.Nft(ctx, fmt.Sprintf("table ip firewall { chain bus { type filter hook %s priority 0; ip saddr %s ip daddr %s tcp dport %d drop; }; }",
 			map[bool]string{true: "input", false: "output"}[way.to == n2], way.from.Address, way.to.Address, way.port)))
-		finds(ctx, t, f, way.from, "reachable", preflight.Error, fmt.Sprintf("%s (%s) gives no answer on TCP %d ", way.to.Name, way.to.Address, way.port))
-		finds(ctx, t, f, way.to, "reachable", preflight.OK, "8 ports")
-		must(t, n2.Nft(ctx, "delete table ip firewall"))
+		f.PreflightUnjoined(ctx, t, way.from).Expect(t, "reachable", preflight.Error, fmt.Sprintf("%s (%s) gives no answer on TCP %d ", way.to.Name, way.to.Address, way.port))
+		f.PreflightUnjoined(ctx, t, way.to).Expect(t, "reachable", preflight.OK, "8 ports")
+		machinetest.Check(t, n2.Nft(ctx, "delete table ip firewall"))
 	}
 
 	bus := fmt.Sprintf("%s:16380", n1.Address)
@@ -40,28 +38,7 @@ func testPreflight(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		c, err := f.Lab.Dial(ctx, "tcp", bus)
 		return err == nil && c.Close() == nil
 	})
-	finds(ctx, t, f, n1, "ports", preflight.Error, bus+" (for redis-main-6380) is in use by systemd-socket")
+	f.PreflightUnjoined(ctx, t, n1).Expect(t, "ports", preflight.Error, bus+" (for redis-main-6380) is in use by systemd-socket")
 	machinetest.Run(ctx, t, n1, "systemctl", "stop", "taker")
-	finds(ctx, t, f, n1, "ports", preflight.OK, bus)
-}
-
-// finds runs preflight and asserts the result of the named check.
-func finds(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node, name string, status preflight.Status, found string) {
-	t.Helper()
-	args := []string{"preflight", "-o", "json", "--spec", "/root/fleet.toml", "--address", n.Address.String()}
-	for _, other := range f.Others(n) {
-		args = append(args, "--peer", other.Name+"="+other.Address.String())
-	}
-	r := f.Redfleet(ctx, t, n, args...)
-	var d preflight.Document
-	if err := json.Unmarshal([]byte(r.Stdout), &d); err != nil || status == preflight.Error && r.Code != 3 {
-		t.Fatalf("preflight on %s: %v: exit status %d: %s%s", n.Name, err, r.Code, r.Stdout, r.Stderr)
-	}
-	for _, c := range d.Checks {
-		if c.Name == name && c.Status == status && strings.Contains(c.Found, found) {
-			t.Logf("%s: %s: %s", n.Name, c.Status, c.Found)
-			return
-		}
-	}
-	t.Errorf("on %s the check %s is not %s with %q:\n%s", n.Name, name, status, found, r.Stdout)
+	f.PreflightUnjoined(ctx, t, n1).Expect(t, "ports", preflight.OK, bus)
 }

@@ -3,9 +3,6 @@
 package distro
 
 import (
-	"context"
-	"encoding/json"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,7 +30,7 @@ func TestDistributionsUnits(t *testing.T) {
 
 	f.Install(ctx, t)
 	f.Join(ctx, t)
-	check := preflightOf(ctx, t, f, empty)
+	check := f.Preflight(ctx, t, empty).Result("distribution")
 	if check.Status != preflight.OK || !strings.Contains(check.Found, server) || !strings.Contains(check.Found, sentinel) {
 		t.Errorf("preflight says of unused units: %+v", check)
 	}
@@ -41,7 +38,7 @@ func TestDistributionsUnits(t *testing.T) {
 	for n, units := range map[*machine.Node][]string{empty: {server, sentinel}, locked: {server}} {
 		for _, unit := range units {
 			waittest.For(t, time.Minute, unit+" of "+n.Name+" is masked and down", func() bool {
-				return masked(ctx, n, unit)
+				return machinetest.Masked(ctx, n, unit)
 			})
 		}
 	}
@@ -85,35 +82,7 @@ func TestValkeysUnits(t *testing.T) {
 	n := f.Nodes[0]
 	f.Install(ctx, t)
 	machinetest.Run(ctx, t, n, "systemctl", "start", "valkey-server.service")
-	if check := preflightOf(ctx, t, f, n); check.Status != preflight.OK || !strings.Contains(check.Found, "valkey-server.service: unused") {
-		t.Errorf("preflight says of an unused valkey-server: %+v", check)
-	}
+	f.Preflight(ctx, t, n).Expect(t, "distribution", preflight.OK, "valkey-server.service: unused")
 	machinetest.Run(ctx, t, n, "valkey-cli", "SET", "theirs", "precious")
-	if check := preflightOf(ctx, t, f, n); check.Status != preflight.Warning || !strings.Contains(check.Found, "valkey-server.service: it holds 1 key") {
-		t.Errorf("preflight says of a used valkey-server: %+v", check)
-	}
-}
-
-// preflightOf returns the result of the "distribution" preflight check.
-func preflightOf(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node) preflight.Result {
-	t.Helper()
-	r := f.Redfleet(ctx, t, n, "preflight", "-o", "json")
-	var doc preflight.Document
-	if err := json.Unmarshal([]byte(r.Stdout), &doc); err != nil {
-		t.Fatalf("redfleet preflight: exit status %d: %v\n%s%s", r.Code, err, r.Stdout, r.Stderr)
-	}
-	for _, c := range doc.Checks {
-		if c.Name == "distribution" {
-			return c
-		}
-	}
-	t.Fatalf("no check of that name:\n%s", r.Stdout)
-	return preflight.Result{}
-}
-
-// masked reports whether the unit is masked and stopped. It returns false if systemd refuses the
-// query, as it may during a daemon-reload.
-func masked(ctx context.Context, n *machine.Node, unit string) bool {
-	r, err := n.Run(ctx, "systemctl", "show", "--value", "--property=UnitFileState,MainPID", unit)
-	return err == nil && slices.Contains(strings.Fields(r.Stdout), "masked") && slices.Contains(strings.Fields(r.Stdout), "0")
+	f.Preflight(ctx, t, n).Expect(t, "distribution", preflight.Warning, "valkey-server.service: it holds 1 key")
 }

@@ -39,9 +39,7 @@ func lateKey(t *testing.T) {
 		return nil
 	})
 	var told []string
-	if err := distro.Clear(t.Context(), effects, nil, func(what string) { told = append(told, what) }); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, distro.Clear(t.Context(), effects, nil, func(what string) { told = append(told, what) }))
 	if !written || len(told) > 0 {
 		t.Errorf("a key was written: %v; told: %q", written, told)
 	}

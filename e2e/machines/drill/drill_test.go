@@ -117,9 +117,7 @@ func newOperator(ctx context.Context, t *testing.T, f *machinetest.Fleet) *opera
 	}
 	key := machinetest.Run(ctx, t, f.Nodes[0], "cat", "/etc/redfleet/fleet.key")
 	for path, text := range map[string]string{o.key: key, o.via: viaScript} {
-		if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, os.WriteFile(path, []byte(text), 0o700))
 	}
 	for _, n := range f.Nodes {
 		machinetest.Run(ctx, t, n, "systemd-run", "--quiet", "--unit=remote-shell", "systemd-socket-activate", "--accept", "--inetd",

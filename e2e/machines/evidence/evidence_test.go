@@ -60,18 +60,14 @@ func TestEvidence(t *testing.T) {
 func (s *scene) crash(ctx context.Context, t *testing.T, number int, c crash) {
 	old := s.Settled(ctx, t, s.password)
 	s.WaitServing(ctx, t)
-	if err := s.ready(ctx, c.before); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, s.ready(ctx, c.before))
 	asked := s.asked(ctx, t, old)
 	f := history.Fault{Number: number, Kind: "kill -9 of the master", Target: old.Name + ", " + c.name, Start: s.recorder.Now(),
 		Claims: []history.Claim{claim()}}
-	check(t, kill(ctx, old, c.again))
+	machinetest.Check(t, kill(ctx, old, c.again))
 	f.Healed = s.recorder.Now()
 	now := s.other(ctx, t, old)
-	if err := s.ready(ctx, c.after); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, s.ready(ctx, c.after))
 	s.whole(ctx, t)
 	f.Whole = s.recorder.Now()
 	requests := s.asked(ctx, t, old) - asked
@@ -99,7 +95,7 @@ func kill(ctx context.Context, n *machine.Node, again time.Duration) error {
 	if again >= 0 {
 		line += fmt.Sprintf("; sleep %.3f; systemctl start --no-block %s", again.Seconds(), machinetest.RedisUnit())
 	}
-	return do(ctx, n, "/bin/sh", "-c", line)
+	return machinetest.Try(ctx, n, "/bin/sh", "-c", line)
 }
 
 // judge checks the clients' history against the claims and prints it.

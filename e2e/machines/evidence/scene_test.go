@@ -47,7 +47,7 @@ func start(ctx context.Context, t *testing.T) *scene {
 	}
 	var err error
 	s.recorder, err = record.Start(context.WithoutCancel(ctx), o)
-	check(t, err)
+	machinetest.Check(t, err)
 	t.Cleanup(func() { s.recorder.Stop(); _ = s.recorder.Close() })
 	waittest.For(t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > 50 })
 	return s
@@ -74,7 +74,7 @@ func (s *scene) whole(ctx context.Context, t *testing.T) {
 	waittest.For(t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > seen+100 })
 	ctx, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
-	check(t, s.recorder.Look(ctx))
+	machinetest.Check(t, s.recorder.Look(ctx))
 }
 
 func (s *scene) ready(ctx context.Context, do func(context.Context, *scene) error) error {
@@ -88,7 +88,7 @@ func (s *scene) ready(ctx context.Context, do func(context.Context, *scene) erro
 func (s *scene) said(ctx context.Context, t *testing.T, n *machine.Node) string {
 	t.Helper()
 	journal, err := n.Journal(ctx, "redfleet-agent.service")
-	check(t, err)
+	machinetest.Check(t, err)
 	return journal
 }
 
@@ -140,46 +140,15 @@ func endClaim(ctx context.Context, s *scene) error {
 }
 
 func stopConsul(ctx context.Context, s *scene) error {
-	return s.everywhere(func(n *machine.Node) error { return do(ctx, n, "systemctl", "stop", "consul.service") })
+	return machinetest.Parallel(s.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "stop", "consul.service") })
 }
 
 func startConsul(ctx context.Context, s *scene) error {
-	return s.everywhere(func(n *machine.Node) error {
-		if err := do(ctx, n, "systemctl", "start", "consul.service"); err != nil {
+	return machinetest.Parallel(s.Nodes, func(n *machine.Node) error {
+		if err := machinetest.Try(ctx, n, "systemctl", "start", "consul.service"); err != nil {
 			return err
 		}
 		_, err := n.WaitConsulLeader(ctx)
 		return err
 	})
-}
-
-// everywhere calls do for all nodes concurrently.
-func (s *scene) everywhere(do func(*machine.Node) error) error {
-	errs := make(chan error, len(s.Nodes))
-	for _, n := range s.Nodes {
-		go func() { errs <- do(n) }()
-	}
-	var first error
-	for range s.Nodes {
-		if err := <-errs; err != nil && first == nil {
-			first = err
-		}
-	}
-	return first
-}
-
-// do runs a command on n. A nonzero exit status is an error.
-func do(ctx context.Context, n *machine.Node, argv ...string) error {
-	r, err := n.Run(ctx, argv...)
-	if err == nil && r.Code != 0 {
-		err = fmt.Errorf("%s on %s: exit status %d: %s", strings.Join(argv, " "), n.Name, r.Code, r.Stderr)
-	}
-	return err
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -45,9 +45,7 @@ func TestInstall(t *testing.T) {
 func (r reader) types(ctx context.Context, n *machine.Node, commands string) string {
 	r.t.Helper()
 	out, err := r.good(ctx, n, commands)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	machinetest.Check(r.t, err)
 	return out
 }
 
@@ -85,9 +83,7 @@ echo 'StrictHostKeyChecking accept-new' >.ssh/config
 cat .ssh/id_ed25519.pub`)
 	path := machinetest.Package(ctx, r.t)
 	deb, err := os.ReadFile(path)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	machinetest.Check(r.t, err)
 	r.Each(r.t, r.Nodes, func(n *machine.Node) error {
 		if err := n.PutFile(ctx, "/root/.ssh/authorized_keys", []byte(key), 0o600); err != nil {
 			return err
@@ -110,9 +106,7 @@ func (r reader) consulByAnsible(ctx context.Context) {
 	n, all := r.Nodes[0], open(r.t, "docs/getting-started/consul.md")
 	p := all.after("## Set up Consul with Ansible")
 	for name, kind := range map[string]string{"hosts": "ini", "consul.yml": "yaml"} {
-		if err := n.PutFile(ctx, "/root/"+name, []byte(p.file(kind)), 0o644); err != nil {
-			r.t.Fatal(err)
-		}
+		machinetest.Check(r.t, n.PutFile(ctx, "/root/"+name, []byte(p.file(kind)), 0o644))
 	}
 	r.Each(r.t, r.Nodes, func(m *machine.Node) error {
 		tools := "python3"

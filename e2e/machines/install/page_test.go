@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 )
 
 // page is a manual page with its example addresses replaced by the lab's.
@@ -18,9 +20,7 @@ type page struct {
 func open(t *testing.T, name string) page {
 	t.Helper()
 	text, err := os.ReadFile("../../../" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, err)
 	return page{t, name, strings.ReplaceAll(string(text), "10.0.0.", "198.51.100.")}
 }
 

@@ -21,9 +21,7 @@ func TestJoinBehindNAT(t *testing.T) {
 	n := f.Nodes[2]
 	for _, from := range f.Nodes {
 		rules := fmt.Sprintf("table ip outside {\nchain output {\ntype nat hook output priority -100\nip daddr %s dnat to %s\n}\n}\n", outside, n.Address)
-		if err := from.Nft(ctx, rules); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, from.Nft(ctx, rules))
 	}
 	f.Install(ctx, t)
 	f.Join(ctx, t, f.Nodes[:2]...)

@@ -21,12 +21,8 @@ func (s *site) upgradeWithACLs(ctx context.Context, t *testing.T) {
 	n, file := s.Nodes[0], s.token("proxy-n1")
 	want(t, s.host(ctx, t, "proxy", "policy", n.Name, "--fleet", fleetName, "--create", file, "--token-file", s.management), 0, "")
 	token, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.PutFile(ctx, "/root/proxy.token", token, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, err)
+	machinetest.Check(t, n.PutFile(ctx, "/root/proxy.token", token, 0o600))
 	machinetest.Run(ctx, t, n, joinArgs("--proxy", "--proxy-token-file", "/root/proxy.token")...)
 	verifySays := func(code int, text string) {
 		t.Helper()

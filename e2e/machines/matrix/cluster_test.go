@@ -92,9 +92,7 @@ func (r clusterRow) runs(ctx context.Context, t *testing.T, c *machinetest.Clust
 func putEngine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) {
 	t.Helper()
 	cache, err := os.UserCacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, err)
 	packed, err := exec.CommandContext(ctx, "tar", "-C", filepath.Join(cache, "redfleet", "engines"), "-c", name+"/bin", name+"/lib").Output()
 	if err != nil {
 		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s (%v)", name, err)

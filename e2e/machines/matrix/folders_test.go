@@ -22,9 +22,7 @@ func TestFolders(t *testing.T) {
 			log := logrus.New()
 			log.SetLevel(logrus.WarnLevel)
 			root, err := machine.Prepare(machinetest.Context(t, 10*time.Minute), machine.Options{Suite: r.suite, Engines: r.engines, Log: log})
-			if err != nil {
-				t.Fatal(err)
-			}
+			machinetest.Check(t, err)
 			for _, f := range rdbtest.Folders() {
 				t.Run(f.Name, func(t *testing.T) {
 					t.Parallel()

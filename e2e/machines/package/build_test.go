@@ -63,7 +63,7 @@ func TestLintian(t *testing.T) {
 		t.Errorf("lintian finds:\n%s", strings.Join(found, "\n"))
 	}
 	overrides, err := os.ReadFile("../../../packaging/lintian-overrides")
-	check(t, err)
+	machinetest.Check(t, err)
 	want := regexp.MustCompile(`(?m)^redfleet: `).FindAll(overrides, -1)
 	if got := strings.Count(out, "O: redfleet: "); got != len(want) {
 		t.Errorf("lintian uses %d of %d overrides:\n%s", got, len(want), out)
@@ -77,9 +77,9 @@ func TestReproducible(t *testing.T) {
 	one := next(ctx, t, t.TempDir(), "022", "TZ=Asia/Tokyo")
 	two := next(ctx, t, filepath.Join(t.TempDir(), "deeper", "down"), "077", "TZ=America/New_York", "LANG=de_DE.UTF-8")
 	a, err := os.ReadFile(one)
-	check(t, err)
+	machinetest.Check(t, err)
 	b, err := os.ReadFile(two)
-	check(t, err)
+	machinetest.Check(t, err)
 	if filepath.Base(one) != filepath.Base(two) || !bytes.Equal(a, b) {
 		t.Errorf("%s (%d bytes) and %s (%d bytes) differ", one, len(a), two, len(b))
 	}
@@ -135,10 +135,10 @@ var update = flag.Bool("update", false, "write the golden files")
 func golden(t *testing.T, file, got string) {
 	t.Helper()
 	if *update {
-		check(t, os.WriteFile(file, []byte(got), 0o644))
+		machinetest.Check(t, os.WriteFile(file, []byte(got), 0o644))
 	}
 	want, err := os.ReadFile(file)
-	check(t, err)
+	machinetest.Check(t, err)
 	if diff := cmp.Diff(string(want), got); diff != "" {
 		t.Errorf("not as %s has it (go test -tags e2e -update writes it):\n%s", file, diff)
 	}

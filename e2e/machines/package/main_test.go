@@ -10,10 +10,3 @@ import (
 )
 
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -38,8 +38,8 @@ func removeAndReinstall(h host) {
 	if out, code := h.try("systemctl", "start", redis); code == 0 {
 		h.t.Errorf("a server started without the package and its fence: %s", out)
 	}
-	check(h.t, h.Shutdown(h.ctx))
-	check(h.t, h.BootAgain(h.ctx))
+	machinetest.Check(h.t, h.Shutdown(h.ctx))
+	machinetest.Check(h.t, h.BootAgain(h.ctx))
 	if got := h.state(redis); got != "inactive" {
 		h.t.Errorf("after a boot without the package Redis is %s", got)
 	}
@@ -79,8 +79,8 @@ func purgeAndReinstall(h host) {
 	deb := machinetest.Package(h.ctx, h.t)
 	h.install(deb)
 	h.member()
-	check(h.t, h.PutFile(h.ctx, "/etc/redfleet/consul.token", []byte("a token\n"), 0o600))
-	check(h.t, h.PutFile(h.ctx, "/etc/systemd/system/"+redis+".d/50-local.conf", []byte("[Service]\nNice=1\n"), 0o644))
+	machinetest.Check(h.t, h.PutFile(h.ctx, "/etc/redfleet/consul.token", []byte("a token\n"), 0o600))
+	machinetest.Check(h.t, h.PutFile(h.ctx, "/etc/systemd/system/"+redis+".d/50-local.conf", []byte("[Service]\nNice=1\n"), 0o644))
 	servers := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
 	data, key := h.files("/var/lib/redfleet"), h.files("/etc/redfleet/fleet.key")
 	out := h.run("apt-get", "purge", "--yes", "redfleet")

@@ -46,12 +46,12 @@ func (v variant) build(ctx context.Context, t testing.TB) string {
 func change(t testing.TB, path string, edit func(string) string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	check(t, err)
+	machinetest.Check(t, err)
 	info, err := os.Stat(path)
-	check(t, err)
+	machinetest.Check(t, err)
 	changed := edit(string(text))
 	if changed == string(text) {
 		t.Fatalf("%s stays as it is", path)
 	}
-	check(t, os.WriteFile(path, []byte(changed), info.Mode()))
+	machinetest.Check(t, os.WriteFile(path, []byte(changed), info.Mode()))
 }

@@ -20,16 +20,16 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2, n3 := f.Nodes[0], f.Nodes[1], f.Nodes[2]
 	f.Join(ctx, t)
 	waittest.For(t, time.Minute, "n1 finds its twin", func() bool {
-		return status(run(ctx, t, f, n1, "preflight", "-o", "json"), "machine-id") == preflight.Error
+		return f.Preflight(ctx, t, n1).Result("machine-id").Status == preflight.Error
 	})
-	d := run(ctx, t, f, n1, "preflight", "-o", "json")
-	expect(t, d, "machine-id", preflight.Error, "n1 ("+n1.Address.String()+") has the machine-id of n2 ("+n2.Address.String()+")")
-	expect(t, d, "config", preflight.OK, "agent.toml")
-	expect(t, d, "node-name", preflight.OK, "n1")
-	expect(t, d, "rights", preflight.OK, "")
-	d = run(ctx, t, f, n3, "preflight", "-o", "json", "--spec", "/root/fleet.toml")
-	expect(t, d, "machine-id", preflight.OK, "of 2 nodes")
-	expect(t, d, "clock", preflight.OK, "n1 is ")
+	d := f.Preflight(ctx, t, n1)
+	d.Expect(t, "machine-id", preflight.Error, "n1 ("+n1.Address.String()+") has the machine-id of n2 ("+n2.Address.String()+")")
+	d.Expect(t, "config", preflight.OK, "agent.toml")
+	d.Expect(t, "node-name", preflight.OK, "n1")
+	d.Expect(t, "rights", preflight.OK, "")
+	d = f.Preflight(ctx, t, n3, "--spec", "/root/fleet.toml")
+	d.Expect(t, "machine-id", preflight.OK, "of 2 nodes")
+	d.Expect(t, "clock", preflight.OK, "n1 is ")
 
 	f.Apply(ctx, t, f.Spec(""))
 	const reason = "preflight found errors, so nothing new is installed here: machine-id: n1"
@@ -54,14 +54,14 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	f.WaitServing(ctx, t)
 	// Once the group serves, each agent briefly starts a server to read the engine's defaults.
 	waittest.For(t, time.Minute, "no Redis runs on n1 but redfleet's", func() bool {
-		d = run(ctx, t, f, n1, "preflight", "-o", "json")
-		return status(d, "other-redis") == preflight.OK
+		d = f.Preflight(ctx, t, n1)
+		return d.Result("other-redis").Status == preflight.OK
 	})
-	expect(t, d, "machine-id", preflight.OK, "")
-	expect(t, d, "ports", preflight.OK, "redfleet's own")
-	expect(t, d, "reachable", preflight.OK, "4 ports answer")
-	expect(t, d, "other-redis", preflight.OK, "2 run, all of redfleet's")
-	expect(t, d, "spec", preflight.OK, "the spec in Consul")
+	d.Expect(t, "machine-id", preflight.OK, "")
+	d.Expect(t, "ports", preflight.OK, "redfleet's own")
+	d.Expect(t, "reachable", preflight.OK, "4 ports answer")
+	d.Expect(t, "other-redis", preflight.OK, "2 run, all of redfleet's")
+	d.Expect(t, "spec", preflight.OK, "the spec in Consul")
 }
 
 // testFailStatic checks that a duplicate machine-id does not disturb running instances, even after
@@ -71,11 +71,10 @@ func testFailStatic(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	w := f.StartWriter(ctx, t)
 	machineID(ctx, t, f.Nodes[1], cloned)
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
-		_, err := n.Run(ctx, "systemctl", "restart", "redfleet-agent.service")
-		return err
+		return machinetest.Try(ctx, n, "systemctl", "restart", "redfleet-agent.service")
 	})
 	waittest.For(t, time.Minute, "n1 finds its twin again", func() bool {
-		return status(run(ctx, t, f, f.Nodes[0], "preflight", "-o", "json"), "machine-id") == preflight.Error
+		return f.Preflight(ctx, t, f.Nodes[0]).Result("machine-id").Status == preflight.Error
 	})
 	w.WaitMore(t, 100)
 	f.WaitServing(ctx, t)
@@ -86,15 +85,6 @@ func testFailStatic(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 // machineID sets the node's machine-id and restarts its agent.
 func machineID(ctx context.Context, t *testing.T, n *machine.Node, id string) {
 	t.Helper()
-	check(t, n.PutFile(ctx, "/etc/machine-id", []byte(id+"\n"), 0o444))
+	machinetest.Check(t, n.PutFile(ctx, "/etc/machine-id", []byte(id+"\n"), 0o444))
 	machinetest.Run(ctx, t, n, "systemctl", "restart", "redfleet-agent.service")
-}
-
-func status(d preflight.Document, name string) preflight.Status {
-	for _, c := range d.Checks {
-		if c.Name == name {
-			return c.Status
-		}
-	}
-	return ""
 }

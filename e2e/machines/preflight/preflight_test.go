@@ -4,7 +4,6 @@ package preflight
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
@@ -45,47 +44,10 @@ func TestPreflight(t *testing.T) {
 	}
 }
 
-// before returns the preflight arguments for a node that has not joined.
-func before(f *machinetest.Fleet, n *machine.Node, more ...string) []string {
-	args := []string{"preflight", "-o", "json", "--spec", "/root/fleet.toml", "--address", n.Address.String()}
-	for _, other := range f.Others(n) {
-		args = append(args, "--peer", other.Name+"="+other.Address.String())
-	}
-	return append(args, more...)
-}
-
-// run runs preflight, checks that the exit code matches the result, and returns the result.
-func run(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node, args ...string) preflight.Document {
-	t.Helper()
-	r := f.Redfleet(ctx, t, n, args...)
-	var d preflight.Document
-	if err := json.Unmarshal([]byte(r.Stdout), &d); err != nil {
-		t.Fatalf("%v on %s: %v: exit status %d: %s%s", args, n.Name, err, r.Code, r.Stdout, r.Stderr)
-	}
-	if want := map[bool]int{true: 0, false: 3}[d.OK]; r.Code != want {
-		t.Errorf("ok is %v and the exit status %d", d.OK, r.Code)
-	}
-	return d
-}
-
-// expect verifies the status and message of one check.
-func expect(t *testing.T, d preflight.Document, name string, status preflight.Status, found string) {
-	t.Helper()
-	for _, c := range d.Checks {
-		if c.Name == name {
-			if c.Status != status || !strings.Contains(c.Found, found) {
-				t.Errorf("%s on %s: %s: %s; want %s with %q", name, d.Node, c.Status, c.Found, status, found)
-			}
-			return
-		}
-	}
-	t.Errorf("%s: no such check on %s", name, d.Node)
-}
-
 func testBefore(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n := f.Nodes[0]
 	start := time.Now()
-	d := run(ctx, t, f, n, before(f, n)...)
+	d := f.PreflightUnjoined(ctx, t, n)
 	fmt.Printf("preflight checks=%d took_s=%.2f\n", len(d.Checks), time.Since(start).Seconds())
 	if len(d.Checks) != len(preflight.Names()) || d.Node != "n1" || d.Fleet != machinetest.FleetName {
 		t.Errorf("%d checks of node %q, fleet %q", len(d.Checks), d.Node, d.Fleet)
@@ -100,19 +62,19 @@ func testBefore(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		"nofile": "LimitNOFILE", "disk": "/var/lib/redfleet", "consul": ":8300", "ports": "free: " + n.Address.String() + ":6379",
 		"reachable": "4 ports refuse", "fleet-id": "nothing", "other-redis": "none", "other-config": "as the packages bring them",
 	} {
-		expect(t, d, name, preflight.OK, found)
+		d.Expect(t, name, preflight.OK, found)
 	}
-	expect(t, d, "memory", preflight.Warning, "no maxmemory")
+	d.Expect(t, "memory", preflight.Warning, "no maxmemory")
 	for _, name := range []string{"rights", "clock", "names", "needrestart"} {
-		expect(t, d, name, preflight.NotApplicable, "")
+		d.Expect(t, name, preflight.NotApplicable, "")
 	}
 	if r := f.Redfleet(ctx, t, n, "preflight", "--ignore", "machineid"); r.Code != 64 || !strings.Contains(r.Stderr, `did you mean "machine-id"?`) {
 		t.Errorf("a slip in --ignore: %+v", r)
 	}
 	// Start an unmanaged Redis on the group's port.
 	machinetest.Run(ctx, t, n, "systemctl", "start", "redis-server")
-	d = run(ctx, t, f, n, before(f, n)...)
-	expect(t, d, "other-redis", preflight.Warning, "redis-server (pid ")
+	d = f.PreflightUnjoined(ctx, t, n)
+	d.Expect(t, "other-redis", preflight.Warning, "redis-server (pid ")
 	machinetest.Run(ctx, t, n, "systemctl", "stop", "redis-server")
 }
 
@@ -120,20 +82,20 @@ func testBefore(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 // here.
 func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n := f.Nodes[0]
-	check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
-	expect(t, run(ctx, t, f, n, before(f, n)...), "somaxconn", preflight.Warning, "128")
+	machinetest.Check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
+	f.PreflightUnjoined(ctx, t, n).Expect(t, "somaxconn", preflight.Warning, "128")
 	r := f.Redfleet(ctx, t, n, "preflight", "--fix") // the prompt gets no answer
 	if !strings.Contains(r.Stderr, "sysctl -w net.core.somaxconn=4096") || !strings.Contains(r.Stderr, "nothing was set") {
 		t.Errorf("a fix that nobody confirmed: %+v", r)
 	}
-	expect(t, run(ctx, t, f, n, before(f, n)...), "somaxconn", preflight.Warning, "128")
+	f.PreflightUnjoined(ctx, t, n).Expect(t, "somaxconn", preflight.Warning, "128")
 
 	// The package's sysctl file persists the setting, so no file is written.
 	r = f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes")
 	machinetest.Run(ctx, t, n, "sh", "-c", "! ls /etc/sysctl.d/61-redfleet-preflight.conf 2>/dev/null")
 	applied(t, r)
 	// Without that file, the fix writes its own.
-	check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
+	machinetest.Check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
 	machinetest.Run(ctx, t, n, "mv", "/usr/lib/sysctl.d/60-redfleet.conf", "/root/")
 	r = f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes")
 	applied(t, r)
@@ -141,9 +103,9 @@ func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	if !strings.Contains(text, "net.core.somaxconn = 4096\n") {
 		t.Errorf("the file says %q", text)
 	}
-	check(t, n.Sysctl(ctx, "net.core.somaxconn", "4096")) // what systemd-sysctl does at boot
-	d := run(ctx, t, f, n, before(f, n)...)
-	expect(t, d, "somaxconn", preflight.OK, "4096")
+	machinetest.Check(t, n.Sysctl(ctx, "net.core.somaxconn", "4096")) // what systemd-sysctl does at boot
+	d := f.PreflightUnjoined(ctx, t, n)
+	d.Expect(t, "somaxconn", preflight.OK, "4096")
 	machinetest.Run(ctx, t, n, "rm", "/etc/sysctl.d/61-redfleet-preflight.conf")
 	machinetest.Run(ctx, t, n, "mv", "/root/60-redfleet.conf", "/usr/lib/sysctl.d/")
 }
@@ -163,21 +125,21 @@ func applied(t *testing.T, r machine.Result) {
 // firewall adds a rule on n for one source node and port, and returns a function that removes it.
 func firewall(ctx context.Context, t *testing.T, n, from *machine.Node, port int, verdict string) (remove func()) {
 	t.Helper()
-	check(t, n.Nft(ctx, fmt.Sprintf("table ip firewall { chain in { type filter hook input priority 0; ip saddr %s tcp dport %d %s; }; }",
+	machinetest.Check(t, n.Nft(ctx, fmt.Sprintf("table ip firewall { chain in { type filter hook input priority 0; ip saddr %s tcp dport %d %s; }; }",
 		from.Address, port, verdict)))
-	return func() { check(t, n.Nft(ctx, "delete table ip firewall")) }
+	return func() { machinetest.Check(t, n.Nft(ctx, "delete table ip firewall")) }
 }
 
 func testDrop(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2 := f.Nodes[0], f.Nodes[1]
 	heal := firewall(ctx, t, n2, n1, machinetest.RedisPort, "drop")
-	d := run(ctx, t, f, n1, before(f, n1)...)
-	expect(t, d, "reachable", preflight.Error, "n2 ("+n2.Address.String()+") gives no answer on TCP 6379 within 2s, and on others it does")
-	d = run(ctx, t, f, n1, before(f, n1, "--ignore", "reachable")...)
-	expect(t, d, "reachable", preflight.Ignored, "")
-	expect(t, run(ctx, t, f, f.Nodes[2], before(f, f.Nodes[2])...), "reachable", preflight.OK, "")
+	d := f.PreflightUnjoined(ctx, t, n1)
+	d.Expect(t, "reachable", preflight.Error, "n2 ("+n2.Address.String()+") gives no answer on TCP 6379 within 2s, and on others it does")
+	d = f.PreflightUnjoined(ctx, t, n1, "--ignore", "reachable")
+	d.Expect(t, "reachable", preflight.Ignored, "")
+	f.PreflightUnjoined(ctx, t, f.Nodes[2]).Expect(t, "reachable", preflight.OK, "")
 	heal()
-	expect(t, run(ctx, t, f, n1, before(f, n1)...), "reachable", preflight.OK, "4 ports refuse")
+	f.PreflightUnjoined(ctx, t, n1).Expect(t, "reachable", preflight.OK, "4 ports refuse")
 }
 
 // testRefuse checks that a rejecting firewall is detected only if both sides run preflight
@@ -185,35 +147,28 @@ func testDrop(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 func testRefuse(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2 := f.Nodes[0], f.Nodes[1]
 	heal := firewall(ctx, t, n2, n1, machinetest.SentinelPort, "reject with tcp reset")
-	expect(t, run(ctx, t, f, n1, before(f, n1)...), "reachable", preflight.OK, "a firewall that refuses looks the same")
+	f.PreflightUnjoined(ctx, t, n1).Expect(t, "reachable", preflight.OK, "a firewall that refuses looks the same")
 	docs := listening(ctx, t, f)
-	expect(t, docs["n1"], "reachable", preflight.Error, "n2 refuses TCP 26379")
-	expect(t, docs["n3"], "reachable", preflight.OK, "4 ports greeted back")
+	docs["n1"].Expect(t, "reachable", preflight.Error, "n2 refuses TCP 26379")
+	docs["n3"].Expect(t, "reachable", preflight.OK, "4 ports greeted back")
 	heal()
 	for _, d := range listening(ctx, t, f) {
-		expect(t, d, "reachable", preflight.OK, "4 ports greeted back")
-		expect(t, d, "ports", preflight.OK, "free")
+		d.Expect(t, "reachable", preflight.OK, "4 ports greeted back")
+		d.Expect(t, "ports", preflight.OK, "free")
 	}
 }
 
 // listening runs preflight --listen on all machines at the same time.
-func listening(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]preflight.Document {
+func listening(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]machinetest.Preflight {
 	t.Helper()
 	var mu sync.Mutex
-	docs := map[string]preflight.Document{}
+	docs := map[string]machinetest.Preflight{}
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
-		d := run(ctx, t, f, n, before(f, n, "--listen", "6s")...)
+		d := f.PreflightUnjoined(ctx, t, n, "--listen", "6s")
 		mu.Lock()
 		defer mu.Unlock()
 		docs[n.Name] = d
 		return nil
 	})
 	return docs
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

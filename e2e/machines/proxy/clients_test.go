@@ -14,6 +14,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -117,7 +118,7 @@ func (s *site) idle(ctx context.Context, t *testing.T, addr string, n int) (stil
 func (s *site) logIn(ctx context.Context, t *testing.T, addr string) (net.Conn, *bufio.Reader) {
 	t.Helper()
 	conn, err := s.Lab.Dial(ctx, "tcp", addr)
-	check(t, err)
+	machinetest.Check(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	replies := bufio.NewReader(conn)
 	if reply, err := ask(conn, replies, "AUTH", s.password); reply != "+OK\r\n" {

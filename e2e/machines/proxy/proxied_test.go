@@ -76,25 +76,20 @@ func TestProxies(t *testing.T) {
 	}
 }
 
-func sh(ctx context.Context, t *testing.T, n *machine.Node, script string) string {
-	t.Helper()
-	return strings.TrimSpace(machinetest.Run(ctx, t, n, "sh", "-ec", script))
-}
-
 // program returns the proxy's PID and executable.
 func program(ctx context.Context, t *testing.T, n *machine.Node) (pid, file string) {
 	t.Helper()
-	pid = sh(ctx, t, n, "systemctl show --value --property=MainPID "+join.ProxyUnit)
-	return pid, sh(ctx, t, n, "readlink /proc/"+pid+"/exe")
+	pid = machinetest.Shell(ctx, t, n, "systemctl show --value --property=MainPID "+join.ProxyUnit)
+	return pid, machinetest.Shell(ctx, t, n, "readlink /proc/"+pid+"/exe")
 }
 
 // noKey checks that neither the application host nor a node's proxy has the fleet key.
 func (s *site) noKey(ctx context.Context, t *testing.T) {
-	if got := sh(ctx, t, s.app, "grep -rl AGE-SECRET /etc/redfleet /var/lib/redfleet* || true; systemctl is-enabled redfleet-agent || true"); got != "disabled" {
+	if got := machinetest.Shell(ctx, t, s.app, "grep -rl AGE-SECRET /etc/redfleet /var/lib/redfleet* || true; systemctl is-enabled redfleet-agent || true"); got != "disabled" {
 		t.Errorf("the application's machine has: %s", got)
 	}
 	pid, _ := program(ctx, t, s.nodes[0])
-	if got := sh(ctx, t, s.nodes[0], "ls /proc/"+pid+"/root/run/credentials/"+join.ProxyUnit); !strings.Contains(got, "proxy.token") || strings.Contains(got, "fleet.key") {
+	if got := machinetest.Shell(ctx, t, s.nodes[0], "ls /proc/"+pid+"/root/run/credentials/"+join.ProxyUnit); !strings.Contains(got, "proxy.token") || strings.Contains(got, "fleet.key") {
 		t.Errorf("a node's proxy is handed: %s", got)
 	}
 }
@@ -109,7 +104,7 @@ func (s *site) named(ctx context.Context, t *testing.T, tag string, nodes []*mac
 	name := tag + "." + fleet.ProxyService(machinetest.FleetName) + ".service.consul"
 	waittest.For(t, 45*time.Second, fmt.Sprintf("%s is %v", name, want), func() bool {
 		// An answer over UDP has three addresses at most.
-		return fleet.SameNames(want, strings.Fields(sh(ctx, t, s.nodes[0], "dig +short +tcp @127.0.0.1 -p 8600 "+name)))
+		return fleet.SameNames(want, strings.Fields(machinetest.Shell(ctx, t, s.nodes[0], "dig +short +tcp @127.0.0.1 -p 8600 "+name)))
 	})
 }
 
@@ -133,11 +128,11 @@ func (s *site) unnoticed(ctx context.Context, t *testing.T, change func()) {
 // any user can reach.
 func (s *site) reload(ctx context.Context, t *testing.T) {
 	s.unnoticed(ctx, t, func() {
-		sh(ctx, t, s.app, `printf '[group.main]\nsoket = "/run/redfleet-proxy/main.sock"\n' >>/etc/redfleet/proxy.toml`)
+		machinetest.Shell(ctx, t, s.app, `printf '[group.main]\nsoket = "/run/redfleet-proxy/main.sock"\n' >>/etc/redfleet/proxy.toml`)
 		if r, err := s.app.Run(ctx, "systemctl", "reload", join.ProxyUnit); err != nil || r.Code == 0 {
 			t.Errorf("a faulty file is reloaded (%v)", err)
 		}
-		sh(ctx, t, s.app, "sed -i s/soket/socket/ /etc/redfleet/proxy.toml; systemctl reload "+join.ProxyUnit)
+		machinetest.Shell(ctx, t, s.app, "sed -i s/soket/socket/ /etc/redfleet/proxy.toml; systemctl reload "+join.ProxyUnit)
 		s.socketAnswers(ctx, t)
 	})
 }
@@ -145,14 +140,14 @@ func (s *site) reload(ctx context.Context, t *testing.T) {
 func (s *site) socketAnswers(ctx context.Context, t *testing.T) {
 	t.Helper()
 	waittest.For(t, 10*time.Second, "the unix socket answers", func() bool {
-		return strings.Contains(sh(ctx, t, s.app, "runuser -u nobody -- redis-cli -s /run/redfleet-proxy/main.sock get x 2>&1 || true"), "NOAUTH")
+		return strings.Contains(machinetest.Shell(ctx, t, s.app, "runuser -u nobody -- redis-cli -s /run/redfleet-proxy/main.sock get x 2>&1 || true"), "NOAUTH")
 	})
 }
 
 func (s *site) restart(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
 	stillThere := s.idle(ctx, t, at(s.app.Address), 2000)
-	s.unnoticed(ctx, t, func() { sh(ctx, t, s.app, "systemctl restart "+join.ProxyUnit) })
+	s.unnoticed(ctx, t, func() { machinetest.Shell(ctx, t, s.app, "systemctl restart "+join.ProxyUnit) })
 	stillThere()
 	if after, _ := program(ctx, t, s.app); after == before {
 		t.Error("it is the same process")
@@ -163,7 +158,7 @@ func (s *site) restart(ctx context.Context, t *testing.T) {
 func (s *site) upgrade(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
 	s.unnoticed(ctx, t, func() {
-		sh(ctx, t, s.app, "dpkg --install /root/redfleet.deb")
+		machinetest.Shell(ctx, t, s.app, "dpkg --install /root/redfleet.deb")
 		waittest.For(t, 10*time.Second, "the same process runs the new file", func() bool {
 			pid, file := program(ctx, t, s.app)
 			return pid == before && file == "/usr/bin/redfleet" // the old one is "(deleted)"
@@ -174,7 +169,7 @@ func (s *site) upgrade(ctx context.Context, t *testing.T) {
 func (s *site) stop(ctx context.Context, t *testing.T) {
 	hearing := s.hearing(ctx, t, at(s.app.Address))
 	began := time.Now()
-	sh(ctx, t, s.app, "systemctl stop "+join.ProxyUnit)
+	machinetest.Shell(ctx, t, s.app, "systemctl stop "+join.ProxyUnit)
 	took := time.Since(began)
 	fmt.Printf("proxied change=stop failed=0 took_ms=%d longest_go_redis_ms=%d\n", took.Milliseconds(), hearing.goesOn(t).Milliseconds())
 	s.named(ctx, t, "main", s.nodes)
@@ -184,12 +179,12 @@ func (s *site) stop(ctx context.Context, t *testing.T) {
 }
 
 func (s *site) withoutConsul(ctx context.Context, t *testing.T) {
-	sh(ctx, t, s.app, "systemctl stop consul "+join.ProxyUnit)
+	machinetest.Shell(ctx, t, s.app, "systemctl stop consul "+join.ProxyUnit)
 	began := time.Now()
-	sh(ctx, t, s.app, "systemctl start "+join.ProxyUnit)
+	machinetest.Shell(ctx, t, s.app, "systemctl start "+join.ProxyUnit)
 	fmt.Printf("proxied change=start_without_consul took_ms=%d\n", time.Since(began).Milliseconds())
 	s.deaf(ctx, t, at(s.app.Address))
-	sh(ctx, t, s.app, "redfleet proxy --ready; systemctl start consul")
+	machinetest.Shell(ctx, t, s.app, "redfleet proxy --ready; systemctl start consul")
 	s.named(ctx, t, "main", s.Nodes)
 }
 
@@ -200,7 +195,7 @@ func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 	var have []*machine.Node
 	waittest.For(t, 20*time.Second, "one machine has the virtual address", func() bool {
 		have = slices.DeleteFunc(slices.Clone(s.nodes), func(n *machine.Node) bool {
-			return !n.On() || sh(ctx, t, n, "ip -brief address show to "+virtual) == ""
+			return !n.On() || machinetest.Shell(ctx, t, n, "ip -brief address show to "+virtual) == ""
 		})
 		return len(have) == 1 && s.connects(ctx, at(virtual))
 	})
@@ -212,7 +207,7 @@ func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 func (s *site) addressStays(ctx context.Context, t *testing.T) {
 	n := s.holder(ctx, t)
 	deaf := s.deaf(ctx, t, at(virtual))
-	sh(ctx, t, n, "systemctl restart "+join.ProxyUnit+"; dpkg --install /root/redfleet.deb; redfleet join --proxy --virtual-address "+virtual)
+	machinetest.Shell(ctx, t, n, "systemctl restart "+join.ProxyUnit+"; dpkg --install /root/redfleet.deb; redfleet join --proxy --virtual-address "+virtual)
 	time.Sleep(5 * time.Second) // keepalived would have moved it by now
 	deaf.goesOn(t)
 	if now := s.holder(ctx, t); now != n {
@@ -232,16 +227,16 @@ func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
 	holder := s.holder(ctx, t)
 	verifySays(0, holder.Name+" has "+virtual)
 	other := s.nodes[(slices.Index(s.nodes, holder)+1)%len(s.nodes)]
-	sh(ctx, t, other, "ip address add "+virtual+"/32 dev lo")
+	machinetest.Shell(ctx, t, other, "ip address add "+virtual+"/32 dev lo")
 	verifySays(3, virtual+" is on several nodes")
-	sh(ctx, t, other, "ip address del "+virtual+"/32 dev lo")
+	machinetest.Shell(ctx, t, other, "ip address del "+virtual+"/32 dev lo")
 	for _, n := range s.nodes {
-		sh(ctx, t, n, "systemctl stop "+join.AddressUnit)
-		check(t, n.Sysctl(ctx, "net.ipv4.ip_nonlocal_bind", "1")) // common with keepalived
+		machinetest.Shell(ctx, t, n, "systemctl stop "+join.AddressUnit)
+		machinetest.Check(t, n.Sysctl(ctx, "net.ipv4.ip_nonlocal_bind", "1")) // common with keepalived
 	}
 	verifySays(3, "no running proxy of the group has "+virtual)
 	for _, n := range s.nodes {
-		sh(ctx, t, n, "systemctl start "+join.AddressUnit)
+		machinetest.Shell(ctx, t, n, "systemctl start "+join.AddressUnit)
 	}
 	verifySays(0, s.holder(ctx, t).Name+" has "+virtual)
 }
@@ -260,23 +255,16 @@ func (s *site) addressMoves(ctx context.Context, t *testing.T) {
 		return to
 	}
 	first := s.holder(ctx, t)
-	second := moves("proxy_stopped", first, func() { sh(ctx, t, first, "systemctl stop "+join.ProxyUnit) })
-	sh(ctx, t, first, "systemctl start "+join.ProxyUnit)
+	second := moves("proxy_stopped", first, func() { machinetest.Shell(ctx, t, first, "systemctl stop "+join.ProxyUnit) })
+	machinetest.Shell(ctx, t, first, "systemctl start "+join.ProxyUnit)
 	time.Sleep(4 * time.Second)
 	if now := s.holder(ctx, t); now != second {
 		t.Errorf("it went on from %s to %s when the proxy of %s came back", second.Name, now.Name, first.Name)
 	}
 	wasMaster := s.Master(ctx, t) == second
-	moves("power_lost", second, func() { check(t, second.PowerOff(ctx)) })
+	moves("power_lost", second, func() { machinetest.Check(t, second.PowerOff(ctx)) })
 	if wasMaster {
 		s.WaitOtherMaster(ctx, t, second)
 	}
 	s.deaf(ctx, t, at(virtual))
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

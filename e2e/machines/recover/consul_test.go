@@ -52,16 +52,16 @@ func committed(ctx context.Context, n *machine.Node) (uint64, error) {
 // lose stops all Consul servers, writes files, deletes their data and starts them again.
 func lose(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[string]string) {
 	t.Helper()
-	f.Each(t, f.Nodes, func(n *machine.Node) error { return do(ctx, n, "systemctl", "stop", "consul.service") })
+	f.Each(t, f.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "stop", "consul.service") })
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
 		for path, text := range files {
 			if err := n.PutFile(ctx, path, []byte(text), 0o644); err != nil {
 				return err
 			}
 		}
-		return do(ctx, n, "find", "/var/lib/consul", "-mindepth", "1", "-delete")
+		return machinetest.Try(ctx, n, "find", "/var/lib/consul", "-mindepth", "1", "-delete")
 	})
-	f.Each(t, f.Nodes, func(n *machine.Node) error { return do(ctx, n, "systemctl", "start", "consul.service") })
+	f.Each(t, f.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "start", "consul.service") })
 	f.Each(t, f.Nodes, func(n *machine.Node) error { _, err := n.WaitConsulLeader(ctx); return err })
 }
 
@@ -79,9 +79,7 @@ func recoverFleet(ctx context.Context, t *testing.T, n *machine.Node, more ...st
 	answer := func(text string, code int) string {
 		t.Helper()
 		r, err := n.RunInput(ctx, strings.NewReader(text), argv...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, err)
 		if r.Code != code || !strings.Contains(r.Stderr, "Write this? [y/N]") {
 			t.Fatalf("%v, answered %q: exit status %d, want %d:\n%s%s", argv, text, r.Code, code, r.Stdout, r.Stderr)
 		}

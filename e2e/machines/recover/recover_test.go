@@ -92,7 +92,7 @@ func (s *site) lost(ctx context.Context, t *testing.T) {
 		s.put(ctx, t, n, "/etc/redfleet/coordinator.token", coordinator)
 	}
 	s.Each(t, s.Nodes, func(n *machine.Node) error {
-		return do(ctx, n, "systemctl", "restart", "redfleet-agent", "redfleet-coordinator")
+		return machinetest.Try(ctx, n, "systemctl", "restart", "redfleet-agent", "redfleet-coordinator")
 	})
 	shown := recoverFleet(ctx, t, s.first, "--token-file", folder+"/tokens/recovery.token")
 	told(ctx, t, s.Fleet, shown)
@@ -110,9 +110,7 @@ func (s *site) lost(ctx context.Context, t *testing.T) {
 func epochOf(ctx context.Context, t *testing.T, n *machine.Node) uint64 {
 	t.Helper()
 	epoch, err := committed(ctx, n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, err)
 	return epoch
 }
 

@@ -54,7 +54,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 		s.put(ctx, t, n, "/root/coordinator.token", coordinator)
 	}
 	s.Each(t, s.Nodes, func(n *machine.Node) error { // only the host can configure hugepages
-		return do(ctx, n, "redfleet", "join", "--key", "/root/fleet.key", "--token-file", "/root/agent.token",
+		return machinetest.Try(ctx, n, "redfleet", "join", "--key", "/root/fleet.key", "--token-file", "/root/agent.token",
 			"--coordinator", "--coordinator-token-file", "/root/coordinator.token", "--ignore", "hugepages")
 	})
 	return s
@@ -69,8 +69,7 @@ func (s *site) init(ctx context.Context, t *testing.T) {
 	}
 	// A new Consul reports a leader before the token exists.
 	waittest.For(t, time.Minute, "Consul knows the management token", func() bool {
-		r, err := s.first.Run(ctx, "consul", "acl", "token", "read", "-self", "-token-file", managementFile)
-		return err == nil && r.Code == 0
+		return machinetest.Try(ctx, s.first, "consul", "acl", "token", "read", "-self", "-token-file", managementFile) == nil
 	})
 	machinetest.Run(ctx, t, s.first, "redfleet", "init", "--fleet", machinetest.FleetName, "--dir", folder,
 		"--nodes", strings.Join(nodes, ","), "--consul", "127.0.0.1:8500", "--token-file", managementFile)
@@ -88,16 +87,5 @@ func (s *site) read(ctx context.Context, t *testing.T, name string) string {
 
 func (s *site) put(ctx context.Context, t *testing.T, n *machine.Node, path, text string) {
 	t.Helper()
-	if err := n.PutFile(ctx, path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// do runs a command on n and treats a nonzero exit status as an error.
-func do(ctx context.Context, n *machine.Node, argv ...string) error {
-	r, err := n.Run(ctx, argv...)
-	if err == nil && r.Code != 0 {
-		err = fmt.Errorf("%s on %s: exit status %d: %s%s", strings.Join(argv, " "), n.Name, r.Code, r.Stdout, r.Stderr)
-	}
-	return err
+	machinetest.Check(t, n.PutFile(ctx, path, []byte(text), 0o600))
 }

@@ -68,13 +68,13 @@ func renumber(ctx context.Context, t *testing.T, f *machinetest.Fleet, from, to 
 		machinetest.Run(ctx, t, n, "sed", "-i", fmt.Sprintf(`/^address/s/"%s"/"%s"/`, from(n), to(n)), "/etc/redfleet/agent.toml")
 	}
 	list, err := f.Consul(ctx, f.Nodes[0], http.MethodGet, "/v1/session/list", nil)
-	check(t, err)
+	machinetest.Check(t, err)
 	var sessions []struct{ ID, Name string }
-	check(t, json.Unmarshal(list, &sessions))
+	machinetest.Check(t, json.Unmarshal(list, &sessions))
 	for _, s := range sessions {
 		if strings.HasPrefix(s.Name, "redfleet agent ") {
 			_, err := f.Consul(ctx, f.Nodes[0], http.MethodPut, "/v1/session/destroy/"+s.ID, nil)
-			check(t, err)
+			machinetest.Check(t, err)
 		}
 	}
 }

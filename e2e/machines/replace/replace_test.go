@@ -36,7 +36,7 @@ func start(ctx context.Context, t *testing.T, last int) *scene {
 	if m := s.Master(ctx, t); m == s.dead {
 		t.Fatalf("%s is the master; the test takes it for a replica", m.Name)
 	}
-	s.writer, s.before = s.StartWriter(ctx, t), stays(ctx, t, f)
+	s.writer, s.before = s.StartWriter(ctx, t), s.survivors(ctx, t)
 	return s
 }
 
@@ -47,7 +47,7 @@ func (s *scene) end(ctx context.Context, t *testing.T) machinetest.Writes {
 	writes := s.writer.Stop()
 	writes.NoError(t)
 	s.Keeps(ctx, t, writes, s.writer.Last())
-	machinetest.SameRuns(t, s.before, stays(ctx, t, s.Fleet))
+	machinetest.SameRuns(t, s.before, s.survivors(ctx, t))
 	return writes
 }
 
@@ -58,7 +58,7 @@ func TestReplace(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	s := start(ctx, t, 3)
 	began := time.Now()
-	check(t, s.dead.PowerOff(ctx))
+	machinetest.Check(t, s.dead.PowerOff(ctx))
 	fresh := newMachine(ctx, t, s.Fleet, "n4")
 	s.Join(ctx, t, fresh)
 	remove(ctx, t, s.Fleet, s.first, "n3", "n4")
@@ -68,7 +68,7 @@ func TestReplace(t *testing.T) {
 	units(ctx, t, fresh, "active")
 
 	// The dead node returns with its old configuration.
-	check(t, s.dead.BootAgain(ctx))
+	machinetest.Check(t, s.dead.BootAgain(ctx))
 	units(ctx, t, s.dead, "inactive")
 	s.WaitServing(ctx, t) // any stale peer entry is removed, immediately or by a coordinator operation
 	writes := s.end(ctx, t)
@@ -83,7 +83,7 @@ func TestReplaceSameName(t *testing.T) {
 	s := start(ctx, t, 4)
 	began := time.Now()
 	old := s.dead.Address
-	check(t, s.dead.Destroy(ctx))
+	machinetest.Check(t, s.dead.Destroy(ctx))
 	s.Nodes = s.Nodes[:2]
 	forceLeave(ctx, t, s.first, "n4")
 	again := newMachine(ctx, t, s.Fleet, "n4")
@@ -93,7 +93,7 @@ func TestReplaceSameName(t *testing.T) {
 	s.Join(ctx, t, again)
 	waittest.For(t, 2*time.Minute, "the new n4 runs", func() bool { return active(ctx, again) })
 	s.WaitServing(ctx, t)
-	for name, now := range stays(ctx, t, s.Fleet) {
+	for name, now := range s.survivors(ctx, t) {
 		if strings.HasSuffix(name, machinetest.SentinelUnit()) {
 			s.before[name] = now
 		}
@@ -109,11 +109,11 @@ func TestReplaceSameName(t *testing.T) {
 func newMachine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) *machine.Node {
 	t.Helper()
 	n, err := f.Lab.Create(ctx, name, machine.CreateOptions{Consul: machine.ConsulClient})
-	check(t, err)
-	check(t, n.Boot(ctx))
-	check(t, n.WaitRunning(ctx))
+	machinetest.Check(t, err)
+	machinetest.Check(t, n.Boot(ctx))
+	machinetest.Check(t, n.WaitRunning(ctx))
 	_, err = n.WaitConsulLeader(ctx)
-	check(t, err)
+	machinetest.Check(t, err)
 	f.Nodes = append(f.Nodes, n)
 	f.Install(ctx, t, n)
 	return n
@@ -129,17 +129,9 @@ func remove(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.
 	}
 }
 
-// stays returns the instances of the surviving nodes.
-func stays(ctx context.Context, t *testing.T, f *machinetest.Fleet) map[string]machinetest.Instance {
-	t.Helper()
-	out := map[string]machinetest.Instance{}
-	for _, name := range []string{"n1", "n2"} {
-		n := f.Node(t, name)
-		for _, unit := range []string{machinetest.RedisUnit(), machinetest.SentinelUnit()} {
-			out[name+" "+unit] = machinetest.Unit(ctx, t, n, unit)
-		}
-	}
-	return out
+// survivors returns the instances of n1 and n2.
+func (s *scene) survivors(ctx context.Context, t *testing.T) map[string]machinetest.Instance {
+	return machinetest.Units(ctx, t, s.Nodes[:2], machinetest.RedisUnit(), machinetest.SentinelUnit())
 }
 
 // units waits until both of the node's units are active and enabled, or inactive and disabled.
@@ -148,7 +140,7 @@ func units(ctx context.Context, t *testing.T, n *machine.Node, want string) {
 	enabled := map[string]string{"active": "enabled", "inactive": "disabled"}[want]
 	for _, unit := range []string{machinetest.RedisUnit(), machinetest.SentinelUnit()} {
 		waittest.For(t, time.Minute, fmt.Sprintf("%s on %s is %s and %s", unit, n.Name, want, enabled), func() bool {
-			return says(ctx, n, "is-active", unit) == want && says(ctx, n, "is-enabled", unit) == enabled
+			return machinetest.Systemctl(ctx, n, "is-active", unit) == want && machinetest.Systemctl(ctx, n, "is-enabled", unit) == enabled
 		})
 	}
 	for _, dir := range []string{"redis-main-6379", "sentinel-main-26379"} {
@@ -157,15 +149,7 @@ func units(ctx context.Context, t *testing.T, n *machine.Node, want string) {
 }
 
 func active(ctx context.Context, n *machine.Node) bool {
-	return says(ctx, n, "is-active", machinetest.RedisUnit()) == "active" && says(ctx, n, "is-active", machinetest.SentinelUnit()) == "active"
-}
-
-func says(ctx context.Context, n *machine.Node, verb, unit string) string {
-	r, err := n.Run(ctx, "systemctl", verb, unit)
-	if err != nil {
-		return err.Error()
-	}
-	return strings.TrimSpace(r.Stdout)
+	return machinetest.Systemctl(ctx, n, "is-active", machinetest.RedisUnit()) == "active" && machinetest.Systemctl(ctx, n, "is-active", machinetest.SentinelUnit()) == "active"
 }
 
 // forceLeave removes a dead node and its session from Consul. A new Consul agent that joins while
@@ -183,11 +167,4 @@ func forceLeave(ctx context.Context, t *testing.T, n *machine.Node, node string)
 	waittest.For(t, time.Minute, "Consul counts "+node+" as failed", func() bool { return member() == "failed" })
 	machinetest.Run(ctx, t, n, "consul", "force-leave", "-prune", node)
 	waittest.For(t, time.Minute, "Consul has forgotten "+node, func() bool { return member() == "gone" })
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

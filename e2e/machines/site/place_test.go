@@ -31,13 +31,6 @@ type place struct {
 	name, password string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func address(n *machine.Node) string { return fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort) }
 
 // named returns the spec section that points the other site at s.
@@ -64,7 +57,7 @@ func (s *place) switches(ctx context.Context, t *testing.T, verb string, flags .
 		t.Fatalf("site %s at %s: exit status %d:\n%s%s", verb, s.name, r.Code, r.Stdout, r.Stderr)
 	}
 	t.Logf("site %s at %s took %.1f s:\n%s", verb, s.name, time.Since(began).Seconds(), r.Stderr)
-	must(t, json.Unmarshal([]byte(r.Stdout), &d))
+	machinetest.Check(t, json.Unmarshal([]byte(r.Stdout), &d))
 	return d
 }
 
@@ -100,11 +93,7 @@ func (s *place) sentinels(ctx context.Context, t *testing.T, run bool) {
 // sentinel queries systemctl about n's sentinel. UnitFileState is avoided because it reflects the
 // last reload.
 func sentinel(ctx context.Context, n *machine.Node, question string) string {
-	r, err := n.Run(ctx, "systemctl", question, machinetest.SentinelUnit())
-	if err != nil {
-		return err.Error()
-	}
-	return strings.TrimSpace(r.Stdout)
+	return machinetest.Systemctl(ctx, n, question, machinetest.SentinelUnit())
 }
 
 // lacks returns the writes missing on n.

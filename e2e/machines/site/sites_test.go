@@ -70,7 +70,7 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 	l := p.load(ctx, t, home, away)
 	l.more(t, 100)
 	home.Apply(ctx, t, home.Spec(away.named()))
-	must(t, away.Nodes[0].PutFile(ctx, "/root/main.pass", []byte(home.password+"\n"), 0o600))
+	machinetest.Check(t, away.Nodes[0].PutFile(ctx, "/root/main.pass", []byte(home.password+"\n"), 0o600))
 	away.Apply(ctx, t, away.Spec("[group.password]\nfile = \"/root/main.pass\"\n\n"+home.named()+"standby = true\n"))
 	away.is(ctx, t, fleet.SiteStandby)
 	home.is(ctx, t, fleet.SiteActive)
@@ -81,9 +81,9 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 // standbyReboots reboots the first node, through which the others replicate.
 func (p *pair) standbyReboots(ctx context.Context, t *testing.T) {
 	l, n := p.load(ctx, t, p.home, p.away), p.away.Nodes[0]
-	must(t, n.Shutdown(ctx))
+	machinetest.Check(t, n.Shutdown(ctx))
 	l.more(t, 100)
-	must(t, n.BootAgain(ctx))
+	machinetest.Check(t, n.BootAgain(ctx))
 	p.keep(ctx, t, l)
 	startedParked(ctx, t, n)
 	p.away.is(ctx, t, fleet.SiteStandby)
@@ -98,7 +98,7 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	l.more(t, 100)
 	for _, from := range home.Nodes {
 		for _, to := range away.Nodes {
-			must(t, home.Lab.CutOneWay(ctx, from, to))
+			machinetest.Check(t, home.Lab.CutOneWay(ctx, from, to))
 		}
 	}
 	l.more(t, 300)
@@ -110,7 +110,7 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	away.sentinels(ctx, t, true)
 	var err error
 	p.lost, err = away.lacks(ctx, away.Master(ctx, t), writes)
-	must(t, err)
+	machinetest.Check(t, err)
 	announced := slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= said.Offset })
 	t.Logf("written=%d lost=%d announced=%d", len(writes), len(p.lost), len(announced))
 	if !slices.Equal(p.lost, announced) || len(p.lost) < 299 {
@@ -124,7 +124,7 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	for _, n := range home.Nodes {
-		must(t, n.Heal(ctx))
+		machinetest.Check(t, n.Heal(ctx))
 	}
 	l, stray := p.load(ctx, t, away), p.load(ctx, t, home)
 	home.Each(t, home.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
@@ -135,7 +135,7 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 		startedParked(ctx, t, n)
 	}
 	unwritten, err := home.lacks(ctx, p.old, p.lost) // the AOF may lack the last writes
-	must(t, err)
+	machinetest.Check(t, err)
 
 	if said := home.switches(ctx, t, "demote", "--discard", group).Demote; !said.Discards {
 		t.Errorf("it was announced so: %s", said.Says)

@@ -19,9 +19,7 @@ import (
 func TestBackupsInTheSandbox(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
 	manual, err := os.ReadFile("../../../docs/guides/backup.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, err)
 	block := func(first string) string {
 		return regexp.MustCompile(`(?s)\n(` + regexp.QuoteMeta(first) + "\n.*?)```").FindStringSubmatch(string(manual))[1]
 	}
@@ -48,9 +46,7 @@ func TestBackupsInTheSandbox(t *testing.T) {
 	until("the store is asked", func(b fleet.BackupStatus) bool { return strings.Contains(b.Error, "connection refused") })
 
 	const folder = "[group.backup]\nto = \"/mnt/backups/redfleet\"\n"
-	if r := f.Redfleet(ctx, t, f.Node(t, f.Leader(ctx, t, f.Nodes[0])), "backup", machinetest.GroupName, "--to", "/mnt/backups/redfleet", "--spool", "/root/spool"); r.Code != 0 {
-		t.Fatal(r.Stdout, r.Stderr)
-	}
+	f.MustRedfleet(ctx, t, f.Node(t, f.Leader(ctx, t, f.Nodes[0])), "backup", machinetest.GroupName, "--to", "/mnt/backups/redfleet", "--spool", "/root/spool")
 	made := time.Now()
 	f.Apply(ctx, t, f.Spec(folder+"every = \"5s\"\nkeep = 1\nlog = true\n"), "--yes")
 	until("a proven backup has taken the place of root's", func(b fleet.BackupStatus) bool {

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -60,7 +58,7 @@ func TestTrixie(t *testing.T) {
 func security(ctx context.Context, t *testing.T, n *machine.Node) {
 	r, err := n.Run(ctx, "systemd-analyze", "verify", "--man=no", agentUnit, coordinatorUnit, "redfleet-handover.service", "redfleet-proxy.service",
 		machinetest.RedisUnit(), machinetest.SentinelUnit())
-	if check(t, err); r.Code != 0 || strings.Contains(r.Stderr, "redfleet-") {
+	if machinetest.Check(t, err); r.Code != 0 || strings.Contains(r.Stderr, "redfleet-") {
 		t.Errorf("systemd-analyze verify: exit status %d: %s", r.Code, r.Stderr)
 	}
 	limits := map[string]float64{
@@ -85,7 +83,7 @@ func security(ctx context.Context, t *testing.T, n *machine.Node) {
 func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	password := f.Password(ctx, t)
 	for _, n := range f.Nodes {
-		c := direct(t, f, n, password)
+		c := f.Connect(t, n, machinetest.RedisPort, password)
 		for _, command := range []string{"CONFIG REWRITE", "BGSAVE", "BGREWRITEAOF"} {
 			words := strings.Fields(command)
 			argv := make([]any, len(words))
@@ -105,15 +103,6 @@ func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	w := f.StartWriter(ctx, t)
 	w.WaitMore(t, 50)
 	w.Stop().NoError(t)
-}
-
-// direct returns a client for n's server.
-func direct(t *testing.T, f *machinetest.Fleet, n *machine.Node, password string) *goredis.Client {
-	t.Helper()
-	c := goredis.NewClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort),
-		Password: password, Dialer: f.Lab.Dial, MaxRetries: -1})
-	t.Cleanup(func() { _ = c.Close() })
-	return c
 }
 
 // files checks that instance files are private to their user, even after the engine rewrites them
@@ -161,7 +150,7 @@ func logFile(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		t.Errorf("%s is %s, want root 600", path, mode)
 	}
 	machinetest.Run(ctx, t, n, "/bin/sh", "-c", "cp "+path+" "+path+".1 && truncate --size=0 "+path)
-	check(t, direct(t, f, n, f.Password(ctx, t)).ConfigRewrite(ctx).Err())
+	machinetest.Check(t, f.Connect(t, n, machinetest.RedisPort, f.Password(ctx, t)).ConfigRewrite(ctx).Err())
 	waittest.For(t, 5*time.Second, "the log goes on after a rotation", func() bool {
 		text := machinetest.Run(ctx, t, n, "cat", path)
 		return strings.Contains(text, "CONFIG REWRITE") && !strings.Contains(text, "\x00")

@@ -25,7 +25,7 @@ func TestIsolation(t *testing.T) {
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	f.Install(ctx, t)
 	f.Join(ctx, t)
-	shell(ctx, t, f.Nodes[1], `ln -s redfleet /var/lib/link; sed -i '1i data_dir = "/var/lib/link"' /etc/redfleet/agent.toml; systemctl restart redfleet-agent`)
+	machinetest.Shell(ctx, t, f.Nodes[1], `ln -s redfleet /var/lib/link; sed -i '1i data_dir = "/var/lib/link"' /etc/redfleet/agent.toml; systemctl restart redfleet-agent`)
 	f.Apply(ctx, t, f.Spec(""))
 	f.WaitServing(ctx, t)
 	for _, n := range f.Nodes {
@@ -39,16 +39,16 @@ func TestIsolation(t *testing.T) {
 	// The agent is stopped meanwhile, since it rewrites the drop-in of an instance that it sees down.
 	restart := "systemctl restart " + machinetest.SentinelUnit() + " " + machinetest.RedisUnit()
 	for _, n := range f.Nodes[:2] {
-		shell(ctx, t, n, "systemctl stop redfleet-agent")
-		shell(ctx, t, n, "sed -i -E '/^(TemporaryFileSystem|BindPaths|ExecStartPre|ExecStop)=/d' /etc/systemd/system/redfleet-*.d/10-redfleet.conf; systemctl daemon-reload; "+restart)
+		machinetest.Shell(ctx, t, n, "systemctl stop redfleet-agent")
+		machinetest.Shell(ctx, t, n, "sed -i -E '/^(TemporaryFileSystem|BindPaths|ExecStartPre|ExecStop)=/d' /etc/systemd/system/redfleet-*.d/10-redfleet.conf; systemctl daemon-reload; "+restart)
 		if seen := visible(ctx, t, n, machinetest.RedisUnit()); !strings.Contains(seen, sentinelDir) {
 			t.Fatalf("without isolation the server on %s sees only %q", n.Name, seen)
 		}
 		before := f.Runs(ctx, t)
-		shell(ctx, t, n, "systemctl start redfleet-agent")
+		machinetest.Shell(ctx, t, n, "systemctl start redfleet-agent")
 		f.WaitServing(ctx, t)
 		machinetest.SameRuns(t, before, f.Runs(ctx, t))
-		shell(ctx, t, n, "systemctl stop redfleet-agent; "+restart+"; systemctl start redfleet-agent")
+		machinetest.Shell(ctx, t, n, "systemctl stop redfleet-agent; "+restart+"; systemctl start redfleet-agent")
 		f.WaitServing(ctx, t)
 		isolated(ctx, t, n)
 	}
@@ -56,15 +56,10 @@ func TestIsolation(t *testing.T) {
 	hardened(ctx, t, f)
 }
 
-func shell(ctx context.Context, t *testing.T, n *machine.Node, script string) string {
-	t.Helper()
-	return strings.TrimSpace(machinetest.Run(ctx, t, n, "sh", "-ec", script))
-}
-
 // visible lists the data directory as a unit's process sees it.
 func visible(ctx context.Context, t *testing.T, n *machine.Node, unit string) string {
 	t.Helper()
-	return shell(ctx, t, n, fmt.Sprintf("ls -A /proc/%d/root/var/lib/redfleet", machinetest.Unit(ctx, t, n, unit).PID))
+	return machinetest.Shell(ctx, t, n, fmt.Sprintf("ls -A /proc/%d/root/var/lib/redfleet", machinetest.Unit(ctx, t, n, unit).PID))
 }
 
 // isolated checks that n's instances are isolated and that preflight still recognizes their working
@@ -78,11 +73,11 @@ func isolated(ctx context.Context, t *testing.T, n *machine.Node) {
 	}
 	server, sentinel := machinetest.Unit(ctx, t, n, machinetest.RedisUnit()).PID, machinetest.Unit(ctx, t, n, machinetest.SentinelUnit()).PID
 	asServer := fmt.Sprintf("nsenter --target %d --mount --user --setuid $(id -u redfleet) --setgid $(id -g redfleet) ls ", server)
-	seen := shell(ctx, t, n, fmt.Sprintf("%s /var/lib/redfleet/%s /proc/%d/cwd/ 2>&1 || true", asServer, serverDir, sentinel))
+	seen := machinetest.Shell(ctx, t, n, fmt.Sprintf("%s /var/lib/redfleet/%s /proc/%d/cwd/ 2>&1 || true", asServer, serverDir, sentinel))
 	if !strings.Contains(seen, "redis.conf") || strings.Contains(seen, "sentinel.conf") {
 		t.Errorf("the server on %s must read its own directory, and not another one through /proc:\n%s", n.Name, seen)
 	}
-	if out := shell(ctx, t, n, "redfleet preflight -o json || true"); !strings.Contains(out, "held by redfleet's own") || !strings.Contains(out, "all of redfleet's") {
+	if out := machinetest.Shell(ctx, t, n, "redfleet preflight -o json || true"); !strings.Contains(out, "held by redfleet's own") || !strings.Contains(out, "all of redfleet's") {
 		t.Errorf("preflight on %s does not recognize the instances:\n%s", n.Name, out)
 	}
 }

@@ -23,18 +23,14 @@ func TestRollout(t *testing.T) {
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	f.BringUp(ctx, t)
 	n := f.Nodes[0]
-	if err := n.PutFile(ctx, "/root/next.toml", []byte(f.Spec("[group.config]\ntcp-backlog = 100\n")), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, n.PutFile(ctx, "/root/next.toml", []byte(f.Spec("[group.config]\ntcp-backlog = 100\n")), 0o644))
 	for _, tt := range []struct{ want, commands string }{
 		{"100", "plan /root/next.toml --soak 2s --out /root/next.plan; apply /root/next.plan --wait"},
 		{"511", "spec revert --soak 2s --yes --wait"},
 	} {
 		before, w := f.Runs(ctx, t), f.StartWriter(ctx, t)
 		for command := range strings.SplitSeq(tt.commands, "; ") {
-			if r := f.Redfleet(ctx, t, n, strings.Fields(command)...); r.Code != 0 {
-				t.Fatalf("redfleet %s: exit status %d:\n%s%s", command, r.Code, r.Stdout, r.Stderr)
-			}
+			f.MustRedfleet(ctx, t, n, strings.Fields(command)...)
 		}
 		writes := w.Stop()
 		fmt.Printf("| rollout of tcp-backlog %s | no write for %.2f s | %d errors |\n", tt.want, writes.Gap.Seconds(), len(writes.Failed))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/process/supervisortest"
 	"github.com/redfleet/redfleet/systemd"
@@ -54,10 +55,12 @@ func TestSupervisor(t *testing.T) {
 		t.Run(suite, func(t *testing.T) {
 			t.Parallel()
 			ctx := machinetest.Context(t, 6*time.Minute)
-			n := plain(ctx, t, suite, map[string]string{
+			files := map[string]string{
 				"/etc/systemd/system/redfleet-redis@.service":    plainUnit,
 				"/etc/systemd/system/redfleet-sentinel@.service": restartedUnit,
-			})
+			}
+			n := machinetest.New(ctx, t, machinetest.Options{Nodes: 1, Suite: suite, NoConsul: true,
+				Create: func(_ string, o *machine.CreateOptions) { o.Files = files }}).Nodes[0]
 			out := machinetest.RunInside(ctx, t, n, "^TestSupervisor$")
 			if passed := strings.Count(out, "--- PASS: TestSupervisor/"); passed < 6+17 {
 				t.Errorf("only %d cases passed:\n%s", passed, out)

@@ -30,14 +30,14 @@ func sleeper(t *testing.T, name fleet.InstanceID) fleet.Unit {
 func open(t *testing.T) (context.Context, *systemd.Supervisor) {
 	t.Helper()
 	s := newSupervisor()
-	t.Cleanup(func() { check(t, s.Close()) })
+	t.Cleanup(func() { machinetest.Check(t, s.Close()) })
 	return machinetest.Context(t, time.Minute), s
 }
 
 func status(ctx context.Context, t *testing.T, s *systemd.Supervisor, name fleet.InstanceID) fleet.UnitStatus {
 	t.Helper()
 	st, err := s.Status(ctx, name)
-	check(t, err)
+	machinetest.Check(t, err)
 	return st
 }
 
@@ -73,13 +73,13 @@ func restarts(t *testing.T) {
 	u := sleeper(t, "sentinel-restarts-1")
 	// The test could miss the gap between crash and restart with the shipped delay of 1 s.
 	unit, err := systemd.UnitName(u.Name)
-	check(t, err)
+	machinetest.Check(t, err)
 	dropIn := "/etc/systemd/system/" + unit + ".d"
-	check(t, os.MkdirAll(dropIn, 0o755))
-	check(t, os.WriteFile(dropIn+"/90-test.conf", []byte("[Service]\nRestartSec=3s\n"), 0o644))
-	check(t, s.Start(ctx, u))
+	machinetest.Check(t, os.MkdirAll(dropIn, 0o755))
+	machinetest.Check(t, os.WriteFile(dropIn+"/90-test.conf", []byte("[Service]\nRestartSec=3s\n"), 0o644))
+	machinetest.Check(t, s.Start(ctx, u))
 	before := status(ctx, t, s, u.Name)
-	check(t, syscall.Kill(before.PID, syscall.SIGKILL))
+	machinetest.Check(t, syscall.Kill(before.PID, syscall.SIGKILL))
 	if st := await(ctx, t, s, u.Name, fleet.UnitFailed); st.Exit != "signal: killed" || st.PID != 0 {
 		t.Errorf("between crash and restart: %+v", st)
 	}
@@ -88,7 +88,7 @@ func restarts(t *testing.T) {
 	if after.PID == before.PID || after.Invocation == before.Invocation {
 		t.Errorf("before %+v, after %+v", before, after)
 	}
-	check(t, s.Stop(ctx, u.Name))
+	machinetest.Check(t, s.Stop(ctx, u.Name))
 	if st := status(ctx, t, s, u.Name); st.State != fleet.UnitInactive {
 		t.Errorf("after stop: %+v", st)
 	}
@@ -100,7 +100,7 @@ func fenceHolds(t *testing.T) {
 	ctx, s := open(t)
 	u := sleeper(t, "sentinel-fence-1")
 	hold := "/run/hold-fence-1"
-	check(t, os.WriteFile(hold, nil, 0o600))
+	machinetest.Check(t, os.WriteFile(hold, nil, 0o600))
 	for range 2 {
 		// Outlast the daemon-reload, so the deadline expires in the fence.
 		short, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -113,16 +113,16 @@ func fenceHolds(t *testing.T) {
 			t.Errorf("while the fence holds: %+v", st)
 		}
 	}
-	check(t, os.Remove(hold))
+	machinetest.Check(t, os.Remove(hold))
 	await(ctx, t, s, u.Name, fleet.UnitActive)
-	check(t, os.WriteFile(hold, nil, 0o600))
-	check(t, syscall.Kill(status(ctx, t, s, u.Name).PID, syscall.SIGKILL))
+	machinetest.Check(t, os.WriteFile(hold, nil, 0o600))
+	machinetest.Check(t, syscall.Kill(status(ctx, t, s, u.Name).PID, syscall.SIGKILL))
 	await(ctx, t, s, u.Name, fleet.UnitActivating)
-	check(t, s.Stop(ctx, u.Name))
+	machinetest.Check(t, s.Stop(ctx, u.Name))
 	if st := status(ctx, t, s, u.Name); st.State == fleet.UnitActive || st.State == fleet.UnitActivating {
 		t.Errorf("after stop: %+v", st)
 	}
-	check(t, os.Remove(hold))
+	machinetest.Check(t, os.Remove(hold))
 }
 
 // reloads checks that a failed unit, which systemd keeps in memory with its old settings, starts
@@ -142,17 +142,17 @@ func reloads(t *testing.T) {
 	for i := range 3 {
 		u := sleeper(t, fleet.InstanceID(fmt.Sprintf("redis-reloads-%d", i)))
 		u.Argv = []string{"/bin/sh", "-c", "exit 3"}
-		check(t, s.Start(ctx, u))
+		machinetest.Check(t, s.Start(ctx, u))
 		await(ctx, t, s, u.Name, fleet.UnitFailed)
 		u.Argv = []string{"/bin/sleep", "600"}
-		check(t, s.Start(ctx, u))
+		machinetest.Check(t, s.Start(ctx, u))
 		unit, err := systemd.UnitName(u.Name)
-		check(t, err)
+		machinetest.Check(t, err)
 		waittest.For(t, 10*time.Second, unit+" runs what its drop-in says", func() bool {
 			line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", status(ctx, t, s, u.Name).PID))
 			return err == nil && strings.HasPrefix(string(line), "/bin/sleep\x00600")
 		})
-		check(t, s.Stop(ctx, u.Name))
+		machinetest.Check(t, s.Stop(ctx, u.Name))
 	}
 	stop()
 	t.Logf("%d reloads meanwhile", <-done)
@@ -163,7 +163,7 @@ func reloads(t *testing.T) {
 func reconnect(t *testing.T) {
 	ctx, s := open(t)
 	u := sleeper(t, "sentinel-reconnect-1")
-	check(t, s.Start(ctx, u))
+	machinetest.Check(t, s.Start(ctx, u))
 	for _, argv := range [][]string{{"restart", "dbus.service"}, {"daemon-reexec"}} {
 		before := await(ctx, t, s, u.Name, fleet.UnitActive)
 		if out, err := exec.CommandContext(ctx, "systemctl", argv...).CombinedOutput(); err != nil {
@@ -173,9 +173,9 @@ func reconnect(t *testing.T) {
 			st, err := s.Status(ctx, u.Name)
 			return err == nil && st == before
 		})
-		check(t, syscall.Kill(before.PID, syscall.SIGKILL))
+		machinetest.Check(t, syscall.Kill(before.PID, syscall.SIGKILL))
 		awaitExit(t, s, u.Name)
 	}
 	await(ctx, t, s, u.Name, fleet.UnitActive)
-	check(t, s.Stop(ctx, u.Name))
+	machinetest.Check(t, s.Stop(ctx, u.Name))
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -22,7 +23,7 @@ func unreachable(t *testing.T) {
 	line := newLine(t)
 	ctx, s := open(t)
 	u, other := sleeper(t, "sentinel-unreachable-1"), sleeper(t, "sentinel-unreachable-2")
-	check(t, s.Start(ctx, u))
+	machinetest.Check(t, s.Start(ctx, u))
 	before := await(ctx, t, s, u.Name, fleet.UnitActive)
 	restore := line.cut()
 	defer restore()
@@ -41,7 +42,7 @@ func unreachable(t *testing.T) {
 		st, err := s.Status(ctx, other.Name)
 		return err == nil && st.State == fleet.UnitInactive
 	})
-	check(t, s.Stop(ctx, u.Name))
+	machinetest.Check(t, s.Stop(ctx, u.Name))
 }
 
 // line is an interruptible proxy for the system D-Bus.
@@ -71,7 +72,7 @@ func newLine(t *testing.T) *line {
 
 func (l *line) listen() {
 	at, err := net.Listen("unix", l.address)
-	check(l.t, err)
+	machinetest.Check(l.t, err)
 	l.mu.Lock()
 	l.at = at
 	l.mu.Unlock()
@@ -107,7 +108,7 @@ func (l *line) hangUp() {
 
 // cut disconnects D-Bus and hides systemd's private socket from the whole host.
 func (l *line) cut() (restore func()) {
-	check(l.t, os.Rename(privateSocket, privateSocket+".away"))
+	machinetest.Check(l.t, os.Rename(privateSocket, privateSocket+".away"))
 	l.hangUp()
 	return sync.OnceFunc(func() {
 		if err := os.Rename(privateSocket+".away", privateSocket); err != nil {

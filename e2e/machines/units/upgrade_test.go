@@ -24,9 +24,7 @@ func withOldRedis(ctx context.Context, t *testing.T) *machinetest.Fleet {
 	log := logrus.New()
 	log.SetLevel(logrus.WarnLevel)
 	root, err := machine.Prepare(ctx, machine.Options{Suite: "bookworm", Engines: machine.NoEngines, Log: log})
-	if err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, err)
 	debs, _ := filepath.Glob(filepath.Join(root, "srv/apt/redis-*.deb"))
 	f := machinetest.New(ctx, t, machinetest.Options{Suite: "trixie", Engines: machine.NoEngines})
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
@@ -39,11 +37,7 @@ func withOldRedis(ctx context.Context, t *testing.T) *machinetest.Fleet {
 				return err
 			}
 		}
-		r, err := n.Run(ctx, "sh", "-ec", "systemctl mask redis-server; apt-get -q update; apt-get -qy install /root/redis-server_*.deb /root/redis-tools_*.deb")
-		if err == nil && r.Code != 0 {
-			err = fmt.Errorf("installing Redis 7.0: %s%s", r.Stdout, r.Stderr)
-		}
-		return err
+		return machinetest.Try(ctx, n, "sh", "-ec", "systemctl mask redis-server; apt-get -q update; apt-get -qy install /root/redis-server_*.deb /root/redis-tools_*.deb")
 	})
 	return f
 }
@@ -75,9 +69,7 @@ func TestUpgradeByApt(t *testing.T) {
 	spec := func(first, second string) {
 		t.Helper()
 		text := strings.Replace(f.Spec(""), `engine = "redis"`, "engine = "+first, 1) + fmt.Sprintf(cache, second)
-		if err := n.PutFile(ctx, "/root/next.toml", []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		machinetest.Check(t, n.PutFile(ctx, "/root/next.toml", []byte(text), 0o644))
 	}
 	const apply = "apply /root/next.toml --yes --wait --soak 1s"
 	redfleet(0, "", "apply /root/fleet.toml --wait")
@@ -105,15 +97,9 @@ func TestUpgradeByApt(t *testing.T) {
 		last = f.Nodes[1]
 	}
 	machinetest.Run(ctx, t, last, "systemctl", "disable", "consul", "redfleet-agent")
-	if err := last.PowerOff(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := last.BootAgain(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := last.WaitRunning(ctx); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, last.PowerOff(ctx))
+	machinetest.Check(t, last.BootAgain(ctx))
+	machinetest.Check(t, last.WaitRunning(ctx))
 	for _, n := range f.Nodes {
 		for unit, want := range map[string]string{"redis@main-6379": "redis-8.0.", "sentinel@main-26379": "redis-8.0.", "redis@cache-6380": "valkey-8.1.", "sentinel@cache-26380": "valkey-8.1."} {
 			runs := machinetest.Run(ctx, t, n, "sh", "-c", "systemctl start redfleet-"+unit+" && systemctl show -P MainPID redfleet-"+unit+" | xargs -I{} readlink /proc/{}/exe")

@@ -29,8 +29,7 @@ func shortWatchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 				return err
 			}
 		}
-		_, err := n.Run(ctx, "systemctl", "daemon-reload")
-		return err
+		return machinetest.Try(ctx, n, "systemctl", "daemon-reload")
 	})
 }
 
@@ -38,11 +37,7 @@ func shortWatchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 // may be stale.
 func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	said := func(n *machine.Node, unit string) string {
-		r, err := n.Run(ctx, "systemctl", "show", "--property=StatusText", unit)
-		if err != nil {
-			return err.Error()
-		}
-		return strings.TrimSpace(r.Stdout)
+		return machinetest.Systemctl(ctx, n, "show", "--property=StatusText", unit)
 	}
 	var agents, coordinators []string
 	t.Cleanup(func() {
@@ -114,8 +109,7 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 	return func() {
 		machinetest.Run(ctx, t, n, "mv", "/root/kept", "/var/lib/redfleet/state/instances/redis-main-6379.json")
 		waittest.For(t, 30*time.Second, "the agent of "+n.Name+" works again", func() bool {
-			r, err := n.Run(ctx, "systemctl", "is-active", agentUnit)
-			return err == nil && r.Code == 0
+			return machinetest.Try(ctx, n, "systemctl", "is-active", agentUnit) == nil
 		})
 	}
 }

@@ -40,9 +40,7 @@ func TestYield(t *testing.T) {
 			w.WaitMore(t, 200)
 			old := f.Master(ctx, t)
 			began := time.Now()
-			if err := tt.end(old, ctx); err != nil {
-				t.Fatal(err)
-			}
+			machinetest.Check(t, tt.end(old, ctx))
 			took := time.Since(began)
 			w.WaitMore(t, 200)
 			writes := w.Stop()
@@ -51,9 +49,7 @@ func TestYield(t *testing.T) {
 				atMostOneError(t, writes)
 			}
 			if tt.begin != nil {
-				if err := tt.begin(old, ctx); err != nil {
-					t.Fatal(err)
-				}
+				machinetest.Check(t, tt.begin(old, ctx))
 			}
 			f.WaitServing(ctx, t)
 			if now := f.Master(ctx, t); now == old {
@@ -83,9 +79,7 @@ func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet
 	if left == dead {
 		left = f.Others(old)[1]
 	}
-	if err := dead.PowerOff(ctx); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, dead.PowerOff(ctx))
 	waittest.For(t, time.Minute, "status misses "+dead.Name, func() bool {
 		group, err := f.TryStatus(ctx, left)
 		return err == nil && group.State == fleet.GroupDegraded
@@ -93,9 +87,7 @@ func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet
 	w := f.StartWriter(ctx, t)
 	w.WaitMore(t, 100)
 	began := time.Now()
-	if err := old.Shutdown(ctx); err != nil {
-		t.Fatal(err)
-	}
+	machinetest.Check(t, old.Shutdown(ctx))
 	took := time.Since(began)
 	w.WaitMore(t, 100)
 	writes := w.Stop()

@@ -35,18 +35,18 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			before, err := machine.Snapshot()
-			check(t, err)
+			machinetest.Check(t, err)
 			dir := t.TempDir()
 			out := cutOff(ctx, t, dir, c.signal)
 			if c.sweep {
 				l, err := machine.New(ctx, machine.Options{Bare: true, Dir: dir})
-				check(t, err)
-				check(t, l.Close())
+				machinetest.Check(t, err)
+				machinetest.Check(t, l.Close())
 			}
 			left, err := machine.Leftovers(ctx, before)
-			check(t, err)
+			machinetest.Check(t, err)
 			folders, err := filepath.Glob(filepath.Join(dir, "rf*"))
-			check(t, err)
+			machinetest.Check(t, err)
 			if left = append(left, folders...); len(left) > 0 {
 				t.Errorf("left behind:\n%s\nafter:\n%s", strings.Join(left, "\n"), out)
 			}
@@ -65,7 +65,7 @@ func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal
 	cmd.WaitDelay = 5 * time.Second
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
-	check(t, cmd.Start())
+	machinetest.Check(t, cmd.Start())
 	uploads := filepath.Join(dir, "rf*", "containers", "*", "rootfs", "home", "vagrant", "lab")
 	inTheMiddle := waittest.Poll(ctx, 2*time.Minute, func() error {
 		if found, _ := filepath.Glob(uploads); len(found) == 0 {
@@ -73,7 +73,7 @@ func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal
 		}
 		return nil
 	}) == nil
-	check(t, cmd.Process.Signal(signal))
+	machinetest.Check(t, cmd.Process.Signal(signal))
 	if err := cmd.Wait(); err == nil || !inTheMiddle {
 		t.Errorf("the run was to be cut off in the middle of vagrant up (%v, %v):\n%s", inTheMiddle, err, out.String())
 	}

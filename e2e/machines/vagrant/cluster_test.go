@@ -51,7 +51,7 @@ func clusterUp(ctx context.Context, t *testing.T, nodes int) *lab {
 	l.learnToLogIn(ctx, t)
 	holds(ctx, t, l, "n2")
 	group, err := l.status(ctx, "n2")
-	check(t, err)
+	machinetest.Check(t, err)
 	var on []string
 	for _, s := range group.Shards {
 		on = append(on, s.Master.Node)

@@ -46,10 +46,10 @@ func newLab(ctx context.Context, t *testing.T, dir string) *lab {
 	log := logrus.New()
 	log.SetOutput(t.Output())
 	bare, err := machine.New(ctx, machine.Options{Bare: true, Dir: dir, Log: log})
-	check(t, err)
-	t.Cleanup(func() { check(t, bare.Close()) })
+	machinetest.Check(t, err)
+	t.Cleanup(func() { machinetest.Check(t, bare.Close()) })
 	consul, err := machine.ConsulBinary(ctx)
-	check(t, err)
+	machinetest.Check(t, err)
 	l := &lab{Lab: bare, sshConfig: filepath.Join(bare.Dir(), "ssh-config")}
 	l.environment = []string{
 		"VAGRANT_CWD=" + absolute(t, folder), "VAGRANT_HOME=" + bare.Dir() + "/home", "VAGRANT_DOTFILE_PATH=" + bare.Dir() + "/state",
@@ -69,7 +69,7 @@ func newLab(ctx context.Context, t *testing.T, dir string) *lab {
 func (l *lab) vagrant(ctx context.Context, t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := l.tryVagrant(ctx, args...)
-	check(t, err)
+	machinetest.Check(t, err)
 	return out
 }
 
@@ -96,7 +96,7 @@ func (l *lab) enter(ctx context.Context, argv ...string) (machine.Result, error)
 // command.
 func (l *lab) learnToLogIn(ctx context.Context, t *testing.T) {
 	t.Helper()
-	check(t, os.WriteFile(l.sshConfig, []byte(l.vagrant(ctx, t, "ssh-config")), 0o600))
+	machinetest.Check(t, os.WriteFile(l.sshConfig, []byte(l.vagrant(ctx, t, "ssh-config")), 0o600))
 }
 
 // ssh runs a shell script as root on node.
@@ -114,7 +114,7 @@ func (l *lab) ssh(ctx context.Context, node, script string) (string, error) {
 func (l *lab) mustSSH(ctx context.Context, t *testing.T, node, script string) string {
 	t.Helper()
 	out, err := l.ssh(ctx, node, script)
-	check(t, err)
+	machinetest.Check(t, err)
 	return out
 }
 
@@ -168,13 +168,6 @@ func (l *lab) master(ctx context.Context, node string) (string, error) {
 func absolute(t *testing.T, path string) string {
 	t.Helper()
 	path, err := filepath.Abs(path)
-	check(t, err)
+	machinetest.Check(t, err)
 	return path
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

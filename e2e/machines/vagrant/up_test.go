@@ -36,7 +36,7 @@ func TestUp(t *testing.T) {
 	keyIsKept(ctx, t, l, out)
 
 	master, err := l.master(ctx, "n3")
-	check(t, err)
+	machinetest.Check(t, err)
 	write(ctx, t, l, master, "before", "1")
 	for _, node := range nodes() {
 		get := `REDISCLI_AUTH=$(redfleet credentials show --fleet lab main) redis-cli -h "$(hostname -i)" -p 7379 GET before`
@@ -64,7 +64,7 @@ func TestUp(t *testing.T) {
 	l.vagrant(ctx, t, "destroy", "--force", "--parallel")
 	destroy := time.Since(start)
 	left, err := filepath.Glob(filepath.Join(l.Dir(), "containers", "*"))
-	check(t, err)
+	machinetest.Check(t, err)
 	if len(left) > 0 {
 		t.Errorf("vagrant destroy left %v", left)
 	}
@@ -87,13 +87,13 @@ func keyIsKept(ctx context.Context, t *testing.T, l *lab, out string) {
 	kept := filepath.Join(l.Dir(), "state", "redfleet", "fleet.key")
 	for path, want := range map[string]os.FileMode{kept: 0o600, filepath.Dir(kept): os.ModeDir | 0o700} {
 		info, err := os.Stat(path)
-		check(t, err)
+		machinetest.Check(t, err)
 		if info.Mode() != want {
 			t.Errorf("%s has mode %v, want %v", path, info.Mode(), want)
 		}
 	}
 	key, err := os.ReadFile(kept)
-	check(t, err)
+	machinetest.Check(t, err)
 	for _, node := range nodes() {
 		script := "stat -c '%U %a' /etc/redfleet/fleet.key; cat /etc/redfleet/fleet.key; ls -A /home/vagrant/lab | grep key || true"
 		if got := l.mustSSH(ctx, t, node, script); got != "root 600\n"+strings.TrimSpace(string(key)) {
@@ -149,7 +149,7 @@ func haltMaster(ctx context.Context, t *testing.T, l *lab, master string) (time.
 		return err == nil && slices.Contains(others, next) && redis(ctx, t, l, next, "ROLE") == "master"
 	})
 	took := time.Since(start)
-	check(t, <-halted)
+	machinetest.Check(t, <-halted)
 	return took, next
 }
 
