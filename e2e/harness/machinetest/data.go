@@ -140,7 +140,7 @@ func (f *Fleet) lost(ctx context.Context, n *machine.Node, password string, w Wr
 	replies := make([]*goredis.IntCmd, len(w.Acknowledged))
 	_, err := server.Pipelined(ctx, func(p goredis.Pipeliner) error {
 		for i, number := range w.Acknowledged {
-			replies[i] = p.Exists(ctx, key(number))
+			replies[i] = p.Exists(ctx, key(w.prefix, number))
 		}
 		return nil
 	})

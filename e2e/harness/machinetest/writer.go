@@ -2,6 +2,7 @@ package machinetest
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strconv"
 	"sync"
@@ -40,6 +41,9 @@ type Writes struct {
 	Failed []FailedWrite
 	// Gap is the longest time between two acknowledged writes.
 	Gap time.Duration
+
+	// prefix is unique, so that the keys of an earlier writer cannot hide a lost write.
+	prefix string
 }
 
 // FailedWrite is a write that returned an error. It may still have been applied.
@@ -72,7 +76,7 @@ func (f *Fleet) StartWriter(ctx context.Context, t testing.TB) *Writer {
 	t.Helper()
 	ctx, stop := context.WithCancel(ctx)
 	// Sentinel queries keep their shorter timeout.
-	w := &Writer{client: f.Client(ctx, t).WithTimeout(writeLimit), stop: stop, ended: make(chan struct{})}
+	w := &Writer{client: f.Client(ctx, t).WithTimeout(writeLimit), stop: stop, ended: make(chan struct{}), report: Writes{prefix: rand.Text()}}
 	go w.run(ctx)
 	t.Cleanup(func() { stop(); <-w.ended })
 	w.WaitMore(t, 1)
@@ -93,12 +97,12 @@ func (w *Writer) run(ctx context.Context) {
 		case <-pause.C:
 		}
 		// Ignore cancellation, since an interrupted write has no known outcome.
-		err := w.client.Set(context.WithoutCancel(ctx), key(i), i, 0).Err()
+		err := w.client.Set(context.WithoutCancel(ctx), key(w.report.prefix, i), i, 0).Err()
 		w.note(i, err)
 	}
 }
 
-func key(i int) string { return "written:" + strconv.Itoa(i) }
+func key(prefix string, i int) string { return prefix + ":" + strconv.Itoa(i) }
 
 func (w *Writer) note(i int, err error) {
 	now := time.Now()
