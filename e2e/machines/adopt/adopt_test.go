@@ -16,9 +16,9 @@ import (
 )
 
 // TestAdopt checks that adopting a manually built group restarts nothing, drops no connection and
-// changes no file. Each instance then moves to redfleet's unit in a different way: a manual
-// restart, a crash while the agent is down, a manual stop, a power failure and, for the master, a
-// failover.
+// leaves its configuration and unit files unchanged. Each instance then moves to redfleet's unit in a
+// different way: a manual restart, a crash while the agent is down, a manual stop, a power failure
+// and, for the master, a failover.
 func TestAdopt(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
@@ -171,12 +171,13 @@ func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 }
 
-// files returns the checksums of redis.conf and the distribution's unit files.
+// files returns the owners, modes and checksums of all files in /etc/redis and of the original units.
 func files(ctx context.Context, t *testing.T, f *machinetest.Fleet) string {
 	t.Helper()
 	var out strings.Builder
 	for _, n := range f.Nodes {
-		out.WriteString(machinetest.Run(ctx, t, n, "sha256sum", "/etc/redis/redis.conf", "/usr/lib/systemd/system/"+server, "/usr/lib/systemd/system/"+sentinel))
+		out.WriteString(machinetest.Run(ctx, t, n, "sh", "-ec",
+			`set -- /etc/redis/* /usr/lib/systemd/system/redis-*; stat -c '%n %U:%G %a' "$@"; sha256sum "$@"`))
 	}
 	return out.String()
 }

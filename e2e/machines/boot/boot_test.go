@@ -4,11 +4,15 @@ package boot
 
 import (
 	"context"
+	"strconv"
 	"testing"
 	"time"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // group is a serving three-node group and the writes that it must keep.
@@ -82,6 +86,17 @@ func twoLosePower(ctx context.Context, t *testing.T, g *group) {
 	master := g.Settled(ctx, t, g.password)
 	off := []*machine.Node{master, g.Others(master)[0]}
 	g.Each(t, off, func(n *machine.Node) error { return n.PowerOff(ctx) })
+	left := g.Others(master)[1]
+	server, sentinel := g.Connect(t, left, machinetest.RedisPort, g.password), g.Connect(t, left, machinetest.SentinelPort, g.password)
+	waittest.For(t, waittest.Limit, "the remaining sentinel has seen the master down for 10 s", func() bool {
+		if err := server.Set(ctx, "minority", 1, 0).Err(); !goredis.HasErrorPrefix(err, "READONLY") {
+			t.Fatalf("a write to %s without a majority: got %v, want READONLY", left.Name, err)
+		}
+		state := goredis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", machinetest.GroupName)
+		machinetest.Check(t, sentinel.Process(ctx, state))
+		downMS, _ := strconv.Atoi(state.Val()["s-down-time"])
+		return downMS > 10_000
+	})
 	g.Each(t, off, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	g.Settled(ctx, t, g.password)
 }

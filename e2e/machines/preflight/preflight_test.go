@@ -91,14 +91,12 @@ func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	f.PreflightUnjoined(ctx, t, n).Expect(t, "somaxconn", preflight.Warning, "128")
 
 	// The package's sysctl file persists the setting, so no file is written.
-	r = f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes")
+	fixSomaxconn(ctx, t, f, n)
 	machinetest.Run(ctx, t, n, "sh", "-c", "! ls /etc/sysctl.d/61-redfleet-preflight.conf 2>/dev/null")
-	applied(t, r)
 	// Without that file, the fix writes its own.
 	machinetest.Check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
 	machinetest.Run(ctx, t, n, "mv", "/usr/lib/sysctl.d/60-redfleet.conf", "/root/")
-	r = f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes")
-	applied(t, r)
+	fixSomaxconn(ctx, t, f, n)
 	text := machinetest.Run(ctx, t, n, "cat", "/etc/sysctl.d/61-redfleet-preflight.conf")
 	if !strings.Contains(text, "net.core.somaxconn = 4096\n") {
 		t.Errorf("the file says %q", text)
@@ -110,16 +108,20 @@ func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	machinetest.Run(ctx, t, n, "mv", "/root/60-redfleet.conf", "/usr/lib/sysctl.d/")
 }
 
-// applied checks that the fix either took effect or explained why not. With a shared kernel, the
-// outcome depends on the host.
-func applied(t *testing.T, r machine.Result) {
+// fixSomaxconn runs --fix without the host-wide settings. It must raise the kernel's value if the
+// node may write it, and otherwise report the command that failed.
+func fixSomaxconn(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node) {
 	t.Helper()
-	inForce := strings.Contains(r.Stderr, "net.core.somaxconn is 4096")
-	refused := strings.Contains(r.Stderr, "net.core.somaxconn is still 128: sysctl -w net.core.somaxconn=4096: ")
-	if inForce == refused {
-		t.Errorf("the fix told neither that it worked nor why not: %s", r.Stderr)
+	const path = "/proc/sys/net/core/somaxconn"
+	want, message := "4096", "net.core.somaxconn is 4096"
+	if machinetest.Try(ctx, n, "test", "-w", path) != nil {
+		want, message = "128", "net.core.somaxconn is still 128: sysctl -w net.core.somaxconn=4096: "
 	}
-	t.Logf("in force: %v, refused: %v", inForce, refused)
+	r := f.Redfleet(ctx, t, n, "preflight", "--fix", "--yes", "--ignore", "overcommit", "--ignore", "hugepages")
+	got := machinetest.Shell(ctx, t, n, "cat "+path)
+	if t.Logf("somaxconn is %s after the fix", got); got != want || !strings.Contains(r.Stderr, message) {
+		t.Errorf("want %s and %q in:\n%s", want, message, r.Stderr)
+	}
 }
 
 // firewall adds a rule on n for one source node and port, and returns a function that removes it.

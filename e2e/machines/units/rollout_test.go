@@ -11,19 +11,16 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 )
 
-// unmoved bounds the write gap below that of an unplanned failover (down-after plus the election).
-// It allows for clients of the leading sentinel, which learn the new master last and get READONLY
-// for up to a second.
-const unmoved = 4 * time.Second
-
 // TestRollout checks that under systemd, where the fence writes redis.conf, a saved plan and its
-// revert restart every server but no sentinel, and lose no writes.
+// revert restart every server but no sentinel, and lose no writes. Down-after exceeds the test's
+// timeout, so only a switchover can replace the master without failing writes.
 func TestRollout(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
-	f.BringUp(ctx, t)
+	const downAfter = "down_after = \"5m\"\n"
+	f.BringUp(ctx, t, downAfter)
 	n := f.Nodes[0]
-	machinetest.Check(t, n.PutFile(ctx, "/root/next.toml", []byte(f.Spec("[group.config]\ntcp-backlog = 100\n")), 0o644))
+	machinetest.Check(t, n.PutFile(ctx, "/root/next.toml", []byte(f.Spec(downAfter+"[group.config]\ntcp-backlog = 100\n")), 0o644))
 	for _, tt := range []struct{ want, commands string }{
 		{"100", "plan /root/next.toml --soak 2s --out /root/next.plan; apply /root/next.plan --wait"},
 		{"511", "spec revert --soak 2s --yes --wait"},
@@ -32,7 +29,9 @@ func TestRollout(t *testing.T) {
 		for command := range strings.SplitSeq(tt.commands, "; ") {
 			f.MustRedfleet(ctx, t, n, strings.Fields(command)...)
 		}
+		w.WaitMore(t, 50)
 		writes := w.Stop()
+		atMostOneError(t, writes)
 		fmt.Printf("| rollout of tcp-backlog %s | no write for %.2f s | %d errors |\n", tt.want, writes.Gap.Seconds(), len(writes.Failed))
 		f.Keeps(ctx, t, writes, len(writes.Acknowledged))
 		for name, now := range f.Runs(ctx, t) {
@@ -40,8 +39,8 @@ func TestRollout(t *testing.T) {
 				t.Errorf("%s was started anew: %v", name, anew)
 			}
 		}
-		if got, err := f.Client(ctx, t).ConfigGet(ctx, "tcp-backlog").Result(); got["tcp-backlog"] != tt.want || writes.Gap > unmoved {
-			t.Errorf("the master has %v (%v); no write was acknowledged for %s", got, err, writes.Gap)
+		if got, err := f.Client(ctx, t).ConfigGet(ctx, "tcp-backlog").Result(); got["tcp-backlog"] != tt.want {
+			t.Errorf("the master has %v (%v), want %s", got, err, tt.want)
 		}
 	}
 }
