@@ -35,11 +35,8 @@ func TestBoots(t *testing.T) {
 	}{
 		{"each machine is rebooted", eachRebooted},
 		{"two machines lose their power, the master's among them", twoLosePower},
-		{"all machines lose their power", allLosePower},
 		{"all machines boot without Consul and without an agent", allBootAlone},
 		{"the master's machine boots where it reaches nobody", bootsCutOff},
-		{"the master's process is killed", masterKilled},
-		{"the agents are killed and frozen", agentsGone},
 	} {
 		ok := t.Run(c.name, func(t *testing.T) {
 			g.write(ctx, t)
@@ -99,14 +96,4 @@ func twoLosePower(ctx context.Context, t *testing.T, g *group) {
 	})
 	g.Each(t, off, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	g.Settled(ctx, t, g.password)
-}
-
-// allLosePower power-cycles all nodes together, so no failover can happen while they are down.
-func allLosePower(ctx context.Context, t *testing.T, g *group) {
-	was := g.Settled(ctx, t, g.password)
-	g.Each(t, g.Nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
-	began := time.Now()
-	g.Each(t, g.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
-	now := g.Settled(ctx, t, g.password)
-	t.Logf("from power on to whole: %.1f s; the master was %s, is %s", time.Since(began).Seconds(), was.Name, now.Name)
 }

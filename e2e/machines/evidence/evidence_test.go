@@ -5,6 +5,7 @@ package evidence
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,12 +62,15 @@ func (s *scene) crash(ctx context.Context, t *testing.T, number int, c crash) {
 	old := s.Settled(ctx, t, s.password)
 	s.WaitServing(ctx, t)
 	machinetest.Check(t, s.ready(ctx, c.before))
-	asked := s.asked(ctx, t, old)
+	asked, earlier := s.asked(ctx, t, old), machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit())
 	f := history.Fault{Number: number, Kind: "kill -9 of the master", Target: old.Name + ", " + c.name, Start: s.recorder.Now(),
 		Claims: []history.Claim{claim()}}
 	machinetest.Check(t, kill(ctx, old, c.again))
 	f.Healed = s.recorder.Now()
 	now := s.other(ctx, t, old)
+	if log := strings.TrimPrefix(machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()), earlier); !strings.Contains(log, "by the rule follow") {
+		t.Errorf("the fence of %s did not make it a replica:\n%s", old.Name, log)
+	}
 	machinetest.Check(t, s.ready(ctx, c.after))
 	s.whole(ctx, t)
 	f.Whole = s.recorder.Now()
