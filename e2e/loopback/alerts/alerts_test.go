@@ -4,22 +4,17 @@ package alerts
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 const (
-	// fullVariable, if set, runs all stages on one fleet of 100 groups.
-	fullVariable = "REDFLEET_FULL"
 	// within is the deadline for a fault's alert.
 	within = 30 * time.Second
 
@@ -37,21 +32,18 @@ type stage struct {
 
 // TestAlertsLong checks that planned operations raise no alert, that each fault raises only its
 // own, in time, and that the suggested remedy clears it. By default the stages run in parallel on
-// separate fleets.
+// separate fleets; with REDFLEET_FULL they share one fleet of 100 groups.
 func TestAlertsLong(t *testing.T) {
-	program, nets, score := filepath.Join(t.TempDir(), "redfleet"), &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
-	if err := prebuilt.Install(program); err != nil {
-		t.Fatal(err)
-	}
+	nets, score := &fleettest.Nets{}, &score{t: t, seen: map[string]bool{}}
 	stages := []stage{planned(), fleetFaults(), groupFaults()}
-	if os.Getenv(fullVariable) == "" {
+	if !fleettest.Full() {
 		all := map[string]func(*testing.T){}
 		for _, st := range stages {
-			all[st.name] = func(t *testing.T) { st.play(t, newSite(t, nets, program, score, st.groups)) }
+			all[st.name] = func(t *testing.T) { st.play(t, newSite(t, nets, score, st.groups)) }
 		}
 		together(t, all)
 	} else {
-		s, count := newSite(t, nets, program, score, hundred(stages)), map[fleet.Topology]int{}
+		s, count := newSite(t, nets, score, hundred(stages)), map[fleet.Topology]int{}
 		for _, g := range s.groups {
 			count[g.topology]++
 		}
@@ -191,7 +183,8 @@ func (s *site) byHand(t *testing.T, says, what string, mend func(alert)) remedy 
 	return func(a alert) string {
 		do := a.Annotations["do"]
 		if strings.HasPrefix(do, "redfleet ") {
-			do, _ = s.shell(t.Context(), do) // exits nonzero because the group is unhealthy
+			r := s.shell(t.Context(), do) // exits nonzero because the group is unhealthy
+			do = r.Stdout + r.Stderr
 		}
 		if !strings.Contains(do, says) {
 			t.Errorf("%q is missing in: %s", says, do)

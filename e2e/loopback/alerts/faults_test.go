@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -145,7 +146,8 @@ func snapshotFails(t *testing.T, s *site, g *group) ([]string, remedy) {
 
 func memoryFull(t *testing.T, s *site, g *group) ([]string, remedy) {
 	s.connect(t, g, g.nodes[0], g.port)("SETRANGE", "large", 40<<20, "x")
-	editor := s.write(t, "editor", "#!/bin/sh\nsed -i s/32mb/256mb/ \"$1\"\n")
+	editor := s.WriteFile("editor", "#!/bin/sh\nsed -i s/32mb/256mb/ \"$1\"\n")
+	fleettest.Must(t, os.Chmod(editor, 0o700))
 	return names(g.nodes[:1]), s.paste(t, "do", "", "EDITOR=sh "+editor)
 }
 

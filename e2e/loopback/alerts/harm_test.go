@@ -13,9 +13,9 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/process"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // instance is a server or a sentinel on a node.
@@ -85,10 +85,9 @@ func (s *site) takePort(t *testing.T, g *group, node int) (free func(alert)) {
 func listen(t *testing.T, host string, port int) (free func(alert)) {
 	t.Helper()
 	var l net.Listener
-	consultest.Eventually(t, 10*time.Second, func() (ok bool, why string) {
-		var err error
+	waittest.NoError(t, 10*time.Second, func() (err error) {
 		l, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
-		return err == nil, fmt.Sprint(err)
+		return err
 	})
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {

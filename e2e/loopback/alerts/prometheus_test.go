@@ -4,9 +4,7 @@ package alerts
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"path/filepath"
 	"slices"
@@ -14,7 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const rules = "../../../packaging/prometheus/alerts.yml"
@@ -32,8 +31,8 @@ type wanted struct{ name, group string }
 
 // watcher polls Prometheus and scores each unexpected alert as false.
 type watcher struct {
-	addr  string
-	score *score
+	prometheus fleettest.Prometheus
+	score      *score
 
 	mu     sync.Mutex
 	wanted map[wanted]bool
@@ -43,7 +42,7 @@ type watcher struct {
 // watch starts Prometheus with the shipped rules and the documented scrape interval.
 func watch(t *testing.T, s *site, score *score) *watcher {
 	t.Helper()
-	w := &watcher{addr: consultest.FreeAddr(t), score: score, wanted: map[wanted]bool{}}
+	w := &watcher{score: score, wanted: map[wanted]bool{}}
 	file, err := filepath.Abs(rules)
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +59,7 @@ func watch(t *testing.T, s *site, score *score) *watcher {
 	for n := 1; n <= proxies; n++ {
 		config += fmt.Sprintf("  - {targets: ['%s:6481'], labels: {fleet: %s, node: p%d, proxy: p%[3]d}}\n", s.proxyHost(n), s.Name, n)
 	}
-	s.start(t, "prometheus", "prometheus", "--config.file", s.write(t, "prometheus.yml", config), "--storage.tsdb.path", filepath.Join(s.Dir, "tsdb"), "--web.listen-address", w.addr)
+	w.prometheus = fleettest.StartPrometheus(t, "prometheus", config)
 	w.sees(t, "redfleet:newest")
 
 	ctx, stop := context.WithCancel(context.Background())
@@ -68,7 +67,7 @@ func watch(t *testing.T, s *site, score *score) *watcher {
 	t.Cleanup(func() { stop(); looking.Wait() })
 	looking.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
-			if err := w.look(ctx); err != nil && ctx.Err() == nil {
+			if err := w.poll(); err != nil && ctx.Err() == nil {
 				t.Errorf("Prometheus does not tell its alerts: %v", err)
 				return
 			}
@@ -77,25 +76,9 @@ func watch(t *testing.T, s *site, score *score) *watcher {
 	return w
 }
 
-func (w *watcher) ask(ctx context.Context, path string, data any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+w.addr+"/api/v1/"+path, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", path, resp.Status)
-	}
-	return json.NewDecoder(resp.Body).Decode(&struct{ Data any }{data})
-}
-
-func (w *watcher) look(ctx context.Context) error {
+func (w *watcher) poll() error {
 	var data struct{ Alerts []alert }
-	if err := w.ask(ctx, "alerts", &data); err != nil {
+	if err := w.prometheus.API("alerts", nil, &data); err != nil {
 		return err
 	}
 	w.mu.Lock()
@@ -112,11 +95,10 @@ func (w *watcher) look(ctx context.Context) error {
 // sees waits until a query has a result.
 func (w *watcher) sees(t *testing.T, query string) {
 	t.Helper()
-	consultest.Eventually(t, 2*time.Minute, func() (bool, string) {
+	waittest.NoError(t, 2*time.Minute, func() error {
 		var data struct{ Result []any }
-		err := w.ask(t.Context(), "query?query="+url.QueryEscape(query), &data)
-		time.Sleep(250 * time.Millisecond)
-		return len(data.Result) > 0, fmt.Sprintf("%s gives nothing (%v)", query, err)
+		err := w.prometheus.API("query", url.Values{"query": {query}}, &data)
+		return fleettest.Expect(len(data.Result) > 0, "%s has no result (%v)", query, err)
 	})
 }
 
@@ -136,12 +118,11 @@ func (w *watcher) want(alert wanted, now bool) {
 // them to clear.
 func (w *watcher) await(t *testing.T, want wanted, fires bool) (found []alert) {
 	t.Helper()
-	consultest.Eventually(t, 90*time.Second, func() (bool, string) {
-		time.Sleep(100 * time.Millisecond)
+	waittest.NoError(t, 90*time.Second, func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		found = slices.DeleteFunc(slices.Clone(w.firing), func(a alert) bool { return a.is() != want })
-		return len(found) > 0 == fires, fmt.Sprintf("%v fires: %v, want %v", want, !fires, fires)
+		return fleettest.Expect(len(found) > 0 == fires, "%v fires: %v, want %v", want, !fires, fires)
 	})
 	return found
 }

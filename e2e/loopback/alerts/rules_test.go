@@ -3,21 +3,13 @@
 package alerts
 
 import (
-	"os"
 	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
-)
 
-func read(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+)
 
 // TestAlertRulesLong checks that the rules pass promtool, each trouble kind has a rule, and each
 // rule is documented.
@@ -30,7 +22,7 @@ func TestAlertRulesLong(t *testing.T) {
 		}
 	}
 	each := func(pattern, from, in, before, after string) {
-		found, text := regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, from), -1), strings.ReplaceAll(read(t, in), "**", "")
+		found, text := regexp.MustCompile(pattern).FindAllStringSubmatch(fleettest.ReadFile(t, from), -1), strings.ReplaceAll(fleettest.ReadFile(t, in), "**", "")
 		if len(found) == 0 {
 			t.Errorf("%s has no %s", from, pattern)
 		}

@@ -4,7 +4,6 @@ package alerts
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -27,6 +26,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // group is a spec entry with default Sentinel and cluster timeouts.
@@ -58,10 +58,9 @@ func names(nodes []int) (out []string) {
 
 // site is a fleet of redfleet processes with a real Consul and Prometheus.
 type site struct {
-	*fleettest.Fleet
+	*fleettest.Rig
 	*watcher
-	program string
-	nodes   []int
+	nodes []int
 	// agents and coordinators reach Consul through separate gates.
 	agents, coordinators *gate
 
@@ -70,22 +69,14 @@ type site struct {
 	groups []*group
 
 	mu      sync.Mutex
-	daemons map[string]*exec.Cmd
+	daemons map[string]*fleettest.Process
 }
 
-func newSite(t *testing.T, nets *fleettest.Nets, program string, score *score, groups []*group) *site {
+func newSite(t *testing.T, nets *fleettest.Nets, score *score, groups []*group) *site {
 	t.Helper()
 	consul := consultest.StartReal(t, "limits { http_max_conns_per_client = 2000 }")
-	s := &site{Fleet: fleettest.New(t, nets, consul), program: program, groups: groups, daemons: map[string]*exec.Cmd{},
+	s := &site{Rig: fleettest.RigOf(fleettest.New(t, nets, consul)), groups: groups, daemons: map[string]*fleettest.Process{},
 		agents: newGate(t, consul), coordinators: newGate(t, consul), nodes: []int{spare}}
-	t.Cleanup(func() {
-		for daemon := range s.daemons {
-			s.end(daemon, syscall.SIGKILL)
-		}
-		if t.Failed() {
-			t.Logf("the coordinators' logs end with:\n%s\n%s", s.tail("c1"), s.tail("c2"))
-		}
-	})
 	var firstMasters []string
 	for i, g := range groups {
 		if g.port, s.nodes = 7000+10*i, append(s.nodes, g.nodes...); g.topology != fleet.Cluster {
@@ -94,9 +85,9 @@ func newSite(t *testing.T, nets *fleettest.Nets, program string, score *score, g
 	}
 	slices.Sort(s.nodes)
 	s.nodes = slices.Compact(s.nodes)
-	consultest.Eventually(t, time.Minute, func() (bool, string) {
+	waittest.NoError(t, time.Minute, func() error {
 		_, err := s.World(t.Context())
-		return err == nil, fmt.Sprint(err)
+		return err
 	})
 	s.startCoordinators(t)
 	for _, node := range s.nodes {
@@ -114,54 +105,19 @@ func newSite(t *testing.T, nets *fleettest.Nets, program string, score *score, g
 	return s
 }
 
-func (s *site) write(t *testing.T, file, text string) string {
-	t.Helper()
-	path := filepath.Join(s.Dir, file)
-	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
-func (s *site) start(t *testing.T, daemon string, argv ...string) {
-	t.Helper()
-	out, err := os.OpenFile(filepath.Join(s.Dir, daemon+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	cmd := exec.Command(argv[0], argv[1:]...)
-	// The kernel divides CPU time by session and each server has its own, so daemons sharing one
-	// would starve.
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.daemons[daemon] = cmd
-}
-
 func (s *site) end(daemon string, signal syscall.Signal) {
 	s.mu.Lock()
-	cmd := s.daemons[daemon]
-	delete(s.daemons, daemon)
+	p := s.daemons[daemon]
 	s.mu.Unlock()
-	if cmd != nil {
-		_ = cmd.Process.Signal(signal)
-		_ = cmd.Wait()
-	}
-}
-
-func (s *site) tail(daemon string) string {
-	text, _ := os.ReadFile(filepath.Join(s.Dir, daemon+".log"))
-	return string(text[max(0, len(text)-2000):])
+	p.Stop(signal)
 }
 
 func (s *site) startDaemon(t *testing.T, verb, daemon string, through *gate, settings string) {
 	t.Helper()
-	text := fmt.Sprintf("fleet = %q\n%s\n[consul]\naddress = %q\n", s.Name, settings, through.Listener.Addr())
-	s.start(t, daemon, s.program, verb, "--config", s.write(t, daemon+".toml", text))
+	p := s.Spawn(verb, daemon, fmt.Sprintf("%s\nconsul.address = %q", settings, through.Listener.Addr()))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.daemons[daemon] = p
 }
 
 func (s *site) startCoordinators(t *testing.T) {
@@ -189,26 +145,22 @@ func (s *site) startProxy(t *testing.T, n int, g *group) {
 func (s *site) proxyHost(n int) string { return s.Host(100 + n) }
 
 // shell runs line in bash, as if an operator had pasted it.
-func (s *site) shell(ctx context.Context, line string, env ...string) (string, error) {
+func (s *site) shell(ctx context.Context, line string, env ...string) fleettest.Result {
 	cmd := exec.CommandContext(ctx, "bash", "-c", line)
-	cmd.Dir, cmd.Env = s.Dir, slices.Concat(os.Environ(), env, []string{"PATH=" + filepath.Dir(s.program) + ":" + os.Getenv("PATH"), "TMPDIR=" + s.Dir,
+	cmd.Dir, cmd.Env = s.Dir, slices.Concat(os.Environ(), env, []string{"PATH=" + filepath.Dir(s.Binary) + ":" + os.Getenv("PATH"), "TMPDIR=" + s.Dir,
 		"CONSUL_HTTP_ADDR=" + s.Consul, "REDFLEET_KEY_FILE=" + s.KeyFile()})
-	out, err := cmd.CombinedOutput()
-	return strings.TrimSpace(string(out)), err
+	return fleettest.Exec(cmd)
 }
 
 // insist runs a line that must succeed, retrying after a conflict (exit code 5).
 func (s *site) insist(t *testing.T, line string, env ...string) string {
 	t.Helper()
-	for end := time.Now().Add(within); ; time.Sleep(time.Second) {
-		out, err := s.shell(t.Context(), line, env...)
-		if err == nil {
-			return out
-		}
-		if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 5 || time.Now().After(end) {
-			t.Fatalf("%s: %v\n%s", line, err, out)
-		}
-	}
+	var r fleettest.Result
+	waittest.NoError(t, within, func() error {
+		r = s.shell(t.Context(), line, env...)
+		return fleettest.Expect(r.Code != 5, "%s", r)
+	})
+	return r.Must(t)
 }
 
 // run runs a redfleet command that must succeed.
@@ -223,11 +175,11 @@ func (s *site) change(t *testing.T, edit func(), words ...string) {
 	s.spec.Lock()
 	defer s.spec.Unlock()
 	edit()
-	text := fmt.Sprintf("[fleet]\nname = %q\n", s.Name)
+	text := ""
 	for _, g := range s.groups {
 		text += g.toml()
 	}
-	s.write(t, "spec.toml", text)
+	s.WriteSpec("%s", text)
 	s.run(t, append(words, "--yes")...)
 }
 
@@ -239,19 +191,17 @@ func (s *site) apply(t *testing.T, edit func(), flags ...string) {
 // until polls the records until holds returns true.
 func (s *site) until(t *testing.T, holds func(fleet.World) (bool, string)) {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
+	waittest.NoError(t, 5*time.Minute, func() error {
 		w, err := s.World(t.Context())
-		ok, why := false, fmt.Sprint(err)
-		if err == nil {
-			ok, why = holds(w)
+		if err != nil {
+			return err
 		}
-		if ok {
-			return
+		ok, why := holds(w)
+		if !ok {
+			time.Sleep(time.Second) // many subtests read all records concurrently
 		}
-		if time.Now().After(end) {
-			t.Fatalf("not within 5 minutes: %s", why)
-		}
-	}
+		return fleettest.Expect(ok, "%s", why)
+	})
 }
 
 // settled waits until a group is verified, and has no operation.

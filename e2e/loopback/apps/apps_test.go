@@ -13,7 +13,6 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/redistest"
 )
@@ -26,7 +25,7 @@ type configuration struct {
 }
 
 func configurations() []configuration {
-	if os.Getenv("REDFLEET_FULL") == "" {
+	if !fleettest.Full() {
 		return []configuration{
 			{topology: "sentinel", defaultUser: true},
 			{topology: "cluster", tls: true, namedUsers: true},
@@ -45,21 +44,19 @@ type control map[[2]string]result
 
 //suite:ci
 func TestApplicationsLong(t *testing.T) {
-	binary := filepath.Join(t.TempDir(), "redfleet")
-	must(t, prebuilt.Install(binary))
 	programs := t.TempDir()
-	must(t, os.CopyFS(programs, os.DirFS("programs")))
-	modules := output(t, "../../../.ci/node-clients", "e2e/loopback/apps/programs")
-	must(t, os.Symlink(modules, filepath.Join(programs, "node_modules")))
+	fleettest.Must(t, os.CopyFS(programs, os.DirFS("programs")))
+	modules := fleettest.Output(t, "../../../.ci/node-clients", "e2e/loopback/apps/programs")
+	fleettest.Must(t, os.Symlink(modules, filepath.Join(programs, "node_modules")))
 
-	apps := applications(programs, filepath.Join(output(t, "../../../.ci/python-apps"), "python"))
+	apps := applications(programs, filepath.Join(fleettest.Output(t, "../../../.ci/python-apps"), "python"))
 
 	var nets fleettest.Nets
 	plain := control{}
 	t.Run("control", func(t *testing.T) { plain.measure(t, apps, nets.Take(t)+"11") })
 	for _, c := range configurations() {
 		t.Run(fmt.Sprintf("%s tls=%t", c.topology, c.tls), func(t *testing.T) {
-			testLab(startLab(t, binary, nets.Take(t), c), apps, plain)
+			testLab(startLab(t, nets.Take(t), c), apps, plain)
 		})
 	}
 }
@@ -117,7 +114,7 @@ func testLab(l *lab, apps []application, plain control) {
 	planned("switchover", func() { l.movesMaster(switchover...) })
 	planned("rollout", func() {
 		// The skipped gates measure the host, which the test keeps busy.
-		l.run("restart", "main", "--yes", "--wait", "--timeout", "4m", "--soak", "1s", "--skip-gate", "fsync,latency")
+		l.Run("restart", "main", "--yes", "--wait", "--timeout", "4m", "--soak", "1s", "--skip-gate", "fsync,latency")
 	})
 	planned("reload", l.reloadProxy)
 	for _, event := range w.crashes() {

@@ -11,6 +11,9 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -32,9 +35,9 @@ type workload struct {
 func (w workload) await(what string, done func(*deployment) bool) {
 	w.t.Helper()
 	pending := slices.DeleteFunc(slices.Clone(w.deployments), func(d *deployment) bool { return d.stuck })
-	eventually(patience, func() bool {
+	_ = waittest.Poll(w.t.Context(), patience, func() error {
 		pending = slices.DeleteFunc(pending, done)
-		return len(pending) == 0
+		return fleettest.Expect(len(pending) == 0, "pending")
 	})
 	for _, d := range pending {
 		d.stuck = true
@@ -66,7 +69,7 @@ func (w workload) drain() {
 		return count
 	}
 	for last := missing(); last > 0; last = missing() {
-		if !eventually(drainLimit, func() bool { return missing() < last }) {
+		if waittest.Poll(w.t.Context(), drainLimit, func() error { return fleettest.Expect(missing() < last, "no progress") }) != nil {
 			return
 		}
 	}
@@ -105,7 +108,7 @@ func (w workload) measure(event func() crash) (results []result) {
 func (w workload) crashBusy(master *goredis.Client, replicas int) crash {
 	for _, d := range w.deployments {
 		if !d.broadcast {
-			must(w.t, os.WriteFile(d.path("hold"), nil, 0o600))
+			fleettest.Must(w.t, os.WriteFile(d.path("hold"), nil, 0o600))
 		}
 	}
 	w.await("the worker is in a job", func(d *deployment) bool {
@@ -114,7 +117,7 @@ func (w workload) crashBusy(master *goredis.Client, replicas int) crash {
 	time.Sleep(10 * submitInterval)
 	return w.kill(master, replicas, func() {
 		for _, d := range w.deployments {
-			must(w.t, os.RemoveAll(d.path("hold")))
+			fleettest.Must(w.t, os.RemoveAll(d.path("hold")))
 		}
 	})
 }
@@ -133,13 +136,13 @@ func (w workload) kill(master *goredis.Client, replicas int, whileStopped func()
 	ctx, conn := w.t.Context(), master.Conn()
 	defer conn.Close()
 	pid, err := strconv.Atoi(master.InfoMap(ctx, "server").Item("Server", "process_id"))
-	must(w.t, err)
+	fleettest.Must(w.t, err)
 	c.replicated = time.Now()
-	must(w.t, conn.Incr(ctx, markerKey).Err())
+	fleettest.Must(w.t, conn.Incr(ctx, markerKey).Err())
 	if confirmed, err := conn.Wait(ctx, replicas, patience).Result(); err != nil || int(confirmed) < replicas {
 		w.t.Fatalf("%d of %d replicas confirmed a write: %v", confirmed, replicas, err)
 	}
-	must(w.t, syscall.Kill(pid, syscall.SIGSTOP))
+	fleettest.Must(w.t, syscall.Kill(pid, syscall.SIGSTOP))
 	c.stopped = time.Now()
 	for _, d := range w.deployments {
 		d.interrupted = append(d.interrupted, d.unacknowledgedJobs(d.snapshot())...)
@@ -150,7 +153,7 @@ func (w workload) kill(master *goredis.Client, replicas int, whileStopped func()
 		defer d.unthrottled.Store(false)
 	}
 	time.Sleep(5 * submitInterval)
-	must(w.t, syscall.Kill(pid, syscall.SIGKILL))
+	fleettest.Must(w.t, syscall.Kill(pid, syscall.SIGKILL))
 	return c
 }
 
@@ -181,23 +184,6 @@ func (w workload) rotate(l *lab) {
 		l.credentials("finish", user, "--yes")
 	}
 	l.awaitOperations()
-}
-
-// eventually polls a condition and reports whether it became true in time.
-func eventually(limit time.Duration, done func() bool) bool {
-	for deadline := time.Now().Add(limit); !done(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // crashEvent is a way to kill a master that has a given number of replicas.

@@ -17,6 +17,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -126,7 +129,7 @@ func (d *deployment) runWorker(cmd *exec.Cmd) error {
 // restartWorker asks the worker to finish its job and exit. Its successor uses the current endpoint.
 func (d *deployment) restartWorker() {
 	d.restarting.Store(true)
-	must(d.t, d.worker.Load().Signal(syscall.SIGTERM))
+	fleettest.Must(d.t, d.worker.Load().Signal(syscall.SIGTERM))
 }
 
 func (d *deployment) runProducer(cmd *exec.Cmd) error {
@@ -144,7 +147,9 @@ func (d *deployment) runProducer(cmd *exec.Cmd) error {
 	for replies := bufio.NewScanner(output); d.t.Context().Err() == nil && d.submit(input, replies); {
 		time.Sleep(submitInterval)
 		// The wait is limited because a lost job never runs.
-		eventually(2*time.Second, func() bool { return d.unthrottled.Load() || d.backlog() < maxBacklog })
+		_ = waittest.Poll(d.t.Context(), 2*time.Second, func() error {
+			return fleettest.Expect(d.unthrottled.Load() || d.backlog() < maxBacklog, "the backlog is full")
+		})
 	}
 	return cmd.Wait()
 }

@@ -18,12 +18,13 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/restore"
 	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // export runs the command with nothing but the store and a key file.
 func (r *rig) export(dir string, args ...string) (x restore.Exported) {
 	r.t.Helper()
-	cmd := exec.CommandContext(r.t.Context(), program, append([]string{"backup", "export", "main", "--from", r.store,
+	cmd := exec.CommandContext(r.t.Context(), r.Binary, append([]string{"backup", "export", "main", "--from", r.store,
 		"--key", r.KeyFile(), "--out", dir, "-o", "json"}, args...)...)
 	cmd.Env, cmd.Stderr = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + r.temp}, os.Stderr
 	if out, err := cmd.Output(); err != nil || json.Unmarshal(out, &x) != nil {
@@ -50,7 +51,7 @@ func TestExportLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, clusterGroup("main", 6379, 3), sentinelGroup("export", 6400))
 	r.fill("main", "backup", 100)
-	r.run("backup", "main", "--to", r.store)
+	r.Run("backup", "main", "--to", r.store)
 	atBackup := r.contents("main")
 	ctx, stop := context.WithCancel(t.Context())
 	var following sync.WaitGroup
@@ -63,7 +64,7 @@ func TestExportLong(t *testing.T) {
 	r.fill("main", "log", 100)
 	inLog, written := r.contents("main"), time.Now()
 	var second time.Time
-	scheduled{rig: r}.until("the log has those writes", func() bool {
+	waittest.For(t, scheduleLimit, "the log has those writes", func() bool {
 		if l, _ := repo.List(ctx); len(l.Windows) > 0 {
 			second = l.Windows[len(l.Windows)-1].To
 		}
@@ -76,14 +77,14 @@ func TestExportLong(t *testing.T) {
 		t.Errorf("the backup has %d keys: %+v", len(atBackup), x)
 	}
 	r.export(logged, "--to", second.Format(time.RFC3339))
-	r.refused("already exists", "backup", "export", "main", "--from", r.store, "--out", logged)
-	r.run("restore", "export", "--from", logged)
+	r.Fails("already exists", "backup", "export", "main", "--from", r.store, "--out", logged)
+	r.Run("restore", "export", "--from", logged)
 	report(t, "export", differing(t, inLog, r.contents("export")), "keys=%d", len(inLog))
 
 	// Without an argument the command still backs up the group of that name.
-	r.run("backup", "export", "--to", r.store, "--rate", "50MB")
+	r.Run("backup", "export", "--to", r.store, "--rate", "50MB")
 	single := t.TempDir()
-	if out := r.run("backup", "export", "export", "--from", r.store, "--out", single); !strings.Contains(out, "dump.rdb") {
+	if out := r.Run("backup", "export", "export", "--from", r.store, "--out", single); !strings.Contains(out, "dump.rdb") {
 		t.Errorf("a single shard is not named as a server expects it:\n%s", out)
 	}
 
@@ -93,7 +94,7 @@ func TestExportLong(t *testing.T) {
 	piece[len(piece)-20] ^= 1
 	redistest.Write(t, filepath.Dir(pieces[0]), filepath.Base(pieces[0]), piece)
 	failed := t.TempDir()
-	r.refused("checksum", "backup", "export", "main", "--from", r.store, "--out", failed)
+	r.Fails("checksum", "backup", "export", "main", "--from", r.store, "--out", failed)
 	if left, _ := os.ReadDir(failed); len(left) > 0 {
 		t.Errorf("a failed export left %v", left)
 	}

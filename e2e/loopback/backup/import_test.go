@@ -19,6 +19,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // importing is `redfleet import --from`, which runs until its cut-over.
@@ -34,7 +35,7 @@ func (r *rig) beginImport(into, of, from string) importing {
 	if err := os.WriteFile(password, []byte(r.PasswordOf(of)+"\r\n"), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
-	cmd := r.command("import", into, "--from", from, "--password-file", password)
+	cmd := r.Command(r.t.Context(), "import", into, "--from", from, "--password-file", password)
 	said, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -63,15 +64,15 @@ func (i importing) says(words string) {
 func (i importing) cutOver(group string) int64 {
 	i.t.Helper()
 	for try := 1; ; try++ {
-		out, said, err := i.try("import", group, "--cut-over", "--pause", "1500ms", "-o", "json")
+		got := i.Try("import", group, "--cut-over", "--pause", "1500ms", "-o", "json")
 		var doc struct {
 			PausedMS int64 `json:"paused_ms"`
 		}
-		if err == nil && json.Unmarshal([]byte(out), &doc) == nil && i.wait() == nil {
+		if got.Code == 0 && json.Unmarshal([]byte(got.Stdout), &doc) == nil && i.wait() == nil {
 			return doc.PausedMS
 		}
-		if try == 5 || !strings.Contains(said, "longer --pause") {
-			i.t.Fatalf("%v\n%s%s", err, out, said)
+		if try == 5 || !got.Contains("longer --pause") {
+			i.t.Fatal(got)
 		}
 	}
 }
@@ -115,7 +116,7 @@ func busyClients(t *testing.T, c goredis.UniversalClient, oneSlot bool) (refused
 		})
 	}
 	t.Cleanup(func() { stop(); running.Wait() })
-	redistest.Until(t, "the clients write", func() bool { return writes.Load() > 0 })
+	waittest.For(t, redistest.Patience, "the clients write", func() bool { return writes.Load() > 0 })
 	return func() ([]int64, int64) {
 		defer time.AfterFunc(20*time.Second, stop).Stop()
 		if running.Wait(); ctx.Err() != nil {
@@ -154,7 +155,7 @@ func TestImportLong(t *testing.T) {
 	unequal := differing(t, r.contents("old"), r.contents("wide"))
 	report(t, "import-into-cluster", r.lostSince("wide", "%dcounter:0", last)+unequal, "keys=%d unequal=%d transactions=%d in_step_s=%.1f paused_ms=%d",
 		keys, unequal, writes, took.Seconds(), paused)
-	if log := r.run("audit", "wide"); !strings.Contains(log, "import") {
+	if log := r.Run("audit", "wide"); !strings.Contains(log, "import") {
 		t.Errorf("the audit log lacks it:\n%s", log)
 	}
 
@@ -163,7 +164,7 @@ func TestImportLong(t *testing.T) {
 	i = r.beginImport("back", "wide", first.String())
 	i.says("in step")
 	for _, failover := range [][]string{{"wide", "--shard", "1"}, {"back"}} {
-		r.run(append([]string{"failover", "--yes"}, failover...)...)
+		r.Run(append([]string{"failover", "--yes"}, failover...)...)
 		i.says("beginning anew")
 		i.says("in step")
 	}
@@ -181,6 +182,6 @@ func TestImportOfAFileLong(t *testing.T) {
 	if err := errors.Join(err, old.Save(t.Context()).Err()); err != nil {
 		t.Fatal(err)
 	}
-	r.run("import", "new", "--from", filepath.Join(dir["dir"], "dump.rdb"))
+	r.Run("import", "new", "--from", filepath.Join(dir["dir"], "dump.rdb"))
 	report(t, "import-file", differing(t, r.contents("old"), r.contents("new")), "keys=500")
 }

@@ -9,20 +9,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // untilOperations waits until wanted accepts the list of open operations.
 func (r *rig) untilOperations(what string, wanted func(list string) bool) {
 	r.t.Helper()
-	for until := time.Now().Add(2 * time.Minute); ; time.Sleep(250 * time.Millisecond) {
-		list := r.run("operations", "-o", "json")
-		if wanted(list) {
-			return
-		}
-		if time.Now().After(until) {
-			r.t.Fatalf("not seen: %s\n%s", what, list)
-		}
-	}
+	waittest.For(r.t, 2*time.Minute, what, func() bool { return wanted(r.Run("operations", "-o", "json")) })
 }
 
 func noneOpen(list string) bool { return !strings.Contains(list, `"id"`) }
@@ -36,9 +30,9 @@ func TestImportBesideOperationsLong(t *testing.T) {
 	before := r.PasswordOf("new")
 	i := r.beginImport("new", "old", fmt.Sprintf("redis://%s:26400/old", r.Host(2)))
 	i.says("in step")
-	r.run("credentials", "rotate", "new", "--grace", "0", "--yes")
+	r.Run("credentials", "rotate", "new", "--grace", "0", "--yes")
 	r.untilOperations("the rotation waits", func(list string) bool { return strings.Contains(list, "(import into new)") })
-	r.run("failover", "new", "--yes")
+	r.Run("failover", "new", "--yes")
 	i.says("beginning anew")
 	i.says("in step")
 	if r.PasswordOf("new") != before {
@@ -64,18 +58,18 @@ func TestRestoreBesideScalingLong(t *testing.T) {
 		t.Fatal(err)
 	}
 	restore := []string{"restore", "wide", "--from", filepath.Join(dir["dir"], "dump.rdb"), "--overwrite", "wide"}
-	r.run("cluster", "move", "wide", "--slots", "0-3999", "--to", "3", "--keys-per-second", "20", "--yes")
-	r.refused("redfleet operations", restore...)
-	r.run("operations", "pause")
+	r.Run("cluster", "move", "wide", "--slots", "0-3999", "--to", "3", "--keys-per-second", "20", "--yes")
+	r.Fails("redfleet operations", restore...)
+	r.Run("operations", "pause")
 	r.untilOperations("the move is paused", func(list string) bool { return strings.Contains(list, "paused it") })
 	r.untilOperations("the last job ends and the restore succeeds", func(string) bool {
-		_, said, err := r.try(restore...)
-		if err != nil && !strings.Contains(said, "are being moved") {
-			t.Fatalf("%v\n%s", err, said)
+		got := r.Try(restore...)
+		if got.Code != 0 && !got.Contains("are being moved") {
+			t.Fatal(got)
 		}
-		return err == nil
+		return got.Code == 0
 	})
-	r.run("operations", "resume")
+	r.Run("operations", "resume")
 	r.untilOperations("the move ends", noneOpen)
 	report(t, "restore-beside-a-move", differing(t, r.contents("old"), r.contents("wide")), "keys=500")
 }

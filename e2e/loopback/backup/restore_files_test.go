@@ -14,7 +14,7 @@ import (
 // exportShards unpacks the newest backup of a group into a directory with one subdirectory for each shard.
 func (r *rig) exportShards(group string) (dir string, shards []string) {
 	r.t.Helper()
-	r.run("backup", group, "--to", r.store)
+	r.Run("backup", group, "--to", r.store)
 	dir, found := r.t.TempDir(), mustFind(r.t, r.repoOf(group))
 	for i := range found.Manifest.Shards {
 		shards = append(shards, filepath.Join(dir, fmt.Sprint("shard-", i)))
@@ -39,7 +39,7 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 		{"main", "--from", filepath.Join(dir, "shard-*")},
 	} {
 		r.client("main").FlushAll(t.Context())
-		r.run(append([]string{"restore"}, args...)...)
+		r.Run(append([]string{"restore"}, args...)...)
 		differing(t, want, r.contents("main"))
 	}
 	r.exits(64, "one argument too many", "restore", "main", "three", "--from", dir)
@@ -63,7 +63,7 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 		{archive[:len(archive)/2], "three --from - --overwrite three", 1, "truncated"},
 		{archive, "three --from - --overwrite three", 0, "300 keys are equal"},
 	} {
-		cmd := r.command(strings.Fields("restore " + tc.args)...)
+		cmd := r.Command(r.t.Context(), strings.Fields("restore "+tc.args)...)
 		cmd.Stdin = strings.NewReader(string(tc.input))
 		out, _ := cmd.CombinedOutput()
 		said, code := string(out), cmd.ProcessState.ExitCode()
@@ -90,19 +90,19 @@ func TestRestoreIntoANewGroupLong(t *testing.T) {
 	queue := sentinelGroup("queue", 6389) + fmt.Sprintf("password = { file = %q }\n", file)
 	r := newRig(t, sentinelGroup("main", 6379)+user, queue)
 	r.fill("main", "k", 50)
-	r.run("backup", "main", "--to", r.store)
-	before := r.run("spec", "show")
+	r.Run("backup", "main", "--to", r.store)
+	before := r.Run("spec", "show")
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	r.run("restore", "copy", "--of", "main", "--from", r.store, "--nodes", "n1,n2,n3", "--yes")
+	r.Run("restore", "copy", "--of", "main", "--from", r.store, "--nodes", "n1,n2,n3", "--yes")
 	differing(t, r.contents("main"), r.contents("copy"))
-	added, kept := strings.CutPrefix(r.run("spec", "show"), before)
+	added, kept := strings.CutPrefix(r.Run("spec", "show"), before)
 	if !kept || strings.Contains(added, file) || !strings.Contains(added, `name = "app"`) {
 		t.Errorf("the spec was\n%s\nand has gained\n%s", before, added)
 	}
 	for args, inherited := range map[string]bool{"queue": true, "main --user app": true, "copy --user app": false} {
-		if got := r.run(strings.Fields("credentials show " + args)...); strings.Contains(got, password) != inherited {
+		if got := r.Run(strings.Fields("credentials show " + args)...); strings.Contains(got, password) != inherited {
 			t.Errorf("the password of %s is wrong", args)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,12 +17,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/restore"
 	"github.com/redfleet/redfleet/internal/shards"
 	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // repoOf opens a group's repository in the rig's store.
@@ -40,10 +41,8 @@ func (r *rig) repoOf(group string) *backup.Repo {
 // exits runs a command that must exit with code and print words.
 func (r *rig) exits(code int, words string, args ...string) {
 	r.t.Helper()
-	out, said, err := r.try(args...)
-	var exit *exec.ExitError
-	if !errors.As(err, &exit) || exit.ExitCode() != code || !strings.Contains(out+said, words) {
-		r.t.Fatalf("redfleet %s does not end with %d and %q: %v\n%s%s", strings.Join(args, " "), code, words, err, said, out)
+	if got := r.Try(args...); got.Code != code || !got.Contains(words) {
+		r.t.Fatalf("want exit code %d and %q, got %s", code, words, got)
 	}
 }
 
@@ -57,7 +56,7 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, restores := newRig(t, group, sentinelGroup("copy", 6400)), sized(3, 20)
 			r.fill("main", "k", 200)
-			r.run("backup", "main", "--to", r.store)
+			r.Run("backup", "main", "--to", r.store)
 			repo, servers, client := r.repoOf("main"), r.servers("main"), r.client("main")
 			ctx, stop := context.WithCancel(t.Context())
 			var running sync.WaitGroup
@@ -78,11 +77,10 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 			})
 			// seconds waits for n restorable seconds after the given time, and returns a random n.
 			seconds := func(after time.Time, n int) (all []time.Time) {
-				for until := time.Now().Add(2 * time.Minute); len(all) < n; time.Sleep(300 * time.Millisecond) {
+				waittest.NoError(t, 2*time.Minute, func() error {
 					l, err := repo.List(ctx)
-					if all = nil; err != nil || time.Now().After(until) {
-						t.Fatalf("the log has no %d seconds after %s: %+v, %v", n, after, l.Windows, err)
-					}
+					fleettest.Must(t, err)
+					all = nil
 					for _, w := range l.Windows {
 						for at := w.From; !at.After(w.To); at = at.Add(time.Second) {
 							if at.After(after) {
@@ -90,14 +88,15 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 							}
 						}
 					}
-				}
+					return fleettest.Expect(len(all) >= n, "the log has fewer than %d seconds after %s: %+v", n, after, l.Windows)
+				})
 				rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 				return all[:n]
 			}
 			began := time.Now()
 			time.Sleep(time.Duration(sized(0, 15)) * time.Second)
 			moments := seconds(began, restores/2)
-			r.run(append([]string{"failover", "main", "--yes"}, map[string][]string{"cluster": {"--shard", "1"}}[name]...)...)
+			r.Run(append([]string{"failover", "main", "--yes"}, map[string][]string{"cluster": {"--shard", "1"}}[name]...)...)
 			moved := time.Now()
 			time.Sleep(time.Duration(sized(0, 15)) * time.Second)
 			moments = append(moments, seconds(moved, restores-len(moments))...)
@@ -110,7 +109,7 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.run("restore", "copy", "--of", "main", "--from", r.store, "--to", at.UTC().Format(time.DateTime), "--overwrite", "copy")
+				r.Run("restore", "copy", "--of", "main", "--from", r.store, "--to", at.UTC().Format(time.DateTime), "--overwrite", "copy")
 				got := r.contents("copy")
 				for i, w := range writes {
 					switch _, there := got[fmt.Sprint("w", i)]; {
@@ -146,10 +145,10 @@ func TestVerifyUnderWritesLong(t *testing.T) {
 	})
 	bad, proofs := 0, sized(5, 30)
 	for range proofs {
-		r.run("backup", "three", "--to", r.store)
-		if _, said, err := r.try("backup", "verify", "three", "--from", r.store); err != nil {
+		r.Run("backup", "three", "--to", r.store)
+		if got := r.Try("backup", "verify", "three", "--from", r.store); got.Code != 0 {
 			bad++
-			t.Error(said)
+			t.Error(got)
 		}
 	}
 	report(t, "proofs-under-writes", bad, "proofs=%d", proofs)
@@ -169,13 +168,13 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	want := r.contents("three")
 	step := func(from, into string, more ...string) {
 		t.Helper()
-		r.run("backup", from, "--to", r.store)
-		if out := r.run("backup", "verify", from, "--from", r.store); !strings.Contains(out, "is good") {
+		r.Run("backup", from, "--to", r.store)
+		if out := r.Run("backup", "verify", from, "--from", r.store); !strings.Contains(out, "is good") {
 			t.Error(out)
 		}
 		began := time.Now()
 		var doc struct{ Result restore.Result }
-		out := r.run(append([]string{"restore", into, "--of", from, "--from", r.store, "-o", "json"}, more...)...)
+		out := r.Run(append([]string{"restore", into, "--of", from, "--from", r.store, "-o", "json"}, more...)...)
 		took := time.Since(began)
 		if err := json.Unmarshal([]byte(out), &doc); err != nil || doc.Result.Keys != int64(keys) || doc.Result.Compared.Equal != int64(keys) {
 			t.Errorf("%v\n%s", err, out)
@@ -192,19 +191,19 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	client.Set(t.Context(), "newer", 1, 0)
 	client.Set(t.Context(), "k1", "changed", 0)
 	changed := r.contents("three")
-	r.run("backup", "main", "--to", r.store)
+	r.Run("backup", "main", "--to", r.store)
 	over := []string{"restore", "three", "--of", "main", "--from", r.store}
 	r.exits(2, `1 key would be removed and 1 set back, such as`, append(over, "--yes")...)
 	r.exits(64, "--overwrite names", append(over, "--overwrite", "main")...)
-	r.run(append(over, "--overwrite", "three", "--dry-run")...)
+	r.Run(append(over, "--overwrite", "three", "--dry-run")...)
 	differing(t, changed, r.contents("three"))
 	step("main", "three", "--overwrite", "three")
-	if events, audit := r.run("events", "three"), r.run("audit", "three"); !strings.Contains(events, "restored, with ") || !strings.Contains(audit, "restore") {
+	if events, audit := r.Run("events", "three"), r.Run("audit", "three"); !strings.Contains(events, "restored, with ") || !strings.Contains(audit, "restore") {
 		t.Errorf("it has left no trace:\n%s%s", events, audit)
 	}
 
 	r.exits(64, "--nodes", "restore", "new", "--of", "main", "--from", r.store)
-	r.run("restore", "new", "--of", "main", "--from", r.store, "--nodes", "n2,n3,n4", "--yes")
+	r.Run("restore", "new", "--of", "main", "--from", r.store, "--nodes", "n2,n3,n4", "--yes")
 	report(t, "main-into-new", differing(t, want, r.contents("new")), "keys=%d", keys)
 }
 
@@ -213,7 +212,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, sentinelGroup("main", 6379), sentinelGroup("small", 6400)+"config = { maxmemory = \"16mb\", repl-backlog-size = \"1mb\" }\n", clusterGroup("three", 7000, 3))
 	r.fill("main", "k", 500)
-	r.run("backup", "main", "--to", r.store)
+	r.Run("backup", "main", "--to", r.store)
 	master := r.server("main", r.shards("main")[0].Master)
 	master.Set(t.Context(), "newer", 1, 0)
 	refuses := func(name, group, words string, args ...string) {
@@ -244,27 +243,27 @@ func TestRestoreRefusesLong(t *testing.T) {
 		other.PutEngine(i, "redis-8.8.0")
 	}
 	other.fill("main", "theirs", 100)
-	other.run("backup", "main", "--to", other.store)
+	other.Run("backup", "main", "--to", other.store)
 	theirs := other.contents("main")
 	refuses("another-key", "main", "another fleet's key", "--from", other.store)
 
 	newer := "engine = { name = \"redis\", version = \"8.8\" }\n"
 	server := filepath.Join(other.AgentConfig(1).EnginesDir, "redis-8.8.0", "bin", "redis-server")
-	other.WaitFor(time.Minute, "the agents see the engine", func(fleet.Assessment) bool { return strings.Count(other.run("nodes"), "8.8.0") >= 3 })
+	other.WaitFor(time.Minute, "the agents see the engine", func(fleet.Assessment) bool { return strings.Count(other.Run("nodes"), "8.8.0") >= 3 })
 	other.apply(sentinelGroup("main", 6379), sentinelGroup("newer", 6400)+newer)
 	other.fill("newer", "k", 100)
-	other.run("backup", "newer", "--to", other.store)
+	other.Run("backup", "newer", "--to", other.store)
 	from := []string{"--from", other.store, "--of", "test/newer", "--old-key", other.KeyFile()}
 	refuses("newer-engine", "main", "redis 8.8.0 wrote it in format", from...)
 	refuses("newer-engine-here", "main", "cannot read the values of redis 8.8.0", append(from, "--redis-server", server)...)
 	other.exits(1, "could not be tried", "backup", "verify", "newer", "--from", other.store)
-	other.run("backup", "verify", "newer", "--from", other.store, "--redis-server", server)
-	other.run("restore", "newer", "--of", "main", "--from", other.store, "--overwrite", "newer")
+	other.Run("backup", "verify", "newer", "--from", other.store, "--redis-server", server)
+	other.Run("restore", "newer", "--of", "main", "--from", other.store, "--overwrite", "newer")
 	report(t, "into-newer-engine", differing(t, theirs, other.contents("newer")), "keys=%d", len(theirs))
 
 	master.SetRange(t.Context(), "large", 20<<20, "x")
 	master.Move(t.Context(), "newer", 3)
-	r.run("backup", "main", "--to", r.store)
+	r.Run("backup", "main", "--to", r.store)
 	refuses("maxmemory", "small", "its maxmemory leaves room", "--from", r.store, "--of", "main")
 	refuses("databases", "three", "only database 0", "--from", r.store, "--of", "main")
 
@@ -278,14 +277,14 @@ func TestRestoreRefusesLong(t *testing.T) {
 		t.Errorf("no failed proof was filed: %+v, %v", all, err)
 	}
 
-	r.run("restore", "main", "--from", other.store, "--old-key", other.KeyFile(), "--overwrite", "main")
+	r.Run("restore", "main", "--from", other.store, "--old-key", other.KeyFile(), "--overwrite", "main")
 	report(t, "from-another-fleet", differing(t, theirs, r.contents("main")), "keys=%d", len(theirs))
 	dir = t.TempDir()
 	if err := other.repoOf("main").Unpack(t.Context(), mustFind(t, other.repoOf("main")), 0, dir); err != nil {
 		t.Fatal(err)
 	}
-	r.run("restore", "three", "--from", dir, "--overwrite", "three")
-	r.run("restore", "small", "--from", filepath.Join(dir, "appendonlydir", "appendonly.aof.1.base.rdb"), "--overwrite", "small")
+	r.Run("restore", "three", "--from", dir, "--overwrite", "three")
+	r.Run("restore", "small", "--from", filepath.Join(dir, "appendonlydir", "appendonly.aof.1.base.rdb"), "--overwrite", "small")
 	report(t, "from-files", differing(t, theirs, r.contents("three"))+differing(t, theirs, r.contents("small")), "keys=%d", len(theirs))
 }
 
@@ -304,7 +303,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 	t.Parallel()
 	r, keys := newRig(t, clusterGroup("three", 7000, 3), sentinelGroup("main", 6379)), sized(3000, 50000)
 	r.fill("three", "k", keys)
-	r.run("backup", "three", "--to", r.store)
+	r.Run("backup", "three", "--to", r.store)
 	want, repo, again := r.contents("three"), r.repoOf("three"), []string{"restore", "main", "--of", "three", "--from", r.store}
 	client := r.client("main")
 	// hooked restores in this process.
@@ -331,7 +330,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 			if cuts++; !errors.Is(err, crash) {
 				t.Fatalf("%s %s: %v", point, label, err)
 			}
-			switch now, out := r.contents("main"), r.run(append(again, "--overwrite", "main")...); {
+			switch now, out := r.contents("main"), r.Run(append(again, "--overwrite", "main")...); {
 			case strings.Contains(out, "is in the middle of a restore"):
 			case len(now) == len(old):
 				lost += differing(t, old, now)
@@ -345,7 +344,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 
 	// An empty group needs no --overwrite, even when the restore is rerun.
 	client.FlushAll(t.Context())
-	cmd := r.command(again...)
+	cmd := r.Command(r.t.Context(), again...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -357,7 +356,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 	cmd.Process.Kill()
 	cmd.Wait()
 	had := client.DBSize(t.Context()).Val()
-	if out := r.run(again...); !strings.Contains(out, "is in the middle of a restore") {
+	if out := r.Run(again...); !strings.Contains(out, "is in the middle of a restore") {
 		t.Errorf("with %d keys it says:\n%s", had, out)
 	}
 	if left, _ := filepath.Glob(filepath.Join(r.temp, "redfleet-scratch-*")); len(left) > 0 {

@@ -4,12 +4,10 @@ package backup
 
 import (
 	"crypto/rand"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,11 +15,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/store"
 	"github.com/redfleet/redfleet/internal/store/storetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
+
+const scheduleLimit = 90 * time.Second
 
 // scheduled is a rig whose coordinators are killable processes with store credentials.
 type scheduled struct {
@@ -31,56 +33,29 @@ type scheduled struct {
 
 func newScheduled(t *testing.T, access store.Access, groups ...string) scheduled {
 	s := scheduled{newRig(t, groups...), access}
-	s.must(s.coordinator.Stop())
+	fleettest.Must(s.t, s.coordinator.Stop())
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", access.S3Credentials) // for the commands
 	return s
-}
-
-func (s scheduled) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 func (s scheduled) spool(i int) string { return filepath.Join(s.Dir, fmt.Sprint("spool", i)) }
 
 func (s scheduled) startCoordinator(i int) (kill func()) {
-	config := fmt.Sprintf("fleet = %q\nname = \"c%d\"\nkey_file = %q\nlease_ttl = \"10s\"\nhttp = \"off\"\nmetrics = \"%s:%d\"\nconsul.address = %q\nbackup.spool_dir = %q\n",
-		s.Name, i, s.KeyFile(), s.Host(i), fleet.MetricsPort, s.Consul, s.spool(i))
+	config := fmt.Sprintf("name = \"c%d\"\nkey_file = %q\nlease_ttl = \"10s\"\nhttp = \"off\"\nmetrics = \"%s:%d\"\nconsul.address = %q\nbackup.spool_dir = %q\n",
+		i, s.KeyFile(), s.Host(i), fleet.MetricsPort, s.Consul, s.spool(i))
 	for key, file := range map[string]string{"s3_credentials_file": s.access.S3Credentials, "ssh_key_file": s.access.SSHKey, "known_hosts_file": s.access.KnownHosts} {
 		if file != "" {
 			config += fmt.Sprintf("backup.%s = %q\n", key, file)
 		}
 	}
-	file := filepath.Join(s.Dir, fmt.Sprintf("c%d.toml", i))
-	s.must(os.WriteFile(file, []byte(config), 0o600))
-	var log strings.Builder
-	cmd := exec.Command(program, "coordinator", "--config", file)
-	cmd.Env, cmd.Stderr, cmd.SysProcAttr = []string{"PATH=" + os.Getenv("PATH")}, &log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	s.must(cmd.Start())
-	kill = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
-	s.t.Cleanup(func() {
-		if kill(); s.t.Failed() || os.Getenv("REDFLEET_BACKUP_SHOW") != "" {
-			s.t.Logf("coordinator c%d:\n%s", i, &log)
-		}
-	})
-	return kill
-}
-
-func (s scheduled) until(what string, ok func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(90 * time.Second); !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("this does not come about: %s\n%s", what, s.run("status"))
-		}
-	}
+	p := s.Spawn("coordinator", fmt.Sprint("c", i), config)
+	return func() { p.Stop(syscall.SIGKILL) }
 }
 
 // standing waits until ok accepts the backup status of group main.
 func (s scheduled) standing(what string, ok func(fleet.BackupStatus) bool) (b fleet.BackupStatus) {
 	s.t.Helper()
-	s.until(what, func() bool {
+	waittest.For(s.t, scheduleLimit, what, func() bool {
 		a, err := s.Assessment(s.t.Context())
 		if err == nil && a.Backup != nil {
 			b = *a.Backup
@@ -92,7 +67,7 @@ func (s scheduled) standing(what string, ok func(fleet.BackupStatus) bool) (b fl
 
 func (s scheduled) listed(from ...string) (l backup.Listing) {
 	s.t.Helper()
-	s.must(json.Unmarshal([]byte(s.run(append([]string{"backup", "list", "main", "-o", "json"}, from...)...)), &l))
+	s.JSON(&l, append([]string{"backup", "list", "main"}, from...)...)
 	return l
 }
 
@@ -107,10 +82,10 @@ func (s scheduled) shows(text string, words ...string) {
 
 func (s scheduled) metrics(i int) string {
 	answer, err := http.Get(fmt.Sprintf("http://%s:%d/metrics", s.Host(i), fleet.MetricsPort))
-	s.must(err)
+	fleettest.Must(s.t, err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	s.must(err)
+	fleettest.Must(s.t, err)
 	return string(text)
 }
 
@@ -139,23 +114,23 @@ func TestScheduleLong(t *testing.T) {
 	if slices.ContainsFunc(s.listed().Backups, func(e backup.Entry) bool { return e.ID == proven[0] }) {
 		t.Errorf("backup %s is still there", proven[0])
 	}
-	s.shows(s.run("status", "main"), "backups: last ", "proven", "every 5s, to s3://backups/redfleet")
-	s.shows(s.run("spec", "show"), "[group.backup]", `every = "5s"`)
+	s.shows(s.Run("status", "main"), "backups: last ", "proven", "every 5s, to s3://backups/redfleet")
+	s.shows(s.Run("spec", "show"), "[group.backup]", `every = "5s"`)
 	s.shows(s.metrics(2), "redfleet_backup_proven_age_seconds{")
 
 	fewer := filepath.Join(s.Dir, "fewer.toml")
-	s.must(os.WriteFile(fewer, []byte(strings.Replace(s.run("spec", "show"), "keep = 2", "keep = 1", 1)), 0o600))
-	s.refused("are removed at once", "apply", fewer)
+	fleettest.Must(s.t, os.WriteFile(fewer, []byte(strings.Replace(s.Run("spec", "show"), "keep = 2", "keep = 1", 1)), 0o600))
+	s.Fails("are removed at once", "apply", fewer)
 
 	s3.Cut()
 	away := s.standing("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
-	s.shows(s.run("status", "main"), "main serving", "failing for ", "can be reached")
-	s.until("the alert's cause is told", func() bool { return strings.Contains(s.metrics(2), `trouble="BackupFailing"`) })
+	s.shows(s.Run("status", "main"), "main serving", "failing for ", "can be reached")
+	waittest.For(s.t, scheduleLimit, "the alert's cause is told", func() bool { return strings.Contains(s.metrics(2), `trouble="BackupFailing"`) })
 	s.fill("main", "b", 500)
 	back := time.Now()
 	s3.Mend()
 	last := s.standing("it goes on", func(b fleet.BackupStatus) bool { return b.Error == "" && b.Proven.At.After(back) })
-	s.shows(s.run("events"), "it has a proven backup", "its backups fail", "its backups work again")
+	s.shows(s.Run("events"), "it has a proven backup", "its backups fail", "its backups work again")
 	if is := s.masterIs(); is != master || away.Proven == nil {
 		t.Errorf("the master and its forks were %s, and are %s; without the store %+v was known", master, is, away)
 	}
@@ -166,15 +141,15 @@ func TestScheduleLong(t *testing.T) {
 		w, err := s.World(t.Context())
 		return err == nil && w.Groups["main"].Backups.Every == 0
 	})
-	s.run("restore", "copy", "--from", s3.Where, "--of", "main", "--yes")
+	s.Run("restore", "copy", "--from", s3.Where, "--of", "main", "--yes")
 	report(t, "schedule-s3", differing(t, s.contents("main"), s.contents("copy")), "proven=%d kept=%d store_away=1 master_forks=0", len(proven)+1, last.Count)
 	typed := time.Now()
-	s.run("backup", "main")
-	s.run("backup", "verify", "main")
+	s.Run("backup", "main")
+	s.Run("backup", "verify", "main")
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // avoids waiting up to a minute for the next poll
 	s.standing("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
 	s.apply(main, copied)
-	s.until("the record tells of no backups", func() bool {
+	waittest.For(s.t, scheduleLimit, "the record tells of no backups", func() bool {
 		w, err := s.World(t.Context())
 		return err == nil && w.Groups["main"].Backups == nil
 	})
@@ -193,16 +168,16 @@ func TestScheduleLosesMachinesLong(t *testing.T) {
 	for i := range 200 {
 		noise := make([]byte, 8<<10)
 		_, _ = rand.Read(noise)
-		s.must(client.Set(t.Context(), fmt.Sprint("noise", i), noise, 0).Err())
+		fleettest.Must(s.t, client.Set(t.Context(), fmt.Sprint("noise", i), noise, 0).Err())
 	}
 	replicas := s.shards("main")[0].Replicas
 	for _, r := range replicas {
-		s.must(s.server("main", r).ConfigSet(t.Context(), "rdb-key-save-delay", "15000").Err())
+		fleettest.Must(s.t, s.server("main", r).ConfigSet(t.Context(), "rdb-key-save-delay", "15000").Err())
 	}
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nrate = \"500KB\"\nlog = true\n", ssh.Where), copied)
 
 	var source int
-	s.until("a replica writes its snapshot", func() bool {
+	waittest.For(s.t, scheduleLimit, "a replica writes its snapshot", func() bool {
 		for _, r := range replicas {
 			if c := s.server("main", r); c.InfoMap(t.Context()).Item("Persistence", "rdb_bgsave_in_progress") == "1" {
 				source = slices.Index([]string{"", s.Host(1), s.Host(2), s.Host(3)}, r.Host)
@@ -210,35 +185,35 @@ func TestScheduleLosesMachinesLong(t *testing.T) {
 		}
 		return source > 0
 	})
-	s.must(s.agents[source].Stop())
+	fleettest.Must(s.t, s.Agents[source].Stop())
 	units := s.Units(source)
 	names, err := units.List()
-	s.must(err)
+	fleettest.Must(s.t, err)
 	for _, name := range names {
-		s.must(units.Kill(t.Context(), name))
+		fleettest.Must(s.t, units.Kill(t.Context(), name))
 	}
 	s.standing("the backup has failed", func(b fleet.BackupStatus) bool { return b.Error != "" && b.Count == 0 })
-	s.until("the next is on its way to the store", func() bool {
+	waittest.For(s.t, scheduleLimit, "the next is on its way to the store", func() bool {
 		parts, _ := filepath.Glob(filepath.Join(folder, s.Name, "main", "backups", "*", ".part-*"))
 		return len(parts) > 0
 	})
 	killFirst()
 	halves := len(s.listed("--from", folder).Backups)
-	s.agents[source] = s.StartAgent(source, nil)
+	s.Agents[source] = s.StartAgent(source, nil)
 	killSecond := s.startCoordinator(3)
 	first := s.standing("the next leader has a proven backup", func(b fleet.BackupStatus) bool { return b.Proven != nil && b.Followed && b.Error == "" })
 	report(t, "schedule-machines-gone", halves, "source_gone=1 coordinator_gone=1 backups=%d", first.Count)
 
-	s.run("verify", "--wait")
+	s.Run("verify", "--wait")
 	s.fill("main", "before-", 100)
-	s.run("failover", "main", "--yes")
+	s.Run("failover", "main", "--yes")
 	s.fill("main", "after-", 100)
 	killSecond()
 	s.fill("main", "leaderless-", 100)
 	s.startCoordinator(1)
 	want, since := s.contents("main"), time.Now().Add(time.Second)
 	var moment time.Time
-	s.until("the log reaches beyond all that", func() bool {
+	waittest.For(s.t, scheduleLimit, "the log reaches beyond all that", func() bool {
 		time.Sleep(time.Second)
 		if windows := s.listed("--from", folder).Windows; len(windows) > 0 {
 			moment = windows[len(windows)-1].To
@@ -249,6 +224,6 @@ func TestScheduleLosesMachinesLong(t *testing.T) {
 	if all := s.listed("--from", folder).Backups; len(all) != first.Count {
 		t.Errorf("the log needed another backup: there were %d, and are %d", first.Count, len(all))
 	}
-	s.run("restore", "copy", "--from", folder, "--of", "main", "--to", moment.Format(time.RFC3339), "--yes")
+	s.Run("restore", "copy", "--from", folder, "--of", "main", "--to", moment.Format(time.RFC3339), "--yes")
 	report(t, "schedule-log", differing(t, want, s.contents("copy")), "failovers=1 leaders=2 keys=%d", len(want))
 }

@@ -4,7 +4,6 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/shards"
 	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestTakingBackupsLong(t *testing.T) {
@@ -27,23 +27,21 @@ func TestTakingBackupsLong(t *testing.T) {
 	r.fill("main", "k", 2000)
 	listed := func() (l backup.Listing) {
 		t.Helper()
-		if err := json.Unmarshal([]byte(r.run("backup", "list", "main", "--from", r.store, "-o", "json")), &l); err != nil {
-			t.Fatal(err)
-		}
+		r.JSON(&l, "backup", "list", "main", "--from", r.store)
 		return l
 	}
-	r.refused("name one with --to", "backup", "main")
-	r.refused("is no rate", "backup", "main", "--to", r.store, "--rate", "fast")
+	r.Fails("name one with --to", "backup", "main")
+	r.Fails("is no rate", "backup", "main", "--to", r.store, "--rate", "fast")
 	master := r.server("main", r.shards("main")[0].Master)
 	forks := func() string { return master.InfoMap(t.Context(), "stats").Item("Stats", "total_forks") }
 	before := forks()
 
 	// Kill the command during the upload. The next run uploads the rest.
-	slow := r.command("backup", "main", "--to", r.store, "--rate", "1KB")
+	slow := r.Command(r.t.Context(), "backup", "main", "--to", r.store, "--rate", "1KB")
 	if err := slow.Start(); err != nil {
 		t.Fatal(err)
 	}
-	redistest.Until(t, "it sends", func() bool {
+	waittest.For(t, redistest.Patience, "it sends", func() bool {
 		begun, _ := filepath.Glob(filepath.Join(r.store, r.Name, "main", "backups", "*"))
 		return len(begun) > 0
 	})
@@ -51,15 +49,15 @@ func TestTakingBackupsLong(t *testing.T) {
 	if l := listed(); len(l.Backups) > 0 {
 		t.Fatalf("half a backup counts: %+v", l.Backups)
 	}
-	if _, said, err := r.try("backup", "main", "--to", r.store); err != nil || !strings.Contains(said, "the rest of an earlier backup") || len(listed().Backups) != 2 {
-		t.Fatalf("%v: %s%+v", err, said, listed())
+	if got := r.Try("backup", "main", "--to", r.store); got.Code != 0 || !strings.Contains(got.Stderr, "the rest of an earlier backup") || len(listed().Backups) != 2 {
+		t.Fatalf("%s%+v", got, listed())
 	}
-	r.refused("nothing was removed", "backup", "expire", "main", "--from", r.store, "--keep", "1")
-	r.run("backup", "expire", "main", "--from", r.store, "--keep", "1", "--yes")
+	r.Fails("nothing was removed", "backup", "expire", "main", "--from", r.store, "--keep", "1")
+	r.Run("backup", "expire", "main", "--from", r.store, "--keep", "1", "--yes")
 	if l := listed(); len(l.Backups) != 1 || l.Backups[0].Manifest.Keys() != 2000 || forks() != before {
 		t.Errorf("%+v; the master had forked %s times, and now %s", l.Backups, before, forks())
 	}
-	r.run("backup", "verify", "main", "--from", r.store)
+	r.Run("backup", "verify", "main", "--from", r.store)
 	report(t, "killed-while-sending", 2000-int(listed().Backups[0].Proof.Keys), "backups=%d", len(listed().Backups))
 
 	r.wellWhileFollowed(listed)
@@ -74,7 +72,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	}
 	nobody := fleet.Addr{Host: r.Host(1), Port: redistest.FreePort(t, r.Host(1))}
 	for words, more := range map[string][]string{newer.Recipient(): nil, "restorable": {"--old-key", r.KeyFile()}} {
-		list := exec.CommandContext(t.Context(), program, append([]string{"backup", "list", "main", "--from", r.store, "--fleet", r.Name,
+		list := exec.CommandContext(t.Context(), r.Binary, append([]string{"backup", "list", "main", "--from", r.store, "--fleet", r.Name,
 			"--consul", nobody.String(), "--key", filepath.Join(r.temp, "new.key")}, more...)...)
 		if out, err := list.CombinedOutput(); err != nil || !strings.Contains(string(out), words) {
 			t.Errorf("it does not say %q: %v\n%s", words, err, out)
@@ -100,16 +98,16 @@ func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 			backup.FollowOptions{Spool: r.temp, Every: time.Second})
 	})
 	for _, verb := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait", "--soak", "1s"}} {
-		r.run(verb...)
+		r.Run(verb...)
 		after := time.Now()
-		redistest.Until(t, "the log goes on after "+verb[0], func() bool {
+		waittest.For(t, redistest.Patience, "the log goes on after "+verb[0], func() bool {
 			w := listed().Windows
 			return len(w) > 0 && w[len(w)-1].To.After(after)
 		})
-		r.run("verify", "--wait")
+		r.Run("verify", "--wait")
 	}
-	if all := r.run("status", "-o", "json") + r.run("events"); strings.Contains(all, redis.BackupHost) {
+	if all := r.Run("status", "-o", "json") + r.Run("events"); strings.Contains(all, redis.BackupHost) {
 		t.Errorf("the fleet takes a backup for a replica: %s", all)
 	}
-	t.Log(r.run("backup", "list", "main", "--from", r.store))
+	t.Log(r.Run("backup", "list", "main", "--from", r.store))
 }

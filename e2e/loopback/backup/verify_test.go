@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/store"
 )
 
@@ -18,10 +19,10 @@ func TestApplyWaitsForTheStoreLong(t *testing.T) {
 	s := newScheduled(t, store.Access{}, main)
 	s.startCoordinator(2)
 	dir, file := filepath.Join(t.TempDir(), "missing"), filepath.Join(s.Dir, "backups.toml")
-	s.must(os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n%s[group.backup]\nto = %q\nevery = \"1d\"\n", s.Name, main, dir), 0o600))
-	s.refused("main: backups: looking into the store", "apply", file, "--yes", "--wait", "--timeout", "10s")
-	s.refused("backups", "verify")
-	s.shows(s.run("status"), "main serving")
-	s.must(os.Mkdir(dir, 0o700))
-	s.run("apply", file, "--yes", "--wait", "--timeout", "2m")
+	fleettest.Must(s.t, os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n%s[group.backup]\nto = %q\nevery = \"1d\"\n", s.Name, main, dir), 0o600))
+	s.Fails("main: backups: looking into the store", "apply", file, "--yes", "--wait", "--timeout", "10s")
+	s.Fails("backups", "verify")
+	s.shows(s.Run("status"), "main serving")
+	fleettest.Must(s.t, os.Mkdir(dir, 0o700))
+	s.Run("apply", file, "--yes", "--wait", "--timeout", "2m")
 }

@@ -5,8 +5,6 @@ package change
 import (
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,7 +13,6 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
@@ -36,63 +33,37 @@ type group struct {
 
 // site is a fleet of two groups and its CLI.
 type site struct {
-	*fleettest.Fleet
+	*fleettest.Rig
 	t           *testing.T
-	program     string
 	main, other *group
 }
 
 func newSite(t *testing.T, engines ...string) *site {
-	_, consul := fleettest.StandIn(t)
-	s := &site{Fleet: fleettest.New(t, &fleettest.Nets{}, consul), t: t, program: filepath.Join(t.TempDir(), "redfleet"),
+	s := &site{Rig: fleettest.NewRig(t), t: t,
 		main:  &group{name: "main", port: 6379, engine: `"redis"`, nodes: three, sentinels: three, downAfter: "5s"},
 		other: &group{name: "other", port: 6380, engine: `"redis"`, nodes: three, sentinels: three, downAfter: "5s"}}
-	if err := prebuilt.Install(s.program); err != nil {
-		t.Fatal(err)
-	}
 	s.ForgetGap = time.Second
 	s.StartCoordinator(1, nil)
-	for i := 1; i <= nodes; i++ {
-		for _, name := range engines {
-			s.PutEngine(i, name)
-		}
-		s.StartAgent(i, nil)
-	}
+	s.StartAgents(nodes, engines...)
 	s.apply()
 	return s
-}
-
-// run runs a command that must succeed.
-func (s *site) run(args ...string) string {
-	s.t.Helper()
-	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
-	var said strings.Builder
-	cmd.Env, cmd.Stderr = append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile()), &said
-	out, err := cmd.Output()
-	if err != nil {
-		s.t.Fatalf("redfleet %s: %v\n%s%s", strings.Join(args, " "), err, out, &said)
-	}
-	return strings.TrimSpace(string(out))
 }
 
 // apply saves and applies a plan for the current groups, then checks that no changes remain.
 func (s *site) apply() {
 	s.t.Helper()
-	text := fmt.Sprintf("[fleet]\nname = %q\n", s.Name)
+	text := ""
 	for _, g := range []*group{s.main, s.other} {
 		text += fmt.Sprintf("[[group]]\nname = %q\nport = %d\nengine = %s\nnodes = %s\nconfig = { %s }\nsentinel = { port = %d, nodes = %s, down_after = %q }\n",
 			g.name, g.port, g.engine, g.nodes, g.config, 20000+g.port, g.sentinels, g.downAfter)
 	}
-	spec, plan := filepath.Join(s.Dir, "spec.toml"), filepath.Join(s.Dir, "saved.plan")
-	if err := os.WriteFile(spec, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	s.run("plan", spec, "--soak", "1s", "--out", plan)
-	s.run("apply", plan, "--wait", "--timeout", "5m")
-	s.run("plan", spec, "--detailed-exitcode")
+	spec, plan := s.WriteSpec("%s", text), "saved.plan"
+	s.Run("plan", spec, "--soak", "1s", "--out", plan)
+	s.Run("apply", plan, "--wait", "--timeout", "5m")
+	s.Run("plan", spec, "--detailed-exitcode")
 }
 
-func (s *site) password(g *group) string { return s.run("credentials", "show", g.name) }
+func (s *site) password(g *group) string { return s.Run("credentials", "show", g.name) }
 
 func (s *site) addr(node, port int) string { return net.JoinHostPort(s.Host(node), fmt.Sprint(port)) }
 
@@ -144,17 +115,17 @@ func TestChangeEverythingLong(t *testing.T) {
 		first := 1 + slices.IndexFunc(all, func(node int) bool { return strings.HasPrefix(s.ask(node, 6379, password, "ROLE"), "[master") })
 		for i := range 3 {
 			node := (first+i)%3 + 1
-			s.run("failover", "main", "--to", fmt.Sprint("n", node), "--yes")
+			s.Run("failover", "main", "--to", fmt.Sprint("n", node), "--yes")
 			s.says([]int{node}, 6379, password, "[master", "ROLE")
 		}
 	})
 	app.during("rotation", func() {
 		old := password
-		s.run("credentials", "rotate", "main", "--yes", "--wait")
+		s.Run("credentials", "rotate", "main", "--yes", "--wait")
 		password = s.password(s.main)
 		s.says(all, 6379, old, "PONG", "PING")
 		app.logIn(password)
-		s.run("credentials", "finish", "main", "--yes", "--wait")
+		s.Run("credentials", "finish", "main", "--yes", "--wait")
 		s.says(all, 6379, old, "WRONGPASS", "PING")
 		s.says(all, 26379, old, "WRONGPASS", "PING")
 	})
@@ -166,9 +137,9 @@ func TestChangeEverythingLong(t *testing.T) {
 	})
 	app.during("drain", func() {
 		for _, node := range all {
-			s.run("drain", fmt.Sprint("n", node))
+			s.Run("drain", fmt.Sprint("n", node))
 			s.says([]int{node}, 6379, password, "[slave", "ROLE")
-			s.run("undrain", fmt.Sprint("n", node))
+			s.Run("undrain", fmt.Sprint("n", node))
 		}
 	})
 	app.during("members", func() {
@@ -186,16 +157,16 @@ func TestChangeEverythingLong(t *testing.T) {
 		s.apply()
 		s.says(all, 6380, s.password(s.other), "valkey_version:9.1", "INFO", "server")
 	})
-	app.during("other-group", func() { s.run("verify") })
+	app.during("other-group", func() { s.Run("verify") })
 	app.during("group-less", func() {
 		folders := func(group string) int {
 			found, _ := filepath.Glob(filepath.Join(s.Dir, "n*", "data", "*-"+group+"-*"))
 			return len(found)
 		}
 		mains := folders("main")
-		s.run("group", "remove", "other", "--yes", "--wait")
+		s.Run("group", "remove", "other", "--yes", "--wait")
 		kept := folders("other")
-		t.Log(s.run("group", "purge", "other", "--yes", "--wait"))
+		t.Log(s.Run("group", "purge", "other", "--yes", "--wait"))
 		if kept != 6 || folders("other") > 0 || folders("main") != mains {
 			t.Errorf("of 6 folders %d were kept and %d are left; the other group has %d of %d", kept, folders("other"), folders("main"), mains)
 		}

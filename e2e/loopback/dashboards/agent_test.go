@@ -14,8 +14,8 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestAgentInTroubleLong checks an agent's metrics without Consul, after a restart, and while a
@@ -34,10 +34,10 @@ func TestAgentInTroubleLong(t *testing.T) {
 	tells := func(series, value string) string {
 		t.Helper()
 		var found []string
-		consultest.Eventually(t, 30*time.Second, func() (bool, string) {
-			text, _ := get(url + "/metrics")
+		waittest.NoError(t, 30*time.Second, func() error {
+			text, _ := fleettest.Get(url + "/metrics")
 			found = regexp.MustCompile(`(?m)^` + series + `.*} (` + value + `)$`).FindStringSubmatch(text)
-			return found != nil && !strings.Contains(text, password), "no " + series + " " + value
+			return fleettest.Expect(found != nil && !strings.Contains(text, password), "no %s %s", series, value)
 		})
 		return found[1]
 	}
@@ -64,11 +64,11 @@ func TestAgentInTroubleLong(t *testing.T) {
 	var scrapes sync.WaitGroup
 	defer scrapes.Wait()
 	for range 8 {
-		scrapes.Go(func() { _, _ = get(url + "/metrics") }) // the limit is four concurrent scrapes
+		scrapes.Go(func() { _, _ = fleettest.Get(url + "/metrics") }) // the limit is four concurrent scrapes
 	}
 	for began := time.Now(); time.Since(began) < 2*time.Second; time.Sleep(50 * time.Millisecond) {
 		asked := time.Now()
-		if _, err := get(url + "/role/sentinel-main-26379?tag=sentinel"); err != nil || time.Since(asked) > time.Second {
+		if _, err := fleettest.Get(url + "/role/sentinel-main-26379?tag=sentinel"); err != nil || time.Since(asked) > time.Second {
 			t.Fatalf("Consul's check of the sentinel took %s: %v", time.Since(asked), err)
 		}
 	}

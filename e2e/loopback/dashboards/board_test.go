@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // board holds the queries of a Grafana dashboard.
@@ -35,7 +37,7 @@ type variable struct {
 
 func readBoard(t *testing.T, file string) (b board) {
 	t.Helper()
-	if err := json.Unmarshal([]byte(read(t, file)), &b); err != nil {
+	if err := json.Unmarshal([]byte(fleettest.ReadFile(t, file)), &b); err != nil {
 		t.Fatalf("%s: %v", file, err)
 	}
 	return b
@@ -90,7 +92,7 @@ func (v variable) options(p prometheus, values map[string]string) (options []str
 	if m == nil {
 		return nil, fmt.Errorf("%s is not label_values(SERIES, LABEL)", query)
 	}
-	err = p.ask("label/"+m[2]+"/values", url.Values{"match[]": {substitute(m[1], values)}}, &options)
+	err = p.API("label/"+m[2]+"/values", url.Values{"match[]": {substitute(m[1], values)}}, &options)
 	return options, err
 }
 

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestDashboardsLong checks that static and Consul discovery find each daemon once, and that the
@@ -22,19 +25,19 @@ func TestDashboardsLong(t *testing.T) {
 node_prefix "" { policy = "read" }
 agent_prefix "" { policy = "read" }`)
 	static := startPrometheus(t, "prometheus", "scrape-static.yml", addresses...)
-	byConsul := startPrometheus(t, output(t, nil, root+"/.ci/prometheus"), "scrape.yml",
+	byConsul := startPrometheus(t, fleettest.Output(t, root+"/.ci/prometheus"), "scrape.yml",
 		append(addresses, "127.0.0.1:8500", s.consul.Addr, "# authorization", "authorization", "/etc/prometheus/consul.token", token)...)
 	s.findsAll(static)
 	s.findsAll(byConsul)
 
 	for _, group := range []string{"main", "carts"} {
-		s.run("credentials", "rotate", group, "--password-file", write(t, "password", password), "--grace", "0", "--yes", "--wait")
+		s.Run("credentials", "rotate", group, "--password-file", s.WriteFile("new-password", password), "--grace", "0", "--yes", "--wait")
 	}
 	s.load()
 	// Wait for a scrape that started after the old password was removed.
 	static.await(t, fmt.Sprintf("count(timestamp(redis_up) > %d)", time.Now().Add(interval).Unix()), nil, "12")
 	static.await(t, "count(min_over_time(redis_up[10m]) == 1)", nil, "12")
-	s.run("failover", "main", "--yes")
+	s.Run("failover", "main", "--yes")
 
 	ours := root + "/packaging/grafana/redfleet.json"
 	for _, namespace := range []string{"lab/main", "lab/carts"} {
@@ -69,13 +72,10 @@ func (s *site) findsAll(p prometheus) {
 // hasData waits until every query of a dashboard returns data. Rates need several scrapes.
 func hasData(t *testing.T, p prometheus, file string, chosen map[string]string) {
 	t.Helper()
-	b, deadline := readBoard(t, file), time.Now().Add(10*interval)
-	queries, empty := b.open(p, chosen)
-	for ; len(empty) > 0 && time.Now().Before(deadline); queries, empty = b.open(p, chosen) {
-		time.Sleep(interval)
-	}
+	b, queries, empty := readBoard(t, file), 0, []string(nil)
+	waittest.NoError(t, 10*interval, func() error {
+		queries, empty = b.open(p, chosen)
+		return fleettest.Expect(len(empty) == 0 && queries >= 10, "of %d queries of %s these have no data:\n%s", queries, file, strings.Join(empty, "\n"))
+	})
 	t.Logf("dashboard file=%s queries=%d empty=%d", filepath.Base(file), queries, len(empty))
-	if len(empty) > 0 || queries < 10 {
-		t.Errorf("of %d queries of %s these have no data:\n%s", queries, file, strings.Join(empty, "\n"))
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"net/http/httptest"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,18 +16,20 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/agent/export"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const exporter = "github.com/oliver006/redis_exporter"
 
 func goForExporter(t *testing.T, args ...string) string {
 	t.Helper()
-	return output(t, []string{"GOWORK=off", "CGO_ENABLED=0"}, "go", append([]string{"-C", root + "/.ci/exportermod"}, args...)...)
+	return fleettest.Output(t, "env", append([]string{"GOWORK=off", "CGO_ENABLED=0", "go", "-C", root + "/.ci/exportermod"}, args...)...)
 }
 
 // exporterModule returns the exporter's source directory.
@@ -63,7 +66,7 @@ func TestSameAsTheExporterLong(t *testing.T) {
 	}
 	instances["sentinel"].Do("SENTINEL", "SET", "main", "auth-pass", proxytest.Password)
 	instances["sentinel"].Do("SENTINEL", "RESET", "main")
-	redistest.Until(t, "the sentinel knows the replica", func() bool { return strings.Contains(instances["sentinel"].Info("master0"), "slaves=1") })
+	waittest.For(t, redistest.Patience, "the sentinel knows the replica", func() bool { return strings.Contains(instances["sentinel"].Info("master0"), "slaves=1") })
 	master.Do("SET", "key", "value", "EX", 1000)
 	master.Do("GET", "key")
 	master.Do("EVAL", "for i = 1, 3e7 do end return 1", 0) // for the slow log and the latency monitor
@@ -82,9 +85,9 @@ func compare(t *testing.T, program string, s proxytest.Server, sentinel bool) {
 	defer e.Set(nil)
 	ours, theirs := httptest.NewServer(metrics.Handler(e.Collect)), consultest.FreeAddr(t)
 	defer ours.Close()
-	background(t, []string{"REDIS_PASSWORD=" + proxytest.Password}, program, "-redis.addr", s.Addr.String(), "-web.listen-address", theirs)
+	fleettest.StartProcess(t, exec.Command("env", "REDIS_PASSWORD="+proxytest.Password, program, "-redis.addr", s.Addr.String(), "-web.listen-address", theirs))
 	theirs = "http://" + theirs + "/metrics"
-	redistest.Until(t, "the exporter answers", func() bool { _, err := get(theirs); return err == nil })
+	waittest.For(t, redistest.Patience, "the exporter answers", func() bool { _, err := fleettest.Get(theirs); return err == nil })
 	scrape(t, ours.URL) // so that the server has run the commands of both
 	before, want, after := scrape(t, ours.URL), scrape(t, theirs), scrape(t, ours.URL)
 	same := 0
@@ -122,7 +125,7 @@ func is(pattern, series string) bool { return regexp.MustCompile(pattern).MatchS
 // scrape returns the redis_* values, keyed by name, shared labels and type.
 func scrape(t *testing.T, url string) map[string]float64 {
 	t.Helper()
-	text, err := get(url)
+	text, err := fleettest.Get(url)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,11 +3,8 @@
 package dashboards
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
 	"math"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -15,47 +12,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // interval is the scrape interval and timeout.
 const interval = 3 * time.Second
 
-// prometheus is the address of a Prometheus server.
-type prometheus string
+type prometheus struct{ fleettest.Prometheus }
 
 // startPrometheus starts Prometheus with a shipped configuration file. edits are old, new string
 // pairs.
 func startPrometheus(t *testing.T, program, file string, edits ...string) prometheus {
 	t.Helper()
-	config := fmt.Sprintf("global: {scrape_interval: %s}\n", interval) + strings.NewReplacer(edits...).Replace(read(t, root+"/packaging/prometheus/"+file))
+	config := fmt.Sprintf("global: {scrape_interval: %s}\n", interval) + strings.NewReplacer(edits...).Replace(fleettest.ReadFile(t, root+"/packaging/prometheus/"+file))
 	if strings.Contains(config, `"10.`) || strings.Contains(config, ":8500\n") {
 		t.Fatalf("an example's address is left, which is not the test's to scrape:\n%s", config)
 	}
-	addr := consultest.FreeAddr(t)
-	background(t, nil, program, "--config.file", write(t, file, config), "--storage.tsdb.path", t.TempDir(), "--web.listen-address", addr)
-	return prometheus(addr)
-}
-
-func get(url string) (string, error) {
-	resp, err := (&http.Client{Timeout: 10 * time.Second}).Get(url)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(resp.Body)
-	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s: %s", resp.Status, body)
-	}
-	return string(body), err
-}
-
-func (p prometheus) ask(path string, query url.Values, data any) error {
-	body, err := get(fmt.Sprintf("http://%s/api/v1/%s?%s", p, path, query.Encode()))
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal([]byte(body), &struct{ Data any }{data})
+	return prometheus{fleettest.StartPrometheus(t, program, config)}
 }
 
 // await waits until an instant query returns want. Each series is formatted as its label values
@@ -63,14 +37,14 @@ func (p prometheus) ask(path string, query url.Values, data any) error {
 func (p prometheus) await(t *testing.T, query string, labels []string, want ...string) {
 	t.Helper()
 	slices.Sort(want)
-	consultest.Eventually(t, time.Minute, func() (bool, string) {
+	waittest.NoError(t, time.Minute, func() error {
 		var data struct {
 			Result []struct {
 				Metric map[string]string
 				Value  [2]any
 			}
 		}
-		err := p.ask("query", url.Values{"query": {query}}, &data)
+		err := p.API("query", url.Values{"query": {query}}, &data)
 		var got []string
 		for _, series := range data.Result {
 			var words []string
@@ -79,11 +53,8 @@ func (p prometheus) await(t *testing.T, query string, labels []string, want ...s
 			}
 			got = append(got, strings.Join(append(words, fmt.Sprint(series.Value[1])), " "))
 		}
-		if slices.Sort(got); err == nil && slices.Equal(got, want) {
-			return true, ""
-		}
-		time.Sleep(200 * time.Millisecond)
-		return false, fmt.Sprintf("%s gives %q, %v; want %q", query, got, err, want)
+		slices.Sort(got)
+		return fleettest.Expect(err == nil && slices.Equal(got, want), "%s gives %q, %v; want %q", query, got, err, want)
 	})
 }
 
@@ -91,7 +62,7 @@ func (p prometheus) await(t *testing.T, query string, labels []string, want ...s
 func (p prometheus) draws(query string) error {
 	var data struct{ Result []struct{ Values [][2]any } }
 	now := time.Now().Unix()
-	if err := p.ask("query_range", url.Values{"query": {query}, "start": {fmt.Sprint(now - 120)}, "end": {fmt.Sprint(now)}, "step": {interval.String()}}, &data); err != nil {
+	if err := p.API("query_range", url.Values{"query": {query}, "start": {fmt.Sprint(now - 120)}, "end": {fmt.Sprint(now)}, "step": {interval.String()}}, &data); err != nil {
 		return err
 	}
 	for _, series := range data.Result {

@@ -6,15 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/state"
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -23,95 +20,40 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// patience is a timeout that allows for a busy host.
-const patience = 90 * time.Second
-
 // site is a fleet managed through the redfleet binary.
 type site struct {
-	*fleettest.Fleet
-	t       *testing.T
-	program string
-	agents  map[int]*fleettest.Daemon
+	*fleettest.Rig
+	t *testing.T
 	// keys holds each agent's key file.
 	keys map[int]string
 }
 
 func newSite(t *testing.T, address string) *site {
-	t.Helper()
-	s := &site{Fleet: fleettest.New(t, &fleettest.Nets{}, address), t: t, program: filepath.Join(t.TempDir(), "redfleet"),
-		agents: map[int]*fleettest.Daemon{}, keys: map[int]string{}}
-	if err := prebuilt.Install(s.program); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func (s *site) must(err error) {
-	if s.t.Helper(); err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-func (s *site) try(args ...string) (string, error) {
-	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
-	cmd.Dir, cmd.Env = s.Dir, append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile())
-	out, err := cmd.CombinedOutput()
-	return strings.TrimSpace(string(out)), err
-}
-
-func (s *site) run(args ...string) string {
-	s.t.Helper()
-	out, err := s.try(args...)
-	if s.t.Logf("$ redfleet %s\n%s", strings.Join(args, " "), out); err != nil {
-		s.t.Fatal(err)
-	}
-	return out
-}
-
-func (s *site) refused(want string, args ...string) {
-	s.t.Helper()
-	if out, err := s.try(args...); err == nil || !strings.Contains(out, want) {
-		s.t.Fatalf("redfleet %s: %v, want %q:\n%s", strings.Join(args, " "), err, want, out)
-	}
-}
-
-func (s *site) until(what string, holds func(fleet.World) bool) {
-	s.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		if w, err := s.World(s.t.Context()); err == nil && holds(w) {
-			return
-		}
-		if time.Now().After(end) {
-			status, _ := s.try("status")
-			s.t.Fatalf("%s: not within %s\n%s", what, patience, status)
-		}
-	}
+	return &site{Rig: fleettest.RigOf(fleettest.New(t, &fleettest.Nets{}, address)), t: t, keys: map[int]string{}}
 }
 
 // start starts or restarts an agent with a key file in s.Dir, and waits for its report.
 func (s *site) start(node int, file string) {
 	s.t.Helper()
 	name, boot := fmt.Sprint("n", node), ""
-	if d := s.agents[node]; d != nil {
+	if d := s.Agents[node]; d != nil {
 		_ = d.Stop()
-		s.until("the last report", func(w fleet.World) bool { boot = w.Reports[name].Report.Boot; return true })
+		boot = s.State().Reports[name].Report.Boot
 	}
 	s.keys[node] = filepath.Join(s.Dir, file)
-	s.agents[node] = s.StartAgent(node, func(o *agent.Options) { o.Config.KeyFile = s.keys[node] })
-	s.until("a report of "+name, func(w fleet.World) bool { return w.Reports[name].Alive && w.Reports[name].Report.Boot != boot })
+	s.Agents[node] = s.StartAgent(node, func(o *agent.Options) { o.Config.KeyFile = s.keys[node] })
+	s.WaitState("a report of "+name, func(w fleet.World) bool { return w.Reports[name].Alive && w.Reports[name].Report.Boot != boot })
 }
 
 // write writes the spec.
 func (s *site) write(groups string) {
-	s.t.Helper()
-	text := strings.ReplaceAll(groups, "[[group]]", fmt.Sprintf("[[group]]\nengine = %q", enginetest.Installed(s.t).Name))
-	s.must(os.WriteFile(filepath.Join(s.Dir, "fleet.toml"), []byte("[fleet]\nname = \"test\"\n"+text), 0o600))
+	s.WriteSpec("%s", strings.ReplaceAll(groups, "[[group]]", fmt.Sprintf("[[group]]\nengine = %q", enginetest.Installed(s.t).Name)))
 }
 
 func (s *site) apply(groups string) {
 	s.t.Helper()
 	s.write(groups)
-	s.run("apply", "fleet.toml", "--yes", "--wait")
+	s.Run("apply", "spec.toml", "--yes", "--wait")
 }
 
 // opened waits until exactly the nodes in want can decrypt the group's secret in Consul.
@@ -123,14 +65,14 @@ func (s *site) opened(group, want string) {
 			s.t.Logf("last: %s opens for %s", group, got)
 		}
 	}()
-	s.until(group+" opens for "+want, func(fleet.World) bool {
+	s.WaitState(group+" opens for "+want, func(fleet.World) bool {
 		e, _, errGet := s.Client.Get(s.t.Context(), s.Keys.Secret(group))
 		sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
-		s.must(errors.Join(errGet, err))
+		fleettest.Must(s.t, errors.Join(errGet, err))
 		var nodes []string
 		for node := 1; node <= len(s.keys); node++ {
 			key, err := secret.LoadKey(s.keys[node])
-			s.must(err)
+			fleettest.Must(s.t, err)
 			_, errPassword := key.Open(sec.Sealed, sec.Recipient)
 			issuer, _ := pki.Open(key, sec)
 			if errPassword == nil || issuer != nil {
@@ -153,11 +95,11 @@ func (s *site) onDisk(node int, file, group string) {
 	s.t.Helper()
 	key, errKey := secret.LoadKey(filepath.Join(s.Dir, file))
 	store, err := state.OpenExisting(s.AgentConfig(node).StateDir)
-	s.must(errors.Join(errKey, err))
+	fleettest.Must(s.t, errors.Join(errKey, err))
 	sec, _, err := store.Secret(group)
-	s.must(err)
+	fleettest.Must(s.t, err)
 	_, err = state.OpenSecret(key, sec)
-	s.must(err)
+	fleettest.Must(s.t, err)
 }
 
 const twoGroups = `
@@ -183,15 +125,15 @@ func TestMachinesLong(t *testing.T) {
 	standIn, address := fleettest.StandIn(t)
 	s := newSite(t, address)
 	coordinator := s.StartCoordinator(1, nil)
-	s.run("key", "machine", "n3", "n4", "n5")
+	s.Run("key", "machine", "n3", "n4", "n5")
 	for node, file := range []string{"fleet.key", "fleet.key", "n3.key", "n4.key", "n5.key"} {
 		s.start(node+1, file)
 	}
 	s.apply(twoGroups)
 	s.opened("other", "n1 n2 n3 n4")
-	s.refused("needs the fleet's key", "credentials", "show", "main", "--key", "n3.key")
+	s.Fails("needs the fleet's key", "credentials", "show", "main", "--key", "n3.key")
 
-	s.run("key", "machine", "n1", "n2")
+	s.Run("key", "machine", "n1", "n2")
 	for node := 1; node <= 2; node++ {
 		s.onDisk(node, fmt.Sprintf("n%d.key", node), "main")
 		s.start(node, fmt.Sprintf("n%d.key", node))
@@ -199,37 +141,37 @@ func TestMachinesLong(t *testing.T) {
 	s.opened("main", "n1 n2")
 	s.opened("other", "n3 n4")
 
-	s.run("credentials", "rotate", "other", "--grace", "0", "--yes", "--wait")
-	s.run("node", "remove", "n4", "--replace-with", "n5", "--yes", "--wait")
+	s.Run("credentials", "rotate", "other", "--grace", "0", "--yes", "--wait")
+	s.Run("node", "remove", "n4", "--replace-with", "n5", "--yes", "--wait")
 	s.opened("other", "n3 n5")
-	s.run("verify", "--wait")
+	s.Run("verify", "--wait")
 
 	standIn.LoseAll()
-	s.until("each agent's offer", func(fleet.World) bool {
+	s.WaitState("each agent's offer", func(fleet.World) bool {
 		offers, _ := s.Client.Keys(t.Context(), s.Keys.Recoveries())
-		return len(offers) == len(s.agents)
+		return len(offers) == len(s.Agents)
 	})
-	s.run("recover", "--yes")
-	s.run("verify", "--wait")
+	s.Run("recover", "--yes")
+	s.Run("verify", "--wait")
 	s.opened("main", "n1 n2")
 	s.opened("other", "n3 n5")
 
 	newKey := func(file, dir string) {
-		s.run("key", "machine", "n1", "n2", "n3", "n4", "n5", "--key", file, "--dir", dir)
+		s.Run("key", "machine", "n1", "n2", "n3", "n4", "n5", "--key", file, "--dir", dir)
 		_ = coordinator.Stop()
-		s.must(os.Rename(filepath.Join(s.Dir, file), s.KeyFile()))
+		fleettest.Must(s.t, os.Rename(filepath.Join(s.Dir, file), s.KeyFile()))
 		coordinator = s.StartCoordinator(1, nil)
 		for node := 1; node <= 5; node++ {
 			s.start(node, fmt.Sprintf("%s/n%d.key", dir, node))
 		}
 	}
-	s.run("key", "new", "both.key")
-	s.refused("what redfleet key machine makes", "key", "rotate", "--key", "both.key", "--yes")
+	s.Run("key", "new", "both.key")
+	s.Fails("what redfleet key machine makes", "key", "rotate", "--key", "both.key", "--yes")
 	newKey("both.key", "both")
-	s.run("key", "rotate", "--yes", "--wait")
-	s.run("key", "drop", "new.key")
+	s.Run("key", "rotate", "--yes", "--wait")
+	s.Run("key", "drop", "new.key")
 	newKey("new.key", "new")
-	s.run("verify", "--wait")
+	s.Run("verify", "--wait")
 	s.onDisk(5, "new/n5.key", "other")
 	s.keys[1] = filepath.Join(s.Dir, "n1.key") // derived from the old fleet key
 	s.opened("main", "n2")
@@ -238,7 +180,7 @@ func TestMachinesLong(t *testing.T) {
 // route waits for the group's route to include certificates.
 func (s *site) route(group string) (route fleet.Route) {
 	s.t.Helper()
-	s.until("the route of "+group, func(fleet.World) bool {
+	s.WaitState("the route of "+group, func(fleet.World) bool {
 		e, _, _ := s.Client.Get(s.t.Context(), s.Keys.Route(group))
 		route, _ = records.Decode[fleet.Route](e.Key, e.Value)
 		return route.Certificates != nil

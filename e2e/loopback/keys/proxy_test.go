@@ -3,20 +3,17 @@
 package keys
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"net"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
-	"github.com/redfleet/redfleet/internal/proxy"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
@@ -27,22 +24,11 @@ import (
 // if says is nil, until the proxy listens.
 func (s *site) proxy(file, consul string, says func(fleet.ProxyGroup) bool) (stop func()) {
 	s.t.Helper()
-	config := specfile.ProxyConfig{Fleet: s.Name, Name: "p1", Address: s.Host(9), StateDir: filepath.Join(s.Dir, "proxy"), KeyFile: filepath.Join(s.Dir, file),
-		Consul: specfile.ConsulConfig{Address: consul}}
-	ctx, cancel := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		left, err := proxy.Run(ctx, proxy.Options{Config: config.WithDefaults(), Log: s.Logger("proxy")})
-		if err = errors.Join(err, left.Close()); err != nil {
-			s.t.Error(err)
-		}
-	})
-	stop = func() { cancel(); running.Wait() }
-	s.t.Cleanup(stop)
-	s.until("the proxy's word", func(w fleet.World) bool {
+	stop = s.StartProxy(filepath.Join(s.Dir, file), func(c *specfile.ProxyConfig) { c.Consul.Address = consul })
+	s.WaitState("the proxy's word", func(w fleet.World) bool {
 		p := w.Proxies["p1"]
 		if says == nil {
-			conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.Host(9)+":7379")
+			conn, err := new(net.Dialer).DialContext(s.t.Context(), "tcp", s.Host(9)+":7379")
 			return err == nil && conn.Close() == nil
 		}
 		return p.Alive && p.Report.State == fleet.ProxyServing && len(p.Report.Groups) == 1 && says(p.Report.Groups[0])
@@ -63,19 +49,19 @@ func TestProxyLong(t *testing.T) {
 	s.apply(group)
 	stop := s.proxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
 	s.write(group + `tls = "both"`)
-	s.refused("proxy p1 could not reach the group", "apply", "fleet.toml", "--yes")
+	s.Fails("proxy p1 could not reach the group", "apply", "spec.toml", "--yes")
 	stop()
 
-	s.run("key", "proxy", "main.key", "--group", "main")
-	s.run("key", "proxy", "other.key", "--group", "other")
+	s.Run("key", "proxy", "main.key", "--group", "main")
+	s.Run("key", "proxy", "other.key", "--group", "other")
 	stop = s.proxy("main.key", s.Consul, func(g fleet.ProxyGroup) bool { return len(g.Keys) > 0 })
-	s.run("apply", "fleet.toml", "--yes", "--wait")
+	s.Run("apply", "spec.toml", "--yes", "--wait")
 	route := s.route("main")
 	e, _, errGet := s.Client.Get(t.Context(), s.Keys.Secret("main"))
 	sec, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
 	own, errKey := secret.LoadKey(filepath.Join(s.Dir, "main.key"))
 	issuer, err := pki.Open(s.Key, sec)
-	s.must(errors.Join(errGet, errDecode, errKey, err))
+	fleettest.Must(s.t, errors.Join(errGet, errDecode, errKey, err))
 	if _, err := own.Open(sec.Sealed, sec.Recipient); err == nil || route.Certificates.Authority.Key != "" {
 		t.Error("a proxy gets more than the group's issuer")
 	}

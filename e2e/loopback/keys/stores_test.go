@@ -23,21 +23,18 @@ import (
 // token.
 func (s *site) vault() (address string, post func(path string, body any) map[string]any) {
 	s.t.Helper()
-	program, err := exec.CommandContext(s.t.Context(), "../../../.ci/vault").Output()
-	s.must(err)
 	listen := fmt.Sprint(s.Host(8), ":", redistest.FreePort(s.t, s.Host(8)))
-	cmd := exec.CommandContext(s.t.Context(), strings.TrimSpace(string(program)), "server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root", "-dev-listen-address="+listen)
+	cmd := exec.Command(fleettest.Output(s.t, "../../../.ci/vault"), "server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root", "-dev-listen-address="+listen)
 	cmd.Env = []string{"HOME=" + s.t.TempDir(), "PATH=" + os.Getenv("PATH")}
-	s.must(cmd.Start())
-	s.t.Cleanup(func() { _ = cmd.Wait() })
+	fleettest.StartProcess(s.t, cmd)
 	address = "http://" + listen
 	return address, func(path string, body any) (answer map[string]any) {
 		s.t.Helper()
 		text, err := json.Marshal(body)
-		s.must(err)
-		s.until("Vault takes "+path, func(fleet.World) bool {
+		fleettest.Must(s.t, err)
+		s.WaitState("Vault takes "+path, func(fleet.World) bool {
 			ask, err := http.NewRequestWithContext(s.t.Context(), http.MethodPost, address+"/v1/"+path, bytes.NewReader(text))
-			s.must(err)
+			fleettest.Must(s.t, err)
 			ask.Header.Set("X-Vault-Token", "root")
 			got, err := http.DefaultClient.Do(ask)
 			if err != nil {
@@ -59,23 +56,23 @@ func TestVaultLong(t *testing.T) {
 	s := newSite(t, consul)
 	address, post := s.vault()
 	text, err := os.ReadFile(s.KeyFile())
-	s.must(err)
+	fleettest.Must(s.t, err)
 	post("secret/data/redfleet/test", map[string]any{"data": map[string]string{"key": string(text), "note": "no key"}})
 	post("sys/policies/acl/redfleet", map[string]string{"policy": `path "secret/data/redfleet/*" { capabilities = ["read"] }`})
 	token := post("auth/token/create", map[string]any{"policies": []string{"redfleet"}})["auth"].(map[string]any)["client_token"].(string)
 	tokenFile := filepath.Join(s.Dir, "vault.token")
-	s.must(os.WriteFile(tokenFile, []byte(token+"\r\n"), 0o600))
+	fleettest.Must(s.t, os.WriteFile(tokenFile, []byte(token+"\r\n"), 0o600))
 	point := func(more string) {
-		s.must(os.WriteFile(s.KeyFile(), fmt.Appendf(nil, "\ufeff[vault]\r\naddress = %q\r\ntoken_file = %q\r\n%s\r\n", address, tokenFile, more), 0o600))
+		fleettest.Must(s.t, os.WriteFile(s.KeyFile(), fmt.Appendf(nil, "\ufeff[vault]\r\naddress = %q\r\ntoken_file = %q\r\n%s\r\n", address, tokenFile, more), 0o600))
 	}
 	point(`path = "redfleet/test"`)
 	s.StartCoordinator(1, nil)
-	s.run("key", "machine", "n1", "n2")
+	s.Run("key", "machine", "n1", "n2")
 	s.start(1, "n1.key")
 	s.start(2, "n2.key")
 	s.apply("[[group]]\nname = \"main\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\n")
-	if got, err := s.try("credentials", "show", "main"); err != nil || got != s.Password() {
-		t.Errorf("credentials show gives another password: %v", err)
+	if s.Run("credentials", "show", "main") != s.Password() {
+		t.Error("credentials show prints the wrong password")
 	}
 	if _, err := keystore.Node(t.Context(), s.KeyFile(), "n1"); err == nil || !strings.Contains(err.Error(), "while Vault is away") {
 		t.Errorf("an agent: %v", err)
@@ -87,13 +84,13 @@ func TestVaultLong(t *testing.T) {
 		{"path = \"redfleet/test\"\nfield = \"note\"", "is no age key"},
 	} {
 		point(c[0])
-		s.refused(c[1], "credentials", "show", "main")
+		s.Fails(c[1], "credentials", "show", "main")
 	}
 	point(`path = "redfleet/test"`)
 	post("sys/seal", nil)
-	s.refused("it is sealed", "credentials", "show", "main")
+	s.Fails("it is sealed", "credentials", "show", "main")
 	s.start(1, "n1.key")
-	s.run("verify", "--wait")
+	s.Run("verify", "--wait")
 	if strings.Contains(s.Log.String(), token) {
 		t.Error("the token is in a log")
 	}
@@ -106,9 +103,7 @@ func TestCredentialOfSystemdLong(t *testing.T) {
 	f := fleettest.New(t, &fleettest.Nets{}, consul)
 	t.Setenv("SYSTEMD_CREDENTIAL_SECRET", filepath.Join(f.Dir, "host.secret"))
 	path := filepath.Join(t.TempDir(), "fleet.key")
-	if out, err := exec.CommandContext(t.Context(), "systemd-creds", "encrypt", "--with-key=host", "--name=fleet.key", f.KeyFile(), path).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	fleettest.Output(t, "systemd-creds", "encrypt", "--with-key=host", "--name=fleet.key", f.KeyFile(), path)
 	if err := os.Chmod(path, 0o600); err != nil {
 		t.Fatal(err)
 	}

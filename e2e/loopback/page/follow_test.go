@@ -29,10 +29,10 @@ port = 6381
 // TestFollowsALostNodeLong checks that the UI follows a bring-up, a switchover and the loss of the
 // master's node. It measures latency, so it is not parallel.
 func TestFollowsALostNodeLong(t *testing.T) {
-	s := newSite(t, 0, "--nodes", "4", "--proxy")
+	s := newSite(t, "--nodes", "4", "--proxy")
 	s.Await(pagetest.Says("h1", "main is serving"))
 	s.follows("bring-up", pagetest.Has(`[data-group="sessions"][data-state="serving"]`),
-		func() { s.run("apply", s.add("spec.toml", moreGroups), "--yes") },
+		func() { s.Run("apply", s.AppendFile("spec.toml", moreGroups), "--yes") },
 		func() bool { return s.group("sessions").State == fleet.GroupServing })
 	s.Await(pagetest.Says("h1", "All 3 groups are serving"))
 
@@ -54,7 +54,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 
 	failedOver := s.Expect(pagetest.Has(`[data-master]:not([data-master="n3"])`))
 	s.follows("lost-node", pagetest.Has(`.pill:not([data-state="serving"])`),
-		func() { s.run("lab", "kill", "n3") },
+		func() { s.Run("lab", "kill", "n3") },
 		func() bool { return s.group("main").State != fleet.GroupServing })
 	s.compare("failover", failedOver, func() bool { return !slices.Contains([]string{"", "n3"}, s.master("main")) })
 	s.Await(pagetest.Has(fmt.Sprintf(`[data-master=%q]`, s.master("main"))))
@@ -76,7 +76,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 
 	s.Go("#/")
 	s.follows("node-back", pagetest.Has(`[data-group="main"][data-state="serving"]`),
-		func() { s.run("lab", "start", "n3") },
+		func() { s.Run("lab", "start", "n3") },
 		func() bool { return s.group("main").State == fleet.GroupServing })
 }
 
@@ -98,7 +98,7 @@ func (s *site) hidesSentinels() {
 // TestFollowsARolloutLong checks that buttons start, pause and resume a rollout, and abort a queued
 // one. It is not parallel, because a browser starved of CPU would miss short phases.
 func TestFollowsARolloutLong(t *testing.T) {
-	s := newSite(t, 1)
+	s := newSite(t)
 	s.Go("#/group/main")
 	before := s.master("main")
 	phase := func(p fleet.RequestPhase) func() bool {
@@ -119,7 +119,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 		t.Error("it is not paused")
 	}
 	s.Go("#/operations")
-	s.run("restart", "main", "--yes")
+	s.Run("restart", "main", "--yes")
 	s.press(pagetest.Button("operations abort"), "aborted")
 	if second := s.operations(fleet.RequestRollout)[0]; second.ID == first || second.Phase != fleet.RequestDone || !second.Refused {
 		t.Errorf("the second one is not aborted: %+v", second)
@@ -134,7 +134,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 
 // TestShardsLong checks that the UI shows a cluster's slots and can switch over one shard.
 func TestShardsLong(t *testing.T) {
-	s := newSite(t, 2, "--topology", "cluster")
+	s := newSite(t, "--topology", "cluster")
 	s.Go("#/group/main")
 	s.Await(pagetest.Says(".topology", "16,384 of 16,384 have a master"))
 	before := s.group("main").Shards
@@ -146,7 +146,7 @@ func TestShardsLong(t *testing.T) {
 	if exit, text := s.End(); exit != 0 || *s.group("main").Shards[0].Master != *before[0].Master {
 		t.Errorf("exit code %d, or another shard's master has moved:\n%s", exit, text)
 	}
-	s.run("apply", s.add("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
+	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
 	s.Await(pagetest.Says(`[aria-label="Backups"]`, "is followed"))
 	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // last verified backup
 	fitsAPhone(t, s.Page, "#/group/main")

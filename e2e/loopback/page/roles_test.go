@@ -33,7 +33,7 @@ func staysText(t *testing.T, p *pagetest.Page, where string) {
 func TestWithACLLong(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
-	s := newSite(t, 4, "--consul", acl.Addr, "--token-file", acl.RootFile(t))
+	s := newSite(t, "--consul", acl.Addr, "--token-file", acl.RootFile(t))
 	token := func(p policy.Policy) string {
 		root := acl.Root(t)
 		if err := root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}); err != nil {
@@ -53,8 +53,8 @@ func TestWithACLLong(t *testing.T) {
 		s.Visit(s.url)
 	}
 
-	s.run("apply", s.add("spec.toml", fmt.Sprintf("[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\nport = 6380\nconfig = { syslog-ident = %s }", strconv.Quote(strconv.Quote(markup)))), "--yes", "--wait")
-	s.run("restart", "main", "--yes", "--soak", "1h") // so that an operation has buttons
+	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\nport = 6380\nconfig = { syslog-ident = %s }", strconv.Quote(strconv.Quote(markup)))), "--yes", "--wait")
+	s.Run("restart", "main", "--yes", "--soak", "1h") // so that an operation has buttons
 	views := []string{"#/", "#/group/main", "#/nodes", "#/node/n1", "#/operations", "#/events", "#/settings", "#/audit"}
 	offers := func(who, secret string, want ...string) {
 		t.Helper()
@@ -105,9 +105,9 @@ func (s *site) usersText() {
 	s.Go("#/settings")
 	s.Await(pagetest.Says(".spec", "<b>bold</b>"))
 
-	s.run("lab", "kill", "n3", "--only", "agent")
-	s.add("n3/agent.toml", "[labels]\nrack = "+strconv.Quote(markup))
-	s.run("lab", "start", "n3")
+	s.Run("lab", "kill", "n3", "--only", "agent")
+	s.AppendFile("n3/agent.toml", "[labels]\nrack = "+strconv.Quote(markup))
+	s.Run("lab", "start", "n3")
 	s.Go("#/node/n3")
 	staysText(s.t, s.Page, ".facts")
 }

@@ -3,109 +3,38 @@
 package page
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
-
-// TestMain puts redfleet first in PATH.
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "redfleet-page-")
-	if err == nil {
-		err = prebuilt.Install(dir + "/redfleet")
-	}
-	if err == nil {
-		err = os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
-	}
-	code := 1
-	if err == nil {
-		code = m.Run()
-	} else {
-		fmt.Fprintf(os.Stderr, "building redfleet: %v\n", err)
-	}
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
-}
 
 // site is a lab with its web UI open in a browser.
 type site struct {
+	*fleettest.CLI
 	t   *testing.T
-	dir string
-	env []string
 	url string
 	*pagetest.Page
 }
 
-// newSite starts a lab. Its network is derived from place and the PID, to separate concurrent tests
-// and processes.
-func newSite(t *testing.T, place int, flags ...string) *site {
+// newSite starts a lab.
+func newSite(t *testing.T, flags ...string) *site {
 	t.Helper()
-	s := &site{t: t, dir: filepath.Join(t.TempDir(), "lab")}
-	t.Cleanup(func() { s.run("lab", "down", "--dir", s.dir) })
-	network := fmt.Sprintf("127.%d.%d", 171+place, os.Getpid()%250)
-	s.url = document[struct{ Page string }](s, append([]string{"lab", "up", "--dir", s.dir, "--net", network}, flags...)...).Page
-	for line := range strings.Lines(s.read("env")) {
-		if variable, found := strings.CutPrefix(strings.TrimSpace(line), "export "); found {
-			s.env = append(s.env, strings.ReplaceAll(variable, "'", ""))
-		}
-	}
-	s.Page = pagetest.Open(t, s.url)
-	return s
-}
-
-func (s *site) run(args ...string) []byte {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.t.Context()), 2*time.Minute)
-	defer cancel()
-	var errs bytes.Buffer
-	cmd := exec.CommandContext(ctx, "redfleet", args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), s.env...), &errs
-	out, err := cmd.Output()
-	if err != nil {
-		s.t.Fatalf("redfleet %s: %v\n%s%s", strings.Join(args, " "), err, out, &errs)
-	}
-	return out
+	cli, url := fleettest.StartLab(t, new(fleettest.Nets).Take(t), flags...)
+	return &site{CLI: cli, t: t, url: url, Page: pagetest.Open(t, url)}
 }
 
 func document[T any](s *site, args ...string) (doc T) {
 	s.t.Helper()
-	if out := s.run(append(args, "-o", "json")...); json.Unmarshal(out, &doc) != nil {
-		s.t.Fatalf("redfleet %v wrote: %s", args, out)
-	}
+	s.JSON(&doc, args...)
 	return doc
-}
-
-func (s *site) read(file string) string {
-	s.t.Helper()
-	text, err := os.ReadFile(filepath.Join(s.dir, file))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return string(text)
-}
-
-// add appends text to a lab file and returns its path.
-func (s *site) add(file, text string) string {
-	s.t.Helper()
-	path := filepath.Join(s.dir, file)
-	if err := os.WriteFile(path, []byte(s.read(file)+"\n"+text+"\n"), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	return path
 }
 
 func (s *site) group(name string) fleet.Assessment {
@@ -136,16 +65,11 @@ func (s *site) operations(kind fleet.RequestKind) []operation.Entry {
 }
 
 // until polls so and returns the start time of the first successful poll.
-func (s *site) until(what string, so func() bool) time.Time {
+func (s *site) until(what string, so func() bool) (began time.Time) {
 	s.t.Helper()
 	// After a split vote, sentinels retry only after two minutes.
-	for end := time.Now().Add(150 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if began := time.Now(); so() {
-			return began
-		}
-	}
-	s.t.Fatalf("not in time: %s\n%s", what, s.run("status"))
-	return time.Time{}
+	waittest.For(s.t, 150*time.Second, what, func() bool { began = time.Now(); return so() })
+	return began
 }
 
 // follows calls cause and checks that the UI shows the result within a second of the CLI.

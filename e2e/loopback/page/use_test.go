@@ -21,7 +21,7 @@ import (
 //suite:ci
 func TestWithoutACLLong(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 3)
+	s := newSite(t)
 	s.byKeyboard()
 	s.foreignPage()
 	s.saysItsAge()
@@ -125,9 +125,9 @@ func (s *site) saysItsAge() {
 		s.Await(fmt.Sprintf(`Number(/picture is (\d+) s old/.exec(document.querySelector('[data-banner=%q]')?.innerText)?.[1]) >= 3`, banner))
 		holds(s.t, s.Page, "the last picture stays", pagetest.Has(`.stale [data-group="main"]`)+"&&"+pagetest.Says(".pulse", "not live"))
 	}
-	s.run("lab", "kill", "n1", "--only", "coordinator")
+	s.Run("lab", "kill", "n1", "--only", "coordinator")
 	ages("lost")
-	s.run("lab", "start", "n1")
+	s.Run("lab", "start", "n1")
 	s.Await("!" + pagetest.Has(".stale"))
 
 	all := document[struct{ Processes []lab.Process }](s, "lab", "status").Processes

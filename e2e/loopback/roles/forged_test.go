@@ -13,10 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/audit"
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // ownSpec returns the spec of group main with the given directive.
@@ -34,18 +35,18 @@ func (s *site) ownSpec(directive string) string {
 func (s *site) ownGroup() {
 	admin, operator := s.person("admin", "main"), s.person("operator", "shards")
 	s.wants(admin, 0, "admin of group main: status,", "role", "show")
-	s.wants(admin, 1, "config.maxmemory needs the role admin in the whole fleet", "apply", s.file("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
-	s.wants(admin, 0, "is verified: main", "apply", s.file("own.toml", s.ownSpec(`timeout = "66"`)), "--yes", "--wait")
+	s.wants(admin, 1, "config.maxmemory needs the role admin in the whole fleet", "apply", s.WriteFile("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
+	s.wants(admin, 0, "is verified: main", "apply", s.WriteFile("own.toml", s.ownSpec(`timeout = "66"`)), "--yes", "--wait")
 	if got, err := s.Redis(1).ConfigGet(s.t.Context(), "timeout"); err != nil || got["timeout"] != "66" {
 		s.t.Errorf("the server on n1 has %v: %v", got, err)
 	}
-	s.must("apply", s.file("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
+	s.must("apply", s.WriteFile("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
 	s.wants(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
 	s.must("failover", "shards", "--shard", "2", "--yes") // switch back, or the coordinator would spread the masters during later trials
 	s.wants(s.person("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
 
 	var log audit.Log
-	s.check(json.Unmarshal([]byte(s.must("audit", "-o", "json")), &log))
+	s.JSON(&log, "audit")
 	for who, verb := range map[string]string{admin.name: "apply", operator.name: "failover", "operator of main": "restart"} {
 		named := slices.DeleteFunc(slices.Clone(log.Entries), func(a fleet.Audit) bool { return !strings.Contains(a.Who, who) })
 		if len(named) != 1 || named[0].Verb != verb || len(named[0].Operations) != 1 {
@@ -59,9 +60,9 @@ func (s *site) forgeries() {
 	s.rest()
 	ctx, k := s.t.Context(), s.Keys
 	w, err := s.World(ctx)
-	s.check(err)
+	fleettest.Must(s.t, err)
 	lease, _, err := s.Client.Get(ctx, k.Lease())
-	s.check(err)
+	fleettest.Must(s.t, err)
 	was, _ := w.Spec.Spec.Group("main")
 	asks := func(kind fleet.RequestKind, groups ...string) fleet.Ask {
 		how := fleet.Rollout{Deadline: fleet.Duration(time.Minute), MaxUnavailable: 1}
@@ -90,7 +91,7 @@ func (s *site) forgeries() {
 		{s.person("admin", "main"), map[fleet.Desk][]fleet.Ask{own: ofAdmin, admins: slices.Concat(never, ofFleet)}},
 	} {
 		client, err := s.Client.As(c.secret)
-		s.check(err)
+		fleettest.Must(s.t, err)
 		id := ulid.Make().String()
 		keys := []string{k.Spec(), k.SpecPart("main/x"), k.Request(id), k.Secret("main"), k.Group("main"), k.Goal("n1"), k.Control(), k.Lease(), k.Drill(), k.Claim("main"),
 			k.Route("main"), k.Proxy("app1"), k.Audit() + id, k.Revisions() + "1", k.Folders(), k.Excerpt("other")}
@@ -122,15 +123,15 @@ func (s *site) refuses(client *consul.Client, who string, desks map[fleet.Desk][
 			key := s.Keys.Desk(desk) + ulid.Make().String()
 			value, _ := json.Marshal(ask) // records always encode
 			_, err := client.Txn(s.t.Context(), consul.Set(key, value))
-			s.check(err)
+			fleettest.Must(s.t, err)
 			left[key] = string(value)
 		}
 	}
 	for key, ask := range left {
-		consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+		waittest.NoError(s.t, time.Minute, func() error {
 			var answer fleet.Answer
 			e, _, err := client.Get(s.t.Context(), key)
-			return errors.Join(err, json.Unmarshal(e.Value, &answer)) == nil && answer.Refused != "", who + " has asked " + ask + ", and there lies " + string(e.Value)
+			return fleettest.Expect(errors.Join(err, json.Unmarshal(e.Value, &answer)) == nil && answer.Refused != "", "the request %s of %s was not refused: %s", ask, who, e.Value)
 		})
 		s.write(consul.Delete(key))
 	}

@@ -9,32 +9,28 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // site is the fleet shop, with the groups main, other and the cluster shards on n1 to n3. Nothing runs on n4.
 type site struct {
-	*fleettest.Fleet
-	t       *testing.T
-	acl     *consultest.ACL
-	program string
-	api     string
-	root    holder
+	*fleettest.Rig
+	t    *testing.T
+	acl  *consultest.ACL
+	api  string
+	root holder
 }
 
 // holder is a named ACL token.
@@ -45,11 +41,9 @@ type holder struct {
 func newSite(t *testing.T) *site {
 	t.Helper()
 	acl := consultest.StartACL(t)
-	s := &site{Fleet: fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil), t: t, acl: acl, program: filepath.Join(t.TempDir(), "redfleet")}
-	if err := prebuilt.Install(s.program); err != nil {
-		t.Fatal(err)
-	}
+	s := &site{Rig: fleettest.RigOf(fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil)), t: t, acl: acl}
 	s.root, s.api = s.holder("root", acl.RootFile(t)), s.Host(1)+":6482"
+	s.Env = append(s.Env, "CONSUL_HTTP_TOKEN_FILE="+s.root.file)
 	spec := s.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(10 * time.Second) })
 	main := spec.Groups[0]
 	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: "other", Engine: main.Engine, Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 6400},
@@ -57,9 +51,7 @@ func newSite(t *testing.T) *site {
 	spec.Groups[0], spec.Groups[1] = spec.Groups[1], main // catches commands that default to the first group
 	s.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
 	s.startCoordinator()
-	for i := range 4 {
-		s.StartAgent(i+1, nil)
-	}
+	s.StartAgents(4)
 	s.must("verify", "--wait", "--timeout", "2m")
 	return s
 }
@@ -67,30 +59,11 @@ func newSite(t *testing.T) *site {
 // startCoordinator runs the binary, with its API and web UI, under the shipped ACL policy.
 func (s *site) startCoordinator() {
 	token := s.acl.TokenFile(s.t, policy.Coordinator(s.Name, policy.Node{Consul: consultest.NodeName}).HCL())
-	config := fmt.Sprintf("fleet = %q\nname = \"c1\"\nkey_file = %q\nhttp = %q\nmetrics = \"off\"\n[consul]\naddress = %q\ntoken_file = %q\n", s.Name, s.KeyFile(), s.api, s.Consul, token)
-	cmd := exec.CommandContext(s.t.Context(), s.program, "coordinator", "--config", s.file("coordinator.toml", config))
-	cmd.Stderr, cmd.SysProcAttr = s.Log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	s.check(cmd.Start())
-	s.t.Cleanup(func() { _ = cmd.Wait() }) // killed by the test's context
-}
-
-func (s *site) check(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
-
-func (s *site) file(name, text string) string {
-	path := filepath.Join(s.Dir, name)
-	s.check(os.WriteFile(path, []byte(text), 0o600))
-	return path
+	s.Spawn("coordinator", "c1", fmt.Sprintf("name = \"c1\"\nkey_file = %q\nhttp = %q\nmetrics = \"off\"\n[consul]\naddress = %q\ntoken_file = %q", s.KeyFile(), s.api, s.Consul, token))
 }
 
 func (s *site) holder(name, file string) holder {
-	secret, err := os.ReadFile(file)
-	s.check(err)
-	return holder{name, file, strings.TrimSpace(string(secret))}
+	return holder{name, file, strings.TrimSpace(fleettest.ReadFile(s.t, file))}
 }
 
 // person creates a token as described in docs/security/access-control.md.
@@ -110,7 +83,7 @@ func (s *site) ended() holder {
 	h := s.person("admin", "")
 	var self struct{ Accessor string }
 	_, out := s.command(h, "role", "show", "-o", "json")
-	s.check(json.Unmarshal([]byte(out), &self))
+	fleettest.Must(s.t, json.Unmarshal([]byte(out), &self))
 	if status, _, text := s.send(http.MethodDelete, "http://"+s.Consul+"/v1/acl/token/"+self.Accessor, s.root, nil); status != http.StatusOK {
 		s.t.Fatal(text)
 	}
@@ -125,13 +98,10 @@ func (s *site) command(h holder, args ...string) (exit int, said string) {
 	if h.name == "admin" || h.name == "root" {
 		key = s.KeyFile()
 	}
-	cmd := exec.CommandContext(s.t.Context(), s.program, args...)
-	cmd.Dir, cmd.Env = s.Dir, append(os.Environ(), "REDFLEET_KEY_FILE="+key, "REDFLEET_FLEET="+s.Name, "REDFLEET_API=", "CONSUL_HTTP_ADDR="+s.Consul, "CONSUL_HTTP_TOKEN=", "CONSUL_HTTP_TOKEN_FILE="+h.file)
-	out, err := cmd.CombinedOutput()
-	if err != nil && !errors.As(err, new(*exec.ExitError)) {
-		s.t.Fatal(err)
-	}
-	return cmd.ProcessState.ExitCode(), string(out)
+	cmd := s.Command(s.t.Context(), args...)
+	cmd.Env = append(cmd.Env, "REDFLEET_KEY_FILE="+key, "CONSUL_HTTP_TOKEN_FILE="+h.file)
+	r := fleettest.Exec(cmd)
+	return r.Code, r.Stdout + r.Stderr
 }
 
 func (s *site) must(args ...string) string {
@@ -151,27 +121,27 @@ func (s *site) wants(h holder, code int, text string, args ...string) string {
 func (s *site) send(method, url string, h holder, body []byte) (status int, _ http.Header, text string) {
 	s.t.Helper()
 	req, err := http.NewRequestWithContext(s.t.Context(), method, url, bytes.NewReader(body))
-	s.check(err)
+	fleettest.Must(s.t, err)
 	if req.Header.Set("Content-Type", "application/json"); h.secret != "" {
 		req.Header.Set("Authorization", "Bearer "+h.secret)
 	}
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	s.check(err)
+	fleettest.Must(s.t, err)
 	answer, err := io.ReadAll(resp.Body)
-	s.check(errors.Join(err, resp.Body.Close()))
+	fleettest.Must(s.t, errors.Join(err, resp.Body.Close()))
 	return resp.StatusCode, resp.Header, string(answer)
 }
 
 func (s *site) write(ops ...consul.Op) {
 	s.t.Helper()
 	_, err := s.Client.Txn(s.t.Context(), ops...)
-	s.check(err)
+	fleettest.Must(s.t, err)
 }
 
 func (s *site) put(key string, record any) {
 	s.t.Helper()
 	value, err := json.Marshal(record)
-	s.check(err)
+	fleettest.Must(s.t, err)
 	s.write(consul.Set(key, value))
 }
 
@@ -179,7 +149,7 @@ func (s *site) put(key string, record any) {
 // continually.
 func (s *site) state() map[string]string {
 	entries, err := s.Client.List(s.t.Context(), "")
-	s.check(err)
+	fleettest.Must(s.t, err)
 	k, all := s.Keys, map[string]string{}
 	for _, e := range entries {
 		_, onDesk := k.DeskOf(e.Key)
@@ -197,14 +167,14 @@ func (s *site) state() map[string]string {
 // rest waits until every operation is complete or waiting for an operator.
 func (s *site) rest() {
 	s.t.Helper()
-	consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+	waittest.NoError(s.t, time.Minute, func() error {
 		w, err := s.World(s.t.Context())
 		for _, r := range operation.Open(w) {
 			waits := r.Paused != "" && strings.HasSuffix(r.Waits, "paused it") || r.Paused == "" && strings.HasPrefix(r.Waits, "waits for 0")
 			if !waits && (r.Phase != fleet.RequestGrace || !strings.HasPrefix(r.Waits, "two passwords")) {
-				return false, fmt.Sprintf("%s is %s: %s", r.Kind, r.Phase, r.Waits)
+				return fmt.Errorf("%s is %s: %s", r.Kind, r.Phase, r.Waits)
 			}
 		}
-		return err == nil, fmt.Sprint(err)
+		return err
 	})
 }

@@ -18,6 +18,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/role"
 )
@@ -43,7 +44,7 @@ func TestRolesLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	tb := &table{site: s, cells: map[[2]string]string{}, onPage: map[string]bool{}, out: map[string]bool{}, page: pagetest.Open(t, "http://"+s.api+"/"),
-		holders: []holder{{name: "none"}, s.holder("wrong", s.file("wrong.token", "99999999-2222-3333-4444-555555555555")), s.ended()}}
+		holders: []holder{{name: "none"}, s.holder("wrong", s.WriteFile("wrong.token", "99999999-2222-3333-4444-555555555555")), s.ended()}}
 	for _, group := range []string{"other", "main", ""} {
 		for _, r := range role.All() {
 			tb.holders = append(tb.holders, s.person(string(r), group))
@@ -137,7 +138,7 @@ func (tb *table) byAPI(h holder, tr trial) bool {
 		name, value, _ := strings.Cut(p, "=")
 		if query[name], body[name] = []string{value}, value; strings.HasSuffix(name, "file") {
 			text, err := os.ReadFile(filepath.Join(tb.Dir, value))
-			tb.check(err)
+			fleettest.Must(tb.t, err)
 			files[value], body["files"] = string(text), files
 		}
 	}
@@ -211,10 +212,10 @@ func (tb *table) text() string {
 func (tb *table) inDocs(text string) {
 	const path = "../../../docs/security/access-control.md"
 	doc, err := os.ReadFile(path)
-	tb.check(err)
+	fleettest.Must(tb.t, err)
 	stands := regexp.MustCompile(`(?m)^\| command \| web UI \|.*\n(\|.*\n)*`)
 	if os.Getenv("REDFLEET_ROLES_WRITE") != "" && !tb.t.Failed() {
-		tb.check(os.WriteFile(path, stands.ReplaceAllLiteral(doc, []byte(text)), 0o600))
+		fleettest.Must(tb.t, os.WriteFile(path, stands.ReplaceAllLiteral(doc, []byte(text)), 0o600))
 	} else if diff := gocmp.Diff(string(stands.Find(doc)), text); diff != "" {
 		tb.t.Errorf("docs/security/access-control.md has another table (- there, + found):\n%s", diff)
 	}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // trial describes how to test one command. Group commands target main or the cluster.
@@ -49,7 +50,7 @@ func (s *site) holdUp() {
 func (s *site) again(spec, paused string) func() {
 	return func() {
 		w, err := s.World(s.t.Context())
-		s.check(err)
+		fleettest.Must(s.t, err)
 		ops := []consul.Op{consul.Set(s.Keys.Spec(), []byte(spec))}
 		for _, r := range operation.Open(w) {
 			if r.ID > held {
@@ -61,10 +62,10 @@ func (s *site) again(spec, paused string) func() {
 		r.Paused = paused
 		s.put(s.Keys.Request(held), r)
 		s.rest()
-		consultest.Eventually(s.t, time.Minute, func() (bool, string) {
+		waittest.NoError(s.t, time.Minute, func() error {
 			f, err := records.LoadFolder(s.t.Context(), s.Client, s.Name, "main", time.Now())
 			filed := f.World.Requests[held]
-			return err == nil && filed.At.Equal(r.At) && len(operation.Open(f.World)) == 2, "the folder of main is behind"
+			return fleettest.Expect(err == nil && filed.At.Equal(r.At) && len(operation.Open(f.World)) == 2, "the view of group main is out of date")
 		})
 	}
 }
@@ -89,7 +90,7 @@ func (s *site) rotation() []trial {
 	return []trial{
 		{verb: "credentials rotate", params: append(params, "password-file=new.pass"), args: 1, before: func() {
 			n++
-			s.file("new.pass", fmt.Sprintf("a-new-password-of-the-test-%d\n", n))
+			s.WriteFile("new.pass", fmt.Sprintf("a-new-password-of-the-test-%d\n", n))
 		}},
 		{verb: "credentials revert", params: params, args: 1},
 		{verb: "credentials finish", params: params, args: 1},
@@ -101,8 +102,8 @@ func (s *site) waiting(own string) []trial {
 	spec := s.state()[s.Keys.Spec()]
 	fresh, main, shards := s.again(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
 	id, of := []string{"id=" + held}, fmt.Sprintf("[data-operation=%q]", held)
-	s.file("old.pass", "the-password-of-no-server\n")
-	s.file("own.toml", own)
+	s.WriteFile("old.pass", "the-password-of-no-server\n")
+	s.WriteFile("own.toml", own)
 	return []trial{
 		{verb: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
 		{verb: "events", params: main[:1], args: 1},

@@ -19,6 +19,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // way forwards traffic between the sites, and silently drops it during a partition.
@@ -164,7 +165,7 @@ func (p *pair) more(l *load, n int) {
 	p.t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
 	want := count() + n
-	p.until("writes are taken", func() bool { return count() >= want })
+	waittest.For(p.t, patience, "writes are taken", func() bool { return count() >= want })
 }
 
 // lacks returns the writes missing on node n.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestSiteMissedLong checks that a standby node can miss the promotion, and home's master both
@@ -19,7 +20,7 @@ func TestSiteMissedLong(t *testing.T) {
 	old := home.master()
 	home.kill(old)
 	away.kill(3)
-	p.until("a failover at home", func() bool { return home.master() > 0 })
+	waittest.For(p.t, patience, "a failover at home", func() bool { return home.master() > 0 })
 	l := p.load(home, away)
 	p.more(l, 100)
 	p.inStep(home, away, 1, 2)

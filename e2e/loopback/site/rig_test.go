@@ -4,10 +4,7 @@ package site
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,19 +12,13 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/site"
-)
-
-var (
-	nets fleettest.Nets
-	// program is the path of the redfleet binary.
-	program string
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -35,28 +26,14 @@ const (
 	patience = time.Minute
 )
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "redfleet-program-")
-	if err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(dir)
-	program = filepath.Join(dir, "redfleet")
-	if err := prebuilt.Install(program); err != nil {
-		panic(err)
-	}
-	m.Run()
-}
-
 // place is one site: a fleet with its own Consul.
 type place struct {
-	*fleettest.Fleet
+	*fleettest.Rig
 	t           *testing.T
 	name        string
 	nodes       int
 	hook        effect.Hook
 	coordinator *fleettest.Daemon
-	agents      map[int]*fleettest.Daemon
 }
 
 // pair is two sites and the only link between them.
@@ -79,8 +56,7 @@ func newPair(t *testing.T, nodes int, keys string, hook effect.Hook) *pair {
 	p := &pair{t: t, way: &way{}, syncs: map[string]int64{}}
 	t.Cleanup(p.way.close)
 	for i, at := range []**place{&p.home, &p.away} {
-		_, consul := fleettest.StandIn(t)
-		s := &place{Fleet: fleettest.New(t, &nets, consul), t: t, name: []string{"home", "away"}[i], nodes: nodes, hook: hook, agents: map[int]*fleettest.Daemon{}}
+		s := &place{Rig: fleettest.NewRig(t), t: t, name: []string{"home", "away"}[i], nodes: nodes, hook: hook}
 		s.coordinator, *at = s.StartCoordinator(1, nil), s
 		for _, n := range s.all() {
 			p.way.lead(t, s.outside(n), s.addr(n).String())
@@ -110,33 +86,25 @@ func (s *place) write(keys string, other *place, standby bool) {
 	for _, n := range s.all() {
 		nodes, servers = append(nodes, fmt.Sprintf(`"n%d"`, n)), append(servers, fmt.Sprintf("%q", other.outside(n)))
 	}
-	s.file("password", password)
-	s.file("spec.toml", fmt.Sprintf("[fleet]\nname = %q\n[[group]]\nname = \"main\"\nengine = %q\nnodes = [%s]\npassword = { file = %q }\n%s\n[group.site]\nservers = [%s]\nstandby = %t\n",
-		s.Name, enginetest.Installed(s.t).Name, strings.Join(nodes, ", "), filepath.Join(s.Dir, "password"), keys, strings.Join(servers, ", "), standby))
-}
-
-func (s *place) file(name, text string) string {
-	path := filepath.Join(s.Dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	return path
+	s.WriteFile("password", password)
+	s.WriteSpec("[[group]]\nname = \"main\"\nengine = %q\nnodes = [%s]\npassword = { file = %q }\n%s\n[group.site]\nservers = [%s]\nstandby = %t\n",
+		enginetest.Installed(s.t).Name, strings.Join(nodes, ", "), filepath.Join(s.Dir, "password"), keys, strings.Join(servers, ", "), standby)
 }
 
 func (s *place) apply() {
 	s.t.Helper()
-	s.run("apply", filepath.Join(s.Dir, "spec.toml"), "--yes", "--wait", "--timeout", "1m")
+	s.Run("apply", filepath.Join(s.Dir, "spec.toml"), "--yes", "--wait", "--timeout", "1m")
 }
 
 func (s *place) start(nodes ...int) {
 	for _, n := range nodes {
-		s.agents[n] = s.StartAgent(n, func(o *agent.Options) { o.Hook = s.hook })
+		s.Agents[n] = s.StartAgent(n, func(o *agent.Options) { o.Hook = s.hook })
 	}
 }
 
 func (s *place) stopAgents(nodes ...int) {
 	for _, n := range nodes {
-		_ = s.agents[n].Stop()
+		_ = s.Agents[n].Stop()
 	}
 }
 
@@ -152,35 +120,11 @@ func (s *place) kill(nodes ...int) {
 	}
 }
 
-// try runs a command, and logs it with its output if REDFLEET_SITE_SHOW is set.
-func (s *place) try(args ...string) (out, said string, err error) {
-	cmd := exec.CommandContext(s.t.Context(), program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
-	cmd.Env = append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile(), "HOME="+s.Dir, "XDG_CACHE_HOME="+s.Dir)
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	b, err := cmd.Output()
-	if os.Getenv("REDFLEET_SITE_SHOW") != "" {
-		s.t.Logf("%s$ redfleet %s\n%s%s", s.name, strings.Join(args, " "), &stderr, b)
-	}
-	return string(b), stderr.String(), err
-}
-
-// run runs a command that must succeed.
-func (s *place) run(args ...string) string {
+// prints runs a command that must succeed with text in its output.
+func (s *place) prints(text string, args ...string) {
 	s.t.Helper()
-	out, said, err := s.try(args...)
-	if err != nil {
-		status, _, _ := s.try("site", "status", "main")
-		s.t.Fatalf("%s: redfleet %s: %v\n%s%s%s", s.name, strings.Join(args, " "), err, out, said, status)
-	}
-	return out
-}
-
-// says runs a command and checks its outcome and that its output contains words.
-func (s *place) says(succeeds bool, words string, args ...string) {
-	s.t.Helper()
-	if out, said, err := s.try(args...); (err == nil) != succeeds || !strings.Contains(strings.Join(strings.Fields(out+said), " "), words) {
-		s.t.Errorf("%s: redfleet %s does not say %q: %v\n%s%s", s.name, strings.Join(args, " "), words, err, out, said)
+	if r := s.Try(args...); r.Code != 0 || !r.Contains(text) {
+		s.t.Errorf("%s: want success with %q, got %s", s.name, text, r)
 	}
 }
 
@@ -192,9 +136,7 @@ type switched struct {
 
 func (s *place) switches(verb string, flags ...string) (d switched) {
 	s.t.Helper()
-	if err := json.Unmarshal([]byte(s.run(append([]string{"site", verb, "main", "--yes", "-o", "json", "--timeout", "1m"}, flags...)...)), &d); err != nil {
-		s.t.Fatal(err)
-	}
+	s.JSON(&d, append([]string{"site", verb, "main", "--yes", "--timeout", "1m"}, flags...)...)
 	return d
 }
 
@@ -219,22 +161,13 @@ func (s *place) master() int {
 	return slices.IndexFunc(s.all(), func(n int) bool { return s.ask(n).Master }) + 1
 }
 
-func (p *pair) until(what string, ok func() bool) {
-	p.t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			p.t.Fatalf("%s: not within %s\n%s", what, patience, p.away.run("site", "status", "main"))
-		}
-	}
-}
-
 // inStep waits until the given nodes of standby catch up with the master of active.
 func (p *pair) inStep(active, standby *place, nodes ...int) {
 	p.t.Helper()
-	p.until("a master at "+active.name, func() bool { return active.master() > 0 })
+	waittest.For(p.t, patience, "a master at "+active.name, func() bool { return active.master() > 0 })
 	has := active.ask(active.master())
 	for _, n := range nodes {
-		p.until(fmt.Sprintf("n%d at %s is in step", n, standby.name), func() bool { return standby.ask(n).Continues(has.SiteData) })
+		waittest.For(p.t, patience, fmt.Sprintf("n%d at %s is in step", n, standby.name), func() bool { return standby.ask(n).Continues(has.SiteData) })
 	}
 }
 

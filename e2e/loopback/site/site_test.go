@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestSiteLostLong checks site loss under load, promotion of the standby, demotion of the returning
@@ -57,7 +58,7 @@ func TestSiteLostLong(t *testing.T) {
 	p.step("standby-loses-a-node", len(away.lacks(3, writes)), 0, 0, "")
 	away.start(1)
 	p.inStep(home, away, 1, 2, 3)
-	p.until("the data crosses once again", func() bool { return away.ask(2).Follows == away.addr(1) && away.ask(3).Follows == away.addr(1) })
+	waittest.For(p.t, patience, "the data crosses once again", func() bool { return away.ask(2).Follows == away.addr(1) && away.ask(3).Follows == away.addr(1) })
 	p.fullSyncs(home) // an AOF stores no replication ID
 	p.fullSyncs(away)
 
@@ -68,7 +69,7 @@ func TestSiteLostLong(t *testing.T) {
 	old := home.master()
 	home.kill(home.all()...)
 	writes = l.stop()
-	away.says(false, "--accept-loss", "site", "promote", "main", "--yes")
+	away.Fails("--accept-loss", "site", "promote", "main", "--yes")
 	began := time.Now()
 	said := away.switches("promote", "--accept-loss").Promote
 	took := time.Since(began)
@@ -87,12 +88,12 @@ func TestSiteLostLong(t *testing.T) {
 	}
 	home.start(home.all()...)
 	home.is(fleet.SiteFenced)
-	p.until("home's servers are back", func() bool {
+	waittest.For(p.t, patience, "home's servers are back", func() bool {
 		return !slices.ContainsFunc(home.all(), func(n int) bool { return !home.ask(n).Parked() || home.ask(n).Loading })
 	})
-	home.says(true, "redfleet site demote main", "site", "status", "main")
+	home.prints("redfleet site demote main", "site", "status", "main")
 	p.step("old-site-back", len(stray.stop()), 0, 0, "")
-	home.says(false, "--discard main", "site", "demote", "main", "--yes")
+	home.Fails("--discard main", "site", "demote", "main", "--yes")
 	home.switches("demote", "--discard", "main")
 	home.is(fleet.SiteStandby)
 	writes = l.stop()
@@ -101,12 +102,12 @@ func TestSiteLostLong(t *testing.T) {
 	p.step("demoted", len(home.lacks(old, writes)), 0, 3, fmt.Sprintf("kept_in_a_file=%d", len(lost)))
 
 	p.planned("home-again", away, home)
-	home.says(false, "active site already", "site", "promote", "main", "--yes")
-	home.says(false, "promote the other site first", "site", "demote", "main", "--yes")
+	home.Fails("active site already", "site", "promote", "main", "--yes")
+	home.Fails("promote the other site first", "site", "demote", "main", "--yes")
 
 	// The new sentinels must be able to fail over.
 	home.kill(home.master())
-	p.until("a failover at home", func() bool { return home.master() > 0 })
+	waittest.For(p.t, patience, "a failover at home", func() bool { return home.master() > 0 })
 	l = p.load(home, away)
 	p.more(l, 100)
 	p.step("crash-at-home", p.behind(l), 0, 3, "")
@@ -127,12 +128,12 @@ func (p *pair) behind(l *load) (lost int) {
 // poll it.
 func (p *pair) promotedByHand(upstream int) {
 	p.away.stopAgents(1)
-	p.home.run("failover", "main", "--to", fmt.Sprintf("n%d", upstream), "--yes")
+	p.home.Run("failover", "main", "--to", fmt.Sprintf("n%d", upstream), "--yes")
 	p.inStep(p.home, p.away, 1)
 	linked := time.Now()
 	for _, n := range p.home.all() {
 		c := redis.DialSentinel(fleet.Addr{Host: p.home.Host(n), Port: 26379}, password)
-		p.until("a sentinel reads the master's replicas", func() bool {
+		waittest.For(p.t, patience, "a sentinel reads the master's replicas", func() bool {
 			m, err := c.Master(p.t.Context(), "main")
 			return err == nil && m.InfoAge < time.Since(linked)
 		})
@@ -143,21 +144,21 @@ func (p *pair) promotedByHand(upstream int) {
 	}
 	p.home.is(fleet.SiteActive)
 	p.away.start(1)
-	p.until("the standby leaves the master", func() bool { s := p.away.ask(1); return s.Link && s.Follows.String() != p.home.outside(upstream) })
+	waittest.For(p.t, patience, "the standby leaves the master", func() bool { s := p.away.ask(1); return s.Link && s.Follows.String() != p.home.outside(upstream) })
 }
 
 // standbyRefuses checks that a standby refuses only commands that need a master.
 func (p *pair) standbyRefuses() {
 	s := p.away
-	s.says(true, "standby it follows the other site", "status")
-	s.says(true, "site", "verify")
-	s.says(true, "Nothing is lost", "site", "status", "main")
+	s.prints("standby it follows the other site", "status")
+	s.prints("site", "verify")
+	s.prints("Nothing is lost", "site", "status", "main")
 	for _, verb := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
-		s.says(false, "not the active site", strings.Fields(verb)...)
+		s.Fails("not the active site", strings.Fields(verb)...)
 	}
-	s.says(false, "at both", "credentials", "rotate", "main", "--yes")
-	s.says(true, "", "drain", "n1", "--skip", "main")
-	s.says(true, "", "undrain", "n1", "--deadline", "10s")
+	s.Fails("at both", "credentials", "rotate", "main", "--yes")
+	s.Run("drain", "n1", "--skip", "main")
+	s.Run("undrain", "n1", "--deadline", "10s")
 	w, err := s.World(p.t.Context())
 	if err != nil || len(w.Services) != 3 || slices.ContainsFunc(w.Services, func(e fleet.ServiceEntry) bool { return !slices.Equal(e.Tags, []string{"replica"}) }) {
 		p.t.Errorf("the standby's Consul has %+v, %v", w.Services, err)
@@ -224,11 +225,11 @@ func TestSitePartitionLong(t *testing.T) {
 	home.stopAgents(home.all()...)
 	p.way.cut.Store(false)
 	healed := time.Now()
-	p.until("the old master stops", func() bool { return home.master() == 0 })
+	waittest.For(p.t, patience, "the old master stops", func() bool { return home.master() == 0 })
 	took, writes := time.Since(healed), l.stop()
 	for _, n := range home.all() {
 		c := redis.Dial(home.addr(n), password)
-		p.until("its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
+		waittest.For(p.t, patience, "its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
 		_ = c.Close()
 	}
 	lost := away.lacks(away.master(), writes)
@@ -275,10 +276,10 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	l.stop()
 	c := redis.Dial(home.addr(1), password)
 	defer c.Close()
-	p.until("the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
+	waittest.For(p.t, patience, "the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
 	away.start(1)
 	away.is(fleet.SiteStopped)
-	away.says(false, "has lost most of its data", "verify")
+	away.Fails("has lost most of its data", "verify")
 	away.switches("promote", "--accept-loss")
 	away.is(fleet.SiteActive)
 	p.step("home-comes-back-empty", len(away.lacks(1, writes)), 0, 0, "")
@@ -313,14 +314,14 @@ func TestSiteKeptLong(t *testing.T) {
 	}
 	away.stopAgents(away.all()...)
 	away.start(away.all()...)
-	p.until("the standby's records are made anew", func() bool { _, _, err := away.try("recover", "--yes"); return err == nil })
+	waittest.For(p.t, patience, "the standby's records are made anew", func() bool { return away.Try("recover", "--yes").Code == 0 })
 	away.StartCoordinator(1, nil)
 	away.is(fleet.SiteStandby)
 	away.apply()
 	p.step("standby-recovered", p.behind(l), 0, 0, "")
 
 	for _, s := range []*place{home, away} {
-		s.run("credentials", "rotate", "main", "--password-file", s.file("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
+		s.Run("credentials", "rotate", "main", "--password-file", s.WriteFile("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
 	}
 	home.is(fleet.SiteActive)
 	away.is(fleet.SiteStandby)
@@ -338,7 +339,7 @@ func TestSiteKeptLong(t *testing.T) {
 		t.Error("the standby's login has lost the old password within the grace")
 	}
 	for _, s := range []*place{home, away} {
-		s.run("credentials", "finish", "main", "--yes", "--wait")
+		s.Run("credentials", "finish", "main", "--yes", "--wait")
 		if n := opens(s); n > 0 {
 			t.Errorf("the old password still opens the standby's login on %d servers at %s", n, s.name)
 		}

@@ -16,7 +16,9 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // go-redis would log every attempt to reach a down master. Its logger is global and unsynchronized.
@@ -117,8 +119,8 @@ func (a *application) use(kinds ...kind) {
 		var work sync.WaitGroup
 		w := &writer{client: a.client(k)}
 		w.stop = func() { cancel(); work.Wait(); _ = w.client.Close() }
-		for until := time.Now().Add(time.Minute); k.proxied && w.client.Ping(ctx).Err() != nil && time.Now().Before(until); {
-			time.Sleep(20 * time.Millisecond) // the proxy may get its route after the servers have their goals
+		if k.proxied { // the proxy may get its route after the servers have their goals
+			waittest.NoError(a.t, time.Minute, func() error { return w.client.Ping(ctx).Err() })
 		}
 		work.Go(func() { a.write(ctx, k, w) })
 		a.writers[k] = w
@@ -153,15 +155,12 @@ func (a *application) goesOn() bool {
 		w.run = 0
 	}
 	a.mu.Unlock()
-	for until := time.Now().Add(time.Minute); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+	return waittest.Poll(a.t.Context(), time.Minute, func() error {
 		a.mu.Lock()
 		slow := slices.ContainsFunc(slices.Collect(maps.Values(a.writers)), func(w *writer) bool { return w.run < 30 })
 		a.mu.Unlock()
-		if !slow {
-			return true
-		}
-	}
-	return false
+		return fleettest.Expect(!slow, "too few writes")
+	}) == nil
 }
 
 // failed returns the errors since the last call.

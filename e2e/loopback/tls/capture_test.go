@@ -92,7 +92,7 @@ func TestCaptureLong(t *testing.T) {
 				master, _ := r.master()
 				for how, at := range map[string]fleet.Addr{"at the master": master, "through the proxy": {Host: r.Host(9), Port: 7379}} {
 					server, value := r.via(stage).Server(at, r.Password()), rand.Text()[:16] // a longer value would be compressed in a snapshot
-					r.until("a write "+how+" "+when, func(fleet.World) bool { return server.Set(t.Context(), how+when, value) == nil })
+					r.WaitState("a write "+how+" "+when, func(fleet.World) bool { return server.Set(t.Context(), how+when, value) == nil })
 					_ = server.Close()
 					secrets["the value written "+how+" "+when] = value
 				}
@@ -100,20 +100,20 @@ func TestCaptureLong(t *testing.T) {
 			r.apply(stage, "--wait")
 			secrets["the first password"] = r.Password()
 			write("after the bring-up")
-			r.run("failover", "main", "--yes")
+			r.Run("failover", "main", "--yes")
 			write("after a planned failover")
 			_, node := r.master()
 			r.kill(node)
-			r.agents[node] = r.StartAgent(node, nil)
-			r.until("another master", func(fleet.World) bool {
+			r.Agents[node] = r.StartAgent(node, nil)
+			r.WaitState("another master", func(fleet.World) bool {
 				a, err := r.Assessment(t.Context())
 				return err == nil && a.State == fleet.GroupServing && int(a.Master.Node[1]-'0') != node
 			})
 			write("after a crash")
-			r.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
+			r.Run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
 			secrets["the second password"] = r.Password()
 			write("after a rotation")
-			if out := r.run("backup", "main", "--to", t.TempDir()); !strings.Contains(out, "8 keys") {
+			if out := r.Run("backup", "main", "--to", t.TempDir()); !strings.Contains(out, "8 keys") {
 				t.Errorf("the backup: %s", out)
 			}
 			packets, found := end(), 0

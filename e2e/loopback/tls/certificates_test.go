@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/records"
@@ -28,7 +29,7 @@ import (
 func (r *rig) issue(group, name string, flags ...string) (*tls.Config, string) {
 	r.t.Helper()
 	dir := filepath.Join(r.t.TempDir(), name)
-	r.run(append([]string{"tls", "issue", group, name, "--out", dir, "--wait"}, flags...)...)
+	r.Run(append([]string{"tls", "issue", group, name, "--out", dir, "--wait"}, flags...)...)
 	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	ca, _ := os.ReadFile(filepath.Join(dir, "ca.pem"))
 	roots := x509.NewCertPool()
@@ -132,11 +133,11 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 func TestRenewalsLong(t *testing.T) {
 	t.Parallel()
 	renewals := 4 // enough for the first certificates to expire
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if fleettest.Full() {
 		renewals = 60
 	}
 	r := newRig(t, fleet.Sentinel, "")
-	r.run("apply", r.spec("tls = \"on\"\ncertificates = { life = \"1m\", names = [\"redis.example.com\"] }"), "--yes", "--wait")
+	r.Run("apply", r.spec("tls = \"on\"\ncertificates = { life = \"1m\", names = [\"redis.example.com\"] }"), "--yes", "--wait")
 	config, _ := r.issue("main", "checkout")
 	check := r.undisturbed(config, r.instances())
 	config.ServerName = "redis.example.com"
@@ -172,7 +173,7 @@ func TestCertificatesLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) {
 		r := newRig(t, fleet.Sentinel, engine)
 		spec := r.spec("tls = \"on\"\n[[group]]\nname = \"other\"\ntopology = \"replication\"\nnodes = [\"n1\"]\nport = 6390\ntls = \"on\"\nengine = " + r.engine)
-		r.run("apply", spec, "--yes", "--wait")
+		r.Run("apply", spec, "--yes", "--wait")
 		stays, file := r.issue("main", "checkout")
 		check := r.undisturbed(stays, r.instances())
 		ended, endedFile := r.issue("main", "brief", "--for", "1s")
@@ -184,22 +185,22 @@ func TestCertificatesLong(t *testing.T) {
 		check()
 
 		check, fewest := r.undisturbed(stays, r.instances()[:3]), r.fewestSentinels()
-		r.run("tls", "revoke", "main", "report", "--yes", "--wait")
+		r.Run("tls", "revoke", "main", "report", "--yes", "--wait")
 		r.WaitServing(patience)
-		r.run("verify", "main", "--certificate", file, "--wait")
+		r.Run("verify", "main", "--certificate", file, "--wait")
 		for says, c := range map[string]struct {
 			config *tls.Config
 			file   string
 		}{"was revoked at": {revoked, revokedFile}, "has ended, at": {ended, endedFile}, "is of another group": {stranger, strangerFile}} {
-			out, err := r.try("verify", "main", "--certificate", c.file, "-o", "json")
-			if n := r.taken(c.config); n > 0 || err == nil || !strings.Contains(out, says) {
-				t.Errorf("one that %s: %d instances take it; verify: %v\n%s", says, n, err, out)
+			out := r.Try("verify", "main", "--certificate", c.file, "-o", "json")
+			if n := r.taken(c.config); n > 0 || out.Code == 0 || !out.Contains(says) {
+				t.Errorf("one that %s: %d instances take it; %s", says, n, out)
 			}
 		}
 
 		old := r.issuer()
 		anybody := old.Asking(func(*x509.Certificate) error { return nil })
-		r.run("tls", "new-issuer", "main", "--grace", "0", "--yes", "--wait")
+		r.Run("tls", "new-issuer", "main", "--grace", "0", "--yes", "--wait")
 		r.WaitServing(patience)
 		if gone, kept := r.taken(anybody), r.taken(stays); gone > 0 || kept != 6 {
 			t.Errorf("after a new issuer %d instances take a machine with the old one, and %d the client", gone, kept)
@@ -239,26 +240,26 @@ func (r *rig) foreign(former *pki.Issuer) {
 	_, master := r.master()
 	node, own := master%3+1, r.issuer()
 	addr := fleet.Addr{Host: r.Host(node), Port: fleet.DefaultPort}
-	server := redis.Network{}.Over(r.world().Groups["main"].TLS, own.ClientConfig()).Server(addr, r.Password())
+	server := redis.Network{}.Over(r.State().Groups["main"].TLS, own.ClientConfig()).Server(addr, r.Password())
 	defer server.Close()
 	show := func(by *pki.Issuer, made time.Time) {
-		_ = r.agents[node].Stop()
+		_ = r.Agents[node].Stop()
 		h := pki.Holder{Kind: fleet.KindRedis, Dir: r.t.TempDir(), Hosts: []string{addr.Host}}
 		trusted := filepath.Join(r.AgentConfig(node).DataDir, "redis-main-6379", pki.TrustFile)
 		if err := errors.Join(by.Write(h, made), server.LoadCertificate(r.t.Context(), filepath.Join(h.Dir, pki.OwnFile), trusted)); err != nil {
 			r.t.Fatal(err)
 		}
-		r.agents[node] = r.StartAgent(node, nil)
+		r.Agents[node] = r.StartAgent(node, nil)
 	}
 	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "is of another group": r.issuerOf("other"), "is of another fleet": r.farIssuer()} {
 		show(by, time.Now())
-		r.until("verify says that it "+says, func(fleet.World) bool {
-			out, _ := r.try("verify", "main", "-o", "json")
+		r.WaitState("verify says that it "+says, func(fleet.World) bool {
+			out := r.Try("verify", "main", "-o", "json").Stdout
 			return strings.Contains(out, fmt.Sprintf("the certificate of redis-main-6379 on n%d %s", node, says))
 		})
 	}
 	show(own, time.Now().Add(-2*fleet.DefaultCertificateLife.Std()))
-	r.run("verify", "--wait", "--timeout", patience.String())
+	r.Run("verify", "--wait", "--timeout", patience.String())
 	if _, err := r.connect(addr.String(), own.ClientConfig()); err != nil {
 		r.t.Errorf("its agent has not renewed one that had ended: %v", err)
 	}

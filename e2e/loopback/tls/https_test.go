@@ -11,13 +11,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redistest"
 )
 
 // TestOwnCAAndHTTPSLong checks that a CA created with openssl can sign for a serving group and the
@@ -29,10 +28,8 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 	client, _ := r.issue("main", "checkout")
 	check := r.undisturbed(client, r.instances()[:3])
 	ca, key := filepath.Join(r.Dir, "ca.pem"), filepath.Join(r.Dir, "ca.key")
-	if out, err := exec.CommandContext(t.Context(), "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=shop", "-days", "400", "-out", ca, "-keyout", key).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	r.run("tls", "use-ca", ca, key, "--yes", "--wait")
+	fleettest.Output(t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=shop", "-days", "400", "-out", ca, "-keyout", key)
+	r.Run("tls", "use-ca", ca, key, "--yes", "--wait")
 	text, _ := os.ReadFile(ca)
 	yours := client.Clone()
 	yours.RootCAs = x509.NewCertPool()
@@ -44,36 +41,29 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 	if _, err := r.Client.Txn(t.Context(), consul.Delete(r.Keys.Authority())); err != nil {
 		t.Fatal(err)
 	}
-	r.until("the CA is back", func(fleet.World) bool {
-		out, _ := r.try("tls", "ca")
-		return out == strings.TrimSpace(string(text))
+	r.WaitState("the CA is back", func(fleet.World) bool {
+		return strings.TrimSpace(r.Try("tls", "ca").Stdout) == strings.TrimSpace(string(text))
 	})
 
-	_ = r.agents[1].Stop()
+	_ = r.Agents[1].Stop()
 	r.StartAgent(1, func(o *agent.Options) { o.Config.HTTPS = true })
 	page, metrics := r.Host(8)+":6482", r.Host(8)+":6483"
-	settings := fmt.Sprintf("fleet = %q\nname = \"c2\"\nkey_file = %q\nhttp = %q\nmetrics = %q\nhttps = true\n[consul]\naddress = %q\n", r.Name, r.KeyFile(), page, metrics, r.Consul)
-	second := exec.CommandContext(t.Context(), r.program, "coordinator", "--config", redistest.Write(t, r.Dir, "coordinator.toml", []byte(settings)))
-	second.Stderr, second.Cancel = r.Log, func() error { return second.Process.Signal(syscall.SIGTERM) }
-	if err := second.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = second.Wait() })
+	r.Spawn("coordinator", "c2", fmt.Sprintf("name = \"c2\"\nkey_file = %q\nhttp = %q\nmetrics = %q\nhttps = true\nconsul.address = %q", r.KeyFile(), page, metrics, r.Consul))
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: yours.RootCAs, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}}
 	for _, at := range []string{page + "/", metrics + "/metrics", r.AgentConfig(1).HTTP + "/metrics", r.Host(9) + ":6481/metrics"} {
 		for scheme, want := range map[string]int{"https://": http.StatusOK, "http://": http.StatusBadRequest} {
-			r.until(fmt.Sprintf("%s%s answers %d", scheme, at, want), func(fleet.World) bool {
+			r.WaitState(fmt.Sprintf("%s%s answers %d", scheme, at, want), func(fleet.World) bool {
 				answer, err := web.Get(scheme + at)
 				return err == nil && answer.Body.Close() == nil && answer.StatusCode == want
 			})
 		}
 	}
 	for says, given := range map[string][2]string{"test/main": {ca, page}, "is not trusted, and was sent nothing": {"", "https://" + page}, "speaks TLS": {"", page}, "asks for TLS": {ca, "http://" + page}} {
-		status := exec.CommandContext(t.Context(), r.program, "status", "--api", given[1])
+		status := exec.CommandContext(t.Context(), r.Binary, "status", "--api", given[1])
 		status.Env = append(os.Environ(), "REDFLEET_API_CA="+given[0])
 		if out, _ := status.CombinedOutput(); !strings.Contains(string(out), says) {
 			t.Errorf("status with %q: want %q in\n%s", given, says, out)
 		}
 	}
-	r.run("verify", "--wait") // Consul's checks still pass
+	r.Run("verify", "--wait") // Consul's checks still pass
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/boot"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -28,7 +29,7 @@ import (
 // eachEngine runs test on the host's engine and, with REDFLEET_FULL, on those of .ci/engines.
 func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 	engines := []string{""}
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if fleettest.Full() {
 		engines = append(engines, "redis-7.2.11", "redis-8.8.0", "valkey-9.1.0")
 	}
 	t.Parallel()
@@ -68,7 +69,7 @@ func (r *rig) walk() {
 		}
 		r.resume()
 		r.apply(end, "--wait")
-		r.run("plan", r.spec(fmt.Sprintf("tls = %q", end)), "--detailed-exitcode")
+		r.Run("plan", r.spec(fmt.Sprintf("tls = %q", end)), "--detailed-exitcode")
 	}
 }
 
@@ -88,7 +89,7 @@ func (r *rig) failOver(app *application) bool {
 		r.t.Errorf("the fence on n%d: %v, %v", node, start, err)
 		return false
 	}
-	r.agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
+	r.Agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
 	r.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
 	now, _ := r.master()
 	return now != old || r.topology == fleet.Cluster // a cluster spreads its masters again
@@ -97,7 +98,7 @@ func (r *rig) failOver(app *application) bool {
 // waitsFor waits until the newest TLS operation's wait reason contains text.
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
-	r.until("an operation that says "+text, func(w fleet.World) bool {
+	r.WaitState("an operation that says "+text, func(w fleet.World) bool {
 		open := moves(w)
 		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
 	})
@@ -131,8 +132,8 @@ func (r *rig) clearEnds() {
 	if r.topology == fleet.Cluster && !plaintextClosed(fleet.World{}) {
 		r.t.Error("apply --wait has returned before the cluster bus has reconnected")
 	}
-	r.until("the end of the connections in clear", plaintextClosed)
-	for _, goal := range r.world().Goals {
+	r.WaitState("the end of the connections in clear", plaintextClosed)
+	for _, goal := range r.State().Goals {
 		for _, g := range goal.Instances {
 			inClear, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)
 			if _, second := (redis.Network{}).SpeaksClear(r.t.Context(), g.TLS.Second(g.Addr)); inClear || err != nil || second == nil {
@@ -145,7 +146,7 @@ func (r *rig) clearEnds() {
 		r.t.Errorf("%d connections in clear, %d writes lost, errors: %v", len(before), lost, errs)
 	}
 	if r.topology != fleet.Replication {
-		r.run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
+		r.Run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)
 	}
 }
 
@@ -183,7 +184,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	old, node := r.master()
 	r.cutAt(node, effect.Before)
 	r.resume()
-	r.until("the others wait for the master", func(w fleet.World) bool {
+	r.WaitState("the others wait for the master", func(w fleet.World) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
 		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master goes first" })
 	})
@@ -207,12 +208,12 @@ func TestSwitchIsCutLong(t *testing.T) {
 	_, node = r.master()
 	r.cutAt(node, effect.After)
 	r.apply(fleet.TLSBoth)
-	r.until("the others have followed", func(w fleet.World) bool {
+	r.WaitState("the others have followed", func(w fleet.World) bool {
 		way := w.Groups["main"].TLS
 		return way.Stage == fleet.TLSReady && reached(w, fmt.Sprint("n", node%3+1), way)
 	})
-	_ = r.agents[node].Stop()
-	r.agents[node] = r.StartAgent(node, nil)
+	_ = r.Agents[node].Stop()
+	r.Agents[node] = r.StartAgent(node, nil)
 	r.apply(fleet.TLSBoth, "--wait")
 	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 {
 		t.Errorf("%d writes lost, errors: %v", lost, errs)
@@ -223,12 +224,12 @@ func TestSwitchIsCutLong(t *testing.T) {
 	_, node = r.master()
 	r.cutAt(node, effect.After)
 	r.apply(fleet.TLSOn)
-	r.until("the others have followed", func(w fleet.World) bool {
+	r.WaitState("the others have followed", func(w fleet.World) bool {
 		way := w.Groups["main"].TLS
 		return way.Stage == fleet.TLSSwitched && reached(w, fmt.Sprint("n", node%3+1), way)
 	})
-	_ = r.agents[node].Stop()
-	r.agents[node] = r.StartAgent(node, nil)
+	_ = r.Agents[node].Stop()
+	r.Agents[node] = r.StartAgent(node, nil)
 	r.reach(fleet.TLSOn)
 	r.apply(fleet.TLSOn, "--wait")
 	app.failed() // in this case TLS connections older than the agent's are closed too
@@ -238,20 +239,20 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.apply(fleet.TLSBoth, "--wait")
 
 	// Restore an old record whose stage differs from that of the instances.
-	is := r.world().Groups["main"].TLS
+	is := r.State().Groups["main"].TLS
 	if was, err := records.Decode[fleet.Group](recorded.Key, recorded.Value); err != nil || was.TLS == is {
 		t.Fatalf("%+v, %v", was.TLS, err)
 	}
 	if _, err := r.Client.Txn(t.Context(), consul.Set(recorded.Key, recorded.Value)); err != nil {
 		t.Fatal(err)
 	}
-	r.until("the record has the stage again", func(w fleet.World) bool { return w.Groups["main"].TLS == is })
+	r.WaitState("the record has the stage again", func(w fleet.World) bool { return w.Groups["main"].TLS == is })
 }
 
 // cutAt restarts an agent so that it hangs before or after changing its server's listeners.
 func (r *rig) cutAt(node int, point effect.Point) {
-	_ = r.agents[node].Stop()
-	r.agents[node] = r.StartAgent(node, func(o *agent.Options) {
+	_ = r.Agents[node].Stop()
+	r.Agents[node] = r.StartAgent(node, func(o *agent.Options) {
 		o.Hook = func(ctx context.Context, l effect.Label, at effect.Point) error {
 			if l == apply.LabelListen && at == point {
 				<-ctx.Done()

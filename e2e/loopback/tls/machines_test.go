@@ -17,8 +17,10 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
@@ -27,7 +29,7 @@ func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
 // application has its own user. REDFLEET_FULL adds clusters and every Debian engine.
 func TestOnMachines(t *testing.T) {
 	all, topologies := map[string]machinetest.Options{"redis-7.0": {}}, []fleet.Topology{fleet.Sentinel}
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if fleettest.Full() {
 		all["redis-8.0"] = machinetest.Options{Suite: "trixie"}
 		all["valkey-8.1"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey}
 		all["valkey-9"] = machinetest.Options{Suite: "trixie", Engine: fleet.EngineValkey, Engines: machine.SidValkey}
@@ -150,14 +152,14 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 		return err == nil && json.Unmarshal(value, into) == nil
 	}
 	var rec fleet.Group
-	machinetest.Eventually(ctx, m.t, time.Minute, "the stage "+string(stage), func() bool {
+	waittest.For(m.t, time.Minute, "the stage "+string(stage), func() bool {
 		return read(keys.Group(machinetest.GroupName), &rec) && rec.TLS.Stage == stage
 	})
 	if stage != end {
 		m.run(ctx, "operations", "pause", m.move)
 	}
 	for _, n := range m.Nodes[:3] {
-		machinetest.Eventually(ctx, m.t, time.Minute, n.Name+" at the stage "+string(stage), func() bool {
+		waittest.For(m.t, time.Minute, n.Name+" at the stage "+string(stage), func() bool {
 			var r fleet.Report
 			return read(keys.Report(n.Name), &r) && r.Instances[0].TLS.Step == rec.TLS.Step && r.Instances[1].TLS.Step == rec.TLS.Step
 		})

@@ -21,36 +21,36 @@ func verbsFromOutside(t *testing.T, topology fleet.Topology) *rig {
 	defer through.Close()
 	has := func(key, want string) {
 		t.Helper()
-		r.until(key+" is "+want, func(fleet.World) bool { got, _, err := through.Get(t.Context(), key); return err == nil && got == want })
+		r.WaitState(key+" is "+want, func(fleet.World) bool { got, _, err := through.Get(t.Context(), key); return err == nil && got == want })
 	}
 	old, password, store := proxytest.Start(t), filepath.Join(t.TempDir(), "password"), t.TempDir()
 	if err := os.WriteFile(password, []byte(proxytest.Password), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	old.Do("MSET", "a", "imported", "b", "imported", "c", "imported")
-	r.run("import", "main", "--from", "redis://"+old.Addr.String(), "--password-file", password, "--cut-over")
+	r.Run("import", "main", "--from", "redis://"+old.Addr.String(), "--password-file", password, "--cut-over")
 	has("b", "imported")
-	if out := r.run("backup", "main", "--to", store); !strings.Contains(out, "3 keys") {
+	if out := r.Run("backup", "main", "--to", store); !strings.Contains(out, "3 keys") {
 		t.Errorf("the backup: %s", out)
 	}
 	if err := through.Set(t.Context(), "b", "changed"); err != nil {
 		t.Fatal(err)
 	}
-	r.run("restore", "main", "--from", store, "--overwrite", "main")
+	r.Run("restore", "main", "--from", store, "--overwrite", "main")
 	has("b", "imported")
 	return r
 }
 
 func TestVerbsFromOutsideLong(t *testing.T) {
 	t.Parallel()
-	verbsFromOutside(t, fleet.Sentinel).run("drill", "failover", "main", "--yes")
+	verbsFromOutside(t, fleet.Sentinel).Run("drill", "failover", "main", "--yes")
 }
 
 func TestVerbsFromOutsideOfClusterLong(t *testing.T) {
 	t.Parallel()
 	r := verbsFromOutside(t, fleet.Cluster)
-	r.run("cluster", "rebalance", "main", "--by", "memory", "--yes")
-	if out, _ := r.try("cluster", "rebalance", "main", "--by", "load", "--sample", "200ms", "--yes"); !strings.Contains(out, "no slot has any load") {
+	r.Run("cluster", "rebalance", "main", "--by", "memory", "--yes")
+	if out := r.Try("cluster", "rebalance", "main", "--by", "load", "--sample", "200ms", "--yes"); !out.Contains("no slot has any load") {
 		t.Errorf("the load of a cluster at rest: %s", out)
 	}
 }

@@ -25,16 +25,16 @@ func (f *old) differs(args ...string) string {
 	f.t.Helper()
 	was, is := f.run(f.released, args...), f.run(f.present, args...)
 	what := "redfleet " + strings.Join(args, " ")
-	if was.code != is.code {
-		return fmt.Sprintf("%s ends with %d, and did with %d:\n%s%s", what, is.code, was.code, is.stdout, is.stderr)
+	if was.Code != is.Code {
+		return fmt.Sprintf("%s ends with %d, and did with %d:\n%s%s", what, is.Code, was.Code, is.Stdout, is.Stderr)
 	}
-	if (was.stdout == "") != (is.stdout == "") {
-		return fmt.Sprintf("%s wrote %q to stdout, and writes %q", what, was.stdout, is.stdout)
+	if (was.Stdout == "") != (is.Stdout == "") {
+		return fmt.Sprintf("%s wrote %q to stdout, and writes %q", what, was.Stdout, is.Stdout)
 	}
-	if !slices.Contains(args, "json") || was.stdout == "" {
+	if !slices.Contains(args, "json") || was.Stdout == "" {
 		return ""
 	}
-	if lost := missing(was.stdout, is.stdout); len(lost) > 0 {
+	if lost := missing(was.Stdout, is.Stdout); len(lost) > 0 {
 		return what + ": " + strings.Join(lost, "; ")
 	}
 	return ""

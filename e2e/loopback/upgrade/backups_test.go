@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // backupTimeout allows for the schedule, which polls the store about once a minute.
@@ -26,7 +28,7 @@ func (s *site) awaitBackups(group, what string, ready func(backupList) bool) (li
 	s.t.Helper()
 	eventually(s.t, backupTimeout, group+": "+what, func() string {
 		list = backupList{}
-		must(s.t, json.Unmarshal([]byte(s.run(s.released, "backup", "list", group, "-o", "json").good(s.t).stdout), &list))
+		fleettest.Must(s.t, json.Unmarshal([]byte(s.run(s.released, "backup", "list", group, "-o", "json").Must(s.t)), &list))
 		if !ready(list) {
 			return fmt.Sprintf("%+v", list)
 		}
@@ -45,7 +47,7 @@ func (s *site) takeBackups() map[string]string {
 			return len(l.Windows) > 0 && len(l.Backups) > 0 && l.Backups[0].Proof.OK
 		})
 		var manifest struct{ ID string }
-		must(s.t, json.Unmarshal([]byte(s.run(s.released, "backup", group, "-o", "json").good(s.t).stdout), &manifest))
+		fleettest.Must(s.t, json.Unmarshal([]byte(s.run(s.released, "backup", group, "-o", "json").Must(s.t)), &manifest))
 		ids[group] = manifest.ID
 	}
 	return ids
@@ -81,7 +83,7 @@ func (f *old) restorePoint() restorePoint {
 func (f *old) restore(backups map[string]string, p restorePoint) {
 	f.t.Helper()
 	for group, id := range backups {
-		f.run(f.present, "restore", group, "--backup", id, "--to", p.at[group].Format(time.RFC3339), "--overwrite", group).good(f.t)
+		f.run(f.present, "restore", group, "--backup", id, "--to", p.at[group].Format(time.RFC3339), "--overwrite", group).Must(f.t)
 	}
 	for w, keys := range p.keys {
 		w.requireKeys(f.t, fmt.Sprint("after a restore to ", p.at), keys)

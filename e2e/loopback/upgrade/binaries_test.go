@@ -3,15 +3,14 @@
 package upgrade
 
 import (
-	"bytes"
 	"crypto/rand"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // The commits of the releases that the current tree must stay compatible with.
@@ -33,13 +32,13 @@ func (p program) String() string { return p.name }
 func build(t *testing.T, commit string) (released, present program) {
 	t.Helper()
 	cache, err := os.UserCacheDir()
-	must(t, err)
+	fleettest.Must(t, err)
 	released = program{"the released redfleet", filepath.Join(cache, "redfleet", "redfleet-"+commit)}
 	if _, err := os.Stat(released.path); err != nil {
 		compile(t, commit, released.path)
 	}
 	present = program{"the present redfleet", filepath.Join(t.TempDir(), "present")}
-	must(t, prebuilt.Install(present.path))
+	fleettest.Must(t, prebuilt.Install(present.path))
 	return released, present
 }
 
@@ -47,35 +46,16 @@ func build(t *testing.T, commit string) (released, present program) {
 // -trimpath, the temporary directory would defeat the build cache.
 func compile(t *testing.T, commit, to string) {
 	t.Helper()
-	root, tree := command(t, ".", "git", "rev-parse", "--show-toplevel"), t.TempDir()
+	root, tree := fleettest.Output(t, "git", "rev-parse", "--show-toplevel"), t.TempDir()
 	archive := filepath.Join(tree, "release.tar")
 	if out, err := exec.CommandContext(t.Context(), "git", "-C", root, "archive", "--output", archive, commit).CombinedOutput(); err != nil {
 		t.Fatalf("cannot export commit %s: %v\n%sIn a shallow clone, run git fetch --unshallow", commit, err, out)
 	}
-	command(t, tree, "tar", "-xf", archive)
+	fleettest.Output(t, "tar", "-C", tree, "-xf", archive)
 	partial := to + "." + rand.Text()
 	defer os.Remove(partial)
-	command(t, tree, "env", "CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", partial, "./cmd/redfleet")
-	must(t, os.Rename(partial, to))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func command(t *testing.T, dir, name string, args ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), name, args...)
-	cmd.Dir = dir
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); err != nil {
-		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, stderr.String())
-	}
-	return strings.TrimSpace(stdout.String())
+	fleettest.Output(t, "env", "-C", tree, "CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", partial, "./cmd/redfleet")
+	fleettest.Must(t, os.Rename(partial, to))
 }
 
 // environment omits the caller's variables, which could select another Consul.

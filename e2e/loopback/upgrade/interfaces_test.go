@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // removed returns the elements of was that are not in is, one per line.
@@ -31,7 +33,7 @@ func (s *site) get(node int, portAndPath string) []byte {
 	s.t.Helper()
 	client := http.Client{Timeout: answersFor, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + s.host(node) + portAndPath)
-	must(s.t, err)
+	fleettest.Must(s.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
@@ -68,7 +70,7 @@ type openAPI struct {
 
 func (s *site) openAPI() (api openAPI) {
 	s.t.Helper()
-	must(s.t, json.Unmarshal(s.get(1, ":6482/v1/openapi.json"), &api))
+	fleettest.Must(s.t, json.Unmarshal(s.get(1, ":6482/v1/openapi.json"), &api))
 	if len(api.Paths) == 0 {
 		s.t.Fatal("the OpenAPI document has no routes")
 	}
@@ -129,16 +131,16 @@ func (f *old) sameResults(api openAPI) {
 	for _, line := range commands {
 		args := strings.Fields(line + " -o json")
 		was, is := f.run(f.released, args...), f.run(f.present, args...)
-		if was.code != is.code {
-			f.t.Errorf("%s: exit code %d, want %d\n%s%s", is.what, is.code, was.code, is.stderr, was.stderr)
-		} else if lost := removed(was.fields(), is.fields()); lost != "" {
-			f.t.Errorf("%s: missing fields:\n%s", is.what, lost)
+		if was.Code != is.Code {
+			f.t.Errorf("%s: exit code %d, want %d\n%s%s", is.Command, is.Code, was.Code, is.Stderr, was.Stderr)
+		} else if lost := removed(resultFields(was), resultFields(is)); lost != "" {
+			f.t.Errorf("%s: missing fields:\n%s", is.Command, lost)
 		}
 	}
 }
 
-// fields returns the path and type of each value in the command's JSON output, if it has any.
-func (o outcome) fields() (out []string) {
+// resultFields returns the path and type of each value in the command's JSON output, if it has any.
+func resultFields(o fleettest.Result) (out []string) {
 	var walk func(at string, value any)
 	walk = func(at string, value any) {
 		out = append(out, fmt.Sprintf("%s %T", at, value))
@@ -154,7 +156,7 @@ func (o outcome) fields() (out []string) {
 		}
 	}
 	var document any
-	if json.Unmarshal([]byte(o.stdout), &document) == nil {
+	if json.Unmarshal([]byte(o.Stdout), &document) == nil {
 		walk("", document)
 	}
 	return out

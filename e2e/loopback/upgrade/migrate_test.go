@@ -6,17 +6,19 @@ import (
 	"maps"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // migrate converts a 0.1.0 spec to per-group storage while 0.1.0 agents run and clients write. A
 // 0.1.0 coordinator can lead before the conversion and after it is undone.
 func (f *old) migrate() {
 	f.t.Helper()
-	migrate := func(more ...string) outcome {
+	migrate := func(more ...string) fleettest.Result {
 		return f.run(f.present, append([]string{"fleet", "migrate", "shop", "--yes"}, more...)...)
 	}
-	if o := migrate(); o.code != 1 || !strings.Contains(o.stderr, "upgrade all coordinators") {
-		f.t.Fatalf("while the release leads: exit code %d\n%s%s", o.code, o.stdout, o.stderr)
+	if o := migrate(); o.Code != 1 || !strings.Contains(o.Stderr, "upgrade all coordinators") {
+		f.t.Fatalf("while the release leads: %s", o)
 	}
 	f.leads(f.present)
 	f.look("a present coordinator leads, and nothing is confirmed")
@@ -24,28 +26,28 @@ func (f *old) migrate() {
 	f.failover(f.released)
 
 	f.leads(f.present)
-	was := f.run(f.present, "spec", "show").good(f.t).stdout
+	was := f.run(f.present, "spec", "show").Must(f.t)
 	eventually(f.t, standsFor, "the spec is kept by group", func() string {
-		if o := migrate(); o.code != 0 {
-			return o.stderr
+		if o := migrate(); o.Code != 0 {
+			return o.Stderr
 		}
 		return ""
 	})
-	if now := f.run(f.present, "spec", "show").good(f.t).stdout; now != was {
+	if now := f.run(f.present, "spec", "show").Must(f.t); now != was {
 		f.t.Errorf("the spec is\n%s\nand was\n%s", now, was)
 	}
 	f.refusedByTheRelease()
 	f.leads(f.present)
 	f.write("fleet.toml", spec+later)
-	f.run(f.present, "apply", "fleet.toml", "--wait", "--timeout", "1m").good(f.t) // two of the agents run 0.1.0
-	f.run(f.present, "failover", "sessions", "--yes").good(f.t)
+	f.run(f.present, "apply", "fleet.toml", "--wait", "--timeout", "1m").Must(f.t) // two of the agents run 0.1.0
+	f.run(f.present, "failover", "sessions", "--yes").Must(f.t)
 
-	migrate("--back").good(f.t)
+	migrate("--back").Must(f.t)
 	f.leads(f.released)
 	f.services = f.registered()
 	f.look("the spec is one record again, and the release leads")
-	if o := f.run(f.released, "apply", "fleet.toml").good(f.t); !strings.Contains(o.stdout, "nothing to change") {
-		f.t.Errorf("the spec that came back is another one to the release:\n%s%s", o.stdout, o.stderr)
+	if o := f.run(f.released, "apply", "fleet.toml").Must(f.t); !strings.Contains(o, "nothing to change") {
+		f.t.Errorf("the spec that came back is another one to the release:\n%s", o)
 	}
 }
 
@@ -54,8 +56,8 @@ func (f *old) migrate() {
 func (f *old) refusedByTheRelease() {
 	f.t.Helper()
 	for _, verb := range [][]string{{"apply", "fleet.toml"}, {"verify"}} {
-		if o := f.run(f.released, verb...); o.code == 0 || !strings.Contains(o.stdout+o.stderr, "upgrade redfleet here") {
-			f.t.Errorf("%v of the release: exit code %d\n%s%s", verb, o.code, o.stdout, o.stderr)
+		if o := f.run(f.released, verb...); o.Code == 0 || !strings.Contains(o.Stdout+o.Stderr, "upgrade redfleet here") {
+			f.t.Errorf("%v of the release: %s", verb, o)
 		}
 	}
 	before, servers := f.world(), f.servers()

@@ -14,6 +14,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 )
 
@@ -75,7 +76,7 @@ func TestUpgradeFrom020Long(t *testing.T) {
 	backups := f.takeBackups()
 	beforeUpgrade := f.restorePoint()
 	f.write("next.toml", f.read("fleet.toml")+"tcp-keepalive = \"120\"\n")
-	f.run(released, "plan", "next.toml", "--out", "saved.plan").good(t)
+	f.run(released, "plan", "next.toml", "--out", "saved.plan").Must(t)
 	api, metrics := f.openAPI(), f.metricNames()
 
 	f.upgrade("agent n1")
@@ -98,9 +99,9 @@ func TestUpgradeFrom020Long(t *testing.T) {
 	f.sameResults(api)
 	eventually(t, standsFor, "all metrics of 0.2.0 are exported", func() string { return removed(metrics, f.metricNames()) })
 
-	f.run(present, "plan", "fleet.toml", "--detailed-exitcode").good(t)
-	f.run(present, "apply", "saved.plan", "--wait").good(t)
-	f.run(present, "plan", "next.toml", "--detailed-exitcode").good(t)
+	f.run(present, "plan", "fleet.toml", "--detailed-exitcode").Must(t)
+	f.run(present, "apply", "saved.plan", "--wait").Must(t)
+	f.run(present, "plan", "next.toml", "--detailed-exitcode").Must(t)
 
 	f.restore(backups, beforeUpgrade)
 	for _, w := range f.writers {
@@ -128,12 +129,12 @@ func bringUp020(t *testing.T, released, present program) *old {
 	for _, who := range []string{"coordinator n1", "coordinator n2", "agent n1", "agent n2", "agent n3"} {
 		f.start(released, who)
 	}
-	must(t, os.Mkdir(f.file("store"), 0o700))
+	fleettest.Must(t, os.Mkdir(f.file("store"), 0o700))
 	f.write("app.password", password+"\n")
 	f.write("fleet.toml", fmt.Sprintf(spec020, f.file("store")))
-	f.run(released, "apply", "fleet.toml", "--yes", "--wait").good(t)
-	f.run(released, "fleet", "migrate", "shop", "--yes").good(t)
-	f.run(released, "key", "proxy", "proxy.key").good(t)
+	f.run(released, "apply", "fleet.toml", "--yes", "--wait").Must(t)
+	f.run(released, "fleet", "migrate", "shop", "--yes").Must(t)
+	f.run(released, "key", "proxy", "proxy.key").Must(t)
 	f.start(f.install(released), "proxy n1")
 	f.start(released, "proxy n2")
 	f.startWriters020()
@@ -146,9 +147,9 @@ func (f *old) configure020(i int) {
 	f.t.Helper()
 	node := fmt.Sprintf("n%d", i)
 	// init finds a node's Consul agent by address, and here all nodes share the one on 127.0.0.1.
-	f.run(f.released, "init", "--consul", f.addr, "--nodes", node+"=127.0.0.1", "--topology", "replication", "--dir", "acl").good(f.t)
+	f.run(f.released, "init", "--consul", f.addr, "--nodes", node+"=127.0.0.1", "--topology", "replication", "--dir", "acl").Must(f.t)
 	proxyToken := f.tokenFile("proxy-" + node)
-	f.run(f.released, "proxy", "policy", node, "--consul-node", consultest.NodeName, "--create", proxyToken).good(f.t)
+	f.run(f.released, "proxy", "policy", node, "--consul-node", consultest.NodeName, "--create", proxyToken).Must(f.t)
 	extend := func(file, settings, token string) {
 		f.write(file, strings.Replace(f.read(file), "\n[consul]\n", fmt.Sprintf("\n%s[consul]\ntoken_file = %q\n", settings, f.tokenFile(token)), 1))
 	}
@@ -160,19 +161,16 @@ func (f *old) configure020(i int) {
 func (s *site) tokenFile(name string) string { return s.file("acl", "tokens", name+".token") }
 
 func (s *site) read(name string) string {
-	s.t.Helper()
-	text, err := os.ReadFile(s.file(name))
-	must(s.t, err)
-	return string(text)
+	return fleettest.ReadFile(s.t, s.file(name))
 }
 
 // startWriters020 writes to both groups through both proxies, and to the Sentinel group directly
 // with a client certificate from 0.2.0.
 func (f *old) startWriters020() {
 	f.t.Helper()
-	f.run(f.released, "tls", "issue", "sessions", "app", "--out", "app", "--wait").good(f.t)
+	f.run(f.released, "tls", "issue", "sessions", "app", "--out", "app", "--wait").Must(f.t)
 	certificate, err := tls.LoadX509KeyPair(f.file("app", "cert.pem"), f.file("app", "key.pem"))
-	must(f.t, err)
+	fleettest.Must(f.t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(f.read("app/ca.pem")))
 	f.addWriter("sessions-via-sentinel", goredis.NewFailoverClient(&goredis.FailoverOptions{
@@ -201,7 +199,7 @@ func (s *site) proxyClient(node int, group string) *goredis.Client {
 // install copies p to a fixed path, replacing the previous binary as a package upgrade does.
 func (s *site) install(p program) program {
 	s.t.Helper()
-	command(s.t, s.dir, "cp", "--remove-destination", p.path, "redfleet")
+	fleettest.Output(s.t, "cp", "--remove-destination", p.path, s.file("redfleet"))
 	return program{p.name, s.file("redfleet")}
 }
 
@@ -214,11 +212,11 @@ func (f *old) reloadProxy(node int) {
 		client := f.proxyClient(node, group)
 		defer client.Close()
 		c := client.Conn() // never reconnects
-		must(f.t, c.Set(f.t.Context(), "reload", "before", 0).Err())
+		fleettest.Must(f.t, c.Set(f.t.Context(), "reload", "before", 0).Err())
 		connections = append(connections, c)
 	}
-	installed, proxy := f.install(f.present), f.daemons[fmt.Sprintf("proxy n%d", node)].cmd.Process
-	must(f.t, proxy.Signal(syscall.SIGUSR2))
+	installed, proxy := f.install(f.present), f.daemons[fmt.Sprintf("proxy n%d", node)].Process
+	fleettest.Must(f.t, proxy.Signal(syscall.SIGUSR2))
 	eventually(f.t, standsFor, "the proxy runs the new binary", func() string {
 		if path, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", proxy.Pid)); path != installed.path {
 			return fmt.Sprintf("it runs %q (%v)", path, err) // the old path ends in "(deleted)"
@@ -226,7 +224,7 @@ func (f *old) reloadProxy(node int) {
 		return ""
 	})
 	for _, c := range connections {
-		must(f.t, c.Set(f.t.Context(), "reload", "after", 0).Err())
+		fleettest.Must(f.t, c.Set(f.t.Context(), "reload", "after", 0).Err())
 	}
 	f.look("a proxy was reloaded")
 }

@@ -3,10 +3,8 @@
 package upgrade
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -40,15 +38,9 @@ type site struct {
 	released, present program
 	dir, net, addr    string
 	client            *consul.Client
-	daemons           map[string]*daemon
+	daemons           map[string]*fleettest.Process
 	// env holds extra environment variables for commands.
 	env []string
-}
-
-type daemon struct {
-	program program
-	cmd     *exec.Cmd
-	ended   chan struct{}
 }
 
 var nets fleettest.Nets
@@ -56,7 +48,7 @@ var nets fleettest.Nets
 // newSite runs init for a fleet that uses the Consul at addr.
 func newSite(t *testing.T, addr string, released, present program) *site {
 	t.Helper()
-	s := &site{t: t, released: released, present: present, net: nets.Take(t), addr: addr, daemons: map[string]*daemon{}}
+	s := &site{t: t, released: released, present: present, net: nets.Take(t), addr: addr, daemons: map[string]*fleettest.Process{}}
 	var err error
 	if s.dir, err = os.MkdirTemp("", "redfleet-upgrade-"); err != nil {
 		t.Fatal(err)
@@ -69,7 +61,7 @@ func newSite(t *testing.T, addr string, released, present program) *site {
 	for i := range nodes {
 		machines = append(machines, fmt.Sprintf("n%d=%s", i+1, s.host(i+1)))
 	}
-	s.run(released, "init", "--fleet", "shop", "--nodes", strings.Join(machines, ","), "--dir", s.file("shop")).good(t)
+	s.run(released, "init", "--fleet", "shop", "--nodes", strings.Join(machines, ","), "--dir", s.file("shop")).Must(t)
 	s.writeSettings()
 	return s
 }
@@ -122,20 +114,9 @@ func (s *site) start(p program, who string) {
 	s.t.Helper()
 	s.stop(who, syscall.SIGTERM)
 	verb, node, _ := strings.Cut(who, " ")
-	log, err := os.OpenFile(s.file(node, verb+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer log.Close()
-	d := &daemon{program: p, cmd: exec.Command(p.path, verb, "--config", s.file(node, verb+".toml")), ended: make(chan struct{})}
-	d.cmd.Dir, d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = s.file(node), environment(), log, log
-	// Instances outlive the daemon, which must not outlive the test.
-	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if err := d.cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
-	go func() { defer close(d.ended); _ = d.cmd.Wait() }()
-	s.daemons[who] = d
+	cmd := exec.Command(p.path, verb, "--config", s.file(node, verb+".toml"))
+	cmd.Dir, cmd.Env = s.file(node), environment()
+	s.daemons[who] = fleettest.StartProcess(s.t, cmd)
 }
 
 // reported waits until the restarted agents have replaced their earlier reports.
@@ -153,29 +134,11 @@ func (s *site) reported(before map[string]fleet.ReportRecord, agents ...string) 
 }
 
 func (s *site) stop(who string, signal syscall.Signal) {
-	d := s.daemons[who]
-	if d == nil {
-		return
-	}
+	s.daemons[who].Stop(signal)
 	delete(s.daemons, who)
-	_ = d.cmd.Process.Signal(signal)
-	select {
-	case <-d.ended:
-	case <-time.After(answersFor):
-		s.t.Errorf("%s of %s does not end on %s", who, d.program, signal)
-		_ = d.cmd.Process.Kill()
-		<-d.ended
-	}
 }
 
-// outcome is the result of a command.
-type outcome struct {
-	what           string
-	code           int
-	stdout, stderr string
-}
-
-func (s *site) run(p program, args ...string) outcome {
+func (s *site) run(p program, args ...string) fleettest.Result {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 3*answersFor)
 	defer cancel()
@@ -183,22 +146,7 @@ func (s *site) run(p program, args ...string) outcome {
 	cmd.Dir = s.dir
 	cmd.Env = environment("CONSUL_HTTP_ADDR="+s.addr, "REDFLEET_FLEET=shop", "REDFLEET_KEY_FILE="+s.file("shop", "fleet.key"))
 	cmd.Env = append(cmd.Env, s.env...)
-	var stdout, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		s.t.Fatal(err)
-	}
-	return outcome{fmt.Sprintf("%s: redfleet %s", p, strings.Join(args, " ")), cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
-}
-
-func (o outcome) good(t *testing.T) outcome {
-	t.Helper()
-	if o.code != 0 {
-		t.Fatalf("%s: exit code %d\n%s%s", o.what, o.code, o.stdout, o.stderr)
-	}
-	return o
+	return fleettest.Exec(cmd)
 }
 
 // servers returns a unique process identity for each instance, keyed by node and name.
@@ -264,7 +212,7 @@ func (s *site) master(group string) string {
 			Master struct{ Addr string }
 		}
 	}
-	if err := json.Unmarshal([]byte(s.run(s.released, "status", "-o", "json").good(s.t).stdout), &status); err != nil {
+	if err := json.Unmarshal([]byte(s.run(s.released, "status", "-o", "json").Must(s.t)), &status); err != nil {
 		s.t.Fatal(err)
 	}
 	for _, g := range status.Groups {
@@ -278,23 +226,7 @@ func (s *site) master(group string) string {
 func (s *site) close() {
 	s.killAll()
 	s.client.Close()
-	if s.t.Failed() {
-		s.tellLogs()
-	}
 	if err := os.RemoveAll(s.dir); err != nil {
 		s.t.Error(err)
-	}
-}
-
-// tellLogs shows the end of each daemon's log.
-func (s *site) tellLogs() {
-	logs, _ := filepath.Glob(s.file("n*", "*.log"))
-	for _, log := range logs {
-		text, err := os.ReadFile(log)
-		if err != nil {
-			continue
-		}
-		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		s.t.Logf("%s:\n%s", strings.TrimPrefix(log, s.dir), strings.Join(lines[max(0, len(lines)-15):], "\n"))
 	}
 }

@@ -124,7 +124,7 @@ func bringUp(t *testing.T, released, present program) *old {
 	for _, who := range []string{"coordinator n1", "coordinator n2", "agent n1", "agent n2", "agent n3"} {
 		f.start(released, who)
 	}
-	f.run(released, "apply", "fleet.toml").good(t)
+	f.run(released, "apply", "fleet.toml").Must(t)
 	f.sameFiles()
 	f.whole("the release alone")
 	f.writers = []*writer{f.startWriter("sessions", "6379", ""), f.startWriter("cache", "6380", f.master("cache"))}
@@ -185,8 +185,8 @@ func (f *old) whole(when string) {
 	f.t.Helper()
 	for _, p := range []program{f.released, f.present} {
 		eventually(f.t, standsFor, fmt.Sprintf("%s: %s verifies the fleet", when, p), func() string {
-			if o := f.run(p, "verify"); o.code != 0 {
-				return fmt.Sprintf("exit code %d\n%s%s", o.code, o.stdout, o.stderr)
+			if o := f.run(p, "verify"); o.Code != 0 {
+				return o.String()
 			}
 			return ""
 		})
@@ -202,7 +202,7 @@ func (f *old) whole(when string) {
 func (f *old) failover(p program) {
 	f.t.Helper()
 	before := f.master("sessions")
-	f.run(p, "failover", "sessions", "--yes").good(f.t)
+	f.run(p, "failover", "sessions", "--yes").Must(f.t)
 	if f.master("sessions") == before {
 		f.t.Errorf("%s moved nothing: the master is still %s", p, before)
 	}
@@ -237,10 +237,10 @@ func (f *old) crash() {
 func (f *old) add(how string, by program) {
 	f.t.Helper()
 	f.write("fleet.toml", spec+later)
-	f.run(by, "apply", "fleet.toml").good(f.t)
+	f.run(by, "apply", "fleet.toml").Must(f.t)
 	eventually(f.t, standsFor, "a group is added "+how, func() string {
 		if f.master("later") == "" {
-			return f.run(f.present, "status").stdout
+			return f.run(f.present, "status").Stdout
 		}
 		return ""
 	})
@@ -272,8 +272,8 @@ func (f *old) goesOn() {
 	for _, w := range f.writers {
 		w.nothingLost(f.t, when)
 	}
-	if o := f.run(f.present, "apply", "fleet.toml").good(f.t); !strings.Contains(o.stdout, "nothing to change") {
-		f.t.Errorf("the spec that the release applied is a change to the present one:\n%s%s", o.stdout, o.stderr)
+	if o := f.run(f.present, "apply", "fleet.toml").Must(f.t); !strings.Contains(o, "nothing to change") {
+		f.t.Errorf("the spec that the release applied is a change to the present one:\n%s", o)
 	}
 	f.sameCommands(when)
 }
@@ -284,11 +284,11 @@ func (f *old) removedUnderTheRelease() {
 	f.t.Helper()
 	asked := func() fleet.Request { return slices.Collect(maps.Values(f.world().Requests))[0] }
 	f.leads(f.present)
-	slow := f.daemons["agent n3"].cmd.Process // freezing it stalls the removal
+	slow := f.daemons["agent n3"].Process // freezing it stalls the removal
 	if err := slow.Signal(syscall.SIGSTOP); err != nil {
 		f.t.Fatal(err)
 	}
-	f.run(f.present, "group", "remove", "cache", "--yes").good(f.t)
+	f.run(f.present, "group", "remove", "cache", "--yes").Must(f.t)
 	eventually(f.t, standsFor, "n2 has stopped what it ran of the group", func() string {
 		n2 := f.world().Reports["n2"].Report
 		if i := n2.Instance("redis-cache-6380"); i != nil && i.State == fleet.Running {
@@ -307,8 +307,8 @@ func (f *old) removedUnderTheRelease() {
 		f.t.Fatal(err)
 	}
 	f.leads(f.present)
-	f.run(f.present, "group", "remove", "cache", "--yes", "--wait", "--timeout", "1m").good(f.t)
-	f.run(f.present, "verify", "--wait", "--timeout", "20s").good(f.t)
+	f.run(f.present, "group", "remove", "cache", "--yes", "--wait", "--timeout", "1m").Must(f.t)
+	f.run(f.present, "verify", "--wait", "--timeout", "20s").Must(f.t)
 }
 
 // leads makes p the only coordinator.

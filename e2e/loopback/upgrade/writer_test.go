@@ -12,6 +12,9 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const password = "written-down-in-a-file"
@@ -131,7 +134,7 @@ func absentKeys(t *testing.T, c *goredis.Client, keys []string) (absent []string
 		pipe.MGet(t.Context(), key) // unlike GET, returns no error for an absent key
 	}
 	replies, err := pipe.Exec(t.Context())
-	must(t, err)
+	fleettest.Must(t, err)
 	for i, reply := range replies {
 		if reply.(*goredis.SliceCmd).Val()[0] != keys[i] {
 			absent = append(absent, keys[i])
@@ -143,13 +146,8 @@ func absentKeys(t *testing.T, c *goredis.Client, keys []string) (absent []string
 // eventually waits until missing returns "".
 func eventually(t *testing.T, limit time.Duration, what string, missing func() string) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
+	waittest.NoError(t, limit, func() error {
 		why := missing()
-		if why == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %s: %s", what, limit, why)
-		}
-	}
+		return fleettest.Expect(why == "", "%s: %s", what, why)
+	})
 }

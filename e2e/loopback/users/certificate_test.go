@@ -19,7 +19,7 @@ import (
 func (s *site) issue(name string) {
 	s.t.Helper()
 	dir := s.t.TempDir()
-	s.run("tls", "issue", "main", name, "--out", dir, "--wait")
+	s.Run("tls", "issue", "main", name, "--out", dir, "--wait")
 	own, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	ca, unread := os.ReadFile(filepath.Join(dir, "ca.pem"))
 	if err := errors.Join(err, unread); err != nil {
@@ -34,7 +34,7 @@ func (s *site) issue(name string) {
 func TestLoginByCertificateLong(t *testing.T) {
 	t.Parallel()
 	all, nets := []string{"redis-8.8.0"}, &fleettest.Nets{}
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if fleettest.Full() {
 		all = append(all, "valkey-9.1.0")
 	}
 	for _, engine := range all {
@@ -46,7 +46,7 @@ func TestLoginByCertificateLong(t *testing.T) {
 			s.apply()
 			s.users = map[string]string{"shop": shop + "\ncertificate = true"}
 			s.apply()
-			s.fails("has no password", "credentials", "show", "main", "--user", "shop")
+			s.Fails("has no password", "credentials", "show", "main", "--user", "shop")
 
 			s.issue("stranger")
 			s.says(slices.Concat(s.servers(), s.sentinels()), login{}, "NOAUTH", "PING")

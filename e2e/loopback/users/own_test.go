@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // loggedIn checks that replicas, sentinels and agents log in as redfleet's own users, and that no
@@ -22,7 +23,7 @@ func (s *site) loggedIn() {
 				s.t.Fatalf("on %s: %s", at, line)
 			}
 		}
-		s.until("the agent logs in as "+string(fleet.ForRedfleet), func() bool { // a failover closes the agent's connection too
+		waittest.For(s.t, patience, "the agent logs in as "+string(fleet.ForRedfleet), func() bool { // a failover closes the agent's connection too
 			return strings.Contains(s.ask(at, s.root(), "CLIENT", "LIST"), " user="+string(fleet.ForRedfleet)+" ")
 		})
 		if refused := regexp.MustCompile(`reason (command|key|channel) context \S+ object \S+ username redfleet\S*`).FindString(s.ask(at, s.root(), "ACL", "LOG", 128)); refused != "" {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestUserThroughAProxyLong checks that a named user stays connected through a proxy that has only
@@ -30,17 +31,17 @@ func TestUserThroughAProxyLong(t *testing.T) {
 		c.Want("WAIT 2 9000", ":2")
 
 		for range 2 {
-			s.run("credentials", "rotate", "main", "--user", "shop", "--grace", "1h", "--yes", "--wait")
-			s.run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
+			s.Run("credentials", "rotate", "main", "--user", "shop", "--grace", "1h", "--yes", "--wait")
+			s.Run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 		}
 		s.says([]fleet.Addr{through}, as, "WRONGPASS", "PING")
-		s.run("failover", "main", "--yes")
+		s.Run("failover", "main", "--yes")
 		c.Want("INCR cart:1", ":2")
 
 		s.group += "\n[group.config]\nmaxmemory-clients = \"16mb\""
 		s.apply()
 		master := s.WaitServing(patience).Master.Addr
-		s.until("each client has its own connection to a server that limits client buffers", func() bool {
+		waittest.For(s.t, patience, "each client has its own connection to a server that limits client buffers", func() bool {
 			for range 2 {
 				c := proxytest.Connect(t, through.String())
 				defer c.Close()
@@ -57,7 +58,7 @@ func TestUserThroughAProxyLong(t *testing.T) {
 func (s *site) upgradeFromFewerRights() {
 	for _, at := range s.servers() {
 		node := s.node(at)
-		if err := s.agents[node].Stop(); err != nil {
+		if err := s.Agents[node].Stop(); err != nil {
 			s.t.Fatal(err)
 		}
 		s.says([]fleet.Addr{at}, s.root(), "OK", "ACL", "SETUSER", string(fleet.ForProxy), "-spublish")
@@ -69,8 +70,8 @@ func (s *site) upgradeFromFewerRights() {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.agents[node] = s.StartAgent(node, nil)
-		s.until("the proxy user has its rights", func() bool {
+		s.Agents[node] = s.StartAgent(node, nil)
+		waittest.For(s.t, patience, "the proxy user has its rights", func() bool {
 			return strings.Contains(s.ask(at, s.root(), "ACL", "DRYRUN", string(fleet.ForProxy), "SPUBLISH", "__redfleet__:wait", ""), "OK")
 		})
 	}

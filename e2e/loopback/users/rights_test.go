@@ -5,18 +5,19 @@ package users
 import (
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const groupPassword = "of-the-group"
@@ -35,7 +36,7 @@ type work struct {
 // and is denied if any one is removed.
 func TestEachRightIsNeededLong(t *testing.T) {
 	all, nets := []string{"", "valkey-9.1.0"}, &fleettest.Nets{}
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if fleettest.Full() {
 		all = append(all, "redis-8.8.0")
 	}
 	tried := map[string]bool{}
@@ -60,7 +61,7 @@ func TestEachRightIsNeededLong(t *testing.T) {
 					})
 				}
 			}
-			if os.Getenv("REDFLEET_FULL") != "" {
+			if fleettest.Full() {
 				clear(tried) // otherwise each permission is removed only on the first engine that has it
 			}
 		})
@@ -123,7 +124,7 @@ func (b *bench) server(conf string) instance {
 func (b *bench) pair() (master, replica instance) {
 	master = b.server("busy-reply-threshold 10")
 	replica = b.server(fmt.Sprintf("busy-reply-threshold 10\nreplicaof %s %d", master.addr.Host, master.addr.Port))
-	redistest.Until(b.t, "the link is up", func() bool { return replica.Info("master_link_status") == "up" })
+	waittest.For(b.t, redistest.Patience, "the link is up", func() bool { return replica.Info("master_link_status") == "up" })
 	return master, replica
 }
 
@@ -134,7 +135,7 @@ func (b *bench) cluster(conf string) (owner, other instance) {
 	owner.Do("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 	owner.Do("CLUSTER", "MEET", other.addr.Host, other.addr.Port)
 	for _, i := range b.started {
-		redistest.Until(b.t, "the cluster serves", func() bool {
+		waittest.For(b.t, redistest.Patience, "the cluster serves", func() bool {
 			info := fmt.Sprint(i.Do("CLUSTER", "INFO"))
 			return strings.Contains(info, "cluster_state:ok") && strings.Contains(info, "cluster_known_nodes:2")
 		})
@@ -165,9 +166,8 @@ func (b *bench) dial(i instance) *redis.Server {
 	return c
 }
 
+// until waits for ok until ctx is done, and returns the error of ctx.
 func until(ctx context.Context, ok func() bool) error {
-	for !ok() && ctx.Err() == nil {
-		time.Sleep(30 * time.Millisecond)
-	}
+	_ = waittest.Poll(ctx, math.MaxInt64, func() error { return fleettest.Expect(ok(), "not yet") })
 	return ctx.Err()
 }

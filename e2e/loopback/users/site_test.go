@@ -3,12 +3,9 @@
 package users
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"maps"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,23 +14,20 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const patience = time.Minute
 
 // site is a fleet with group main, driven through the CLI.
 type site struct {
-	*fleettest.Fleet
+	*fleettest.Rig
 	t       *testing.T
-	program string
 	standIn *devconsul.Server
-	agents  map[int]*fleettest.Daemon
 	// tls configures the test's clients; nil means plaintext.
 	tls *tls.Config
 	// engine, group and users are TOML fragments of the spec.
@@ -44,18 +38,10 @@ type site struct {
 // newSite starts four nodes with these engines alongside Debian's.
 func newSite(t *testing.T, nets *fleettest.Nets, engines ...string) *site {
 	standIn, address := fleettest.StandIn(t)
-	s := &site{Fleet: fleettest.New(t, nets, address), t: t, standIn: standIn, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}, engine: `"redis"`}
-	if err := prebuilt.Install(s.program); err != nil {
-		t.Fatal(err)
-	}
+	s := &site{Rig: fleettest.RigOf(fleettest.New(t, nets, address)), t: t, standIn: standIn, engine: `"redis"`}
 	s.ForgetGap = time.Second
 	s.StartCoordinator(1, nil)
-	for i := 1; i <= 4; i++ {
-		for _, name := range engines {
-			s.PutEngine(i, name)
-		}
-		s.agents[i] = s.StartAgent(i, nil)
-	}
+	s.StartAgents(4, engines...)
 	return s
 }
 
@@ -65,63 +51,25 @@ func inSpec(engine string) string {
 	return fmt.Sprintf("{ name = %q, version = %q }", name, version)
 }
 
-// try runs a command and returns its stdout, plus stderr on failure.
-func (s *site) try(args ...string) (string, error) {
-	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
-	var said strings.Builder
-	cmd.Env, cmd.Stderr = append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile()), &said
-	out, err := cmd.Output()
-	if err != nil {
-		return string(out) + said.String(), err
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-func (s *site) run(args ...string) string {
-	s.t.Helper()
-	out, err := s.try(args...)
-	if err != nil {
-		s.t.Fatalf("redfleet %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return out
-}
-
-// fails checks that a command fails with words in its output.
-func (s *site) fails(words string, args ...string) {
-	s.t.Helper()
-	if out, err := s.try(args...); err == nil || !strings.Contains(strings.Join(strings.Fields(out), " "), words) {
-		s.t.Fatalf("redfleet %s: %v; want it to fail with %q:\n%s", strings.Join(args, " "), err, words, out)
-	}
-}
-
-func (s *site) file(name, text string) string {
-	s.t.Helper()
-	path := filepath.Join(s.Dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	return path
-}
-
 func (s *site) spec() string {
-	text := fmt.Sprintf("[fleet]\nname = %q\n[[group]]\nname = \"main\"\nengine = %s\n%s\n", s.Name, s.engine, s.group)
+	text := fmt.Sprintf("[[group]]\nname = \"main\"\nengine = %s\n%s\n", s.engine, s.group)
 	for _, name := range slices.Sorted(maps.Keys(s.users)) {
 		text += fmt.Sprintf("[[group.user]]\nname = %q\n%s\n", name, s.users[name])
 	}
-	return s.file("spec.toml", text)
+	return s.WriteSpec("%s", text)
 }
 
 // apply applies the spec and checks that no changes remain.
 func (s *site) apply(more ...string) {
 	s.t.Helper()
-	s.run(append([]string{"apply", s.spec(), "--yes", "--soak", "1s", "--wait", "--timeout", "3m"}, more...)...)
-	s.run("plan", s.spec(), "--detailed-exitcode")
+	s.Run(append([]string{"apply", s.spec(), "--yes", "--soak", "1s", "--wait", "--timeout", "3m"}, more...)...)
+	s.Run("plan", s.spec(), "--detailed-exitcode")
 }
 
 type login struct{ user, password string }
 
 func (s *site) login(user string) login {
-	return login{user, s.run("credentials", "show", "main", "--user", user)}
+	return login{user, s.Run("credentials", "show", "main", "--user", user)}
 }
 
 func (s *site) root() login { return login{"default", s.Password()} }
@@ -150,10 +98,7 @@ func (s *site) says(on []fleet.Addr, as login, text string, command ...any) {
 // instances returns the instances of kind that should be running.
 func (s *site) instances(kind fleet.Kind) (all []fleet.Addr) {
 	s.t.Helper()
-	w, err := s.World(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	w := s.State()
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
 		for _, g := range w.Goals[node].Instances {
 			if g.Kind == kind && g.Assigned == fleet.Running {
@@ -226,15 +171,6 @@ func (s *site) acl(at fleet.Addr) string {
 	return strings.Join(users, "\n")
 }
 
-func (s *site) until(what string, ok func() bool) {
-	s.t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.t.Fatalf("not within %s: %s", patience, what)
-		}
-	}
-}
-
 // node returns the node number for an address.
 func (s *site) node(at fleet.Addr) int {
 	return 1 + slices.Index([]string{s.Host(1), s.Host(2), s.Host(3), s.Host(4)}, at.Host)
@@ -251,23 +187,15 @@ func (s *site) kill(kind fleet.Kind, at fleet.Addr) {
 func (s *site) recover() {
 	s.t.Helper()
 	s.standIn.LoseAll()
-	s.until("the agents offer what they keep", func() bool { _, err := s.try("recover", "--yes"); return err == nil })
+	waittest.For(s.t, patience, "the agents offer what they keep", func() bool { return s.Try("recover", "--yes").Code == 0 })
 }
 
 // proxy starts a proxy that has the proxy key but not the group password.
 func (s *site) proxy() fleet.Addr {
 	key := filepath.Join(s.Dir, "proxy.key")
-	s.run("key", "proxy", key)
-	c := specfile.ProxyConfig{Fleet: s.Name, Name: "p1", Address: s.Host(9), StateDir: s.t.TempDir(), Consul: specfile.ConsulConfig{Address: s.Consul},
-		Notice: fleet.Duration(time.Millisecond), KeyFile: key}.WithDefaults()
-	ctx, cancel := context.WithCancel(s.t.Context())
-	ended := make(chan error, 1)
-	go func() {
-		_, err := proxy.Run(ctx, proxy.Options{Config: c, Log: s.Logger("proxy")})
-		ended <- err
-	}()
-	s.t.Cleanup(func() { cancel(); <-ended })
-	at := fleet.Addr{Host: c.Address, Port: fleet.DefaultPort + fleet.ProxyOffset}
-	s.until("the proxy listens", func() bool { return !strings.Contains(s.ask(at, login{}, "PING"), "refused") })
+	s.Run("key", "proxy", key)
+	s.StartProxy(key, func(c *specfile.ProxyConfig) { c.Notice = fleet.Duration(time.Millisecond) })
+	at := fleet.Addr{Host: s.Host(9), Port: fleet.DefaultPort + fleet.ProxyOffset}
+	waittest.For(s.t, patience, "the proxy listens", func() bool { return !strings.Contains(s.ask(at, login{}, "PING"), "refused") })
 	return at
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -27,7 +28,7 @@ const (
 // engine.
 func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 	all, nets := []string{usual}, &fleettest.Nets{}
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if fleettest.Full() {
 		all = []string{"", "redis-8.8.0", "valkey-9.1.0"}
 	}
 	for _, engine := range all {
@@ -46,7 +47,7 @@ func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 func TestUsersStayLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "", func(t *testing.T, s *site) {
-		s.group, s.users = three+sentinel, map[string]string{"shop": shop, "audit": reader + fmt.Sprintf("\npassword = { file = %q }", s.file("audit.pass", "of-the-audit\r\n"))}
+		s.group, s.users = three+sentinel, map[string]string{"shop": shop, "audit": reader + fmt.Sprintf("\npassword = { file = %q }", s.WriteFile("audit.pass", "of-the-audit\r\n"))}
 		s.apply()
 		s.alike("made")
 		as, through := s.login("shop"), []fleet.Addr{s.proxy()}
@@ -59,7 +60,7 @@ func TestUsersStayLong(t *testing.T) {
 		step := func(name string) {
 			t.Helper()
 			s.alike(name)
-			s.until("the application writes", func() bool { return app.Set(t.Context(), "cart:1", name, 0).Err() == nil })
+			waittest.For(s.t, patience, "the application writes", func() bool { return app.Set(t.Context(), "cart:1", name, 0).Err() == nil })
 			s.says(through, as, name, "GET", "cart:1")
 			s.says(append(s.servers(), through...), as, "NOPERM", "SET", "price:1", "0")
 			other := goredis.NewClient(&goredis.Options{Addr: through[0].String(), Username: as.user, Password: as.password, DB: 1})
@@ -76,23 +77,23 @@ func TestUsersStayLong(t *testing.T) {
 		s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
 		step("failover")
 
-		s.run("backup", "main", "--to", t.TempDir())
-		s.run("failover", "main", "--yes")
+		s.Run("backup", "main", "--to", t.TempDir())
+		s.Run("failover", "main", "--yes")
 		step("planned-failover")
 
-		s.run("restart", "main", "--yes", "--soak", "1s", "--wait")
+		s.Run("restart", "main", "--yes", "--soak", "1s", "--wait")
 		step("restart")
 
-		s.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
+		s.Run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
 		step("group-password")
 
-		s.run("node", "remove", "n3", "--replace-with", "n4", "--failover", "--yes", "--wait")
+		s.Run("node", "remove", "n3", "--replace-with", "n4", "--failover", "--yes", "--wait")
 		s.group = strings.Replace(s.group, "n3", "n4", 1)
 		step("replacement")
 
 		s.recover()
 		step("recover")
-		s.run("plan", s.spec(), "--detailed-exitcode")
+		s.Run("plan", s.spec(), "--detailed-exitcode")
 
 		s.says(through, s.root(), "recover", "GET", "cart:1") // the first client with the group's password
 
@@ -137,34 +138,34 @@ func TestUsersChangeLong(t *testing.T) {
 	// The operator's engine has a command that the nodes' engine lacks.
 	cache, _ := os.UserCacheDir()
 	s.users["audit"], s.users["shop"] = reader, strings.Replace(shop, "+@write", "+hexpire", 1)
-	s.fails(`refuses "+hexpire"`, "apply", s.spec())
-	s.fails("no server was changed", "apply", s.spec(), "--wait", "--redis-server", filepath.Join(cache, "redfleet", "engines", "redis-8.8.0", "bin", "redis-server"))
+	s.Fails(`refuses "+hexpire"`, "apply", s.spec())
+	s.Fails("no server was changed", "apply", s.spec(), "--wait", "--redis-server", filepath.Join(cache, "redfleet", "engines", "redis-8.8.0", "bin", "redis-server"))
 	s.says(all, s.root(), "redis: nil", "ACL", "GETUSER", "audit")
 	s.says(servers, s.root(), "OK", "ACL", "DRYRUN", "shop", "SET", "cart:1", "x")
-	s.fails("its users are not those of the spec", "verify")
+	s.Fails("its users are not those of the spec", "verify")
 	s.users["shop"] = shop
 	s.apply()
 	s.alike("refused")
 
-	s.run("credentials", "rotate", "main", "--user", "shop", "--yes", "--wait")
+	s.Run("credentials", "rotate", "main", "--user", "shop", "--yes", "--wait")
 	next := s.login("shop")
 	s.says(all, as, "PONG", "PING")
 	s.says(all, next, "PONG", "PING")
 	s.recover() // the rotation resumes
-	s.until("the grace counts anew", func() bool { return strings.Contains(s.run("operations"), "grace") })
-	s.run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
+	waittest.For(s.t, patience, "the grace counts anew", func() bool { return strings.Contains(s.Run("operations"), "grace") })
+	s.Run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 	s.says(all, as, "WRONGPASS", "PING")
 	s.alike("rotation")
 
 	s.says(servers[1:2], s.root(), "OK", "ACL", "SETUSER", "shop", "+flushall")
 	s.says(all[5:], s.root(), "1", "ACL", "DELUSER", "audit")
 	s.says(servers[:1], s.root(), "OK", "ACL", "SETUSER", "guest")
-	s.until("status tells all three", func() bool {
-		return strings.Count(strings.Join(strings.Fields(s.run("status")), " "), "by hand on") == 3
+	waittest.For(s.t, patience, "status tells all three", func() bool {
+		return strings.Count(strings.Join(strings.Fields(s.Run("status")), " "), "by hand on") == 3
 	})
-	t.Log(s.run("status"))
+	t.Log(s.Run("status"))
 	for _, words := range []string{"on n2: user shop was changed to", "on n3: user audit was taken away", `on n1: user "guest" is not in the spec`} {
-		s.fails(words, "verify")
+		s.Fails(words, "verify")
 	}
 	s.says(servers[:1], s.root(), "1", "ACL", "DELUSER", "guest")
 	s.apply("--settings", "main")
@@ -172,33 +173,33 @@ func TestUsersChangeLong(t *testing.T) {
 	s.group += "\n" + `on_drift = "revert"`
 	s.apply()
 	s.says(servers[1:2], s.root(), "1", "ACL", "DELUSER", "shop")
-	s.until("it is set back", func() bool { return s.ask(servers[1], next, "PING") == "PONG" })
+	waittest.For(s.t, patience, "it is set back", func() bool { return s.ask(servers[1], next, "PING") == "PONG" })
 
 	// An offline node misses one user's removal and another's creation.
 	away := s.WaitServing(patience).Replicas[0].Addr
 	audit := s.login("audit")
-	_ = s.agents[s.node(away)].Stop()
+	_ = s.Agents[s.node(away)].Stop()
 	s.kill(fleet.KindRedis, away)
 	s.kill(fleet.KindSentinel, fleet.Addr{Host: away.Host, Port: fleet.DefaultSentinelPort})
 	s.users = map[string]string{"shop": shop, "late": reader}
-	s.run("apply", s.spec(), "--yes")
+	s.Run("apply", s.spec(), "--yes")
 	node := fmt.Sprint("n", s.node(away))
-	s.until("it waits", func() bool {
-		return strings.Contains(strings.Join(strings.Fields(s.run("status")), " "), "--without "+node)
+	waittest.For(s.t, patience, "it waits", func() bool {
+		return strings.Contains(strings.Join(strings.Fields(s.Run("status")), " "), "--without "+node)
 	})
 	others := slices.DeleteFunc(slices.Clone(all), func(at fleet.Addr) bool { return at.Host == away.Host })
 	s.says(others, audit, "PONG", "PING")
-	s.run("apply", s.spec(), "--yes", "--without", node)
-	s.until("it goes on", func() bool { return strings.Contains(s.run("operations", "--all"), "left out") })
+	s.Run("apply", s.spec(), "--yes", "--without", node)
+	waittest.For(s.t, patience, "it goes on", func() bool { return strings.Contains(s.Run("operations", "--all"), "left out") })
 	s.says(others, audit, "WRONGPASS", "PING")
-	s.agents[s.node(away)] = s.StartAgent(s.node(away), nil)
+	s.Agents[s.node(away)] = s.StartAgent(s.node(away), nil)
 	s.alike("node-away")
 
 	s.users = nil
-	s.fails("loses its user shop", "apply", s.spec())
+	s.Fails("loses its user shop", "apply", s.spec())
 	s.apply()
 	s.says(all, s.root(), "[default]", "ACL", "USERS")
-	if log := s.Log.String() + s.run("events"); strings.Contains(log, next.password) || strings.Contains(log, as.password) {
+	if log := s.Log.String() + s.Run("events"); strings.Contains(log, next.password) || strings.Contains(log, as.password) {
 		t.Error("a user's password is in a log")
 	}
 }
@@ -220,9 +221,9 @@ func TestUsersOfClusterLong(t *testing.T) {
 			t.Helper()
 			s.alike(name)
 			for i := range 100 {
-				s.until("the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
+				waittest.For(s.t, patience, "the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
 			}
-			s.until("it reads through the proxy, from masters and replicas", func() bool {
+			waittest.For(s.t, patience, "it reads through the proxy, from masters and replicas", func() bool {
 				reads := fleet.Addr{Host: through.Host, Port: fleet.DefaultPort + fleet.ProxyReadOffset}
 				return s.ask(through, as, "GET", "cart:1") == name && s.ask(reads, as, "GET", "cart:1") == name
 			})
@@ -241,15 +242,15 @@ func TestUsersOfClusterLong(t *testing.T) {
 
 		s.group = `nodes = ["n1", "n2", "n3", "n4"]` + "\nshards = 4\n" + cluster
 		s.apply()
-		s.run("backup", "main", "--to", t.TempDir())
+		s.Run("backup", "main", "--to", t.TempDir())
 		step("scaled")
 
-		s.run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
+		s.Run("credentials", "rotate", "main", "--grace", "0", "--yes", "--wait")
 		s.recover()
 		step("recover")
 
-		if os.Getenv("REDFLEET_FULL") != "" {
-			s.run("restart", "main", "--yes", "--soak", "1s", "--wait")
+		if fleettest.Full() {
+			s.Run("restart", "main", "--yes", "--soak", "1s", "--wait")
 			step("restart")
 		}
 	})
