@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/proxy/watch"
-	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func startProxy(t *testing.T, servers []proxytest.Server) (address string) {
@@ -104,7 +104,7 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	}
 	publishing, subscribing := startProxy(t, servers), startProxy(t, servers)
 	k := openKeeper(t, masters, replicas)
-	redistest.Until(t, "both proxies are registered", func() bool {
+	waittest.For(t, waittest.Limit, "both proxies are registered", func() bool {
 		n := int64(0)
 		for _, s := range servers {
 			n += s.Do("PUBSUB", "NUMSUB", "__redfleet__:writers").([]any)[1].(int64)
@@ -147,7 +147,7 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	changeMasters(t, k, func() {
 		for _, f := range feeds {
 			before := f.sent.Load()
-			redistest.Until(t, "messages are published", func() bool { return f.sent.Load() > before+3 })
+			waittest.For(t, waittest.Limit, "messages are published", func() bool { return f.sent.Load() > before+3 })
 		}
 	})
 	stop.Store(true)
@@ -175,7 +175,7 @@ func changeMasters(t *testing.T, k *keeper.Keeper, between func()) {
 	}
 	for _, job := range jobs {
 		between()
-		redistest.Until(t, "the job is done", func() bool { // a job does nothing while a replica is still syncing
+		waittest.For(t, waittest.Limit, "the job is done", func() bool { // a job does nothing while a replica is still syncing
 			result, err := k.Do(t.Context(), job)
 			t.Logf("%s: %v, error %v", job.Task, result, err)
 			progress, _ := result.(fleet.SlotProgress)

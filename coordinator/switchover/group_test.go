@@ -2,6 +2,7 @@ package switchover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -148,21 +150,13 @@ func (g *group) look() (master fleet.Member, f facts) {
 // whole waits for a single master that both replicas follow and every sentinel names.
 func (g *group) whole() (master fleet.Member) {
 	g.t.Helper()
-	until(g.t, 40*time.Second, func() string {
-		m, f := g.look()
-		master = m
-		return f.missing(m)
-	})
-	return master
+	return g.until(func(m fleet.Member, f facts) string { return f.missing(m) })
 }
 
 // ready waits until the group is healthy and every sentinel could promote either replica.
 func (g *group) ready() {
 	g.t.Helper()
-	until(g.t, 40*time.Second, func() string {
-		m, f := g.look()
-		return f.missing(m) + f.unready()
-	})
+	g.until(func(m fleet.Member, f facts) string { return f.missing(m) + f.unready() })
 }
 
 // prefer makes node the preferred replica and waits for the sentinels, which poll priorities every
@@ -171,10 +165,7 @@ func (g *group) prefer(node string) {
 	g.t.Helper()
 	const first = 10
 	g.servers[node].Do("CONFIG", "SET", "replica-priority", strconv.Itoa(first))
-	until(g.t, 40*time.Second, func() string {
-		_, f := g.look()
-		return f.notPreferred(g.addr(node), first)
-	})
+	g.until(func(_ fleet.Member, f facts) string { return f.notPreferred(g.addr(node), first) })
 }
 
 func (g *group) addr(node string) fleet.Addr {
@@ -239,18 +230,18 @@ func (f facts) unready() string {
 	return ""
 }
 
-// until polls until missing returns "". Sentinel's repairs take longer than redistest waits.
-func until(t *testing.T, limit time.Duration, missing func() string) {
-	t.Helper()
-	for end := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
-		why := missing()
-		if why == "" {
-			return
+// until polls the group until missing returns "", and returns the master.
+func (g *group) until(missing func(master fleet.Member, f facts) string) (master fleet.Member) {
+	g.t.Helper()
+	waittest.NoError(g.t, 40*time.Second, func() error {
+		var f facts
+		master, f = g.look()
+		if why := missing(master, f); why != "" {
+			return errors.New(why)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", limit, why)
-		}
-	}
+		return nil
+	})
+	return master
 }
 
 func (g *group) password() secret.Password {
@@ -296,7 +287,7 @@ func (g *group) record(writers int, pause time.Duration) {
 func (g *group) writing(n int) {
 	g.t.Helper()
 	had, _ := g.rec.Acknowledged()
-	redistest.Until(g.t, "writes", func() bool { has, _ := g.rec.Acknowledged(); return has >= had+n })
+	waittest.For(g.t, waittest.Limit, "writes", func() bool { has, _ := g.rec.Acknowledged(); return has >= had+n })
 }
 
 // judge compares the acknowledged writes with every server's data. It returns one result for the

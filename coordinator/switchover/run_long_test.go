@@ -130,8 +130,7 @@ func TestFrozenBetweenLooksLong(t *testing.T) {
 	r.rest = func(d time.Duration) {
 		if !r.askedAt.IsZero() && !frozen {
 			frozen = true
-			until(t, 30*time.Second, func() string {
-				_, f := g.look()
+			g.until(func(_ fleet.Member, f facts) string {
 				for _, s := range f.servers {
 					if s.Addr == r.o.Master.Addr && s.Role != fleet.RoleReplica {
 						return "the old master is a master still"

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestUnderShippedPolicies checks that the shipped policies suffice for bootstrap and a failover
@@ -40,7 +41,7 @@ func TestUnderShippedPolicies(t *testing.T) {
 	}
 
 	viewer := acl.Client(t, policy.Viewer(f.Name).HCL())
-	eventually(t, servingIn, "a viewer sees the group serve", func() bool { // polls, like WaitServing
+	waittest.For(t, servingIn, "a viewer sees the group serve", func() bool { // polls, like WaitServing
 		w, err := records.LoadWorld(t.Context(), viewer, f.Name, time.Now(), true)
 		if err != nil {
 			t.Fatalf("a viewer cannot read the fleet: %v", err)
@@ -99,7 +100,7 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 		putRecord(t, f, f.Keys.Request("1"), r)
 	}
 	killed, asked := false, false
-	eventually(t, servingIn, "a refusal for want of "+dropped.String(), func() bool {
+	waittest.For(t, servingIn, "a refusal for want of "+dropped.String(), func() bool {
 		// Restarting an instance makes the agent write an event.
 		if a, err := f.Assessment(t.Context()); err == nil && a.State == fleet.GroupServing && !killed {
 			kill(t, f, 1, fleet.KindRedis)

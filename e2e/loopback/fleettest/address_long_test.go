@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // renumbering is a three-node group whose addresses change.
@@ -253,7 +254,7 @@ func (r *renumbering) cloneStaysOut() {
 	}
 	before, _ := f.World(t.Context())
 	f.StartAgent(clone, func(o *agent.Options) { o.Config.Node = node(r.master) })
-	eventually(t, servingIn, "the clone reports why it starts nothing", func() bool {
+	waittest.For(t, servingIn, "the clone reports why it starts nothing", func() bool {
 		w, _ := f.World(t.Context())
 		all := w.Reports[node(r.master)].Report.Instances
 		return len(all) > 0 && strings.Contains(all[0].Reason, "this machine is at "+f.Host(clone))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestStartWithABackup follows docs/operations/disaster-recovery.md: remove the group, move its
@@ -21,7 +22,7 @@ func TestStartWithABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	none := fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}
-	eventually(t, 2*servingIn, "the group is removed", isDone(t, f, take(t, f, fleet.SpecRecord{Format: fleet.Format, Spec: none}, fleet.RequestRemove, "main")))
+	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, take(t, f, fleet.SpecRecord{Format: fleet.Format, Spec: none}, fleet.RequestRemove, "main")))
 	for i := 1; i <= cutNodes; i++ {
 		data := f.AgentConfig(i).DataDir
 		if err := os.Rename(apply.Dir(data, redisID), filepath.Join(data, "main-before")); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestBootOnAMinority checks that a lone node never starts as master, whatever its files contain,
@@ -104,7 +105,7 @@ func TestBootWithoutItsData(t *testing.T) {
 		startUnit(t, f, i, redisID)
 	}
 	for _, i := range others(master) {
-		eventually(t, servingIn, "a replica shows the data", func() bool {
+		waittest.For(t, servingIn, "a replica shows the data", func() bool {
 			info, err := f.Redis(i).Observe(t.Context())
 			return err == nil && info.Keys > 0
 		})
@@ -135,21 +136,17 @@ func TestBootWaitsOverSeveralRuns(t *testing.T) {
 		startUnit(t, f, i, redisID, "--replica-priority", "0") // no sentinel can promote it
 	}
 	began := time.Now()
-	eventually(t, servingIn, "sentinels know that nobody can be promoted", func() bool {
+	waittest.For(t, servingIn, "sentinels know that nobody can be promoted", func() bool {
 		_, err := fenceOn(t, f, master, 0)
 		return err != nil && strings.Contains(err.Error(), "await-verdict")
 	})
-	for {
+	waittest.NoError(t, failoverIn, func() error {
 		start, err := fenceOn(t, f, master, 0)
 		if err == nil {
 			startsAs(t, start, err, fleet.Addr{}, "no-replica")
-			break
 		}
-		if time.Since(began) > failoverIn {
-			t.Fatalf("still held after %v: %v", time.Since(began), err)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		return err
+	})
 	if took := time.Since(began); took < downAfter+3*time.Second-500*time.Millisecond {
 		t.Errorf("it started as the master after %v, before a sentinel can have been sure", took)
 	}
@@ -174,12 +171,12 @@ func TestBootAsksEachPeerOnce(t *testing.T) {
 		return n
 	}
 	for _, i := range others(master) {
-		eventually(t, servingIn, "the replicas answer", func() bool { return f.Redis(i).Ping(t.Context()) == nil })
+		waittest.For(t, servingIn, "the replicas answer", func() bool { return f.Redis(i).Ping(t.Context()) == nil })
 	}
 	// The sentinels' own occasional connections can only raise the count. whatAnswers adds one per
 	// instance.
 	const own = 4
-	eventually(t, servingIn, "a fence makes one connection to each of the others' 2 servers and 2 sentinels", func() bool {
+	waittest.For(t, servingIn, "a fence makes one connection to each of the others' 2 servers and 2 sentinels", func() bool {
 		before := whatAnswers()
 		began := time.Now()
 		start, err := fenceOn(t, f, master, 20*time.Second)

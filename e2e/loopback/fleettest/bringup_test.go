@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -108,7 +109,7 @@ func checkReplication(t *testing.T, f *Fleet, n int) {
 			continue
 		}
 		r := f.Redis(i)
-		eventually(t, servingIn, "the write on replica n"+fmt.Sprint(i), func() bool {
+		waittest.For(t, servingIn, "the write on replica n"+fmt.Sprint(i), func() bool {
 			got, _, err := r.Get(t.Context(), "greeting")
 			return err == nil && got == value
 		})
@@ -116,12 +117,10 @@ func checkReplication(t *testing.T, f *Fleet, n int) {
 			t.Errorf("a write on replica n%d gave %v, want READONLY", i, err)
 		}
 	}
-	if _, found, err := f.Redis(master).Get(t.Context(), fleet.ProbeKey("main")); found || err != nil {
-		eventually(t, servingIn, "the probe key is gone", func() bool { // a failed step is retried after a second
-			_, found, err := f.Redis(master).Get(t.Context(), fleet.ProbeKey("main"))
-			return err == nil && !found
-		})
-	}
+	waittest.For(t, servingIn, "the probe key is gone", func() bool { // a failed step is retried after a second
+		_, found, err := f.Redis(master).Get(t.Context(), fleet.ProbeKey("main"))
+		return err == nil && !found
+	})
 }
 
 // checkReportSizes checks that reports stay small, since a coordinator reads them all.
@@ -135,16 +134,5 @@ func checkReportSizes(t *testing.T, f *Fleet) {
 		if len(e.Value) == 0 || len(e.Value) > 4096 {
 			t.Errorf("%s has %d bytes, want 4096 at most", e.Key, len(e.Value))
 		}
-	}
-}
-
-func eventually(t *testing.T, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %s", what, limit)
-		}
-		time.Sleep(10 * time.Millisecond)
 	}
 }

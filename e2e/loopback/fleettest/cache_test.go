@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestSmallCache checks that a 48 MB cache keeps 20 MB of repeatedly overwritten values, although
@@ -75,7 +76,7 @@ func TestFullMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.WaitServing(servingIn)
-	eventually(t, noticedIn, "one event of it, and one of its end", func() bool {
+	waittest.For(t, noticedIn, "one event of it, and one of its end", func() bool {
 		return eventsOf(t, f, "on "+node(master)+" refuses writes (OOM)") == 1 && eventsOf(t, f, "has memory for writes again") == 1
 	})
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // changing is a cluster of three nodes with two instances each, whose daemons can be interrupted.
@@ -58,7 +59,7 @@ func newChanging(t *testing.T, beside ...string) *changing {
 		c.agent(i)
 	}
 	f.WaitFor(servingIn, "verified, and recorded so", func(a fleet.Assessment) bool {
-		return assess.Verified(a) && upgradeWorld(t, f).Groups["main"].Phase == fleet.PhaseServing
+		return assess.Verified(a) && f.state(t).Groups["main"].Phase == fleet.PhaseServing
 	})
 	return c
 }
@@ -68,7 +69,7 @@ func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, change.Plan) {
 	next, own := c.spec, enginetest.Installed(c.t)
 	next.Groups = slices.Clone(next.Groups)
 	edit(&next.Groups[0])
-	w := upgradeWorld(c.t, c.f)
+	w := c.f.state(c.t)
 	p := change.Compare(next, w, plan.Made(w))
 	p.JudgeSettings(c.t.Context(), w,
 		func(ctx context.Context, _ string, configs ...fleet.Directives) ([]engine.Verdict, error) {
@@ -85,7 +86,7 @@ func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) st
 	if len(p.Set) != 1 || p.Set[0].Rolls != (kind == fleet.RequestRollout) {
 		c.t.Fatalf("it takes no %s: %+v", kind, p)
 	}
-	c.t.Log(p.Lines(upgradeWorld(c.t, c.f), nil))
+	c.t.Log(p.Lines(c.f.state(c.t), nil))
 	c.spec = next
 	putRecord(c.t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
 	return c.ask(kind)
@@ -104,7 +105,7 @@ func (c *changing) comes(id string, so func(fleet.Request) bool) (r fleet.Reques
 	c.t.Helper()
 	last := ""
 	c.until(c.t, rolloutIn, "operation "+id+" goes on", func() bool {
-		r = upgradeWorld(c.t, c.f).Requests[id]
+		r = c.f.state(c.t).Requests[id]
 		if now := fmt.Sprint(r.Phase, " ", r.Waits, r.Outcome); now != last {
 			last = now
 			c.t.Log(time.Now().Format(time.TimeOnly), now)
@@ -356,7 +357,7 @@ func TestClusterRotationLong(t *testing.T) {
 	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace })
 	use(password)
 	c.comes(rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{}), func(r fleet.Request) bool { return r.Phase == fleet.RequestWatching })
-	r := upgradeWorld(t, f).Requests[move.ID]
+	r := f.state(t).Requests[move.ID]
 	if r.Phase != fleet.RequestMoving {
 		t.Fatalf("the slots do not move any more: %+v", r)
 	}
@@ -467,7 +468,7 @@ func TestClusterRemoveLong(t *testing.T) {
 		c.agent(i + 1)
 	}
 	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
-	eventually(t, servingIn, "the others run, and their masters have written", func() bool {
+	waittest.For(t, servingIn, "the others run, and their masters have written", func() bool {
 		return 2 <= len(slices.DeleteFunc(f.Cluster().Servers, func(i *health.Instance) bool { return !i.Up || i.Report.Redis.ProbeSeen == "" }))
 	})
 	c.ends(correct(t, f, f.ClusterSpec(3, nil)))
@@ -477,8 +478,8 @@ func TestClusterRemoveLong(t *testing.T) {
 	none := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}}
 	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused }
 	c.comes(take(t, f, none, fleet.RequestRemove, "main"), done)
-	eventually(t, servingIn, "nothing is left but its data", func() bool {
-		w := upgradeWorld(t, f)
+	waittest.For(t, servingIn, "nothing is left but its data", func() bool {
+		w := f.state(t)
 		return len(w.Services) == 0 && !w.Has("main") && len(w.Left("main")) == 3
 	})
 	keys := 0
@@ -496,7 +497,7 @@ func TestClusterRemoveLong(t *testing.T) {
 	c.verified()
 	kept()
 	c.comes(take(t, f, none, fleet.RequestRemove, "main"), done)
-	eventually(t, servingIn, "its directories are released", func() bool { return !upgradeWorld(t, f).Has("main") })
+	waittest.For(t, servingIn, "its directories are released", func() bool { return !f.state(t).Has("main") })
 	c.comes(c.ask(fleet.RequestPurge), done)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	c.verified()

@@ -27,6 +27,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // fenced is a cluster with keys. Its instances are queried directly, because a report can predate
@@ -51,15 +52,12 @@ func fencedOn(t *testing.T, f *Fleet) *fenced {
 }
 
 func (c *fenced) readLayout() {
-	w, err := c.World(c.t.Context())
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	w := c.state(c.t)
 	c.layout = w.Cluster("main")
 }
 
-// amiss returns why the instances do not form one healthy cluster, or "".
-func (c *fenced) amiss() string {
+// checkViews returns an error unless the instances form one healthy cluster.
+func (c *fenced) checkViews() error {
 	maps, masters := map[string]bool{}, 0
 	for _, seat := range c.layout.Seats() {
 		s := redis.DialTimeout(seat.Addr(), c.Password(), answersIn)
@@ -70,30 +68,24 @@ func (c *fenced) amiss() string {
 		_, shard, _ := c.layout.Seat(seat.ID)
 		switch {
 		case err != nil || errInfo != nil || !ok || r.ID != seat.ID || len(v.Nodes) != len(c.layout.Seats()) || len(r.Missing)+len(r.Failing)+len(r.Unreached)+len(r.Open) > 0:
-			return fmt.Sprintf("%s says %+v, %v", seat.Name(), r, errors.Join(err, errInfo))
+			return fmt.Errorf("%s says %+v, %w", seat.Name(), r, errors.Join(err, errInfo))
 		case info.Role == fleet.RoleMaster && r.Slots.String() == shard.Begins.String():
 			masters++
 		case !info.LinkUp || !shard.Has(r.Follows):
-			return fmt.Sprintf("%s is a %s without a link in its shard: %+v", seat.Name(), info.Role, r)
+			return fmt.Errorf("%s is a %s without a link in its shard: %+v", seat.Name(), info.Role, r)
 		}
 		maps[r.Map] = true
 	}
 	if len(maps) > 1 || masters != len(c.layout.Shards) {
-		return fmt.Sprintf("%d masters, %d views of the slots", masters, len(maps))
+		return fmt.Errorf("%d masters, %d views of the slots", masters, len(maps))
 	}
-	return ""
+	return nil
 }
 
 func (c *fenced) agree(limit time.Duration, after string) {
 	c.t.Helper()
-	began := time.Now()
-	for amiss := c.amiss(); amiss != ""; amiss = c.amiss() {
-		if time.Since(began) > limit {
-			c.t.Fatalf("after %s: %s\n%s", after, amiss, tail(c.Log.String()))
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-	c.t.Logf("whole %s after %s", time.Since(began).Round(time.Millisecond), after)
+	c.t.Log("waiting for recovery after", after)
+	waittest.NoError(c.t, limit, c.checkViews)
 	c.kept()
 }
 
@@ -150,7 +142,7 @@ func fenceNoHarm(string) error { return nil }
 func (c *fenced) onDisk() {
 	c.t.Helper()
 	for _, i := range c.Cluster().Servers {
-		eventually(c.t, servingIn, "the keys are on disk", func() bool {
+		waittest.For(c.t, servingIn, "the keys are on disk", func() bool {
 			return holds(c.say(i, "INFO persistence"), "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_buffer_length:0\r\n")
 		})
 	}
@@ -159,7 +151,7 @@ func (c *fenced) onDisk() {
 // fenceHolds waits until a node reports an instance as down with words in the reason.
 func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
 	t.Helper()
-	eventually(t, servingIn, fmt.Sprintf("n%d says %q", n, words), func() bool {
+	waittest.For(t, servingIn, fmt.Sprintf("n%d says %q", n, words), func() bool {
 		w, _ := f.World(t.Context())
 		return slices.ContainsFunc(w.Reports[node(n)].Report.Instances, func(i fleet.InstanceReport) bool {
 			return i.State != fleet.Running && strings.Contains(i.Reason, words)
@@ -204,7 +196,7 @@ func TestClusterFormsOnceLong(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, servingIn, "all instances run", func() bool {
+	waittest.For(t, servingIn, "all instances run", func() bool {
 		all := f.Cluster().Servers
 		return len(all) == 6 && !slices.ContainsFunc(all, func(i *health.Instance) bool { return !cluster.Says(i).OK })
 	})
@@ -237,7 +229,7 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 
 	stopAgent(t, c.Fleet, seatNode(replica))
 	c.say(replica, "CLUSTER RESET HARD", fmt.Sprintf("CLUSTER MEET %s %d", master.Addr.Host, master.Addr.Port))
-	eventually(t, servingIn, "it is known by a new id", func() bool {
+	waittest.For(t, servingIn, "it is known by a new id", func() bool {
 		v, _, _ := c.At(other.Addr).Cluster(t.Context())
 		return len(v.Report(c.layout).Strangers) == 1
 	})
@@ -248,7 +240,7 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 	conf := redistest.Write(t, dir, "ghost.conf", fmt.Appendf(nil, "bind %s\ndir %s\ncluster-enabled yes\ncluster-announce-ip %[1]s\nprotected-mode no\n", host, dir))
 	ghost := redistest.Start(t, conf, net.JoinHostPort(host, "6379"), "")
 	ghost.Do("CLUSTER", "MEET", master.Addr.Host, master.Addr.Port)
-	eventually(t, servingIn, "the stranger is known", func() bool { return strings.Contains(c.say(other, "CLUSTER NODES"), host+":") })
+	waittest.For(t, servingIn, "the stranger is known", func() bool { return strings.Contains(c.say(other, "CLUSTER NODES"), host+":") })
 	ghost.Stop(syscall.SIGKILL)
 	c.whole("a ghost")
 
@@ -308,7 +300,7 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	restarted := time.Now()
 	c.StartAgent(seatNode(empty), nil)
 	c.StartAgent(seatNode(heir), nil)
-	eventually(t, servingIn, "new agents know who has just changed roles", func() bool {
+	waittest.For(t, servingIn, "new agents know who has just changed roles", func() bool {
 		w, _ := c.World(t.Context())
 		master, replica := c.pair(0)
 		return time.Since(restarted) > time.Second && w.Reports[heir.Node].Alive && cluster.Says(master).Stood && cluster.Says(replica).Replaced
@@ -343,7 +335,7 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(15 * time.Second) })
 	old, heir := c.pair(0)
 	for _, next := range []*health.Instance{heir, old} {
-		eventually(t, failoverIn, "the voters know it as a replica", func() bool {
+		waittest.For(t, failoverIn, "the voters know it as a replica", func() bool {
 			return !slices.ContainsFunc(c.Cluster().Shards, func(s health.Shard) bool {
 				v, _, _ := c.At(s.Master.Addr).Cluster(t.Context())
 				n, _ := v.Node(next.ID)
@@ -351,7 +343,7 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 			})
 		})
 		c.say(next, "CLUSTER FAILOVER")
-		eventually(t, failoverIn, "a planned failover", func() bool { return strings.Contains(c.say(next, "INFO replication"), "role:master") })
+		waittest.For(t, failoverIn, "a planned failover", func() bool { return strings.Contains(c.say(next, "INFO replication"), "role:master") })
 		c.whole("a planned failover")
 	}
 	killSeat(t, c.Fleet, old)
@@ -374,7 +366,7 @@ func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
 		fmt.Sprintf(`MIGRATE %s %d b 0 5000 AUTH %s`, target.Addr.Host, target.Addr.Port, c.Password()), "WAIT 1 2000")
 	killSeat(t, c.Fleet, source)
-	eventually(t, failoverIn, "the replica takes over", func() bool { return strings.Contains(c.say(heir, "INFO replication"), "role:master") })
+	waittest.For(t, failoverIn, "the replica takes over", func() bool { return strings.Contains(c.say(heir, "INFO replication"), "role:master") })
 	if reply := c.say(heir, "GET b"); !strings.Contains(reply, fmt.Sprintf(" %d %s", slot, target.Addr)) {
 		t.Errorf("a client that asks for the key gets %q", reply)
 	}
@@ -453,18 +445,15 @@ func TestClusterNamesLong(t *testing.T) {
 	old, _ := c.pair(0)
 	killSeat(t, f, old)
 	c.whole("a failover")
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	for n, shard := range c.layout.Shards {
 		master, replica := c.pair(n)
-		eventually(t, servingIn, "clients are sent to a name", func() bool {
+		waittest.For(t, servingIn, "clients are sent to a name", func() bool {
 			return strings.Contains(c.say(old, "SET {"+shard.Probe+"}x y"), " "+master.Node+".localhost:6379")
 		})
 		for role, i := range map[string]*health.Instance{"master": master, "replica": replica} {
 			tag := fmt.Sprintf("shard-%d-%s", shard.Number, role)
-			eventually(t, servingIn, "Consul has "+tag+" on "+i.Node, func() bool {
+			waittest.For(t, servingIn, "Consul has "+tag+" on "+i.Node, func() bool {
 				all, _ := f.Client.Services(t.Context(), w.Goals[i.Node].Instances[0].Service)
 				all = slices.DeleteFunc(all, func(s fleet.ServiceEntry) bool { return !slices.Contains(s.Tags, tag) })
 				return len(all) == 1 && all[0].Addr == i.Addr && slices.Contains(all[0].Tags, role) && slices.Contains(all[0].Tags, fmt.Sprintf("shard-%d", shard.Number))
@@ -480,7 +469,7 @@ func TestClusterBootFenceLong(t *testing.T) {
 	c := newFenced(t, 6, nil)
 	c.onDisk()
 	was := c.Cluster()
-	eventually(t, servingIn, "every agent knows that it serves", func() bool {
+	waittest.For(t, servingIn, "every agent knows that it serves", func() bool {
 		return !slices.ContainsFunc(was.Servers, func(i *health.Instance) bool {
 			b, _ := os.ReadFile(memoryFile(c.Fleet, seatNode(i)))
 			return !holds(string(b), `"had_data": true`, `"served": true`)
@@ -536,7 +525,7 @@ func TestClusterNewAddressesLong(t *testing.T) {
 		for n, host := range to {
 			r.on(n, host)
 		}
-		eventually(t, 2*failoverIn, "the goals have the new addresses", func() bool {
+		waittest.For(t, 2*failoverIn, "the goals have the new addresses", func() bool {
 			c.readLayout()
 			return !slices.ContainsFunc(c.layout.Seats(), func(s fleet.Seat) bool { return to[index(t, s.Node)] > 0 && s.Host != c.Host(to[index(t, s.Node)]) })
 		})
@@ -559,7 +548,7 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	target, replica := c.pair(3)
 	shards := c.Cluster().Shards
 	key := "{" + shards[0].Probe + "}moved"
-	eventually(t, servingIn, "the probe is cleared", func() bool { return strings.HasSuffix(c.say(target, "DBSIZE"), "\n0\n") })
+	waittest.For(t, servingIn, "the probe is cleared", func() bool { return strings.HasSuffix(c.say(target, "DBSIZE"), "\n0\n") })
 	c.stopDaemons(0) // the coordinator, which would close the slot
 	c.say(source, "SET "+key+" here")
 	take := fmt.Sprintf("SLOTSRANGE %d %d", fleet.SlotCount-shards[3].Begins.Count(), fleet.SlotCount-1)
@@ -571,10 +560,10 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	linked := func() bool {
 		return holds(c.say(replica, "INFO replication"), "master_link_status:up", "master_host:"+target.Addr.Host, fmt.Sprint("master_port:", target.Addr.Port))
 	}
-	eventually(t, servingIn, "the slots are gone", func() bool { return len(self(target).Slots) == 0 })
+	waittest.For(t, servingIn, "the slots are gone", func() bool { return len(self(target).Slots) == 0 })
 	c.say(replica, "CLUSTER REPLICATE "+source.ID)
 	c.say(target, "CLUSTER REPLICATE "+source.ID)
-	eventually(t, servingIn, "the shard is by itself again", func() bool {
+	waittest.For(t, servingIn, "the shard is by itself again", func() bool {
 		v, ok, _ := c.At(source.Addr).Cluster(t.Context())
 		seen, _ := v.Node(target.ID)
 		return ok && !seen.Replica && linked() && holds(c.say(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
@@ -588,10 +577,10 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 		t.Fatalf("the key was not moved: %s", said)
 	}
 	one := func(i *health.Instance) bool { return holds(c.say(i, "INFO keyspace"), "db0:keys=1,") }
-	eventually(t, servingIn, "the replica has the key", func() bool { return one(replica) })
+	waittest.For(t, servingIn, "the replica has the key", func() bool { return one(replica) })
 	killSeat(t, f, target)
 	target, replica = replica, target
-	eventually(t, failoverIn, "the replica has taken over", func() bool { return self(replica).Follows == target.ID && linked() })
+	waittest.For(t, failoverIn, "the replica has taken over", func() bool { return self(replica).Follows == target.ID && linked() })
 	if !one(target) || !one(replica) {
 		t.Error("the key is lost")
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 var errMoveCut = errors.New("cut by the test")
@@ -56,9 +57,9 @@ func (r *moveRig) failOver(master string) {
 	r.t.Helper()
 	heir := slotmove.Followers(r.keeper(nil).Look(r.t.Context()), master)[0]
 	r.must(r.say(heir, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
-	r.until("the old master follows", func() error {
+	waittest.NoError(r.t, failoverIn, func() error {
 		if !slices.Contains(slotmove.Followers(r.keeper(nil).Look(r.t.Context()), heir), master) {
-			return errors.New("it does not")
+			return errors.New("the old master does not follow the new one")
 		}
 		return nil
 	})
@@ -371,7 +372,7 @@ func TestClusterMoveCoordinatorsLong(t *testing.T) {
 		}
 	}
 	r.StartCoordinator(1, nil)
-	if done := gatesAwait(t, r.Fleet, asked.ID, failoverIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }); done.Refused {
+	if done := waitOperation(t, r.Fleet, asked.ID, failoverIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }); done.Refused {
 		t.Fatal(done.Outcome)
 	}
 	stop()

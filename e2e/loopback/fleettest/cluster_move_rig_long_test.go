@@ -26,6 +26,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // moveRig is a cluster with agents. The test runs the coordinator's jobs itself, so that no repair
@@ -100,24 +101,11 @@ func (r *moveRig) keeper(hook effect.Hook) *keeper.Keeper {
 	return k
 }
 
-func (r *moveRig) until(what string, ok func() error) {
-	r.t.Helper()
-	for began := time.Now(); ; time.Sleep(25 * time.Millisecond) {
-		err := ok()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > failoverIn {
-			r.t.Fatalf("waiting until %s: %v", what, err)
-		}
-	}
-}
-
 // masters returns the masters once all of them serve and have a replica.
 func (r *moveRig) masters() (masters slotmove.Masters) {
 	r.t.Helper()
 	k := r.keeper(nil)
-	r.until("each master has its replica", func() (err error) {
+	waittest.NoError(r.t, failoverIn, func() (err error) {
 		views := k.Look(r.t.Context())
 		if masters, err = slotmove.FindMasters(r.layout, views, nil); err != nil {
 			return err
@@ -164,7 +152,7 @@ func (r *moveRig) finish(request *fleet.ClusterRequest, hook effect.Hook) {
 
 func (r *moveRig) jobs(request *fleet.ClusterRequest, hook effect.Hook) {
 	r.t.Helper()
-	r.until("the slots have moved", func() error {
+	waittest.NoError(r.t, failoverIn, func() error {
 		if err := r.job(r.t.Context(), request, hook); err != nil || request.Progress.Slots == request.Progress.Of {
 			return err
 		}

@@ -29,6 +29,7 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func mendAsk(t *testing.T, f *Fleet, r fleet.Request) {
@@ -42,25 +43,19 @@ func mendAsk(t *testing.T, f *Fleet, r fleet.Request) {
 	}
 }
 
-// mendAwait waits for a completed operation that satisfies such.
-func mendAwait(t *testing.T, f *Fleet, what string, such func(fleet.Request) bool) (found fleet.Request) {
+// waitDone waits for a completed operation that satisfies match.
+func waitDone(t *testing.T, f *Fleet, what string, match func(fleet.Request) bool) (r fleet.Request) {
 	t.Helper()
-	var all map[string]fleet.Request
-	for end := time.Now().Add(failoverIn); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		w, _ := f.World(t.Context())
-		all = w.Requests
-		for _, r := range all {
-			if r.Phase == fleet.RequestDone && such(r) {
-				t.Log(r.Outcome)
-				return r
+	waittest.NoError(t, failoverIn, func() error {
+		all := f.state(t).Requests
+		for _, r = range all {
+			if r.Phase == fleet.RequestDone && match(r) {
+				return nil
 			}
 		}
-	}
-	for _, r := range all {
-		t.Log(r.Kind, r.Phase, r.Waits, r.Outcome)
-	}
-	t.Fatalf("no operation ended with %s", what)
-	return found
+		return fmt.Errorf("no operation ended with %s: %+v", what, all)
+	})
+	return r
 }
 
 // TestClusterSpreadLong kills each master in turn and checks that the masters end up on separate
@@ -142,7 +137,7 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	}
 	_ = first.Stop()
 	f.StartCoordinator(2, nil)
-	r = mendAwait(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID })
+	r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID })
 	stop()
 	writes.Wait()
 	after := f.WaitFor(failoverIn, "verified", assess.Verified)
@@ -194,7 +189,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	slot := func(n int) int { return fleet.SlotOf(keys[n]) }
 	mended := func(words ...string) {
 		t.Helper()
-		mendAwait(t, f, words[0], func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, words...) })
+		waitDone(t, f, words[0], func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, words...) })
 		f.WaitFor(failoverIn, "verified", assess.Verified)
 		kept()
 	}
@@ -217,24 +212,21 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	mended("nobody owns")
 
 	// Gossip corrects a wrong owner within a second, so run the repair job directly.
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	password, err := secret.NewPassword(f.Password())
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := keeper.Open(keeper.Options{Layout: w.Cluster("main"), Password: password})
 	defer k.Close()
-	eventually(t, failoverIn, "a repair tells all who owns a slot", func() bool {
+	waittest.For(t, failoverIn, "a repair tells all who owns a slot", func() bool {
 		say(1, "CLUSTER SETSLOT 16000 NODE %s", ms[0].ID)
 		result, err := k.Do(t.Context(), operation.Job{Task: operation.TaskRepair})
 		return err == nil && slices.ContainsFunc(result.(repair.Result).Mended, func(f repair.Finding) bool { return holds(f.What, "slots 16000 is not known to") })
 	})
 	r := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})
 	mendAsk(t, f, r)
-	if r = mendAwait(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID }); r.Refused {
+	if r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID }); r.Refused {
 		t.Error(r.Outcome)
 	}
 	kept()

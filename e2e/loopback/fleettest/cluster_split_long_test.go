@@ -33,7 +33,7 @@ func TestClusterPartialTakeoverLong(t *testing.T) {
 
 	// The engine's own failover splits the shard, and the coordinator repairs it.
 	forget(f.Cluster().Shards[0], "CLUSTER FAILOVER TAKEOVER\n")
-	mendAwait(t, f, "the split", func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, "has a second master") })
+	waitDone(t, f, "the split", func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, "has a second master") })
 	f.WaitFor(failoverIn, "verified", assess.Verified)
 	kept()
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestOnRealConsul checks the DNS names on a real Consul after bootstrap and after a failover.
@@ -39,7 +40,7 @@ func names(t *testing.T, f *Fleet, dns, name string, nodes []int) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", dns)
 	}}
 	var last string
-	eventually(t, failoverIn, fmt.Sprintf("%s leads to nodes %v", name, nodes), func() bool {
+	waittest.For(t, failoverIn, fmt.Sprintf("%s leads to nodes %v", name, nodes), func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		got, err := r.LookupHost(ctx, name+".service.consul.")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -116,7 +117,7 @@ func runCut(t *testing.T, s scene, label effect.Label, at effect.Point) {
 		more = s.then(t, f)
 	}
 	if s.rebuild != nil {
-		eventually(t, cutServingIn, "the records are gone", h.ended)
+		waittest.For(t, cutServingIn, "the records are gone", h.ended)
 	}
 	victim := c.wait(t, f, cutServingIn)
 	before := identities(t, f)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestBoundedMaster checks that a "bounded" master with unresponsive replicas rejects writes within
@@ -64,7 +65,7 @@ func TestBoundedMaster(t *testing.T) {
 		t.Errorf("the group is %s: %s", a.State, a.Reason)
 	}
 	signal(t, f, others(master)[0], fleet.KindRedis, syscall.SIGCONT)
-	eventually(t, servingIn, "a write with one replica back", func() bool { return r.Set(t.Context(), "back", "x") == nil })
+	waittest.For(t, servingIn, "a write with one replica back", func() bool { return r.Set(t.Context(), "back", "x") == nil })
 	signal(t, f, others(master)[1], fleet.KindRedis, syscall.SIGCONT)
 	checkReplication(t, f, 3)
 }
@@ -87,7 +88,7 @@ func killMasters(t *testing.T, rounds int) {
 	for round := range rounds {
 		enough := l.confirmed() + 50
 		w := l.start(t, f, old, fmt.Sprint(round))
-		eventually(t, failoverIn, "confirmed writes", func() bool {
+		waittest.For(t, failoverIn, "confirmed writes", func() bool {
 			if w.writing.Load() == 0 { // a stall on a busy host caused a failover
 				w.stop()
 				old = index(t, f.WaitServing(failoverIn).Master.Node)
@@ -120,10 +121,7 @@ func waitEpoch(t *testing.T, f *Fleet, old int, was uint64) int {
 
 func highestEpoch(t *testing.T, f *Fleet) uint64 {
 	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	return epoch(w)
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestEvidenceCutsLong kills the agent before and after each effect.
@@ -124,7 +125,7 @@ func (s *crashScene) startedByAgent() (asMaster bool) {
 	s.t.Helper()
 	units, server := s.Units(s.old), s.Redis(s.old)
 	var role redis.Role
-	eventually(s.t, servingIn, "the old master runs, by its agent, and answers", func() bool {
+	waittest.For(s.t, servingIn, "the old master runs, by its agent, and answers", func() bool {
 		st, err := units.Status(s.t.Context(), redisID)
 		if err != nil || st.State != fleet.UnitActive {
 			return false

@@ -19,6 +19,7 @@ import (
 	clients "github.com/redfleet/redfleet/internal/history"
 	"github.com/redfleet/redfleet/internal/history/record"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // evidentDownAfter is the shortest down-after that gives an agent the maximum evidence.Patience.
@@ -67,11 +68,11 @@ func (s *crashScene) ready() {
 	t := s.t
 	t.Helper()
 	s.old = index(t, s.WaitServing(servingIn).Master.Node)
-	eventually(t, servingIn, "the master's agent knows that the group serves", func() bool {
+	waittest.For(t, servingIn, "the master's agent knows that the group serves", func() bool {
 		return strings.Contains(read(t, memoryFile(s.Fleet, s.old)), `"served": true`)
 	})
-	eventually(t, failoverIn, "each sentinel could promote a replica", s.promotable)
-	eventually(t, failoverIn, "both replicas are online", func() bool {
+	waittest.For(t, failoverIn, "each sentinel could promote a replica", s.promotable)
+	waittest.For(t, failoverIn, "both replicas are online", func() bool {
 		in, err := s.Redis(s.old).Observe(t.Context())
 		return err == nil && len(in.Replicas) == 2 && !slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State != "online" })
 	})
@@ -82,7 +83,7 @@ func (s *crashScene) ready() {
 func (s *crashScene) answer() {
 	s.t.Helper()
 	for i := 1; i <= 3; i++ {
-		eventually(s.t, failoverIn, fmt.Sprintf("n%d answers", i), func() bool { return s.Redis(i).Ping(s.t.Context()) == nil })
+		waittest.For(s.t, failoverIn, fmt.Sprintf("n%d answers", i), func() bool { return s.Redis(i).Ping(s.t.Context()) == nil })
 	}
 }
 
@@ -137,7 +138,7 @@ func (s *crashScene) record() {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { _ = s.rec.Clean(context.Background()) })
-	eventually(s.t, servingIn, "clients write", func() bool { n, _ := s.rec.Acknowledged(); return n > 5 })
+	waittest.For(s.t, servingIn, "clients write", func() bool { n, _ := s.rec.Acknowledged(); return n > 5 })
 }
 
 // whole waits until the group is healthy and the claim is released. Clients must not have seen two
@@ -151,7 +152,7 @@ func (s *crashScene) whole() (master int) {
 	if err := s.rec.Look(ctx); err != nil {
 		s.t.Error(err)
 	}
-	eventually(s.t, failoverIn, "the claim is given up", func() bool {
+	waittest.For(s.t, failoverIn, "the claim is given up", func() bool {
 		e, _, err := s.Client.Get(s.t.Context(), s.Keys.Claim("main"))
 		return err == nil && e.Session == ""
 	})
@@ -178,7 +179,7 @@ func (s *crashScene) judge() {
 // says waits until the daemons' log contains text.
 func (s *crashScene) says(text string) {
 	s.t.Helper()
-	eventually(s.t, failoverIn, "the log says "+text, func() bool { return strings.Contains(s.Log.String(), text) })
+	waittest.For(s.t, failoverIn, "the log says "+text, func() bool { return strings.Contains(s.Log.String(), text) })
 }
 
 // hold acquires the group's claim with another session.
@@ -251,7 +252,7 @@ func (s *crashScene) notAsked() {
 // tagged waits until Consul tags a new master.
 func tagged(t *testing.T, s *crashScene) {
 	t.Helper()
-	eventually(t, failoverIn, "Consul leads to another master", func() bool {
+	waittest.For(t, failoverIn, "Consul leads to another master", func() bool {
 		entries, err := s.Client.Services(t.Context(), "test-main")
 		return err == nil && slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool {
 			return slices.Contains(e.Tags, "master") && e.Addr != addrOf(s.Fleet, s.old)

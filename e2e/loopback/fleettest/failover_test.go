@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func index(t *testing.T, node string) int {
@@ -36,7 +37,7 @@ func kill(t *testing.T, f *Fleet, i int, kind fleet.Kind) {
 func masterTagged(t *testing.T, f *Fleet, node int) {
 	t.Helper()
 	want := fleet.Addr{Host: f.Host(node), Port: 6379}
-	eventually(t, failoverIn, "Consul's master tag on "+want.String(), func() bool {
+	waittest.For(t, failoverIn, "Consul's master tag on "+want.String(), func() bool {
 		entries, err := f.Client.Services(t.Context(), "test-main")
 		if err != nil {
 			return false
@@ -115,7 +116,7 @@ func TestFailover(t *testing.T) {
 		t.Parallel()
 		f := bring(t, 3, nil)
 		old := index(t, f.WaitServing(servingIn).Master.Node)
-		eventually(t, 15*time.Second, "SENTINEL FAILOVER is taken", func() bool {
+		waittest.For(t, 15*time.Second, "SENTINEL FAILOVER is taken", func() bool {
 			return f.Sentinel(old).Failover(t.Context(), "main") == nil
 		})
 		now := waitMaster(t, f, old)
@@ -130,7 +131,7 @@ func TestFailover(t *testing.T) {
 		before := pids(t, f, 3)
 		kill(t, f, other, fleet.KindRedis)
 		kill(t, f, other, fleet.KindSentinel)
-		eventually(t, servingIn, "both run again", func() bool {
+		waittest.For(t, servingIn, "both run again", func() bool {
 			now := pids(t, f, 3)
 			return changed(before, now) == 2 && len(now) == len(before)
 		})
@@ -147,7 +148,7 @@ func TestFailover(t *testing.T) {
 		}
 		onDisk(t, f, master)
 		kill(t, f, master, fleet.KindRedis)
-		eventually(t, failoverIn, "the master answers again", func() bool {
+		waittest.For(t, failoverIn, "the master answers again", func() bool {
 			got, _, err := f.Redis(master).Get(t.Context(), "kept")
 			return err == nil && got == "yes"
 		})

@@ -4,6 +4,7 @@ package fleettest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http/httptest"
@@ -31,6 +32,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Nets allocates a loopback network to each fleet, so that all can use the standard ports. Use one
@@ -261,17 +263,14 @@ func (f *Fleet) Assessment(ctx context.Context) (fleet.Assessment, error) {
 // WaitFor polls the status until ok returns true, and fails the test after limit.
 func (f *Fleet) WaitFor(limit time.Duration, what string, ok func(fleet.Assessment) bool) fleet.Assessment {
 	f.t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		a, err := f.Assessment(f.t.Context())
-		if err == nil && ok(a) {
-			return a
+	var a fleet.Assessment
+	waittest.NoError(f.t, limit, func() (err error) {
+		if a, err = f.Assessment(f.t.Context()); err == nil && ok(a) {
+			return nil
 		}
-		if time.Now().After(deadline) {
-			f.t.Fatalf("%s: not within %s; last: %v %s (%s)\n%s\n--- log ---\n%s", what, limit, err, a.State, a.Reason, failing(a), tail(f.Log.String()))
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
+		return errors.Join(fmt.Errorf("%s; last status: %s (%s)\n%s", what, a.State, a.Reason, failing(a)), err)
+	})
+	return a
 }
 
 // WaitServing waits until the group is serving and all checks pass.
@@ -356,13 +355,7 @@ func (f *Fleet) close() {
 	if f.t.Failed() {
 		f.t.Logf("log of the daemons:\n%s", tail(f.Log.String()))
 	}
-	err := os.RemoveAll(f.Dir)
-	for until := time.Now().Add(answersIn); err != nil && time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
-		err = os.RemoveAll(f.Dir) // a background save outlives its killed server
-	}
-	if err != nil {
-		f.t.Error(err)
-	}
+	waittest.NoError(f.t, answersIn, func() error { return os.RemoveAll(f.Dir) }) // a background save outlives its killed server
 }
 
 // killAll kills every process that the fleet's agents started.

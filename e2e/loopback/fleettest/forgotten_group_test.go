@@ -7,6 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestGroupThatConsulForgot checks that a group missing from a restored Consul is recovered from
@@ -18,7 +19,7 @@ func TestGroupThatConsulForgot(t *testing.T) {
 	if err := f.Redis(1).Set(t.Context(), "kept", "x"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
+	waittest.For(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
 	same := undisturbed(t, f)
 	var ops []consul.Op
 	for _, key := range []string{
@@ -29,7 +30,7 @@ func TestGroupThatConsulForgot(t *testing.T) {
 	if _, err := f.Client.Txn(t.Context(), ops...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, toldIn, "the group is recorded again", func() bool {
+	waittest.For(t, toldIn, "the group is recorded again", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Has("main") && len(w.Goals) == 3
 	})
@@ -46,21 +47,21 @@ func TestLostRecordOfAGroup(t *testing.T) {
 	if err := f.Redis(1).Set(t.Context(), "kept", "x"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
+	waittest.For(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
 	remove := func(key string) {
 		if _, err := f.Client.Txn(t.Context(), consul.Delete(key)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	remove(f.Keys.Group("main"))
-	eventually(t, toldIn, "verify names the way", func() bool {
+	waittest.For(t, toldIn, "verify names the way", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && holds(w.Problems[f.Keys.Group("main")], "delete that key too (consul kv delete), then redfleet group remove main, then apply")
 	})
 	remove(f.Keys.Secret("main"))
 	none := fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}
 	id := take(t, f, fleet.SpecRecord{Format: fleet.Format, Spec: none}, fleet.RequestRemove, "main")
-	eventually(t, 2*servingIn, "the request is done", isDone(t, f, id))
+	waittest.For(t, 2*servingIn, "the request is done", isDone(t, f, id))
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
 	f.WaitServing(servingIn)
 	allHold(t, f, 1)

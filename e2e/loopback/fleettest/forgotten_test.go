@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestForgottenNode deregisters a node with its sessions and services, as Consul's autopilot does
@@ -37,7 +38,7 @@ func TestForgottenNode(t *testing.T) {
 	if _, err := f.Client.Txn(t.Context(), lost...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 2*toldIn, "all services are there again", func() bool {
+	waittest.For(t, 2*toldIn, "all services are there again", func() bool {
 		entries, err := f.Client.Services(t.Context(), "test-main")
 		passing := 0
 		for _, e := range entries {
@@ -68,7 +69,7 @@ func TestEndedSession(t *testing.T) {
 	}
 	s.SetError(http.StatusInternalServerError)
 	for _, node := range []string{"n1", "n2", "n3"} { // this is how each agent notices the outage
-		eventually(t, toldIn, "the watches of "+node+" fail", func() bool { return holds(f.Log.String(), "watching redfleet/test/goal/"+node+" failed") })
+		waittest.For(t, toldIn, "the watches of "+node+" fail", func() bool { return holds(f.Log.String(), "watching redfleet/test/goal/"+node+" failed") })
 	}
 	s.SetError(0)
 	f.WaitFor(toldIn, "all agents have a session again", func(a fleet.Assessment) bool {

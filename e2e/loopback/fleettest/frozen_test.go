@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // takeover is how long a real Consul may take to expire a frozen holder's session: twice the 10 s
@@ -38,12 +39,12 @@ func TestFrozenCoordinator(t *testing.T) {
 		return string(e.Value)
 	}
 	first := startKilled(t, f, order{Coordinator: config("c1")})
-	eventually(t, servingIn, "c1 leads", func() bool { return strings.Contains(holder(), "c1") })
+	waittest.For(t, servingIn, "c1 leads", func() bool { return strings.Contains(holder(), "c1") })
 	startKilled(t, f, order{Coordinator: config("c2")})
 	for i := range 3 {
 		f.StartAgent(i+1, nil)
 	}
-	eventually(t, servingIn, "the agents report", func() bool {
+	waittest.For(t, servingIn, "the agents report", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && len(w.Reports) == 3
 	})
@@ -51,13 +52,13 @@ func TestFrozenCoordinator(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	eventually(t, takeover, "c2 leads", func() bool { return strings.Contains(holder(), "c2") })
+	waittest.For(t, takeover, "c2 leads", func() bool { return strings.Contains(holder(), "c2") })
 	f.WaitServing(servingIn)
 	before := written(t, f)
 	if err := syscall.Kill(first.pid, syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, servingIn, "c1 knows that it no longer leads", func() bool {
+	waittest.For(t, servingIn, "c1 knows that it no longer leads", func() bool {
 		for _, line := range strings.Split(f.Log.String(), "\n") {
 			if strings.Contains(line, "no longer holds the lease") && strings.Contains(line, "coordinator c1") {
 				return true

@@ -4,6 +4,7 @@ package fleettest
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,24 +23,22 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// gatesAwait polls an operation until ok returns true.
-func gatesAwait(t *testing.T, f *Fleet, id string, limit time.Duration, ok func(fleet.Request) bool) (r fleet.Request) {
+// waitOperation polls an operation until ok returns true.
+func waitOperation(t *testing.T, f *Fleet, id string, limit time.Duration, ok func(fleet.Request) bool) (r fleet.Request) {
 	t.Helper()
-	for until := time.Now().Add(limit); time.Now().Before(until); time.Sleep(100 * time.Millisecond) {
+	waittest.NoError(t, limit, func() error {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Request(id))
 		if err == nil {
 			r, err = records.Decode[fleet.Request](e.Key, e.Value)
 		}
-		if err != nil {
-			t.Fatal(err)
+		if err != nil || ok(r) {
+			return err
 		}
-		if ok(r) {
-			return r
-		}
-	}
-	t.Fatalf("after %s the operation is at %s: %s%s", limit, r.Phase, r.Waits, r.Outcome)
+		return fmt.Errorf("the operation is at %s: %s%s", r.Phase, r.Waits, r.Outcome)
+	})
 	return r
 }
 
@@ -76,7 +75,7 @@ func (s gatesScene) ask(deadline time.Duration) string {
 
 func (s gatesScene) soaks(id string) {
 	s.t.Helper()
-	if r := gatesAwait(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestSoak || r.Halted }); r.Halted {
+	if r := waitOperation(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestSoak || r.Halted }); r.Halted {
 		s.t.Fatal(r.Waits)
 	}
 }
@@ -85,7 +84,7 @@ func (s gatesScene) soaks(id string) {
 // master writable.
 func (s gatesScene) halts(id, why string) {
 	s.t.Helper()
-	r := gatesAwait(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Halted })
+	r := waitOperation(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Halted })
 	if s.t.Log(r.Waits); !strings.Contains(r.Waits, why) {
 		s.t.Errorf("it does not say %q", why)
 	}
@@ -106,7 +105,7 @@ func (s gatesScene) started(times int) {
 // reverts rolls back to the original spec and checks that measurements stop.
 func (s gatesScene) reverts(kind string) {
 	s.t.Helper()
-	if r := gatesAwait(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
+	if r := waitOperation(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
 		s.t.Fatal(r.Waits)
 	}
 	s.WaitServing(servingIn)
@@ -115,7 +114,7 @@ func (s gatesScene) reverts(kind string) {
 		s.t.Errorf("the canary has %s databases", databases)
 	}
 	s.started(3)
-	eventually(s.t, servingIn, "no report has vitals", func() bool {
+	waittest.For(s.t, servingIn, "no report has vitals", func() bool {
 		w, err := s.World(s.t.Context())
 		for _, r := range w.Reports {
 			for _, i := range r.Report.Instances {
@@ -188,7 +187,7 @@ func TestChangeCanaryWorseLong(t *testing.T) {
 		s.halts(id, why)
 	}
 	meanwhile(0, "the gate latency is closed: the server on n2", "CLIENT", "PAUSE", 200)
-	r, err := rollout.Resume(gatesAwait(t, s.Fleet, id, rolloutIn, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
+	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutIn, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +202,7 @@ func TestChangeWaitsForASaveLong(t *testing.T) {
 	s := newGatesScene(t, nil)
 	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
 	id := s.ask(rolloutIn)
-	gatesAwait(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
+	waitOperation(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
 		return r.Waits == "main: the gate save is closed: the server on n1 writes a snapshot, or its append-only file anew"
 	})
 	s.started(1)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestPromotedMachineIsGone checks recovery when a promoted replica's node is lost permanently
@@ -30,14 +31,14 @@ func TestPromotedMachineIsGone(t *testing.T) {
 	cli(t, f, stays, redisPort, "CONFIG SET masterauth wrong") // cannot follow a new master
 	cli(t, f, gone, redisPort, "CONFIG SET replica-priority 10")
 	cli(t, f, old, sentinelPort, "SENTINEL DEBUG info-period 100")
-	eventually(t, servingIn, "the sentinel would take the one that is to go", func() bool {
+	waittest.For(t, servingIn, "the sentinel would take the one that is to go", func() bool {
 		list, err := f.Sentinel(old).Replicas(t.Context(), "main")
 		return err == nil && slices.ContainsFunc(list, func(r redis.Instance) bool { return r.Addr.Host == f.Host(gone) && r.Priority == 10 })
 	})
 	if err := f.Sentinel(old).Failover(t.Context(), "main"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, failoverIn, "the others name the new master", func() bool {
+	waittest.For(t, failoverIn, "the others name the new master", func() bool {
 		view, err := f.Sentinel(stays).Observe(t.Context(), "main", false)
 		return err == nil && view.Report.Master.Host == f.Host(gone)
 	})
@@ -46,7 +47,7 @@ func TestPromotedMachineIsGone(t *testing.T) {
 	kill(t, f, gone, fleet.KindRedis)
 	kill(t, f, gone, fleet.KindSentinel)
 
-	eventually(t, failoverIn, "another master takes writes", func() bool {
+	waittest.For(t, failoverIn, "another master takes writes", func() bool {
 		a, err := f.Assessment(t.Context())
 		return err == nil && a.Master != nil && a.Master.Node != fmt.Sprintf("n%d", gone) &&
 			f.Redis(index(t, a.Master.Node)).Set(t.Context(), "after", "it") == nil

@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // forceFullSync makes a replica diverge from its master.
@@ -41,18 +42,15 @@ func replaceDirectory(t *testing.T, dir string) {
 // override waits until the rule holds the instance, and starts it as fence --force does.
 func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string) {
 	t.Helper()
-	for deadline := time.Now().Add(servingIn); ; time.Sleep(200 * time.Millisecond) {
+	waittest.NoError(t, servingIn, func() error {
 		o, err := boot.PlanOverride(t.Context(), boot.Options{Config: f.AgentConfig(node), Instance: id}, rule)
 		if err == nil {
 			if err := o.Apply(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			return
 		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+		return err
+	})
 }
 
 // TestSyncLoopLong checks that a replica that cannot store its master's snapshot is stopped, and

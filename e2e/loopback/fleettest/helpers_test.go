@@ -29,6 +29,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // withoutFailover sets an unreachable quorum on the stopped sentinel of node n<i> until
@@ -140,7 +141,7 @@ func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, servingIn, "every agent has seen the data", func() bool {
+	waittest.For(t, servingIn, "every agent has seen the data", func() bool {
 		for i := 1; i <= 3; i++ {
 			b, _ := os.ReadFile(memoryFile(f, i))
 			if !strings.Contains(string(b), `"had_data": true`) || !strings.Contains(string(b), `"served": true`) {
@@ -160,7 +161,7 @@ func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 // after the first sync can be late, and a slow fsync delays writes by 2 s.
 func onDisk(t *testing.T, f *Fleet, i int) {
 	t.Helper()
-	eventually(t, servingIn, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
+	waittest.For(t, servingIn, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
 		info := cli(t, f, i, redisPort, "INFO persistence")
 		return holds(info, "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_last_bgrewrite_status:ok\r\n", "aof_buffer_length:0\r\n")
 	})
@@ -178,7 +179,7 @@ func addrOf(f *Fleet, i int) fleet.Addr { return fleet.Addr{Host: f.Host(i), Por
 func heldSoon(t *testing.T, f *Fleet, i int, rules ...string) {
 	t.Helper()
 	var held *boot.Held
-	eventually(t, servingIn, fmt.Sprintf("n%d is held by the rule %s", i, strings.Join(rules, " or ")), func() bool {
+	waittest.For(t, servingIn, fmt.Sprintf("n%d is held by the rule %s", i, strings.Join(rules, " or ")), func() bool {
 		start, err := fenceOn(t, f, i, 0)
 		if !errors.As(err, &held) || held.Reason == "" {
 			t.Fatalf("the fence gave %v, %v, want it to hold the server by the rule %s", start, err, strings.Join(rules, " or "))
@@ -201,7 +202,7 @@ func whole(t *testing.T, f *Fleet, master int, replicas ...int) {
 	t.Helper()
 	for _, i := range append([]int{master}, replicas...) {
 		r := f.Redis(i)
-		eventually(t, failoverIn, fmt.Sprintf("n%d shows the data in its role", i), func() bool {
+		waittest.For(t, failoverIn, fmt.Sprintf("n%d shows the data in its role", i), func() bool {
 			got, _, err := r.Get(t.Context(), "kept")
 			info, errInfo := r.Observe(t.Context())
 			if errors.Join(err, errInfo) != nil || got != "yes" {
@@ -515,18 +516,16 @@ func (f *Fleet) untagged(node int) effect.Hook {
 		if l != agent.LabelDepose || at != effect.Before {
 			return nil
 		}
-		for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
+		if err := waittest.Poll(context.Background(), knownIn, func() error {
 			entries, err := f.Client.Services(ctx, "test-main")
-			if err == nil && !slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool {
-				return e.Addr == addrOf(f, node) && slices.Contains(e.Tags, "master")
-			}) {
-				return nil
+			if slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool { return e.Addr == addrOf(f, node) && slices.Contains(e.Tags, "master") }) {
+				return errors.New("it still has the master tag")
 			}
-			if time.Since(began) > knownIn {
-				f.t.Errorf("Consul leads to n%d while its agent asks the group (%v)", node, err)
-				return nil
-			}
+			return err
+		}); err != nil {
+			f.t.Errorf("before the demotion of n%d: %v", node, err)
 		}
+		return nil
 	}
 }
 
@@ -568,3 +567,13 @@ func confs(t *testing.T, f *Fleet) map[string]string {
 const knownIn = 10 * time.Second
 
 func node(i int) string { return fmt.Sprintf("n%d", i) }
+
+// state reads the fleet's records.
+func (f *Fleet) state(t *testing.T) fleet.World {
+	t.Helper()
+	w, err := f.World(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}

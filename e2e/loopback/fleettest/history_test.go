@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // history records every decision, secret and fleet ID ever stored in Consul. Promise one-election
@@ -101,7 +102,7 @@ func noted[T any](h *history, e consul.Entry) (T, bool) {
 // check fails the test unless there was exactly one value of each kind, and returns the group.
 func (h *history) check(t *testing.T) fleet.Group {
 	t.Helper()
-	eventually(t, servingIn, "the history has read the records", func() bool { // the watch can lag behind direct reads
+	waittest.For(t, servingIn, "the history has read the records", func() bool { // the watch can lag behind direct reads
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		return len(h.decisions) > 0 && len(h.secrets) > 0 && len(h.fleets) > 0

@@ -3,17 +3,18 @@
 package fleettest
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // liveSetting is a new value for a directive, as given to CONFIG SET and as read by CONFIG GET.
@@ -73,11 +74,11 @@ names:
 }
 
 // liveLacks describes the server's settings that differ from want.
-func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lacks []string) {
+func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lacks []error) {
 	is, _ := server.ConfigGet(t.Context(), "*")
 	for name, value := range want {
 		if got, known := is[name]; !known || got != value {
-			lacks = append(lacks, fmt.Sprintf("%s is %q, not %q", name, got, value))
+			lacks = append(lacks, fmt.Errorf("%s is %q, not %q", name, got, value))
 		}
 	}
 	return lacks
@@ -85,11 +86,7 @@ func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lack
 
 func liveAwait(t *testing.T, server *redis.Server, want map[string]string) {
 	t.Helper()
-	for until := time.Now().Add(servingIn); len(liveLacks(t, server, want)) > 0; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatal(liveLacks(t, server, want))
-		}
-	}
+	waittest.NoError(t, servingIn, func() error { return errors.Join(liveLacks(t, server, want)...) })
 }
 
 // TestChangeLiveOneByOneLong checks that each directive that CONFIG SET can change is applied
@@ -108,7 +105,7 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 		last = changeSettings(t, f, f.Spec(1, edit))
 		liveAwait(t, server, want)
 	}
-	eventually(t, servingIn, "the last request is done", isDone(t, f, last))
+	waittest.For(t, servingIn, "the last request is done", isDone(t, f, last))
 	if n := serverStarts(t, f, 1); n != 1 {
 		t.Errorf("the server was started %d times", n)
 	}
@@ -127,7 +124,7 @@ func TestChangeLiveLong(t *testing.T) {
 		config[s.name], want[s.name] = []string{s.given}, s.reads
 	}
 	before, done := pids(t, f, 3), application(t, f)
-	eventually(t, 2*servingIn, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
+	waittest.For(t, 2*servingIn, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
 	replica := others(index(t, f.WaitServing(servingIn).Master.Node))[0]
 	for i := 1; i <= 3; i++ {
 		liveAwait(t, f.Redis(i), want)
@@ -188,7 +185,7 @@ func TestChangeDriftLong(t *testing.T) {
 
 	// Exceed the spec's maxmemory, and keep changing hz as a script would.
 	cli(t, f, master, redisPort, "MULTI", "CONFIG SET maxmemory 100mb", "SETRANGE large 30000000 x", "EXEC")
-	eventually(t, 2*servingIn, "the agent gives up", func() bool {
+	waittest.For(t, 2*servingIn, "the agent gives up", func() bool {
 		cli(t, f, master, redisPort, "CONFIG SET hz 77")
 		return eventsOf(t, f, `keeps hz \"77\"`) > 0
 	})

@@ -22,6 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // manyVariable, if set, runs TestChangeManyGroupsLong at full size.
@@ -69,7 +70,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
 	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
 	putRecord(t, f, f.Keys.Request(r.ID), r)
-	if r = gatesAwait(t, f, r.ID, limit, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
+	if r = waitOperation(t, f, r.ID, limit, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
 		t.Fatalf("%s%s; the windows are %+v", r.Waits, r.Outcome, r.Windows)
 	}
 	t.Log(r.Outcome)
@@ -108,25 +109,18 @@ func manySpec(f *Fleet, groups, nodes int, config fleet.Directives) fleet.Spec {
 // manyServe waits until each group has been verified, and returns the masters' nodes.
 func manyServe(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
 	t.Helper()
-	masters, why := map[string]string{}, ""
-	for until := time.Now().Add(limit); time.Now().Before(until); time.Sleep(time.Second) {
-		w, err := f.World(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, a := range assess.Fleet(w) {
+	masters := map[string]string{}
+	waittest.NoError(t, limit, func() (err error) {
+		for _, a := range assess.Fleet(f.state(t)) {
 			if assess.Verified(a) {
 				masters[a.Name] = a.Master.Node
-			} else {
-				why = a.Name + ": " + a.Reason + "\n" + failing(a)
+			} else if masters[a.Name] == "" {
+				err = fmt.Errorf("%s: %s\n%s", a.Name, a.Reason, failing(a))
 			}
 		}
-		if len(masters) == len(w.Spec.Spec.Groups) {
-			return masters
-		}
-	}
-	t.Fatalf("%d groups are verified after %s; %s", len(masters), limit, why)
-	return nil
+		return err
+	})
+	return masters
 }
 
 func manyPassword(t *testing.T, f *Fleet, group string) string {

@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // reshapeIn is the timeout for a reshape operation.
@@ -44,10 +45,7 @@ func reshapeStory(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet
 // reshapeTo plans and writes as `redfleet apply` does.
 func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	next, made := f.Spec(3, edit), plan.Made(w)
 	p := change.Compare(next, w, made)
 	if p.JudgeShapes(w, made, replace.Foresee); len(p.Refused) > 0 || !p.Reshapes("main") {
@@ -154,7 +152,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 
 	stopAgent(t, f, master)
 	kill(t, f, master, fleet.KindRedis)
-	eventually(t, 19*time.Second, "a failover, sooner than the earlier settings allow", func() bool {
+	waittest.For(t, 19*time.Second, "a failover, sooner than the earlier settings allow", func() bool {
 		named, err := f.Sentinel(away).GetMasterAddr(t.Context(), "main")
 		return err == nil && named.Host != f.Host(master)
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -53,7 +54,7 @@ type moment struct {
 }
 
 func (m *moment) firstFile(t *testing.T) {
-	eventually(t, servingIn, "the master has the data", func() bool { return keysAt(t, m.Fleet, 1) >= manyKeys })
+	waittest.For(t, servingIn, "the master has the data", func() bool { return keysAt(t, m.Fleet, 1) >= manyKeys })
 	m.killAndSee(t, []int{1}, "x")
 }
 
@@ -72,7 +73,7 @@ func (m *moment) sync(t *testing.T, round int) {
 	}
 	m.StartAgent(late, nil)
 	again := m.Redis(late)
-	eventually(t, servingIn, "the replica runs again", func() bool { _, err := again.Observe(t.Context()); return err == nil })
+	waittest.For(t, servingIn, "the replica runs again", func() bool { _, err := again.Observe(t.Context()); return err == nil })
 	m.killAndSee(t, victims(round, late, master), value)
 }
 
@@ -116,7 +117,7 @@ func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 		return true
 	}
 	missing := time.Now()
-	eventually(t, 2*failoverIn, "every server has every key", func() bool {
+	waittest.For(t, 2*failoverIn, "every server has every key", func() bool {
 		before := whole()
 		a, err := m.Assessment(t.Context())
 		if before || whole() {
@@ -127,10 +128,10 @@ func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 		}
 		return false
 	})
-	eventually(t, 2*failoverIn, "two replicas follow the one master", func() bool { return follow(t, servers) })
+	waittest.For(t, 2*failoverIn, "two replicas follow the one master", func() bool { return follow(t, servers) })
 	// If a busy host caused a failover, verify fails until the leading sentinel has polled each
 	// replica again.
-	eventually(t, 2*failoverIn, "no sentinel carries a failover out", func() bool {
+	waittest.For(t, 2*failoverIn, "no sentinel carries a failover out", func() bool {
 		return !slices.ContainsFunc([]int{1, 2, 3}, func(i int) bool {
 			return strings.Contains(cliTry(t, m.Fleet, i, 26379, m.Password(), "SENTINEL MASTER main"), "failover_in_progress")
 		})

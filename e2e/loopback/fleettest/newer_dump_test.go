@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestNewerDump checks that a snapshot from a newer engine puts the engine's error in the report,
@@ -35,7 +36,7 @@ func TestNewerDump(t *testing.T) {
 		f.StartAgent(i+1, nil)
 	}
 	const words = "Can't handle RDB format version 9999"
-	eventually(t, 30*time.Second, "the engine's last words in the report", func() bool {
+	waittest.For(t, 30*time.Second, "the engine's last words in the report", func() bool {
 		w, err := f.World(t.Context())
 		if err != nil {
 			return false

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // bothTopologies returns the spec edits for the non-cluster topologies.
@@ -46,7 +47,7 @@ func TestRestoredDump(t *testing.T) {
 			for i := range cutNodes {
 				f.StartAgent(i+1, nil)
 			}
-			eventually(t, servingIn, "all nodes report", func() bool {
+			waittest.For(t, servingIn, "all nodes report", func() bool {
 				w, err := f.World(t.Context())
 				return err == nil && len(w.Reports) == cutNodes
 			})
@@ -94,7 +95,7 @@ func keysAt(t *testing.T, f *Fleet, i int) int64 {
 // allHold waits until every server has exactly want keys and the group is healthy.
 func allHold(t *testing.T, f *Fleet, want int64) {
 	t.Helper()
-	eventually(t, 2*failoverIn, fmt.Sprintf("%d keys on every server", want), func() bool {
+	waittest.For(t, 2*failoverIn, fmt.Sprintf("%d keys on every server", want), func() bool {
 		for i := 1; i <= 3; i++ {
 			if keysAt(t, f, i) != want {
 				return false
@@ -123,7 +124,7 @@ func killedInTheFirstRewrite(t *testing.T, edit func(*fleet.GroupSpec)) {
 	t.Helper()
 	f := overKeys(t, keysDump(t), edit)
 	for range 2 {
-		eventually(t, servingIn, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
+		waittest.For(t, servingIn, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
 		kill(t, f, 1, fleet.KindRedis)
 	}
 	allHold(t, f, manyKeys)
@@ -138,7 +139,7 @@ func keysDump(t *testing.T) []byte {
 	fill(t, source.Redis(1), "k")
 	signal(t, source, 1, fleet.KindRedis, syscall.SIGTERM)
 	path := filepath.Join(folder(source, 1, fleet.KindRedis), "dump.rdb")
-	eventually(t, servingIn, "the snapshot is written", func() bool {
+	waittest.For(t, servingIn, "the snapshot is written", func() bool {
 		info, err := os.Stat(path)
 		return err == nil && info.Size() > manyKeys
 	})
@@ -171,7 +172,7 @@ func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 	for i := range 3 {
 		f.StartAgent(i+1, nil)
 	}
-	eventually(t, servingIn, "the group is decided upon", func() bool {
+	waittest.For(t, servingIn, "the group is decided upon", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Groups["main"].ID != ""
 	})
@@ -202,7 +203,7 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 		return true
 	}
 	changeSettings(t, f, f.Spec(3, spec("no")))
-	eventually(t, servingIn, "it is off on every server", off)
+	waittest.For(t, servingIn, "it is off on every server", off)
 	for i := 1; i <= 3; i++ {
 		stopAgent(t, f, i)
 	}
@@ -213,7 +214,7 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 		f.StartAgent(i, nil)
 	}
 	allHold(t, f, manyKeys)
-	eventually(t, servingIn, "it is off again", off)
+	waittest.For(t, servingIn, "it is off again", off)
 }
 
 // TestKilledAfterASync powers off all nodes while a replica rewrites its AOF after a full sync. The
@@ -233,7 +234,7 @@ func killedAfterASync(t *testing.T) {
 	if err := f.Redis(master).Set(t.Context(), "before", "x"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, servingIn, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
+	waittest.For(t, servingIn, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
 	onDisk(t, f, one)
 	stopAgent(t, f, one)
 	const stalled = "rdb-key-save-delay 100000" // the rewrite would take 200 s
@@ -244,7 +245,7 @@ func killedAfterASync(t *testing.T) {
 	dir := folder(f, one, fleet.KindRedis)
 	// Valkey 9.1 needs no rewrite, since it reuses the received snapshot.
 	atOnce := enginetest.Installed(t).Name == fleet.EngineValkey
-	eventually(t, failoverIn, "the replica writes its new append-only file", func() bool {
+	waittest.For(t, failoverIn, "the replica writes its new append-only file", func() bool {
 		return (atOnce || isRewriting(t, dir)) && keysAt(t, f, one) == manyKeys+1
 	})
 	for i := 1; i <= 3; i++ {
@@ -266,7 +267,7 @@ func killedAfterASync(t *testing.T) {
 	f.StartAgent(other, nil)
 	time.Sleep(6 * time.Second) // let the sentinels promote a replica, if one is eligible
 	f.StartAgent(master, nil)
-	eventually(t, failoverIn, "the replica saves at full speed again, as its settings say", func() bool {
+	waittest.For(t, failoverIn, "the replica saves at full speed again, as its settings say", func() bool {
 		r := f.Redis(one)
 		return r.ConfigSet(t.Context(), "rdb-key-save-delay", "0") == nil && r.ConfigRewrite(t.Context()) == nil
 	})
@@ -315,14 +316,14 @@ func TestSyncedWhileItRan(t *testing.T) {
 	late := others(master)[0]
 	fill(t, f.Redis(master), "k")
 	allHold(t, f, manyKeys)
-	eventually(t, servingIn, "it may be promoted", func() bool { return !memory(t, f, late).RaisePriority })
+	waittest.For(t, servingIn, "it may be promoted", func() bool { return !memory(t, f, late).RaisePriority })
 	signal(t, f, late, fleet.KindRedis, syscall.SIGSTOP)
 	cli(t, f, master, redisPort, "CLIENT KILL TYPE replica")
 	fill(t, f.Redis(master), "more")
 	signal(t, f, late, fleet.KindRedis, syscall.SIGCONT)
-	eventually(t, servingIn, "it would start as one that may not be promoted", func() bool { return memory(t, f, late).RaisePriority })
+	waittest.For(t, servingIn, "it would start as one that may not be promoted", func() bool { return memory(t, f, late).RaisePriority })
 	allHold(t, f, 2*manyKeys)
-	eventually(t, servingIn, "it may be promoted again", func() bool { return !memory(t, f, late).RaisePriority })
+	waittest.For(t, servingIn, "it may be promoted again", func() bool { return !memory(t, f, late).RaisePriority })
 }
 
 // memory returns the agent's stored state for its server.

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -124,7 +125,7 @@ func checkRoles(t *testing.T, f *Fleet, master fleet.Addr) {
 	for i := 1; i <= cutNodes; i++ {
 		server, self := f.Redis(i), fleet.Addr{Host: f.Host(i), Port: 6379}
 		var role redis.Role
-		eventually(t, servingIn, fmt.Sprintf("n%d answers", i), func() (ok bool) {
+		waittest.For(t, servingIn, fmt.Sprintf("n%d answers", i), func() (ok bool) {
 			var err error
 			role, err = server.Role(t.Context())
 			return err == nil
@@ -136,7 +137,7 @@ func checkRoles(t *testing.T, f *Fleet, master fleet.Addr) {
 		if role.Role != want.Role || role.Master != want.Master {
 			t.Errorf("n%d is %s of %s, want %s of %s", i, role.Role, role.Master, want.Role, want.Master)
 		}
-		eventually(t, servingIn, fmt.Sprintf("the probe key is gone from n%d", i), func() bool { // a failed step is retried after a second
+		waittest.For(t, servingIn, fmt.Sprintf("the probe key is gone from n%d", i), func() bool { // a failed step is retried after a second
 			_, found, err := server.Get(t.Context(), fleet.ProbeKey("main"))
 			return err == nil && !found
 		})

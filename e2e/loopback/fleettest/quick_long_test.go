@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestQuickRestartLong checks that with on_crash = "restart" a killed master resumes within
@@ -20,7 +21,7 @@ func TestQuickRestartLong(t *testing.T) {
 		g.Sentinel.DownAfter, g.OnCrash = fleet.Duration(downAfter), fleet.OnCrashRestart
 	})
 	for i := 1; i <= 3; i++ { // young sentinels would allow the start anyway
-		eventually(t, failoverIn, fmt.Sprintf("the sentinel on n%d has run for down-after", i), func() bool {
+		waittest.For(t, failoverIn, fmt.Sprintf("the sentinel on n%d has run for down-after", i), func() bool {
 			v, err := s.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && v.Uptime > downAfter
 		})

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // recoverer returns the options of `redfleet recover` for f.
@@ -31,7 +32,7 @@ func recoverer(f *Fleet, hook effect.Hook) recovery.Options {
 func offered(t *testing.T, f *Fleet, o recovery.Options) recovery.Finding {
 	t.Helper()
 	var found recovery.Finding
-	eventually(t, toldIn, "the agents' offers can be recovered from", func() bool {
+	waittest.For(t, toldIn, "the agents' offers can be recovered from", func() bool {
 		var err error
 		found, err = recovery.Look(t.Context(), o)
 		return err == nil && len(found.Refused) == 0
@@ -59,7 +60,7 @@ func standing(t *testing.T, f *Fleet) map[string]string {
 // goneAgain waits until the coordinator has removed the offers.
 func goneAgain(t *testing.T, f *Fleet) {
 	t.Helper()
-	eventually(t, toldIn, "what was offered is removed", func() bool {
+	waittest.For(t, toldIn, "what was offered is removed", func() bool {
 		keys, err := f.Client.Keys(t.Context(), f.Keys.Recoveries())
 		return err == nil && len(keys) == 0
 	})
@@ -68,7 +69,7 @@ func goneAgain(t *testing.T, f *Fleet) {
 // settled waits until all nodes follow the committed epoch.
 func settled(t *testing.T, f *Fleet) {
 	t.Helper()
-	eventually(t, toldIn, "all nodes follow the last plan", func() bool {
+	waittest.For(t, toldIn, "all nodes follow the last plan", func() bool {
 		at := epochs(t, f)
 		return at.lowest == at.highest && at.committed == at.highest
 	})
@@ -167,7 +168,7 @@ func TestRecoverRefuses(t *testing.T) {
 	if err := recovery.Write(t.Context(), o, found); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, toldIn, "the node that was left out has a goal again", func() bool {
+	waittest.For(t, toldIn, "the node that was left out has a goal again", func() bool {
 		e, found, err := f.Client.Get(t.Context(), f.Keys.Goal("n3"))
 		return err == nil && found && len(e.Value) > 0
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // toldIn is the timeout for a refusal to be reported.
@@ -194,7 +195,7 @@ func TestTwoAgents(t *testing.T) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.StartAgent(1, nil)
-	eventually(t, toldIn, "n1 reports", func() bool {
+	waittest.For(t, toldIn, "n1 reports", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Reports["n1"].Alive
 	})
@@ -254,7 +255,7 @@ func TestConsulRefuses(t *testing.T) {
 				f.StartAgent(i, nil)
 			}
 			for _, who := range []string{"agent n1", "agent n2", "agent n3", "coordinator c1"} {
-				eventually(t, toldIn, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
+				waittest.For(t, toldIn, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
 			}
 			time.Sleep(2500 * time.Millisecond) // time for unwanted repeats
 			if got := pids(t, f, 3); len(got) > 0 {

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // removeLabels returns the effects of removing a group. Only LabelRelease is unique to it.
@@ -31,10 +32,7 @@ func removeLabels() []effect.Label {
 // the groups that never served.
 func correct(t *testing.T, f *Fleet, next fleet.Spec) string {
 	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	p := change.Compare(next, w, plan.Made(w))
 	if len(p.Refused) > 0 || len(p.Remake)+len(p.Drop) == 0 {
 		t.Fatalf("the plan is %+v", p)
@@ -81,7 +79,7 @@ func TestCorrectUnderCuts(t *testing.T) {
 		s.agent(i + 1)
 	}
 	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
-	eventually(t, servingIn, "it is half started: its sentinels run", func() bool { return len(pids(t, f, 3)) == 3 })
+	waittest.For(t, servingIn, "it is half started: its sentinels run", func() bool { return len(pids(t, f, 3)) == 3 })
 	s.arm(removeLabels())
 	id := correct(t, f, f.Spec(3, nil))
 	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
@@ -94,10 +92,7 @@ func TestCorrectUnderCuts(t *testing.T) {
 			t.Errorf("%q was never cut at the point %s", c.label, c.at)
 		}
 	}
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	for node, goal := range w.Goals {
 		for _, inst := range goal.Instances {
 			if inst.Removed || inst.Addr.Port == 6480 {
@@ -165,7 +160,7 @@ func TestRemoveAndMakeAgain(t *testing.T) {
 		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
 	})
 	for i := range 3 {
-		eventually(t, servingIn, "the data is there again", func() bool {
+		waittest.For(t, servingIn, "the data is there again", func() bool {
 			got, _, err := f.Redis(i+1).Get(t.Context(), "kept")
 			return err == nil && got == "value"
 		})

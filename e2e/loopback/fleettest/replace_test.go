@@ -26,6 +26,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // replaceLabels returns the effects unique to a membership change.
@@ -125,7 +126,7 @@ func (s *story) coordinator(i int) *mortal {
 // until restarts killed daemons until ok returns true and all are running.
 func (s *story) until(t *testing.T, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
-	eventually(t, limit, what, func() bool {
+	waittest.For(t, limit, what, func() bool {
 		select {
 		case m := <-s.victims:
 			_ = m.daemon.Wait(t, 10*time.Second)
@@ -151,10 +152,7 @@ func putRecord(t *testing.T, f *Fleet, key string, record any) {
 // replaceNode submits a node replacement like `redfleet node remove`.
 func replaceNode(t *testing.T, f *Fleet, node, with string) string {
 	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	p := replace.Replace(w, node, with)
 	if len(p.Refused) > 0 {
 		t.Fatalf("refused: %q", p.Refused)
@@ -246,10 +244,7 @@ func checkReplaced(t *testing.T, f *Fleet, a fleet.Assessment, leaving int) {
 			t.Errorf("a folder of %s is not kept: %v", left, err)
 		}
 	}
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	rec := w.Reports[left].Report
 	for _, inst := range rec.Instances {
 		if inst.State != fleet.Held || !inst.Retired || inst.Unit.PID != 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestReplacedMasterIsTold checks that an agent demotes its replaced master and writes an event
@@ -56,8 +57,8 @@ func replaced(t *testing.T, nodes int, own bool, edit func(*fleet.GroupSpec), ho
 	}
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	oldMaster.Store(int64(old))
-	eventually(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
-	eventually(t, failoverIn, "the old master is a replica", func() bool {
+	waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
+	waittest.For(t, failoverIn, "the old master is a replica", func() bool {
 		r, err := f.Redis(old).Role(t.Context())
 		return err == nil && r.Role == fleet.RoleReplica
 	})
@@ -65,5 +66,5 @@ func replaced(t *testing.T, nodes int, own bool, edit func(*fleet.GroupSpec), ho
 	if !own {
 		told = fmt.Sprintf("demoted the old master on n%d", old)
 	}
-	eventually(t, failoverIn, told, func() bool { return strings.Contains(toldEvents(t, f), told) })
+	waittest.For(t, failoverIn, told, func() bool { return strings.Contains(toldEvents(t, f), told) })
 }

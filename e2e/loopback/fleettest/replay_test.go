@@ -4,6 +4,7 @@ package fleettest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -20,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/replay"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // scribe writes to all servers continuously, so it finds a new master as soon as any client can.
@@ -49,7 +51,7 @@ func newScribe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr
 			}
 		})
 	}
-	eventually(t, servingIn, "a write is taken", func() bool {
+	waittest.For(t, servingIn, "a write is taken", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return len(s.last) > 0
@@ -60,7 +62,7 @@ func newScribe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr
 // other waits until a node other than old accepts a write, and returns it.
 func (s *scribe) other(t *testing.T, old int) (master int) {
 	t.Helper()
-	eventually(t, failoverIn, "another server takes a write", func() bool {
+	waittest.For(t, failoverIn, "another server takes a write", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for node := range s.first {
@@ -106,12 +108,12 @@ func retold(r replay.Replay) string {
 // group token can.
 func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
 	t.Helper()
-	for began := time.Now(); time.Since(began) < failoverIn; time.Sleep(100 * time.Millisecond) {
+	waittest.NoError(t, failoverIn, func() error {
 		filed, _, err := f.Client.Get(t.Context(), f.Keys.History("main"))
 		events := records.Events(f.Keys, "main", []consul.Entry{filed})
 		all := replay.List(events)
 		if err != nil || len(all) == 0 {
-			continue
+			return errors.Join(errors.New("no failover is recorded"), err)
 		}
 		r = replay.Build(f.Name, "main", events, all[len(all)-1], time.Now())
 		lacks := slices.ContainsFunc(words, func(want string) bool {
@@ -119,10 +121,10 @@ func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
 		})
 		if !lacks && (r.Clients.Gap != nil || r.Clients.HeldMS != nil && r.Shard > 0) {
 			t.Log("\n" + retold(r))
-			return r
+			return nil
 		}
-	}
-	t.Fatalf("no replay with a gap and %q:\n%s", words, retold(r))
+		return fmt.Errorf("no replay with a gap and %q:\n%s", words, retold(r))
+	})
 	return r
 }
 

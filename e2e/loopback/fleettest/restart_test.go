@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestFailStatic checks that restarting the daemons affects no instance (promise fail-static).
@@ -80,7 +81,7 @@ func TestStateSurvivesTheAgent(t *testing.T) {
 	f.WaitServing(servingIn)
 	running := pids(t, f, 3)
 	kill(t, f, master%3+1, fleet.KindSentinel) // started again from its own file
-	eventually(t, servingIn, "the sentinel runs again", func() bool {
+	waittest.For(t, servingIn, "the sentinel runs again", func() bool {
 		now := pids(t, f, 3)
 		return changed(running, now) == 1 && len(now) == len(running)
 	})
@@ -151,7 +152,7 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
 	old := index(t, f.WaitServing(servingIn).Master.Node)
-	eventually(t, servingIn, "the agents know that their files hold nothing", func() bool {
+	waittest.For(t, servingIn, "the agents know that their files hold nothing", func() bool {
 		known := 0
 		for i := 1; i <= 3; i++ {
 			// The mark has the time of the last write, which is when the probe was deleted.
@@ -198,12 +199,12 @@ func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	f := bring(t, 1, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
 	f.WaitServing(servingIn)
 	memory := func() converge.Memory { return memory(t, f, 1) }
-	eventually(t, servingIn, "the empty server's files are known to be empty", func() bool { return memory().EmptyMark != "" })
+	waittest.For(t, servingIn, "the empty server's files are known to be empty", func() bool { return memory().EmptyMark != "" })
 	cli(t, f, 1, 6379, "SET kept yes")
-	eventually(t, servingIn, "the agent has seen the data", func() bool { return memory().HadData })
+	waittest.For(t, servingIn, "the agent has seen the data", func() bool { return memory().HadData })
 	before := memory().EmptyMark
 	cli(t, f, 1, 6379, "CONFIG SET appendonly no", "FLUSHALL")
-	eventually(t, servingIn, "the agent has seen it empty", func() bool { return !memory().HadData })
+	waittest.For(t, servingIn, "the agent has seen it empty", func() bool { return !memory().HadData })
 	if now := memory().EmptyMark; now != before {
 		t.Errorf("files with a key are marked as empty: %q, before the key %q", now, before)
 	}
@@ -212,10 +213,7 @@ func TestFilesOfAServerWithoutAOF(t *testing.T) {
 // boots returns the boot ID in each agent's report.
 func boots(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	out := map[string]string{}
 	for node, r := range w.Reports {
 		out[node] = r.Report.Boot
@@ -227,7 +225,7 @@ func boots(t *testing.T, f *Fleet) map[string]string {
 // reports.
 func reportAnew(t *testing.T, f *Fleet, before map[string]string) {
 	t.Helper()
-	eventually(t, servingIn, "every agent reports again", func() bool {
+	waittest.For(t, servingIn, "every agent reports again", func() bool {
 		now := boots(t, f)
 		return now["n1"] != before["n1"] && now["n2"] != before["n2"] && now["n3"] != before["n3"]
 	})
@@ -249,12 +247,12 @@ func TestNoEmptyMaster(t *testing.T) {
 			if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, servingIn, "the agent has seen the data", func() bool {
+			waittest.For(t, servingIn, "the agent has seen the data", func() bool {
 				b, _ := os.ReadFile(filepath.Join(f.AgentConfig(master).StateDir, "instances", "redis-main-6379.json"))
 				return strings.Contains(string(b), `"had_data": true`)
 			})
 			// Replication is asynchronous, so an immediate kill could lose the write.
-			eventually(t, servingIn, "every replica has the data", func() bool {
+			waittest.For(t, servingIn, "every replica has the data", func() bool {
 				for i := 1; i <= 3; i++ {
 					if got, _, err := f.Redis(i).Get(t.Context(), "kept"); err != nil || got != "yes" {
 						return false
@@ -305,7 +303,7 @@ func TestLostFolder(t *testing.T) {
 			node := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
 			before := pids(t, f, 3)
 			wipeInstance(t, f, node, id)
-			eventually(t, servingIn, "the instance runs again", func() bool {
+			waittest.For(t, servingIn, "the instance runs again", func() bool {
 				st, err := f.Units(node).Status(t.Context(), id)
 				return err == nil && st.State == fleet.UnitActive
 			})

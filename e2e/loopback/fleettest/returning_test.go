@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestStaleReplicaIsNotPromoted checks that a returning replica is not promoted if the master fails
@@ -32,7 +33,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, servingIn, "a fence that the master has answered", func() bool { // the reply can be late on a busy host
+	waittest.For(t, servingIn, "a fence that the master has answered", func() bool { // the reply can be late on a busy host
 		start, err := fenceOn(t, f, one, 5*time.Second)
 		startsAs(t, start, err, addrOf(f, master), "follow", "as-it-was")
 		return strings.Contains(read(t, confFile(f, one)), "\nreplica-priority 0\n")
@@ -41,7 +42,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	startUnit(t, f, one, redisID)
 	back := f.Redis(one)
 	down := f.Sentinel(one)
-	eventually(t, servingIn, "the sentinels find the master down and the replica up", func() bool {
+	waittest.For(t, servingIn, "the sentinels find the master down and the replica up", func() bool {
 		view, err := down.Observe(t.Context(), "main", false)
 		if err != nil || !strings.Contains(view.Report.MasterFlags, "o_down") {
 			return false
@@ -60,14 +61,14 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	}
 	signal(t, f, master, fleet.KindRedis, syscall.SIGCONT)
 	for i := 1; i <= 3; i++ { // else the other replica could be promoted before it reads what it was sent
-		eventually(t, servingIn, fmt.Sprintf("the sentinel of n%d finds the master up", i), func() bool {
+		waittest.For(t, servingIn, fmt.Sprintf("the sentinel of n%d finds the master up", i), func() bool {
 			view, err := f.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && !strings.Contains(view.Report.MasterFlags, "down")
 		})
 	}
 	signal(t, f, other, fleet.KindRedis, syscall.SIGCONT)
 	f.StartAgent(one, nil)
-	eventually(t, failoverIn, "the replica has caught up and can be promoted", func() bool {
+	waittest.For(t, failoverIn, "the replica has caught up and can be promoted", func() bool {
 		info, err := back.Observe(t.Context())
 		return err == nil && info.ReplicaPriority == 100 && info.Keys >= 100
 	})
@@ -89,11 +90,11 @@ func TestForeignDataIsHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := folder(f, one, fleet.KindRedis)
-	eventually(t, servingIn, "the replica has the key", func() bool {
+	waittest.For(t, servingIn, "the replica has the key", func() bool {
 		_, found, err := f.Redis(one).Get(t.Context(), "kept")
 		return err == nil && found
 	})
-	eventually(t, servingIn, "the agent has noted the lineage", func() bool {
+	waittest.For(t, servingIn, "the agent has noted the lineage", func() bool {
 		_, noted, _ := strings.Cut(read(t, memoryFile(f, one)), `"lineages": "`) // the first is its own ID from before the sync
 		noted, _, _ = strings.Cut(noted, `"`)
 		return strings.Contains(noted, info.ReplID)
@@ -137,7 +138,7 @@ func TestTroublesAreTold(t *testing.T) {
 	g.find(t)
 	told := func(what string) {
 		t.Helper()
-		eventually(t, 10*time.Second, "an event that says: "+what, func() bool {
+		waittest.For(t, 10*time.Second, "an event that says: "+what, func() bool {
 			entries, err := f.Client.List(t.Context(), f.Keys.Events())
 			if err != nil {
 				return false

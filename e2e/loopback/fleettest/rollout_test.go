@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // rolloutIn is the timeout for a rollout over three servers.
@@ -140,7 +141,7 @@ func TestRolloutHalts(t *testing.T) {
 	before, done := pids(t, f, 3), application(t, f)
 	id := rollOut(t, f, fleet.Directives{"databases": {"0"}})
 	var r fleet.Request
-	eventually(t, rolloutIn/3, "it halts", func() bool {
+	waittest.For(t, rolloutIn/3, "it halts", func() bool {
 		w, err := f.World(t.Context())
 		r = w.Requests[id]
 		return err == nil && r.Halted
@@ -148,7 +149,7 @@ func TestRolloutHalts(t *testing.T) {
 	if t.Log(r.Waits); !strings.Contains(r.Waits, fleet.EndsAtStart) {
 		t.Error("it does not say why")
 	}
-	eventually(t, rolloutIn, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
+	waittest.For(t, rolloutIn, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
 	f.WaitServing(servingIn)
 	t.Log("change kind=revert", done())
 	if n := changed(before, pids(t, f, 3)); n != 1 || !isDone(t, f, id)() {

@@ -29,6 +29,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // rotationIn is the timeout for one step of a rotation.
@@ -58,21 +59,12 @@ func rotationBegin(t *testing.T, f *Fleet, grace fleet.Duration) (id, password s
 	return rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
 }
 
-func rotationWorld(t *testing.T, f *Fleet) fleet.World {
-	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return w
-}
-
 // rotationAt returns a function that reports whether an operation is in phase, with waits in its
 // wait reason.
 func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, waits string) func() bool {
 	last := ""
 	return func() bool {
-		r := rotationWorld(t, f).Requests[id]
+		r := f.state(t).Requests[id]
 		if now := fmt.Sprint(r.Phase, " ", r.Waits, r.Outcome); now != last {
 			last = now
 			t.Log(now)
@@ -87,8 +79,8 @@ func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, wai
 func rotationFinish(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Request {
 	t.Helper()
 	id := rotationAsk(t, f, fleet.RequestRotate, how)
-	eventually(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
-	return rotationWorld(t, f).Requests[id]
+	waittest.For(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	return f.state(t).Requests[id]
 }
 
 // rotationClients starts 16 Sentinel writers that reconnect for each write, with the password last
@@ -254,7 +246,7 @@ func TestChangeRotationBackLong(t *testing.T) {
 	was, old := f.WaitServing(servingIn).Master.Node, f.Password()
 	use, done := rotationClients(t, f, true)
 	id, password := rotationBegin(t, f, rotationGrace)
-	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	if events := toldEvents(t, f); strings.Contains(events, "state is degraded, was serving") {
 		t.Errorf("the group was called degraded:\n%s", events)
 	}
@@ -262,16 +254,16 @@ func TestChangeRotationBackLong(t *testing.T) {
 	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})
 	move.Node = was
 	putRecord(t, f, f.Keys.Request(move.ID), move)
-	eventually(t, rotationIn, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
+	waittest.For(t, rotationIn, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
-	eventually(t, rotationIn, "the grace has begun anew", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationIn, "the grace has begun anew", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(f.Password())
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
-	eventually(t, rotationIn, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
+	waittest.For(t, rotationIn, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
 	rotationNobodyFailed(t, f, redisPort)
 	late := redis.Network{Dialer: &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(f.Net + "99")}}}
-	eventually(t, rotationIn, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
-	if outcome := rotationWorld(t, f).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || eventsOf(t, f, "a login from "+f.Net+"99") != 1 {
+	waittest.For(t, rotationIn, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
+	if outcome := f.state(t).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || eventsOf(t, f, "a login from "+f.Net+"99") != 1 {
 		t.Errorf("who was late is not named once: %s\n%s", outcome, told(t, f))
 	}
 	if f.WaitServing(servingIn).Master.Node == was {
@@ -303,8 +295,8 @@ func TestChangeRotationDarkLong(t *testing.T) {
 	f.StartAgent(master, held)
 	id, password := rotationBegin(t, f, 0)
 	for step, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
-		eventually(t, rotationIn, "the other nodes have made the step", func() bool {
-			w, have := rotationWorld(t, f), 0
+		waittest.For(t, rotationIn, "the other nodes have made the step", func() bool {
+			w, have := f.state(t), 0
 			for _, r := range w.Reports {
 				for _, i := range r.Report.Instances {
 					if i.SecretVersion == step+2 {
@@ -329,7 +321,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 		}
 		whole(t, f, master, others(master)...)
 		for i := 1; i <= 3; i++ {
-			eventually(t, servingIn, "each sentinel reaches all", func() bool {
+			waittest.For(t, servingIn, "each sentinel reaches all", func() bool {
 				v, err := f.Sentinel(i).Observe(t.Context(), "main", false)
 				seen := slices.Concat(v.Report.Peers, v.Report.Replicas)
 				return err == nil && len(seen) == 4 && !slices.ContainsFunc(seen, func(s fleet.SeenInstance) bool { return !s.Reached })
@@ -343,7 +335,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 		steps.Store(1)
 		f.StartAgent(master, held)
 	}
-	eventually(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
 	f.WaitServing(servingIn)
 	rotationOnly(t, f, password, old, false)
 }
@@ -356,12 +348,12 @@ func TestChangeRotationAwayLong(t *testing.T) {
 	away, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
 	stopAgent(t, f, away)
 	id, password := rotationBegin(t, f, 0)
-	eventually(t, rotationIn, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waits for "+node(away)))
+	waittest.For(t, rotationIn, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waits for "+node(away)))
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Without: []string{node(away)}})
-	eventually(t, rotationIn, "it does not lock out what runs", rotationAt(t, f, id, fleet.RequestAccepting, "would be locked out"))
+	waittest.For(t, rotationIn, "it does not lock out what runs", rotationAt(t, f, id, fleet.RequestAccepting, "would be locked out"))
 	kill(t, f, away, fleet.KindRedis)
 	kill(t, f, away, fleet.KindSentinel)
-	eventually(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
 	f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Node != node(away) })
 	startUnit(t, f, away, sentinelID)
 	_, err := fenceOn(t, f, away, 0)
@@ -383,17 +375,17 @@ func TestChangeRotationLostLong(t *testing.T) {
 	f := bringOn(t, addr, 3, calm)
 	old, snapshot := f.Password(), s.Snapshot()
 	id, password := rotationBegin(t, f, rotationGrace)
-	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	resumed := func() bool {
-		open := operation.Open(rotationWorld(t, f))
+		open := operation.Open(f.state(t))
 		return len(open) == 1 && open[0].Phase == fleet.RequestGrace && open[0].Rotation.Grace == rotationGrace && f.Password() == password
 	}
 	s.Restore(snapshot)
-	eventually(t, rotationIn, "it goes on after the restore", resumed)
+	waittest.For(t, rotationIn, "it goes on after the restore", resumed)
 	f.WaitServing(servingIn)
 	loseRecords(t, f)
 	rebuild(t, f)
-	eventually(t, rotationIn, "it goes on after the recovery", resumed)
+	waittest.For(t, rotationIn, "it goes on after the recovery", resumed)
 	rotationFinish(t, f, fleet.Rotation{})
 	f.WaitServing(servingIn)
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)
@@ -429,11 +421,11 @@ func TestChangeKeyLostLong(t *testing.T) {
 	snapshot := s.Snapshot()
 	restartWith(both)
 	id := rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()})
-	eventually(t, rotationIn, "the key is rotated", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationIn, "the key is rotated", rotationAt(t, f, id, fleet.RequestDone, ""))
 	f.stopDaemons(3)
 	s.Restore(snapshot)
 	restartWith(both.For(both.Newest()).Alone())
-	eventually(t, rotationIn, "the records name the new key", func() bool { return rotationWorld(t, f).Control.Recipient == both.Newest() })
+	waittest.For(t, rotationIn, "the records name the new key", func() bool { return f.state(t).Control.Recipient == both.Newest() })
 	if f.WaitServing(servingIn); f.Password() != password {
 		t.Error("the password has changed")
 	}
@@ -447,7 +439,7 @@ func TestChangeKeyLong(t *testing.T) {
 	master, old, before := index(t, f.WaitServing(servingIn).Master.Node), f.Password(), pids(t, f, 3)
 	use, done := rotationClients(t, f, false)
 	id, password := rotationBegin(t, f, rotationGrace)
-	eventually(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(password)
 	both, err := f.Key.Renewed()
 	if err != nil {
@@ -457,14 +449,14 @@ func TestChangeKeyLong(t *testing.T) {
 	away, newest := others(master)[0], both.Newest()
 	stopAgent(t, f, away)
 	id = rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
-	eventually(t, rotationIn, "it waits for the coordinator", rotationAt(t, f, id, fleet.RequestMade, "does not hold the key"))
+	waittest.For(t, rotationIn, "it waits for the coordinator", rotationAt(t, f, id, fleet.RequestMade, "does not hold the key"))
 	stopCoordinator(f)
 	f.StartCoordinator(1, nil)
-	eventually(t, rotationIn, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
+	waittest.For(t, rotationIn, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
 	restartAgent(t, f, master)
 	restartAgent(t, f, others(master)[1])
-	eventually(t, rotationIn, "all is sealed anew", rotationAt(t, f, id, fleet.RequestDone, ""))
-	if why := rotation.Needed(rotationWorld(t, f), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
+	waittest.For(t, rotationIn, "all is sealed anew", rotationAt(t, f, id, fleet.RequestDone, ""))
+	if why := rotation.Needed(f.state(t), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
 		t.Errorf("who needs the old key: %q", why)
 	}
 	replaceKey(t, f, both.For(newest).Alone())
@@ -482,7 +474,7 @@ func TestChangeKeyLong(t *testing.T) {
 	rotationFinish(t, f, fleet.Rotation{})
 	f.WaitServing(servingIn)
 	t.Log("change kind=key", done())
-	if why, n := rotation.Needed(rotationWorld(t, f), nil, newest, nil), changed(before, pids(t, f, 3)); why != "" || n != 0 {
+	if why, n := rotation.Needed(f.state(t), nil, newest, nil), changed(before, pids(t, f, 3)); why != "" || n != 0 {
 		t.Errorf("%d processes were started anew; who needs the old key: %q", n, why)
 	}
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)

@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // scene is a bootstrap scenario that triggers certain effects.
@@ -110,7 +111,7 @@ func checkData(t *testing.T, f *Fleet) {
 	}
 	for i := 1; i <= cutNodes; i++ {
 		server := f.Redis(i)
-		eventually(t, 10*time.Second, fmt.Sprintf("n%d has the data, AOF and priority 100", i), func() bool {
+		waittest.For(t, 10*time.Second, fmt.Sprintf("n%d has the data, AOF and priority 100", i), func() bool {
 			got, _, err := server.Get(t.Context(), keptKey)
 			conf, errConf := server.ConfigGet(t.Context(), "appendonly", "replica-priority")
 			return errors.Join(err, errConf) == nil && got == keptValue &&
@@ -141,7 +142,7 @@ func lostState() scene {
 		name: "lost state folder", coordinators: 1, labels: []effect.Label{publish.LabelTakeOver},
 		prepare: func(t *testing.T, f *Fleet) {
 			m := f.mortalAgent(1, nil)
-			eventually(t, servingIn, "the first run of n1 reports", func() bool {
+			waittest.For(t, servingIn, "the first run of n1 reports", func() bool {
 				e, found, err := f.Client.Get(t.Context(), f.Keys.Report("n1"))
 				return err == nil && found && e.Session != ""
 			})
@@ -168,7 +169,7 @@ func leftService() scene {
 			}
 		},
 		check: func(t *testing.T, f *Fleet) {
-			eventually(t, servingIn, "the left service is gone", func() bool { // the report is written before the services
+			waittest.For(t, servingIn, "the left service is gone", func() bool { // the report is written before the services
 				known, err := f.Client.AgentServices(t.Context())
 				return err == nil && known["left"].ID == ""
 			})
@@ -201,7 +202,7 @@ func manyEvents() scene {
 			}
 		},
 		check: func(t *testing.T, f *Fleet) {
-			eventually(t, servingIn, fmt.Sprintf("the history has %d events at most", kept), func() bool {
+			waittest.For(t, servingIn, fmt.Sprintf("the history has %d events at most", kept), func() bool {
 				keys, err := f.Client.Keys(t.Context(), f.Keys.Events())
 				return err == nil && len(keys) <= kept
 			})
@@ -228,7 +229,7 @@ func spareNode() scene {
 		name: "spare node", coordinators: 1, labels: []effect.Label{coordinator.LabelKeys},
 		prepare: func(t *testing.T, f *Fleet) { reportNodes(t, f, []string{"spare"}) },
 		check: func(t *testing.T, f *Fleet) {
-			eventually(t, servingIn, "the spare node has a key to watch", func() bool {
+			waittest.For(t, servingIn, "the spare node has a key to watch", func() bool {
 				e, found, err := f.Client.Get(t.Context(), f.Keys.Goal("spare"))
 				return err == nil && found && len(e.Value) == 0
 			})
@@ -307,10 +308,7 @@ func largePlan() scene {
 
 // checkGoals checks that each node has a committed goal from the same decision.
 func checkGoals(t *testing.T, f *Fleet, names []string) {
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	var bad []string
 	for _, n := range names {
 		g, ok := w.Goals[n]

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestSecretsStaySecret checks that the password appears only in the engines' 0600 files (promise
@@ -182,7 +183,7 @@ func (s searcher) plantProcess(word string) {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { cancel(); _ = cmd.Wait() })
-	eventually(s.t, 5*time.Second, "the control process is there", func() bool {
+	waittest.For(s.t, 5*time.Second, "the control process is there", func() bool {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", cmd.Process.Pid))
 		return err == nil && bytes.Contains(env, []byte(word))
 	})

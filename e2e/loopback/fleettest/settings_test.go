@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // setting returns a directive's live value and its value in redis.conf on node n<i>.
@@ -120,12 +121,12 @@ func TestChangeSettings(t *testing.T) {
 	if err := os.Chmod(confFile(f, replica), 0o640); err != nil { // triggers an immediate rewrite
 		t.Fatal(err)
 	}
-	eventually(t, 2*servingIn, "the agent has run CONFIG REWRITE", rewritten.Load)
+	waittest.For(t, 2*servingIn, "the agent has run CONFIG REWRITE", rewritten.Load)
 	if live, file := setting(t, f, replica, "hz"); live != "77" || file == "77" {
 		t.Errorf("hz is %s, and %q in redis.conf; want 77 in memory only", live, file)
 	}
 	kill(t, f, replica, fleet.KindRedis)
-	eventually(t, servingIn, "it runs again with what was written down alone", func() bool {
+	waittest.For(t, servingIn, "it runs again with what was written down alone", func() bool {
 		maxmemory, _ := setting(t, f, replica, "maxmemory")
 		hz, _ := setting(t, f, replica, "hz")
 		return maxmemory == fmt.Sprint(96<<20) && hz == "10"
@@ -164,7 +165,7 @@ func TestSetForTheMoment(t *testing.T) {
 	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})
 	r.Node, r.Within, r.Force = fmt.Sprintf("n%d", old), fleet.Duration(servingIn), []string{assess.CheckDrift}
 	putRecord(t, f, f.Keys.Request(r.ID), r)
-	eventually(t, failoverIn, "the old master's new role is in its file, and hz is not", func() bool {
+	waittest.For(t, failoverIn, "the old master's new role is in its file, and hz is not", func() bool {
 		_, follows := setting(t, f, old, "replicaof")
 		live, hz := setting(t, f, old, "hz")
 		return follows != "" && live == "77" && hz != "77"

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestShutdownByHand sends SIGTERM to a master, which stops accepting writes and waits for its
@@ -35,14 +36,14 @@ func TestShutdownByHand(t *testing.T) {
 		master := s.old
 		enough := l.confirmed() + 50
 		w := l.start(t, f, master, fmt.Sprint(round))
-		eventually(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
+		waittest.For(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
 		units := f.Units(master)
 		was, err := units.Status(t.Context(), redisID)
 		if err != nil {
 			t.Fatal(err)
 		}
 		signal(t, f, master, fleet.KindRedis, syscall.SIGTERM)
-		eventually(t, failoverIn, "it has ended", func() bool {
+		waittest.For(t, failoverIn, "it has ended", func() bool {
 			now, err := units.Status(t.Context(), redisID)
 			return err == nil && now.PID != was.PID
 		})
@@ -113,7 +114,7 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	signal(t, f, 1, fleet.KindRedis, syscall.SIGTERM)
-	eventually(t, failoverIn, "n2 is asked to acknowledge", asked)
+	waittest.For(t, failoverIn, "n2 is asked to acknowledge", asked)
 }
 
 // TestShutdownThatFails checks that no write is lost when a master fails to save on SHUTDOWN and
@@ -161,7 +162,7 @@ func TestShutdownThatFails(t *testing.T) {
 		}
 		t.Logf("round %d: %d writes, another master: %v", round+1, len(acked), moved)
 		if moved {
-			eventually(t, failoverIn, "nothing keeps the old master from serving again", func() bool {
+			waittest.For(t, failoverIn, "nothing keeps the old master from serving again", func() bool {
 				return !strings.Contains(read(t, memoryFile(f, master)), "gave_up")
 			})
 			return

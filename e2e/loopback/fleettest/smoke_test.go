@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestBootOfAStaleMaster checks that a master that was replaced while offline starts as a replica.
@@ -23,7 +24,7 @@ func TestBootOfAStaleMaster(t *testing.T) {
 		startUnit(t, f, i, redisID)
 	}
 	for _, i := range others(master) {
-		eventually(t, servingIn, "the others are there, and their sentinels could promote one", func() bool {
+		waittest.For(t, servingIn, "the others are there, and their sentinels could promote one", func() bool {
 			view, err := f.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && f.Redis(i).Ping(t.Context()) == nil &&
 				slices.ContainsFunc(view.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable })

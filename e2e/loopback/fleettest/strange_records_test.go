@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // put writes a raw Consul key without validation.
@@ -86,7 +87,7 @@ func TestStrangeRecords(t *testing.T) {
 	same := undisturbed(t, f)
 	t.Run("a corrupted report", func(t *testing.T) {
 		var a fleet.Assessment
-		eventually(t, toldIn, "told that n2's report cannot be read", func() bool {
+		waittest.For(t, toldIn, "told that n2's report cannot be read", func() bool {
 			put(t, f, f.Keys.Report("n2"), "{half a rep") // repeated, since the agent overwrites it on any change
 			var err error
 			a, err = f.Assessment(t.Context())
@@ -128,7 +129,7 @@ func TestStrangeRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		put(t, f, f.Keys.Control(), "nonsense")
-		eventually(t, toldIn, "the coordinator says why it writes nothing", func() bool {
+		waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
 			return holds(f.Log.String(), "nothing is written: "+f.Keys.Control()+": the record cannot be read")
 		})
 		for _, node := range []string{"n1", "n2", "n3"} { // agents read control when their goal changes
@@ -157,7 +158,7 @@ func TestStrangeRecords(t *testing.T) {
 		if a.State != fleet.GroupDegraded || a.Master == nil {
 			t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 		}
-		eventually(t, toldIn, "told by the coordinator", func() bool {
+		waittest.For(t, toldIn, "told by the coordinator", func() bool {
 			return holds(f.Log.String(), "nothing is written: "+f.Keys.Group("main"))
 		})
 		same()
@@ -263,7 +264,7 @@ func TestEmptiedConsul(t *testing.T) {
 	if a.State != fleet.GroupDegraded || a.Master == nil {
 		t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 	}
-	eventually(t, toldIn, "the coordinator says why it writes nothing", func() bool {
+	waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
 		return holds(f.Log.String(), "nothing is written: node n1 belongs to fleet", "Consul is empty or was rebuilt")
 	})
 	time.Sleep(time.Second) // time for a wrong election
@@ -335,7 +336,7 @@ func rollBack(t *testing.T, addr string, snapshot func() (restore func())) {
 	f := bringOn(t, addr, 3, calm)
 	same := undisturbed(t, f)
 	var at span
-	eventually(t, toldIn, "all nodes follow the last plan", func() bool {
+	waittest.For(t, toldIn, "all nodes follow the last plan", func() bool {
 		at = epochs(t, f)
 		return at.lowest == at.highest && at.committed == at.highest
 	})
@@ -344,10 +345,10 @@ func rollBack(t *testing.T, addr string, snapshot func() (restore func())) {
 	if _, err := f.Client.Txn(t.Context(), lost...); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, toldIn, "all nodes follow a newer plan", func() bool { return epochs(t, f).lowest > at.highest })
+	waittest.For(t, toldIn, "all nodes follow a newer plan", func() bool { return epochs(t, f).lowest > at.highest })
 	at = epochs(t, f)
 	restore()
-	eventually(t, toldIn, "all nodes follow a plan above all that went before", func() bool {
+	waittest.For(t, toldIn, "all nodes follow a plan above all that went before", func() bool {
 		now := epochs(t, f)
 		return now.lowest > at.highest && now.committed >= now.highest
 	})
@@ -393,10 +394,7 @@ func TestTwoFleetsOnOneConsul(t *testing.T) {
 	}
 	for name, f := range fleets {
 		f.WaitServing(servingIn)
-		w, err := f.World(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		w := f.state(t)
 		if got, want := addresses(w), []string{f.Host(1), f.Host(2), f.Host(3)}; !cmp.Equal(got, want) {
 			t.Errorf("fleet %s holds reports from %v, want %v", name, got, want)
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestPowerLossIsKnown powers off all nodes. Although their sessions last for minutes, no status
@@ -47,16 +48,13 @@ func TestPowerLossIsKnown(t *testing.T) {
 	if a.State != fleet.GroupDegraded || !strings.HasPrefix(a.Reason, "nobody of the group has been heard since") {
 		t.Errorf("%s: %s", a.State, a.Reason)
 	}
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := f.state(t)
 	for node, r := range w.Reports {
 		if !r.Alive {
 			t.Errorf("the session of %s has ended, and that told it", node)
 		}
 	}
-	eventually(t, servingIn, "the coordinator says so too", func() bool {
+	waittest.For(t, servingIn, "the coordinator says so too", func() bool {
 		return strings.Contains(toldEvents(t, f), "nobody of the group has been heard since")
 	})
 }
@@ -111,8 +109,8 @@ func TestTwoMastersAreTold(t *testing.T) {
 	}
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
-	eventually(t, failoverIn, "SENTINEL FAILOVER is accepted", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
-	eventually(t, failoverIn, "no sentinel names the old master", func() bool { return sentinelsNaming(t, f, old) == 0 })
+	waittest.For(t, failoverIn, "SENTINEL FAILOVER is accepted", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
+	waittest.For(t, failoverIn, "no sentinel names the old master", func() bool { return sentinelsNaming(t, f, old) == 0 })
 	renameForSentinels(t, f, "SLAVEOF", "DISABLED")
 	renameForSentinels(t, f, "REPLICAOF", "DISABLED")
 	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
@@ -120,7 +118,7 @@ func TestTwoMastersAreTold(t *testing.T) {
 	f.WaitFor(failoverIn, "status reports two masters", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, warning) })
 	reported.Store(true)
 	server := f.Redis(old)
-	eventually(t, failoverIn, "an agent demotes the old master", func() bool {
+	waittest.For(t, failoverIn, "an agent demotes the old master", func() bool {
 		r, err := server.Role(t.Context())
 		return err == nil && r.Role == fleet.RoleReplica
 	})
@@ -173,7 +171,7 @@ func TestMovesAreTold(t *testing.T) {
 		do  func(old int)
 	}{
 		{"SENTINEL FAILOVER, by hand", func(old int) {
-			eventually(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old).Failover(t.Context(), "main") == nil })
+			waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old).Failover(t.Context(), "main") == nil })
 		}},
 		{"the sentinels' own decision", func(old int) { _ = f.Redis(old).Shutdown(t.Context(), false) }},
 	} {
@@ -181,7 +179,7 @@ func TestMovesAreTold(t *testing.T) {
 		c.do(old)
 		master = waitMaster(t, f, old)
 		line := fleet.Moved(fmt.Sprintf("n%d", master), fmt.Sprintf("n%d", old)) + ": " + c.why
-		eventually(t, failoverIn, line, func() bool { return strings.Contains(toldEvents(t, f), line) })
+		waittest.For(t, failoverIn, line, func() bool { return strings.Contains(toldEvents(t, f), line) })
 	}
 	if n := strings.Count(toldEvents(t, f), ", was n"); n != 2 {
 		t.Errorf("%d events tell of 2 moves:\n%s", n, toldEvents(t, f))
@@ -218,7 +216,7 @@ func TestReplacedMasterGivesWay(t *testing.T) {
 		s.agent(i + 1)
 	}
 	old := index(t, f.WaitServing(servingIn).Master.Node)
-	eventually(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
+	waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
 	began := time.Now()
 	s.until(t, failoverIn, "the old master is a replica", func() bool {
 		r, err := f.Redis(old).Role(t.Context())

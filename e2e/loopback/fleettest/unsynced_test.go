@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestUnsyncedChecks checks that the agents restore their checks in the catalog after a failover
@@ -23,10 +24,10 @@ func TestUnsyncedChecks(t *testing.T) {
 
 	s.SetError(http.StatusInternalServerError)
 	for _, i := range []string{"n1", "n2", "n3"} {
-		eventually(t, toldIn, "the watches of "+i+" fail", func() bool { return holds(f.Log.String(), "watching redfleet/test/goal/"+i+" failed") })
+		waittest.For(t, toldIn, "the watches of "+i+" fail", func() bool { return holds(f.Log.String(), "watching redfleet/test/goal/"+i+" failed") })
 	}
 	kill(t, f, old, fleet.KindRedis)
-	eventually(t, failoverIn, "another server is master", func() bool {
+	waittest.For(t, failoverIn, "another server is master", func() bool {
 		for _, i := range others(old) {
 			if role, err := redises[i].Role(t.Context()); err == nil && role.Role == fleet.RoleMaster {
 				return true
@@ -37,7 +38,7 @@ func TestUnsyncedChecks(t *testing.T) {
 	s.HoldChecks(true)
 	s.FailChecks()
 	s.SetError(0)
-	eventually(t, toldIn, "all services are passing, with one master", func() bool {
+	waittest.For(t, toldIn, "all services are passing, with one master", func() bool {
 		entries, err := f.Client.Services(t.Context(), "test-main")
 		passing, masters := 0, 0
 		for _, e := range entries {

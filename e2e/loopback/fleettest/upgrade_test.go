@@ -46,20 +46,11 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 // upgradePlan returns the spec with engine e and the plan that apply computes for it.
 func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, change.Plan) {
 	t.Helper()
-	w := upgradeWorld(t, f)
+	w := f.state(t)
 	next := f.Spec(3, func(g *fleet.GroupSpec) { calm(g); *g = g.WithEngine(e) })
 	p := change.Compare(next, w, plan.Made(w))
 	p.JudgeSettings(t.Context(), w, nil, nil)
 	return next, p
-}
-
-func upgradeWorld(t *testing.T, f *Fleet) fleet.World {
-	t.Helper()
-	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return w
 }
 
 func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) string {
@@ -80,7 +71,7 @@ func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) s
 func upgradeEnds(t *testing.T, s *story, id string) {
 	t.Helper()
 	s.until(t, rolloutIn, "the rollout is done", func() bool {
-		r := upgradeWorld(t, s.f).Requests[id]
+		r := s.f.state(t).Requests[id]
 		if r.Halted || r.Refused {
 			t.Fatalf("it has not ended well: %s%s", r.Waits, r.Outcome)
 		}
@@ -145,7 +136,7 @@ func TestChangeEngineLong(t *testing.T) {
 	before, done := pids(t, f, 3), application(t, f)
 	id, canary := upgradeTo(t, f, valkey, time.Hour), 0
 	s.until(t, rolloutIn, "the canary soaks", func() bool {
-		node := upgradeWorld(t, f).Requests[id].Canary.Node
+		node := f.state(t).Requests[id].Canary.Node
 		canary = strings.Index(" 123", strings.TrimPrefix(node, "n"))
 		return node != ""
 	})
@@ -178,7 +169,7 @@ func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, 3*time.Second)
 	s.until(t, rolloutIn, "the point of no return is named", func() bool {
-		return strings.Contains(upgradeWorld(t, f).Requests[id].Waits, "the point of no return is next")
+		return strings.Contains(f.state(t).Requests[id].Waits, "the point of no return is next")
 	})
 	if err := f.Units(master).Kill(t.Context(), fleet.NewInstanceID(fleet.KindRedis, "main", redisPort)); err != nil {
 		t.Fatal(err)
@@ -199,8 +190,8 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	master := number(f.WaitServing(servingIn).Master.Node)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Hour)
-	s.until(t, rolloutIn, "the canary soaks", func() bool { return strings.Contains(upgradeWorld(t, f).Requests[id].Waits, "has to stay well") })
-	r := upgradeWorld(t, f).Requests[id]
+	s.until(t, rolloutIn, "the canary soaks", func() bool { return strings.Contains(f.state(t).Requests[id].Waits, "has to stay well") })
+	r := f.state(t).Requests[id]
 	r.Paused = "test"
 	putRecord(t, f, f.Keys.Request(id), r)
 	canary := number(r.Canary.Node)
@@ -212,14 +203,14 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	s.until(t, rolloutIn, "the canary is the master", func() bool { return strings.HasPrefix(cli(t, f, canary, redisPort, "ROLE"), "OK\nmaster") })
 	forceFullSync(t, f, 6-master-canary, canary)
 	f.WaitFor(time.Minute, "all servers are in sync with the canary", func(a fleet.Assessment) bool {
-		runs, _ := upgradeWorld(t, f).Runs(fmt.Sprint("n", 6-master-canary), "main")
+		runs, _ := f.state(t).Runs(fmt.Sprint("n", 6-master-canary), "main")
 		return a.Master != nil && a.Master.Node == r.Canary.Node && runs.Version == "8.8.0" &&
 			!slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Link != "up" })
 	})
 	if got := cli(t, f, 6-master-canary, redisPort, "GET kept"); !strings.Contains(got, "yes") {
 		t.Errorf("the replica has %q", got)
 	}
-	r = upgradeWorld(t, f).Requests[id]
+	r = f.state(t).Requests[id]
 	r.Paused, r.Rollout.Soak = "", fleet.Duration(time.Second)
 	putRecord(t, f, f.Keys.Request(id), r)
 	upgradeEnds(t, s, id)

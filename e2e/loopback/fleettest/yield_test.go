@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestYieldWaits checks that the pre-stop hook returns immediately for a replica, a dead server and
@@ -47,12 +48,12 @@ func TestYieldWaits(t *testing.T) {
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
 	}
-	eventually(t, failoverIn, "nobody follows the master", func() bool {
+	waittest.For(t, failoverIn, "nobody follows the master", func() bool {
 		_, err := yields(master, time.Minute)
 		return errors.Is(err, boot.ErrNotYielded) && strings.Contains(err.Error(), "no replica follows it")
 	})
 	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
-	eventually(t, failoverIn, "it has ended", func() bool {
+	waittest.For(t, failoverIn, "it has ended", func() bool {
 		said, err := yields(master, time.Minute)
 		return err == nil && strings.Contains(said, "ended already")
 	})
