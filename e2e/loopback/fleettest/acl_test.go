@@ -31,10 +31,7 @@ func TestUnderShippedPolicies(t *testing.T) {
 	for i := range 3 {
 		f.StartAgent(i+1, nil)
 	}
-	master := index(t, f.WaitServing(servingIn).Master.Node)
-	kill(t, f, master, fleet.KindRedis)
-	now := waitMaster(t, f, master)
-	masterTagged(t, f, now)
+	masterTagged(t, f, crashMaster(t, f))
 	f.WaitServing(failoverIn)
 	if log := f.Log.String(); strings.Contains(log, consul.ErrDenied.Error()) {
 		t.Error("Consul refused something; see the log")

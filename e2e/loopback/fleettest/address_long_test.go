@@ -151,7 +151,7 @@ func renumberQuickly(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration
 // without a password has the old one. The acting daemon is killed at each step.
 func TestChangeAddressOfAReplicaLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, calm)
+	r := newRenumbering(t, nil)
 	done := application(t, r.f)
 	r.off(r.one)
 	dir, old := t.TempDir(), r.f.Host(r.one)
@@ -177,7 +177,7 @@ func TestChangeAddressOfAReplicaLong(t *testing.T) {
 // wrong member.
 func TestChangeAddressOfTheMasterLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, calm)
+	r := newRenumbering(t, nil)
 	done := application(t, r.f)
 	r.off(r.master)
 	r.on(r.master, 7)
@@ -234,7 +234,7 @@ func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 // TestChangeAddressOfACloneLong checks that a clone is kept out of a Sentinel group.
 func TestChangeAddressOfACloneLong(t *testing.T) {
 	t.Parallel()
-	newRenumbering(t, calm).cloneStaysOut()
+	newRenumbering(t, nil).cloneStaysOut()
 }
 
 // cloneStaysOut checks that a clone of the master's node starts nothing while the original's agent

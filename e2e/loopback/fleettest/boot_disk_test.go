@@ -23,7 +23,7 @@ import (
 // the fix and changes no file.
 func TestBootFromAStrangeDisk(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 5*time.Second)
+	f, master := dark(t, longDownAfter)
 	replica := others(master)[0] // a replica needs no peer's reply to start
 	state := f.AgentConfig(replica).StateDir
 	goal := filepath.Join(state, "goal.json")
@@ -90,7 +90,7 @@ func TestBootFromAStrangeDisk(t *testing.T) {
 // TestBootBesideARunningServer checks that running the fence manually changes nothing.
 func TestBootBesideARunningServer(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm) // a failover would change the file too
+	f := bring(t, 3, nil)
 	before := read(t, confFile(f, 1))
 	_, err := fenceOn(t, f, 1, 0)
 	heldBy(t, err, "port-in-use")
@@ -103,7 +103,7 @@ func TestBootBesideARunningServer(t *testing.T) {
 // never started.
 func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second) // keeps the sentinels young
+	f, master := dark(t, longDownAfter) // keeps the sentinels young
 	for _, path := range []string{memoryFile(f, master), confFile(f, master)} {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
@@ -127,7 +127,7 @@ func TestBootOfAUnitThatNeverRan(t *testing.T) {
 // an interrupted start.
 func TestBootOverARoleThatIsOutdated(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 5*time.Second)
+	f, master := dark(t, longDownAfter)
 	replica := others(master)[0]
 	var lines []string
 	for line := range strings.Lines(read(t, confFile(f, replica))) {
@@ -164,7 +164,7 @@ func passOver(t *testing.T, dir string) {
 // run makes the same decision.
 func TestBootThatIsCut(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second)
+	f, master := dark(t, longDownAfter)
 	errCut := errors.New("cut")
 	reached := map[effect.Label]int{}
 	for _, label := range boot.Labels() {

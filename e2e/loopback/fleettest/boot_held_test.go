@@ -24,7 +24,7 @@ import (
 // until a second sentinel is up.
 func TestBootOnAMinority(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second) // keeps the first sentinel young
+	f, master := dark(t, longDownAfter) // keeps the first sentinel young
 	before := read(t, confFile(f, master))
 	_, err := fenceOn(t, f, master, 0)
 	heldBy(t, err, "no-majority")
@@ -43,7 +43,7 @@ func TestBootOnAMinority(t *testing.T) {
 // its peers again (hazard S20).
 func TestBootThatStoodStill(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second)
+	f, master := dark(t, longDownAfter)
 	startUnit(t, f, master, sentinelID)
 	startUnit(t, f, master%3+1, sentinelID)
 	still, noted, most, rules := true, 0, 1, []string{}
@@ -157,7 +157,7 @@ func TestBootWaitsOverSeveralRuns(t *testing.T) {
 // times out on silent peers. The normal duration depends on load and is only logged.
 func TestBootAsksEachPeerOnce(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second)
+	f, master := dark(t, longDownAfter)
 	for i := 1; i <= 3; i++ {
 		startUnit(t, f, i, sentinelID)
 	}

@@ -31,7 +31,7 @@ func heldBy(t *testing.T, err error, rules ...string) {
 // serve its data immediately, without a failover.
 func TestBootAfterPowerLoss(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 30*time.Second)
+	f, master := dark(t, longDownAfter)
 	type result struct {
 		node  int
 		start boot.Start

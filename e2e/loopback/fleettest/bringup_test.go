@@ -17,18 +17,16 @@ const (
 	// servingIn is the timeout for bootstrap. It allows for a busy host: a sentinel that stalls for
 	// 2 s, as in an fsync, enters TILT for 30 s, which delays verification.
 	servingIn = 45 * time.Second
-	// failoverIn bounds a failover at down-after 2 s and the rejoin after it. A
-	// busy machine can stall a server for down-after and so cause a second one,
-	// and Sentinel takes about 10 s to demote a master that came back (S12).
+	// failoverIn is the timeout for a failover and the rejoin after it. With quickDetection, a stall
+	// can cause a second one. Sentinel takes about 10 s to demote a master that came back (S12).
 	failoverIn = 60 * time.Second
 )
 
 // nets is the only state that tests share.
 var nets Nets //nolint:gochecknoglobals // see above
 
-// calm raises down-after for tests that expect no failover. With Spec's 2 s, a stall on a busy host
-// can cause one.
-func calm(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(30 * time.Second) }
+// quickDetection shortens down-after, for tests in which Sentinel itself must detect a failure.
+func quickDetection(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(2 * time.Second) }
 
 // bring starts a coordinator and n agents, and waits until the group serves.
 func bring(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
@@ -84,7 +82,7 @@ func TestBringUp(t *testing.T) {
 	})
 	t.Run("the preferred node becomes master", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, func(g *fleet.GroupSpec) { calm(g); g.Prefer = "n2" })
+		f := bring(t, 3, func(g *fleet.GroupSpec) { g.Prefer = "n2" })
 		if a := f.WaitServing(servingIn); a.Master.Node != "n2" {
 			t.Errorf("master is %s, want n2", a.Master.Node)
 		}

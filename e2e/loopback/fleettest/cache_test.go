@@ -24,7 +24,6 @@ func TestSmallCache(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"48mb"}, "maxmemory-policy": {"allkeys-lru"}}
-		g.Sentinel.DownAfter = fleet.Duration(15 * time.Second)
 	})
 	c := f.client(t, index(t, f.WaitServing(servingIn).Master.Node))
 	const values = 2000
@@ -54,7 +53,6 @@ func TestFullMemory(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"16mb"}, "maxmemory-policy": {"noeviction"}}
-		calm(g)
 	})
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	c := f.client(t, master)

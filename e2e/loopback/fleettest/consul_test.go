@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/consul/consultest"
-	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -25,8 +24,7 @@ func TestOnRealConsul(t *testing.T) {
 	names(t, f, dns, "replica.test-main", others(master))
 	names(t, f, dns, "sentinel.test-main", []int{1, 2, 3})
 
-	kill(t, f, master, fleet.KindRedis)
-	now := waitMaster(t, f, master)
+	now := crashMaster(t, f)
 	masterTagged(t, f, now)
 	names(t, f, dns, "master.test-main", []int{now})
 	names(t, f, dns, "replica.test-main", others(now))

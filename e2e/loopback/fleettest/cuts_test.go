@@ -25,9 +25,6 @@ const (
 	// repeated, so the cut after it never happens. Each loss also starts the 1 s lock-delay. With a
 	// TTL near that, no leader lasts long enough to see a group's state change and write its event.
 	cutTTL = 3 * time.Second
-	// cutDownAfter exceeds a daemon's restart time, so that no sentinel fails over during
-	// bootstrap.
-	cutDownAfter = 5 * time.Second
 )
 
 // TestCuts kills and restarts an agent or coordinator right after each labelled effect of
@@ -98,7 +95,7 @@ func runCut(t *testing.T, s scene, label effect.Label, at effect.Point) {
 		s.prepare(t, f)
 	}
 	h := watchHistory(t, f)
-	spec := f.Spec(cutNodes, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(cutDownAfter) })
+	spec := f.Spec(cutNodes, nil)
 	if s.spec != nil {
 		s.spec(&spec)
 	}

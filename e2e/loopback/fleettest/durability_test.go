@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -26,7 +25,6 @@ func TestBoundedMaster(t *testing.T) {
 	const lag = 3 * time.Second
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Durability, g.MaxLag = fleet.Bounded, fleet.Duration(lag)
-		g.Sentinel.DownAfter = fleet.Duration(30 * time.Second)
 	})
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	r := f.Redis(master)
@@ -79,28 +77,18 @@ func TestAcknowledgedWritesSurvive(t *testing.T) {
 
 // killMasters kills one master after the other while clients write.
 func killMasters(t *testing.T, rounds int) {
-	f := bring(t, 3, func(g *fleet.GroupSpec) {
-		g.Durability = fleet.Acknowledged
-		g.Sentinel.DownAfter = fleet.Duration(700 * time.Millisecond)
-	})
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Durability = fleet.Acknowledged })
+	s := &crashScene{Fleet: f, t: t}
 	l := &ledger{written: map[string]bool{}}
 	for round := range rounds {
+		s.ready()
 		enough := l.confirmed() + 50
-		w := l.start(t, f, old, fmt.Sprint(round))
-		waittest.For(t, failoverIn, "confirmed writes", func() bool {
-			if w.writing.Load() == 0 { // a stall on a busy host caused a failover
-				w.stop()
-				old = index(t, f.WaitServing(failoverIn).Master.Node)
-				w = l.start(t, f, old, fmt.Sprintf("%s-again", w.name))
-			}
-			return l.confirmed() >= enough
-		})
+		stop := l.start(t, f, s.old, fmt.Sprint(round))
+		waittest.For(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
 		was := highestEpoch(t, f)
-		kill(t, f, old, fleet.KindRedis)
-		w.stop()
-		old = waitEpoch(t, f, old, was)
-		l.check(t, f.client(t, old))
+		kill(t, f, s.old, fleet.KindRedis)
+		stop()
+		l.check(t, f.client(t, waitEpoch(t, f, s.old, was)))
 	}
 	t.Logf("%d masters killed, %d writes confirmed by WAIT, %d taken and not confirmed", rounds, l.confirmed(), len(l.written)-l.confirmed())
 }
@@ -143,27 +131,15 @@ func (l *ledger) confirmed() int {
 	return n
 }
 
-// writers write to one server until stop is called or a write fails.
-type writers struct {
-	name    string
-	writing atomic.Int32
-	stop    func()
-}
-
 // start starts four writers on the server of node n<i>.
-func (l *ledger) start(t *testing.T, f *Fleet, i int, name string) *writers {
+func (l *ledger) start(t *testing.T, f *Fleet, i int, name string) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
-	w := &writers{name: name, stop: func() { cancel(); work.Wait() }}
-	w.writing.Store(4)
 	for n := range 4 {
 		c := f.client(t, i)
-		work.Go(func() {
-			defer w.writing.Add(-1)
-			l.write(ctx, c, fmt.Sprintf("%s-%d", name, n))
-		})
+		work.Go(func() { l.write(ctx, c, fmt.Sprintf("%s-%d", name, n)) })
 	}
-	return w
+	return func() { cancel(); work.Wait() }
 }
 
 // write writes until ctx is done or a command fails.

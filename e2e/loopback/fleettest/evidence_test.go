@@ -79,6 +79,15 @@ func (s *crashScene) ready() {
 	time.Sleep(masterLook) // let its agent see that too
 }
 
+// crashMaster kills the master once its agent can request a failover, and returns the new master.
+func crashMaster(t *testing.T, f *Fleet) int {
+	t.Helper()
+	s := &crashScene{Fleet: f, t: t}
+	s.ready()
+	kill(t, f, s.old, fleet.KindRedis)
+	return waitMaster(t, f, s.old)
+}
+
 // answer waits until all servers reply to PING.
 func (s *crashScene) answer() {
 	s.t.Helper()

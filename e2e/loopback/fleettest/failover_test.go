@@ -86,7 +86,7 @@ func TestFailover(t *testing.T) {
 	t.Parallel()
 	t.Run("a master that is shut down returns as a replica", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, nil)
+		f := bring(t, 3, quickDetection)
 		old := index(t, f.WaitServing(servingIn).Master.Node)
 		if err := f.Redis(old).Set(t.Context(), "kept", "yes"); err != nil {
 			t.Fatal(err)
@@ -105,7 +105,7 @@ func TestFailover(t *testing.T) {
 	})
 	t.Run("a master that crashes returns as a replica", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, nil)
+		f := bring(t, 3, quickDetection)
 		old := index(t, f.WaitServing(servingIn).Master.Node)
 		kill(t, f, old, fleet.KindRedis)
 		now := waitMaster(t, f, old)
@@ -125,7 +125,7 @@ func TestFailover(t *testing.T) {
 	})
 	t.Run("a crashed replica and a crashed sentinel start again", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, calm)
+		f := bring(t, 3, nil)
 		master := index(t, f.WaitServing(servingIn).Master.Node)
 		other := master%3 + 1
 		before := pids(t, f, 3)

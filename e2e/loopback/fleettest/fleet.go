@@ -219,10 +219,13 @@ func (d *Daemon) Wait(t *testing.T, limit time.Duration) error {
 	}
 }
 
-// Spec returns a spec with one group, "main", on nodes n1..n<nodes>.
+const longDownAfter = 30 * time.Second
+
+// Spec returns a spec with one group, "main", on nodes n1..n<nodes>. Its down-after is long, so that
+// a stall on a busy host causes no failover.
 func (f *Fleet) Spec(nodes int, edit func(*fleet.GroupSpec)) fleet.Spec {
 	g := fleet.GroupSpec{Name: "main", Engine: enginetest.Installed(f.t).Name, Topology: fleet.Sentinel, Sentinel: fleet.SentinelSpec{
-		DownAfter: fleet.Duration(2 * time.Second), FailoverTimeout: fleet.Duration(5 * time.Second),
+		DownAfter: fleet.Duration(longDownAfter), FailoverTimeout: fleet.Duration(5 * time.Second),
 	}}
 	for i := range nodes {
 		g.Nodes = append(g.Nodes, fmt.Sprintf("n%d", i+1))

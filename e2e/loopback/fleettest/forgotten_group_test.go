@@ -14,7 +14,7 @@ import (
 // the agents without restarts.
 func TestGroupThatConsulForgot(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	settled(t, f)
 	if err := f.Redis(1).Set(t.Context(), "kept", "x"); err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestGroupThatConsulForgot(t *testing.T) {
 // group with its data.
 func TestLostRecordOfAGroup(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	if err := f.Redis(1).Set(t.Context(), "kept", "x"); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestLostRecordOfAGroup(t *testing.T) {
 	none := fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}
 	id := take(t, f, fleet.SpecRecord{Format: fleet.Format, Spec: none}, fleet.RequestRemove, "main")
 	waittest.For(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.WaitServing(servingIn)
 	allHold(t, f, 1)
 }

@@ -22,7 +22,7 @@ func TestForgottenNode(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	var services []struct{ Node, Address string }
 	if err := json.Unmarshal(askConsul(t, http.MethodGet, addr, "/v1/catalog/service/test-main", nil), &services); err != nil || len(services) != 6 {
@@ -56,7 +56,7 @@ func TestForgottenNode(t *testing.T) {
 func TestEndedSession(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	for _, node := range []string{"n1", "n2", "n3"} {
 		e, found, err := f.Client.Get(t.Context(), f.Keys.Report(node))

@@ -19,7 +19,7 @@ func TestPromotedMachineIsGone(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, quickDetection)})
 	f.StartCoordinator(1, nil)
 	agents := map[int]*mortal{}
 	for i := range 3 {

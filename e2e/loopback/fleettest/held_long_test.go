@@ -57,7 +57,7 @@ func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string
 // that status shows the engine's error.
 func TestSyncLoopLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
 	replica := master%3 + 1
 	cli(t, f, master, redisPort, "SET kept yes")
@@ -91,7 +91,7 @@ func TestSyncLoopLong(t *testing.T) {
 // overridden.
 func TestForcedStartLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
 	cli(t, f, master, redisPort, "SET kept yes")
 	for _, i := range []int{master%3 + 1, (master+1)%3 + 1} {

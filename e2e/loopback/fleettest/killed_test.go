@@ -76,9 +76,7 @@ func runKilled(t *testing.T, random *rand.Rand) {
 	f := New(t, &nets, addr)
 	f.LeaseTTL = cutTTL
 	h := watchHistory(t, f)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, func(g *fleet.GroupSpec) {
-		g.Sentinel.DownAfter = fleet.Duration(cutDownAfter)
-	})})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, nil)})
 	pick := func(from []effect.Label) (effect.Label, effect.Point) {
 		return from[random.IntN(len(from))], []effect.Point{effect.Before, effect.After}[random.IntN(2)]
 	}

@@ -118,7 +118,7 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 // survive a restart without the agent.
 func TestChangeLiveLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	config, want := fleet.Directives{}, map[string]string{}
 	for _, s := range liveSettings(t, f) {
 		config[s.name], want[s.name] = []string{s.given}, s.reads

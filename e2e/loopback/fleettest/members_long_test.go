@@ -105,7 +105,7 @@ func reshapeSentinelConf(t *testing.T, f *Fleet, i int) string {
 // delivered to a sentinel that was offline, and used in a failover.
 func TestChangeSentinelSettingsLong(t *testing.T) {
 	t.Parallel()
-	f, s := reshapeStory(t, 3, calm)
+	f, s := reshapeStory(t, 3, nil)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	away := master%3 + 1
 	before, done := pids(t, f, 3), application(t, f)

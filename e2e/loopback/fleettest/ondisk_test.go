@@ -163,6 +163,7 @@ func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 		t.Fatal(err)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) {
+		quickDetection(g)
 		if edit != nil {
 			edit(g)
 		}
@@ -228,7 +229,10 @@ func TestKilledAfterASync(t *testing.T) {
 
 func killedAfterASync(t *testing.T) {
 	t.Helper()
-	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"repl-backlog-size": {"16384"}} })
+	f := bring(t, 3, func(g *fleet.GroupSpec) {
+		quickDetection(g)
+		g.Config = fleet.Directives{"repl-backlog-size": {"16384"}}
+	})
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	one, other := others(master)[0], others(master)[1]
 	if err := f.Redis(master).Set(t.Context(), "before", "x"); err != nil {
@@ -309,7 +313,6 @@ func isRewriting(t *testing.T, dir string) bool {
 func TestSyncedWhileItRan(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
-		calm(g)
 		g.Config = fleet.Directives{"repl-backlog-size": {"16384"}, "rdb-key-save-delay": {keyDelay}}
 	})
 	master := index(t, f.WaitServing(servingIn).Master.Node)

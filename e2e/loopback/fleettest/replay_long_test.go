@@ -45,7 +45,7 @@ func TestReplayOfACrashLong(t *testing.T) {
 func TestReplayWithoutConsulLong(t *testing.T) {
 	t.Parallel()
 	server, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringOn(t, addr, 3, quickDetection)
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	s := newScribe(t, f, "n", threeServers(f))
 	time.Sleep(masterLook)

@@ -160,7 +160,7 @@ func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 // return.
 func TestReplayOfAFrozenMaster(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bring(t, 3, quickDetection)
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	s := newScribe(t, f, "n", threeServers(f))
 	time.Sleep(masterLook)

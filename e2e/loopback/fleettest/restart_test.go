@@ -24,7 +24,7 @@ import (
 // TestFailStatic checks that restarting the daemons affects no instance (promise fail-static).
 func TestFailStatic(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	client := f.Redis(master)
 	if err := client.Set(t.Context(), "a", "1"); err != nil {
@@ -67,9 +67,7 @@ func clientID(t *testing.T, c *redis.Server) string {
 func TestStateSurvivesTheAgent(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	old := index(t, f.WaitServing(servingIn).Master.Node)
-	kill(t, f, old, fleet.KindRedis)
-	master := waitMaster(t, f, old)
+	master := crashMaster(t, f)
 	before := confs(t, f)
 	f.stopDaemons(3)
 	was := boots(t, f)
@@ -115,7 +113,7 @@ func TestPowerLoss(t *testing.T) {
 	for name, withConsul := range map[string]bool{"with a coordinator": true, "with the agents alone": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := bring(t, 3, calm) // keeps the sentinels young until the master's agent is up
+			f := bring(t, 3, nil)
 			master := index(t, f.WaitServing(servingIn).Master.Node)
 			if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
 				t.Fatal(err)
@@ -150,7 +148,7 @@ func TestPowerLoss(t *testing.T) {
 //suite:engines
 func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bring(t, 3, quickDetection)
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	waittest.For(t, servingIn, "the agents know that their files hold nothing", func() bool {
 		known := 0
@@ -239,6 +237,7 @@ func TestNoEmptyMaster(t *testing.T) {
 		t.Run(string(topology), func(t *testing.T) {
 			t.Parallel()
 			f := bring(t, 3, func(g *fleet.GroupSpec) {
+				quickDetection(g)
 				if g.Topology = topology; topology == fleet.Replication {
 					g.Sentinel = fleet.SentinelSpec{}
 				}

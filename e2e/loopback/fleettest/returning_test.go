@@ -21,7 +21,7 @@ import (
 // before it has synced. Sentinel alone would promote it and lose writes (hazard S19).
 func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bring(t, 3, quickDetection)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	one, other := others(master)[0], others(master)[1]
 	stopAgent(t, f, one)
@@ -79,7 +79,7 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 // and its files untouched, and syncs once they are removed (hazard S14, promise data-wins).
 func TestForeignDataIsHeld(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	one := others(master)[0]
 	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
@@ -133,7 +133,7 @@ func TestForeignDataIsHeld(t *testing.T) {
 // writable again (hazard S15).
 func TestTroublesAreTold(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	g := &group{Fleet: f}
 	g.find(t)
 	told := func(what string) {

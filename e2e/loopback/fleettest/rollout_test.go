@@ -29,7 +29,6 @@ const rolloutIn = 3 * time.Minute
 
 func withConfig(config fleet.Directives) func(*fleet.GroupSpec) {
 	return func(g *fleet.GroupSpec) {
-		calm(g)
 		g.Config = config
 	}
 }

@@ -197,7 +197,7 @@ func TestChangeRotationLong(t *testing.T) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	s := newStory(f, nil)
 	s.victims = make(chan *mortal, 4)
 	s.coordinator(1)
@@ -242,7 +242,7 @@ func TestChangeRotationLong(t *testing.T) {
 // passwordless sentinels. A client that still uses the new password must be reported.
 func TestChangeRotationBackLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, func(g *fleet.GroupSpec) { calm(g); g.Sentinel.Open = true })
+	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.Open = true })
 	was, old := f.WaitServing(servingIn).Master.Node, f.Password()
 	use, done := rotationClients(t, f, true)
 	id, password := rotationBegin(t, f, rotationGrace)
@@ -277,7 +277,7 @@ func TestChangeRotationBackLong(t *testing.T) {
 // applied it. They boot without Consul or agents.
 func TestChangeRotationDarkLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	master, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
 	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
 		t.Fatal(err)
@@ -344,7 +344,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 // the rotation waits and then continues without the node, which returns with only the old password.
 func TestChangeRotationAwayLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bring(t, 3, quickDetection)
 	away, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
 	stopAgent(t, f, away)
 	id, password := rotationBegin(t, f, 0)
@@ -372,7 +372,7 @@ func TestChangeRotationAwayLong(t *testing.T) {
 func TestChangeRotationLostLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	old, snapshot := f.Password(), s.Snapshot()
 	id, password := rotationBegin(t, f, rotationGrace)
 	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
@@ -404,7 +404,7 @@ func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
 func TestChangeKeyLostLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	password := f.Password()
 	both, err := f.Key.Renewed()
 	if err != nil {
@@ -435,7 +435,7 @@ func TestChangeKeyLostLong(t *testing.T) {
 // node returns with only the new key.
 func TestChangeKeyLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	master, old, before := index(t, f.WaitServing(servingIn).Master.Node), f.Password(), pids(t, f, 3)
 	use, done := rotationClients(t, f, false)
 	id, password := rotationBegin(t, f, rotationGrace)

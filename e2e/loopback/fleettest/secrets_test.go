@@ -47,7 +47,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	provokeErrors(t, f, old)
-	waitMaster(t, f, old)
+	crashMaster(t, f)
 
 	key, err := os.ReadFile(f.KeyFile())
 	if err != nil {
@@ -87,7 +87,6 @@ func provokeErrors(t *testing.T, f *Fleet, master int) {
 		t.Fatal(err)
 	}
 	f.WaitServing(servingIn)
-	kill(t, f, master, fleet.KindRedis)
 }
 
 // place is a location to which a secret could leak.

@@ -159,7 +159,7 @@ func TestChangeSettings(t *testing.T) {
 // TestSetForTheMoment checks that a switchover does not persist a manual CONFIG SET on the master.
 func TestSetForTheMoment(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 	cli(t, f, old, redisPort, "CONFIG SET hz 77")
 	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})

@@ -35,7 +35,7 @@ func TestShutdownByHand(t *testing.T) {
 		s.ready()
 		master := s.old
 		enough := l.confirmed() + 50
-		w := l.start(t, f, master, fmt.Sprint(round))
+		stop := l.start(t, f, master, fmt.Sprint(round))
 		waittest.For(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
 		units := f.Units(master)
 		was, err := units.Status(t.Context(), redisID)
@@ -47,7 +47,7 @@ func TestShutdownByHand(t *testing.T) {
 			now, err := units.Status(t.Context(), redisID)
 			return err == nil && now.PID != was.PID
 		})
-		w.stop()
+		stop()
 		now := index(t, f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
 			return a.Master != nil && a.Master.Node != fmt.Sprintf("n%d", master)
 		}).Master.Node)
@@ -94,7 +94,7 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { calm(g); g.Prefer = "n1" })})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
 	f.StartCoordinator(1, nil)
 	wire := &hurried{}
 	f.StartAgent(1, func(o *agent.Options) { o.Outside.Network = wire })
@@ -121,7 +121,7 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 // keeps running, even if it has been replaced.
 func TestShutdownThatFails(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	replaced := func(master int) bool {
 		in, err := f.Redis(master).Observe(t.Context())
 		return err == nil && in.Role == fleet.RoleReplica

@@ -83,7 +83,7 @@ func newer(t *testing.T, f *Fleet, node string) string {
 // state stays in effect and no instance is disturbed.
 func TestStrangeRecords(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	same := undisturbed(t, f)
 	t.Run("a corrupted report", func(t *testing.T) {
 		var a fleet.Assessment
@@ -171,7 +171,7 @@ func TestStrangeRecords(t *testing.T) {
 // unchanged, and stops no running instance.
 func TestStrangeDisk(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, calm)
+	f := bring(t, 3, nil)
 	same := undisturbed(t, f)
 	for _, name := range []string{"node.json", "session.json"} {
 		stopAgent(t, f, 2)
@@ -247,7 +247,7 @@ func damage(t *testing.T, path string) (restore func()) {
 func TestEmptiedConsul(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	s.LoseAll()
 	a := f.WaitFor(toldIn, "all agents report again", func(a fleet.Assessment) bool {
@@ -257,7 +257,7 @@ func TestEmptiedConsul(t *testing.T) {
 		t.Errorf("status says %s: %s", a.State, a.Reason)
 	}
 	same()
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	a = f.WaitFor(toldIn, "told that Consul was emptied", func(a fleet.Assessment) bool {
 		return holds(a.Reason, "Consul was emptied or rebuilt", "nothing is changed on the nodes")
 	})
@@ -333,7 +333,7 @@ func askConsul(t *testing.T, method, addr, path string, body io.Reader) []byte {
 // rollBack starts a group, takes a snapshot, forces a newer plan, and restores the snapshot.
 func rollBack(t *testing.T, addr string, snapshot func() (restore func())) {
 	t.Helper()
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	same := undisturbed(t, f)
 	var at span
 	waittest.For(t, toldIn, "all nodes follow the last plan", func() bool {

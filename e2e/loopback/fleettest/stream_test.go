@@ -25,7 +25,7 @@ func TestFirstWriteAfterVerified(t *testing.T) {
 	t.Parallel()
 	for round := range 4 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			f := bring(t, 3, calm)
+			f := bring(t, 3, nil)
 			master := index(t, f.WaitServing(servingIn).Master.Node)
 			arrives(t, f, master, "first")
 			wipe(t, f, others(master)[0])

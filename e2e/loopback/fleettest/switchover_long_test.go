@@ -27,7 +27,7 @@ func switchStory(t *testing.T) (*Fleet, *story) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	s := newStory(f, switchover.Labels()) // disarmed below
 	s.arm(nil)
 	s.coordinator(1)

@@ -29,7 +29,7 @@ func TestPowerLossIsKnown(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.StartCoordinator(1, nil)
 	var agents []*mortal
 	for i := range 3 {
@@ -65,7 +65,7 @@ func TestFrozenAgentIsNoDeadServer(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.StartCoordinator(1, nil)
 	agents := map[string]*mortal{}
 	for i := range 3 {
@@ -95,7 +95,7 @@ func TestTwoMastersAreTold(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.StartCoordinator(1, nil)
 	var reported atomic.Bool
 	blockDemotion := func(_ context.Context, l effect.Label, _ effect.Point) error {
@@ -159,7 +159,7 @@ func TestMovesAreTold(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, quickDetection)})
 	coordinator := f.StartCoordinator(1, nil)
 	for i := range 3 {
 		f.StartAgent(i+1, nil)

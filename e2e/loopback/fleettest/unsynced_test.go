@@ -18,7 +18,7 @@ import (
 func TestUnsyncedChecks(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := bringOn(t, addr, 3, quickDetection)
 	redises := map[int]*redis.Server{1: f.Redis(1), 2: f.Redis(2), 3: f.Redis(3)} // needs the password from Consul
 	old := index(t, f.WaitServing(servingIn).Master.Node)
 

@@ -32,7 +32,7 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, calm)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	s := newStory(f, nil)
 	s.coordinator(1)
 	for i := 1; i <= 3; i++ {
@@ -47,7 +47,7 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, change.Plan) {
 	t.Helper()
 	w := f.state(t)
-	next := f.Spec(3, func(g *fleet.GroupSpec) { calm(g); *g = g.WithEngine(e) })
+	next := f.Spec(3, func(g *fleet.GroupSpec) { *g = g.WithEngine(e) })
 	p := change.Compare(next, w, plan.Made(w))
 	p.JudgeSettings(t.Context(), w, nil, nil)
 	return next, p

@@ -49,7 +49,7 @@ func TestVerifyBinary(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, calm)
+	f := bringOn(t, addr, 3, nil)
 	replica := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
 	stopCoordinator(f)
 
