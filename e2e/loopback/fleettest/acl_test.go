@@ -27,10 +27,7 @@ func TestUnderShippedPolicies(t *testing.T) {
 	acl := consultest.StartACL(t)
 	f := Guarded(t, &nets, acl, "test", nil)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	masterTagged(t, f, crashMaster(t, f))
 	f.WaitServing(failoverIn)
 	if log := f.Log.String(); strings.Contains(log, consul.ErrDenied.Error()) {

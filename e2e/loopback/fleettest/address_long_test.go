@@ -162,11 +162,7 @@ func TestChangeAddressOfAReplicaLong(t *testing.T) {
 	r.on(r.one, 7)
 	r.whole()
 	t.Log("change kind=address", done())
-	for _, c := range r.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	r.checkAllCut(t)
 	if n := serverStarts(t, r.f, r.master) + serverStarts(t, r.f, r.other); n != 2 || stranger.Do("DBSIZE") != int64(1) {
 		t.Errorf("the servers that stayed were started %d times in all, and the stranger has %v keys", n, stranger.Do("DBSIZE"))
 	}

@@ -29,13 +29,7 @@ func TestStartWithABackup(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir := apply.Dir(f.AgentConfig(2).DataDir, redisID)
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), backup, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	putDump(t, f, 2, backup)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, nil)})
 	checkData(t, f)
 	allHold(t, f, 1)

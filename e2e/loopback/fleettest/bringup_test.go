@@ -39,10 +39,7 @@ func bringOn(t *testing.T, consulAddr string, n int, edit func(*fleet.GroupSpec)
 	t.Helper()
 	f := New(t, &nets, consulAddr)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(n, edit)})
-	f.StartCoordinator(1, nil)
-	for i := range n {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(n)
 	f.WaitServing(servingIn)
 	return f
 }

@@ -214,54 +214,8 @@ func (c *changing) write(kind string) (use func(string), done func()) {
 	for _, i := range c.f.Cluster().Servers {
 		o.Addrs = append(o.Addrs, i.Addr.String())
 	}
-	client := goredis.NewClusterClient(o)
-	ctx, cancel := context.WithCancel(c.t.Context())
-	var work sync.WaitGroup
-	c.t.Cleanup(func() { cancel(); work.Wait(); _ = client.Close() })
-	var mu sync.Mutex
-	var acked []string
-	var errs []error
-	var stall time.Duration
-	for writer := range 8 {
-		work.Go(func() {
-			for n, last := 0, time.Now(); ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("%s-%d-%d", kind, writer, n)
-				err := client.Set(ctx, key, key, 0).Err()
-				mu.Lock()
-				if err == nil {
-					acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
-				} else if ctx.Err() == nil {
-					errs = append(errs, err)
-				}
-				mu.Unlock()
-				time.Sleep(20 * time.Millisecond)
-			}
-		})
-	}
-	return func(p string) { password.Store(p) }, func() {
-		c.t.Helper()
-		cancel()
-		work.Wait()
-		replies, err := clusterClient(c.t, c.f).Pipelined(c.t.Context(), func(p goredis.Pipeliner) error {
-			for _, key := range acked {
-				p.Get(c.t.Context(), key)
-			}
-			return nil
-		})
-		lost := len(acked)
-		for i, r := range replies {
-			if r.(*goredis.StringCmd).Val() == acked[i] {
-				lost--
-			}
-		}
-		c.t.Logf("change kind=%s acked=%d lost=%d errors=%d longest_stall_ms=%d %v", kind, len(acked), lost, len(errs), stall.Milliseconds(), errs[:min(3, len(errs))])
-		if lost > 0 || len(acked) == 0 {
-			c.t.Errorf("%d of %d acknowledged writes are lost (%v)", lost, len(acked), err)
-		}
-		if i := slices.IndexFunc(errs, goredis.IsAuthError); i >= 0 {
-			c.t.Errorf("a login failed: %v", errs[i])
-		}
-	}
+	w := startWriters(c.t, 8, 20*time.Millisecond, setOn(c.t, goredis.NewClusterClient(o)))
+	return func(p string) { password.Store(p) }, func() { c.t.Log("change kind="+kind, w.check(c.t, clusterClient(c.t, c.f))) }
 }
 
 // TestClusterRolloutLong checks that a restart-only directive restarts each instance once, as a
@@ -277,11 +231,7 @@ func TestClusterRolloutLong(t *testing.T) {
 	done()
 	c.have("tcp-backlog", "100")
 	c.started(2, 2, 2, 2, 2, 2)
-	for _, cut := range c.cuts {
-		if !cut.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", cut.label, cut.at)
-		}
-	}
+	c.checkAllCut(t)
 }
 
 // TestClusterRolloutHaltsLong checks that a directive that prevents startup affects only one node,
@@ -403,10 +353,7 @@ func changingSlots(t *testing.T, text string) fleet.Slots {
 // give restarts all daemons with a new fleet key.
 func (c *changing) give(key secret.Key) {
 	c.f.stopDaemons(3)
-	c.f.Key = key
-	if err := errors.Join(os.Remove(c.f.KeyFile()), key.WriteKey(c.f.KeyFile())); err != nil {
-		c.t.Fatal(err)
-	}
+	replaceKey(c.t, c.f, key)
 	c.coordinator(1)
 	for i := range 3 {
 		c.agent(i + 1)

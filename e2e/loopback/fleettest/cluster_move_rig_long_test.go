@@ -23,7 +23,6 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/nodesconf"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -62,11 +61,7 @@ func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
 	r.WaitServing(servingIn)
 	w, err := r.World(t.Context())
 	r.must(errors.Join(err, c.Stop()))
-	e, _, err := r.Client.Get(t.Context(), r.Keys.Secret("main"))
-	r.must(err)
-	sealed, err := records.Decode[fleet.Secret](e.Key, e.Value)
-	r.must(err)
-	r.pw, err = r.Key.Open(sealed.Sealed, sealed.Recipient)
+	r.pw, err = secret.NewPassword(r.Password())
 	r.must(err)
 	r.layout, r.client = w.Cluster("main"), clusterClient(t, r.Fleet)
 	for i := range keys {

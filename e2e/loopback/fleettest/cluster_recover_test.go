@@ -21,10 +21,7 @@ func TestClusterRecoverLong(t *testing.T) {
 	f := New(t, &nets, addr)
 	spec := f.ClusterSpec(3, nil)
 	f.Apply(fleet.SpecRecord{Spec: spec})
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	f.WaitServing(servingIn)
 	kept := fillCluster(t, f, 1000)
 	t.Run("SlotOf is the engine's", func(t *testing.T) { sameSlotsAsTheEngine(t, clusterClient(t, f)) })

@@ -9,12 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
-	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -22,25 +20,17 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
-	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-func mendAsk(t *testing.T, f *Fleet, r fleet.Request) {
+func submit(t *testing.T, f *Fleet, r fleet.Request) {
 	t.Helper()
-	b, err := records.Encode(r)
-	if err == nil {
-		_, err = f.Client.Txn(t.Context(), consul.Create(fleet.KeysOf(f.Name).Request(r.ID), b))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	putRecord(t, f, f.Keys.Request(r.ID), r)
 }
 
 // waitDone waits for a completed operation that satisfies match.
@@ -115,21 +105,9 @@ func TestClusterShardFailoverLong(t *testing.T) {
 		f.StartAgent(i+1, nil)
 	}
 	before := f.WaitFor(servingIn, "verified", assess.Verified)
-	c := clusterClient(t, f)
-	ctx, stop := context.WithCancel(t.Context())
-	var acked []string
-	var writes sync.WaitGroup
-	defer writes.Wait()
-	defer stop()
-	writes.Go(func() {
-		for n := 0; ctx.Err() == nil; n++ {
-			if key := "w" + strconv.Itoa(n); c.Set(ctx, key, 1, 0).Err() == nil {
-				acked = append(acked, key)
-			}
-		}
-	})
+	w := startWriters(t, 1, 0, setOn(t, clusterClient(t, f)))
 	r := shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", 1, 2, 3)
-	mendAsk(t, f, r)
+	submit(t, f, r)
 	select {
 	case <-asked:
 	case <-time.After(failoverIn):
@@ -138,23 +116,14 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	_ = first.Stop()
 	f.StartCoordinator(2, nil)
 	r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID })
-	stop()
-	writes.Wait()
+	w.stop()
 	after := f.WaitFor(failoverIn, "verified", assess.Verified)
 	for i, s := range after.Shards {
 		if r.Refused || s.Master.Addr != before.Shards[i].Replicas[0].Addr {
 			t.Errorf("shard %d has the master %v: %s", s.Shard, s.Master, r.Outcome)
 		}
 	}
-	replies, err := clusterClient(t, f).Pipelined(t.Context(), func(p goredis.Pipeliner) error {
-		for _, key := range acked {
-			p.Get(t.Context(), key)
-		}
-		return nil
-	})
-	if t.Logf("%d writes; %s", len(replies), r.Result); err != nil || len(replies) == 0 {
-		t.Errorf("of %d acknowledged writes: %v", len(acked), err)
-	}
+	t.Log(w.check(t, clusterClient(t, f)))
 }
 
 // TestClusterMendsItselfLong checks that repairs that cannot lose data run automatically, even
@@ -165,7 +134,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	kept := fillCluster(t, f, 1000)
 	paused := operation.New(ulid.Make().String(), "a test", time.Now(), fleet.RequestReshard, []string{"main"})
 	paused.Phase, paused.Paused = fleet.RequestMoving, "a test"
-	mendAsk(t, f, paused)
+	submit(t, f, paused)
 	var ms []*health.Instance
 	for _, s := range f.Cluster().Shards {
 		ms = append(ms, s.Master)
@@ -225,7 +194,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 		return err == nil && slices.ContainsFunc(result.(repair.Result).Mended, func(f repair.Finding) bool { return holds(f.What, "slots 16000 is not known to") })
 	})
 	r := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})
-	mendAsk(t, f, r)
+	submit(t, f, r)
 	if r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID }); r.Refused {
 		t.Error(r.Outcome)
 	}
@@ -245,7 +214,7 @@ func TestClusterYieldLong(t *testing.T) {
 	if _, err := yields(time.Second); !errors.Is(err, boot.ErrNotYielded) {
 		t.Errorf("while nobody moves it: %v", err)
 	}
-	mendAsk(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
+	submit(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
 	if said, err := yields(failoverIn); err != nil || said != "it follows "+s.Servers[1].Addr.String() {
 		t.Errorf("%q, %v", said, err)
 	}

@@ -58,7 +58,7 @@ func drainEnd(t *testing.T, s *story, node int) {
 // and switching over to a drained node must be refused.
 func TestChangeDrainLong(t *testing.T) {
 	t.Parallel()
-	f, s := switchStory(t)
+	f, s := startInterruptible(t, 3, nil)
 	first := index(t, f.WaitServing(servingIn).Master.Node)
 	done := application(t, f)
 	for _, node := range append([]int{first}, others(first)...) {
@@ -78,7 +78,7 @@ func TestChangeDrainLong(t *testing.T) {
 // at their steps.
 func TestChangeDrainCutsLong(t *testing.T) {
 	t.Parallel()
-	f, s := switchStory(t)
+	f, s := startInterruptible(t, 3, nil)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	done := application(t, f)
 	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority}
@@ -86,6 +86,6 @@ func TestChangeDrainCutsLong(t *testing.T) {
 	drainNode(t, s, master)
 	s.arm(labels)
 	drainEnd(t, s, master)
-	switchAllCut(t, s)
+	s.checkAllCut(t)
 	t.Log("change kind=drain-killed", done())
 }

@@ -58,7 +58,7 @@ func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string
 func TestSyncLoopLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
+	master := index(t, f.WaitServing(servingIn).Master.Node)
 	replica := master%3 + 1
 	cli(t, f, master, redisPort, "SET kept yes")
 	replaceDirectory(t, folder(f, replica, fleet.KindRedis))
@@ -92,7 +92,7 @@ func TestSyncLoopLong(t *testing.T) {
 func TestForcedStartLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
+	master := index(t, f.WaitServing(servingIn).Master.Node)
 	cli(t, f, master, redisPort, "SET kept yes")
 	for _, i := range []int{master%3 + 1, (master+1)%3 + 1} {
 		stopAgent(t, f, i)

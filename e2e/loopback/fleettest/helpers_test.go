@@ -273,10 +273,7 @@ func bringCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(n, edit)})
-	f.StartCoordinator(1, nil)
-	for i := range n {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(n)
 	f.WaitServing(servingIn)
 	return f
 }
@@ -526,6 +523,14 @@ func (f *Fleet) untagged(node int) effect.Hook {
 			f.t.Errorf("before the demotion of n%d: %v", node, err)
 		}
 		return nil
+	}
+}
+
+// startDaemons starts the coordinator and n agents.
+func (f *Fleet) startDaemons(n int) {
+	f.StartCoordinator(1, nil)
+	for i := range n {
+		f.StartAgent(i+1, nil)
 	}
 }
 

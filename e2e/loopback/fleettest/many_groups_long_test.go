@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -41,10 +39,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})
-	f.StartCoordinator(1, nil)
-	for i := range nodes {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(nodes)
 	masters, next := manyServe(t, f, limit), manySpec(f, groups, nodes, fleet.Directives{"databases": {"32"}})
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -52,18 +47,17 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	t.Cleanup(func() { stop(); work.Wait() })
 	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, nil)
 	var servers []*manyServer
-	var writers []*manyWriter
+	load := map[*goredis.Client]*writers{}
 	for _, g := range next.Groups {
 		r.Groups = append(r.Groups, g.Name)
-		password := manyPassword(t, f, g.Name)
+		password := f.PasswordOf(g.Name)
 		for _, node := range g.Nodes {
 			s := &manyServer{group: g.Name, master: node == masters[g.Name], addr: fleet.Addr{Host: f.Host(index(t, node)), Port: g.Port}, password: password}
 			servers = append(servers, s)
 			work.Go(func() { s.watch(ctx) })
 		}
-		w := newManyWriter(t, f, g, password)
-		writers = append(writers, w)
-		work.Go(func() { w.write(ctx) })
+		c := sentinelClient(t, f, g)
+		load[c] = startWriters(t, 1, 100*time.Millisecond, setOn(t, c))
 	}
 	done := application(t, f)
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: most,
@@ -84,8 +78,9 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		t.Errorf("%d servers were down at once, and %d masters switched in the window", atOnce, win.Switched)
 	}
 	acked := 0
-	for _, w := range writers {
-		acked += w.kept(t)
+	for c, w := range load {
+		w.check(t, c)
+		acked += len(w.acked)
 	}
 	t.Logf("change kind=many-groups %s groups=%d nodes=%d acked_in_all_groups=%d max_unavailable=%d most_down=%d total_s=%.0f window_span_ms=%d seen_span_ms=%d",
 		done(), groups, nodes, acked, most, atOnce, r.Since.Sub(r.At).Seconds(), win.Span.Std().Milliseconds(), span.Milliseconds())
@@ -121,23 +116,6 @@ func manyServe(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
 		return err
 	})
 	return masters
-}
-
-func manyPassword(t *testing.T, f *Fleet, group string) string {
-	t.Helper()
-	e, _, err := f.Client.Get(t.Context(), f.Keys.Secret(group))
-	if err != nil {
-		t.Fatal(err)
-	}
-	sec, err := records.Decode[fleet.Secret](e.Key, e.Value)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := f.Key.Open(sec.Sealed, sec.Recipient)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p.Reveal()
 }
 
 // manyServer is one server as the observer sees it.
@@ -214,39 +192,4 @@ func manyJudge(t *testing.T, servers []*manyServer, win fleet.Window) (atOnce in
 		return atOnce, 0
 	}
 	return atOnce, slices.MaxFunc(switched, time.Time.Compare).Sub(slices.MinFunc(switched, time.Time.Compare))
-}
-
-// manyWriter writes to one group through its sentinels.
-type manyWriter struct {
-	c     *goredis.Client
-	group string
-	acked []string
-}
-
-func newManyWriter(t *testing.T, f *Fleet, g fleet.GroupSpec, password string) *manyWriter {
-	o := &goredis.FailoverOptions{MasterName: g.Sentinel.MasterName, Password: password, SentinelPassword: password, DisableIdentity: true}
-	for _, node := range g.Nodes {
-		o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(index(t, node)), strconv.Itoa(g.Sentinel.Port)))
-	}
-	w := &manyWriter{c: goredis.NewFailoverClient(o), group: g.Name}
-	t.Cleanup(func() { _ = w.c.Close() })
-	return w
-}
-
-func (w *manyWriter) write(ctx context.Context) {
-	for n := 0; ctx.Err() == nil; n++ {
-		if key := fmt.Sprint("many-", n); w.c.Set(ctx, key, n, 0).Err() == nil {
-			w.acked = append(w.acked, key)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-}
-
-// kept checks that all acknowledged writes exist, and returns their number.
-func (w *manyWriter) kept(t *testing.T) int {
-	t.Helper()
-	if there, err := w.c.Exists(t.Context(), w.acked...).Result(); err != nil || int(there) != len(w.acked) {
-		t.Errorf("%s has %d of %d acknowledged writes (%v)", w.group, there, len(w.acked), err)
-	}
-	return len(w.acked)
 }

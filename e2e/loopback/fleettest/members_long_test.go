@@ -4,7 +4,6 @@ package fleettest
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,21 +25,6 @@ import (
 
 // reshapeIn is the timeout for a reshape operation.
 const reshapeIn = 3 * time.Minute
-
-// reshapeStory starts a serving group and the given number of agents, all interruptible.
-func reshapeStory(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *story) {
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
-	s := newStory(f, nil)
-	s.coordinator(1)
-	for i := range agents {
-		s.agent(i + 1)
-	}
-	f.WaitServing(servingIn)
-	return f, s
-}
 
 // reshapeTo plans and writes as `redfleet apply` does.
 func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
@@ -83,29 +67,16 @@ func (s *story) reshaped(t *testing.T, id string) (outcome string) {
 	if r.Refused || r.Halted {
 		t.Fatalf("the operation is %+v", r)
 	}
-	for _, c := range s.armed() {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 	s.arm(nil)
 	return r.Outcome
-}
-
-func reshapeSentinelConf(t *testing.T, f *Fleet, i int) string {
-	t.Helper()
-	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 // TestChangeSentinelSettingsLong checks that sentinel settings are applied live, persisted,
 // delivered to a sentinel that was offline, and used in a failover.
 func TestChangeSentinelSettingsLong(t *testing.T) {
 	t.Parallel()
-	f, s := reshapeStory(t, 3, nil)
+	f, s := startInterruptible(t, 3, nil)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
 	away := master%3 + 1
 	before, done := pids(t, f, 3), application(t, f)
@@ -121,7 +92,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 		if err != nil || m.DownAfter != downAfter || m.Quorum != quorum || m.FailoverTimeout != 7*time.Second || m.ParallelSyncs != 2 {
 			t.Errorf("the sentinel on n%d has %+v (%v)", i, m, err)
 		}
-		if conf := reshapeSentinelConf(t, f, i); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
+		if conf := read(t, filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
 			t.Errorf("the sentinel on n%d has not written all down", i)
 		}
 	}
@@ -169,7 +140,7 @@ func TestChangeMembersLong(t *testing.T) {
 		}
 	}
 	three, five := []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3", "n4", "n5"}
-	f, s := reshapeStory(t, 5, on(three, three))
+	f, s := startInterruptible(t, 5, on(three, three))
 	master := f.WaitServing(servingIn).Master.Node
 	before, done := pids(t, f, 3), application(t, f)
 
@@ -206,49 +177,18 @@ func TestChangeMembersLong(t *testing.T) {
 // survives losing its master.
 func TestChangeGrowLong(t *testing.T) {
 	t.Parallel()
-	f, s := reshapeStory(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
+	f, s := startInterruptible(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
 	master := index(t, f.WaitServing(servingIn).Master.Node)
-	before, server := pids(t, f, 3), f.Redis(master)
-	stop, written := make(chan struct{}), make(chan string)
-	var acked []string
-	go func() { // clients do not use Sentinel yet
-		var errs int
-		var stall time.Duration
-		for last := time.Now(); ; {
-			select {
-			case <-stop:
-				written <- fmt.Sprintf("errors=%d longest_stall_ms=%d", errs, stall.Milliseconds())
-				return
-			case <-t.Context().Done():
-				return
-			case <-time.After(20 * time.Millisecond):
-			}
-			if key := fmt.Sprint("before-", len(acked)); server.Set(t.Context(), key, key) == nil {
-				acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
-			} else {
-				errs++
-			}
-		}
-	}()
+	before := pids(t, f, 3)
+	w := startWriters(t, 1, 20*time.Millisecond, setOn(t, f.client(t, master))) // clients do not use Sentinel yet
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSentinel, apply.LabelStart})
 	s.reshaped(t, reshapeTo(t, f, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(5 * time.Second) }))
 	a := f.WaitServing(servingIn)
-	close(stop)
-	seen := <-written
+	w.stop()
 	if n := changed(before, pids(t, f, 3)); n != 0 || a.Topology != fleet.Sentinel || len(a.Sentinels) != 3 || index(t, a.Master.Node) != master {
 		t.Errorf("%d processes were started anew, and the group is %+v", n, a)
 	}
 
 	kill(t, f, master, fleet.KindRedis)
-	heir := f.Redis(waitMaster(t, f, master))
-	f.WaitServing(servingIn)
-	lost := 0
-	for _, key := range acked {
-		if _, found, err := heir.Get(t.Context(), key); !found || err != nil {
-			lost++
-		}
-	}
-	if t.Logf("change kind=grow acked=%d lost=%d %s", len(acked), lost, seen); lost > 0 {
-		t.Error("acknowledged writes are lost")
-	}
+	t.Log("change kind=grow", w.check(t, f.client(t, waitMaster(t, f, master))))
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -23,18 +22,10 @@ func TestNewerDump(t *testing.T) {
 	copy(dump, "REDIS9999")
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	dir := apply.Dir(f.AgentConfig(2).DataDir, id)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	putDump(t, f, 2, dump)
+	dir := folder(f, 2, fleet.KindRedis)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	const words = "Can't handle RDB format version 9999"
 	waittest.For(t, 30*time.Second, "the engine's last words in the report", func() bool {
 		w, err := f.World(t.Context())

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
@@ -43,21 +42,12 @@ func TestRestoredDump(t *testing.T) {
 			t.Parallel()
 			_, addr := StandIn(t)
 			f := New(t, &nets, addr)
-			f.StartCoordinator(1, nil)
-			for i := range cutNodes {
-				f.StartAgent(i+1, nil)
-			}
+			f.startDaemons(cutNodes)
 			waittest.For(t, servingIn, "all nodes report", func() bool {
 				w, err := f.World(t.Context())
 				return err == nil && len(w.Reports) == cutNodes
 			})
-			dir := apply.Dir(f.AgentConfig(2).DataDir, redisID)
-			if err := os.MkdirAll(dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			putDump(t, f, 2, dump)
 			f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, edit)})
 			checkData(t, f)
 			entries, err := f.Client.List(t.Context(), f.Keys.Events())
@@ -155,13 +145,7 @@ func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
 	_, addr := StandIn(t)
 	f := New(t, &nets, addr)
-	dir := apply.Dir(f.AgentConfig(1).DataDir, redisID)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	putDump(t, f, 1, dump)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) {
 		quickDetection(g)
 		if edit != nil {
@@ -169,10 +153,7 @@ func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 		}
 		g.Config = fleet.Directives{"rdb-key-save-delay": {keyDelay}, "repl-backlog-size": {"16384"}}
 	})})
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	waittest.For(t, servingIn, "the group is decided upon", func() bool {
 		w, err := f.World(t.Context())
 		return err == nil && w.Groups["main"].ID != ""

@@ -184,10 +184,7 @@ func TestRecoverUnderShippedPolicies(t *testing.T) {
 	acl := consultest.StartACL(t)
 	f := Guarded(t, &nets, acl, "test", nil)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	same := undisturbed(t, f)
 	settled(t, f)
 	before := standing(t, f)

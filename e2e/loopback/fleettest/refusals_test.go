@@ -250,10 +250,7 @@ func TestConsulRefuses(t *testing.T) {
 			f := New(t, &nets, addr)
 			f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 			s.SetFaults(c.fault)
-			f.StartCoordinator(1, nil)
-			for i := 1; i <= 3; i++ {
-				f.StartAgent(i, nil)
-			}
+			f.startDaemons(3)
 			for _, who := range []string{"agent n1", "agent n2", "agent n3", "coordinator c1"} {
 				waittest.For(t, toldIn, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
 			}

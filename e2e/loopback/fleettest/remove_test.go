@@ -87,11 +87,7 @@ func TestCorrectUnderCuts(t *testing.T) {
 		a, err := f.Assessment(t.Context())
 		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
 	})
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 	w := f.state(t)
 	for node, goal := range w.Goals {
 		for _, inst := range goal.Instances {
@@ -113,15 +109,7 @@ func TestCorrectUnderCuts(t *testing.T) {
 // the old sentinel state.
 func TestRemoveAndMakeAgain(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	s := newStory(f, nil)
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
+	f, s := startInterruptible(t, 3, nil)
 	master := f.WaitServing(servingIn).Master.Node
 	if err := f.Redis(index(t, master)).Set(t.Context(), "kept", "value"); err != nil {
 		t.Fatal(err)
@@ -165,9 +153,5 @@ func TestRemoveAndMakeAgain(t *testing.T) {
 			return err == nil && got == "value"
 		})
 	}
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 }

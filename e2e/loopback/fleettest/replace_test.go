@@ -54,6 +54,31 @@ func newStory(f *Fleet, labels []effect.Label) *story {
 	return s
 }
 
+// startInterruptible starts a three-node group, a coordinator and the given number of agents, and
+// waits until the group serves.
+func startInterruptible(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *story) {
+	f := New(t, &nets, standInAddr(t))
+	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
+	s := newStory(f, nil)
+	s.coordinator(1)
+	for i := range agents {
+		s.agent(i + 1)
+	}
+	f.WaitServing(servingIn)
+	return f, s
+}
+
+// checkAllCut fails unless a daemon was killed at every armed point.
+func (s *story) checkAllCut(t *testing.T) {
+	t.Helper()
+	for _, c := range s.armed() {
+		if !c.taken.Load() {
+			t.Errorf("no daemon was killed %s %q", c.at, c.label)
+		}
+	}
+}
+
 // arm replaces the cuts with one before and one after each label.
 func (s *story) arm(labels []effect.Label) {
 	var cuts []*cut
@@ -216,11 +241,7 @@ func TestReplaceUnderCuts(t *testing.T) {
 	})
 	a := f.WaitServing(servingIn)
 	checkReplaced(t, f, a, leaving)
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 	now := pids(t, f, 3)
 	for who, pid := range before {
 		if !strings.HasPrefix(who, left+"/") && now[who] != pid {

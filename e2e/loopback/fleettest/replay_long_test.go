@@ -111,7 +111,7 @@ func TestClusterReplayLong(t *testing.T) {
 	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
 	replayed(t, f, shard.Master.Node+" "+fleet.MarkFollows)
 	f.WaitFor(failoverIn, "the cluster is whole", wholeCluster)
-	mendAsk(t, f, shardfailover.New(ulid.Make().String(), "Ann", time.Now(), "main", shard.Number))
+	submit(t, f, shardfailover.New(ulid.Make().String(), "Ann", time.Now(), "main", shard.Number))
 	if back := replayed(t, f, fleet.MarkPlanned, fleet.MarkPromoted); back.To != r.From || !strings.HasSuffix(back.Summary[0].Text, "by Ann") || back.Clients.HeldMS == nil {
 		t.Errorf("the way back: %+v, %+v", back.Move, back.Summary)
 	}

@@ -39,10 +39,7 @@ func TestFailStatic(t *testing.T) {
 		t.Errorf("without any daemon the verdict shows no master: %+v, %v", a, err)
 	}
 	was := boots(t, f)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
-	f.StartCoordinator(1, nil)
+	f.startDaemons(3)
 	reportAnew(t, f, was)
 	f.WaitServing(servingIn)
 	if d := cmp.Diff(before, pids(t, f, 3)); d != "" {
@@ -71,10 +68,7 @@ func TestStateSurvivesTheAgent(t *testing.T) {
 	before := confs(t, f)
 	f.stopDaemons(3)
 	was := boots(t, f)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
-	f.StartCoordinator(1, nil)
+	f.startDaemons(3)
 	reportAnew(t, f, was)
 	f.WaitServing(servingIn)
 	running := pids(t, f, 3)
@@ -323,10 +317,7 @@ func wipe(t *testing.T, f *Fleet, i int) {
 // wipeInstance kills an instance and removes its directory while its agent is stopped.
 func wipeInstance(t *testing.T, f *Fleet, i int, id fleet.InstanceID) {
 	t.Helper()
-	f.mu.Lock()
-	d := f.running[fmt.Sprintf("agent-%d", i)]
-	f.mu.Unlock()
-	_ = d.Stop()
+	stopAgent(t, f, i)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if err := f.Units(i).Kill(ctx, id); err != nil {

@@ -138,18 +138,7 @@ func TestTroublesAreTold(t *testing.T) {
 	g.find(t)
 	told := func(what string) {
 		t.Helper()
-		waittest.For(t, 10*time.Second, "an event that says: "+what, func() bool {
-			entries, err := f.Client.List(t.Context(), f.Keys.Events())
-			if err != nil {
-				return false
-			}
-			for _, e := range entries {
-				if strings.Contains(string(e.Value), what) {
-					return true
-				}
-			}
-			return false
-		})
+		waittest.For(t, 10*time.Second, "an event that says: "+what, func() bool { return eventsOf(t, f, what) > 0 })
 	}
 	blockRewrite(t, g)
 	told(node(g.one) + " cannot rewrite its redis.conf")

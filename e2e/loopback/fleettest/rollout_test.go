@@ -3,18 +3,13 @@
 package fleettest
 
 import (
-	"context"
-	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/oklog/ulid/v2"
-	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
@@ -42,48 +37,6 @@ func rollOut(t *testing.T, f *Fleet, config fleet.Directives) string {
 	return r.ID
 }
 
-// application starts writers on an ordinary Sentinel client. done stops them, checks that every
-// acknowledged write exists, and returns a summary.
-func application(t *testing.T, f *Fleet) (done func() string) {
-	o := &goredis.FailoverOptions{MasterName: "main", Password: f.Password(), SentinelPassword: f.Password(), DisableIdentity: true}
-	for i := range 3 {
-		o.SentinelAddrs = append(o.SentinelAddrs, net.JoinHostPort(f.Host(i+1), "26379"))
-	}
-	c := goredis.NewFailoverClient(o)
-	ctx, cancel := context.WithCancel(t.Context())
-	var work sync.WaitGroup
-	t.Cleanup(func() { cancel(); work.Wait(); _ = c.Close() })
-	var mu sync.Mutex
-	var acked []string
-	var errs int
-	var stall time.Duration
-	for writer := range 16 {
-		work.Go(func() {
-			for n, last := 0, time.Now(); ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("%d-%d", writer, n)
-				err := c.Set(ctx, key, key, 0).Err()
-				mu.Lock()
-				if err == nil {
-					acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
-				} else if ctx.Err() == nil {
-					errs++
-				}
-				mu.Unlock()
-				time.Sleep(50 * time.Millisecond)
-			}
-		})
-	}
-	return func() string {
-		cancel()
-		work.Wait()
-		there, err := c.Exists(t.Context(), acked...).Result()
-		if lost := len(acked) - int(there); err != nil || lost > 0 {
-			t.Errorf("%d of %d acknowledged writes are lost (%v)", lost, len(acked), err)
-		}
-		return fmt.Sprintf("acked=%d lost=%d errors=%d longest_stall_ms=%d", len(acked), len(acked)-int(there), errs, stall.Milliseconds())
-	}
-}
-
 // serverStarts counts the starts in the server log of node n<i>.
 func serverStarts(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
@@ -98,15 +51,7 @@ func serverStarts(t *testing.T, f *Fleet, i int) int {
 // under writes and with the acting daemon killed at each step.
 func TestRollout(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, withConfig(fleet.Directives{"tcp-backlog": {"100"}}))})
-	s := newStory(f, nil)
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
+	f, s := startInterruptible(t, 3, withConfig(fleet.Directives{"tcp-backlog": {"100"}}))
 	was := f.WaitServing(servingIn).Master.Node
 	before, done := pids(t, f, 3), application(t, f)
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelRedis, apply.LabelStart})
@@ -125,11 +70,7 @@ func TestRollout(t *testing.T) {
 	if n := changed(before, pids(t, f, 3)); n != 3 {
 		t.Errorf("%d processes were started anew, of 3 servers and 3 sentinels", n)
 	}
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 }
 
 // TestRolloutHalts checks that a directive that prevents startup affects only one server, which the

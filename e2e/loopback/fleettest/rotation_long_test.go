@@ -98,50 +98,23 @@ func rotationClients(t *testing.T, f *Fleet, open bool) (use func(string), done 
 		}
 		return goredis.NewFailoverClient(o)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var work sync.WaitGroup
-	t.Cleanup(func() { cancel(); work.Wait() })
-	var mu sync.Mutex
 	var using sync.RWMutex // read-locked while a client is open
-	var acked []string
-	var errs, wrong int
-	var stall time.Duration
-	for writer := range 16 {
-		work.Go(func() {
-			for n, last := 0, time.Now(); ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("%d-%d", writer, n)
-				using.RLock()
-				c := dial()
-				err := c.Set(ctx, key, key, 0).Err()
-				_ = c.Close()
-				using.RUnlock()
-				mu.Lock()
-				if err == nil {
-					acked, stall, last = append(acked, key), max(stall, time.Since(last)), time.Now()
-				} else if ctx.Err() == nil {
-					errs++
-					wrong += strings.Count(err.Error(), "WRONGPASS") + strings.Count(err.Error(), "NOAUTH")
-				}
-				mu.Unlock()
-				time.Sleep(200 * time.Millisecond)
-			}
-		})
-	}
+	w := startWriters(t, 16, 200*time.Millisecond, func(ctx context.Context, key string) error {
+		using.RLock()
+		defer using.RUnlock()
+		c := dial()
+		defer c.Close()
+		return c.Set(ctx, key, key, 0).Err()
+	})
 	use = func(p string) {
 		using.Lock()
 		defer using.Unlock()
 		password.Store(p)
 	}
 	return use, func() string {
-		cancel()
-		work.Wait()
 		c := dial()
 		defer c.Close()
-		there, err := c.Exists(t.Context(), acked...).Result()
-		if lost := len(acked) - int(there); err != nil || lost > 0 || wrong > 0 {
-			t.Errorf("%d of %d acknowledged writes are lost (%v), %d logins were refused", lost, len(acked), err, wrong)
-		}
-		return fmt.Sprintf("acked=%d lost=%d errors=%d longest_stall_ms=%d", len(acked), len(acked)-int(there), errs, stall.Milliseconds())
+		return w.check(t, c)
 	}
 }
 
@@ -194,36 +167,19 @@ func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
 // killed at each step (promise never-locked-out).
 func TestChangeRotationLong(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	s := newStory(f, nil)
-	s.victims = make(chan *mortal, 4)
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
-	f.WaitServing(servingIn)
+	f, s := startInterruptible(t, 3, nil)
 	old, before := f.Password(), pids(t, f, 3)
 	use, done := rotationClients(t, f, false)
 	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, agent.LabelGoal, agent.LabelSecret, apply.LabelAccept, apply.LabelShow, apply.LabelOnly, apply.LabelRemember}
-	allCut := func() {
-		for _, c := range s.armed() {
-			if !c.taken.Load() {
-				t.Errorf("%q was never cut at the point %s", c.label, c.at)
-			}
-		}
-	}
 	s.arm(labels)
 	id, password := rotationBegin(t, f, rotationGrace)
 	s.until(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, "two passwords"))
-	allCut()
+	s.checkAllCut(t)
 	use(f.Password())
 	s.arm(labels)
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
 	s.until(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
-	allCut()
+	s.checkAllCut(t)
 	f.WaitServing(servingIn)
 	t.Log("change kind=rotation", done())
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)
@@ -412,10 +368,7 @@ func TestChangeKeyLostLong(t *testing.T) {
 	}
 	restartWith := func(key secret.Key) {
 		replaceKey(t, f, key)
-		f.StartCoordinator(1, nil)
-		for i := range 3 {
-			f.StartAgent(i+1, nil)
-		}
+		f.startDaemons(3)
 	}
 	f.stopDaemons(3)
 	snapshot := s.Snapshot()
@@ -467,10 +420,7 @@ func TestChangeKeyLong(t *testing.T) {
 	if _, err := fenceOn(t, f, away, 0); !errors.Is(err, secret.ErrWrongKey) {
 		t.Errorf("the fence of the node that was away: %v", err)
 	}
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	rotationFinish(t, f, fleet.Rotation{})
 	f.WaitServing(servingIn)
 	t.Log("change kind=key", done())

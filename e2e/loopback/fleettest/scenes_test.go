@@ -87,17 +87,10 @@ const keptKey, keptValue = "kept", "from before redfleet"
 // overData returns a scene in which one node already has a snapshot.
 func overData(t *testing.T) scene {
 	dump := snapshot(t)
-	id := fleet.NewInstanceID(fleet.KindRedis, "main", 6379)
 	return scene{
 		name: "over data", coordinators: 1, labels: append(duringData(), apply.LabelPriority, apply.LabelBegin, apply.LabelAOF),
 		prepare: func(t *testing.T, f *Fleet) {
-			dir := apply.Dir(f.AgentConfig(2).DataDir, id)
-			if err := os.MkdirAll(dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			putDump(t, f, 2, dump)
 		},
 		check: checkData,
 	}
@@ -117,6 +110,15 @@ func checkData(t *testing.T, f *Fleet) {
 			return errors.Join(err, errConf) == nil && got == keptValue &&
 				conf["appendonly"] == "yes" && conf["replica-priority"] == "100"
 		})
+	}
+}
+
+// putDump places an RDB file in the server directory of node n<i>.
+func putDump(t *testing.T, f *Fleet, i int, dump []byte) {
+	t.Helper()
+	dir := folder(f, i, fleet.KindRedis)
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600)); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -37,10 +37,7 @@ func TestSecretsStaySecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil), Passwords: map[string]string{"main": sealed}})
-	f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f.startDaemons(3)
 	f.WaitServing(servingIn)
 	if got := f.Password(); got != password {
 		t.Fatal("the group does not use the operator's password")
@@ -74,7 +71,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 }
 
-// provokeErrors causes errors whose logs could leak a password: a wrong masterauth and a crash.
+// provokeErrors sets a wrong masterauth, whose errors could leak a password.
 func provokeErrors(t *testing.T, f *Fleet, master int) {
 	t.Helper()
 	replica := f.Redis(master%3 + 1)

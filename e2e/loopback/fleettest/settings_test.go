@@ -96,11 +96,7 @@ func TestChangeSettings(t *testing.T) {
 	}
 	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
 	s.until(t, servingIn, "each server has 64mb", has64mb)
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 	if n := changed(before, pids(t, f, 3)); n > 0 {
 		t.Errorf("%d processes were started anew", n)
 	}

@@ -48,11 +48,7 @@ func TestStrandedUnderCuts(t *testing.T) {
 		return err == nil && info.LinkUp && info.Master.Host == f.Host(master) && knows(1) && knows(2) && knows(3)
 	})
 	f.WaitServing(servingIn)
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 	if got, _, err := f.Redis(lost).Get(t.Context(), "kept"); got != "value" || err != nil {
 		t.Errorf("the replica says %q, %v", got, err)
 	}

@@ -53,12 +53,7 @@ func undisturbed(t *testing.T, f *Fleet) func() {
 	}
 }
 
-func stopCoordinator(f *Fleet) {
-	f.mu.Lock()
-	d := f.running["coordinator-1"]
-	f.mu.Unlock()
-	_ = d.Stop()
-}
+func stopCoordinator(f *Fleet) { f.stopDaemons(0) }
 
 // newer returns the node's goal in a future format.
 func newer(t *testing.T, f *Fleet, node string) string {
@@ -387,10 +382,7 @@ func TestTwoFleetsOnOneConsul(t *testing.T) {
 		f.Name, f.Keys = name, fleet.KeysOf(name)
 		fleets[name] = f
 		f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-		f.StartCoordinator(1, nil)
-		for i := 1; i <= 3; i++ {
-			f.StartAgent(i, nil)
-		}
+		f.startDaemons(3)
 	}
 	for name, f := range fleets {
 		f.WaitServing(servingIn)

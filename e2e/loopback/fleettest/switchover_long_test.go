@@ -22,22 +22,6 @@ import (
 // switchIn is the timeout for a switchover, including coordinator restarts.
 const switchIn = 2 * time.Minute
 
-// switchStory starts a three-node group with interruptible daemons.
-func switchStory(t *testing.T) (*Fleet, *story) {
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.LeaseTTL = cutTTL
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	s := newStory(f, switchover.Labels()) // disarmed below
-	s.arm(nil)
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
-	f.WaitServing(servingIn)
-	return f, s
-}
-
 // switchAsk submits an operation and returns it once it is done.
 func switchAsk(t *testing.T, s *story, kind fleet.RequestKind, edit func(*fleet.Request)) fleet.Request {
 	t.Helper()
@@ -84,21 +68,12 @@ func switchPriorities(t *testing.T, s *story, want ...string) {
 	})
 }
 
-func switchAllCut(t *testing.T, s *story) {
-	t.Helper()
-	for _, c := range s.armed() {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
-}
-
 // TestChangeSwitchoverLong moves the master around all nodes in both directions, under writes.
 // Switchovers are short because the coordinator announces the new master. The test disables the
 // sentinels' INFO during each write pause, so that they cannot detect the promotion themselves.
 func TestChangeSwitchoverLong(t *testing.T) {
 	t.Parallel()
-	f, s := switchStory(t)
+	f, s := startInterruptible(t, 3, nil)
 	first := index(t, f.WaitServing(servingIn).Master.Node)
 	a, b := others(first)[0], others(first)[1]
 	before, done := pids(t, f, 3), application(t, f)
@@ -134,11 +109,11 @@ func TestChangeSwitchoverLong(t *testing.T) {
 // coordinator and agent are killed at their steps.
 func TestChangeSwitchoverCutsLong(t *testing.T) {
 	t.Parallel()
-	f, s := switchStory(t)
+	f, s := startInterruptible(t, 3, nil)
 	first := index(t, f.WaitServing(servingIn).Master.Node)
 	done := application(t, f)
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority, switchover.LabelPause, switchover.LabelAsk})
 	switchLeads(t, s, others(first)[0])
-	switchAllCut(t, s)
+	s.checkAllCut(t)
 	t.Log("change kind=switchover-killed", done())
 }

@@ -157,15 +157,9 @@ func sentinelsNaming(t *testing.T, f *Fleet, master int) (n int) {
 // even without a coordinator.
 func TestMovesAreTold(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, quickDetection)})
-	coordinator := f.StartCoordinator(1, nil)
-	for i := range 3 {
-		f.StartAgent(i+1, nil)
-	}
+	f := bring(t, 3, quickDetection)
 	master := index(t, f.WaitServing(servingIn).Master.Node)
-	_ = coordinator.Stop()
+	stopCoordinator(f)
 	for _, c := range []struct {
 		why string
 		do  func(old int)

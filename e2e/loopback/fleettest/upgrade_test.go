@@ -115,11 +115,7 @@ func TestChangeUpgradeLong(t *testing.T) {
 	upgradeEnds(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Second))
 	t.Log("change kind=upgrade", done())
 	upgradeRuns(t, f, "redis_version:8.8.0", 2)
-	for _, c := range s.cuts {
-		if !c.taken.Load() {
-			t.Errorf("%q was never cut at the point %s", c.label, c.at)
-		}
-	}
+	s.checkAllCut(t)
 	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis"}, "runs redis 8.8.0, whose data")
 }
 
@@ -165,7 +161,7 @@ func TestChangeEngineLong(t *testing.T) {
 func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
-	master := strings.Index(" 123", strings.TrimPrefix(f.WaitServing(servingIn).Master.Node, "n"))
+	master := index(t, f.WaitServing(servingIn).Master.Node)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, 3*time.Second)
 	s.until(t, rolloutIn, "the point of no return is named", func() bool {
