@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -149,6 +150,8 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 			before := f.sent.Load()
 			waittest.For(t, waittest.Limit, "messages are published", func() bool { return f.sent.Load() > before+3 })
 		}
+		waittest.NoError(t, waittest.Limit, func() error { return checkSettled(servers) })
+		t.Logf("the cluster has settled at message %d of channel jobs", feeds[1].sent.Load())
 	})
 	stop.Store(true)
 	running.Wait()
@@ -175,12 +178,25 @@ func changeMasters(t *testing.T, k *keeper.Keeper, between func()) {
 	}
 	for _, job := range jobs {
 		between()
-		waittest.For(t, waittest.Limit, "the job is done", func() bool { // a job does nothing while a replica is still syncing
-			result, err := k.Do(t.Context(), job)
-			t.Logf("%s: %v, error %v", job.Task, result, err)
-			progress, _ := result.(fleet.SlotProgress)
-			return err == nil && progress.Slots == progress.Of
-		})
+		result, err := k.Do(t.Context(), job)
+		if progress, _ := result.(fleet.SlotProgress); err != nil || progress.Slots != progress.Of {
+			t.Fatalf("%s: %+v, %v", job.Task, result, err)
+		}
 	}
 	between()
+}
+
+// checkSettled returns an error unless every replica acknowledges its master's stream and all
+// servers agree on roles and slots. A job does nothing before that.
+func checkSettled(servers []proxytest.Server) error {
+	want := fmt.Sprint(servers[0].Do("CLUSTER", "SLOTS"))
+	for _, s := range servers {
+		if r := s.Info("slave0"); s.Info("role") == "master" && (!strings.Contains(r, "state=online") || strings.Contains(r, "offset=0,")) {
+			return fmt.Errorf("the replica of %s is not in sync: %q", s.Addr, r)
+		}
+		if got := fmt.Sprint(s.Do("CLUSTER", "SLOTS")); got != want {
+			return fmt.Errorf("%s has slots %s, want %s", s.Addr, got, want)
+		}
+	}
+	return nil
 }

@@ -25,19 +25,18 @@ func TestDoerDiesLong(t *testing.T) {
 				g.record(2, time.Millisecond)
 				began := g.rec.Now()
 				from, _ := g.look()
-				for tries := 0; !dies(g.options(func(_ context.Context, l effect.Label, p effect.Point) error {
+				if label == LabelFollow || label == LabelTell {
+					g.renameInfo("PING") // or the sentinels could see the promotion first and do this step themselves
+				}
+				if !dies(g.options(func(_ context.Context, l effect.Label, p effect.Point) error {
 					if l == label && p == at {
 						runtime.Goexit()
 					}
 					return nil
-				})); tries++ {
-					if spreads := label == LabelFollow || label == LabelTell; !spreads || tries == 10 {
-						t.Fatal("it came to its end")
-					}
-					g.ready() // the sentinels did this step first; try again
-					began = g.rec.Now()
-					from, _ = g.look()
+				})) {
+					t.Fatal("the switchover finished without reaching this point")
 				}
+				g.renameInfo("INFO")
 				died := time.Now()
 				g.writing(100)
 				took := time.Since(died)
@@ -71,4 +70,11 @@ func dies(o Options) bool {
 		whole = true
 	}()
 	return <-ended
+}
+
+// renameInfo makes the sentinels send command in place of INFO.
+func (g *group) renameInfo(command string) {
+	for _, s := range g.sentinels {
+		s.Do("SENTINEL", "SET", "main", "rename-command", "INFO", command)
+	}
 }

@@ -4,11 +4,12 @@ package fleettest
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -153,8 +154,8 @@ func TestBootWaitsOverSeveralRuns(t *testing.T) {
 	heldSoon(t, f, master, "await-verdict") // a start must reset the downtime
 }
 
-// TestBootAsksEachPeerOnce checks that the fence opens one connection to each responsive peer and
-// times out on silent peers. The normal duration depends on load and is only logged.
+// TestBootAsksEachPeerOnce checks that a round of the fence opens one connection to each peer, and
+// that the fence times out on silent peers.
 func TestBootAsksEachPeerOnce(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, longDownAfter)
@@ -164,56 +165,39 @@ func TestBootAsksEachPeerOnce(t *testing.T) {
 	for _, i := range others(master) {
 		startUnit(t, f, i, redisID)
 	}
-	whatAnswers := func() (n int) {
-		for _, i := range others(master) {
-			n += connections(t, f, i, redisPort) + connections(t, f, i, sentinelPort)
-		}
-		return n
-	}
+	dials := map[string]*atomic.Int32{}
 	for _, i := range others(master) {
-		waittest.For(t, servingIn, "the replicas answer", func() bool { return f.Redis(i).Ping(t.Context()) == nil })
-	}
-	// The sentinels' own occasional connections can only raise the count. whatAnswers adds one per
-	// instance.
-	const own = 4
-	waittest.For(t, servingIn, "a fence makes one connection to each of the others' 2 servers and 2 sentinels", func() bool {
-		before := whatAnswers()
-		began := time.Now()
-		start, err := fenceOn(t, f, master, 20*time.Second)
-		took := time.Since(began)
-		startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
-		asked := whatAnswers() - before - own
-		t.Logf("fence_s=%.3f connections=%d", took.Seconds(), asked)
-		if asked < 4 {
-			t.Fatalf("the fence made %d connections, want 4", asked)
+		server, sentinel := f.Redis(i), f.Sentinel(i)
+		waittest.NoError(t, servingIn, func() error { return errors.Join(server.Ping(t.Context()), sentinel.Ping(t.Context())) })
+		for _, port := range []int{redisPort, sentinelPort} {
+			dials[fleet.Addr{Host: f.Host(i), Port: port}.String()] = new(atomic.Int32)
 		}
-		return asked == 4
+	}
+	var laterRound atomic.Bool
+	start, err := boot.Fence(t.Context(), boot.Options{
+		Config: f.AgentConfig(master), Instance: redisID, Wait: 20 * time.Second,
+		Tell: func(boot.Held) { laterRound.Store(true) },
+		Network: &spyNetwork{dialed: func(addr string) {
+			if n := dials[addr]; n != nil && !laterRound.Load() {
+				n.Add(1)
+			}
+		}},
 	})
+	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
+	for addr, n := range dials {
+		if n.Load() != 1 {
+			t.Errorf("the first round opened %d connections to %s, want 1", n.Load(), addr)
+		}
+	}
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindSentinel, syscall.SIGSTOP)
 		signal(t, f, i, fleet.KindRedis, syscall.SIGSTOP)
 	}
 	const wait = 2 * time.Second
 	began := time.Now()
-	_, err := fenceOn(t, f, master, wait)
+	_, err = fenceOn(t, f, master, wait)
 	heldBy(t, err, "no-majority")
 	if took := time.Since(began); took > 5*wait {
 		t.Errorf("with silent peers the fence took %v, its wait was %v", took, wait)
 	}
-}
-
-// connections returns total_connections_received of an instance on node n<i>.
-func connections(t *testing.T, f *Fleet, i, port int) int {
-	t.Helper()
-	for line := range strings.Lines(cli(t, f, i, port, "INFO stats")) {
-		if text, ok := strings.CutPrefix(strings.TrimSpace(line), "total_connections_received:"); ok {
-			n, err := strconv.Atoi(text)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return n
-		}
-	}
-	t.Fatalf("INFO of n%d:%d counts no connections", i, port)
-	return 0
 }

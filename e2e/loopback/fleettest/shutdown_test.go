@@ -10,15 +10,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -55,26 +54,26 @@ func TestShutdownByHand(t *testing.T) {
 	}
 }
 
-// hurried is an agent network that records the recipients of GETACK.
-type hurried struct {
+// spyNetwork is the host's network. It reports connection attempts and writes to its optional callbacks.
+type spyNetwork struct {
 	observe.Machine
-	asked sync.Map
+	dialed func(addr string)
+	sent   func(addr string, data []byte)
 }
 
-func (*hurried) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
+func (*spyNetwork) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, network, addr)
 }
 
-func (h *hurried) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := h.Machine.DialContext(ctx, network, addr)
-	if err != nil {
-		return nil, err
+func (n *spyNetwork) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	if n.dialed != nil {
+		n.dialed(addr)
 	}
-	return tapped{conn, func(sent []byte) {
-		if bytes.Contains(sent, []byte("GETACK")) {
-			h.asked.Store(addr, true)
-		}
-	}}, nil
+	conn, err := n.Machine.DialContext(ctx, network, addr)
+	if err != nil || n.sent == nil {
+		return conn, err
+	}
+	return tapped{conn, func(data []byte) { n.sent(addr, data) }}, nil
 }
 
 type tapped struct {
@@ -92,20 +91,15 @@ func (c tapped) Write(p []byte) (int, error) {
 // freezes one replica to keep the master waiting, and expects a GETACK to the other.
 func TestShutdownHurriesReplicas(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
-	f.StartCoordinator(1, nil)
-	wire := &hurried{}
-	f.StartAgent(1, func(o *agent.Options) { o.Outside.Network = wire })
-	f.StartAgent(2, nil)
-	f.StartAgent(3, nil)
-	f.WaitServing(servingIn)
-	asked := func() bool {
-		_, ok := wire.asked.Load(net.JoinHostPort(f.Host(2), strconv.Itoa(redisPort)))
-		return ok
-	}
-	if asked() {
+	var asked atomic.Bool
+	f := bringWithMasterAgent(t, func(f *Fleet, o *agent.Options) {
+		o.Outside.Network = &spyNetwork{sent: func(addr string, data []byte) {
+			if addr == addrOf(f, 2).String() && bytes.Contains(data, []byte("GETACK")) {
+				asked.Store(true)
+			}
+		}}
+	})
+	if asked.Load() {
 		t.Fatal("n2 was hurried before the master was to end")
 	}
 	signal(t, f, 3, fleet.KindRedis, syscall.SIGSTOP)
@@ -114,59 +108,79 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	signal(t, f, 1, fleet.KindRedis, syscall.SIGTERM)
-	waittest.For(t, failoverIn, "n2 is asked to acknowledge", asked)
+	waittest.For(t, failoverIn, "n2 is asked to acknowledge", asked.Load)
 }
 
-// TestShutdownThatFails checks that no write is lost when a master fails to save on SHUTDOWN and
-// keeps running, even if it has been replaced.
+// bringWithMasterAgent is like bring, with the master on n1. edit changes the options of its agent.
+func bringWithMasterAgent(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
+	t.Helper()
+	f := New(t, &nets, standInAddr(t))
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
+	f.StartCoordinator(1, nil)
+	f.StartAgent(1, func(o *agent.Options) { edit(f, o) })
+	f.StartAgent(2, nil)
+	f.StartAgent(3, nil)
+	f.WaitServing(servingIn)
+	return f
+}
+
+// TestShutdownThatFails checks that no write is lost when a master fails to save on SHUTDOWN, and
+// resumes just before its agent requests the failover.
 func TestShutdownThatFails(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
-	replaced := func(master int) bool {
-		in, err := f.Redis(master).Observe(t.Context())
-		return err == nil && in.Role == fleet.RoleReplica
-	}
-	for round := range 10 {
-		master := index(t, f.WaitServing(failoverIn).Master.Node)
-		dump := filepath.Join(filepath.Dir(confFile(f, master)), "dump.rdb")
-		if err := errors.Join(os.RemoveAll(dump), os.MkdirAll(filepath.Join(dump, "no file can take its place"), 0o700)); err != nil {
-			t.Fatal(err)
-		}
-		writer, stopped := f.client(t, master), make(chan struct{})
-		ctx, stop := context.WithCancel(t.Context())
-		var acked []string
-		go func() {
-			defer close(stopped)
-			for n := 0; ctx.Err() == nil; n++ {
-				if key := fmt.Sprintf("%d-%d", round, n); writer.Set(ctx, key, key, 0).Err() == nil {
-					acked = append(acked, key)
-				}
+	requesting, request := context.WithCancel(t.Context())
+	resumed, resume := context.WithCancel(t.Context())
+	defer resume()
+	f := bringWithMasterAgent(t, func(_ *Fleet, o *agent.Options) {
+		o.Hook = func(_ context.Context, l effect.Label, _ effect.Point) error {
+			if l == agent.LabelAsk {
+				request()
+				<-resumed.Done()
 			}
-		}()
-		time.Sleep(100 * time.Millisecond)
-		if err := f.client(t, master).Do(t.Context(), "SHUTDOWN", "SAVE").Err(); err == nil {
-			t.Fatal("it was to end, and answers OK")
+			return nil
 		}
-		time.Sleep(time.Second)
-		stop()
-		<-stopped
-		if err := os.RemoveAll(dump); err != nil {
-			t.Fatal(err)
-		}
-		moved := replaced(master)
-		now := f.client(t, index(t, f.WaitServing(failoverIn).Master.Node))
-		for _, key := range acked {
-			if now.Get(t.Context(), key).Val() != key {
-				t.Fatalf("round %d: of %d acknowledged writes %s is lost", round+1, len(acked), key)
-			}
-		}
-		t.Logf("round %d: %d writes, another master: %v", round+1, len(acked), moved)
-		if moved {
-			waittest.For(t, failoverIn, "nothing keeps the old master from serving again", func() bool {
-				return !strings.Contains(read(t, memoryFile(f, master)), "gave_up")
-			})
-			return
-		}
+	})
+	done := application(t, f)
+	(&crashScene{Fleet: f, t: t}).ready()
+	dump := filepath.Join(folder(f, 1, fleet.KindRedis), "dump.rdb")
+	if err := errors.Join(os.RemoveAll(dump), os.MkdirAll(filepath.Join(dump, "no file can take its place"), 0o700)); err != nil {
+		t.Fatal(err)
 	}
-	t.Error("each time it went on as the master")
+	delayShutdown(requesting, t, f)
+	err := f.client(t, 1).WithTimeout(failoverIn).Do(t.Context(), "SHUTDOWN", "SAVE").Err()
+	if !holds(fmt.Sprint(err), "Errors trying to SHUTDOWN") || requesting.Err() == nil {
+		t.Fatalf("SHUTDOWN returned %v; the agent was about to request a failover: %t", err, requesting.Err() != nil)
+	}
+	resume()
+	if err := os.RemoveAll(dump); err != nil {
+		t.Fatal(err)
+	}
+	waitMaster(t, f, 1)
+	t.Log(done())
+	waittest.For(t, failoverIn, "nothing keeps the old master from serving again", func() bool {
+		return !strings.Contains(read(t, memoryFile(f, 1)), "gave_up")
+	})
+}
+
+// delayShutdown attaches a replica that never acknowledges to n1, until ctx is done. It announces
+// the address of n2, so that the sentinels discover no new replica.
+func delayShutdown(ctx context.Context, t *testing.T, f *Fleet) {
+	t.Helper()
+	master := f.Redis(1)
+	info, errInfo := master.Observe(ctx)
+	conn, err := net.Dial("tcp", addrOf(f, 1).String())
+	if err := errors.Join(errInfo, err); err != nil {
+		t.Fatal(err)
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	// PSYNC is rejected while replies are pending.
+	fmt.Fprintf(conn, "AUTH %s\r\nREPLCONF ip-address %s listening-port %d\r\n", f.Password(), f.Host(2), redisPort)
+	if _, err := fmt.Fscanf(conn, "+OK\n+OK\n"); err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintf(conn, "PSYNC %s %d\r\n", info.ReplID, info.Offset+1)
+	waittest.For(t, servingIn, "the master has a third replica", func() bool {
+		info, err := master.Observe(ctx)
+		return err == nil && len(info.Replicas) == 3
+	})
 }

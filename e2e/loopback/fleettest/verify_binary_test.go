@@ -7,17 +7,23 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
-	"time"
 
+	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // The exit codes that scripts rely on.
@@ -49,11 +55,12 @@ func TestVerifyBinary(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
+	f := New(t, &nets, addr)
+	verifies := startForVerify(t, f, s, bin)
 	replica := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
 	stopCoordinator(f)
 
-	v := verifies(t, bin, f, exitGood) // without a coordinator
+	v := verifies(exitGood) // without a coordinator
 	if !v.OK {
 		t.Errorf("a whole group: ok %v", v.OK)
 	}
@@ -76,13 +83,13 @@ func TestVerifyBinary(t *testing.T) {
 
 	cli(t, f, replica, redisPort, "CONFIG SET masterauth wrong")
 	f.WaitFor(noticedIn, "the wrong masterauth", func(a fleet.Assessment) bool { return seen(a, assess.CheckCredentials, nil) })
-	v = verifies(t, bin, f, exitCheckFailed, assess.CheckCredentials)
+	v = verifies(exitCheckFailed, assess.CheckCredentials)
 	if v.OK {
 		t.Errorf("a broken group: ok %v", v.OK)
 	}
 	cli(t, f, replica, redisPort, "CONFIG SET masterauth "+f.Password())
 	f.WaitServing(servingIn)
-	verifies(t, bin, f, exitGood) // healed
+	verifies(exitGood) // healed
 
 	s.SetError(500)
 	if _, code := verify(t, bin, f); code != exitUnreachable {
@@ -91,24 +98,49 @@ func TestVerifyBinary(t *testing.T) {
 	s.SetError(0)
 }
 
-// verifies reruns verify until it exits with want and exactly the broken checks fail. On a busy
-// host an agent's poll can time out and briefly fail another check.
-func verifies(t *testing.T, bin string, f *Fleet, want int, broken ...string) verdictJSON {
-	t.Helper()
-	for deadline := time.Now().Add(servingIn); ; {
-		v, code := verify(t, bin, f)
+// startForVerify starts a group. The returned function waits until exactly the broken checks fail,
+// and runs verify once. Consul's contents are frozen meanwhile, because on a busy host an agent's
+// poll can time out and briefly fail another check.
+func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) func(want int, broken ...string) verdictJSON {
+	var writes sync.RWMutex
+	handler := s.Handler()
+	forAgents := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			writes.RLock()
+			defer writes.RUnlock()
+		}
+		handler.ServeHTTP(w, r)
+	}))
+	t.Cleanup(func() { f.stopDaemons(3); forAgents.Close() })
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
+	f.StartCoordinator(1, nil)
+	for i := range 3 {
+		f.StartAgent(i+1, func(o *agent.Options) { o.Config.Consul.Address = forAgents.Listener.Addr().String() })
+	}
+	return func(want int, broken ...string) (v verdictJSON) {
+		t.Helper()
+		var code int
+		waittest.NoError(t, servingIn, func() error {
+			writes.Lock()
+			defer writes.Unlock()
+			s.HoldChecks(true)
+			defer s.HoldChecks(false)
+			if got := failed(assess.Group(f.state(t), "main")); !slices.Equal(got, broken) {
+				return fmt.Errorf("the failing checks are %q, want %q", got, broken)
+			}
+			v, code = verify(t, bin, f)
+			return nil
+		})
 		var names, seen []string
 		for _, c := range v.Checks {
 			if c.OK != nil && !*c.OK {
 				names, seen = append(names, c.Name), append(seen, c.Name+": "+c.Seen)
 			}
 		}
-		if code == want && slices.Equal(names, broken) {
-			return v
+		if code != want || !slices.Equal(names, broken) {
+			t.Fatalf("verify exits with %d and finds %q, want %d and %q", code, seen, want, broken)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("verify exits with %d, not %d, and finds %q, not %q", code, want, seen, broken)
-		}
+		return v
 	}
 }
 
