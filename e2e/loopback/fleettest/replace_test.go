@@ -45,6 +45,8 @@ type story struct {
 	watcher func(node int, l effect.Label, at effect.Point)
 	// strandedFor sets agent.Options.StrandedFor.
 	strandedFor time.Duration
+	// editAgent, if set, changes the options of each agent.
+	editAgent func(*agent.Options)
 }
 
 func newStory(f *Fleet, labels []effect.Label) *story {
@@ -132,6 +134,9 @@ func (s *story) hook(m *mortal) effect.Hook {
 
 func (s *story) agent(i int) *mortal {
 	o := agent.Options{Config: s.f.AgentConfig(i), Log: s.f.Logger(fmt.Sprintf("agent n%d", i)), StrandedFor: s.strandedFor}
+	if s.editAgent != nil {
+		s.editAgent(&o)
+	}
 	m := &mortal{node: i, again: func() *mortal { return s.agent(i) }}
 	return s.f.runMortal(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
 		o.Config.Consul.Address, o.Hook = m.line.Addr(), s.hook(m)

@@ -3,10 +3,10 @@
 package fleettest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -196,34 +196,41 @@ func toldEvents(t *testing.T, f *Fleet) string {
 	return b.String()
 }
 
-// TestReplacedMasterGivesWay checks that the agent demotes the old master within seconds of a
-// manual SENTINEL FAILOVER. Sentinel takes at least 8 s, during which writes to it are lost (hazard
-// S12).
+// TestReplacedMasterGivesWay checks that an agent starts to demote the old master within a few polls
+// of a manual SENTINEL FAILOVER, and completes this despite interruptions. Writes to that master are
+// lost (hazard S12). The sentinels, which take at least 8 s, are kept from demoting it.
 func TestReplacedMasterGivesWay(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
+	f := New(t, &nets, standInAddr(t))
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
 	s := newStory(f, replacedLabels())
+	var polls atomic.Int32 // of the old master by its agent, until the first attempt to demote it
+	s.editAgent = func(o *agent.Options) {
+		o.Outside.Network = &spyNetwork{sent: func(addr string, data []byte) {
+			if o.Config.Node == "n1" && addr == addrOf(f, 1).String() && bytes.Contains(bytes.ToUpper(data), []byte("\nINFO\r")) && !s.armed()[0].taken.Load() {
+				polls.Add(1)
+			}
+		}}
+	}
 	s.coordinator(1)
 	for i := range 3 {
 		s.agent(i + 1)
 	}
-	old := index(t, f.WaitServing(servingIn).Master.Node)
-	waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
-	began := time.Now()
-	s.until(t, failoverIn, "the old master is a replica", func() bool {
-		r, err := f.Redis(old).Role(t.Context())
-		return err == nil && r.Role == fleet.RoleReplica
+	f.WaitServing(servingIn)
+	sentinel, old := f.Sentinel(2), f.Redis(1)
+	waittest.NoError(t, failoverIn, func() error { return sentinel.Failover(t.Context(), "main") })
+	waittest.For(t, failoverIn, "no sentinel names the old master", func() bool { return sentinelsNaming(t, f, 1) == 0 })
+	before := polls.Load()
+	renameForSentinels(t, f, "SLAVEOF", "DISABLED")
+	renameForSentinels(t, f, "REPLICAOF", "DISABLED")
+	s.until(t, failoverIn, "an agent demotes the old master and is killed", func() bool {
+		r, err := old.Role(t.Context())
+		return err == nil && r.Role == fleet.RoleReplica && s.armed()[1].taken.Load()
 	})
-	took := time.Since(began)
-	t.Logf("n%d was made a replica after %s", old, took.Round(time.Millisecond))
-	if !strings.Contains(f.Log.String(), "most sentinels have replaced this master") || took > 8*time.Second {
-		t.Errorf("its agent did not do it within %s", took)
+	s.checkAllCut(t)
+	if n := polls.Load() - before; before == 0 || n > 5 {
+		t.Errorf("the agent polled %d times before the failover and %d times after it, want at most 5 after it", before, n)
 	}
-	s.until(t, servingIn, "its agent was ended before it did so, and after", func() bool {
-		return !slices.ContainsFunc(s.cuts, func(c *cut) bool { return !c.taken.Load() })
-	})
 	checkReplication(t, f, 3)
 }
 
