@@ -94,8 +94,7 @@ func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) st
 
 func (c *changing) ask(kind fleet.RequestKind) string {
 	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1,
-		SkipGates: []fleet.Gate{fleet.GateLatency, fleet.GateFsync}} // these would measure the parallel tests
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
 	putRecord(c.t, c.f, c.f.Keys.Request(r.ID), r)
 	return r.ID
 }

@@ -61,7 +61,6 @@ func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) s
 	}
 	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
-	r.Rollout.SkipGates = []fleet.Gate{fleet.GateLatency} // would measure the load of parallel tests
 	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
 	putRecord(t, f, f.Keys.Request(r.ID), r)
 	return r.ID
