@@ -170,10 +170,11 @@ func TestChangeAddressOfAReplicaLong(t *testing.T) {
 
 // TestChangeAddressOfTheMasterLong checks that a master that returns within down-after stays
 // master. It then swaps addresses with a replica, which leaves the other replica pointing at the
-// wrong member.
+// wrong member. Before that, a clone of its node must be kept out.
 func TestChangeAddressOfTheMasterLong(t *testing.T) {
 	t.Parallel()
 	r := newRenumbering(t, nil)
+	r.cloneStaysOut()
 	done := application(t, r.f)
 	r.off(r.master)
 	r.on(r.master, 7)
@@ -225,12 +226,6 @@ func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 	r.on(r.other, r.one)
 	r.on(r.master, r.other)
 	r.whole()
-}
-
-// TestChangeAddressOfACloneLong checks that a clone is kept out of a Sentinel group.
-func TestChangeAddressOfACloneLong(t *testing.T) {
-	t.Parallel()
-	newRenumbering(t, nil).cloneStaysOut()
 }
 
 // cloneStaysOut checks that a clone of the master's node starts nothing while the original's agent

@@ -83,7 +83,7 @@ func TestBootFromAStrangeDisk(t *testing.T) {
 			}
 		})
 	}
-	start, err := fenceOn(t, f, replica, 0) // the cases left no damage
+	start, err := fenceOn(t, f, replica, 0) // the cases left no damage, and a lone replica may start
 	startsAs(t, start, err, addrOf(f, master), "as-it-was")
 }
 

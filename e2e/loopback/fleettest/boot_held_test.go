@@ -72,15 +72,6 @@ func TestBootThatStoodStill(t *testing.T) {
 	}
 }
 
-// TestBootOfAReplicaAlone checks that a lone replica starts as a replica. That is safe, and keeps
-// it available for reads and a later failover.
-func TestBootOfAReplicaAlone(t *testing.T) {
-	t.Parallel()
-	f, master := dark(t, 5*time.Second)
-	start, err := fenceOn(t, f, master%3+1, 0)
-	startsAs(t, start, err, addrOf(f, master), "as-it-was")
-}
-
 // TestBootWithoutItsData checks that a master that lost its data is held while others have it, and
 // returns as a replica that cannot be promoted until it has synced (no-empty-master, S19).
 func TestBootWithoutItsData(t *testing.T) {

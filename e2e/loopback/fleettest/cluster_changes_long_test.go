@@ -217,22 +217,6 @@ func (c *changing) write(kind string) (use func(string), done func()) {
 	return func(p string) { password.Store(p) }, func() { c.t.Log("change kind="+kind, w.check(c.t, clusterClient(c.t, c.f))) }
 }
 
-// TestClusterRolloutLong checks that a restart-only directive restarts each instance once, as a
-// replica, although the acting daemon is killed at each step. The masters must end on separate
-// nodes.
-func TestClusterRolloutLong(t *testing.T) {
-	t.Parallel()
-	c := newChanging(t)
-	_, done := c.write("restart")
-	c.oneDown()
-	c.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelStart})
-	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"tcp-backlog": {"100"}} }))
-	done()
-	c.have("tcp-backlog", "100")
-	c.started(2, 2, 2, 2, 2, 2)
-	c.checkAllCut(t)
-}
-
 // TestClusterRolloutHaltsLong checks that a directive that prevents startup affects only one node,
 // which the previous spec restores.
 func TestClusterRolloutHaltsLong(t *testing.T) {
@@ -360,15 +344,18 @@ func (c *changing) give(key secret.Key) {
 	c.verified()
 }
 
-// TestClusterUpgradeLong checks that an upgrade restarts each instance once, and that a downgrade
-// is refused.
+// TestClusterUpgradeLong checks that a new engine and a restart-only directive restart each instance
+// once, as a replica, although the acting daemon is killed at each step. A downgrade is then refused.
 func TestClusterUpgradeLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t, "redis-8.8.0")
 	_, done := c.write("upgrade")
 	c.oneDown()
-	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.EngineVersion = "8.8" }))
+	c.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelStart})
+	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.EngineVersion, g.Config = "8.8", fleet.Directives{"tcp-backlog": {"100"}} }))
 	done()
+	c.checkAllCut(t)
+	c.have("tcp-backlog", "100")
 	c.run("redis_version:8.8.0")
 	c.started(2, 2, 2, 2, 2, 2)
 	if _, p := c.plan(func(g *fleet.GroupSpec) { g.EngineVersion = "" }); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "runs redis 8.8.0, whose data") {

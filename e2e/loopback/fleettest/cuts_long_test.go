@@ -8,8 +8,10 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// TestCutsLong is like TestCuts, but interrupts before each effect.
+// TestCutsLong covers the points that TestCuts leaves out.
 func TestCutsLong(t *testing.T) {
 	t.Parallel()
-	cutEach(t, effect.Before)
+	all := scenes(t)
+	cutEach(t, all[:1], effect.After)
+	cutEach(t, all, effect.Before)
 }

@@ -55,12 +55,15 @@ func drainEnd(t *testing.T, s *story, node int) {
 }
 
 // TestChangeDrainLong drains, restarts and undrains each node under writes. Draining a second node
-// and switching over to a drained node must be refused.
+// and switching over to a drained node must be refused. For the first node, which has the master,
+// the coordinator and agent are killed at their steps.
 func TestChangeDrainLong(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
 	first := index(t, f.WaitServing(servingIn).Master.Node)
 	done := application(t, f)
+	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority}
+	s.arm(labels, newCut(switchover.LabelDemote, effect.Before)) // an agent then demotes the old master
 	for _, node := range append([]int{first}, others(first)...) {
 		drainNode(t, s, node)
 		if r := drainAsk(t, s, fleet.RequestDrain, node%3+1); !r.Refused || !strings.Contains(r.Outcome, "1 of 3 sentinels would be left") {
@@ -69,23 +72,12 @@ func TestChangeDrainLong(t *testing.T) {
 		if r := switchTo(t, s, node); !r.Refused || !strings.Contains(r.Outcome, "is drained") {
 			t.Errorf("a failover to it: %s", r.Outcome)
 		}
+		if node == first {
+			s.checkAllCut(t)
+			s.arm(labels)
+		}
 		drainEnd(t, s, node)
+		s.checkAllCut(t)
 	}
 	t.Log("change kind=drain", done())
-}
-
-// TestChangeDrainCutsLong drains and undrains the master's node, killing the coordinator and agent
-// at their steps.
-func TestChangeDrainCutsLong(t *testing.T) {
-	t.Parallel()
-	f, s := startInterruptible(t, 3, nil)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
-	done := application(t, f)
-	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority}
-	s.arm(append([]effect.Label{switchover.LabelDemote}, labels...))
-	drainNode(t, s, master)
-	s.arm(labels)
-	drainEnd(t, s, master)
-	s.checkAllCut(t)
-	t.Log("change kind=drain-killed", done())
 }

@@ -4,6 +4,7 @@ package fleettest
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -164,4 +165,13 @@ func follow(t *testing.T, servers []*redis.Server) bool {
 		}
 	}
 	return linked == 2 && served == 2
+}
+
+// dataRounds returns REDFLEET_ROUNDS, or 3. Tests repeat because the promoted replica and the
+// timing of a kill vary.
+func dataRounds() int {
+	if n, err := strconv.Atoi(os.Getenv("REDFLEET_ROUNDS")); err == nil {
+		return n
+	}
+	return 3
 }

@@ -205,11 +205,6 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 //suite:engines
 func TestKilledAfterASync(t *testing.T) {
 	t.Parallel()
-	killedAfterASync(t)
-}
-
-func killedAfterASync(t *testing.T) {
-	t.Helper()
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		quickDetection(g)
 		g.Config = fleet.Directives{"repl-backlog-size": {"16384"}}

@@ -81,9 +81,8 @@ func (s *story) checkAllCut(t *testing.T) {
 	}
 }
 
-// arm replaces the cuts with one before and one after each label.
-func (s *story) arm(labels []effect.Label) {
-	var cuts []*cut
+// arm replaces the cuts with the given ones, and one before and one after each label.
+func (s *story) arm(labels []effect.Label, cuts ...*cut) {
 	for _, l := range labels {
 		cuts = append(cuts, newCut(l, effect.Before), newCut(l, effect.After))
 	}

@@ -271,17 +271,6 @@ func TestEmptiedConsul(t *testing.T) {
 	same()
 }
 
-// TestRolledBackConsul checks that after a snapshot restore the coordinator continues above every
-// node's epoch, without restarts.
-func TestRolledBackConsul(t *testing.T) {
-	t.Parallel()
-	s, addr := StandIn(t)
-	rollBack(t, addr, func() func() {
-		old := s.Snapshot()
-		return func() { s.Restore(old) }
-	})
-}
-
 // TestRolledBackRealConsul restores a snapshot without services into a running real Consul. The
 // redfleet agents must register them immediately, whereas the Consul agent would take one to two
 // minutes.

@@ -71,6 +71,7 @@ func switchPriorities(t *testing.T, s *story, want ...string) {
 // TestChangeSwitchoverLong moves the master around all nodes in both directions, under writes.
 // Switchovers are short because the coordinator announces the new master. The test disables the
 // sentinels' INFO during each write pause, so that they cannot detect the promotion themselves.
+// In the last switchover, the coordinator and agent are instead killed at their steps.
 func TestChangeSwitchoverLong(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
@@ -93,8 +94,12 @@ func TestChangeSwitchoverLong(t *testing.T) {
 			t.Errorf("writes resumed before n%d was announced to the sentinels", node)
 		}
 	}
+	s.watch(nil)
+	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority, switchover.LabelPause, switchover.LabelAsk})
+	switchLeads(t, s, first)
+	s.checkAllCut(t)
 	t.Log("change kind=switchover", done())
-	if r := switchTo(t, s, a); r.Refused || !strings.Contains(r.Outcome, "did not move it") {
+	if r := switchTo(t, s, first); r.Refused || !strings.Contains(r.Outcome, "did not move it") {
 		t.Errorf("to the master itself: %s", r.Outcome)
 	}
 	if r := switchTo(t, s, 4); !r.Refused || !strings.Contains(r.Outcome, "no server on n4") {
@@ -103,17 +108,4 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	if n := changed(before, pids(t, f, 3)); n != 0 {
 		t.Errorf("%d processes were started anew", n)
 	}
-}
-
-// TestChangeSwitchoverCutsLong checks that a switchover completes and restores priorities when the
-// coordinator and agent are killed at their steps.
-func TestChangeSwitchoverCutsLong(t *testing.T) {
-	t.Parallel()
-	f, s := startInterruptible(t, 3, nil)
-	first := index(t, f.WaitServing(servingIn).Master.Node)
-	done := application(t, f)
-	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority, switchover.LabelPause, switchover.LabelAsk})
-	switchLeads(t, s, others(first)[0])
-	s.checkAllCut(t)
-	t.Log("change kind=switchover-killed", done())
 }
