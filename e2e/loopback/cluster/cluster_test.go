@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestClusterEveryChangeLong(t *testing.T) {
 	t.Parallel()
 	keys, large, size, pause := 5000, 2, 1<<20, 5*time.Millisecond
-	if full() {
+	if fleettest.Full() {
 		keys, large, size, pause = 200000, 4, 50<<20, 0
 	}
 	const group = `nodes = ["n1", "n2", "n3", "n4", "n5", "n6"]` + "\ninstances = 2\n"
@@ -31,11 +32,11 @@ func TestClusterEveryChangeLong(t *testing.T) {
 	s.has(8, 4)
 	app.during("scale-4-6", anyKey, func() {
 		spec := s.spec(group + "shards = 6")
-		if plan := s.run("plan", spec); !strings.Contains(plan, "moves data") {
+		if plan := s.Run("plan", spec); !strings.Contains(plan, "moves data") {
 			t.Errorf("the plan does not say that data moves:\n%s", plan)
 		}
 		s.do("apply " + spec)
-		s.run("plan", spec, "--detailed-exitcode")
+		s.Run("plan", spec, "--detailed-exitcode")
 	})
 	s.has(12, 6)
 	app.during("scale-6-3", anyKey, func() { s.do("cluster scale main --shards 3") })
@@ -66,9 +67,9 @@ func TestClusterEveryChangeLong(t *testing.T) {
 	}
 	app.during("failover", anyKey, func() {
 		for n := range 3 {
-			s.run("verify", "--wait")
+			s.Run("verify", "--wait")
 			shard := s.Cluster().Shards[n]
-			if s.run("failover", "main", "--shard", strconv.Itoa(shard.Number), "--yes"); !s.view(shard.Master).Self().Replica {
+			if s.Run("failover", "main", "--shard", strconv.Itoa(shard.Number), "--yes"); !s.view(shard.Master).Self().Replica {
 				t.Errorf("%s is still the master of shard %d", shard.Master.Addr, shard.Number)
 			}
 		}
@@ -93,7 +94,7 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 		"node remove n3":                             "3 nodes or more",
 		"apply " + s.spec(group+`service = "other"`): "cannot change while the cluster serves",
 	} {
-		s.refused(words, append(strings.Fields(line), "--yes")...)
+		s.Fails(words, append(strings.Fields(line), "--yes")...)
 	}
 
 	app.during("scale-out", anyKey, func() { s.do("cluster scale main --shards 4 --nodes n1,n2,n3,n4") })
@@ -114,11 +115,11 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 		s.do("cluster rebalance main")
 	})
 	s.has(6, 3)
-	if full() {
+	if fleettest.Full() {
 		app.during("replicas-1-2", anyKey, func() { s.do("cluster scale main --replicas 2 --instances 3") })
 		s.has(9, 3)
 		app.during("taken-over", anyKey, func() {
-			s.run("cluster", "scale", "main", "--shards", "4", "--keys-per-second", "20", "--yes")
+			s.Run("cluster", "scale", "main", "--shards", "4", "--keys-per-second", "20", "--yes")
 			s.WaitFor(time.Minute, "some slots moved", func(a fleet.Assessment) bool { return len(a.Shards) == 4 && len(a.Shards[3].Slots) > 0 })
 			s.do("cluster scale main --shards 3 --replicas 1 --instances 2")
 		})

@@ -5,9 +5,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +12,6 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
@@ -24,77 +20,31 @@ import (
 
 // site is a fleet with the cluster "main", driven through the CLI.
 type site struct {
-	*fleettest.Fleet
-	t       *testing.T
-	program string
-	agents  map[int]*fleettest.Daemon
+	*fleettest.Rig
+	t *testing.T
 }
 
 // newSite starts the agents and creates a cluster from the spec lines in group.
 func newSite(t *testing.T, agents int, group string) *site {
-	_, consul := fleettest.StandIn(t)
-	s := &site{Fleet: fleettest.New(t, &nets, consul), t: t, program: filepath.Join(t.TempDir(), "redfleet"), agents: map[int]*fleettest.Daemon{}}
-	if err := prebuilt.Install(s.program); err != nil {
-		t.Fatal(err)
-	}
-	if !full() {
+	s := &site{fleettest.NewRig(t), t}
+	if !fleettest.Full() {
 		s.ForgetGap = 2 * time.Second
 	}
 	s.StartCoordinator(1, nil)
-	for i := 1; i <= agents; i++ {
-		s.agents[i] = s.StartAgent(i, nil)
-	}
-	s.run("apply", s.spec(group), "--wait")
+	s.StartAgents(agents)
+	s.Run("apply", s.spec(group), "--wait")
 	return s
 }
 
-var nets fleettest.Nets
-
-func full() bool { return os.Getenv("REDFLEET_FULL") != "" }
-
 // spec writes the cluster's spec file and returns its path.
 func (s *site) spec(group string) string {
-	file := filepath.Join(s.Dir, "spec.toml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n[[group]]\nname = \"main\"\ntopology = \"cluster\"\n%s\n", s.Name, group), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	return file
-}
-
-func (s *site) try(args ...string) (out, said string, err error) {
-	cmd := exec.CommandContext(s.t.Context(), s.program, append(args, "--fleet", s.Name, "--consul", s.Consul)...)
-	var stderr strings.Builder
-	cmd.Env, cmd.Stderr = append(os.Environ(), "REDFLEET_KEY_FILE="+s.KeyFile()), &stderr
-	b, err := cmd.Output()
-	if os.Getenv("REDFLEET_CLUSTER_SHOW") != "" {
-		s.t.Logf("$ redfleet %s\n%s%s", strings.Join(args, " "), b, &stderr)
-	}
-	return string(b), stderr.String(), err
-}
-
-// run runs a command that must succeed.
-func (s *site) run(args ...string) string {
-	s.t.Helper()
-	out, said, err := s.try(args...)
-	if err != nil {
-		status, _, _ := s.try("status")
-		s.t.Fatalf("redfleet %s: %v\n%s%s%s", strings.Join(args, " "), err, out, said, status)
-	}
-	return out
+	return s.WriteSpec("[[group]]\nname = \"main\"\ntopology = \"cluster\"\n%s", group)
 }
 
 // do runs a command and waits for its operation to finish.
 func (s *site) do(line string) string {
 	s.t.Helper()
-	return s.run(append(strings.Fields(line), "--yes", "--wait", "--timeout", "4m")...)
-}
-
-// refused runs a command that must fail with words in its output.
-func (s *site) refused(words string, args ...string) {
-	s.t.Helper()
-	if out, said, err := s.try(args...); err == nil || !strings.Contains(out+said, words) {
-		s.t.Fatalf("redfleet %s is not refused with %q: %v\n%s%s", strings.Join(args, " "), words, err, out, said)
-	}
+	return s.Run(append(strings.Fields(line), "--yes", "--wait", "--timeout", "4m")...)
 }
 
 func (s *site) application(keys, large, size int, pause time.Duration) *application {
@@ -119,7 +69,7 @@ func (s *site) view(i *health.Instance) nodesconf.View {
 // divided evenly.
 func (s *site) has(instances, masters int) {
 	s.t.Helper()
-	s.run("verify", "--wait")
+	s.Run("verify", "--wait")
 	for _, i := range s.Cluster().Servers {
 		v := s.view(i)
 		even := slices.DeleteFunc(slices.Clone(v.Nodes), func(n nodesconf.Node) bool {
@@ -141,7 +91,7 @@ func (s *site) powerOff(node int) {
 			s.t.Fatal(err)
 		}
 	}
-	_ = s.agents[node].Stop()
+	_ = s.Agents[node].Stop()
 	for _, i := range now.Servers {
 		if i.Node == fmt.Sprint("n", node) {
 			if err := s.Units(node).Kill(s.t.Context(), i.Report.ID); err != nil {
