@@ -10,12 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/child"
 )
 
 const (
@@ -105,19 +106,13 @@ func (e Engine) start(ctx context.Context, dir string, lines []string) (*scratch
 	s.cmd.Env = []string{"LC_ALL=C"} // do not leak our environment
 	s.cmd.Stdout, s.cmd.Stderr = s.output, s.output
 	s.cmd.WaitDelay = time.Second
-	// Kill the scratch server if this process dies.
-	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := s.cmd.Start(); err != nil {
+	if err := child.Start(s.cmd, func(error) { close(s.ended) }); err != nil { // the output explains an exit
 		kill()
 		return nil, fmt.Errorf("start %s: %w", e.Server, err)
 	}
 	// A value such as databases 2000000000 must not exhaust the host's memory.
 	limit := unix.Rlimit{Cur: scratchMemory, Max: scratchMemory}
 	_ = unix.Prlimit(s.cmd.Process.Pid, unix.RLIMIT_AS, &limit, nil) // it may have exited
-	go func() {
-		defer close(s.ended)
-		_ = s.cmd.Wait() // the output explains the exit
-	}()
 	return s, nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/internal/child"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -43,17 +43,8 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 	p.cmd = exec.Command("redis-server", append([]string{conf}, args...)...)
 	p.cmd.Dir = filepath.Dir(conf)
 	p.cmd.Stdout, p.cmd.Stderr = p.output, p.output
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	started := make(chan error)
-	go func() {
-		defer exited()
-		runtime.LockOSThread() // Pdeathsig fires when this thread exits
-		err := p.cmd.Start()
-		if started <- err; err == nil {
-			_ = p.cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := child.Start(p.cmd, func(error) { exited() }); err != nil {
 		t.Fatal(err)
 	}
 	p.Client = redis.NewClient(&redis.Options{

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 	"golang.org/x/sys/unix"
 
+	"github.com/redfleet/redfleet/internal/child"
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/keycopy"
 	"github.com/redfleet/redfleet/internal/rdb"
@@ -151,26 +151,15 @@ func (s *Server) start(ctx context.Context, config string) error {
 	ctx, s.kill = context.WithCancel(ctx)
 	cmd := exec.CommandContext(ctx, s.Engine.Server, "redis.conf")
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.folder.Path, []string{"LC_ALL=C"}, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	started := make(chan error)
-	go func() {
-		defer close(s.ended)
-		// Pdeathsig fires when the starting thread exits, so keep this thread until the server
-		// does.
-		runtime.LockOSThread()
-		err := cmd.Start()
-		if err == nil { // best effort: low CPU priority, first for the OOM killer
-			_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, niceness)
-			_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("1000"), 0)
-		}
-		if started <- err; err == nil {
-			s.exit = cmd.Wait()
-		}
-	}()
-	if err := <-started; err != nil {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := child.Start(cmd, func(err error) { s.exit = err; close(s.ended) }); err != nil {
 		s.kill()
+		close(s.ended)
 		return fmt.Errorf("start %s: %w", s.Engine.Server, err)
 	}
+	// Best effort: low CPU priority, and first for the OOM killer.
+	_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, niceness)
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("1000"), 0)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
+	"github.com/redfleet/redfleet/internal/child"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy"
@@ -276,10 +277,9 @@ func StartProcess(t *testing.T, cmd *exec.Cmd) *Process {
 	defer log.Close()
 	// The kernel divides CPU time by session and each server has its own, so daemons sharing one
 	// would starve.
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	Must(t, cmd.Start())
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setsid: true}
 	p := &Process{cmd, t, make(chan struct{})}
-	go func() { defer close(p.exited); _ = cmd.Wait() }()
+	Must(t, child.Start(cmd, func(error) { close(p.exited) }))
 	t.Cleanup(func() {
 		if p.Stop(syscall.SIGKILL); t.Failed() {
 			text := ReadFile(t, log.Name())

@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/child"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -126,21 +126,15 @@ log_level = "warn"
 	defer log.Close()
 	cmd := exec.Command(binary, "agent", "-dev", "-config-file", file)
 	cmd.Stdout, cmd.Stderr = log, log
-	// Do not leave Consul running if a signal kills the test.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		return nil, fmt.Errorf("%s: %w", binary, err)
-	}
 	a := &agent{
 		addr:  net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[0])),
 		dns:   net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[3])),
 		log:   log.Name(),
 		ended: make(chan struct{}),
 	}
-	go func() {
-		_ = cmd.Wait()
-		close(a.ended)
-	}()
+	if err := child.Start(cmd, func(error) { close(a.ended) }); err != nil {
+		return nil, fmt.Errorf("%s: %w", binary, err)
+	}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		<-a.ended

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/child"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/store"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -37,11 +38,12 @@ func run(t testing.TB, dir, program string, args ...string) {
 	defer log.Close()
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), program, args...)
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	exited := make(chan struct{})
+	must(t, child.Start(cmd, func(error) { close(exited) }))
 	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		_ = cmd.Wait()
+		<-exited
 		if text, _ := os.ReadFile(log.Name()); t.Failed() {
 			t.Logf("the end of the log of %s:\n%s", filepath.Base(program), text[max(0, len(text)-1500):])
 		}
