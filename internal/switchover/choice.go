@@ -8,11 +8,12 @@ import (
 )
 
 // Chooses reports whether the sentinel sees replica as promotable and as having the strictly lowest
-// priority number. Ties do not count, because unpredictable offsets decide them.
+// priority number. Ties do not count, because unpredictable offsets decide them. A rival counts even if
+// it is not promotable yet, like the old master just after a switchover.
 func Chooses(s fleet.SentinelReport, replica fleet.Addr) bool {
 	i := slices.IndexFunc(s.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == replica && r.Promotable })
 	return i >= 0 && !slices.ContainsFunc(s.Replicas, func(r fleet.SeenInstance) bool {
-		return r.Addr != replica && r.Promotable && r.Priority <= s.Replicas[i].Priority
+		return r.Addr != replica && r.Priority != 0 && !has(r.Flags, "s_down") && r.Priority <= s.Replicas[i].Priority
 	})
 }
 

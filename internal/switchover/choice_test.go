@@ -22,6 +22,8 @@ func TestLedToANode(t *testing.T) {
 		"the other is never promoted":  {func(f *Facts) { f.Servers[1].Priority, *read(f, 2) = 0, fleet.SeenInstance{Addr: at(2).Addr} }, ""},
 		"the sentinel has not read it": {func(f *Facts) { read(f, 3).Priority = 100 }, "the sentinel on n2 does not prefer the replica on n3 yet"},
 		"it read that of another":      {func(f *Facts) { read(f, 2).Priority = 1 }, "does not prefer"},
+		"a rival is reconnecting":      {func(f *Facts) { r := read(f, 2); r.Priority, r.Promotable = 1, false }, "does not prefer"},
+		"a rival is down":              {func(f *Facts) { r := read(f, 2); r.Priority, r.Promotable, r.Flags = 1, false, "s_down,slave" }, ""},
 		"it does not reach it":         {func(f *Facts) { read(f, 3).Promotable = false }, "does not prefer"},
 		"it was taken back since":      {func(f *Facts) { f.Servers[2].Priority = 100 }, "n3 has replica-priority 100, and that on n2 100"},
 		"it follows another":           {func(f *Facts) { f.Servers[2].Master = at(2).Addr }, "n3 has no replica that could be promoted"},
