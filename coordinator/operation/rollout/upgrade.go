@@ -71,12 +71,12 @@ func (g group) gets(node string) (_ fleet.EngineReport, problem string) {
 	return fleet.EngineReport{Name: want.Name, Version: version}, problem
 }
 
-// version returns an instance's running version, or "" if it is unknown or a sentinel has yet to
+// version returns an instance's running version, or "" if it is unknown or it has yet to
 // restart.
 func (g group) version(i instance) string {
 	switch rep := g.heard(i); {
 	case rep == nil:
-	case rep.Redis != nil:
+	case rep.Redis != nil && rep.Redis.Settings >= i.goal.Restart:
 		return rep.Redis.Version
 	case rep.Sentinel != nil && rep.Sentinel.Restarted >= i.goal.Restart:
 		return rep.Sentinel.Version

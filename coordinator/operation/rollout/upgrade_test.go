@@ -207,6 +207,20 @@ func TestUpgradeOvertaken(t *testing.T) {
 	}
 }
 
+// TestEngineAheadOfItsTurn covers a crashed server that gets the new engine early, but has already
+// started again with the old one.
+func TestEngineAheadOfItsTurn(t *testing.T) {
+	to := newEngineTown(t)
+	to.after = func(node string, r *fleet.InstanceReport) {
+		if s := to.W.Groups["main"].Settings; node == "n1" && r.Redis != nil && s != nil && r.Redis.Settings < s.Change {
+			goals := to.W.Goals[node].Instances
+			g := &goals[slices.IndexFunc(goals, func(g fleet.InstanceGoal) bool { return g.ID == r.ID })]
+			g.EngineVersion, g.Upgrade, g.Restart, r.Redis.Version = "8.0", s.Change, s.Change, "7.0.15"
+		}
+	}
+	to.says(to.upgrade(redis("8.0")), "the point of no return is next")
+}
+
 // TestUpgradeThatDoesNotTake checks that an upgrade halts if an instance restarts with the old
 // engine.
 func TestUpgradeThatDoesNotTake(t *testing.T) {
