@@ -262,6 +262,32 @@ func TestAClientThatDoesNotWait(t *testing.T) {
 	waittest.For(t, waittest.Limit, "both are carried out", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
 }
 
+// TestAClientLeavesWhileTheProxyConnects checks that its commands run on that server, and on no other.
+func TestAClientLeavesWhileTheProxyConnects(t *testing.T) {
+	t.Parallel()
+	for failover, want := range map[bool]int{false: 1, true: 0} {
+		r := newRig(t, relay.Limits{})
+		other := proxytest.Start(t)
+		pid, _ := strconv.Atoi(r.master.Info("process_id"))
+		c := r.client()
+		_ = syscall.Kill(pid, syscall.SIGSTOP)
+		c.Send("INCR n")
+		r.Stats() // waits until the relay has woken up
+		c.Waits()
+		_ = c.Close()
+		r.Stats()
+		if r.Stats(); failover {
+			r.lead(other, relay.Open)
+			waittest.For(t, waittest.Limit, "the command is dropped", func() bool { return r.Stats().Clients == 0 })
+		}
+		_ = syscall.Kill(pid, syscall.SIGCONT)
+		waittest.For(t, waittest.Limit, "the session ends", func() bool { return r.Stats().Clients == 0 })
+		if got := calls(r.master, "incr") + calls(other, "incr"); got != want {
+			t.Errorf("with failover %t, the command ran %d times, want %d", failover, got, want)
+		}
+	}
+}
+
 func TestThePasswordChanges(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})

@@ -48,6 +48,10 @@ func (s *session) dispatch(r *request) bool {
 		return true
 	}
 	to := s.serverFor(r)
+	if s.connecting = nil; s.onlyTo != nil && (to != s.onlyTo || to.why != "") {
+		s.gaveUp = true
+		return false
+	}
 	if to == nil {
 		s.relay.look = true
 		return s.giveUp(r, nil)
@@ -65,6 +69,9 @@ func (s *session) dispatch(r *request) bool {
 	case s.open > 0 && s.overtakes(r, l):
 		return false
 	case l == nil || !l.ready || l.crowded() || s.relay.now.Before(s.rests):
+		if l != nil && !l.ready {
+			s.connecting = to
+		}
 		return s.giveUp(r, to)
 	}
 	if r.refusal == none || r.is(blocks) {

@@ -56,6 +56,9 @@ type session struct {
 	// gaveUp means the client left after waiting for a server, not right after its last command.
 	gaveUp         bool
 	stirred, waits bool
+	// connecting is the server for whose new link the session waits. If the client leaves meanwhile, it becomes onlyTo:
+	// the commands still run there, as on a slow Redis, but not after a failure or on another server.
+	connecting, onlyTo *server
 
 	// in is the input being parsed, and backlog the input after it.
 	in       []byte
@@ -134,6 +137,9 @@ func (s *session) read() bool {
 	n, err := s.socket.Read(input)
 	if err != nil {
 		s.ended, s.gaveUp = true, !s.since.IsZero() && s.relay.now.Sub(s.since) >= retryEvery
+		if s.gaveUp && s.connecting != nil {
+			s.gaveUp, s.onlyTo = false, s.connecting
+		}
 	}
 	switch {
 	case n == 0:
