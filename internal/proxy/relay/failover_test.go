@@ -58,6 +58,20 @@ func TestAPlannedFailover(t *testing.T) {
 	pipeline.Want("LRANGE l 0 -1", "[b]")
 }
 
+// TestALateRefusalKeepsTheNewRoute delivers the old master's refusal after the relay has the new one.
+func TestALateRefusalKeepsTheNewRoute(t *testing.T) {
+	t.Parallel()
+	r := newPair(t)
+	c := r.client()
+	c.Send("XREAD BLOCK 0 STREAMS x 0")
+	r.awaitBlocked(r.master, 1)
+	r.replica.Do("REPLICAOF", "NO", "ONE")
+	r.replica.Do("XADD", "x", "1-1", "f", "v")
+	r.lead(r.replica, relay.Open)
+	r.master.Do("REPLICAOF", r.replica.Addr.Host, r.replica.Addr.Port)
+	c.Gets("[[x [[1-1 [f v]]]]]")
+}
+
 // TestAFailoverThatNobodyToldOf checks that writes rejected by the old master, and the reads after
 // them, are retried on the new one.
 //

@@ -125,7 +125,7 @@ func (s *session) settle(r *request) {
 		return
 	}
 	s.refused++
-	if r.refusal == demoted {
+	if r.refusal == demoted && r.link.server.master { // a late refusal by the previous master says nothing about this route
 		s.relay.route.Until, s.relay.leased, s.relay.look = s.relay.now, false, true
 	}
 }
