@@ -29,7 +29,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	}
 	inSync := func(p *redistest.Proc) {
 		t.Helper()
-		waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return p.Info("master_link_status") == "up" })
+		waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return p.Info("master_link_status") == "up" })
 	}
 	o := New(t.TempDir(), nil, nil, time.Now)
 	defer o.Close()
@@ -86,7 +86,7 @@ func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
 	master, at := start("repl-ping-replica-period 3600\n")
 	master.Do("MSET", "a", "1", "b", "1", "c", "1")
 	replica, its := start(fmt.Sprintf("replicaof %s %d\nreplica-read-only no\n", at.Host, at.Port))
-	waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return replica.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return replica.Info("master_link_status") == "up" })
 	replica.Do("FLUSHALL")
 	o := New(t.TempDir(), nil, nil, time.Now)
 	defer o.Close()

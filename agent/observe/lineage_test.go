@@ -46,7 +46,7 @@ func TestFileLineageWithoutAKey(t *testing.T) {
 	}
 
 	synced, _ := start(dir, fmt.Sprintf("appendonly yes\nreplicaof 127.0.0.1 %d\n", at.Port))
-	waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return synced.Info("master_link_status") == "up" })
+	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return synced.Info("master_link_status") == "up" })
 	first := master.Info("master_replid")
 	synced.Stop(syscall.SIGKILL)
 	if err := os.RemoveAll(filepath.Join(dir, rdb.DefaultNames().AOFDir)); err != nil { // the kill may have interrupted its rewrite

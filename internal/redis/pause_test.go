@@ -41,7 +41,7 @@ func TestPause(t *testing.T) {
 	}
 	replica := dial(t, r.addr, password)
 	// The master reports a replica as online while it is still loading.
-	waittest.For(t, waittest.Limit, "the replica is in step", func() bool {
+	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool {
 		in, err := replica.Observe(ctx)
 		return err == nil && !in.Loading && in.LinkUp && in.Offset >= held.Offset
 	})

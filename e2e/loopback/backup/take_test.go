@@ -100,7 +100,7 @@ func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 	for _, verb := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait", "--soak", "1s"}} {
 		r.Run(verb...)
 		after := time.Now()
-		waittest.For(t, redistest.Patience, "the log goes on after "+verb[0], func() bool {
+		waittest.For(t, redistest.Patience, "the log continues after "+verb[0], func() bool {
 			w := listed().Windows
 			return len(w) > 0 && w[len(w)-1].To.After(after)
 		})

@@ -212,7 +212,7 @@ func TestChangeRotationBackLong(t *testing.T) {
 	putRecord(t, f, f.Keys.Request(move.ID), move)
 	waittest.For(t, rotationIn, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
-	waittest.For(t, rotationIn, "the grace has begun anew", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationIn, "the grace period restarts", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(f.Password())
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
 	waittest.For(t, rotationIn, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
@@ -337,11 +337,11 @@ func TestChangeRotationLostLong(t *testing.T) {
 		return len(open) == 1 && open[0].Phase == fleet.RequestGrace && open[0].Rotation.Grace == rotationGrace && f.Password() == password
 	}
 	s.Restore(snapshot)
-	waittest.For(t, rotationIn, "it goes on after the restore", resumed)
+	waittest.For(t, rotationIn, "the operation continues after the restore", resumed)
 	f.WaitServing(servingIn)
 	loseRecords(t, f)
 	rebuild(t, f)
-	waittest.For(t, rotationIn, "it goes on after the recovery", resumed)
+	waittest.For(t, rotationIn, "the operation continues after the recovery", resumed)
 	rotationFinish(t, f, fleet.Rotation{})
 	f.WaitServing(servingIn)
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)
@@ -408,7 +408,7 @@ func TestChangeKeyLong(t *testing.T) {
 	waittest.For(t, rotationIn, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
 	restartAgent(t, f, master)
 	restartAgent(t, f, others(master)[1])
-	waittest.For(t, rotationIn, "all is sealed anew", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationIn, "all secrets are re-encrypted", rotationAt(t, f, id, fleet.RequestDone, ""))
 	if why := rotation.Needed(f.state(t), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
 		t.Errorf("who needs the old key: %q", why)
 	}

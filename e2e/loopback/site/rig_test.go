@@ -167,7 +167,7 @@ func (p *pair) inStep(active, standby *place, nodes ...int) {
 	waittest.For(p.t, patience, "a master at "+active.name, func() bool { return active.master() > 0 })
 	has := active.ask(active.master())
 	for _, n := range nodes {
-		waittest.For(p.t, patience, fmt.Sprintf("n%d at %s is in step", n, standby.name), func() bool { return standby.ask(n).Continues(has.SiteData) })
+		waittest.For(p.t, patience, fmt.Sprintf("n%d at %s is in sync", n, standby.name), func() bool { return standby.ask(n).Continues(has.SiteData) })
 	}
 }
 

@@ -314,7 +314,7 @@ func TestSiteKeptLong(t *testing.T) {
 	}
 	away.stopAgents(away.all()...)
 	away.start(away.all()...)
-	waittest.For(p.t, patience, "the standby's records are made anew", func() bool { return away.Try("recover", "--yes").Code == 0 })
+	waittest.For(p.t, patience, "the standby's records are rebuilt", func() bool { return away.Try("recover", "--yes").Code == 0 })
 	away.StartCoordinator(1, nil)
 	away.is(fleet.SiteStandby)
 	away.apply()

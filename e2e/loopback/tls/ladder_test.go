@@ -132,7 +132,7 @@ func (r *rig) clearEnds() {
 	if r.topology == fleet.Cluster && !plaintextClosed(fleet.World{}) {
 		r.t.Error("apply --wait has returned before the cluster bus has reconnected")
 	}
-	r.WaitState("the end of the connections in clear", plaintextClosed)
+	r.WaitState("the plaintext connections are closed", plaintextClosed)
 	for _, goal := range r.State().Goals {
 		for _, g := range goal.Instances {
 			inClear, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)

@@ -152,7 +152,7 @@ func TestUsersChangeLong(t *testing.T) {
 	s.says(all, as, "PONG", "PING")
 	s.says(all, next, "PONG", "PING")
 	s.recover() // the rotation resumes
-	waittest.For(s.t, patience, "the grace counts anew", func() bool { return strings.Contains(s.Run("operations"), "grace") })
+	waittest.For(s.t, patience, "the grace period restarts", func() bool { return strings.Contains(s.Run("operations"), "grace") })
 	s.Run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 	s.says(all, as, "WRONGPASS", "PING")
 	s.alike("rotation")
@@ -190,7 +190,7 @@ func TestUsersChangeLong(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(all), func(at fleet.Addr) bool { return at.Host == away.Host })
 	s.says(others, audit, "PONG", "PING")
 	s.Run("apply", s.spec(), "--yes", "--without", node)
-	waittest.For(s.t, patience, "it goes on", func() bool { return strings.Contains(s.Run("operations", "--all"), "left out") })
+	waittest.For(s.t, patience, "the operation continues", func() bool { return strings.Contains(s.Run("operations", "--all"), "left out") })
 	s.says(others, audit, "WRONGPASS", "PING")
 	s.Agents[s.node(away)] = s.StartAgent(s.node(away), nil)
 	s.alike("node-away")

@@ -97,7 +97,7 @@ func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...
 	}
 	for _, m := range masters {
 		master := f.Connect(t, f.Nodes[m.master], m.port, m.password)
-		waittest.For(t, time.Minute, "the replicas of "+m.name+" are in step", func() bool {
+		waittest.For(t, time.Minute, "the replicas of "+m.name+" are in sync", func() bool {
 			return strings.Count(master.Info(ctx, "replication").Val(), "state=online") == len(f.Nodes)-1
 		})
 	}

@@ -151,7 +151,7 @@ func logFile(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 	machinetest.Run(ctx, t, n, "/bin/sh", "-c", "cp "+path+" "+path+".1 && truncate --size=0 "+path)
 	machinetest.Check(t, f.Connect(t, n, machinetest.RedisPort, f.Password(ctx, t)).ConfigRewrite(ctx).Err())
-	waittest.For(t, 5*time.Second, "the log goes on after a rotation", func() bool {
+	waittest.For(t, 5*time.Second, "the log continues after a rotation", func() bool {
 		text := machinetest.Run(ctx, t, n, "cat", path)
 		return strings.Contains(text, "CONFIG REWRITE") && !strings.Contains(text, "\x00")
 	})

@@ -45,7 +45,7 @@ func (s Server) AwaitInStep(t testing.TB, master Server) {
 	t.Helper()
 	waittest.For(t, waittest.Limit, "the replica is linked", func() bool { return s.Info("master_link_status") == "up" })
 	master.Do("PUBLISH", "in-step", "")
-	waittest.For(t, waittest.Limit, "the replica is in step", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
+	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
 }
 
 // Sentinel starts a sentinel that monitors master as "main" and never fails over automatically.
