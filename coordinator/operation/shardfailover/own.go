@@ -86,11 +86,24 @@ func (c Cluster) yields() (fleet.Request, bool) {
 // choice only as a last resort.
 func (c Cluster) apart() (fleet.Request, bool) {
 	chosen, waits := c.recalls()
-	if waits || !c.calm() {
+	if waits || !c.calm() || slices.ContainsFunc(c.Shards, c.awaitsOldMaster) {
 		return fleet.Request{}, false
 	}
 	r, due := c.nextApart(c.choices(chosen), c.choices(nil))
 	return r, due && c.can(r)
+}
+
+// awaitsOldMaster reports whether a shard's previous master is about to be in sync again, as after a reboot of its
+// node. One switchover back to it replaces a chain of them through other shards. The engine's cooldown, which the
+// reports show, bounds the wait.
+func (c Cluster) awaitsOldMaster(s health.Shard) bool {
+	return slices.ContainsFunc(s.Servers, func(i *health.Instance) bool {
+		if i == s.Master || cluster.InStep(s, i) {
+			return false
+		}
+		nodeIsUp := slices.ContainsFunc(c.Servers, func(o *health.Instance) bool { return o.Node == i.Node && o.Up })
+		return cluster.Says(i).Replaced || cluster.Says(s.Master).Stood && nodeIsUp
+	})
 }
 
 // nextApart returns the next switchover that spreads the masters, by the preferred choices if they allow one.

@@ -59,6 +59,10 @@ func TestApart(t *testing.T) {
 		{func(to *town) { to.drain("n1") }, ""},
 		{func(to *town) { to.says(1, 0).Stood = true }, ""},
 		{func(to *town) { to.at(1, 0).Redis.Link = "down" }, chain},
+		{func(to *town) { to.at(1, 0).Redis.Link, to.says(1, 0).Replaced = "down", true }, ""},
+		{func(to *town) { to.says(1, 0).Replaced, to.says(1, 1).Stood = true, true }, back},
+		{func(to *town) { at.StopSeat(to.World, to.seat(1, 0)) }, chain},
+		{func(to *town) { at.StopSeat(to.World, to.seat(1, 0)); to.says(1, 1).Stood = true }, ""},
 		{func(to *town) { to.says(3, 0).OK = false }, ""},
 		{func(to *town) { to.says(3, 0).Open = fleet.SlotsOf(1) }, ""},
 		{func(to *town) { to.says(3, 0).Map = "other" }, ""},
@@ -87,6 +91,22 @@ func TestApart(t *testing.T) {
 		c.edit(to)
 		if got := to.own(); got != c.want {
 			t.Errorf("case %d: %q, want %q", i, got, c.want)
+		}
+	}
+}
+
+// A node that is offline may never return, so masters on the other nodes are separated without waiting for it.
+func TestOnlyAnOldMasterOnARunningNodeIsAwaited(t *testing.T) {
+	to := newTown(1)
+	to.move(1, 1)
+	to.says(1, 1).Stood = true
+	for _, stop := range []struct {
+		seat    fleet.Seat
+		awaited bool
+	}{{to.seat(1, 0), true}, {to.seat(3, 1), false}} { // the two instances of n1
+		at.StopSeat(to.World, stop.seat)
+		if c := Look(to.World, at.Group); c.awaitsOldMaster(c.shard(1)) != stop.awaited {
+			t.Errorf("after %s stopped: awaited = %t", stop.seat.Name(), !stop.awaited)
 		}
 	}
 }
