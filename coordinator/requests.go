@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -144,13 +143,11 @@ func (t *term) known(token string) time.Duration {
 // pruneRequests deletes the oldest completed operations beyond keepRequests.
 func (t *term) pruneRequests(ctx context.Context, w fleet.World) error {
 	var ops []consul.Op
-	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
-		if r := w.Requests[id]; r.Phase == fleet.RequestDone && !w.Awaited(r) && len(w.Requests)-len(ops) > keepRequests && len(ops) < opsPerTxn {
-			ops = append(ops, consul.Delete(t.keys.Request(id)))
-		}
+	for _, id := range operation.Prunable(w, keepRequests) {
+		ops = append(ops, consul.Delete(t.keys.Request(id)))
 	}
 	if len(ops) == 0 {
 		return nil
 	}
-	return t.do(ctx, LabelPrune, ops)
+	return t.do(ctx, LabelPrune, ops[:min(len(ops), opsPerTxn)])
 }

@@ -123,7 +123,7 @@ func (c Cluster) failures() (n int) {
 		if !r.Refused {
 			n = 0
 		} else if r.By == byApart {
-			n++
+			n = max(n, r.Cluster.Failures) + 1 // earlier attempts may have been pruned
 		}
 	}
 	return n

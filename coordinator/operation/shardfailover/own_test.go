@@ -83,6 +83,12 @@ func TestApart(t *testing.T) {
 		{failed(2, time.Minute), back}, {failed(2, time.Minute-1), ""},
 		{failed(4, 4*time.Minute), back}, {failed(4, 4*time.Minute-1), ""},
 		{failed(5, time.Hour), ""},
+		{func(to *town) { // the first four attempts were pruned
+			to.was(byApart, true, time.Hour)
+			last := to.Requests["00"]
+			last.Cluster.Failures = 4
+			to.Requests["00"] = last
+		}, ""},
 		{func(to *town) { failed(4, time.Hour)(to); to.was("ann", true, time.Hour) }, back},
 		{func(to *town) { failed(5, time.Hour)(to); to.was("ann", false, time.Hour) }, back},
 	} {
