@@ -73,7 +73,7 @@ func only(entries []Entry) (e Entry, found bool) {
 // isolated change arrives immediately.
 func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry), need ...string) error {
 	var p pace
-	return c.watch(ctx, "watching all under "+prefix, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
+	return c.watchRetrying(ctx, "watching all under "+prefix, prefixRetry, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 		pairs, meta, err := c.api.KV().List(prefix, q)
 		if err == nil {
 			err = c.unfiltered(q.Context(), prefix, need, len(pairs), meta)
@@ -113,9 +113,20 @@ func (p *pace) after(keys int, now time.Time) time.Duration {
 // poll is one request of a watch.
 type poll func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error)
 
+// Limits of a watch's backoff during an outage. Thousands of agents watch single keys, and must not flood Consul when
+// it returns. Only coordinators, proxies and commands watch prefixes, and clients need a proxy's routes to be current.
+const (
+	usualRetry  = 10 * time.Second
+	prefixRetry = 2 * time.Second
+)
+
 // watch repeats a blocking query. The first request returns immediately; each later
 // one when something changed or the wait is over.
 func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]Entry)) error {
+	return c.watchRetrying(ctx, what, usualRetry, ask, tell)
+}
+
+func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time.Duration, ask poll, tell func([]Entry)) error {
 	var (
 		index     uint64
 		seen      uint64 // the last index, kept across errors
@@ -123,7 +134,7 @@ func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]E
 		lastRound context.Context
 		told      bool
 		failing   bool
-		retry     = newBackoff(50*time.Millisecond, 10*time.Second, c.jitter, what)
+		retry     = newBackoff(50*time.Millisecond, retryLimit, c.jitter, what)
 		idle      = newBackoff(10*time.Millisecond, time.Second, c.jitter, what)
 	)
 	for ctx.Err() == nil {
