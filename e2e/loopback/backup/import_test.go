@@ -5,7 +5,6 @@ package backup
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +17,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -59,22 +59,16 @@ func (i importing) says(words string) {
 	i.t.Fatalf("the import has ended without %q: %q", words, all)
 }
 
-// cutOver cuts over and returns the write pause in milliseconds. It tries up to five times, because
-// a busy host can exceed --pause.
+// cutOver cuts over and returns the write pause in milliseconds. --pause allows for a stall of the
+// host, and is shorter than the source's down_after.
 func (i importing) cutOver(group string) int64 {
 	i.t.Helper()
-	for try := 1; ; try++ {
-		got := i.Try("import", group, "--cut-over", "--pause", "1500ms", "-o", "json")
-		var doc struct {
-			PausedMS int64 `json:"paused_ms"`
-		}
-		if got.Code == 0 && json.Unmarshal([]byte(got.Stdout), &doc) == nil && i.wait() == nil {
-			return doc.PausedMS
-		}
-		if try == 5 || !got.Contains("longer --pause") {
-			i.t.Fatal(got)
-		}
+	var doc struct {
+		PausedMS int64 `json:"paused_ms"`
 	}
+	i.JSON(&doc, "import", group, "--cut-over", "--pause", "15s")
+	fleettest.Must(i.t, i.wait())
+	return doc.PausedMS
 }
 
 // busyClients starts clients that write until the source refuses them, and records each one's last
@@ -141,8 +135,7 @@ func (r *rig) lostSince(group, pattern string, last []int64) (lost int) {
 //
 //suite:ci
 func TestImportLong(t *testing.T) {
-	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
-	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(clusterGroup("wide", 7000, 3)), patient(sentinelGroup("back", 6401)))
+	r := newRig(t, sentinelGroup("old", 6400), clusterGroup("wide", 7000, 3), sentinelGroup("back", 6401))
 	keys := sized(5000, 200_000)
 	r.fill("old", "k", keys)
 

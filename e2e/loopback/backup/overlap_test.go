@@ -24,8 +24,7 @@ func noneOpen(list string) bool { return !strings.Contains(list, `"id"`) }
 // TestImportBesideOperationsLong checks that a switchover runs during an import, but a rotation
 // waits.
 func TestImportBesideOperationsLong(t *testing.T) {
-	patient := strings.NewReplacer(`"2s"`, `"5s"`).Replace // a pause has to be shorter than down-after
-	r := newRig(t, patient(sentinelGroup("old", 6400)), patient(sentinelGroup("new", 6401)))
+	r := newRig(t, sentinelGroup("old", 6400), sentinelGroup("new", 6401))
 	r.fill("old", "k", 500)
 	before := r.PasswordOf("new")
 	i := r.beginImport("new", "old", fmt.Sprintf("redis://%s:26400/old", r.Host(2)))
@@ -62,7 +61,7 @@ func TestRestoreBesideScalingLong(t *testing.T) {
 	r.Fails("redfleet operations", restore...)
 	r.Run("operations", "pause")
 	r.untilOperations("the move is paused", func(list string) bool { return strings.Contains(list, "paused it") })
-	r.untilOperations("the last job ends and the restore succeeds", func(string) bool {
+	waittest.For(t, waittest.Limit, "the last job ends and the restore succeeds", func() bool {
 		got := r.Try(restore...)
 		if got.Code != 0 && !got.Contains("are being moved") {
 			t.Fatal(got)

@@ -4,6 +4,7 @@ package backup
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +43,7 @@ type rig struct {
 
 // sentinelGroup returns a spec entry. Callers can append keys, then tables such as [group.config].
 func sentinelGroup(name string, port int) string {
-	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\nsentinel = { port = %d, down_after = \"2s\", failover_timeout = \"5s\" }\n",
+	return fmt.Sprintf("[[group]]\nname = %q\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = %d\nsentinel = { port = %d, down_after = \"30s\", failover_timeout = \"5s\" }\n",
 		name, port, port+20000)
 }
 
@@ -50,8 +51,13 @@ func sentinelGroup(name string, port int) string {
 // nodes. It uses port and port+1.
 func clusterGroup(name string, port, shards int) string {
 	nodes := strings.Join([]string{`"n1"`, `"n2"`, `"n3"`, `"n4"`}[:shards], ", ")
-	return fmt.Sprintf("[[group]]\nname = %q\ntopology = \"cluster\"\nnodes = [%s]\nport = %d\nshards = %d\ninstances = 2\ncluster = { node_timeout = \"2s\" }\n",
+	return fmt.Sprintf("[[group]]\nname = %q\ntopology = \"cluster\"\nnodes = [%s]\nport = %d\nshards = %d\ninstances = 2\ncluster = { node_timeout = \"30s\" }\n",
 		name, nodes, port, shards)
+}
+
+// withDownAfter shortens the failure detection of a spec entry, for tests that kill a server.
+func withDownAfter(downAfter, group string) string {
+	return strings.Replace(group, `"30s"`, strconv.Quote(downAfter), 1)
 }
 
 // newRig returns once the groups are verified.

@@ -161,7 +161,7 @@ func TestScheduleLong(t *testing.T) {
 func TestScheduleLosesMachinesLong(t *testing.T) {
 	folder := t.TempDir()
 	ssh := storetest.SSH(t, folder)
-	main, copied := strings.NewReplacer(`"2s"`, `"5s"`, `"5s"`, `"10s"`).Replace(sentinelGroup("main", 6379)), sentinelGroup("copy", 6380) // long enough for a switchover
+	main, copied := withDownAfter("5s", strings.Replace(sentinelGroup("main", 6379), `"5s"`, `"10s"`, 1)), withDownAfter("2s", sentinelGroup("copy", 6380))
 	s := newScheduled(t, ssh.Access, main, copied)
 	killFirst := s.startCoordinator(2)
 	client := s.client("main")

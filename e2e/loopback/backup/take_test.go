@@ -23,7 +23,7 @@ import (
 
 func TestTakingBackupsLong(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, strings.Replace(sentinelGroup("main", 6379), `"2s"`, `"5s"`, 1)) // long enough for a switchover
+	r := newRig(t, sentinelGroup("main", 6379))
 	r.fill("main", "k", 2000)
 	listed := func() (l backup.Listing) {
 		t.Helper()

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 const writers = 8
@@ -171,12 +173,10 @@ func (a *application) during(kind string, pick func(n int) int, change func()) {
 		defer over.Store(true)
 		change()
 	}()
+	// ForEachMaster reloads the slot map, which may still name a removed instance.
+	fleettest.Must(a.t, a.client.ForEachMaster(a.t.Context(), func(ctx context.Context, c *goredis.Client) error { return c.Ping(ctx).Err() }))
 	a.each(func(e *entry) error {
 		value, err := e.read(a.t.Context(), a.client)
-		for try := 0; err != nil && try < 5; try++ { // the client may still use a removed instance
-			time.Sleep(time.Second)
-			value, err = e.read(a.t.Context(), a.client)
-		}
 		seen.Lock()
 		defer seen.Unlock()
 		if !e.holds(value) {
