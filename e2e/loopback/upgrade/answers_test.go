@@ -14,7 +14,7 @@ import (
 func (f *old) sameAnswers(when string) {
 	f.t.Helper()
 	for _, verb := range []string{"status", "verify", "events"} {
-		// Retry, because the state can change between the two runs.
+		// The fleet can change between the two runs, so wait until it is stable.
 		eventually(f.t, standsFor, when+": both versions answer the same", func() string { return f.differs(verb, "-o", "json") })
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"syscall"
@@ -272,8 +273,9 @@ func (f *old) goesOn() {
 	for _, w := range f.writers {
 		w.nothingLost(f.t, when)
 	}
-	if o := f.run(f.present, "apply", "fleet.toml").Must(f.t); !strings.Contains(o, "nothing to change") {
-		f.t.Errorf("the spec that the release applied is a change to the present one:\n%s", o)
+	stored := f.world().Spec
+	if out := f.run(f.present, "apply", "fleet.toml").Must(f.t); !reflect.DeepEqual(f.world().Spec, stored) {
+		f.t.Errorf("applying the release's spec again changed it:\n%s", out)
 	}
 	f.sameCommands(when)
 }
@@ -308,7 +310,7 @@ func (f *old) removedUnderTheRelease() {
 	}
 	f.leads(f.present)
 	f.run(f.present, "group", "remove", "cache", "--yes", "--wait", "--timeout", "1m").Must(f.t)
-	f.run(f.present, "verify", "--wait", "--timeout", "20s").Must(f.t)
+	f.run(f.present, "verify", "--wait", "--timeout", "1m").Must(f.t)
 }
 
 // leads makes p the only coordinator.

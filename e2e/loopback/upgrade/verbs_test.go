@@ -12,10 +12,16 @@ import (
 )
 
 // sameVerbs checks that every command, documented exit code and flag of a release still exists.
-// Flags must keep their shorthand and arity.
+// Flags must keep their shorthand and arity. Hidden commands and flags count too.
 func sameVerbs(t *testing.T, released, present program) {
-	known := 0
-	for verb, was := range commandsOf(t, released) {
+	known, commands := 0, commandsOf(t, released)
+	for _, hidden := range []string{"devconsul", "takeover"} { // labs and systemd drop-ins of a release run these
+		maps.Copy(commands, commandsOf(t, released, hidden))
+	}
+	for _, hidden := range []string{"drain --yes", "undrain --yes", "fleet migrate --fleet=shop", "fleet remove --fleet=shop"} {
+		help(t, present, strings.Fields(hidden)...) // fails on an unknown flag
+	}
+	for verb, was := range commands {
 		is := help(t, present, strings.Fields(verb)...)
 		if !strings.Contains(is, "Usage:\n  redfleet "+verb) { // an unknown subcommand prints its parent's help
 			t.Errorf("redfleet %s no longer exists", verb)
