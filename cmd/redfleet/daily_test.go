@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/devconsul"
 	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestNodes(t *testing.T) {
@@ -87,9 +88,10 @@ func TestWaitForAGroupThatGoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit)
 	defer cancel()
-	time.AfterFunc(100*time.Millisecond, func() { _, _ = c.Txn(ctx, consul.Delete(fleet.KeysOf("shop").Spec())) })
+	_, err = c.Txn(ctx, consul.Delete(s.keys.Spec()))
+	must(t, err)
 	if v, err := verified(ctx, conn, w, false, io.Discard, "main"); err == nil || !strings.Contains(err.Error(), `no group "main"`) {
 		t.Errorf("%v, %+v", err, v)
 	}

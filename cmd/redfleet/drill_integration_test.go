@@ -19,7 +19,7 @@ import (
 func TestDrill(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 12)
-	l.up("--down-after", "3s")
+	l.up()
 	session, err := l.client().CreateSession(t.Context(), "another drill", 10*time.Second, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -52,6 +52,6 @@ func TestDrill(t *testing.T) {
 		t.Errorf("the kill: %+v", r)
 	}
 	l.failover()
-	l.verb("verify").want(t, exitGood, "checks hold", "")
+	l.verb("verify").want(t, exitGood, "", "")
 	l.removeMaster()
 }

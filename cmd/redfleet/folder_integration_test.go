@@ -25,7 +25,7 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	f := fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil)
-	spec := f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(10 * time.Second) })
+	spec := f.Spec(3, nil)
 	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: "main-b", Engine: spec.Groups[0].Engine, Topology: fleet.Replication, Nodes: []string{"n1"}, Port: 7000})
 	f.Apply(fleet.SpecRecord{Spec: spec.WithDefaults()})
 	coordinator := f.StartCoordinator(1, nil)
@@ -80,12 +80,27 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	token := acl.TokenFile(t, fmt.Sprintf(rule, "read"))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // status would wait for a new leader
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	got = redfleetContext(ctx, "status", "main", "--consul", acl.Addr, "--token-file", token, "--fleet", "shop")
+	var stdout strings.Builder
+	stderr := &cancellingWriter{cancel: cancel} // status reports the problem, and would then wait for a new leader
+	code := run(ctx, []string{"status", "main", "--consul", acl.Addr, "--token-file", token, "--fleet", "shop"}, &stdout, stderr)
+	got = outcome{code, stdout.String(), stderr.text}
 	if got.want(t, exitUnreachable, "", "no coordinator keeps the folder"); got.stdout != "" {
 		t.Errorf("without a coordinator it says %s", got.stdout)
 	}
+}
+
+// cancellingWriter collects output and calls cancel at the first write.
+type cancellingWriter struct {
+	text   string
+	cancel func()
+}
+
+func (w *cancellingWriter) Write(p []byte) (int, error) {
+	w.text += string(p)
+	w.cancel()
+	return len(p), nil
 }
 
 // TestASpecTooLargeForOneRecord checks that the error suggests fleet migrate, which works before

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/consul"
@@ -44,7 +43,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 		}
 		return file(t, "spec.toml", string(text))
 	}
-	spec := f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(10 * time.Second) })
+	spec := f.Spec(3, nil)
 	spec.Groups = append(spec.Groups, fleet.GroupSpec{Name: marker, Engine: spec.Groups[0].Engine, Nodes: spec.Groups[0].Nodes, Port: 7000, Sentinel: fleet.SentinelSpec{Port: 27000}})
 	admin("apply", specFile(spec), "--key", f.KeyFile(), "--wait").want(t, exitGood, "", "")
 

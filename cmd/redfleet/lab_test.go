@@ -226,7 +226,7 @@ func TestLabFindsOutBeforeItStarts(t *testing.T) {
 	defer func() { _ = ln.Close() }()
 	l.run("up", "--net", l.net).want(t, exitOther, "", "13:26379, for the sentinel on n3, is in use by")
 	l.run("up", "--net", l.net, "--redis-server", "/no/such/redis-server").want(t, exitOther, "", "/no/such/redis-server")
-	l.run("up", "--net", l.net, "--consul", noConsul, "--timeout", "5s").want(t, exitOther, "", "13:26379")
+	l.run("up", "--net", l.net, "--consul", noConsul).want(t, exitOther, "", "13:26379")
 	if err := ln.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func shopRecord() fleet.SpecRecord {
@@ -176,7 +177,7 @@ func (l lines) Write(p []byte) (int, error) {
 // await waits for a line with all of want.
 func (l lines) await(t *testing.T, want ...string) {
 	t.Helper()
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(waittest.Limit)
 	for {
 		select {
 		case line := <-l:

@@ -256,11 +256,11 @@ func TestAnImportThatSlept(t *testing.T) {
 func TestASourceThatEndsIdleConnections(t *testing.T) {
 	t.Parallel()
 	s := newScene(t)
-	s.do("CONFIG", "SET", "timeout", 2)
+	s.do("CONFIG", "SET", "timeout", 5) // longer than a stall of the host
 	s.CutOver = &usual
 	s.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
 		if l == LabelCopy && at == effect.After {
-			time.Sleep(3500 * time.Millisecond)
+			time.Sleep(6500 * time.Millisecond)
 		}
 		return nil
 	}
@@ -282,7 +282,7 @@ func TestAWorkerThatOnlyRemovesIsAWriter(t *testing.T) {
 		return nil
 	}
 	s.follow()
-	_, err := Ask(t.Context(), s.To, CutOver{Pause: time.Second, WritersStopped: true})
+	_, err := Ask(t.Context(), s.To, stopped)
 	refusedWith(t, err, "stop all its writers first")
 }
 
@@ -329,10 +329,10 @@ func TestASourceThatCannotBeTold(t *testing.T) {
 	s.follow()
 	_, err = Ask(t.Context(), s.To, usual)
 	refusedWith(t, err, "--writers-stopped")
-	_, err = Ask(t.Context(), s.To, CutOver{Pause: time.Second, WritersStopped: true})
+	_, err = Ask(t.Context(), s.To, stopped)
 	refusedWith(t, err, "stop all its writers first")
 	stop()
-	if r := s.cutOver(CutOver{Pause: time.Second, WritersStopped: true}); len(r.Fenced) != 0 || len(r.Warnings) != 1 {
+	if r := s.cutOver(stopped); len(r.Fenced) != 0 || len(r.Warnings) != 1 {
 		t.Errorf("%+v", r)
 	}
 }

@@ -21,7 +21,7 @@ import (
 func TestUserThroughAProxyLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "redis-8.8.0", func(t *testing.T, s *site) {
-		s.group, s.users = three+sentinel, map[string]string{"shop": shop}
+		s.group, s.users = three+`sentinel = { down_after = "30s", failover_timeout = "5s" }`, map[string]string{"shop": shop}
 		s.apply()
 		as, through := s.login("shop"), s.proxy()
 		s.upgradeFromFewerRights()
