@@ -22,6 +22,12 @@ func TestClusterSchedules(t *testing.T) {
 			at 14.236566137s: kill-and-restart-redis target=replica other=1 for=2.987s
 			at 15.829163593s: power-off target=replica other=1 for=2.834s
 			at 16.5s: scale-cluster target=3 other=0 for=15s`},
+		"proxies wait for their first route during a Consul outage": {shows: "n1/proxy         leads to", schedule: `seed 540251 plain=false persist=true evidence=true
+			cluster nodes=3
+			proxies first=n1
+			on "agent: register a service" after 3: freeze-self target=self other= for=21.411759466s
+			at 1.423987437s: apply target=main other= for=0s
+			at 20.230557184s: consul-out-for-all target=n1 other=n2 for=14.447464064s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
