@@ -159,13 +159,12 @@ func (g *group) ready() {
 	g.until(func(m fleet.Member, f facts) string { return f.missing(m) + f.unready() })
 }
 
-// prefer makes node the preferred replica and waits for the sentinels, which poll priorities every
-// ten seconds.
-func (g *group) prefer(node string) {
+// setPriority sets a replica's priority and waits for the sentinels, which poll priorities every ten
+// seconds.
+func (g *group) setPriority(node string, priority int) {
 	g.t.Helper()
-	const first = 10
-	g.servers[node].Do("CONFIG", "SET", "replica-priority", strconv.Itoa(first))
-	g.until(func(_ fleet.Member, f facts) string { return f.notPreferred(g.addr(node), first) })
+	g.servers[node].Do("CONFIG", "SET", "replica-priority", strconv.Itoa(priority))
+	g.until(func(_ fleet.Member, f facts) string { return f.missesPriority(g.addr(node), priority) })
 }
 
 func (g *group) addr(node string) fleet.Addr {
@@ -178,8 +177,8 @@ func (g *group) addr(node string) fleet.Addr {
 	return fleet.Addr{}
 }
 
-// notPreferred describes a sentinel that has not seen the replica's priority, or returns "".
-func (f facts) notPreferred(addr fleet.Addr, priority int) string {
+// missesPriority describes a sentinel that has not seen the replica's priority, or returns "".
+func (f facts) missesPriority(addr fleet.Addr, priority int) string {
 	for _, s := range f.sentinels {
 		if !slices.ContainsFunc(s.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Addr == addr && r.Priority == priority }) {
 			return fmt.Sprintf("%+v", s)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestFrozenReplica checks that writes are not paused until Sentinel marks a frozen replica down.
@@ -20,8 +21,8 @@ func TestFrozenReplica(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
 	g.record(1, time.Millisecond)
-	g.signal("n2", syscall.SIGSTOP)
 	began, waited := time.Now(), time.Duration(0)
+	g.signal("n2", syscall.SIGSTOP)
 	out, err := Run(t.Context(), g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
 		if l == LabelPause && at == effect.Before && waited == 0 {
 			waited = time.Since(began)
@@ -35,52 +36,58 @@ func TestFrozenReplica(t *testing.T) {
 	g.writing(100)
 }
 
-// TestStoppedWhileItWaits checks cancellation before writes are paused.
-func TestStoppedWhileItWaits(t *testing.T) {
+// TestUnchanged checks that a switchover that is refused, canceled or delayed before the failover
+// request leaves the master writable with all its writes. After a delay, the master may have been
+// replaced by one whose writes are not paused.
+func TestUnchanged(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithCancel(t.Context())
 	g := newGroup(t)
 	g.record(1, time.Millisecond)
-	g.signal("n2", syscall.SIGSTOP)
-	time.AfterFunc(500*time.Millisecond, cancel)
-	out, err := Run(ctx, g.options(g.unasked))
+	delay := func(d time.Duration) effect.Runner {
+		return effect.New(func(_ context.Context, l effect.Label, at effect.Point) error {
+			if l == LabelPause && at == effect.After { // time spent waiting for the reply counts too
+				time.Sleep(d)
+			}
+			return nil
+		})
+	}
+	for _, c := range []struct {
+		name     string
+		edit     func(o *Options, cancel func())
+		mayPause bool
+		reason   string
+	}{
+		{"down-after is too short", func(o *Options, _ func()) { o.Target.DownAfter = switchover.ShortestDownAfter - 1 }, false, ""},
+		{"an unknown master", func(o *Options, _ func()) { o.Master.Addr.Port++ }, false, ""},
+		{"canceled at the start", func(_ *Options, cancel func()) { cancel() }, true, ""},
+		{"a short delay", func(o *Options, _ func()) { o.Effects = delay(askIn + 50*time.Millisecond) }, true, "held up right before it asked"},
+		{"a delay beyond the pause", func(o *Options, _ func()) { o.Effects = delay(switchover.Pause(downAfter) + 100*time.Millisecond) }, true, ""},
+		{"blocked output", func(o *Options, _ func()) {
+			o.Tell = func(string, ...any) { time.Sleep(switchover.Pause(downAfter)) }
+		}, true, ""},
+		{"canceled while waiting for a replica", func(o *Options, cancel func()) {
+			g.signal("n2", syscall.SIGSTOP)
+			o.Tell = func(string, ...any) { cancel() }
+		}, false, "told to stop; the replica on n2 does not answer"},
+	} {
+		g.ready()
+		ctx, cancel := context.WithCancel(t.Context())
+		o := g.options(g.unasked)
+		c.edit(&o, cancel)
+		out, err := Run(ctx, o)
+		cancel()
+		if !errors.Is(err, ErrUnchanged) || !strings.Contains(err.Error(), c.reason) || out.To.Node != "" || out.Held != 0 && !c.mayPause {
+			t.Fatalf("%s: %+v, %v", c.name, out, err)
+		}
+		g.writing(100)
+	}
 	g.thaw("n2")
-	if !errors.Is(err, ErrUnchanged) || !strings.Contains(err.Error(), "told to stop; the replica on n2 does not answer") || out.Held != 0 {
-		t.Errorf("%+v, %v", out, err)
+	if found := g.judge()[0]; found.Lost > 0 || found.Dual > 0 {
+		t.Errorf("%+v", found)
 	}
-	g.goesOn(out)
-}
-
-// TestRefused checks the conditions that prevent even the write pause.
-func TestRefused(t *testing.T) {
-	t.Parallel()
-	g := newGroup(t)
-	short, stranger := g.options(g.unasked), g.options(g.unasked)
-	short.Target.DownAfter = switchover.ShortestDownAfter - 1
-	stranger.Master.Addr.Port++
-	for _, o := range []Options{short, stranger} {
-		if out, err := Run(t.Context(), o); !errors.Is(err, ErrUnchanged) || out.Held != 0 {
-			t.Errorf("%+v, %v", out, err)
-		}
+	if master := g.whole(); master.Node != "n1" {
+		t.Errorf("%s is master, want n1", master.Node)
 	}
-}
-
-// TestHeldUp checks that a run that stalls just before the failover request does not send it. The
-// master may have been replaced meanwhile, and its successor's writes are not paused.
-func TestHeldUp(t *testing.T) {
-	t.Parallel()
-	g := newGroup(t)
-	g.record(1, time.Millisecond)
-	out, err := Run(t.Context(), g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
-		if l == LabelPause && at == effect.After { // time spent waiting for the reply counts too
-			time.Sleep(askIn + 50*time.Millisecond)
-		}
-		return nil
-	}))
-	if !errors.Is(err, ErrUnchanged) || !strings.Contains(err.Error(), "held up right before it asked") || out.To.Node != "" {
-		t.Errorf("%+v, %v", out, err)
-	}
-	g.goesOn(out)
 }
 
 // TestToldToEnd checks that a master that gets SIGTERM just before the request is left to its
@@ -96,8 +103,11 @@ func TestToldToEnd(t *testing.T) {
 		}
 		if pauses++; pauses == 2 {
 			g.signal("n2", syscall.SIGSTOP) // the master's shutdown waits for n2
+			master := g.servers["n1"]
+			master.Do("CLIENT", "UNPAUSE")
+			master.Do("SET", "n2", "lacks this")
 			g.signal("n1", syscall.SIGTERM)
-			time.Sleep(askIn * 3 / 4) // Redis checks for shutdown ten times a second
+			waittest.For(t, waittest.Limit, "the shutdown has begun", func() bool { return master.Info("shutdown_in_milliseconds") != "" })
 		}
 		return nil
 	}))
@@ -105,4 +115,12 @@ func TestToldToEnd(t *testing.T) {
 	if !errors.Is(err, ErrUnchanged) || !strings.Contains(err.Error(), "told to end") || out.To.Node != "" {
 		t.Errorf("%+v, %v", out, err)
 	}
+}
+
+// unasked is a hook that fails the test if a failover is requested.
+func (g *group) unasked(_ context.Context, l effect.Label, at effect.Point) error {
+	if l == LabelAsk && at == effect.Before {
+		g.t.Error("a sentinel was asked")
+	}
+	return nil
 }

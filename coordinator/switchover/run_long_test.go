@@ -64,8 +64,8 @@ func TestLateReplicaLong(t *testing.T) {
 	judged(t, g.judge(began), []Outcome{out})
 }
 
-// TestHeldUpLong stalls a run until the pause expires. Before the failover request, nothing
-// changes. After it, the switchover completes and reports that writes may be lost.
+// TestHeldUpLong stalls a run until the pause expires. After the failover request, the
+// switchover still completes, and reports if writes may be lost.
 func TestHeldUpLong(t *testing.T) {
 	t.Parallel()
 	over := switchover.Pause(downAfter) + 100*time.Millisecond
@@ -75,7 +75,6 @@ func TestHeldUpLong(t *testing.T) {
 		hold  time.Duration
 		want  error
 	}{
-		"before asking":                  {LabelPause, effect.After, over, ErrUnchanged},
 		"before the demotion":            {LabelDemote, effect.Before, over, ErrLapsed},
 		"after the demotion, harmlessly": {LabelUnpause, effect.Before, over, nil},
 	} {
@@ -94,29 +93,11 @@ func TestHeldUpLong(t *testing.T) {
 			if !errors.Is(err, tt.want) {
 				t.Errorf("%+v, %v", out, err)
 			}
-			if errors.Is(tt.want, ErrUnchanged) {
-				g.goesOn(out)
-				return
-			}
 			if master := g.whole(); master.Node != out.To.Node {
 				t.Errorf("%s is master, and not %s", master.Node, out.To.Node)
 			}
 		})
 	}
-}
-
-// TestBlockedOutputLong checks that no failover is requested if blocked output outlasts the pause.
-func TestBlockedOutputLong(t *testing.T) {
-	t.Parallel()
-	g := newGroup(t)
-	g.record(1, time.Millisecond)
-	o := g.options(g.unasked)
-	o.Tell = func(string, ...any) { time.Sleep(switchover.Pause(downAfter)) }
-	out, err := Run(t.Context(), o)
-	if !errors.Is(err, ErrUnchanged) {
-		t.Errorf("%+v, %v", out, err)
-	}
-	g.goesOn(out)
 }
 
 // TestFrozenBetweenLooksLong checks that an expired pause is reported even if Sentinel demoted the
@@ -177,39 +158,36 @@ func TestFrozenOldMasterLong(t *testing.T) {
 }
 
 // TestChosenFreezesLong checks that the pause is extended if the chosen replica freezes during
-// promotion, because it takes over as soon as it resumes. The freeze ends within down-after. The
-// pause blocks the sentinels' links to the master at their next PUBLISH, so unless they reconnect
-// they could later mark it down and promote the other replica (docs/operations/guarantees.md).
+// promotion, because it takes over as soon as it resumes. Beyond down-after, other sentinels could
+// promote a second replica (docs/operations/guarantees.md), so that case has no other candidate.
 func TestChosenFreezesLong(t *testing.T) {
 	t.Parallel()
-	g := newPatientGroup(t)
-	g.prefer("n2")
-	g.record(2, time.Millisecond)
-	began := g.rec.Now()
-	out, err := Run(t.Context(), g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
-		if l == LabelAsk && at == effect.Before {
-			g.signal("n2", syscall.SIGSTOP)
-			thaw := time.AfterFunc(8*time.Second, func() { g.thaw("n2") })
-			t.Cleanup(func() { thaw.Stop() })
-		}
-		return nil
-	}))
-	if err != nil || out.To.Node != "n2" || out.Held < 8*time.Second {
-		t.Fatalf("%+v, %v", out, err)
+	const frozenFor = 8 * time.Second
+	for name, c := range map[string]struct {
+		downAfter     time.Duration
+		otherPriority int
+	}{
+		"within down-after": {2 * downAfter, 200},
+		"beyond down-after": {switchover.ShortestDownAfter, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newGroupOf(t, fleet.Fast, c.downAfter)
+			g.setPriority("n3", c.otherPriority)
+			g.record(2, time.Millisecond)
+			began := g.rec.Now()
+			out, err := Run(t.Context(), g.options(func(_ context.Context, l effect.Label, at effect.Point) error {
+				if l == LabelAsk && at == effect.Before {
+					g.signal("n2", syscall.SIGSTOP)
+					thaw := time.AfterFunc(frozenFor, func() { g.thaw("n2") })
+					t.Cleanup(func() { thaw.Stop() })
+				}
+				return nil
+			}))
+			if err != nil || out.To.Node != "n2" || out.Held < frozenFor {
+				t.Fatalf("%+v, %v", out, err)
+			}
+			judged(t, g.judge(began), []Outcome{out})
+		})
 	}
-	judged(t, g.judge(began), []Outcome{out})
-}
-
-// TestStoppedBeforeLong checks that cancellation before the failover request changes nothing.
-func TestStoppedBeforeLong(t *testing.T) {
-	t.Parallel()
-	g := newGroup(t)
-	g.record(1, time.Millisecond)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	out, err := Run(ctx, g.options(nil))
-	if !errors.Is(err, ErrUnchanged) || out.To.Node != "" {
-		t.Errorf("%+v, %v", out, err)
-	}
-	g.goesOn(out)
 }
