@@ -128,10 +128,7 @@ func TestBootWaitsOverSeveralRuns(t *testing.T) {
 		startUnit(t, f, i, redisID, "--replica-priority", "0") // no sentinel can promote it
 	}
 	began := time.Now()
-	waittest.For(t, servingIn, "sentinels know that nobody can be promoted", func() bool {
-		_, err := fenceOn(t, f, master, 0)
-		return err != nil && strings.Contains(err.Error(), "await-verdict")
-	})
+	heldSoon(t, f, master, "await-verdict")
 	waittest.NoError(t, failoverIn, func() error {
 		start, err := fenceOn(t, f, master, 0)
 		if err == nil {

@@ -28,6 +28,9 @@ var nets Nets //nolint:gochecknoglobals // see above
 // quickDetection shortens down-after, for tests in which Sentinel itself must detect a failure.
 func quickDetection(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(2 * time.Second) }
 
+// slowDetection gives a cluster the node timeout of Redis, so that a stall causes no failover.
+func slowDetection(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(15 * time.Second) }
+
 // bring starts a coordinator and n agents, and waits until the group serves.
 func bring(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()

@@ -332,7 +332,7 @@ func TestClusterUnheardEpochLong(t *testing.T) {
 // slots because of its old epoch (hazard R4).
 func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(15 * time.Second) })
+	c := newFenced(t, 6, slowDetection)
 	old, heir := c.pair(0)
 	for _, next := range []*health.Instance{heir, old} {
 		waittest.For(t, failoverIn, "the voters know it as a replica", func() bool {

@@ -3,12 +3,17 @@
 package fleettest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +28,7 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/topology/cluster"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -180,25 +186,56 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	}
 	mended("nobody owns")
 
-	// Gossip corrects a wrong owner within a second, so run the repair job directly.
+	// Gossip corrects a wrong owner within a second, so run the repair job directly, and set the
+	// owner in the same packet as its first query.
 	w := f.state(t)
 	password, err := secret.NewPassword(f.Password())
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := keeper.Open(keeper.Options{Layout: w.Cluster("main"), Password: password})
+	dialer := &injector{addr: ms[1].Addr.String(), command: "CLUSTER SETSLOT 16000 NODE " + ms[0].ID}
+	k := keeper.Open(keeper.Options{Layout: w.Cluster("main"), Password: password, Network: redis.Network{Dialer: dialer}})
 	defer k.Close()
-	waittest.For(t, failoverIn, "a repair tells all who owns a slot", func() bool {
-		say(1, "CLUSTER SETSLOT 16000 NODE %s", ms[0].ID)
-		result, err := k.Do(t.Context(), operation.Job{Task: operation.TaskRepair})
-		return err == nil && slices.ContainsFunc(result.(repair.Result).Mended, func(f repair.Finding) bool { return holds(f.What, "slots 16000 is not known to") })
-	})
+	result, err := k.Do(t.Context(), operation.Job{Task: operation.TaskRepair})
+	Must(t, err)
+	assign := repair.Act{Deed: repair.Assign, Slots: fleet.SlotsOf(16000), To: ms[2].ID}
+	if !slices.ContainsFunc(result.(repair.Result).Mended, func(f repair.Finding) bool { return reflect.DeepEqual(f.Acts, []repair.Act{assign}) }) {
+		t.Errorf("slot 16000 was not reassigned to its owner: %+v", result)
+	}
 	r := repair.New(ulid.Make().String(), "a test", time.Now(), "main", fleet.RepairChoice{})
 	submit(t, f, r)
 	if r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID }); r.Refused {
 		t.Error(r.Outcome)
 	}
 	kept()
+}
+
+// injector is a dialer that sends command to addr once, just ahead of a CLUSTER NODES query.
+type injector struct {
+	addr, command string
+	sent          atomic.Bool
+}
+
+func (d *injector) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err != nil || addr != d.addr {
+		return conn, err
+	}
+	return injectedConn{conn, d}, nil
+}
+
+type injectedConn struct {
+	net.Conn
+	dialer *injector
+}
+
+func (c injectedConn) Write(query []byte) (int, error) {
+	if !bytes.Contains(query, []byte("NODES")) || c.dialer.sent.Swap(true) {
+		return c.Conn.Write(query)
+	}
+	_, errWrite := fmt.Fprintf(c.Conn, "%s\r\n%s", c.dialer.command, query)
+	_, errRead := io.ReadFull(c.Conn, make([]byte, len("+OK\r\n")))
+	return len(query), errors.Join(errWrite, errRead)
 }
 
 // TestClusterYieldLong checks that a cluster master's pre-stop hook waits for a replica to take

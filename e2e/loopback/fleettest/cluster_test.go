@@ -50,7 +50,7 @@ func wholeCluster(a fleet.Assessment) bool {
 //suite:engines
 func TestClusterComesBack(t *testing.T) {
 	t.Parallel()
-	f := bringCluster(t, 6, nil)
+	f := bringCluster(t, 6, slowDetection)
 	kept := fillCluster(t, f, 1000)
 	for n, harm := range []func(dir string) error{
 		func(string) error { return nil },

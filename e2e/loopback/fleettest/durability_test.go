@@ -31,30 +31,18 @@ func TestBoundedMaster(t *testing.T) {
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGSTOP)
 	}
-	// A stalled server's timers stall too, so subtract any latency above usual as host load.
-	const usual = 50 * time.Millisecond
-	cut, last := time.Now(), time.Now()
-	var stood time.Duration
-	for before := cut; ; {
+	elapsed, last := stopwatch(50*time.Millisecond), time.Duration(0) // a stalled server's timers stall too
+	for ; ; time.Sleep(2 * time.Millisecond) {
 		err := r.Set(t.Context(), "after the cut", "x")
-		if err != nil {
-			if !strings.Contains(err.Error(), "NOREPLICAS") {
-				t.Fatal(err)
-			}
+		if holds(fmt.Sprint(err), "NOREPLICAS") {
 			break
 		}
-		last = time.Now()
-		stood += max(0, last.Sub(before)-usual)
-		before = last
-		if last.Sub(cut) > 4*lag+stood {
-			t.Fatal("a master that is cut off goes on to take writes")
+		Must(t, err)
+		if last = elapsed(); last > lag+time.Second+250*time.Millisecond { // slack for timer drift and polling
+			t.Fatalf("the isolated master accepted a write after %s, with max_lag %s", last, lag)
 		}
-		time.Sleep(2 * time.Millisecond)
 	}
-	t.Logf("the last write was taken %s after the cut; the machine stood still for %s of it", last.Sub(cut), stood)
-	if over := last.Sub(cut) - stood - lag - time.Second; over > 250*time.Millisecond { // slack for timer drift and polling
-		t.Errorf("the last write was taken %s later than max_lag and a second", over)
-	}
+	t.Logf("the last write was accepted after %s", last)
 	refuses := node(master) + ` refuses writes (NOREPLICAS): 0 replicas answered in time and durability = "bounded" wants 1`
 	a := f.WaitFor(noticedIn, "the refusal in the verdict", func(a fleet.Assessment) bool {
 		return strings.HasPrefix(a.Reason, refuses) && seen(a, assess.CheckWritable, []string{refuses})

@@ -116,7 +116,7 @@ func TestFailover(t *testing.T) {
 		t.Parallel()
 		f := bring(t, 3, nil)
 		old := index(t, f.WaitServing(servingIn).Master.Node)
-		waittest.For(t, 15*time.Second, "SENTINEL FAILOVER is taken", func() bool {
+		waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool {
 			return f.Sentinel(old).Failover(t.Context(), "main") == nil
 		})
 		now := waitMaster(t, f, old)

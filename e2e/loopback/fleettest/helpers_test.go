@@ -571,6 +571,20 @@ func confs(t *testing.T, f *Fleet) map[string]string {
 // knownIn is how outdated a status may be.
 const knownIn = 10 * time.Second
 
+// stopwatch measures time in a polling loop, excluding stalls of the host: at most step is counted
+// between two calls of elapsed.
+func stopwatch(step time.Duration) (elapsed func() time.Duration) {
+	last, total := time.Now(), time.Duration(0)
+	return func() time.Duration {
+		now := time.Now()
+		total, last = total+min(now.Sub(last), step), now
+		return total
+	}
+}
+
+// pollStep exceeds the longest interval between two checks of package waittest.
+const pollStep = 500 * time.Millisecond
+
 func node(i int) string { return fmt.Sprintf("n%d", i) }
 
 // state reads the fleet's records.

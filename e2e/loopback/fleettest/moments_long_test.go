@@ -117,15 +117,15 @@ func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 		}
 		return true
 	}
-	missing := time.Now()
+	missing := stopwatch(pollStep)
 	waittest.For(t, 2*failoverIn, "every server has every key", func() bool {
 		before := whole()
 		a, err := m.Assessment(t.Context())
 		if before || whole() {
 			return true
 		}
-		if err == nil && a.State == fleet.GroupServing && failing(a) == "" && time.Since(missing) > staleFor {
-			t.Errorf("verify is good %s after the kill, while keys are missing", time.Since(missing))
+		if took := missing(); err == nil && a.State == fleet.GroupServing && failing(a) == "" && took > staleFor {
+			t.Errorf("verify passes %s after the kill, while keys are missing", took)
 		}
 		return false
 	})
@@ -137,11 +137,13 @@ func (m *moment) killAndSee(t *testing.T, nodes []int, value string) {
 			return strings.Contains(cliTry(t, m.Fleet, i, 26379, m.Password(), "SENTINEL MASTER main"), "failover_in_progress")
 		})
 	})
-	since := time.Now()
-	m.WaitServing(failoverIn)
-	if took := time.Since(since); took > goodIn {
-		t.Errorf("verify took %s to be good after all was", took)
-	}
+	recovered := stopwatch(pollStep)
+	m.WaitFor(failoverIn, "verified", func(a fleet.Assessment) bool {
+		if took := recovered(); took > goodIn {
+			t.Fatalf("verify still fails %s after the servers recovered:\n%s", took, failing(a))
+		}
+		return a.State == fleet.GroupServing && failing(a) == ""
+	})
 	for i, r := range servers {
 		if got, _, err := r.Get(t.Context(), "k0"); err != nil || got != value {
 			t.Errorf("n%d has %q, %v for the first key, want %q", i+1, got, err, value)

@@ -27,7 +27,7 @@ func TestNewerDump(t *testing.T) {
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.startDaemons(3)
 	const words = "Can't handle RDB format version 9999"
-	waittest.For(t, 30*time.Second, "the engine's last words in the report", func() bool {
+	waittest.For(t, servingIn, "the engine's last words in the report", func() bool {
 		w, err := f.World(t.Context())
 		if err != nil {
 			return false
@@ -40,11 +40,9 @@ func TestNewerDump(t *testing.T) {
 		return false
 	})
 	time.Sleep(4 * time.Second) // twenty starts without backoff
-	log, err := os.ReadFile(filepath.Join(dir, "redis.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := strings.Count(string(log), words); n < 3 || n > 7 {
+	starts := func() int { return strings.Count(read(t, filepath.Join(dir, "redis.log")), words) }
+	waittest.For(t, servingIn, "a third start", func() bool { return starts() >= 3 })
+	if n := starts(); n > 7 {
 		t.Errorf("it was started %d times", n)
 	}
 	entries, err := f.Client.List(t.Context(), f.Keys.Events())

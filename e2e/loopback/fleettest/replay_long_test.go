@@ -29,9 +29,8 @@ func TestReplayOfACrashLong(t *testing.T) {
 	r := replayed(t, c.Fleet, old+fleet.MarkEnded, old+fleet.MarkFollows, "+elected-leader", "+switch-master")
 	decidedAsLogged(t, c.Fleet, r)
 	s.felt(t, r)
-	// On a busy machine the agent may leave it to the sentinels.
-	if asked := strings.Contains(c.Log.String(), "asked the sentinel on"); r.Decided.Asked != asked || strings.Contains(retold(r), fleet.MarkAsked+" the agent") != asked {
-		t.Errorf("its agent asked: %t; the replay says %+v", asked, r.Decided)
+	if !r.Decided.Asked || !strings.Contains(retold(r), fleet.MarkAsked+" the agent") {
+		t.Errorf("the replay lacks the agent's failover request: %+v", r.Decided)
 	}
 	for _, step := range r.Steps {
 		if step.Word == fleet.MarkEnded && (step.At.Before(killed) || step.At.Sub(killed) > masterLook) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -33,11 +34,13 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waittest.For(t, servingIn, "a fence that the master has answered", func() bool { // the reply can be late on a busy host
-		start, err := fenceOn(t, f, one, 5*time.Second)
-		startsAs(t, start, err, addrOf(f, master), "follow", "as-it-was")
-		return strings.Contains(read(t, confFile(f, one)), "\nreplica-priority 0\n")
+	start, err := boot.Fence(t.Context(), boot.Options{
+		Config: f.AgentConfig(one), Instance: redisID, Wait: servingIn, Network: &spyNetwork{noTimeout: addrOf(f, master).String()},
 	})
+	startsAs(t, start, err, addrOf(f, master), "follow", "as-it-was")
+	if conf := read(t, confFile(f, one)); !strings.Contains(conf, "\nreplica-priority 0\n") {
+		t.Fatalf("the stale replica could be promoted:\n%s", redacted(conf))
+	}
 	signal(t, f, master, fleet.KindRedis, syscall.SIGSTOP) // before the link can come up
 	startUnit(t, f, one, redisID)
 	back := f.Redis(one)

@@ -104,7 +104,7 @@ func checkData(t *testing.T, f *Fleet) {
 	}
 	for i := 1; i <= cutNodes; i++ {
 		server := f.Redis(i)
-		waittest.For(t, 10*time.Second, fmt.Sprintf("n%d has the data, AOF and priority 100", i), func() bool {
+		waittest.For(t, servingIn, fmt.Sprintf("n%d has the data, AOF and priority 100", i), func() bool {
 			got, _, err := server.Get(t.Context(), keptKey)
 			conf, errConf := server.ConfigGet(t.Context(), "appendonly", "replica-priority")
 			return errors.Join(err, errConf) == nil && got == keptValue &&

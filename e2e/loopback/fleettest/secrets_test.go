@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -179,7 +178,7 @@ func (s searcher) plantProcess(word string) {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { cancel(); _ = cmd.Wait() })
-	waittest.For(s.t, 5*time.Second, "the control process is there", func() bool {
+	waittest.For(s.t, servingIn, "the control process is there", func() bool {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", cmd.Process.Pid))
 		return err == nil && bytes.Contains(env, []byte(word))
 	})

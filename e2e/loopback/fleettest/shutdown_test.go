@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/observe"
@@ -59,6 +60,8 @@ type spyNetwork struct {
 	observe.Machine
 	dialed func(addr string)
 	sent   func(addr string, data []byte)
+	// noTimeout is an address whose replies are awaited however late they are.
+	noTimeout string
 }
 
 func (*spyNetwork) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
@@ -69,12 +72,22 @@ func (n *spyNetwork) DialContext(ctx context.Context, network, addr string) (net
 	if n.dialed != nil {
 		n.dialed(addr)
 	}
+	if addr == n.noTimeout {
+		conn, err := n.Machine.DialContext(context.WithoutCancel(ctx), network, addr)
+		return withoutDeadlines{conn}, err
+	}
 	conn, err := n.Machine.DialContext(ctx, network, addr)
 	if err != nil || n.sent == nil {
 		return conn, err
 	}
 	return tapped{conn, func(data []byte) { n.sent(addr, data) }}, nil
 }
+
+type withoutDeadlines struct{ net.Conn }
+
+func (withoutDeadlines) SetDeadline(time.Time) error      { return nil }
+func (withoutDeadlines) SetReadDeadline(time.Time) error  { return nil }
+func (withoutDeadlines) SetWriteDeadline(time.Time) error { return nil }
 
 type tapped struct {
 	net.Conn

@@ -49,7 +49,7 @@ func TestClusterBringUp(t *testing.T) {
 	for _, n := range []int{6, 3} {
 		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
 			t.Parallel()
-			f := bringCluster(t, n, nil)
+			f := bringCluster(t, n, slowDetection)
 			a := f.WaitFor(servingIn, "verified", assess.Verified)
 			if len(a.Shards) != 3 || len(a.Indispensable) > 0 {
 				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Indispensable)

@@ -43,20 +43,15 @@ func arrives(t *testing.T, f *Fleet, master int, key string) {
 		t.Fatal(err)
 	}
 	for _, i := range others(master) {
-		c, awake := f.client(t, i), time.Duration(0)
-		for before := time.Now(); ; {
+		c, elapsed := f.client(t, i), stopwatch(5*time.Millisecond)
+		for ; ; time.Sleep(time.Millisecond) {
 			err := c.Get(t.Context(), key).Err()
-			if err == nil {
+			if !errors.Is(err, goredis.Nil) {
+				Must(t, err)
 				break
 			}
-			if !errors.Is(err, goredis.Nil) {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Millisecond)
-			now := time.Now()
-			awake += min(now.Sub(before), 5*time.Millisecond)
-			if before = now; awake > streamsIn {
-				t.Fatalf("%s has no %q %s after it was written", node(i), key, awake)
+			if took := elapsed(); took > streamsIn {
+				t.Fatalf("%s has no %q %s after it was written", node(i), key, took)
 			}
 		}
 	}

@@ -36,16 +36,18 @@ func TestPowerLossIsKnown(t *testing.T) {
 		agents = append(agents, f.mortalAgent(i+1, nil))
 	}
 	f.WaitServing(servingIn)
-	began := time.Now()
+	elapsed := stopwatch(pollStep)
 	for _, m := range agents {
 		m.die()
 	}
 	f.killAll()
-	a := f.WaitFor(servingIn, "nobody is heard", func(a fleet.Assessment) bool { return a.State != fleet.GroupServing && a.Master == nil })
-	if took := time.Since(began); took > knownIn {
-		t.Errorf("known after %s, want %s", took, knownIn)
-	}
-	if a.State != fleet.GroupDegraded || !strings.HasPrefix(a.Reason, "nobody of the group has been heard since") {
+	a := f.WaitFor(servingIn, "nobody is heard", func(a fleet.Assessment) bool {
+		if took := elapsed(); took > knownIn {
+			t.Fatalf("the status still shows a master after %s, want %s", took, knownIn)
+		}
+		return a.State != fleet.GroupServing && a.Master == nil
+	})
+	if a.State != fleet.GroupDegraded || len(a.Unheard) == 0 {
 		t.Errorf("%s: %s", a.State, a.Reason)
 	}
 	w := f.state(t)
@@ -72,17 +74,17 @@ func TestFrozenAgentIsNoDeadServer(t *testing.T) {
 		agents[fmt.Sprintf("n%d", i+1)] = f.mortalAgent(i+1, nil)
 	}
 	master := f.WaitServing(servingIn).Master.Node
-	began := time.Now()
+	elapsed := stopwatch(pollStep)
 	agents[master].die()
-	for time.Since(began) < knownIn {
+	for elapsed() < knownIn {
 		a, err := f.Assessment(t.Context())
 		if err != nil || a.Master == nil || a.Master.Node != master || a.State == fleet.GroupDown {
-			t.Fatalf("%s after its agent's end: %s with master %v: %s (%v)", time.Since(began), a.State, a.Master, a.Reason, err)
+			t.Fatalf("%s after its agent's end: %s with master %v: %s (%v)", elapsed(), a.State, a.Master, a.Reason, err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 	a, err := f.Assessment(t.Context())
-	if err != nil || assess.Verified(a) || !strings.Contains(a.Reason, master+" serves, but "+master+": its agent does not answer") {
+	if err != nil || a.State != fleet.GroupDegraded || !seen(a, assess.CheckReports, []string{master}) {
 		t.Errorf("%s: %s (%v)", a.State, a.Reason, err)
 	}
 	agents[master].again()

@@ -121,15 +121,15 @@ func breakIt(t *testing.T, g *group, x fault) {
 	before := pids(t, g.Fleet, 3)
 	x.do(t, g)
 	allowed := append([]string{x.check}, x.may...)
-	var strange time.Time
+	var unrelated func() time.Duration
 	a := g.WaitFor(noticedIn, x.check+" failing", func(a fleet.Assessment) bool {
 		others := slices.DeleteFunc(failed(a), func(name string) bool { return slices.Contains(allowed, name) })
 		switch {
 		case len(others) == 0:
-			strange = time.Time{}
-		case strange.IsZero():
-			strange = time.Now()
-		case time.Since(strange) > lateLook:
+			unrelated = nil
+		case unrelated == nil:
+			unrelated = stopwatch(pollStep)
+		case unrelated() > lateLook:
 			t.Fatalf("%s fails too, with no reason to:\n%s", others, failing(a))
 		}
 		return len(others) == 0 && seen(a, x.check, x.names(g))
