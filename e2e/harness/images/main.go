@@ -1,7 +1,7 @@
 // Images builds and caches the base images of the test machines, so that no test has to wait for
 // them:
 //
-//	go run ./e2e/harness/images                    the images for make e2e
+//	go run ./e2e/harness/images                    the usual images
 //	go run ./e2e/harness/images trixie/sid-valkey  the named images
 //
 // An image name is a Debian suite, optionally followed by a slash and a machine.Engines value.

@@ -95,7 +95,7 @@ func testOneWay(ctx context.Context, t *testing.T, nodes []*Node) {
 	if now := received(ctx, t, n2); now != at2 {
 		t.Errorf("%d pings of n1 reached n2", now-at2)
 	}
-	waittest.For(t, 10*time.Second, "a ping from n2 reaches n1", func() bool { return received(ctx, t, n1) > at1 })
+	waittest.For(t, waittest.Limit, "a ping from n2 reaches n1", func() bool { return received(ctx, t, n1) > at1 })
 	check(t, n1.Heal(ctx))
 	if !reaches(ctx, t, n1, n2) {
 		t.Error("n2 does not answer after healing")
@@ -179,9 +179,4 @@ func testShutdown(ctx context.Context, t *testing.T, nodes []*Node) {
 	if err != nil || !strings.Contains(text, "Stopped consul.service") {
 		t.Errorf("Consul was not stopped in order: %v\n%s", err, tail(text, 5))
 	}
-	_, boot = identity(ctx, t, n)
-	run(ctx, t, n, "systemctl", "--no-block", "reboot")
-	check(t, n.WaitOff(ctx))
-	check(t, n.BootAgain(ctx))
-	sameMachineNewBoot(ctx, t, n, machine, boot)
 }

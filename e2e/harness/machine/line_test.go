@@ -44,7 +44,7 @@ func testDisturbed(ctx context.Context, t *testing.T, nodes []*Node) {
 	// Use the kernel's counter, since ping waits only two round trips for the last replies.
 	before := counted(ctx, t, n1, "InEchoReps")
 	_, shortest, longest := echoes(ctx, t, n1, n2, 50)
-	waittest.For(t, 10*time.Second, "all 50 pings are answered", func() bool { return counted(ctx, t, n1, "InEchoReps") == before+50 })
+	waittest.For(t, waittest.Limit, "all 50 pings are answered", func() bool { return counted(ctx, t, n1, "InEchoReps") == before+50 })
 	if shortest < 40*time.Millisecond || longest < 70*time.Millisecond {
 		t.Errorf("delay 40 ms ± 20 ms each way: answers after %s to %s", shortest, longest)
 	}
@@ -104,7 +104,7 @@ func testBytes(ctx context.Context, t *testing.T, n *Node) {
 		}
 		return nil
 	})
-	waittest.For(t, 10*time.Second, "the large value arrives intact", func() bool {
+	waittest.For(t, waittest.Limit, "the large value arrives intact", func() bool {
 		return run(ctx, t, n, "curl", "--silent", "http://127.0.0.1:8500/v1/kv/many?raw") == many
 	})
 }

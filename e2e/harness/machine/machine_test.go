@@ -115,12 +115,12 @@ func testCommands(ctx context.Context, t *testing.T, nodes []*Node) {
 		_, err := n.Run(short, "sleep", "60")
 		ended <- err
 	}()
-	waittest.For(t, 10*time.Second, "the command runs", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 0 })
+	waittest.For(t, waittest.Limit, "the command runs", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 0 })
 	cancel()
 	if <-ended == nil {
 		t.Error("a command outlasts its context without an error")
 	}
-	waittest.For(t, 10*time.Second, "the command stops with its context", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 1 })
+	waittest.For(t, waittest.Limit, "the command stops with its context", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 1 })
 }
 
 // testCapabilities checks that a command in a node cannot set the host's clock or load a module.
@@ -160,7 +160,7 @@ func testFiles(ctx context.Context, t *testing.T, nodes []*Node) {
 
 func testJournal(ctx context.Context, t *testing.T, nodes []*Node) {
 	run(ctx, t, nodes[0], "systemd-run", "--quiet", "--wait", "--unit=hello", "echo", "hello from n1")
-	waittest.For(t, 10*time.Second, "the journal has the output", func() bool { // journald writes asynchronously
+	waittest.For(t, waittest.Limit, "the journal has the output", func() bool { // journald writes asynchronously
 		text, err := nodes[0].Journal(ctx, "hello.service")
 		return err == nil && strings.Contains(text, "hello from n1")
 	})
@@ -197,7 +197,7 @@ func testBrokenDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	if err != nil || r.Code == 0 || !strings.Contains(r.Stderr, "Read-only file system") {
 		t.Errorf("writing to the broken disk: %+v, %v", r, err)
 	}
-	waittest.For(t, 10*time.Second, "writing to the open file fails", func() bool {
+	waittest.For(t, waittest.Limit, "writing to the open file fails", func() bool {
 		r, err := n.Run(ctx, "systemctl", "is-failed", "holds-a-file")
 		return err == nil && r.Code == 0
 	})

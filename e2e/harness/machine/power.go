@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -113,14 +111,4 @@ func (n *Node) BootAgain(ctx context.Context) error {
 		return err
 	}
 	return n.WaitRunning(ctx)
-}
-
-// WaitOff waits until the node has powered itself off.
-func (n *Node) WaitOff(ctx context.Context) error {
-	for n.current() != nil {
-		if err := sleep(ctx, 20*time.Millisecond); err != nil {
-			return fmt.Errorf("waiting until %s is off: %w", n.Name, err)
-		}
-	}
-	return nil
 }

@@ -35,3 +35,28 @@ func (f *Fleet) Consul(ctx context.Context, n *machine.Node, method, path string
 	}
 	return text, err
 }
+
+// DenyingACLs returns a Consul configuration with default-deny ACLs and an initial management token,
+// which the Consul agents also use to register in the catalog.
+func DenyingACLs(management string) string {
+	return `{"acl": {"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "` + management + `", "agent": "` + management + `"}}}`
+}
+
+// StopConsul stops Consul on the nodes. It uses SIGKILL: on a graceful stop, Consul 1.20.1 can keep
+// running without a leader until systemd kills it after 90 s.
+func StopConsul(ctx context.Context, nodes []*machine.Node) error {
+	return Parallel(nodes, func(n *machine.Node) error {
+		return Try(ctx, n, "sh", "-c", "systemctl kill --kill-who=all --signal=KILL consul.service; systemctl stop consul.service")
+	})
+}
+
+// StartConsul starts Consul on the nodes and waits for a leader.
+func StartConsul(ctx context.Context, nodes []*machine.Node) error {
+	return Parallel(nodes, func(n *machine.Node) error {
+		if err := Try(ctx, n, "systemctl", "start", "consul.service"); err != nil {
+			return err
+		}
+		_, err := n.WaitConsulLeader(ctx)
+		return err
+	})
+}

@@ -3,6 +3,7 @@ package machinetest
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -108,20 +109,23 @@ func (f *Fleet) Engine(ctx context.Context, t testing.TB, n *machine.Node) (name
 	return "redis", fields["redis_version"]
 }
 
-// keepsLimit is how long a replica may lag before missing writes count as lost.
-const keepsLimit = 15 * time.Second
+// KeepsAll checks that every server has all acknowledged writes.
+func (f *Fleet) KeepsAll(ctx context.Context, t testing.TB, w Writes) {
+	t.Helper()
+	f.keeps(ctx, t, w, math.MaxInt)
+}
 
-// Keeps checks that every server has the acknowledged writes. A few numbered above safe may be
-// missing, since the master may have died before replicating them.
-func (f *Fleet) Keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
+// keeps is like KeepsAll, but a few writes numbered above safe may be missing, since the master may
+// have died before replicating them.
+func (f *Fleet) keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
 	t.Helper()
 	password := f.Password(ctx, t)
 	for _, n := range f.Nodes {
-		waittest.NoError(t, keepsLimit, func() error { return f.lacks(ctx, n, password, w, safe) })
+		waittest.NoError(t, waittest.Limit, func() error { return f.lacks(ctx, n, password, w, safe) })
 	}
 }
 
-// lacks describes the node's lost writes, or returns nil if Keeps tolerates them.
+// lacks describes the node's lost writes, or returns nil if keeps tolerates them.
 func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w Writes, safe int) error {
 	lost, err := f.lost(ctx, n, password, w)
 	switch {

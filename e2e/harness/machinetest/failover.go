@@ -29,7 +29,7 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	w := f.StartWriter(ctx, t)
 	w.WaitMore(t, 200)
 	old := f.Master(ctx, t)
-	safe := w.Last()
+	safe := w.lastAcknowledged()
 	w.WaitMore(t, 50)
 	Check(t, old.PowerOff(ctx))
 	now := f.WaitOtherMaster(ctx, t, old)
@@ -47,7 +47,7 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	t.Logf("%s took over from %s; no write was acknowledged for %.1f s; %d acknowledged, %d errors",
 		now.Name, old.Name, writes.Gap.Seconds(), len(writes.Acknowledged), len(writes.Failed))
 	f.Whole(ctx, t)
-	f.Keeps(ctx, t, writes, safe)
+	f.keeps(ctx, t, writes, safe)
 	return took
 }
 

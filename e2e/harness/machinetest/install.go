@@ -39,6 +39,16 @@ func Package(ctx context.Context, t testing.TB) string {
 	return path
 }
 
+// Binary extracts the package on the host and returns the path of its redfleet binary.
+func Binary(ctx context.Context, t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	if out, err := exec.CommandContext(ctx, "dpkg-deb", "--extract", Package(ctx, t), dir).CombinedOutput(); err != nil {
+		t.Fatalf("extracting the package: %v\n%s", err, out)
+	}
+	return filepath.Join(dir, "usr/bin/redfleet")
+}
+
 func moduleRoot(t testing.TB) string {
 	t.Helper()
 	dir, err := os.Getwd()

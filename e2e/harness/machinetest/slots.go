@@ -71,6 +71,6 @@ func (c *Cluster) copied(ctx context.Context, t testing.TB, master Seat, seats [
 	}
 	want := offset(master)
 	for _, s := range seats {
-		waittest.For(t, keepsLimit, s.String()+" has all that was written", func() bool { return !s.Node.On() || offset(s) >= want })
+		waittest.For(t, waittest.Limit, s.String()+" has all that was written", func() bool { return !s.Node.On() || offset(s) >= want })
 	}
 }

@@ -153,8 +153,8 @@ func (w Writes) NoError(t testing.TB) {
 	}
 }
 
-// Last returns the number of the last acknowledged write.
-func (w *Writer) Last() int {
+// lastAcknowledged returns the number of the last acknowledged write.
+func (w *Writer) lastAcknowledged() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.report.Acknowledged[len(w.report.Acknowledged)-1]

@@ -116,9 +116,7 @@ func applied(ctx context.Context, t *testing.T, f *machinetest.Fleet, out string
 		t.Fatalf("adopt shows no group:\n%s", out)
 	}
 	write(ctx, t, f.Nodes[0], "/root/fleet.toml", "[fleet]\nname = \""+machinetest.FleetName+"\"\n\n[[group]]"+group)
-	if said := f.MustRedfleet(ctx, t, f.Nodes[0], "apply", "/root/fleet.toml"); !strings.Contains(said, "nothing to change") {
-		t.Errorf("applying the group that adopt shows: %s", said)
-	}
+	f.MustRedfleet(ctx, t, f.Nodes[0], "plan", "/root/fleet.toml", "--detailed-exitcode")
 }
 
 // crashWithoutAgent checks that a sentinel restarted by systemd alone moves to redfleet's unit.

@@ -84,7 +84,7 @@ func TestAdoptCluster(t *testing.T) {
 		})
 		f.WaitServing(ctx, t)
 		for i := range keys {
-			waittest.For(t, 30*time.Second, "a client as ever finds its key", func() bool {
+			waittest.For(t, waittest.Limit, "a client as ever finds its key", func() bool {
 				return c.Get(ctx, fmt.Sprintf("theirs:%d", i)).Val() == strconv.Itoa(i)
 			})
 		}

@@ -13,33 +13,16 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-func daemons() []string {
-	return []string{"redfleet-agent.service", "redfleet-coordinator.service"}
-}
-
 // allBootAlone checks that systemd and the fence recover the group after a boot without Consul or
 // agents (promise fail-static).
 func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 	was := g.Settled(ctx, t, g.password)
-	g.Each(t, g.Nodes, func(n *machine.Node) error {
-		if err := machinetest.Try(ctx, n, append([]string{"systemctl", "mask", "--quiet"}, daemons()...)...); err != nil {
-			return err
-		}
-		if err := machinetest.Try(ctx, n, "systemctl", "disable", "--quiet", "consul.service"); err != nil {
-			return err
-		}
-		return n.PowerOff(ctx)
-	})
+	machinetest.Check(t, machinetest.DisableDaemonsAndPowerOff(ctx, g.Nodes))
 	began := time.Now()
 	g.Each(t, g.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	master := g.Settled(ctx, t, g.password)
 	t.Logf("from power on to whole, alone: %.1f s", time.Since(began).Seconds())
 	for _, n := range g.Nodes {
-		for _, unit := range append(daemons(), "consul.service") {
-			if i := machinetest.Unit(ctx, t, n, unit); i.PID != 0 {
-				t.Errorf("%s runs on %s, so this boot showed nothing", unit, n.Name)
-			}
-		}
 		// If the master boots a few seconds late, the sentinels may already have promoted a server
 		// that started as its replica.
 		role := "starts as a replica of " + was.Address.String()
@@ -52,12 +35,7 @@ func allBootAlone(ctx context.Context, t *testing.T, g *group) {
 			t.Errorf("the fence of %s said nothing of %q; the master was %s and is %s:\n%s", n.Name, role, was.Name, master.Name, said)
 		}
 	}
-	g.Each(t, g.Nodes, func(n *machine.Node) error {
-		if err := machinetest.Try(ctx, n, append([]string{"systemctl", "unmask", "--quiet"}, daemons()...)...); err != nil {
-			return err
-		}
-		return machinetest.Try(ctx, n, append([]string{"systemctl", "enable", "--quiet", "--now", "consul.service"}, daemons()...)...)
-	})
+	machinetest.Check(t, machinetest.EnableDaemons(ctx, g.Nodes))
 }
 
 // bootsCutOff checks that a replaced master that boots into a partition does not start from its

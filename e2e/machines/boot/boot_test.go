@@ -45,7 +45,7 @@ func TestBoots(t *testing.T) {
 			t.Logf("took %.1f s", time.Since(began).Seconds())
 			g.WaitServing(ctx, t)
 			g.Whole(ctx, t)
-			g.Keeps(ctx, t, g.kept, g.kept.Acknowledged[len(g.kept.Acknowledged)-1])
+			g.KeepsAll(ctx, t, g.kept)
 		})
 		if !ok {
 			return // later scenarios need a healthy group
@@ -61,7 +61,7 @@ func (g *group) write(ctx context.Context, t *testing.T) {
 	g.kept = w.Stop()
 	g.kept.NoError(t)
 	g.Settled(ctx, t, g.password)
-	g.Keeps(ctx, t, g.kept, g.kept.Acknowledged[len(g.kept.Acknowledged)-1])
+	g.KeepsAll(ctx, t, g.kept)
 }
 
 // eachRebooted cleanly reboots each node in turn. The master hands over and returns as a replica.

@@ -33,7 +33,7 @@ func consulKinds() []kind {
 		}},
 		{"consul gone and master killed", always, func(ctx context.Context, r *run) (*fault, error) {
 			places, err := r.masterPlaces(ctx)
-			return r.consulStopped(r.Nodes, consulGone(), places, crash), err
+			return r.consulStopped(r.Nodes, 5*time.Second, places, crash), err
 		}},
 		{"consul restored", longOnly, func(_ context.Context, r *run) (*fault, error) {
 			return &fault{target: "to when the groups formed", claim: harmless, heal: nothing, hold: 3 * time.Second, within: antiEntropy,
@@ -57,23 +57,13 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 		if epoch, err = r.committed(ctx); err != nil {
 			return err
 		}
-		// Use SIGKILL: on a graceful stop, Consul 1.20.1 can keep running without a leader until
-		// systemd kills it after 90 s.
-		gone := "systemctl kill --kill-who=all --signal=KILL " + consulUnit + "; systemctl stop " + consulUnit
-		if err := machinetest.Parallel(nodes, func(n *machine.Node) error { return shell(ctx, n, gone) }); err != nil {
+		if err := machinetest.StopConsul(ctx, nodes); err != nil {
 			return err
 		}
 		return signalAll(ctx, killed, "KILL")
 	}
 	f.heal = func(ctx context.Context) error {
-		err := machinetest.Parallel(nodes, func(n *machine.Node) error {
-			if err := machinetest.Try(ctx, n, "systemctl", "start", consulUnit); err != nil {
-				return err
-			}
-			_, err := n.WaitConsulLeader(ctx)
-			return err
-		})
-		if err != nil {
+		if err := machinetest.StartConsul(ctx, nodes); err != nil {
 			return err
 		}
 		// Wait for a master first, because Sentinel's second failover attempt comes after
@@ -96,7 +86,7 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 			return []string{err.Error()}
 		}
 		if now != epoch {
-			return []string{fmt.Sprintf("the committed epoch was %d and is %d: goals were written anew", epoch, now)}
+			return []string{fmt.Sprintf("the committed epoch was %d and is %d: goals were rewritten", epoch, now)}
 		}
 		return nil
 	}

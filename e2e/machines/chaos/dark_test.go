@@ -15,9 +15,6 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// alone returns the units to mask for a boot without Consul.
-func alone() []string { return []string{agentUnit, coordinatorUnit} }
-
 // dark returns a fault that powers off all nodes and boots them in order. If consul is false,
 // Consul and the daemons start only after systemd and the fence have recovered the groups (promise
 // fail-static).
@@ -28,13 +25,7 @@ func (r *run) dark(order []*machine.Node, consul bool) *fault {
 		return f
 	}
 	f.target = nodeNames(order) + ", without Consul"
-	f.start = func(ctx context.Context) error {
-		err := machinetest.Parallel(order, func(n *machine.Node) error {
-			return errors.Join(machinetest.Try(ctx, n, append([]string{"systemctl", "mask", "--quiet"}, alone()...)...),
-				machinetest.Try(ctx, n, "systemctl", "disable", "--quiet", consulUnit))
-		})
-		return errors.Join(err, machinetest.Parallel(order, func(n *machine.Node) error { return n.PowerOff(ctx) }))
-	}
+	f.start = func(ctx context.Context) error { return machinetest.DisableDaemonsAndPowerOff(ctx, order) }
 	f.heal = func(ctx context.Context) error {
 		if err := bootInOrder(ctx, order); err != nil {
 			return err
@@ -45,10 +36,7 @@ func (r *run) dark(order []*machine.Node, consul bool) *fault {
 				err = errors.Join(err, fmt.Errorf("without Consul group %s does not come back: %w", g.name, cause))
 			}
 		}
-		return errors.Join(err, machinetest.Parallel(order, func(n *machine.Node) error {
-			return errors.Join(machinetest.Try(ctx, n, append([]string{"systemctl", "unmask", "--quiet"}, alone()...)...),
-				machinetest.Try(ctx, n, append([]string{"systemctl", "enable", "--quiet", "--now", consulUnit}, alone()...)...))
-		}))
+		return errors.Join(err, machinetest.EnableDaemons(ctx, order))
 	}
 	return f
 }
@@ -90,7 +78,7 @@ func TestConsulGoneForLong(t *testing.T) {
 func long(t *testing.T) bool { return number(t, "FAULTS", 12) >= len(kindsOf(t)) }
 
 // faults injects the listed faults into a new fleet in order and validates the history.
-func faults(t *testing.T, seed uint64, name string, list []kind) (history.History, history.Result) {
+func faults(t *testing.T, seed uint64, name string, list []kind) {
 	ctx := machinetest.Context(t, 9*time.Minute+time.Duration(len(list))*30*time.Second)
 	began := time.Now()
 	r := start(ctx, t, seed)
@@ -112,5 +100,4 @@ func faults(t *testing.T, seed uint64, name string, list []kind) (history.Histor
 		r.journals(ctx, name)
 	}
 	t.Logf("took %.0f s in all", time.Since(began).Seconds())
-	return h, result
 }

@@ -202,11 +202,11 @@ func corrupted(places []place, files []string, claim func(group) history.Claim) 
 	}
 	f.heal = func(ctx context.Context) error {
 		for i, p := range places {
-			mend := fmt.Sprintf("mv %[1]s %[1]s.damaged", file(i))
+			repair := fmt.Sprintf("mv %[1]s %[1]s.damaged", file(i))
 			if strings.HasSuffix(file(i), "/sentinel.conf") { // as status advises
-				mend = fmt.Sprintf("{ systemctl stop %s; rm -r %s; }", p.unit, path.Dir(file(i)))
+				repair = fmt.Sprintf("{ systemctl stop %s; rm -r %s; }", p.unit, path.Dir(file(i)))
 			}
-			if err := shell(ctx, p.node, fmt.Sprintf("! grep -q 'this is no file' %s || %s", file(i), mend)); err != nil {
+			if err := shell(ctx, p.node, fmt.Sprintf("! grep -q 'this is no file' %s || %s", file(i), repair)); err != nil {
 				return err
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
-	"github.com/redfleet/redfleet/internal/history"
 )
 
 // isolatedFor is longer than a bounded group's isolated master may accept writes.
@@ -79,6 +78,6 @@ func flap(ctx context.Context, n *machine.Node) (err error) {
 // disturbed returns a fault that makes n's link slow or lossy. That alone loses no write, but
 // Sentinel may decide to fail over.
 func disturbed(n *machine.Node, line machine.Line) *fault {
-	return &fault{target: n.Name, hold: 5 * time.Second, heal: n.Heal, claim: func(g group) history.Claim { return stalled(g) },
+	return &fault{target: n.Name, hold: 5 * time.Second, heal: n.Heal, claim: stalled,
 		start: func(ctx context.Context) error { return n.Disturb(ctx, line) }}
 }

@@ -154,7 +154,7 @@ func (r *run) plannedFailover(g group) *fault {
 // reinstall returns a fault that reinstalls the package on all nodes. Like an upgrade, it restarts
 // the daemons but no instances.
 func (r *run) reinstall() *fault {
-	f := &fault{target: "all machines", claim: func(g group) history.Claim { return harmless(g) }, heal: nothing,
+	f := &fault{target: "all machines", claim: harmless, heal: nothing,
 		start: func(ctx context.Context) error {
 			return machinetest.Parallel(r.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "dpkg", "--install", "/root/redfleet.deb") })
 		}}

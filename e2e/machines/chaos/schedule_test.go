@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 )
 
 func kinds() []kind {
@@ -112,6 +111,3 @@ func number(t *testing.T, name string, usual int) int {
 	}
 	return n
 }
-
-// consulGone returns the duration of a scheduled total Consul outage.
-func consulGone() time.Duration { return 5 * time.Second }

@@ -129,24 +129,11 @@ func losesPower(node int) func(context.Context, *testing.T, *machinetest.Cluster
 
 // allBootAlone checks that the cluster boots with only systemd and the fence (promise fail-static).
 func allBootAlone(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
-	const daemons = "redfleet-agent.service redfleet-coordinator.service"
-	for _, n := range c.Nodes {
-		machinetest.Run(ctx, t, n, "sh", "-ec", "systemctl mask --quiet "+daemons+"; systemctl disable --quiet consul.service")
-	}
-	c.Each(t, c.Nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
+	machinetest.Check(t, machinetest.DisableDaemonsAndPowerOff(ctx, c.Nodes))
 	began := time.Now()
 	c.Each(t, c.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	c.Masters(ctx, t)
 	fmt.Printf("cluster_dark on_to_whole_s=%.2f\n", time.Since(began).Seconds())
 	c.Fill(ctx, t)
-	for _, n := range c.Nodes {
-		for unit := range strings.FieldsSeq(daemons + " consul.service") {
-			if machinetest.Unit(ctx, t, n, unit).PID != 0 {
-				t.Errorf("%s runs on %s, so this boot showed nothing", unit, n.Name)
-			}
-		}
-	}
-	for _, n := range c.Nodes {
-		machinetest.Run(ctx, t, n, "sh", "-ec", "systemctl unmask --quiet "+daemons+"; systemctl start --no-block consul.service "+daemons)
-	}
+	machinetest.Check(t, machinetest.EnableDaemons(ctx, c.Nodes))
 }

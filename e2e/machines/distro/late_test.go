@@ -24,7 +24,7 @@ func TestLateKey(t *testing.T) {
 		return
 	}
 	ctx := machinetest.Context(t, 2*time.Minute)
-	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 1})
+	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 1, NoConsul: true})
 	machinetest.RunInside(ctx, t, f.Nodes[0], "^TestLateKey$")
 }
 

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -111,10 +110,7 @@ said=$(cat <&3); echo "$said"
 func newOperator(ctx context.Context, t *testing.T, f *machinetest.Fleet) *operator {
 	t.Helper()
 	dir := t.TempDir()
-	o := &operator{f: f, binary: filepath.Join(dir, "usr/bin/redfleet"), key: filepath.Join(dir, "fleet.key"), via: filepath.Join(dir, "via")}
-	if out, err := exec.CommandContext(ctx, "dpkg-deb", "--extract", machinetest.Package(ctx, t), dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	o := &operator{f: f, binary: machinetest.Binary(ctx, t), key: filepath.Join(dir, "fleet.key"), via: filepath.Join(dir, "via")}
 	key := machinetest.Run(ctx, t, f.Nodes[0], "cat", "/etc/redfleet/fleet.key")
 	for path, text := range map[string]string{o.key: key, o.via: viaScript} {
 		machinetest.Check(t, os.WriteFile(path, []byte(text), 0o700))
@@ -134,7 +130,7 @@ func gone(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			"table": {"nft", "list", "table", "inet", "redfleet_drill"},
 			"timer": {"systemctl", "is-active", "redfleet-drill-isolate.timer"},
 		} {
-			waittest.For(t, 10*time.Second, n.Name+" has no "+what+" of a cut", func() bool {
+			waittest.For(t, waittest.Limit, n.Name+" has no "+what+" of a cut", func() bool {
 				r, err := n.Run(ctx, argv...)
 				return err == nil && r.Code != 0
 			})

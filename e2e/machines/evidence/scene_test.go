@@ -139,16 +139,5 @@ func endClaim(ctx context.Context, s *scene) error {
 	return err
 }
 
-func stopConsul(ctx context.Context, s *scene) error {
-	return machinetest.Parallel(s.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "stop", "consul.service") })
-}
-
-func startConsul(ctx context.Context, s *scene) error {
-	return machinetest.Parallel(s.Nodes, func(n *machine.Node) error {
-		if err := machinetest.Try(ctx, n, "systemctl", "start", "consul.service"); err != nil {
-			return err
-		}
-		_, err := n.WaitConsulLeader(ctx)
-		return err
-	})
-}
+func stopConsul(ctx context.Context, s *scene) error  { return machinetest.StopConsul(ctx, s.Nodes) }
+func startConsul(ctx context.Context, s *scene) error { return machinetest.StartConsul(ctx, s.Nodes) }

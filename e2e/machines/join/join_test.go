@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,10 +23,6 @@ const (
 	fleetName  = "shop"
 )
 
-// denying enables default-deny ACLs. The Consul agents need a token to register in the catalog.
-const denying = `{"acl": {"enabled": true, "default_policy": "deny", "enable_token_persistence": false,
-  "tokens": {"initial_management": "` + management + `", "agent": "` + management + `"}}}`
-
 // secured adds an HTTPS listener that requires a client certificate.
 const secured = `{"ports": {"https": 8501}, "tls": {"https": {"verify_incoming": true,
   "ca_file": "/etc/consul.tls/ca.pem", "cert_file": "/etc/consul.tls/consul.pem", "key_file": "/etc/consul.tls/consul.key"}}}`
@@ -40,19 +35,14 @@ type site struct {
 
 func newSite(ctx context.Context, t *testing.T) *site {
 	t.Helper()
-	deb := machinetest.Package(ctx, t)
 	s := &site{dir: filepath.Join(t.TempDir(), fleetName), management: filepath.Join(t.TempDir(), "management.token")}
 	files := certificates(t)
-	files["/etc/consul.d/20-acl.json"], files["/etc/consul.d/30-tls.json"] = denying, secured
+	files["/etc/consul.d/20-acl.json"], files["/etc/consul.d/30-tls.json"] = machinetest.DenyingACLs(management), secured
 	s.Fleet = machinetest.New(ctx, t, machinetest.Options{Engines: machine.NoEngines, Create: func(_ string, o *machine.CreateOptions) {
 		o.Files = files
 	}})
 	s.Install(ctx, t)
-	unpacked := t.TempDir()
-	if out, err := exec.CommandContext(ctx, "dpkg-deb", "--extract", deb, unpacked).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	s.binary = filepath.Join(unpacked, "usr/bin/redfleet")
+	s.binary = machinetest.Binary(ctx, t)
 	machinetest.Check(t, os.WriteFile(s.management, []byte(management+"\n"), 0o600))
 	// A new Consul reports a leader before the token exists.
 	waittest.For(t, time.Minute, "Consul knows the management token", func() bool {
@@ -153,7 +143,7 @@ func TestJoin(t *testing.T) {
 		return last.Code == 0
 	})
 	t.Logf("verified %.1f s after the first join", time.Since(began).Seconds())
-	waittest.For(t, 10*time.Second, "events, as a viewer, tell of it", func() bool {
+	waittest.For(t, waittest.Limit, "events, as a viewer, tell of it", func() bool {
 		last = s.host(ctx, t, "events", "--fleet", fleetName, "--token-file", s.token("viewer"))
 		return last.Code == 0 && strings.Contains(last.Stdout, "state is serving")
 	})

@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -26,7 +25,7 @@ func (s *site) upgradeWithACLs(ctx context.Context, t *testing.T) {
 	machinetest.Run(ctx, t, n, joinArgs("--proxy", "--proxy-token-file", "/root/proxy.token")...)
 	verifySays := func(code int, text string) {
 		t.Helper()
-		waittest.For(t, 40*time.Second, "verify says "+text, func() bool {
+		waittest.For(t, waittest.Limit, "verify says "+text, func() bool {
 			r := s.host(ctx, t, "verify", "-o", "json", "--fleet", fleetName, "--token-file", s.token("viewer"))
 			return r.Code == code && strings.Contains(r.Stdout, text)
 		})

@@ -46,9 +46,7 @@ func TestContents(t *testing.T) {
 // TestOneVersion checks that the binary reports the package's version.
 func TestOneVersion(t *testing.T) {
 	ctx := machinetest.Context(t, 2*time.Minute)
-	deb, dir := machinetest.Package(ctx, t), t.TempDir()
-	command(ctx, t, nil, "dpkg-deb", "--extract", deb, dir)
-	says := strings.Fields(command(ctx, t, nil, filepath.Join(dir, "usr/bin/redfleet"), "version"))
+	deb, says := machinetest.Package(ctx, t), strings.Fields(command(ctx, t, nil, machinetest.Binary(ctx, t), "version"))
 	if is := command(ctx, t, nil, "dpkg-deb", "--field", deb, "Version"); len(says) < 2 || says[1]+"-1\n" != is {
 		t.Errorf("the program says %q, its package %q", says, is)
 	}

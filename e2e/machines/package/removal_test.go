@@ -4,7 +4,6 @@ package debian
 
 import (
 	"strings"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -32,7 +31,7 @@ func removeAndReinstall(h host) {
 		h.t.Errorf("the running server has %s to stop", got)
 	}
 	h.run("systemctl", "kill", "--signal=KILL", redis)
-	waittest.For(h.t, 10*time.Second, "the killed server is down", func() bool {
+	waittest.For(h.t, waittest.Limit, "the killed server is down", func() bool {
 		return h.state(redis) == "failed"
 	})
 	if out, code := h.try("systemctl", "start", redis); code == 0 {

@@ -188,7 +188,7 @@ func failedUpgrade(h host) {
 	h.install(variant{version: "9999:3"}.build(h.ctx, h.t))
 	h.same(before[:2])
 	if is := h.unit(agent); is == before[2] {
-		h.t.Error("the agent is not of the package that mended it")
+		h.t.Error("the repairing upgrade did not restart the agent")
 	}
 	h.data()
 }

@@ -102,7 +102,7 @@ func (s *site) named(ctx context.Context, t *testing.T, tag string, nodes []*mac
 		want = append(want, n.Address.String())
 	}
 	name := tag + "." + fleet.ProxyService(machinetest.FleetName) + ".service.consul"
-	waittest.For(t, 45*time.Second, fmt.Sprintf("%s is %v", name, want), func() bool {
+	waittest.For(t, waittest.Limit, fmt.Sprintf("%s is %v", name, want), func() bool {
 		// An answer over UDP has three addresses at most.
 		return fleet.SameNames(want, strings.Fields(machinetest.Shell(ctx, t, s.nodes[0], "dig +short +tcp @127.0.0.1 -p 8600 "+name)))
 	})
@@ -139,7 +139,7 @@ func (s *site) reload(ctx context.Context, t *testing.T) {
 
 func (s *site) socketAnswers(ctx context.Context, t *testing.T) {
 	t.Helper()
-	waittest.For(t, 10*time.Second, "the unix socket answers", func() bool {
+	waittest.For(t, waittest.Limit, "the unix socket answers", func() bool {
 		return strings.Contains(machinetest.Shell(ctx, t, s.app, "runuser -u nobody -- redis-cli -s /run/redfleet-proxy/main.sock get x 2>&1 || true"), "NOAUTH")
 	})
 }
@@ -159,7 +159,7 @@ func (s *site) upgrade(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
 	s.unnoticed(ctx, t, func() {
 		machinetest.Shell(ctx, t, s.app, "dpkg --install /root/redfleet.deb")
-		waittest.For(t, 10*time.Second, "the same process runs the new file", func() bool {
+		waittest.For(t, waittest.Limit, "the same process runs the new file", func() bool {
 			pid, file := program(ctx, t, s.app)
 			return pid == before && file == "/usr/bin/redfleet" // the old one is "(deleted)"
 		})
@@ -193,7 +193,7 @@ func (s *site) withoutConsul(ctx context.Context, t *testing.T) {
 func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 	t.Helper()
 	var have []*machine.Node
-	waittest.For(t, 20*time.Second, "one machine has the virtual address", func() bool {
+	waittest.For(t, waittest.Limit, "one machine has the virtual address", func() bool {
 		have = slices.DeleteFunc(slices.Clone(s.nodes), func(n *machine.Node) bool {
 			return !n.On() || machinetest.Shell(ctx, t, n, "ip -brief address show to "+virtual) == ""
 		})
@@ -219,7 +219,7 @@ func (s *site) addressStays(ctx context.Context, t *testing.T) {
 func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
 	verifySays := func(code int, text string) {
 		t.Helper()
-		waittest.For(t, 20*time.Second, "verify says "+text, func() bool {
+		waittest.For(t, waittest.Limit, "verify says "+text, func() bool {
 			r := s.Redfleet(ctx, t, s.nodes[0], "verify", "-o", "json")
 			return r.Code == code && strings.Contains(r.Stdout, text)
 		})
@@ -245,7 +245,7 @@ func (s *site) addressMoves(ctx context.Context, t *testing.T) {
 	moves := func(change string, from *machine.Node, do func()) *machine.Node {
 		began := time.Now()
 		do()
-		waittest.For(t, 20*time.Second, "the virtual address accepts connections", func() bool { return s.connects(ctx, at(virtual)) })
+		waittest.For(t, waittest.Limit, "the virtual address accepts connections", func() bool { return s.connects(ctx, at(virtual)) })
 		took := time.Since(began)
 		to := s.holder(ctx, t)
 		if to == from {

@@ -52,7 +52,7 @@ func committed(ctx context.Context, n *machine.Node) (uint64, error) {
 // lose stops all Consul servers, writes files, deletes their data and starts them again.
 func lose(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[string]string) {
 	t.Helper()
-	f.Each(t, f.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "stop", "consul.service") })
+	machinetest.Check(t, machinetest.StopConsul(ctx, f.Nodes))
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
 		for path, text := range files {
 			if err := n.PutFile(ctx, path, []byte(text), 0o644); err != nil {
@@ -61,8 +61,7 @@ func lose(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[str
 		}
 		return machinetest.Try(ctx, n, "find", "/var/lib/consul", "-mindepth", "1", "-delete")
 	})
-	f.Each(t, f.Nodes, func(n *machine.Node) error { return machinetest.Try(ctx, n, "systemctl", "start", "consul.service") })
-	f.Each(t, f.Nodes, func(n *machine.Node) error { _, err := n.WaitConsulLeader(ctx); return err })
+	machinetest.Check(t, machinetest.StartConsul(ctx, f.Nodes))
 }
 
 // recoverFleet waits until `redfleet recover` finds all nodes, declines its prompt once, then

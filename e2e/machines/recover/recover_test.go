@@ -32,7 +32,7 @@ func TestRecover(t *testing.T) {
 	f.WaitServing(ctx, t)
 	fmt.Printf("e2e recover acl=no verified_s=%.1f\n", time.Since(began).Seconds())
 	if now := epochOf(ctx, t, n); now != epoch {
-		t.Errorf("the committed epoch was %d and is %d: goals were written anew", epoch, now)
+		t.Errorf("the committed epoch was %d and is %d: goals were rewritten", epoch, now)
 	}
 	watched.undisturbed(ctx, t)
 }
@@ -81,7 +81,7 @@ func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 func (s *site) lost(ctx context.Context, t *testing.T) {
 	epoch := epochOf(ctx, t, s.first)
 	const management = "66666666-7777-8888-9999-000000000000"
-	lose(ctx, t, s.Fleet, map[string]string{aclFile: denying(management)})
+	lose(ctx, t, s.Fleet, map[string]string{aclFile: machinetest.DenyingACLs(management)})
 	began := time.Now()
 	s.put(ctx, t, s.first, managementFile, management)
 	machinetest.Run(ctx, t, s.first, "mv", folder+"/tokens", folder+"/tokens.old")
@@ -99,12 +99,9 @@ func (s *site) lost(ctx context.Context, t *testing.T) {
 	s.WaitServing(ctx, t)
 	fmt.Printf("e2e recover acl=yes verified_s=%.1f\n", time.Since(began).Seconds())
 	if now := epochOf(ctx, t, s.first); now != epoch {
-		t.Errorf("the committed epoch was %d and is %d: goals were written anew", epoch, now)
+		t.Errorf("the committed epoch was %d and is %d: goals were rewritten", epoch, now)
 	}
-	r := s.Redfleet(ctx, t, s.first, "apply", "/root/fleet.toml")
-	if r.Code != 0 || !strings.Contains(r.Stdout, "nothing to change") {
-		t.Errorf("the spec that was applied before is another one than was rebuilt: exit status %d:\n%s%s", r.Code, r.Stdout, r.Stderr)
-	}
+	s.MustRedfleet(ctx, t, s.first, "plan", "/root/fleet.toml", "--detailed-exitcode") // the rebuilt spec equals the applied one
 }
 
 func epochOf(ctx context.Context, t *testing.T, n *machine.Node) uint64 {
@@ -150,9 +147,7 @@ func (w watchedRun) undisturbed(ctx context.Context, t *testing.T) {
 	t.Helper()
 	writes := w.writer.Stop()
 	writes.NoError(t)
-	if len(writes.Acknowledged) > 0 {
-		w.f.Keeps(ctx, t, writes, w.writer.Last())
-	}
+	w.f.KeepsAll(ctx, t, writes)
 	t.Logf("%d writes acknowledged, %d failed, the longest time without one %.2f s", len(writes.Acknowledged), len(writes.Failed), writes.Gap.Seconds())
 	machinetest.SameRuns(t, w.runs, w.f.Runs(ctx, t))
 }

@@ -28,12 +28,6 @@ type site struct {
 	first *machine.Node
 }
 
-// denying returns a default-deny ACL configuration with an initial management token, which the
-// Consul agents also use to register in the catalog.
-func denying(management string) string {
-	return `{"acl": {"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "` + management + `", "agent": "` + management + `"}}}`
-}
-
 const aclFile = "/etc/consul.d/20-acl.json"
 
 // newSite boots and joins the nodes without applying a spec.
@@ -41,7 +35,9 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	t.Helper()
 	const management = "11111111-2222-3333-4444-555555555555"
 	f := machinetest.New(ctx, t, machinetest.Options{Environment: []string{"CONSUL_HTTP_TOKEN_FILE=" + operatorFile},
-		Create: func(_ string, o *machine.CreateOptions) { o.Files = map[string]string{aclFile: denying(management)} }})
+		Create: func(_ string, o *machine.CreateOptions) {
+			o.Files = map[string]string{aclFile: machinetest.DenyingACLs(management)}
+		}})
 	s := &site{Fleet: f, first: f.Nodes[0]}
 	s.Install(ctx, t)
 	s.put(ctx, t, s.first, managementFile, management)

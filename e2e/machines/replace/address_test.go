@@ -55,7 +55,7 @@ func TestNewAddresses(t *testing.T) {
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	servesAt(first(master))
 	f.Whole(ctx, t)
-	f.Keeps(ctx, t, writes, writer.Last())
+	f.KeepsAll(ctx, t, writes)
 	fmt.Printf("e2e replace new_addresses_s=%.0f\n", time.Since(began).Seconds())
 }
 

@@ -46,7 +46,7 @@ func (s *scene) end(ctx context.Context, t *testing.T) machinetest.Writes {
 	s.Whole(ctx, t)
 	writes := s.writer.Stop()
 	writes.NoError(t)
-	s.Keeps(ctx, t, writes, s.writer.Last())
+	s.KeepsAll(ctx, t, writes)
 	machinetest.SameRuns(t, s.before, s.survivors(ctx, t))
 	return writes
 }

@@ -1,3 +1,3 @@
 // Package site tests a standby site on lab hosts, where units start at boot and the fence assigns
-// roles. Package site has the other site tests.
+// roles. The other site tests are in e2e/loopback/site.
 package site

@@ -49,14 +49,14 @@ type switched struct {
 }
 
 // switches runs promote or demote. The timeout allows for 30 s without a leader after a boot.
-func (s *place) switches(ctx context.Context, t *testing.T, verb string, flags ...string) (d switched) {
+func (s *place) switches(ctx context.Context, t *testing.T, command string, flags ...string) (d switched) {
 	t.Helper()
 	began := time.Now()
-	r := s.Redfleet(ctx, t, s.Nodes[0], append([]string{"site", verb, group, "--yes", "-o", "json", "--timeout", "2m"}, flags...)...)
+	r := s.Redfleet(ctx, t, s.Nodes[0], append([]string{"site", command, group, "--yes", "-o", "json", "--timeout", "2m"}, flags...)...)
 	if r.Code != 0 {
-		t.Fatalf("site %s at %s: exit status %d:\n%s%s", verb, s.name, r.Code, r.Stdout, r.Stderr)
+		t.Fatalf("site %s at %s: exit status %d:\n%s%s", command, s.name, r.Code, r.Stdout, r.Stderr)
 	}
-	t.Logf("site %s at %s took %.1f s:\n%s", verb, s.name, time.Since(began).Seconds(), r.Stderr)
+	t.Logf("site %s at %s took %.1f s:\n%s", command, s.name, time.Since(began).Seconds(), r.Stderr)
 	machinetest.Check(t, json.Unmarshal([]byte(r.Stdout), &d))
 	return d
 }
@@ -132,9 +132,9 @@ func (s *place) explain(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	for _, verb := range [][]string{{"site", "status", group}, {"verify"}} {
-		r := s.Redfleet(ctx, t, s.Nodes[0], verb...)
-		t.Logf("%s at %s:\n%s%s", strings.Join(verb, " "), s.name, r.Stdout, r.Stderr)
+	for _, command := range [][]string{{"site", "status", group}, {"verify"}} {
+		r := s.Redfleet(ctx, t, s.Nodes[0], command...)
+		t.Logf("%s at %s:\n%s%s", strings.Join(command, " "), s.name, r.Stdout, r.Stderr)
 	}
 	for _, n := range s.Nodes { // filter by unit, as a parked server floods the journal
 		if r, err := n.Run(ctx, "journalctl", "--no-pager", "--output=short-precise", "--lines=40", "--unit=redfleet-agent", "--unit="+machinetest.SentinelUnit()); err == nil {

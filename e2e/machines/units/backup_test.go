@@ -3,6 +3,7 @@
 package units
 
 import (
+	"context"
 	"os"
 	"regexp"
 	"strings"
@@ -14,18 +15,15 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// TestBackupsInTheSandbox checks that a coordinator unit configured as in the manual can read its
+// backups checks that a coordinator unit configured as in the manual can read its
 // credentials, back up to a directory, verify the backup, and delete a backup created by root.
-func TestBackupsInTheSandbox(t *testing.T) {
-	ctx := machinetest.Context(t, 5*time.Minute)
+func backups(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	manual, err := os.ReadFile("../../../docs/guides/backup.md")
 	machinetest.Check(t, err)
 	block := func(first string) string {
 		return regexp.MustCompile(`(?s)\n(` + regexp.QuoteMeta(first) + "\n.*?)```").FindStringSubmatch(string(manual))[1]
 	}
 	commands := strings.Join(regexp.MustCompile(`(?m)^    (groupadd|install) .*$`).FindAllString(string(manual), -1), "\n")
-	f := machinetest.New(ctx, t, machinetest.Options{})
-	f.BringUp(ctx, t)
 	for _, n := range f.Nodes {
 		machinetest.Run(ctx, t, n, "sh", "-ec", commands+`
 			cd /etc/systemd/system; mkdir -p redfleet-coordinator.service.d; echo "$1" >redfleet-coordinator.service.d/override.conf

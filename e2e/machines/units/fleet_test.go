@@ -90,10 +90,10 @@ func hardened(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			for i, w := range words {
 				argv[i] = w
 			}
-			waittest.For(t, 10*time.Second, command+" is taken on "+n.Name, func() bool {
+			waittest.For(t, waittest.Limit, command+" is taken on "+n.Name, func() bool {
 				return c.Do(ctx, argv...).Err() == nil // a child may still be running
 			})
-			waittest.For(t, 10*time.Second, command+" has succeeded on "+n.Name, func() bool {
+			waittest.For(t, waittest.Limit, command+" has succeeded on "+n.Name, func() bool {
 				p := c.Info(ctx, "persistence").Val()
 				return !strings.Contains(p, "in_progress:1") && !strings.Contains(p, "scheduled:1") &&
 					strings.Contains(p, "rdb_last_bgsave_status:ok") && strings.Contains(p, "aof_last_bgrewrite_status:ok")
@@ -151,7 +151,7 @@ func logFile(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 	machinetest.Run(ctx, t, n, "/bin/sh", "-c", "cp "+path+" "+path+".1 && truncate --size=0 "+path)
 	machinetest.Check(t, f.Connect(t, n, machinetest.RedisPort, f.Password(ctx, t)).ConfigRewrite(ctx).Err())
-	waittest.For(t, 5*time.Second, "the log continues after a rotation", func() bool {
+	waittest.For(t, waittest.Limit, "the log continues after a rotation", func() bool {
 		text := machinetest.Run(ctx, t, n, "cat", path)
 		return strings.Contains(text, "CONFIG REWRITE") && !strings.Contains(text, "\x00")
 	})

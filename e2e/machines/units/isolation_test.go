@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 const (
@@ -18,23 +20,30 @@ const (
 	sentinelDir = "sentinel-main-26379"
 )
 
-// TestIsolation checks that an instance sees only its own directory, even if data_dir is a symlink
-// (n2) and after an upgrade from drop-ins without isolation.
-func TestIsolation(t *testing.T) {
-	ctx := machinetest.Context(t, 5*time.Minute)
+// TestSandboxes checks the sandboxes of instances and coordinators. On n2, data_dir is a symlink.
+func TestSandboxes(t *testing.T) {
+	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	f.Install(ctx, t)
 	f.Join(ctx, t)
 	machinetest.Shell(ctx, t, f.Nodes[1], `ln -s redfleet /var/lib/link; sed -i '1i data_dir = "/var/lib/link"' /etc/redfleet/agent.toml; systemctl restart redfleet-agent`)
 	f.Apply(ctx, t, f.Spec(""))
 	f.WaitServing(ctx, t)
+	if t.Run("isolation", func(t *testing.T) { isolation(ctx, t, f) }) {
+		t.Run("backups", func(t *testing.T) { backups(ctx, t, f) })
+	}
+}
+
+// isolation checks that an instance sees only its own directory, also after an upgrade from drop-ins
+// without isolation.
+func isolation(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for _, n := range f.Nodes {
-		isolated(ctx, t, n)
+		isolated(ctx, t, f, n)
 	}
 	w := f.StartWriter(ctx, t)
 	w.WaitMore(t, 50)
 	writes := w.Stop()
-	f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+	f.KeepsAll(ctx, t, writes)
 
 	// The agent is stopped meanwhile, since it rewrites the drop-in of an instance that it sees down.
 	restart := "systemctl restart " + machinetest.SentinelUnit() + " " + machinetest.RedisUnit()
@@ -50,9 +59,9 @@ func TestIsolation(t *testing.T) {
 		machinetest.SameRuns(t, before, f.Runs(ctx, t))
 		machinetest.Shell(ctx, t, n, "systemctl stop redfleet-agent; "+restart+"; systemctl start redfleet-agent")
 		f.WaitServing(ctx, t)
-		isolated(ctx, t, n)
+		isolated(ctx, t, f, n)
 	}
-	f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+	f.KeepsAll(ctx, t, writes)
 	hardened(ctx, t, f)
 }
 
@@ -64,7 +73,7 @@ func visible(ctx context.Context, t *testing.T, n *machine.Node, unit string) st
 
 // isolated checks that n's instances are isolated and that preflight still recognizes their working
 // directories.
-func isolated(ctx context.Context, t *testing.T, n *machine.Node) {
+func isolated(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.Node) {
 	t.Helper()
 	for unit, own := range map[string]string{machinetest.RedisUnit(): serverDir, machinetest.SentinelUnit(): sentinelDir} {
 		if seen := visible(ctx, t, n, unit); seen != own {
@@ -77,7 +86,12 @@ func isolated(ctx context.Context, t *testing.T, n *machine.Node) {
 	if !strings.Contains(seen, "redis.conf") || strings.Contains(seen, "sentinel.conf") {
 		t.Errorf("the server on %s must read its own directory, and not another one through /proc:\n%s", n.Name, seen)
 	}
-	if out := machinetest.Shell(ctx, t, n, "redfleet preflight -o json || true"); !strings.Contains(out, "held by redfleet's own") || !strings.Contains(out, "all of redfleet's") {
-		t.Errorf("preflight on %s does not recognize the instances:\n%s", n.Name, out)
-	}
+	// An agent briefly starts another server to read the engine's defaults.
+	var p machinetest.Preflight
+	waittest.For(t, waittest.Limit, "preflight on "+n.Name+" finds no unmanaged Redis", func() bool {
+		p = f.Preflight(ctx, t, n)
+		return p.Result("other-redis").Status == preflight.OK
+	})
+	p.Expect(t, "other-redis", preflight.OK, "all of redfleet's")
+	p.Expect(t, "ports", preflight.OK, "redfleet's own")
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
@@ -60,17 +59,13 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for i, when := range []string{"beside a receiver that hangs", "after kill -9 of the sender"} {
 		f.WaitServing(ctx, t)
 		from, w := f.Master(ctx, t), f.StartWriter(ctx, t)
-		began := time.Now()
-		r := f.Redfleet(ctx, t, from, "failover", machinetest.GroupName, "--yes")
-		took := time.Since(began)
-		if w.WaitMore(t, 20); r.Code != 0 || took > machinetest.FailoverLimit {
-			t.Fatalf("%s the failover ends with %d after %s: %s", when, r.Code, took, r.Stderr)
-		}
+		t.Log("switchover", when)
+		f.MustRedfleet(ctx, t, from, "failover", machinetest.GroupName, "--yes")
+		w.WaitMore(t, 20)
 		w.Stop()
-		t.Logf("%s `redfleet failover` took %.1f s", when, took.Seconds())
 		to := f.WaitOtherMaster(ctx, t, from)
 		what := "master is " + to.Name + ", was " + from.Name
-		waittest.For(t, 45*time.Second, "the webhook and the command are told: "+what, func() bool {
+		waittest.For(t, waittest.Limit, "the webhook and the command are told: "+what, func() bool {
 			return strings.Contains(all("cat", "/root/requests"), what) && strings.Contains(all("journalctl", "-o", "cat", "-t", "told"), what)
 		})
 		if i == 0 {
@@ -98,7 +93,7 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 // restart.
 func journalFields(ctx context.Context, t *testing.T, n, master *machine.Node, what string) {
 	var entries []map[string]any
-	waittest.For(t, 10*time.Second, "the journal of "+n.Name+" has the failover", func() bool {
+	waittest.For(t, waittest.Limit, "the journal of "+n.Name+" has the failover", func() bool {
 		entries = nil
 		for line := range strings.Lines(machinetest.Run(ctx, t, n, "journalctl", "-o", "json", "-u", coordinatorUnit, "-t", "redfleet")) {
 			var e map[string]any

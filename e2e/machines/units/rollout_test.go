@@ -3,24 +3,19 @@
 package units
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 )
 
-// TestRollout checks that under systemd, where the fence writes redis.conf, a saved plan and its
-// revert restart every server but no sentinel, and lose no writes. Down-after exceeds the test's
-// timeout, so only a switchover can replace the master without failing writes.
-func TestRollout(t *testing.T) {
-	ctx := machinetest.Context(t, 4*time.Minute)
-	f := machinetest.New(ctx, t, machinetest.Options{})
-	const downAfter = "down_after = \"5m\"\n"
-	f.BringUp(ctx, t, downAfter)
+// rollout checks that under systemd, where the fence writes redis.conf, a saved plan and its revert
+// restart every server but no sentinel, and lose no writes.
+func rollout(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n := f.Nodes[0]
-	machinetest.Check(t, n.PutFile(ctx, "/root/next.toml", []byte(f.Spec(downAfter+"[group.config]\ntcp-backlog = 100\n")), 0o644))
+	machinetest.Check(t, n.PutFile(ctx, "/root/next.toml", []byte(f.Spec(longDownAfter+"[group.config]\ntcp-backlog = 100\n")), 0o644))
 	for _, tt := range []struct{ want, commands string }{
 		{"100", "plan /root/next.toml --soak 2s --out /root/next.plan; apply /root/next.plan --wait"},
 		{"511", "spec revert --soak 2s --yes --wait"},
@@ -33,10 +28,10 @@ func TestRollout(t *testing.T) {
 		writes := w.Stop()
 		atMostOneError(t, writes)
 		fmt.Printf("| rollout of tcp-backlog %s | no write for %.2f s | %d errors |\n", tt.want, writes.Gap.Seconds(), len(writes.Failed))
-		f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+		f.KeepsAll(ctx, t, writes)
 		for name, now := range f.Runs(ctx, t) {
-			if anew := now.Invocation != before[name].Invocation; anew != strings.HasSuffix(name, machinetest.RedisUnit()) {
-				t.Errorf("%s was started anew: %v", name, anew)
+			if restarted := now.Invocation != before[name].Invocation; restarted != strings.HasSuffix(name, machinetest.RedisUnit()) {
+				t.Errorf("%s was restarted: %v", name, restarted)
 			}
 		}
 		if got, err := f.Client(ctx, t).ConfigGet(ctx, "tcp-backlog").Result(); got["tcp-backlog"] != tt.want {

@@ -31,7 +31,7 @@ func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
 	machinetest.Run(ctx, t, n, "chmod", "700", dir, dir+"/appendonlydir")
 	// Signal again once the directory is writable (docs/operations/troubleshooting.md).
 	machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
-	waittest.For(t, 20*time.Second, "the server ends", func() bool {
+	waittest.For(t, waittest.Limit, "the server ends", func() bool {
 		return machinetest.Unit(ctx, t, n, machinetest.RedisUnit()).PID != before.PID
 	})
 }

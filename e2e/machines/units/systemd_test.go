@@ -44,7 +44,7 @@ func status(ctx context.Context, t *testing.T, s *systemd.Supervisor, name fleet
 func await(ctx context.Context, t *testing.T, s *systemd.Supervisor, name fleet.InstanceID, want fleet.UnitState) fleet.UnitStatus {
 	t.Helper()
 	var st fleet.UnitStatus
-	waittest.For(t, 10*time.Second, fmt.Sprintf("%s is %s", name, want), func() bool {
+	waittest.For(t, waittest.Limit, fmt.Sprintf("%s is %s", name, want), func() bool {
 		st = status(ctx, t, s, name)
 		return st.State == want
 	})
@@ -148,7 +148,7 @@ func reloads(t *testing.T) {
 		machinetest.Check(t, s.Start(ctx, u))
 		unit, err := systemd.UnitName(u.Name)
 		machinetest.Check(t, err)
-		waittest.For(t, 10*time.Second, unit+" runs what its drop-in says", func() bool {
+		waittest.For(t, waittest.Limit, unit+" runs what its drop-in says", func() bool {
 			line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", status(ctx, t, s, u.Name).PID))
 			return err == nil && strings.HasPrefix(string(line), "/bin/sleep\x00600")
 		})
@@ -169,7 +169,7 @@ func reconnect(t *testing.T) {
 		if out, err := exec.CommandContext(ctx, "systemctl", argv...).CombinedOutput(); err != nil {
 			t.Fatalf("systemctl %v: %v: %s", argv, err, out)
 		}
-		waittest.For(t, 10*time.Second, "systemd answers after "+argv[0], func() bool {
+		waittest.For(t, waittest.Limit, "systemd answers after "+argv[0], func() bool {
 			st, err := s.Status(ctx, u.Name)
 			return err == nil && st == before
 		})

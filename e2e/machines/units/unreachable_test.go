@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -27,7 +26,7 @@ func unreachable(t *testing.T) {
 	before := await(ctx, t, s, u.Name, fleet.UnitActive)
 	restore := line.cut()
 	defer restore()
-	waittest.For(t, 10*time.Second, "systemd cannot be reached", func() bool {
+	waittest.For(t, waittest.Limit, "systemd cannot be reached", func() bool {
 		_, err := s.Status(ctx, other.Name)
 		return err != nil && strings.Contains(err.Error(), "cannot be reached")
 	})
@@ -38,7 +37,7 @@ func unreachable(t *testing.T) {
 		t.Error("a unit was started without systemd")
 	}
 	restore()
-	waittest.For(t, 10*time.Second, "systemd can be reached again", func() bool {
+	waittest.For(t, waittest.Limit, "systemd can be reached again", func() bool {
 		st, err := s.Status(ctx, other.Name)
 		return err == nil && st.State == fleet.UnitInactive
 	})

@@ -88,7 +88,7 @@ func TestUpgradeByApt(t *testing.T) {
 	redfleet(0, "", apply)
 	writes := w.Stop()
 	fmt.Printf("| upgrade to Redis 8.0 by apt | no write for %.2f s | %d errors |\n", writes.Gap.Seconds(), len(writes.Failed))
-	f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+	f.KeepsAll(ctx, t, writes)
 	redfleet(0, `engine = { name = "valkey", version = "8.1", install = "apt" }`, "spec show")
 	redfleet(1, "cannot read", "spec revert 1 --yes")
 
@@ -99,7 +99,6 @@ func TestUpgradeByApt(t *testing.T) {
 	machinetest.Run(ctx, t, last, "systemctl", "disable", "consul", "redfleet-agent")
 	machinetest.Check(t, last.PowerOff(ctx))
 	machinetest.Check(t, last.BootAgain(ctx))
-	machinetest.Check(t, last.WaitRunning(ctx))
 	for _, n := range f.Nodes {
 		for unit, want := range map[string]string{"redis@main-6379": "redis-8.0.", "sentinel@main-26379": "redis-8.0.", "redis@cache-6380": "valkey-8.1.", "sentinel@cache-26380": "valkey-8.1."} {
 			runs := machinetest.Run(ctx, t, n, "sh", "-c", "systemctl start redfleet-"+unit+" && systemctl show -P MainPID redfleet-"+unit+" | xargs -I{} readlink /proc/{}/exe")

@@ -45,7 +45,7 @@ func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 			t.Logf("the agents say %q, the coordinators %q", agents, coordinators)
 		}
 	})
-	waittest.For(t, 20*time.Second, "every daemon says how it is, one coordinator that it leads", func() bool {
+	waittest.For(t, waittest.Limit, "every daemon says how it is, one coordinator that it leads", func() bool {
 		agents, coordinators = nil, nil
 		leads, good := 0, true
 		for _, n := range f.Nodes {
@@ -108,7 +108,7 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 	machinetest.Run(ctx, t, n, "/bin/sh", "-c", script)
 	return func() {
 		machinetest.Run(ctx, t, n, "mv", "/root/kept", "/var/lib/redfleet/state/instances/redis-main-6379.json")
-		waittest.For(t, 30*time.Second, "the agent of "+n.Name+" works again", func() bool {
+		waittest.For(t, waittest.Limit, "the agent of "+n.Name+" works again", func() bool {
 			return machinetest.Try(ctx, n, "systemctl", "is-active", agentUnit) == nil
 		})
 	}
@@ -118,7 +118,7 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 func awaitAnother(ctx context.Context, t *testing.T, n *machine.Node, before machinetest.Instance) {
 	t.Helper()
 	start := time.Now()
-	waittest.For(t, 40*time.Second, before.Unit+" of "+n.Name+" is restarted", func() bool {
+	waittest.For(t, waittest.Limit, before.Unit+" of "+n.Name+" is restarted", func() bool {
 		now := machinetest.Unit(ctx, t, n, before.Unit)
 		return now.PID != 0 && now.PID != before.PID
 	})

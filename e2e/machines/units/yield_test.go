@@ -14,12 +14,18 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// TestYield checks that stopping a master or shutting down its node triggers a switchover and loses
-// no writes. Down-after exceeds the test's timeout, so Sentinel cannot fail over on its own.
+// longDownAfter exceeds the timeout of TestYield, so Sentinel cannot fail over on its own.
+const longDownAfter = "down_after = \"10m\"\n"
+
+// TestYield checks that a rollout, stopping a master or shutting down its node triggers a switchover
+// and loses no writes.
 func TestYield(t *testing.T) {
-	ctx := machinetest.Context(t, 3*time.Minute)
+	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
-	f.BringUp(ctx, t, "down_after = \"4m\"\n")
+	f.BringUp(ctx, t, longDownAfter)
+	t.Run("rollout", func(t *testing.T) { rollout(ctx, t, f) })
+	f.WaitServing(ctx, t)
+	f.Whole(ctx, t)
 	for _, tt := range []struct {
 		name       string
 		switchover bool // false if the server stops first, so that writes fail until the promotion
@@ -29,7 +35,7 @@ func TestYield(t *testing.T) {
 			machinetest.Run(ctx, t, n, "systemctl", "restart", machinetest.RedisUnit())
 			return nil
 		}, nil},
-		{"SHUTDOWN by hand", false, func(n *machine.Node, ctx context.Context) error {
+		{"SIGTERM", false, func(n *machine.Node, ctx context.Context) error {
 			machinetest.Run(ctx, t, n, "systemctl", "kill", "--kill-who=main", "--signal=TERM", machinetest.RedisUnit())
 			return nil
 		}, nil},
@@ -56,7 +62,7 @@ func TestYield(t *testing.T) {
 				t.Errorf("%s is master still", old.Name)
 			}
 			f.Whole(ctx, t)
-			f.Keeps(ctx, t, writes, len(writes.Acknowledged))
+			f.KeepsAll(ctx, t, writes)
 		})
 	}
 	t.Run("the machine of the leading coordinator is down", func(t *testing.T) { yieldBesideADeadOne(ctx, t, f) })

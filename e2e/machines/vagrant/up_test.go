@@ -40,7 +40,7 @@ func TestUp(t *testing.T) {
 	write(ctx, t, l, master, "before", "1")
 	for _, node := range nodes() {
 		get := `REDISCLI_AUTH=$(redfleet credentials show --fleet lab main) redis-cli -h "$(hostname -i)" -p 7379 GET before`
-		waittest.For(t, 30*time.Second, "the proxy on "+node+" leads to the master", func() bool {
+		waittest.For(t, waittest.Limit, "the proxy on "+node+" leads to the master", func() bool {
 			out, err := l.ssh(ctx, node, get)
 			return err == nil && out == "1"
 		})
