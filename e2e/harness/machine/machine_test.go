@@ -112,7 +112,7 @@ func testCommands(ctx context.Context, t *testing.T, nodes []*Node) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := n.Run(short, "sleep", "60")
+		_, err := n.Run(short, "sleep", "600")
 		ended <- err
 	}()
 	waittest.For(t, waittest.Limit, "the command runs", func() bool { r, err := n.Run(ctx, "pgrep", "-x", "sleep"); return err == nil && r.Code == 0 })
