@@ -123,7 +123,7 @@ func TestAPIOfALab(t *testing.T) {
 		return c
 	}
 	type fields = map[string]any
-	if diff := cmp.Diff(l.verb("spec", "show", "-o", "json").stdout, call("spec/show", nil).body); diff != "" {
+	if diff := cmp.Diff(l.command("spec", "show", "-o", "json").stdout, call("spec/show", nil).body); diff != "" {
 		t.Error(diff)
 	}
 	call("status?group=mian", nil).want(t, http.StatusBadRequest, `did you mean \"main\"`)
@@ -131,7 +131,7 @@ func TestAPIOfALab(t *testing.T) {
 	answering(t, "n\n", "failover", "main", "--api", page).want(t, exitPending, "", "Do this?")
 	answering(t, "y\n", "failover", "main", "--api", page).want(t, exitGood, "the master was on n1", "Do this?")
 
-	spec := l.verb("spec", "show").stdout + "[group.config]\ntimeout = \"300\"\n"
+	spec := l.command("spec", "show").stdout + "[group.config]\ntimeout = \"300\"\n"
 	plan := call("plan", fields{"file": "a.toml", "files": fields{"a.toml": spec}}).want(t, http.StatusOK, "config.timeout")
 	redfleet(t, "apply", file(t, "a.plan", plan.body), "--wait", "--api", page, "--fleet", "lab").want(t, exitGood, "is verified", "")
 	redfleet(t, "status", "--api", page, "--fleet", "shop").want(t, exitUsage, "", `is of fleet "lab"`)
@@ -140,9 +140,9 @@ func TestAPIOfALab(t *testing.T) {
 
 	const password = "a-password-of-the-caller"
 	redfleet(t, "credentials", "rotate", "main", "--password-file", file(t, "p", password+"\n"), "--grace", "1h", "--wait", "--yes", "--api", page).want(t, exitGood, "move the clients", "")
-	l.verb("credentials", "show", "main", "--key", l.dir+"/fleet.key").want(t, exitGood, password, "")
+	l.command("credentials", "show", "main", "--key", l.dir+"/fleet.key").want(t, exitGood, password, "")
 	call("operations/pause", fields{}).want(t, http.StatusOK, `"paused": "api at 127.`)
-	l.verb("operations", "resume").want(t, exitGood, "goes on", "")
+	l.command("operations", "resume").want(t, exitGood, "goes on", "")
 	for _, path := range []string{"self", "status", "verify", "nodes", "operations?all", "events?since=1h", "spec/history", "spec/diff"} {
 		call(path, nil).want(t, http.StatusOK, "")
 	}
@@ -162,8 +162,8 @@ func TestAPIOfALab(t *testing.T) {
 	if id := decoded[change.Saved](t, plan.body).ID; id == "" || entries[1].Plan != id || strings.Contains(text, password) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
-	l.verb("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
-	if events := decoded[eventsDocument](t, l.verb("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
+	l.command("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")
+	if events := decoded[eventsDocument](t, l.command("events", "-o", "json").stdout).Events; slices.ContainsFunc(events, func(e shownEvent) bool { return e.Audit != nil }) {
 		t.Error("redfleet events shows the audit log")
 	}
 }

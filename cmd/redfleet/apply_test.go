@@ -65,7 +65,7 @@ func TestApplyRefuses(t *testing.T) {
 		"elected already": {
 			func(s *site) { applied(s); elected(s) }, shopSpec, []string{"--initial-master", "n2"}, exitUsage, "elected its first master already"},
 		"a mistyped group to set again": {serving, shopSpec, []string{"--settings", "mian"}, exitUsage, "did you mean"},
-		"a mistyped group to make anew": {applied, shopSpec, []string{"--remake", "mian"}, exitUsage, "did you mean"},
+		"a mistyped group to recreate":  {applied, shopSpec, []string{"--remake", "mian"}, exitUsage, "did you mean"},
 		"another fleet":                 {nil, shopSpec, []string{"--fleet", "store"}, exitUsage, `spec of fleet "shop"`},
 		"no password file": {
 			nil, shopSpec + "password = { file = \"/no/such/file\" }\n", nil, exitOther, "/no/such/file"},

@@ -157,7 +157,7 @@ func TestClusterChoicesLong(t *testing.T) {
 		t.Fatalf("%+v", o)
 	}
 	c.has(s[0].Servers[1], "b", "1")
-	c.do(s[0].Servers[1], "SET c anew")
+	c.do(s[0].Servers[1], "SET c new")
 
 	for _, i := range []*health.Instance{s[0].Master, s[1].Servers[1], s[1].Master} {
 		c.StartAgent(ailingNode(i.Node), nil)
@@ -165,7 +165,7 @@ func TestClusterChoicesLong(t *testing.T) {
 	c.WaitFor(time.Minute, "all back, with no slot open", func(a fleet.Assessment) bool {
 		return len(health.Live(c.Cluster().Servers)) == 6 && c.run("cluster repair main --keep 1 --yes").code == exitGood
 	})
-	c.has(s[0].Servers[1], "c", "anew")
+	c.has(s[0].Servers[1], "c", "new")
 	c.has(s[0].Servers[1], "b", "1")
 	c.well()
 }

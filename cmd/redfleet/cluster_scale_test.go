@@ -37,7 +37,7 @@ func scalingSite(t *testing.T) *site {
 	return s
 }
 
-func TestScalingVerbsThatWriteNothing(t *testing.T) {
+func TestScalingCommandsThatWriteNothing(t *testing.T) {
 	s := scalingSite(t)
 	before := s.raw()
 	s.run("cluster", "scale", "main", "--shards", "5").want(t, exitPending, "+n5:6380", "Do this?")
@@ -61,7 +61,7 @@ func TestScalingVerbsThatWriteNothing(t *testing.T) {
 	}
 }
 
-func TestScalingVerbsAsk(t *testing.T) {
+func TestScalingCommandsPrompt(t *testing.T) {
 	s := scalingSite(t)
 	const spec = "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\ntopology = \"cluster\"\nnodes = [\"n1\", \"n2\", \"n3\", \"n4\", \"n5\", \"n6\", \"n7\", \"n8\"]\n"
 	// asked returns the only open operation and its spec, then aborts it to restore the spec.

@@ -31,14 +31,14 @@ func TestDrill(t *testing.T) {
 	if err := l.client().DestroySession(t.Context(), session); err != nil {
 		t.Fatal(err)
 	}
-	l.verb("drill", "failover", "main", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitPending, "", "Do this? [y/N]")
+	l.command("drill", "failover", "main", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitPending, "", "Do this? [y/N]")
 
 	svg, all := filepath.Join(t.TempDir(), "drill.svg"), filepath.Join(t.TempDir(), "drill.json")
 	r := l.drilled(l.drill("failover", "--svg", svg, "--history", all))
 	if r.MasterAfter == r.MasterBefore || r.Lost != 0 || r.DualMS != 0 {
 		t.Errorf("the failover: %+v", r)
 	}
-	l.verb("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // run by the coordinator
+	l.command("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // run by the coordinator
 	var h history.History
 	if text, err := os.ReadFile(all); err != nil || json.Unmarshal(text, &h) != nil || len(h.Faults) != 1 || len(h.Groups[0].Writes) < 100 {
 		t.Errorf("the history has %d faults (%v)", len(h.Faults), err)
@@ -52,6 +52,6 @@ func TestDrill(t *testing.T) {
 		t.Errorf("the kill: %+v", r)
 	}
 	l.failover()
-	l.verb("verify").want(t, exitGood, "", "")
+	l.command("verify").want(t, exitGood, "", "")
 	l.removeMaster()
 }

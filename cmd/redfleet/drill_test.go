@@ -40,8 +40,8 @@ func TestForetold(t *testing.T) {
 func (l *labSite) removeMaster() {
 	l.t.Helper()
 	old := l.master()
-	l.verb("node", "remove", old, "--yes").want(l.t, exitOther, "", "let another server take over first (redfleet failover main)")
-	l.verb("node", "remove", old, "--failover", "--yes", "--key", filepath.Join(l.dir, "fleet.key")).
+	l.command("node", "remove", old, "--yes").want(l.t, exitOther, "", "let another server take over first (redfleet failover main)")
+	l.command("node", "remove", old, "--failover", "--yes", "--key", filepath.Join(l.dir, "fleet.key")).
 		want(l.t, exitGood, "is made", "the master was on "+old+" and is on ")
 }
 
@@ -49,10 +49,10 @@ func (l *labSite) removeMaster() {
 func (l *labSite) failover() {
 	l.t.Helper()
 	key := filepath.Join(l.dir, "fleet.key")
-	l.verb("failover", "main", "--key", key).want(l.t, exitPending, "", "Its writes are held")
+	l.command("failover", "main", "--key", key).want(l.t, exitPending, "", "Its writes are held")
 	old := l.master()
-	l.verb("failover", "main", "--key", key, "--from", "n9", "--yes").want(l.t, exitUsage, "", "no server on a node of that name")
-	o := l.verb("failover", "main", "--key", key, "--from", old, "--yes", "-o", "json", "--timeout", "40s")
+	l.command("failover", "main", "--key", key, "--from", "n9", "--yes").want(l.t, exitUsage, "", "no server on a node of that name")
+	o := l.command("failover", "main", "--key", key, "--from", old, "--yes", "-o", "json", "--timeout", "40s")
 	var d drill.Switched
 	if err := json.Unmarshal([]byte(o.stdout), &d); err != nil || o.code != exitGood {
 		l.t.Fatalf("exit code %d, %v\n%s%s", o.code, err, o.stdout, o.stderr)
@@ -61,9 +61,9 @@ func (l *labSite) failover() {
 		l.t.Errorf("%+v", d)
 	}
 	l.t.Logf("%s", strings.Join(d.Summary(), "; "))
-	l.verb("status").want(l.t, exitGood, d.MasterAfter, "")
+	l.command("status").want(l.t, exitGood, d.MasterAfter, "")
 	// Repeating the command succeeds without effect, and a stale From is refused.
-	l.verb("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is on "+d.MasterAfter+" already; nothing was done", "")
+	l.command("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is on "+d.MasterAfter+" already; nothing was done", "")
 	open, err := secret.LoadKey(key)
 	if err != nil {
 		l.t.Fatal(err)
@@ -72,14 +72,14 @@ func (l *labSite) failover() {
 	if !errors.Is(err, rehearsal.ErrElsewhere) || !errors.Is(err, rehearsal.ErrRefused) {
 		l.t.Errorf("from where the master is not: %v", err)
 	}
-	l.verb("failover", "main", "--key", key, "--from", d.MasterAfter).want(l.t, exitPending, "", "The master of main is on "+d.MasterAfter)
+	l.command("failover", "main", "--key", key, "--from", d.MasterAfter).want(l.t, exitPending, "", "The master of main is on "+d.MasterAfter)
 }
 
 // master returns the master's node.
 func (l *labSite) master() string {
 	l.t.Helper()
 	var st verdict.Status
-	if err := json.Unmarshal([]byte(l.verb("status", "-o", "json").stdout), &st); err != nil || st.Groups[0].Master == nil {
+	if err := json.Unmarshal([]byte(l.command("status", "-o", "json").stdout), &st); err != nil || st.Groups[0].Master == nil {
 		l.t.Fatalf("%v, %+v", err, st)
 	}
 	return st.Groups[0].Master.Node
@@ -98,7 +98,7 @@ func (l *labSite) client() *consul.Client {
 func (l *labSite) drill(kind string, more ...string) outcome {
 	l.t.Helper()
 	args := []string{"drill", kind, "main", "--key", filepath.Join(l.dir, "fleet.key"), "--yes", "-o", "json", "--timeout", "40s"}
-	return l.verb(append(args, more...)...)
+	return l.command(append(args, more...)...)
 }
 
 // drilled parses and checks the report of a successful drill.

@@ -39,20 +39,20 @@ func TestUsage(t *testing.T) {
 		args []string
 		want string
 	}{
-		"verb":            {[]string{"statsu"}, `unknown verb "statsu"; did you mean "status"?`},
-		"verb of the lab": {[]string{"lab", "dwon"}, `did you mean "down"?`},
-		"far off":         {[]string{"xyzzy"}, `unknown verb "xyzzy"; see: redfleet --help`},
-		"flag":            {[]string{"status", "--wach"}, "did you mean --watch?"},
-		"flag value":      {[]string{"events", "--since", "soon"}, "--since"},
-		"output":          {[]string{"status", "-o", "jsn"}, `did you mean "json"?`},
-		"missing":         {[]string{"apply"}, "FILE is missing"},
-		"too many":        {[]string{"version", "now"}, `"now" is one argument too many`},
-		"two groups":      {[]string{"verify", "a", "b"}, "usage:"},
-		"no fleet":        {[]string{"status"}, "REDFLEET_FLEET"},
-		"bad fleet":       {[]string{"status", "--fleet", "Shop/1"}, `"Shop/1" cannot be the name`},
-		"no nodes":        {[]string{"lab", "up", "--nodes", "0"}, "--nodes 0: write 1 or more"},
-		"unknown part":    {[]string{"lab", "kill", "n1", "--only", "xyzzy"}, "known are redis, sentinel, agent, coordinator"},
-		"part":            {[]string{"lab", "kill", "n1", "--only", "sentinal"}, `did you mean "sentinel"?`},
+		"command":      {[]string{"statsu"}, `unknown verb "statsu"; did you mean "status"?`},
+		"lab command":  {[]string{"lab", "dwon"}, `did you mean "down"?`},
+		"far off":      {[]string{"xyzzy"}, `unknown verb "xyzzy"; see: redfleet --help`},
+		"flag":         {[]string{"status", "--wach"}, "did you mean --watch?"},
+		"flag value":   {[]string{"events", "--since", "soon"}, "--since"},
+		"output":       {[]string{"status", "-o", "jsn"}, `did you mean "json"?`},
+		"missing":      {[]string{"apply"}, "FILE is missing"},
+		"too many":     {[]string{"version", "now"}, `"now" is one argument too many`},
+		"two groups":   {[]string{"verify", "a", "b"}, "usage:"},
+		"no fleet":     {[]string{"status"}, "REDFLEET_FLEET"},
+		"bad fleet":    {[]string{"status", "--fleet", "Shop/1"}, `"Shop/1" cannot be the name`},
+		"no nodes":     {[]string{"lab", "up", "--nodes", "0"}, "--nodes 0: write 1 or more"},
+		"unknown part": {[]string{"lab", "kill", "n1", "--only", "xyzzy"}, "known are redis, sentinel, agent, coordinator"},
+		"part":         {[]string{"lab", "kill", "n1", "--only", "sentinal"}, `did you mean "sentinel"?`},
 	}
 	t.Setenv("REDFLEET_FLEET", "")
 	for name, tc := range tests {

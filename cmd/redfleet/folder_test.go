@@ -66,7 +66,7 @@ func TestOneGroupOfAFleet(t *testing.T) {
 		t.Errorf("events b: %+v", got)
 	}
 	s.run("events", "gone").want(t, exitGood, "event3", "")
-	for _, verb := range []string{"status", "events"} {
-		s.run(verb, "mian").want(t, exitUsage, "", `did you mean "main"`)
+	for _, command := range []string{"status", "events"} {
+		s.run(command, "mian").want(t, exitUsage, "", `did you mean "main"`)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestEachVerbHasHelpWithExamples(t *testing.T) {
+func TestEachCommandHasHelpWithExamples(t *testing.T) {
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
 		t.Run(strings.ReplaceAll(cmd.CommandPath(), " ", "_"), func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestCompletion(t *testing.T) {
 	redfleet(t, "__complete", "lab", "kill", "n1", "--only", "").want(t, exitGood, "sentinel", "")
 	redfleet(t, "__complete", "devc").want(t, exitGood, ":", "") // hidden commands are not completed
 	if out := redfleet(t, "__complete", "de"); strings.Contains(out.stdout, "devconsul") {
-		t.Errorf("a hidden verb is offered: %s", out.stdout)
+		t.Errorf("a hidden command is offered: %s", out.stdout)
 	}
 
 	s := newSite(t)

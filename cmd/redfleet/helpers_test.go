@@ -25,7 +25,7 @@ func moreGroups(t *testing.T, name string) string {
 
 func (l *labSite) password() string {
 	l.t.Helper()
-	return strings.TrimSpace(l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key")).stdout)
+	return strings.TrimSpace(l.command("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key")).stdout)
 }
 
 // proxiesLead checks that all three proxies answer PING on the first attempt.
@@ -48,7 +48,7 @@ func (l *labSite) proxiesLead(doc labUpDocument) {
 func (l *labSite) awaitVerify(code int, text string) {
 	l.t.Helper()
 	waittest.NoError(l.t, waittest.Limit, func() error {
-		out := l.verb("verify")
+		out := l.command("verify")
 		if out.code == code && strings.Contains(out.stdout, text) {
 			return nil
 		}

@@ -21,7 +21,7 @@ func TestLab(t *testing.T) {
 	if !doc.Started || doc.TookS <= 0 || doc.Status.Groups[0].State != fleet.GroupServing {
 		t.Errorf("lab up said %+v", doc)
 	}
-	l.verb("verify").want(t, exitGood, "", "")
+	l.command("verify").want(t, exitGood, "", "")
 	l.run("up", "--net", l.net).want(t, exitGood, "runs already", "")
 	l.run("up", "--nodes", "5").want(t, exitOther, "", "--nodes is 3 here, not 5")
 	redfleet(t, "lab", "up", "--dir", l.dir+"2", "--net", l.net).want(t, exitOther, "", "another lab runs in "+l.dir)
@@ -41,7 +41,7 @@ func TestLabOfReplication(t *testing.T) {
 	if g.Topology != fleet.Replication || len(g.Replicas) != 1 || len(g.Sentinels) != 0 || g.Quorum != nil {
 		t.Errorf("the group is %+v", g)
 	}
-	l.verb("verify").want(t, exitGood, "", "")
+	l.command("verify").want(t, exitGood, "", "")
 	other := filepath.Join(t.TempDir(), "redis-server")
 	real, err := exec.LookPath("redis-server")
 	if err != nil {

@@ -33,7 +33,7 @@ func TestLabGetsProxies(t *testing.T) {
 		t.Errorf("it has the proxies %v", doc.Proxies)
 	}
 	doc := l.up("--proxy")
-	l.verb("verify").want(t, exitGood, "n1 is idle, n2 is idle, n3 is idle", "") // no client has sent the password yet
+	l.command("verify").want(t, exitGood, "n1 is idle, n2 is idle, n3 is idle", "") // no client has sent the password yet
 	l.proxiesLead(doc)
 	l.hangUp()
 	l.run("up").want(t, exitGood, "redis-cli -h "+l.net+".11 -p 7379 ", "")
@@ -51,9 +51,9 @@ func TestLabGetsProxies(t *testing.T) {
 	if _, err := l.client().Txn(t.Context(), consul.Set(fleet.KeysOf("lab").Proxy("app1"), []byte("garbage"))); err != nil {
 		t.Fatal(err)
 	}
-	l.verb("verify").want(t, exitCheckFailed, "n1 is gone", "")
-	l.verb("failover", "main", "--yes").want(t, exitGood, "", "")
-	l.verb("apply", filepath.Join(l.dir, "spec.toml"), "--wait", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitGood, "", "")
+	l.command("verify").want(t, exitCheckFailed, "n1 is gone", "")
+	l.command("failover", "main", "--yes").want(t, exitGood, "", "")
+	l.command("apply", filepath.Join(l.dir, "spec.toml"), "--wait", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitGood, "", "")
 }
 
 func TestLabProxiesOfOtherTopologies(t *testing.T) {

@@ -57,8 +57,8 @@ func (l *labSite) up(args ...string) labUpDocument {
 	return doc
 }
 
-// verb runs a command against the lab's Consul.
-func (l *labSite) verb(args ...string) outcome {
+// command runs a command against the lab's Consul.
+func (l *labSite) command(args ...string) outcome {
 	l.t.Helper()
 	return redfleet(l.t, append(args, "--fleet", "lab", "--consul", l.net+".10:8500")...)
 }
@@ -68,7 +68,7 @@ func (l *labSite) verb(args ...string) outcome {
 func (l *labSite) eventually(good func(outcome) bool, args ...string) {
 	l.t.Helper()
 	waittest.NoError(l.t, 150*time.Second, func() error {
-		if out := l.verb(args...); !good(out) {
+		if out := l.command(args...); !good(out) {
 			return fmt.Errorf("%v:\n%s%s", args, out.stdout, out.stderr)
 		}
 		return nil
@@ -117,14 +117,14 @@ func holds(o outcome) bool { return o.code == exitGood }
 
 // showsNoPassword checks that only credentials show prints the password.
 func (l *labSite) showsNoPassword() {
-	out := l.verb("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key"))
+	out := l.command("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key"))
 	out.want(l.t, exitGood, "\n", "")
 	password := strings.TrimSpace(out.stdout)
 	if len(password) < 20 {
 		l.t.Fatalf("a password of %d letters", len(password))
 	}
 	for _, args := range [][]string{{"status"}, {"verify"}, {"events"}} {
-		if o := l.verb(args...); strings.Contains(o.stdout+o.stderr, password) {
+		if o := l.command(args...); strings.Contains(o.stdout+o.stderr, password) {
 			l.t.Errorf("%v shows the password", args)
 		}
 	}
@@ -204,7 +204,7 @@ func (l *labSite) comesBackAsItWas() {
 // must not count as data, or it would refuse to follow the empty master.
 func (l *labSite) comesBackEmptied(master fleet.Addr) {
 	l.t.Helper()
-	password := strings.TrimSpace(l.verb("credentials", "show", lab.Group, "--key", filepath.Join(l.dir, "fleet.key")).stdout)
+	password := strings.TrimSpace(l.command("credentials", "show", lab.Group, "--key", filepath.Join(l.dir, "fleet.key")).stdout)
 	c := goredis.NewClient(&goredis.Options{Addr: master.String(), Password: password})
 	defer func() { _ = c.Close() }()
 	if err := errors.Join(c.Set(l.t.Context(), "last", 1, 0).Err(), c.FlushAll(l.t.Context()).Err()); err != nil {

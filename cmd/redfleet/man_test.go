@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestEachVerbHasAManualPage checks that exactly the visible commands have pages.
-func TestEachVerbHasAManualPage(t *testing.T) {
+// TestEachCommandHasAManualPage checks that exactly the visible commands have pages.
+func TestEachCommandHasAManualPage(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man1")
 	redfleet(t, "man", dir, "--date", "2026-01-31").want(t, exitGood, "", "")
 	var want []string

@@ -134,7 +134,7 @@ func (m *mix) do(line string) {
 	m.t.Helper()
 	m.t.Log(line)
 	m.through(func() {
-		m.verb(strings.Fields(strings.Replace(line, "KEY", filepath.Join(m.dir, "fleet.key"), 1))...).want(m.t, exitGood, "", "")
+		m.command(strings.Fields(strings.Replace(line, "KEY", filepath.Join(m.dir, "fleet.key"), 1))...).want(m.t, exitGood, "", "")
 	})
 }
 
@@ -142,7 +142,9 @@ func (m *mix) do(line string) {
 func (m *mix) reload() {
 	m.t.Helper()
 	m.through(func() {
-		taken := func() int { return strings.Count(m.verb("events", "-o", "json").stdout, "taken over the connections") }
+		taken := func() int {
+			return strings.Count(m.command("events", "-o", "json").stdout, "taken over the connections")
+		}
 		before := taken()
 		for name, p := range m.processes() {
 			if strings.Contains(name, "proxy") {

@@ -23,7 +23,7 @@ import (
 // withKey runs a command that needs the lab's fleet key, and requires it to succeed.
 func (l *labSite) withKey(args ...string) outcome {
 	l.t.Helper()
-	out := l.verb(append(args, "--key", filepath.Join(l.dir, "fleet.key"))...)
+	out := l.command(append(args, "--key", filepath.Join(l.dir, "fleet.key"))...)
 	if out.code != exitGood {
 		l.t.Fatalf("%v: %d\n%s%s", args, out.code, out.stdout, out.stderr)
 	}
@@ -85,19 +85,19 @@ func TestNamedUsersThroughProxiesLong(t *testing.T) {
 			l, key := newLabSite(t, 29+i), filepath.Join(t.TempDir(), "proxy.key")
 			l.up("--proxy", "--topology", topology)
 			stop := l.startAppProxy(key, specfile.ProxyGroupConfig{}, fleet.Idle)
-			l.verb("verify").want(t, exitGood, "app is idle", "")
+			l.command("verify").want(t, exitGood, "app is idle", "")
 			if warned := l.applyUser(true).stderr; strings.Count(warned, fleet.ProxyNeedsKey) != 1 {
 				t.Errorf("apply must warn about one proxy:\n%s", warned)
 			}
 			l.wantAsUser("11:7379", ":1")
-			l.verb("verify").want(t, exitCheckFailed, "redfleet key proxy", "")
+			l.command("verify").want(t, exitCheckFailed, "redfleet key proxy", "")
 			l.wantAsUser("20:7379", "redfleet key proxy")
 			l.wantAsUser("20:8379", "redfleet key proxy")
 
 			stop()
 			old := specfile.ProxyGroupConfig{PasswordFile: file(t, "password", l.password())}
 			l.withKey("credentials", "rotate", "main", "--grace", "1h", "--yes", "--wait")
-			l.verb("credentials", "finish", "main", "--yes", "--wait").want(t, exitGood, "", "")
+			l.command("credentials", "finish", "main", "--yes", "--wait").want(t, exitGood, "", "")
 			stop = l.startAppProxy(key, old, fleet.Astray)
 			l.wantAsUser("20:7379", "redfleet key proxy")
 			l.awaitVerify(exitCheckFailed, "redfleet key proxy")

@@ -24,9 +24,9 @@ func TestReplayThroughAProxy(t *testing.T) {
 	t.Parallel()
 	l := newLabSite(t, 19)
 	l.up("--proxy")
-	l.verb("replay", "main").want(t, exitOther, "", "the history has no failover of group main")
-	l.verb("replay", "main", "--list", "-o", "json").want(t, exitGood, `"failovers": []`, "")
-	l.verb("replay", "mian").want(t, exitUsage, "", `"main"`)
+	l.command("replay", "main").want(t, exitOther, "", "the history has no failover of group main")
+	l.command("replay", "main", "--list", "-o", "json").want(t, exitGood, `"failovers": []`, "")
+	l.command("replay", "mian").want(t, exitUsage, "", `"main"`)
 
 	c := goredis.NewClient(&goredis.Options{Addr: l.net + ".12:7379", Password: l.password(), ReadTimeout: time.Minute})
 	defer c.Close()
@@ -42,16 +42,16 @@ func TestReplayThroughAProxy(t *testing.T) {
 			waits = append(waits, time.Since(began).Milliseconds())
 		}
 	})
-	l.verb("failover", "main", "--yes").want(t, exitGood, "", "")
+	l.command("failover", "main", "--yes").want(t, exitGood, "", "")
 	var r replay.Replay
 	waittest.NoError(t, waittest.Limit, func() error {
 		var doc eventsDocument
-		_ = json.Unmarshal([]byte(l.verb("events", "main", "-o", "json").stdout), &doc)
+		_ = json.Unmarshal([]byte(l.command("events", "main", "-o", "json").stdout), &doc)
 		i := slices.IndexFunc(doc.Events, func(e shownEvent) bool { return e.Kind == fleet.EventFailover })
 		if i < 0 {
 			return errors.New("no event of a failover")
 		}
-		said := l.verb("replay", "main", "--event", doc.Events[i].ID, "-o", "json")
+		said := l.command("replay", "main", "--event", doc.Events[i].ID, "-o", "json")
 		if json.Unmarshal([]byte(said.stdout), &r) == nil && len(r.Clients.Proxies) > 0 {
 			return nil
 		}
@@ -63,9 +63,9 @@ func TestReplayThroughAProxy(t *testing.T) {
 		!slices.ContainsFunc(waits, func(ms int64) bool { return ms/2 <= p[0].LongestMS && p[0].LongestMS <= ms+1 }) {
 		t.Errorf("a client of proxy n2 waited for up to %d ms; the replay reports %+v", slices.Max(waits), p)
 	}
-	l.verb("replay", "main", "--at", "1h").want(t, exitGood, "the master moved from "+r.From+" to "+r.To, "")
-	l.verb("replay", "main", "-o", "svg").want(t, exitGood, "</svg>", "")
-	l.verb("replay", "main", "--list").want(t, exitGood, r.Event, "")
-	l.verb("replay", "main", "--event", "01X").want(t, exitOther, "", "--list shows them")
-	l.verb("replay", "main", "--list", "--at", "1h").want(t, exitUsage, "", "give one of")
+	l.command("replay", "main", "--at", "1h").want(t, exitGood, "the master moved from "+r.From+" to "+r.To, "")
+	l.command("replay", "main", "-o", "svg").want(t, exitGood, "</svg>", "")
+	l.command("replay", "main", "--list").want(t, exitGood, r.Event, "")
+	l.command("replay", "main", "--event", "01X").want(t, exitOther, "", "--list shows them")
+	l.command("replay", "main", "--list", "--at", "1h").want(t, exitUsage, "", "give one of")
 }

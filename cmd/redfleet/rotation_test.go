@@ -65,8 +65,8 @@ func TestRotateAPassword(t *testing.T) {
 	rotate("--without", "n33").want(t, exitUsage, "", "no node \"n33\"")
 	rotate("-o", "json").want(t, exitUsage, "", "--yes")
 	s.run("credentials", "rotate", "mian").want(t, exitUsage, "", "main")
-	for verb, says := range map[string]string{"finish": "no rotation is under way", "revert": "is kept nowhere"} {
-		redfleet(t, "credentials", verb, "main", "--consul", s.address, "--fleet", "shop").want(t, exitOther, "", says)
+	for command, says := range map[string]string{"finish": "no rotation is under way", "revert": "is kept nowhere"} {
+		redfleet(t, "credentials", command, "main", "--consul", s.address, "--fleet", "shop").want(t, exitOther, "", says)
 	}
 	out := rotate("--password-file", from, "--yes", "-o", "json")
 	var made operation.Entry

@@ -33,7 +33,7 @@ type crashSide struct {
 	// pid returns the PID of a node's server.
 	pid func(node int) (int, error)
 	// These make a node's server fail to start, and undo that. Both may be nil.
-	spoil, mend func(node int) error
+	spoil, repair func(node int) error
 	// back restarts a node's server. It is nil if an agent does that.
 	back func(ctx context.Context, node, master int) error
 	// tag reports whether Consul names a master other than dead. It is nil without Consul.
@@ -67,7 +67,7 @@ func benchCrash(ctx context.Context, m *machine, rounds int) (err error) {
 	if err != nil {
 		return err
 	}
-	stuck.spoil, stuck.mend = l.spoil, l.mend
+	stuck.spoil, stuck.repair = l.spoil, l.repair
 	plain := b.crashSide()
 	sides := []*crashSide{evident, stuck, plain}
 	for _, s := range sides {
@@ -154,8 +154,8 @@ func (s *crashSide) round(ctx context.Context, round int) error {
 	if err := s.measure(ctx, dead, began); err != nil {
 		return err
 	}
-	if s.mend != nil {
-		if err := s.mend(dead); err != nil {
+	if s.repair != nil {
+		if err := s.repair(dead); err != nil {
 			return err
 		}
 	}
@@ -250,7 +250,7 @@ func (l *lab) spoil(node int) error {
 	return errors.Join(err, f.Close())
 }
 
-func (l *lab) mend(node int) error {
+func (l *lab) repair(node int) error {
 	path := l.conf(stuckGroup, node, stuckAbove)
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -105,7 +105,7 @@ func upgradeProxies(ctx context.Context, r *proxiedRound) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for i, pid := range pids {
-		err := pollFor(ctx, "the proxy of "+nodeName(i+1)+" runs anew under its pid", func() (bool, error) {
+		err := pollFor(ctx, "the proxy of "+nodeName(i+1)+" has reloaded with the same PID", func() (bool, error) {
 			now, err := layout(pid)
 			return len(now) > 0 && !bytes.Equal(now, before[i]), err
 		})

@@ -46,7 +46,7 @@ type scene struct {
 	t        *testing.T
 	old, new *goredis.Client
 	Options
-	inStep chan struct{}
+	inSync chan struct{}
 }
 
 func newScene(t *testing.T, sourceConfig ...string) *scene {
@@ -58,7 +58,7 @@ func newScene(t *testing.T, sourceConfig ...string) *scene {
 
 func newEmptyScene(t *testing.T, sourceConfig ...string) *scene {
 	t.Helper()
-	s := &scene{t: t, inStep: make(chan struct{}, 16)}
+	s := &scene{t: t, inSync: make(chan struct{}, 16)}
 	var to fleet.Addr
 	s.old, s.From.Addr = server(t, sourceConfig...)
 	s.new, to = server(t)
@@ -66,7 +66,7 @@ func newEmptyScene(t *testing.T, sourceConfig ...string) *scene {
 	s.Begun = func(context.Context) error { return nil }
 	s.Progress = func(line string) {
 		if strings.HasPrefix(line, "in step") {
-			s.inStep <- struct{}{}
+			s.inSync <- struct{}{}
 		}
 	}
 	return s
@@ -82,7 +82,7 @@ func (s *scene) follow() {
 	running.Go(func() { _, err := Run(s.t.Context(), s.Options); failed <- err })
 	s.t.Cleanup(running.Wait)
 	select {
-	case <-s.inStep:
+	case <-s.inSync:
 	case err := <-failed:
 		s.t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestWhatTheSourceDoesNotTell(t *testing.T) {
 	refusedWith(t, err, "cut over already")
 }
 
-func TestItBeginsAnew(t *testing.T) {
+func TestImportRestarts(t *testing.T) {
 	t.Parallel()
 	for _, harm := range [][]any{{"FLUSHDB"}, {"SWAPDB", 0, 1}, {"CLIENT", "KILL", "TYPE", "normal"}} {
 		t.Run(fmt.Sprint(harm[0]), func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestItBeginsAnew(t *testing.T) {
 			s.follow()
 			s.do(harm...)
 			s.do("SET", "after", "1")
-			<-s.inStep
+			<-s.inSync
 			if r := s.cutOver(usual); r.Restarts != 1 {
 				t.Errorf("%+v", r)
 			}

@@ -140,7 +140,7 @@ func (f fault) try(t *testing.T, s *site) {
 		f.prepare(t, s, f.group)
 	}
 	s.want(want, true)
-	where, mend := f.inject(t, s, f.group)
+	where, repair := f.inject(t, s, f.group)
 	began := time.Now()
 	found := s.await(t, want, true)
 	fired := time.Since(began)
@@ -159,7 +159,7 @@ func (f fault) try(t *testing.T, s *site) {
 		}
 	}
 	began = time.Now()
-	did := mend(found[0])
+	did := repair(found[0])
 	s.await(t, want, false)
 	s.want(want, false)
 	t.Logf("alerts fault=%s alert=%s fired_s=%.0f ended_s=%.0f %s", f.name, want.name, fired.Seconds(), time.Since(began).Seconds(), did)
@@ -173,13 +173,13 @@ func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy
 		s.spec.Lock()
 		defer s.spec.Unlock()
 		s.insist(t, a.Annotations[annotation]+yes, env...)
-		return fmt.Sprintf("verb=%q", a.Annotations[annotation]+yes)
+		return fmt.Sprintf("command=%q", a.Annotations[annotation]+yes)
 	}
 }
 
 // byHand returns a manual remedy. The alert's advice, or its output if it is a redfleet command,
 // must contain says.
-func (s *site) byHand(t *testing.T, says, what string, mend func(alert)) remedy {
+func (s *site) byHand(t *testing.T, says, what string, repair func(alert)) remedy {
 	return func(a alert) string {
 		do := a.Annotations["do"]
 		if strings.HasPrefix(do, "redfleet ") {
@@ -189,7 +189,7 @@ func (s *site) byHand(t *testing.T, says, what string, mend func(alert)) remedy 
 		if !strings.Contains(do, says) {
 			t.Errorf("%q is missing in: %s", says, do)
 		}
-		mend(a)
-		return fmt.Sprintf("verb=%q by_hand=%q", a.Annotations["do"], what)
+		repair(a)
+		return fmt.Sprintf("command=%q by_hand=%q", a.Annotations["do"], what)
 	}
 }

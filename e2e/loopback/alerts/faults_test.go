@@ -136,7 +136,7 @@ func snapshotFails(t *testing.T, s *site, g *group) ([]string, remedy) {
 		t.Fatal(err)
 	}
 	master("BGSAVE")
-	return names(g.nodes[:1]), s.byHand(t, "df -h", "mend the disk", func(alert) {
+	return names(g.nodes[:1]), s.byHand(t, "df -h", "repair the disk", func(alert) {
 		if err := os.Remove(dump); err != nil {
 			t.Fatal(err)
 		}

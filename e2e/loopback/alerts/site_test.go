@@ -112,9 +112,9 @@ func (s *site) end(daemon string, signal syscall.Signal) {
 	p.Stop(signal)
 }
 
-func (s *site) startDaemon(t *testing.T, verb, daemon string, through *gate, settings string) {
+func (s *site) startDaemon(t *testing.T, command, daemon string, through *gate, settings string) {
 	t.Helper()
-	p := s.Spawn(verb, daemon, fmt.Sprintf("%s\nconsul.address = %q", settings, through.Listener.Addr()))
+	p := s.Spawn(command, daemon, fmt.Sprintf("%s\nconsul.address = %q", settings, through.Listener.Addr()))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.daemons[daemon] = p

@@ -97,10 +97,10 @@ func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 		_ = backup.Open(s, r.Name, "main", r.Key).Follow(ctx, func(context.Context) (shards.Servers, error) { return servers, nil },
 			backup.FollowOptions{Spool: r.temp, Every: time.Second})
 	})
-	for _, verb := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait", "--soak", "1s"}} {
-		r.Run(verb...)
+	for _, command := range [][]string{{"verify"}, {"failover", "main", "--yes"}, {"restart", "main", "--yes", "--wait", "--soak", "1s"}} {
+		r.Run(command...)
 		after := time.Now()
-		waittest.For(t, redistest.Patience, "the log continues after "+verb[0], func() bool {
+		waittest.For(t, redistest.Patience, "the log continues after "+command[0], func() bool {
 			w := listed().Windows
 			return len(w) > 0 && w[len(w)-1].To.After(after)
 		})

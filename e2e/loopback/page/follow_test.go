@@ -39,7 +39,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Click(`[data-group="main"] a`)
 	before, toN3 := s.master("main"), pagetest.Button("failover")+`[data-to="n3"]`
 	if question := s.Ask(toN3); !strings.Contains(question, before) || !strings.Contains(question, "Do this?") {
-		t.Errorf("the dialog does not have the verb's question:\n%s", question)
+		t.Errorf("the dialog does not have the command's prompt:\n%s", question)
 	}
 	s.Answer("no")
 	if exit, text := s.End(); exit != 2 || len(s.operations(fleet.RequestFailover)) > 0 {

@@ -63,7 +63,7 @@ func TestWithACLLong(t *testing.T) {
 		}
 		s.Go("#/group/main")
 		s.Await(pagetest.Has(`[data-master]`) + "&&" + pagetest.Has(`[data-phase="soak"]`))
-		if got := s.Verbs(views...); !slices.Equal(got, want) {
+		if got := s.Commands(views...); !slices.Equal(got, want) {
 			t.Errorf("%s has buttons for %q, want %q", who, got, want)
 		}
 		t.Logf("page role=%s buttons=%q", who, want)

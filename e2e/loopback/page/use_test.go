@@ -65,13 +65,13 @@ func (s *site) byKeyboard() {
 	if made := s.operations(fleet.RequestDrain); len(made) > 0 {
 		s.t.Fatalf("nobody agreed to %v", made)
 	}
-	agree := func(verb string) {
-		s.tabTo(pagetest.Button(verb))
+	agree := func(command string) {
+		s.tabTo(pagetest.Button(command))
 		s.Type(pagetest.Enter)
 		s.tabTo(`[data-answer="yes"]`)
 		s.Type(pagetest.Enter)
 		if exit, text := s.End(); exit != 0 {
-			s.t.Fatalf("%s ended with %d:\n%s", verb, exit, text)
+			s.t.Fatalf("%s ended with %d:\n%s", command, exit, text)
 		}
 	}
 	agree("drain")

@@ -62,7 +62,7 @@ func TestRolesLong(t *testing.T) {
 		tb.each(tr)
 	}
 	text := tb.text()
-	t.Logf("\n%s\nroles holders=%d verbs=%d tried=%d", text, len(tb.holders), len(role.Verbs()), tb.tried)
+	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.holders), len(role.Verbs()), tb.tried)
 	tb.inDocs(text)
 }
 
@@ -76,7 +76,7 @@ func (tb *table) each(trials ...trial) {
 			try    func(holder, trial) bool
 		}{{"C", tb.byCommand}, {"A", tb.byAPI}, {"P", tb.byPage}} {
 			for _, tr := range trials {
-				if tb.onPage[tr.verb] = tr.view != ""; way.letter == "P" && tr.view == "" {
+				if tb.onPage[tr.command] = tr.view != ""; way.letter == "P" && tr.view == "" {
 					continue
 				}
 				if tb.used && tr.before != nil {
@@ -85,21 +85,21 @@ func (tb *table) each(trials ...trial) {
 				if tb.used {
 					tb.rest()
 				}
-				v, _ := role.Named(tr.verb)
+				v, _ := role.Named(tr.command)
 				before := tb.state()
 				may := way.try(h, tr)
 				if tb.tried++; may {
-					tb.cells[[2]string{tr.verb, h.name}] += way.letter
+					tb.cells[[2]string{tr.command, h.name}] += way.letter
 				}
 				if tb.used = may && !v.Reads; !tb.used {
 					if after := tb.state(); !maps.Equal(before, after) {
-						tb.t.Errorf("%s, %s, by %s: Consul has changed:\n%s", tr.verb, h.name, way.letter, gocmp.Diff(before, after))
+						tb.t.Errorf("%s, %s, by %s: Consul has changed:\n%s", tr.command, h.name, way.letter, gocmp.Diff(before, after))
 					}
 				}
 			}
 		}
 	}
-	tb.t.Logf("%s took %s", trials[0].verb, time.Since(began).Round(time.Second/10))
+	tb.t.Logf("%s took %s", trials[0].command, time.Since(began).Round(time.Second/10))
 }
 
 var (
@@ -112,11 +112,11 @@ var (
 func (tb *table) past(h holder, tr trial, exit int, said string) bool {
 	tb.t.Helper()
 	// For a fleet-wide role, a single-group spec omits the other groups.
-	if (tr.verb == "plan" || tr.verb == "apply") && !strings.HasSuffix(h.name, " of main") {
+	if (tr.command == "plan" || tr.command == "apply") && !strings.HasSuffix(h.name, " of main") {
 		tr.refused = "leaves it out"
 	}
 	if tr.refused == "" && exit != 0 || tr.refused != "" && (exit != 1 || !strings.Contains(said, tr.refused)) {
-		tb.t.Errorf("%s, %s: exit code %d\n%s", tr.verb, h.name, exit, said)
+		tb.t.Errorf("%s, %s: exit code %d\n%s", tr.command, h.name, exit, said)
 	}
 	return strings.Contains(said, tr.shows)
 }
@@ -127,7 +127,7 @@ func (tb *table) byCommand(h holder, tr trial) bool {
 		return tb.past(h, tr, exit, said)
 	}
 	if exit != 1 || !wayOn.MatchString(said) {
-		tb.t.Errorf("%s, %s: it is refused with exit code %d, and has to say how to go on:\n%s", tr.verb, h.name, exit, said)
+		tb.t.Errorf("%s, %s: it is refused with exit code %d, and has to say how to go on:\n%s", tr.command, h.name, exit, said)
 	}
 	return false
 }
@@ -142,8 +142,8 @@ func (tb *table) byAPI(h holder, tr trial) bool {
 			files[value], body["files"] = string(text), files
 		}
 	}
-	method, at, sent := http.MethodGet, "http://"+tb.api+"/v1/"+strings.ReplaceAll(tr.verb, " ", "/"), []byte(nil)
-	if v, _ := role.Named(tr.verb); v.Reads && len(files) == 0 {
+	method, at, sent := http.MethodGet, "http://"+tb.api+"/v1/"+strings.ReplaceAll(tr.command, " ", "/"), []byte(nil)
+	if v, _ := role.Named(tr.command); v.Reads && len(files) == 0 {
 		at += "?" + query.Encode()
 	} else {
 		method = http.MethodPost
@@ -173,13 +173,13 @@ func (tb *table) byPage(h holder, tr trial) bool {
 	if tb.out[h.name] {
 		return false
 	}
-	if p.Go(tr.view); strings.Contains(tb.cells[[2]string{tr.verb, h.name}], "A") {
+	if p.Go(tr.view); strings.Contains(tb.cells[[2]string{tr.command, h.name}], "A") {
 		p.Await(pagetest.Has(selector))
 	}
 	if there := pagetest.Eval[bool](p, pagetest.Has(selector)); !there || tr.button == "" {
 		return there
 	}
-	if tr.verb == "restart" { // the web UI follows the operation, which is blocked
+	if tr.command == "restart" { // the web UI follows the operation, which is blocked
 		p.Ask(tr.button)
 		p.Answer("yes")
 		p.Await(pagetest.Says("dialog", "is made"))
@@ -198,7 +198,7 @@ func (tb *table) text() string {
 	for _, v := range role.Verbs() {
 		offered, tried := tb.onPage[v.Name]
 		if !tried {
-			tb.t.Errorf("the verb %s has no trial", v.Name)
+			tb.t.Errorf("the command %s has no trial", v.Name)
 		}
 		rows += fmt.Sprintf("| `%s` | %s |", v.Name, map[bool]string{true: "yes", false: "no"}[offered])
 		for _, h := range tb.holders {

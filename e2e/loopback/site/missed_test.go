@@ -23,10 +23,10 @@ func TestSiteMissedLong(t *testing.T) {
 	waittest.For(p.t, patience, "a failover at home", func() bool { return home.master() > 0 })
 	l := p.load(home, away)
 	p.more(l, 100)
-	p.inStep(home, away, 1, 2)
+	p.awaitSync(home, away, 1, 2)
 	// A replica that Sentinel has not yet reconfigured would fall two replication IDs behind and
 	// need a full sync.
-	p.inStep(home, home, slices.DeleteFunc(home.all(), func(n int) bool { return n == old })...)
+	p.awaitSync(home, home, slices.DeleteFunc(home.all(), func(n int) bool { return n == old })...)
 	p.fullSyncs(home)
 	p.fullSyncs(away)
 
@@ -42,7 +42,7 @@ func TestSiteMissedLong(t *testing.T) {
 	home.is(fleet.SiteActive)
 	p.more(l, 100)
 	writes := l.stop()
-	p.inStep(home, home, home.all()...)
+	p.awaitSync(home, home, home.all()...)
 	if now := home.master(); now != master {
 		t.Errorf("the master has moved from n%d to n%d", master, now)
 	}

@@ -134,9 +134,9 @@ type switched struct {
 	Demote  site.Demotion
 }
 
-func (s *place) switches(verb string, flags ...string) (d switched) {
+func (s *place) switches(command string, flags ...string) (d switched) {
 	s.t.Helper()
-	s.JSON(&d, append([]string{"site", verb, "main", "--yes", "--timeout", "1m"}, flags...)...)
+	s.JSON(&d, append([]string{"site", command, "main", "--yes", "--timeout", "1m"}, flags...)...)
 	return d
 }
 
@@ -161,8 +161,8 @@ func (s *place) master() int {
 	return slices.IndexFunc(s.all(), func(n int) bool { return s.ask(n).Master }) + 1
 }
 
-// inStep waits until the given nodes of standby catch up with the master of active.
-func (p *pair) inStep(active, standby *place, nodes ...int) {
+// awaitSync waits until the given nodes of standby catch up with the master of active.
+func (p *pair) awaitSync(active, standby *place, nodes ...int) {
 	p.t.Helper()
 	waittest.For(p.t, patience, "a master at "+active.name, func() bool { return active.master() > 0 })
 	has := active.ask(active.master())

@@ -54,10 +54,10 @@ func TestSiteLostLong(t *testing.T) {
 	away.kill(1)
 	p.more(l, 200)
 	writes := l.stop()
-	p.inStep(home, away, 2, 3)
+	p.awaitSync(home, away, 2, 3)
 	p.step("standby-loses-a-node", len(away.lacks(3, writes)), 0, 0, "")
 	away.start(1)
-	p.inStep(home, away, 1, 2, 3)
+	p.awaitSync(home, away, 1, 2, 3)
 	waittest.For(p.t, patience, "the data crosses once again", func() bool { return away.ask(2).Follows == away.addr(1) && away.ask(3).Follows == away.addr(1) })
 	p.fullSyncs(home) // an AOF stores no replication ID
 	p.fullSyncs(away)
@@ -97,7 +97,7 @@ func TestSiteLostLong(t *testing.T) {
 	home.switches("demote", "--discard", "main")
 	home.is(fleet.SiteStandby)
 	writes = l.stop()
-	p.inStep(away, home, home.all()...)
+	p.awaitSync(away, home, home.all()...)
 	home.kept(old, lost)
 	p.step("demoted", len(home.lacks(old, writes)), 0, 3, fmt.Sprintf("kept_in_a_file=%d", len(lost)))
 
@@ -117,7 +117,7 @@ func TestSiteLostLong(t *testing.T) {
 func (p *pair) behind(l *load) (lost int) {
 	p.t.Helper()
 	writes := l.stop()
-	p.inStep(p.home, p.away, p.away.all()...)
+	p.awaitSync(p.home, p.away, p.away.all()...)
 	for _, n := range p.away.all() {
 		lost = max(lost, len(p.away.lacks(n, writes)))
 	}
@@ -129,7 +129,7 @@ func (p *pair) behind(l *load) (lost int) {
 func (p *pair) promotedByHand(upstream int) {
 	p.away.stopAgents(1)
 	p.home.Run("failover", "main", "--to", fmt.Sprintf("n%d", upstream), "--yes")
-	p.inStep(p.home, p.away, 1)
+	p.awaitSync(p.home, p.away, 1)
 	linked := time.Now()
 	for _, n := range p.home.all() {
 		c := redis.DialSentinel(fleet.Addr{Host: p.home.Host(n), Port: 26379}, password)
@@ -153,8 +153,8 @@ func (p *pair) standbyRefuses() {
 	s.prints("standby it follows the other site", "status")
 	s.prints("site", "verify")
 	s.prints("Nothing is lost", "site", "status", "main")
-	for _, verb := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
-		s.Fails("not the active site", strings.Fields(verb)...)
+	for _, command := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
+		s.Fails("not the active site", strings.Fields(command)...)
 	}
 	s.Fails("at both", "credentials", "rotate", "main", "--yes")
 	s.Run("drain", "n1", "--skip", "main")
@@ -190,7 +190,7 @@ func (p *pair) planned(name string, from, to *place) {
 	}
 	from.is(fleet.SiteStandby)
 	writes := l.stop()
-	p.inStep(to, from, from.all()...)
+	p.awaitSync(to, from, from.all()...)
 	p.step(name, len(from.lacks(1, writes))+len(to.lacks(to.master(), writes)), 0, 0, fmt.Sprintf("written=%d pause_s=%.1f", len(writes), pause(writes).Seconds()))
 }
 
@@ -213,7 +213,7 @@ func TestSitePartitionLong(t *testing.T) {
 	away.apply()
 	l := p.load(home)
 	p.more(l, 200)
-	p.inStep(home, away, away.all()...)
+	p.awaitSync(home, away, away.all()...)
 	p.way.cut.Store(true)
 	p.more(l, 200)
 	away.WaitFor(patience, "the link is missed", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded && a.Site.Link == "down" })
@@ -243,7 +243,7 @@ func TestSitePartitionLong(t *testing.T) {
 	}
 	home.is(fleet.SiteStandby)
 	home.kept(old, lost)
-	p.inStep(away, home, home.all()...)
+	p.awaitSync(away, home, home.all()...)
 	p.step("partition-demoted", len(home.lacks(old, writes))-len(lost), 0, 3, fmt.Sprintf("past_fork_bytes=%d", past))
 	p.planned("partition-home-again", away, home)
 	for _, label := range apply.SiteLabels() {
@@ -266,7 +266,7 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	l := p.load(home)
 	p.more(l, 500)
 	writes := l.stop()
-	p.inStep(home, away, 1)
+	p.awaitSync(home, away, 1)
 
 	away.stopAgents(1)
 	home.kill(1)
@@ -285,7 +285,7 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	p.step("home-comes-back-empty", len(away.lacks(1, writes)), 0, 0, "")
 	home.is(fleet.SiteFenced)
 	home.switches("demote", "--discard", "main")
-	p.inStep(away, home, 1)
+	p.awaitSync(away, home, 1)
 	p.step("home-gets-its-data-back", len(home.lacks(1, writes)), 0, 1, "")
 }
 

@@ -123,7 +123,7 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 			}
 		}
 		if now := syncs(); !slices.Equal(now, before) {
-			r.t.Fatalf("a replica has connected anew: %q, before %q", now, before)
+			r.t.Fatalf("a replica has reconnected: %q, before %q", now, before)
 		}
 	}
 }

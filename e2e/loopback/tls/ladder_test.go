@@ -104,17 +104,17 @@ func (r *rig) waitsFor(text string) {
 	})
 }
 
-// TestClearEndsLong checks that a plaintext client blocks the migration until --end-clear-clients
+// TestPlaintextEndsLong checks that a plaintext client blocks the migration until --end-clear-clients
 // is given, after which the kernel lists no plaintext connection.
-func TestClearEndsLong(t *testing.T) {
+func TestPlaintextEndsLong(t *testing.T) {
 	eachEngine(t, func(t *testing.T, engine string) {
 		for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Replication, fleet.Cluster} {
-			t.Run(string(topology), func(t *testing.T) { newRig(t, topology, engine).clearEnds() })
+			t.Run(string(topology), func(t *testing.T) { newRig(t, topology, engine).plaintextEnds() })
 		}
 	})
 }
 
-func (r *rig) clearEnds() {
+func (r *rig) plaintextEnds() {
 	r.apply(fleet.TLSBoth, "--wait")
 	app := r.application(fleet.TLSBoth)
 	r.apply(fleet.TLSOn)
@@ -135,15 +135,15 @@ func (r *rig) clearEnds() {
 	r.WaitState("the plaintext connections are closed", plaintextClosed)
 	for _, goal := range r.State().Goals {
 		for _, g := range goal.Instances {
-			inClear, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)
-			if _, second := (redis.Network{}).SpeaksClear(r.t.Context(), g.TLS.Second(g.Addr)); inClear || err != nil || second == nil {
-				r.t.Errorf("%s: speaks clear %t (%v); its second port: %v", g.Addr, inClear, err, second)
+			plaintext, err := redis.Network{}.SpeaksClear(r.t.Context(), g.Addr)
+			if _, second := (redis.Network{}).SpeaksClear(r.t.Context(), g.TLS.Second(g.Addr)); plaintext || err != nil || second == nil {
+				r.t.Errorf("%s: accepts plaintext %t (%v); its second port: %v", g.Addr, plaintext, err, second)
 			}
 		}
 	}
 	app.use(kindsAt(fleet.TLSOn)...)
 	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 || len(before) < 3 {
-		r.t.Errorf("%d connections in clear, %d writes lost, errors: %v", len(before), lost, errs)
+		r.t.Errorf("%d plaintext connections, %d writes lost, errors: %v", len(before), lost, errs)
 	}
 	if r.topology != fleet.Replication {
 		r.Run(append([]string{"failover", "main", "--yes"}, map[fleet.Topology][]string{fleet.Cluster: {"--shard", "1"}}[r.topology]...)...)

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 )
 
-// verbsFromOutside checks that commands that connect to servers directly work on a TLS-only group.
-func verbsFromOutside(t *testing.T, topology fleet.Topology) *rig {
+// directCommands checks that commands that connect to servers directly work on a TLS-only group.
+func directCommands(t *testing.T, topology fleet.Topology) *rig {
 	t.Helper()
 	r := newRig(t, topology, "")
 	r.apply(fleet.TLSOn, "--wait")
@@ -41,14 +41,14 @@ func verbsFromOutside(t *testing.T, topology fleet.Topology) *rig {
 	return r
 }
 
-func TestVerbsFromOutsideLong(t *testing.T) {
+func TestDirectCommandsLong(t *testing.T) {
 	t.Parallel()
-	verbsFromOutside(t, fleet.Sentinel).Run("drill", "failover", "main", "--yes")
+	directCommands(t, fleet.Sentinel).Run("drill", "failover", "main", "--yes")
 }
 
-func TestVerbsFromOutsideOfClusterLong(t *testing.T) {
+func TestDirectCommandsOfClusterLong(t *testing.T) {
 	t.Parallel()
-	r := verbsFromOutside(t, fleet.Cluster)
+	r := directCommands(t, fleet.Cluster)
 	r.Run("cluster", "rebalance", "main", "--by", "memory", "--yes")
 	if out := r.Try("cluster", "rebalance", "main", "--by", "load", "--sample", "200ms", "--yes"); !out.Contains("no slot has any load") {
 		t.Errorf("the load of a cluster at rest: %s", out)

@@ -13,9 +13,9 @@ import (
 // sameAnswers compares the JSON output of both versions for the same fleet.
 func (f *old) sameAnswers(when string) {
 	f.t.Helper()
-	for _, verb := range []string{"status", "verify", "events"} {
+	for _, command := range []string{"status", "verify", "events"} {
 		// The fleet can change between the two runs, so wait until it is stable.
-		eventually(f.t, standsFor, when+": both versions answer the same", func() string { return f.differs(verb, "-o", "json") })
+		eventually(f.t, standsFor, when+": both versions answer the same", func() string { return f.differs(command, "-o", "json") })
 	}
 }
 

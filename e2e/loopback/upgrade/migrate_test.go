@@ -55,9 +55,9 @@ func (f *old) migrate() {
 // goal.
 func (f *old) refusedByTheRelease() {
 	f.t.Helper()
-	for _, verb := range [][]string{{"apply", "fleet.toml"}, {"verify"}} {
-		if o := f.run(f.released, verb...); o.Code == 0 || !strings.Contains(o.Stdout+o.Stderr, "upgrade redfleet here") {
-			f.t.Errorf("%v of the release: %s", verb, o)
+	for _, command := range [][]string{{"apply", "fleet.toml"}, {"verify"}} {
+		if o := f.run(f.released, command...); o.Code == 0 || !strings.Contains(o.Stdout+o.Stderr, "upgrade redfleet here") {
+			f.t.Errorf("%v of the release: %s", command, o)
 		}
 	}
 	before, servers := f.world(), f.servers()

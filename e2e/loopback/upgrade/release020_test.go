@@ -71,7 +71,7 @@ var proxyPorts = map[string]string{"sessions": "7379", "carts": "7390"}
 func TestUpgradeFrom020Long(t *testing.T) {
 	t.Parallel()
 	released, present := build(t, release020)
-	sameVerbs(t, released, present)
+	sameHelp(t, released, present)
 	f := bringUp020(t, released, present)
 	backups := f.takeBackups()
 	beforeUpgrade := f.restorePoint()

@@ -113,8 +113,8 @@ func (s *site) settings(name, node string, values map[string]string) {
 func (s *site) start(p program, who string) {
 	s.t.Helper()
 	s.stop(who, syscall.SIGTERM)
-	verb, node, _ := strings.Cut(who, " ")
-	cmd := exec.Command(p.path, verb, "--config", s.file(node, verb+".toml"))
+	command, node, _ := strings.Cut(who, " ")
+	cmd := exec.Command(p.path, command, "--config", s.file(node, command+".toml"))
 	cmd.Dir, cmd.Env = s.file(node), environment()
 	s.daemons[who] = fleettest.StartProcess(s.t, cmd)
 }

@@ -63,9 +63,9 @@ password = { file = "sessions.password" }
 func TestAReleasedFleetGoesOnLong(t *testing.T) {
 	t.Parallel()
 	released, present := build(t, release010)
-	t.Run("verbs and flags", func(t *testing.T) {
+	t.Run("commands and flags", func(t *testing.T) {
 		t.Parallel()
-		sameVerbs(t, released, present)
+		sameHelp(t, released, present)
 	})
 	t.Run("the agents first", func(t *testing.T) {
 		t.Parallel()

@@ -106,22 +106,22 @@ func (p *Page) SignIn(token string) bool {
 	return Eval[bool](p, Has("nav"))
 }
 
-// Verbs returns the commands that have a button in views, by default the current view.
-func (p *Page) Verbs(views ...string) (verbs []string) {
+// Commands returns the commands that have a button in views, by default the current view.
+func (p *Page) Commands(views ...string) (commands []string) {
 	p.t.Helper()
 	if len(views) == 0 {
-		verbs = Eval[[]string](p, "[...document.querySelectorAll('[data-verb]')].map((e) => e.dataset.verb)")
+		commands = Eval[[]string](p, "[...document.querySelectorAll('[data-verb]')].map((e) => e.dataset.verb)")
 	}
 	for _, view := range views {
 		p.Go(view)
-		verbs = append(verbs, p.Verbs()...)
+		commands = append(commands, p.Commands()...)
 	}
-	slices.Sort(verbs)
-	return slices.Compact(verbs)
+	slices.Sort(commands)
+	return slices.Compact(commands)
 }
 
 // Button returns the selector for a command's buttons.
-func Button(verb string) string { return fmt.Sprintf("[data-verb=%q]", verb) }
+func Button(command string) string { return fmt.Sprintf("[data-verb=%q]", command) }
 
 // Ask clicks a button and returns the dialog's text once the command prompts or exits.
 func (p *Page) Ask(button string) string {

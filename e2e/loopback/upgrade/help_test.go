@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// sameVerbs checks that every command, documented exit code and flag of a release still exists.
+// sameHelp checks that every command, documented exit code and flag of a release still exists.
 // Flags must keep their shorthand and arity. Hidden commands and flags count too.
-func sameVerbs(t *testing.T, released, present program) {
+func sameHelp(t *testing.T, released, present program) {
 	known, commands := 0, commandsOf(t, released)
 	for _, hidden := range []string{"devconsul", "takeover"} { // labs and systemd drop-ins of a release run these
 		maps.Copy(commands, commandsOf(t, released, hidden))
@@ -21,19 +21,19 @@ func sameVerbs(t *testing.T, released, present program) {
 	for _, hidden := range []string{"drain --yes", "undrain --yes", "fleet migrate --fleet=shop", "fleet remove --fleet=shop"} {
 		help(t, present, strings.Fields(hidden)...) // fails on an unknown flag
 	}
-	for verb, was := range commands {
-		is := help(t, present, strings.Fields(verb)...)
-		if !strings.Contains(is, "Usage:\n  redfleet "+verb) { // an unknown subcommand prints its parent's help
-			t.Errorf("redfleet %s no longer exists", verb)
+	for command, was := range commands {
+		is := help(t, present, strings.Fields(command)...)
+		if !strings.Contains(is, "Usage:\n  redfleet "+command) { // an unknown subcommand prints its parent's help
+			t.Errorf("redfleet %s no longer exists", command)
 		}
 		if lost := removed(exitCodesOf(was), exitCodesOf(is)); lost != "" {
-			t.Errorf("redfleet %s no longer documents these exit codes: %s", verb, lost)
+			t.Errorf("redfleet %s no longer documents these exit codes: %s", command, lost)
 		}
 		now := flagsOf(is)
 		for _, flag := range flagsOf(was) {
 			known++
 			if !slices.Contains(now, flag) {
-				t.Errorf("redfleet %s: the release has %s; now there are %s", verb, flag, strings.Join(now, ", "))
+				t.Errorf("redfleet %s: the release has %s; now there are %s", command, flag, strings.Join(now, ", "))
 			}
 		}
 	}
@@ -50,14 +50,14 @@ var (
 )
 
 // commandsOf returns p's commands with their help.
-func commandsOf(t *testing.T, p program, verb ...string) map[string]string {
+func commandsOf(t *testing.T, p program, command ...string) map[string]string {
 	t.Helper()
-	text := help(t, p, verb...)
-	out := map[string]string{strings.Join(verb, " "): text}
+	text := help(t, p, command...)
+	out := map[string]string{strings.Join(command, " "): text}
 	if found := subcommands.FindStringSubmatch(text); found != nil {
 		for line := range strings.Lines(found[1]) {
 			name := strings.Fields(line)[0]
-			maps.Copy(out, commandsOf(t, p, slices.Concat(verb, []string{name})...))
+			maps.Copy(out, commandsOf(t, p, slices.Concat(command, []string{name})...))
 		}
 	}
 	return out
@@ -78,13 +78,13 @@ func flagsOf(help string) []string {
 	return out
 }
 
-func help(t *testing.T, p program, verb ...string) string {
+func help(t *testing.T, p program, command ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), p.path, slices.Concat(verb, []string{"--help"})...)
+	cmd := exec.CommandContext(t.Context(), p.path, slices.Concat(command, []string{"--help"})...)
 	cmd.Env = environment()
 	out, err := cmd.Output()
 	if err != nil {
-		t.Errorf("%s: redfleet %s --help: %v", p, strings.Join(verb, " "), err)
+		t.Errorf("%s: redfleet %s --help: %v", p, strings.Join(command, " "), err)
 	}
 	return string(out)
 }

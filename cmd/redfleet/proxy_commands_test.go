@@ -33,7 +33,7 @@ func TestProxiesInStatusAndVerify(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	serve(t, s.client, "shop")
-	says := func(verb string) string { return s.run(verb, "-o", "json").stdout }
+	says := func(command string) string { return s.run(command, "-o", "json").stdout }
 	before := says("status")
 	if strings.Contains(before+says("verify"), "prox") {
 		t.Errorf("a fleet without proxies tells of them: %s", before)

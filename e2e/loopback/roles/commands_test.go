@@ -18,7 +18,7 @@ import (
 
 // trial describes how to test one command. Group commands target main or the cluster.
 type trial struct {
-	verb string
+	command string
 	// params lists the arguments and then the flags, by their API names.
 	params []string
 	args   int
@@ -76,11 +76,11 @@ func (s *site) well() { s.must("verify", "main", "--wait") }
 func (s *site) live() []trial {
 	main, node := []string{"group=main"}, []string{"node=n4"}
 	return []trial{
-		{verb: "verify", params: append(main, "wait=true"), args: 1},
-		{verb: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.well},
-		{verb: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
-		{verb: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},
-		{verb: "cluster repair", params: []string{"group=shards"}, args: 1, before: func() { s.must("undrain", "n4") }},
+		{command: "verify", params: append(main, "wait=true"), args: 1},
+		{command: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.well},
+		{command: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
+		{command: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},
+		{command: "cluster repair", params: []string{"group=shards"}, args: 1, before: func() { s.must("undrain", "n4") }},
 	}
 }
 
@@ -88,12 +88,12 @@ func (s *site) live() []trial {
 func (s *site) rotation() []trial {
 	params, n := []string{"group=main", "yes=true", "wait=true"}, 0
 	return []trial{
-		{verb: "credentials rotate", params: append(params, "password-file=new.pass"), args: 1, before: func() {
+		{command: "credentials rotate", params: append(params, "password-file=new.pass"), args: 1, before: func() {
 			n++
 			s.WriteFile("new.pass", fmt.Sprintf("a-new-password-of-the-test-%d\n", n))
 		}},
-		{verb: "credentials revert", params: params, args: 1},
-		{verb: "credentials finish", params: params, args: 1},
+		{command: "credentials revert", params: params, args: 1},
+		{command: "credentials finish", params: params, args: 1},
 	}
 }
 
@@ -105,33 +105,33 @@ func (s *site) waiting(own string) []trial {
 	s.WriteFile("old.pass", "the-password-of-no-server\n")
 	s.WriteFile("own.toml", own)
 	return []trial{
-		{verb: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
-		{verb: "events", params: main[:1], args: 1},
-		{verb: "replay", params: main[:1], args: 1},
-		{verb: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
-		{verb: "operations", shows: held, view: "#/operations", sight: of},
-		{verb: "audit", view: "#/audit", sight: "[data-audit]"},
-		{verb: "spec show", shows: `"main"`},
-		{verb: "spec history"},
-		{verb: "spec diff"},
-		{verb: "restart", params: main, args: 1, view: "#/group/main", button: pagetest.Button("restart"), before: fresh},
-		{verb: "operations pause", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations pause"), before: fresh},
-		{verb: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.again(spec, "test")},
-		{verb: "operations abort", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations abort"), before: fresh},
-		{verb: "plan", params: []string{"file=own.toml"}, args: 1, before: fresh},
-		{verb: "apply", params: []string{"file=own.toml", "yes=true"}, args: 1, before: fresh},
-		{verb: "spec revert", params: []string{"yes=true"}, before: fresh},
-		{verb: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "no server would be left"},
-		{verb: "group remove", params: main, args: 1, before: fresh},
-		{verb: "group purge", params: main, args: 1, refused: "main", before: fresh},
-		{verb: "cluster scale", params: append(shards, "shards=4"), args: 1, refused: "has half", before: fresh},
-		{verb: "cluster rebalance", params: shards, args: 1, before: fresh},
-		{verb: "cluster move", params: append(shards, "slots=1", "to=2"), args: 1, before: fresh},
-		{verb: "cluster remove", params: []string{"group=shards", "shard=3", "yes=true"}, args: 2, refused: "shard", before: fresh},
-		{verb: "key rotate", params: []string{"yes=true"}, refused: "key"},
-		{verb: "adopt", params: []string{"group=found", "password-file=old.pass", "yes=true"}, args: 1, refused: "found"},
-		{verb: "fleet migrate", params: []string{"fleet=shop", "back=true", "yes=true"}, args: 1},
-		{verb: "proxy forget", params: []string{"name=app1"}, args: 1, before: func() {
+		{command: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
+		{command: "events", params: main[:1], args: 1},
+		{command: "replay", params: main[:1], args: 1},
+		{command: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
+		{command: "operations", shows: held, view: "#/operations", sight: of},
+		{command: "audit", view: "#/audit", sight: "[data-audit]"},
+		{command: "spec show", shows: `"main"`},
+		{command: "spec history"},
+		{command: "spec diff"},
+		{command: "restart", params: main, args: 1, view: "#/group/main", button: pagetest.Button("restart"), before: fresh},
+		{command: "operations pause", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations pause"), before: fresh},
+		{command: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.again(spec, "test")},
+		{command: "operations abort", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations abort"), before: fresh},
+		{command: "plan", params: []string{"file=own.toml"}, args: 1, before: fresh},
+		{command: "apply", params: []string{"file=own.toml", "yes=true"}, args: 1, before: fresh},
+		{command: "spec revert", params: []string{"yes=true"}, before: fresh},
+		{command: "node remove", params: []string{"node=n1", "yes=true"}, args: 1, refused: "no server would be left"},
+		{command: "group remove", params: main, args: 1, before: fresh},
+		{command: "group purge", params: main, args: 1, refused: "main", before: fresh},
+		{command: "cluster scale", params: append(shards, "shards=4"), args: 1, refused: "has half", before: fresh},
+		{command: "cluster rebalance", params: shards, args: 1, before: fresh},
+		{command: "cluster move", params: append(shards, "slots=1", "to=2"), args: 1, before: fresh},
+		{command: "cluster remove", params: []string{"group=shards", "shard=3", "yes=true"}, args: 2, refused: "shard", before: fresh},
+		{command: "key rotate", params: []string{"yes=true"}, refused: "key"},
+		{command: "adopt", params: []string{"group=found", "password-file=old.pass", "yes=true"}, args: 1, refused: "found"},
+		{command: "fleet migrate", params: []string{"fleet=shop", "back=true", "yes=true"}, args: 1},
+		{command: "proxy forget", params: []string{"name=app1"}, args: 1, before: func() {
 			s.put(s.Keys.Proxy("app1"), fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyStopped})
 		}},
 	}
@@ -139,7 +139,7 @@ func (s *site) waiting(own string) []trial {
 
 // words returns the trial's command line.
 func (t trial) words() []string {
-	words := strings.Fields(t.verb)
+	words := strings.Fields(t.command)
 	for i, p := range t.params {
 		if _, value, _ := strings.Cut(p, "="); i < t.args {
 			words = append(words, value)
