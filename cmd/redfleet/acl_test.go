@@ -44,17 +44,13 @@ func fill(t *testing.T, root *consul.Client, name string) {
 		keys.Event("01"):    fleet.Event{At: time.Now(), Who: "c1", What: "it began"},
 	} {
 		value, err := records.Encode(record)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := root.Txn(t.Context(), consul.Set(key, value)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// Register a service for the ACLs to filter.
-	if err := root.Register(t.Context(), consul.Service{ID: name + "-n1", Name: name + "-main"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, root.Register(t.Context(), consul.Service{ID: name + "-n1", Name: name + "-main"}))
 	// Consul's catalog sync can fail just after startup, and is retried 15 to 30 s later (K10).
 	waittest.For(t, waittest.Limit, "the service is in the catalog", func() bool {
 		list, err := root.Services(t.Context(), name+"-main")
@@ -118,9 +114,7 @@ func wantMissing(t *testing.T, err error, right consul.Right) {
 func all(t *testing.T, root *consul.Client) string {
 	t.Helper()
 	entries, err := root.List(t.Context(), "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var b strings.Builder
 	for _, e := range entries {
 		b.WriteString(e.Key + "=" + string(e.Value) + "\n")

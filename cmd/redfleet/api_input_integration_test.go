@@ -74,9 +74,7 @@ func countingEngine(t *testing.T) (options speccheck.Options, name string, start
 	t.Helper()
 	e, log := enginetest.Installed(t), file(t, "starts", "")
 	script := file(t, "server", fmt.Sprintf("#!/bin/sh\necho >> %s\nexec %s \"$@\"\n", log, e.Server))
-	if err := exec.CommandContext(t.Context(), "chmod", "700", script).Run(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, exec.CommandContext(t.Context(), "chmod", "700", script).Run())
 	return speccheck.Options{RedisServer: script, ValkeyServer: script}, e.Name, func() int {
 		text, _ := os.ReadFile(log)
 		return len(text)

@@ -24,9 +24,7 @@ func (s *site) serveAPI() string {
 	log, _ := test.NewNullLogger()
 	stop, err := besideCoordinator(root, specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: s.keyFile, HTTP: address, Metrics: specfile.Off,
 		Consul: specfile.ConsulConfig{Address: s.address}}, log)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	s.t.Cleanup(stop)
 	waittest.NoError(s.t, waittest.Limit, func() error {
 		got := redfleet(s.t, "operations", "--api", address)

@@ -35,9 +35,7 @@ func callAPI(t *testing.T, url, token string, body any) called {
 	resp := openAPICall(t, url, token, body)
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return called{resp.StatusCode, string(text)}
 }
 
@@ -49,14 +47,10 @@ func openAPICall(t *testing.T, url, token string, body any) *http.Response {
 		text, _ = json.Marshal(body)
 	}
 	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(text))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"bearer " + token}}
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return resp
 }
 
@@ -113,7 +107,7 @@ func answering(t *testing.T, answer string, args ...string) outcome {
 // the audit log.
 func TestAPIOfALab(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 27)
+	l := newLabSite(t)
 	page := l.up().Page
 	description := callAPI(t, page+"v1/openapi.json", "", nil).body
 	call := func(path string, body any) called {

@@ -37,9 +37,7 @@ func guardedAPI(t *testing.T, acl *consultest.ACL) (base string) {
 	log, _ := test.NewNullLogger()
 	stop, err := besideCoordinator(root, specfile.CoordinatorConfig{Fleet: "shop", Name: "c1", KeyFile: newSite(t).keyFile, HTTP: "0.0.0.0:" + port, Metrics: specfile.Off,
 		Consul: specfile.ConsulConfig{Address: acl.Addr, TokenFile: acl.RootFile(t)}}, log)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(stop)
 	waittest.For(t, waittest.Limit, "the API listens beyond 127.0.0.1", func() bool {
 		c, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", "127.0.0.2:"+port)
@@ -54,9 +52,7 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 	keys, base := fleet.KeysOf("shop"), guardedAPI(t, acl)
 	token := func(rules string) string {
 		secret, err := consul.OwnSecret(acl.TokenFile(t, rules))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return secret
 	}
 	type fields = map[string]any
@@ -69,9 +65,7 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 
 	t.Run("Consul has the last word", func(t *testing.T) {
 		spec, err := os.ReadFile(moreGroups(t, "shop"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		apply := fields{"file": "a", "files": fields{"a": string(spec)}}
 		noHistory := token(policy.Operator("shop").HCL() + `key_prefix "redfleet/shop.revisions/" { policy = "deny" }`)
 		callAPI(t, base+"spec/history", noHistory, nil).want(t, http.StatusForbidden, "shop.revisions")
@@ -139,9 +133,7 @@ func TestAPIForTheAdminOfOneGroup(t *testing.T) {
 	acl, _ := withFolders(t)
 	base := guardedAPI(t, acl)
 	token, err := consul.OwnSecret(acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", role.Admin).HCL()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	type fields = map[string]any
 	plan := func(spec string) fields { return fields{"file": "a", "files": fields{"a": spec}} }
 	callAPI(t, base+"plan", token, plan(shopSpec+"config = { timeout = 321 }\n")).want(t, http.StatusOK, "321")

@@ -98,13 +98,9 @@ func elected(s *site) {
 // generated stores planted as the group's encrypted password.
 func generated(s *site) {
 	password, err := secret.NewPassword(planted)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	sealed, err := secret.Seal(s.key.Recipient(), password)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	s.put(s.keys.Secret("main"), fleet.Secret{Format: fleet.Format, Group: "main", GroupID: "g", Version: 1, Recipient: s.key.Recipient(), Sealed: sealed})
 }
 
@@ -129,9 +125,7 @@ func TestApplyComparesAGeneratedPassword(t *testing.T) {
 	from := file(t, "password", "another-one\n")
 	spec := file(t, "spec.toml", shopSpec+"password = { file = \""+from+"\" }\n")
 	s.run("apply", spec).want(t, exitOther, "", "another password than the one in use")
-	if err := os.WriteFile(from, []byte(planted), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(from, []byte(planted), 0o600))
 	s.run("apply", spec).want(t, exitGood, "applied", "")
 	s.run("apply", spec).want(t, exitGood, "nothing to change", "")
 	s.run("apply", file(t, "spec.toml", shopSpec)).want(t, exitGood, "applied", "")
@@ -152,35 +146,25 @@ func TestApplySealsThePassword(t *testing.T) {
 	}
 	s.run("apply", spec).want(t, exitGood, "nothing to change", "")
 
-	if err := os.WriteFile(password, []byte("another-one"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(password, []byte("another-one"), 0o600))
 	// The password and key can be corrected until they are in use.
 	s.run("apply", spec).want(t, exitGood, "main", "")
 	if got, err := s.key.Open(s.spec().Passwords["main"], s.key.Recipient()); err != nil || got.Reveal() != "another-one" {
 		t.Errorf("the corrected password does not open: %v", err)
 	}
 	elected(s)
-	if err := os.WriteFile(password, []byte("a-third-one"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(password, []byte("a-third-one"), 0o600))
 	s.run("apply", spec).want(t, exitOther, "", "another password than the one in use")
 	changed := file(t, "spec.toml", shopSpec+"password = { file = \""+password+"\" }\n[group.config]\nmaxmemory = \"1gb\"\n")
 	s.run("apply", changed).want(t, exitOther, "", "another password than the one in use")
 
 	s.keyFile = filepath.Join(t.TempDir(), "other.key")
 	other, err := secret.GenerateKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := other.WriteKey(s.keyFile); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, other.WriteKey(s.keyFile))
 	s.run("apply", spec).want(t, exitOther, "", other.Recipient())
 	s.keyFile = filepath.Join(t.TempDir(), "shop2.key")
-	if err := other.ForFleet("shop2").WriteKey(s.keyFile); err != nil {
-		t.Fatal(err)
-	}
+	must(t, other.ForFleet("shop2").WriteKey(s.keyFile))
 	third := file(t, "spec.toml", strings.Replace(shopSpec, "shop", "shop3", 1)+"password = { file = \""+password+"\" }\n")
 	s.run("apply", third).want(t, exitOther, "", `the key is of fleet "shop2", and this is fleet "shop3"`)
 }
@@ -220,9 +204,7 @@ func TestManyGroupsInOneApply(t *testing.T) {
 func (s *site) editor() *editor {
 	s.t.Helper()
 	e := &editor{conn: &connection{}, name: "shop", client: s.client, warn: io.Discard}
-	if err := e.read(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, e.read(s.t.Context()))
 	return e
 }
 
@@ -345,14 +327,10 @@ func TestCredentials(t *testing.T) {
 	}
 
 	other, err := secret.GenerateKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	right := s.key.Recipient()
 	s.keyFile = filepath.Join(t.TempDir(), "other.key")
-	if err := other.WriteKey(s.keyFile); err != nil {
-		t.Fatal(err)
-	}
+	must(t, other.WriteKey(s.keyFile))
 	out := s.run("credentials", "show", "main")
 	out.want(t, exitOther, "", other.Recipient())
 	out.want(t, exitOther, "", right)

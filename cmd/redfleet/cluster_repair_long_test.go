@@ -84,9 +84,7 @@ func (c *ailing) off(all ...*health.Instance) {
 		_ = c.agents[i.Node].Stop()
 	}
 	for _, i := range all {
-		if err := c.Units(ailingNode(i.Node)).Kill(c.t.Context(), i.Report.ID); err != nil {
-			c.t.Fatal(err)
-		}
+		must(c.t, c.Units(ailingNode(i.Node)).Kill(c.t.Context(), i.Report.ID))
 	}
 }
 

@@ -31,9 +31,7 @@ func scalingSite(t *testing.T) *site {
 			_, err = s.client.Txn(t.Context(), consul.Lock(keys.Report(node), b, session))
 		}
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return s
 }
 

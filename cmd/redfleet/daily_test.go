@@ -79,15 +79,11 @@ func TestWaitForAGroupThatGoes(t *testing.T) {
 	s := newSite(t)
 	s.run("apply", file(t, "spec.toml", shopSpec)).want(t, exitGood, "+ main", "")
 	c, err := consul.New(consul.Options{Address: s.address})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(c.Close)
 	conn := &connection{opened: c, fleet: "shop"}
 	w, err := conn.load(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit)
 	defer cancel()
 	_, err = c.Txn(ctx, consul.Delete(s.keys.Spec()))
@@ -111,9 +107,7 @@ func TestWaitWithATokenFromAPipe(t *testing.T) {
 	s.address = front.URL
 	for _, args := range [][]string{{"apply", file(t, "spec.toml", shopSpec)}, {"verify"}} {
 		r, w, err := os.Pipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		_, err = w.WriteString(planted)
 		if err = errors.Join(err, w.Close()); err != nil {
 			t.Fatal(err)
@@ -139,9 +133,7 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 				stand := devconsul.New(devconsul.Options{})
 				defer stand.Close()
 				client, err := consul.New(consul.Options{Address: "consul", Transport: devconsultest.Direct{Handler: stand.Handler()}})
-				if err != nil {
-					t.Fatal(err)
-				}
+				must(t, err)
 				s := &site{t: t, client: client, keys: fleet.KeysOf("shop")}
 				r := fleet.Request{Format: fleet.Format, ID: "01", Kind: fleet.RequestSettings, Phase: fleet.RequestMade}
 				s.put(s.keys.Spec(), shopRecord())

@@ -66,9 +66,7 @@ func TestMaintenanceLong(t *testing.T) {
 	to("n1").want(t, exitGood, "the master is on n1 already", "")
 	to("n3").want(t, exitGood, "the master was on n1 and is on n3", "")
 
-	if err := coordinator.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, coordinator.Stop())
 	to("n2").want(t, exitOther, "", "only a coordinator can have n2 preferred")
 	whole("drain", "n2", "--deadline", "1s").want(t, exitUnreachable, "", "it was taken back")
 }

@@ -18,20 +18,16 @@ import (
 // losses, recovery time and key cleanup.
 func TestDrill(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 12)
+	l := newLabSite(t)
 	l.up()
 	session, err := l.client().CreateSession(t.Context(), "another drill", 10*time.Second, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if mine, err := l.client().Acquire(t.Context(), fleet.KeysOf("lab").Drill(), []byte("somebody"), session); !mine || err != nil {
 		t.Fatalf("acquired %v, %v", mine, err)
 	}
 	l.drill("failover").want(t, exitLocked, "", "redfleet drill failover: a drill or failover of this fleet is under way (somebody)")
-	if err := l.client().DestroySession(t.Context(), session); err != nil {
-		t.Fatal(err)
-	}
-	l.command("drill", "failover", "main", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitPending, "", "Do this? [y/N]")
+	must(t, l.client().DestroySession(t.Context(), session))
+	l.command("drill", "failover", "main", "--key", l.keyFile()).want(t, exitPending, "", "Do this? [y/N]")
 
 	svg, all := filepath.Join(t.TempDir(), "drill.svg"), filepath.Join(t.TempDir(), "drill.json")
 	r := l.drilled(l.drill("failover", "--svg", svg, "--history", all))

@@ -20,7 +20,6 @@ import (
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/verdict"
 )
 
 // TestForetold checks that a drill's prompt describes the client impact, including writes lost on
@@ -41,14 +40,14 @@ func (l *labSite) removeMaster() {
 	l.t.Helper()
 	old := l.master()
 	l.command("node", "remove", old, "--yes").want(l.t, exitOther, "", "let another server take over first (redfleet failover main)")
-	l.command("node", "remove", old, "--failover", "--yes", "--key", filepath.Join(l.dir, "fleet.key")).
+	l.command("node", "remove", old, "--failover", "--yes", "--key", l.keyFile()).
 		want(l.t, exitGood, "is made", "the master was on "+old+" and is on ")
 }
 
 // failover performs and checks a switchover.
 func (l *labSite) failover() {
 	l.t.Helper()
-	key := filepath.Join(l.dir, "fleet.key")
+	key := l.keyFile()
 	l.command("failover", "main", "--key", key).want(l.t, exitPending, "", "Its writes are held")
 	old := l.master()
 	l.command("failover", "main", "--key", key, "--from", "n9", "--yes").want(l.t, exitUsage, "", "no server on a node of that name")
@@ -61,13 +60,13 @@ func (l *labSite) failover() {
 		l.t.Errorf("%+v", d)
 	}
 	l.t.Logf("%s", strings.Join(d.Summary(), "; "))
-	l.command("status").want(l.t, exitGood, d.MasterAfter, "")
+	if now := l.master(); now != d.MasterAfter {
+		l.t.Errorf("status shows the master on %s, want %s", now, d.MasterAfter)
+	}
 	// Repeating the command succeeds without effect, and a stale From is refused.
 	l.command("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is on "+d.MasterAfter+" already; nothing was done", "")
 	open, err := secret.LoadKey(key)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	_, err = rehearsal.Failover(l.t.Context(), rehearsal.Options{Client: l.client(), Fleet: "lab", Group: "main", From: old, Key: open, Timeout: time.Minute, Effects: effect.New(nil)})
 	if !errors.Is(err, rehearsal.ErrElsewhere) || !errors.Is(err, rehearsal.ErrRefused) {
 		l.t.Errorf("from where the master is not: %v", err)
@@ -78,26 +77,24 @@ func (l *labSite) failover() {
 // master returns the master's node.
 func (l *labSite) master() string {
 	l.t.Helper()
-	var st verdict.Status
-	if err := json.Unmarshal([]byte(l.command("status", "-o", "json").stdout), &st); err != nil || st.Groups[0].Master == nil {
-		l.t.Fatalf("%v, %+v", err, st)
+	o := l.command("status", "-o", "json")
+	if masterIn(o) == "" {
+		l.t.Fatalf("no master in:\n%s%s", o.stdout, o.stderr)
 	}
-	return st.Groups[0].Master.Node
+	return masterIn(o)
 }
 
 func (l *labSite) client() *consul.Client {
 	l.t.Helper()
 	c, err := consul.New(consul.Options{Address: l.net + ".10:8500"})
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	l.t.Cleanup(c.Close)
 	return c
 }
 
 func (l *labSite) drill(kind string, more ...string) outcome {
 	l.t.Helper()
-	args := []string{"drill", kind, "main", "--key", filepath.Join(l.dir, "fleet.key"), "--yes", "-o", "json", "--timeout", "40s"}
+	args := []string{"drill", kind, "main", "--key", l.keyFile(), "--yes", "-o", "json", "--timeout", "40s"}
 	return l.command(append(args, more...)...)
 }
 
@@ -107,16 +104,12 @@ func (l *labSite) drilled(o outcome) (r drill.Report) {
 	if o.code != exitGood {
 		l.t.Fatalf("exit code %d\n%s%s", o.code, o.stdout, o.stderr)
 	}
-	if err := json.Unmarshal([]byte(o.stdout), &r); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, json.Unmarshal([]byte(o.stdout), &r))
 	if !r.Whole || !r.Looked || !r.Cleaned || r.WholeMS <= 0 || r.GapMS <= 0 || r.Acknowledged == 0 || len(r.Violations) > 0 {
 		l.t.Errorf("the report is %+v", r)
 	}
 	var fields map[string]json.RawMessage
-	if err := json.Unmarshal([]byte(o.stdout), &fields); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, json.Unmarshal([]byte(o.stdout), &fields))
 	want := []string{"acknowledged", "after_cut_ms", "at", "calm_gap_ms", "cleaned", "done", "dual_ms", "failed", "fleet", "forced", "gap_ms", "group", "kind",
 		"looked", "lost", "lost_waited", "master_after", "master_before", "violations", "waited", "whole", "whole_ms", "why"}
 	if diff := cmp.Diff(want, slices.Sorted(maps.Keys(fields))); diff != "" {
@@ -130,14 +123,10 @@ func (l *labSite) drilled(o outcome) (r drill.Report) {
 func (l *labSite) via() string {
 	l.t.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	path := filepath.Join(l.t.TempDir(), "via")
 	text := fmt.Sprintf("#!/bin/sh\nnode=$1; shift 2; exec %s \"$@\" --config %s/$node/agent.toml\n", self, l.dir)
-	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, os.WriteFile(path, []byte(text), 0o755))
 	return path
 }
 

@@ -49,13 +49,6 @@ func fenceNode(t *testing.T, conf string) (config, redisConf string) {
 	return config, redisConf
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // TestFence checks the exit codes and journal messages that systemd and operators rely on. It runs
 // without Consul.
 func TestFence(t *testing.T) {

@@ -19,16 +19,12 @@ func TestFleetRemove(t *testing.T) {
 	s.put(s.keys.Group("main"), "a group")
 	s.put(s.keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", Address: "10.0.0.1"})
 	session, err := s.client.CreateSession(t.Context(), "a coordinator", time.Minute, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if got, err := s.client.Acquire(t.Context(), s.keys.Lease(), []byte("c1"), session); err != nil || !got {
 		t.Fatal(got, err)
 	}
 	remove("--yes").want(t, exitOther, "n1 at 10.0.0.1", "the coordinator c1 is still there")
-	if err := s.client.DestroySession(t.Context(), session); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.client.DestroySession(t.Context(), session))
 
 	remove().want(t, exitPending, "groups    main", "nothing was removed")
 	remove("-o", "json").want(t, exitPending, `"removed": false`, "")

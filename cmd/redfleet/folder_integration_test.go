@@ -76,9 +76,7 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // includes Consul's health checks
 	with(whole("group", "policy", "main").stdout)("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitOther, "", "missing right")
 
-	if err := coordinator.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, coordinator.Stop())
 	token := acl.TokenFile(t, fmt.Sprintf(rule, "read"))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

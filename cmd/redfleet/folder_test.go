@@ -13,9 +13,7 @@ import (
 func keepsFolders(t *testing.T, client *consul.Client, name string, keys ...string) {
 	t.Helper()
 	session, err := client.CreateSession(t.Context(), name, time.Hour, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, key := range keys {
 		if _, err := client.Txn(t.Context(), consul.Delete(key), consul.Lock(key, []byte("c1"), session)); err != nil {
 			t.Fatal(err)

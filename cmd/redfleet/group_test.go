@@ -118,9 +118,7 @@ func onlyRequest(t *testing.T, s *site) fleet.Request {
 		t.Fatalf("%d requests, %v", len(entries), err)
 	}
 	r, err := records.Decode[fleet.Request](entries[0].Key, entries[0].Value)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return r
 }
 
@@ -170,12 +168,8 @@ func TestApplySettings(t *testing.T) {
 
 func (s *site) group(name string) fleet.Group {
 	e, _, err := s.client.Get(s.t.Context(), s.keys.Group(name))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	g, err := records.Decode[fleet.Group](e.Key, e.Value)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return g
 }

@@ -45,9 +45,7 @@ func TestHelp(t *testing.T) {
 func TestVersion(t *testing.T) {
 	redfleet(t, "version").want(t, exitGood, "redfleet ", "")
 	var b build
-	if err := json.Unmarshal([]byte(redfleet(t, "version", "-o", "json").stdout), &b); err != nil {
-		t.Fatal(err)
-	}
+	must(t, json.Unmarshal([]byte(redfleet(t, "version", "-o", "json").stdout), &b))
 	if b.Version == "" || !strings.HasPrefix(b.Go, "go") || !strings.Contains(b.Platform, "/") {
 		t.Errorf("version: %+v", b)
 	}

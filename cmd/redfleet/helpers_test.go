@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/verdict"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -23,9 +25,11 @@ func moreGroups(t *testing.T, name string) string {
 	return file(t, "spec.toml", text+"\n[[group]]\nname = \"b\"\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 7000\n[group.sentinel]\nport = 27000\n")
 }
 
+func (l *labSite) keyFile() string { return filepath.Join(l.dir, "fleet.key") }
+
 func (l *labSite) password() string {
 	l.t.Helper()
-	return strings.TrimSpace(l.command("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key")).stdout)
+	return strings.TrimSpace(l.command("credentials", "show", "main", "--key", l.keyFile()).stdout)
 }
 
 // proxiesLead checks that all three proxies answer PING on the first attempt.
@@ -41,19 +45,33 @@ func (l *labSite) proxiesLead(doc labUpDocument) {
 			}
 		}
 	}
-	l.awaitVerify(exitGood, "n1 leads, n2 leads, n3 leads")
+	l.eventually(proxiesAre("n1=leads n2=leads n3=leads"), "status", "-o", "json")
+	l.eventually(holds, "verify")
 }
 
-// awaitVerify waits for a result of verify that depends on the next report of a proxy.
-func (l *labSite) awaitVerify(code int, text string) {
-	l.t.Helper()
-	waittest.NoError(l.t, waittest.Limit, func() error {
-		out := l.command("verify")
-		if out.code == code && strings.Contains(out.stdout, text) {
-			return nil
+// proxiesAre accepts JSON status output in which the first group's proxies have these states, as in
+// "n1=idle n2=gone".
+func proxiesAre(want string) func(outcome) bool {
+	return func(o outcome) bool {
+		var doc verdict.Status
+		if json.Unmarshal([]byte(o.stdout), &doc) != nil || len(doc.Groups) == 0 {
+			return false
 		}
-		return errors.New(out.stdout)
-	})
+		var states []string
+		for _, p := range doc.Groups[0].Proxies {
+			states = append(states, p.Name+"="+p.State)
+		}
+		return strings.Join(states, " ") == want
+	}
+}
+
+// wantProxies checks the exit code of verify and the states of the proxies, without waiting.
+func (l *labSite) wantProxies(code int, states string) {
+	l.t.Helper()
+	l.command("verify").want(l.t, code, "", "")
+	if o := l.command("status", "-o", "json"); !proxiesAre(states)(o) {
+		l.t.Errorf("want the proxies %s in:\n%s%s", states, o.stdout, o.stderr)
+	}
 }
 
 // hangUp sends SIGHUP to the daemons of n1: the proxy reloads twice, and none of them exits.
@@ -64,9 +82,7 @@ func (l *labSite) hangUp() {
 	logged := map[string]string{"agent": "SIGHUP ignored", "coordinator": "SIGHUP ignored", "proxy": "taken over"}
 	for round := 1; round <= 2; round++ {
 		for daemon, line := range logged {
-			if err := syscall.Kill(before["n1/"+daemon+"-n1"].PID, syscall.SIGHUP); err != nil {
-				l.t.Fatal(err)
-			}
+			must(l.t, syscall.Kill(before["n1/"+daemon+"-n1"].PID, syscall.SIGHUP))
 			waittest.NoError(l.t, waittest.Limit, func() error {
 				log, _ := os.ReadFile(filepath.Join(l.dir, "n1", "log", daemon+".log"))
 				if strings.Count(string(log), line) == round {
@@ -79,5 +95,12 @@ func (l *labSite) hangUp() {
 	}
 	if after := l.processes(); !maps.Equal(before, after) {
 		l.t.Errorf("the processes were %v and are %v", before, after)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -17,9 +17,7 @@ import (
 func TestHTTPSWithTheKeyInVault(t *testing.T) {
 	t.Parallel()
 	key, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	vault := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]any{"data": map[string]any{"data": map[string]string{"key": key.String()}}})
 	}))
@@ -27,9 +25,7 @@ func TestHTTPSWithTheKeyInVault(t *testing.T) {
 	dir := t.TempDir()
 	token, place := filepath.Join(dir, "token"), filepath.Join(dir, "fleet.key")
 	for path, text := range map[string]string{token: "hvs.for-this-test", place: fmt.Sprintf("[vault]\naddress = %q\npath = \"shop\"\ntoken_file = %q\n", vault.URL, token)} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	if config, err := httpsOf(t.Context(), specfile.CoordinatorConfig{HTTPS: true, KeyFile: place}, nil); config == nil {
 		t.Error(err)

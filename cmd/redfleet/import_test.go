@@ -12,9 +12,7 @@ import (
 func TestImportTellsFilesFromHosts(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, dir := range []string{"appendonlydir", "old.data", "2026-12-27T03:00"} {
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.Mkdir(dir, 0o700))
 	}
 	for want, all := range map[bool]string{
 		true: "dump.rdb DUMP.RDB shard* ./x ../x /x ~/x - appendonly.aof appendonly.aof.manifest " +
@@ -33,9 +31,7 @@ func TestImportTellsFilesFromHosts(t *testing.T) {
 	if _, err := (&importFlags{cutOver: true}).namesAFile("appendonlydir"); err == nil {
 		t.Error("a name that can be both is not refused")
 	}
-	if err := os.Mkdir("redis", 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir("redis", 0o700))
 	if _, err := new(importFlags).namesAFile("redis"); err == nil {
 		t.Error("a directory with the name of a host is not refused")
 	}
@@ -46,9 +42,7 @@ func TestImportTLSFlags(t *testing.T) {
 	cert, key := ca.Issue("client", x509.ExtKeyUsageClientAuth)
 	f := importFlags{from: "rediss://127.0.0.1", caFile: ca.File, clientCert: cert, clientKey: key, serverName: "cache"}
 	from, err := f.source()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	pair, _ := from.TLS.GetClientCertificate(nil)
 	if _, err := pair.Leaf.Verify(x509.VerifyOptions{
 		Roots: from.TLS.RootCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},

@@ -51,9 +51,7 @@ func TestInitMakesTokens(t *testing.T) {
 	}
 
 	// A file that was lost is written again, with the same token.
-	if err := os.Remove(filepath.Join(dir, "tokens", "viewer.token")); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(filepath.Join(dir, "tokens", "viewer.token")))
 	if got := redfleet(t, args...); got.code != exitGood || strings.Count(got.stdout, "made ") != 1 {
 		t.Errorf("a run after a lost file: %+v", got)
 	}
@@ -72,8 +70,6 @@ func TestInitMakesTokens(t *testing.T) {
 		t.Error(err)
 	}
 	// A file with a different token is an error.
-	if err := os.WriteFile(filepath.Join(dir, "tokens", "viewer.token"), []byte("other\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(dir, "tokens", "viewer.token"), []byte("other\n"), 0o600))
 	redfleet(t, args...).want(t, exitOther, "", "holds another token than Consul has")
 }

@@ -64,9 +64,7 @@ func tree(t *testing.T, dir string) string {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return b.String()
 }
 
@@ -98,9 +96,7 @@ func TestInitRefuses(t *testing.T) {
 	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "made", "")
 	redfleet(t, "init", "--dir", dir, "--fleet", "other", "--nodes", shopNodes).want(t, exitOther, "", `has the key of fleet "shop"`)
 	mine := filepath.Join(dir, "fleet.toml")
-	if err := os.WriteFile(mine, []byte("# mine\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(mine, []byte("# mine\n"), 0o600))
 	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "kept   "+mine, "")
 	if text, err := os.ReadFile(mine); err != nil || string(text) != "# mine\n" {
 		t.Errorf("%s is now %q, %v", mine, text, err)

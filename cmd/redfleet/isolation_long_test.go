@@ -38,9 +38,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 	}
 	specFile := func(spec fleet.Spec) string {
 		text, err := specfile.SpecText(spec.WithDefaults())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return file(t, "spec.toml", string(text))
 	}
 	spec := f.Spec(3, nil)
@@ -56,13 +54,9 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 
 	tokenFile := acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", role.Admin).HCL())
 	token, err := consul.OwnSecret(tokenFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	client, err := f.Client.As(token)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	documents := map[string]string{}
 	waittest.NoError(t, waittest.Limit, func() error {
 		entries, err := client.List(t.Context(), f.Keys.Folder("main"))

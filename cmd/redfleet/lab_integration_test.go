@@ -14,7 +14,7 @@ import (
 
 func TestLab(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 0)
+	l := newLabSite(t)
 	// Keep the default down-after of 5 s. After a full stop, a master that returns within half of
 	// that needs no failover.
 	doc := l.up()
@@ -35,7 +35,7 @@ func TestLab(t *testing.T) {
 
 func TestLabOfReplication(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 1)
+	l := newLabSite(t)
 	doc := l.up("--topology", "replication", "--nodes", "2", "--coordinators", "2")
 	g := doc.Status.Groups[0]
 	if g.Topology != fleet.Replication || len(g.Replicas) != 1 || len(g.Sentinels) != 0 || g.Quorum != nil {
@@ -44,12 +44,8 @@ func TestLabOfReplication(t *testing.T) {
 	l.command("verify").want(t, exitGood, "", "")
 	other := filepath.Join(t.TempDir(), "redis-server")
 	real, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink(real, other); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, os.Symlink(real, other))
 	l.run("up", "--redis-server", other).want(t, exitOther, "", "lab down --keep-data")
 	l.comesBackEmptied(g.Master.Addr)
 	l.run("down", "--keep-data").want(t, exitGood, "", "")

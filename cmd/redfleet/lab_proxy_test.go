@@ -28,12 +28,12 @@ import (
 // them fails only verify.
 func TestLabGetsProxies(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 3)
+	l := newLabSite(t)
 	if doc := l.up(); doc.Proxies != nil {
 		t.Errorf("it has the proxies %v", doc.Proxies)
 	}
 	doc := l.up("--proxy")
-	l.command("verify").want(t, exitGood, "n1 is idle, n2 is idle, n3 is idle", "") // no client has sent the password yet
+	l.wantProxies(exitGood, "n1=idle n2=idle n3=idle") // no client has sent the password yet
 	l.proxiesLead(doc)
 	l.hangUp()
 	l.run("up").want(t, exitGood, "redis-cli -h "+l.net+".11 -p 7379 ", "")
@@ -51,16 +51,16 @@ func TestLabGetsProxies(t *testing.T) {
 	if _, err := l.client().Txn(t.Context(), consul.Set(fleet.KeysOf("lab").Proxy("app1"), []byte("garbage"))); err != nil {
 		t.Fatal(err)
 	}
-	l.command("verify").want(t, exitCheckFailed, "n1 is gone", "")
+	l.wantProxies(exitCheckFailed, "n1=gone n2=gone n3=gone")
 	l.command("failover", "main", "--yes").want(t, exitGood, "", "")
-	l.command("apply", filepath.Join(l.dir, "spec.toml"), "--wait", "--key", filepath.Join(l.dir, "fleet.key")).want(t, exitGood, "", "")
+	l.command("apply", filepath.Join(l.dir, "spec.toml"), "--wait", "--key", l.keyFile()).want(t, exitGood, "", "")
 }
 
 func TestLabProxiesOfOtherTopologies(t *testing.T) {
 	t.Parallel()
-	for i, topology := range []string{"replication", "cluster"} {
+	for _, topology := range []string{"replication", "cluster"} {
 		t.Run(topology, func(t *testing.T) {
-			l := newLabSite(t, 4+i)
+			l := newLabSite(t)
 			l.proxiesLead(l.up("--proxy", "--topology", topology))
 		})
 	}
@@ -69,7 +69,7 @@ func TestLabProxiesOfOtherTopologies(t *testing.T) {
 // TestAProxyUnderItsPolicy checks that the proxy policy is sufficient on a default-deny Consul.
 func TestAProxyUnderItsPolicy(t *testing.T) {
 	t.Parallel()
-	l, acl := newLabSite(t, 6), consultest.StartACL(t)
+	l, acl := newLabSite(t), consultest.StartACL(t)
 	l.up("--topology", "replication")
 	root, keys := acl.Root(t), fleet.KeysOf("lab")
 	waittest.For(t, waittest.Limit, "the lab has a route", func() bool {
@@ -83,9 +83,7 @@ func TestAProxyUnderItsPolicy(t *testing.T) {
 	var log strings.Builder
 	daemon := exec.CommandContext(t.Context(), os.Args[0], "proxy", "--config", config)
 	daemon.Stderr = &log
-	if err := daemon.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, daemon.Start())
 	ended := sync.OnceValue(daemon.Wait)
 	t.Cleanup(func() { _ = ended() })
 	says := func() string {

@@ -13,6 +13,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/lab"
 	"github.com/redfleet/redfleet/internal/verdict"
@@ -26,11 +27,12 @@ type labSite struct {
 	net string
 }
 
-// newLabSite returns a lab whose network derives from place, which must be unique in this package,
-// and the PID, which separates concurrent test binaries.
-func newLabSite(t *testing.T, place int) *labSite {
+var labNets fleettest.Nets
+
+// newLabSite returns a lab that has not started yet.
+func newLabSite(t *testing.T) *labSite {
 	t.Helper()
-	l := &labSite{t: t, dir: filepath.Join(t.TempDir(), "lab"), net: fmt.Sprintf("127.%d.%d", 221+place, os.Getpid()%250)}
+	l := &labSite{t: t, dir: filepath.Join(t.TempDir(), "lab"), net: strings.TrimSuffix(labNets.Take(t), ".")}
 	t.Cleanup(func() {
 		redfleet(t, "lab", "down", "--dir", l.dir).want(t, exitGood, "", "")
 		l.nothingRuns()
@@ -47,14 +49,10 @@ func (l *labSite) run(args ...string) outcome {
 func (l *labSite) up(args ...string) labUpDocument {
 	l.t.Helper()
 	out := l.run(append([]string{"up", "-o", "json", "--net", l.net}, args...)...)
-	var doc labUpDocument
 	if out.code != exitGood {
 		l.t.Fatalf("lab up: %d\n%s%s", out.code, out.stdout, out.stderr)
 	}
-	if err := json.Unmarshal([]byte(out.stdout), &doc); err != nil {
-		l.t.Fatalf("%v in %s", err, out.stdout)
-	}
-	return doc
+	return decoded[labUpDocument](l.t, out.stdout)
 }
 
 // command runs a command against the lab's Consul.
@@ -78,10 +76,7 @@ func (l *labSite) eventually(good func(outcome) bool, args ...string) {
 // processes returns the lab's processes by name.
 func (l *labSite) processes() map[string]lab.Process {
 	l.t.Helper()
-	var doc labStatusDocument
-	if err := json.Unmarshal([]byte(l.run("status", "-o", "json").stdout), &doc); err != nil {
-		l.t.Fatal(err)
-	}
+	doc := decoded[labStatusDocument](l.t, l.run("status", "-o", "json").stdout)
 	out := map[string]lab.Process{}
 	for _, p := range doc.Processes {
 		out[strings.TrimPrefix(p.Node+"/"+string(p.Name), "/")] = p
@@ -93,9 +88,7 @@ func (l *labSite) processes() map[string]lab.Process {
 func (l *labSite) nothingRuns() {
 	l.t.Helper()
 	lines, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	for _, file := range lines {
 		text, err := os.ReadFile(file)
 		if err == nil && (strings.Contains(string(text), l.dir) || strings.Contains(string(text), l.net+".")) {
@@ -117,7 +110,7 @@ func holds(o outcome) bool { return o.code == exitGood }
 
 // showsNoPassword checks that only credentials show prints the password.
 func (l *labSite) showsNoPassword() {
-	out := l.command("credentials", "show", "main", "--key", filepath.Join(l.dir, "fleet.key"))
+	out := l.command("credentials", "show", "main", "--key", l.keyFile())
 	out.want(l.t, exitGood, "\n", "")
 	password := strings.TrimSpace(out.stdout)
 	if len(password) < 20 {
@@ -178,9 +171,7 @@ func (l *labSite) comesBackAsItWas() {
 		}
 		for _, f := range files {
 			data, err := os.ReadFile(f)
-			if err != nil {
-				l.t.Fatal(err)
-			}
+			must(l.t, err)
 			out = append(out, string(data))
 		}
 		return out
@@ -204,12 +195,9 @@ func (l *labSite) comesBackAsItWas() {
 // must not count as data, or it would refuse to follow the empty master.
 func (l *labSite) comesBackEmptied(master fleet.Addr) {
 	l.t.Helper()
-	password := strings.TrimSpace(l.command("credentials", "show", lab.Group, "--key", filepath.Join(l.dir, "fleet.key")).stdout)
-	c := goredis.NewClient(&goredis.Options{Addr: master.String(), Password: password})
+	c := goredis.NewClient(&goredis.Options{Addr: master.String(), Password: l.password()})
 	defer func() { _ = c.Close() }()
-	if err := errors.Join(c.Set(l.t.Context(), "last", 1, 0).Err(), c.FlushAll(l.t.Context()).Err()); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, errors.Join(c.Set(l.t.Context(), "last", 1, 0).Err(), c.FlushAll(l.t.Context()).Err()))
 	l.run("down", "--keep-data").want(l.t, exitGood, "", "")
 	l.run("start", "n1").want(l.t, exitGood, "", "")
 	waittest.For(l.t, waittest.Limit, "the master is back", func() bool { return c.Ping(l.t.Context()).Err() == nil })
@@ -218,18 +206,14 @@ func (l *labSite) comesBackEmptied(master fleet.Addr) {
 
 func TestLabFindsOutBeforeItStarts(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 2)
+	l := newLabSite(t)
 	ln, err := net.Listen("tcp", l.net+".13:26379")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer func() { _ = ln.Close() }()
 	l.run("up", "--net", l.net).want(t, exitOther, "", "13:26379, for the sentinel on n3, is in use by")
 	l.run("up", "--net", l.net, "--redis-server", "/no/such/redis-server").want(t, exitOther, "", "/no/such/redis-server")
 	l.run("up", "--net", l.net, "--consul", noConsul).want(t, exitOther, "", "13:26379")
-	if err := ln.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ln.Close())
 	l.run("up", "--net", l.net, "--consul", noConsul).want(t, exitUnreachable, "", "Consul")
 	if _, err := os.Stat(l.dir); err == nil {
 		t.Error("the lab's folder was made")

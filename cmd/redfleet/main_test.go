@@ -113,9 +113,7 @@ func (s *site) run(args ...string) outcome {
 func (s *site) put(key string, record any) {
 	s.t.Helper()
 	value, err := records.Encode(record)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	if _, err := s.client.Txn(s.t.Context(), consul.Set(key, value)); err != nil {
 		s.t.Fatal(err)
 	}
@@ -128,9 +126,7 @@ func (s *site) spec() fleet.SpecRecord {
 		s.t.Fatalf("no spec in Consul (%v)", err)
 	}
 	rec, err := records.Decode[fleet.SpecRecord](entry.Key, entry.Value)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	return rec
 }
 
@@ -138,9 +134,7 @@ func (s *site) spec() fleet.SpecRecord {
 func (s *site) raw() string {
 	s.t.Helper()
 	entries, err := s.client.List(s.t.Context(), "")
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	var b strings.Builder
 	for _, e := range entries {
 		b.WriteString(e.Key + "=" + string(e.Value) + "\n")
@@ -152,9 +146,7 @@ func (s *site) raw() string {
 func file(t *testing.T, name, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 

@@ -29,9 +29,7 @@ func TestEachCommandHasAManualPage(t *testing.T) {
 	slices.Sort(want)
 	var got []string
 	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, e := range entries {
 		got = append(got, e.Name())
 	}

@@ -28,15 +28,11 @@ func serve(t *testing.T, client *consul.Client, name string) {
 		if err == nil {
 			_, err = client.Txn(t.Context(), op(b))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 	}
 	set := func(key string) func([]byte) consul.Op { return func(b []byte) consul.Op { return consul.Set(key, b) } }
 	session, err := client.CreateSession(t.Context(), "nodes", time.Hour, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	put(set(keys.Spec()), *w.Spec)
 	put(set(keys.Control()), *w.Control)
 	put(set(keys.Group(assesstest.Group)), w.Groups[assesstest.Group])
@@ -92,9 +88,7 @@ func TestNodeRemoveWaits(t *testing.T) {
 	var r fleet.Request
 	waittest.For(t, waittest.Limit, "the operation is submitted", func() bool {
 		entries, err := s.client.List(t.Context(), s.keys.Requests())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, e := range entries {
 			r, _ = records.Decode[fleet.Request](e.Key, e.Value)
 		}

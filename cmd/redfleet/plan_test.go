@@ -39,9 +39,7 @@ func (s *site) reports(master, http string) {
 			server.Redis.Role = fleet.RoleMaster
 		}
 		value, err := json.Marshal(fleet.Report{Format: fleet.Format, Node: node, HTTP: http, At: time.Now(), Instances: []fleet.InstanceReport{server}})
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		must(s.t, err)
 		entry, _, _ := s.client.Get(s.t.Context(), s.keys.Report(node))
 		if entry.Session == "" {
 			entry.Session, _ = s.client.CreateSession(s.t.Context(), node, time.Minute, 0)

@@ -36,13 +36,9 @@ func TestPreflightBeforeJoining(t *testing.T) {
 	dir := t.TempDir()
 	spec := filepath.Join(dir, "spec.toml")
 	text := "[fleet]\nname = \"shop\"\n[[group]]\nname = \"main\"\nnodes = [\"n1\", \"n2\", \"n3\"]\nport = 7391\n[group.sentinel]\nport = 27391\n"
-	if err := os.WriteFile(spec, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(spec, []byte(text), 0o600))
 	config := filepath.Join(dir, "agent.toml") // as the package ships it
-	if err := os.WriteFile(config, []byte(specfile.CommentedAgent(specfile.AgentConfig{})), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(config, []byte(specfile.CommentedAgent(specfile.AgentConfig{})), 0o600))
 	keepEnvironment(t)
 	t.Setenv("CONSUL_HTTP_ADDR", "127.0.0.1:1")
 	args := []string{"preflight", "-o", "json", "--config", config, "--spec", spec, "--node", "n1",
@@ -67,9 +63,7 @@ func TestPreflightBeforeJoining(t *testing.T) {
 	if !strings.Contains(out.stdout, "127.0.0.1:1: ") {
 		t.Errorf("it did not ask the Consul of the environment: %s", out.stdout)
 	}
-	if err := os.Remove(config); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(config))
 	ignored := append(args, "--consul", "127.0.0.1:1")
 	for _, name := range preflight.Names() {
 		ignored = append(ignored, "--ignore", name)

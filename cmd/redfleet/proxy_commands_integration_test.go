@@ -24,9 +24,7 @@ func TestAProxysToken(t *testing.T) {
 		redfleet(t, append(asked, "--consul", acl.Addr, "--token-file", acl.RootFile(t), "--create", token)...).want(t, exitGood, "redfleet-shop-proxy-app1", "")
 	}
 	client, err := consul.New(consul.Options{Address: acl.Addr, TokenFile: token})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer client.Close()
 	if missing, err := client.Missing(t.Context(), p.Rights()); err != nil || len(missing) > 0 {
 		t.Errorf("it lacks %v (%v)", missing, err)

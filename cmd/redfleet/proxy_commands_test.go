@@ -15,9 +15,7 @@ import (
 func putProxy(t *testing.T, client *consul.Client, name string, r fleet.ProxyReport, session string) {
 	t.Helper()
 	value, err := records.Encode(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	op := consul.Set(fleet.KeysOf(name).Proxy(r.Name), value)
 	if session != "" {
 		op = consul.Lock(op.Key(), value, session)
@@ -39,9 +37,7 @@ func TestProxiesInStatusAndVerify(t *testing.T) {
 		t.Errorf("a fleet without proxies tells of them: %s", before)
 	}
 	session, err := s.client.CreateSession(t.Context(), "app1", time.Minute, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	putProxy(t, s.client, "shop", fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyServing, Reach: fleet.Reach{Address: "10.0.1.1"}, Virtual: "10.0.1.9",
 		Groups: []fleet.ProxyGroup{{Group: "main", Port: 7379, ReadPort: 8379, State: fleet.Leads, Masters: []fleet.Addr{assesstest.Server("n2")}}}}, session)
 	const wrong = "to 10.0.0.2:6379, which is no master by the records"
@@ -51,9 +47,7 @@ func TestProxiesInStatusAndVerify(t *testing.T) {
 	s.run("verify").want(t, exitCheckFailed, "app1 leads to", "")
 
 	s.run("proxy", "forget", "app1").want(t, exitOther, "", "the proxy app1 lives")
-	if err := s.client.DestroySession(t.Context(), session); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.client.DestroySession(t.Context(), session))
 	s.run("verify").want(t, exitCheckFailed, "app1 is gone", "")
 	s.run("proxy", "forget", "app1").want(t, exitGood, "is forgotten", "")
 	s.run("proxy", "forget", "app1").want(t, exitGood, "knows no proxy app1", "")

@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -134,7 +133,7 @@ func (m *mix) do(line string) {
 	m.t.Helper()
 	m.t.Log(line)
 	m.through(func() {
-		m.command(strings.Fields(strings.Replace(line, "KEY", filepath.Join(m.dir, "fleet.key"), 1))...).want(m.t, exitGood, "", "")
+		m.command(strings.Fields(strings.Replace(line, "KEY", m.keyFile(), 1))...).want(m.t, exitGood, "", "")
 	})
 }
 
@@ -158,7 +157,7 @@ func (m *mix) reload() {
 // TestNobodyNoticesLong checks that clients see no errors during planned group and proxy changes.
 func TestNobodyNoticesLong(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 20)
+	l := newLabSite(t)
 	l.up("--proxy")
 	m := l.mix()
 	m.begin()
@@ -189,7 +188,7 @@ func TestNobodyNoticesLong(t *testing.T) {
 // clients.
 func TestClusterBehindProxiesLong(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 21)
+	l := newLabSite(t)
 	l.up("--proxy", "--topology", "cluster", "--nodes", "4", "--shards", "3", "--instances", "2")
 	m := l.mix()
 	m.begin()

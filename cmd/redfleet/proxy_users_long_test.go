@@ -23,20 +23,24 @@ import (
 // withKey runs a command that needs the lab's fleet key, and requires it to succeed.
 func (l *labSite) withKey(args ...string) outcome {
 	l.t.Helper()
-	out := l.command(append(args, "--key", filepath.Join(l.dir, "fleet.key"))...)
+	out := l.command(append(args, "--key", l.keyFile())...)
 	if out.code != exitGood {
 		l.t.Fatalf("%v: %d\n%s%s", args, out.code, out.stdout, out.stderr)
 	}
 	return out
 }
 
+// awaitVerify waits for a result of verify that depends on the next report of a proxy.
+func (l *labSite) awaitVerify(code int, text string) {
+	l.t.Helper()
+	l.eventually(func(o outcome) bool { return o.code == code && strings.Contains(o.stdout, text) }, "verify")
+}
+
 // applyUser applies the lab's spec with the user "shop", who may only increment keys.
 func (l *labSite) applyUser(ownUsers bool) outcome {
 	l.t.Helper()
 	spec, err := os.ReadFile(filepath.Join(l.dir, "spec.toml"))
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, err)
 	text := strings.Replace(string(spec), "[[group]]\n", fmt.Sprintf("[[group]]\nown_users = %t\n", ownUsers), 1) +
 		"[[group.user]]\nname = 'shop'\ncommands = ['+incr']\nkeys = ['~*']\n"
 	return l.withKey("apply", file(l.t, "spec.toml", text), "--yes", "--wait")
@@ -62,9 +66,7 @@ func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig,
 		Consul: specfile.ConsulConfig{Address: l.net + ".10:8500"},
 	}))
 	daemon := exec.CommandContext(l.t.Context(), os.Args[0], "proxy", "--config", config)
-	if err := daemon.Start(); err != nil {
-		l.t.Fatal(err)
-	}
+	must(l.t, daemon.Start())
 	stop = sync.OnceFunc(func() { _ = daemon.Process.Signal(syscall.SIGTERM); _ = daemon.Wait() })
 	l.t.Cleanup(stop)
 	l.eventually(func(out outcome) bool {
@@ -79,10 +81,10 @@ func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig,
 // and the client's error name the fix.
 func TestNamedUsersThroughProxiesLong(t *testing.T) {
 	t.Parallel()
-	for i, topology := range []string{"sentinel", "replication", "cluster"} {
+	for _, topology := range []string{"sentinel", "replication", "cluster"} {
 		t.Run(topology, func(t *testing.T) {
 			t.Parallel()
-			l, key := newLabSite(t, 29+i), filepath.Join(t.TempDir(), "proxy.key")
+			l, key := newLabSite(t), filepath.Join(t.TempDir(), "proxy.key")
 			l.up("--proxy", "--topology", topology)
 			stop := l.startAppProxy(key, specfile.ProxyGroupConfig{}, fleet.Idle)
 			l.command("verify").want(t, exitGood, "app is idle", "")

@@ -113,9 +113,7 @@ func TestReadingWritesNothing(t *testing.T) {
 	s.put(s.keys.Spec(), shopRecord())
 	index := func() (out []uint64) {
 		entries, err := s.client.List(t.Context(), "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, e := range entries {
 			out = append(out, e.Index)
 		}

@@ -19,13 +19,9 @@ import (
 func (s *site) offering() {
 	s.t.Helper()
 	password, err := secret.NewPassword("a-password-for-this-test")
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	sealed, err := secret.Seal(s.key.Recipient(), password)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	addr := fleet.Addr{Host: "10.0.0.11", Port: 6379}
 	goal := fleet.Goal{Format: fleet.Format, FleetID: "F", Node: "n1", Epoch: 4, Instances: []fleet.InstanceGoal{{
 		ID: fleet.NewInstanceID(fleet.KindRedis, "main", 6379), Group: "main", GroupID: "M", Kind: fleet.KindRedis,
@@ -42,12 +38,8 @@ func TestSpecOutAgain(t *testing.T) {
 	r := recoverFlags{specOut: filepath.Join(t.TempDir(), "fleet.toml")}
 	found := recovery.Finding{Spec: shopRecord()}
 	for range 2 {
-		if err := r.specOutFree(found); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.writeSpec(found); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.specOutFree(found))
+		must(t, r.writeSpec(found))
 	}
 	if err := r.specOutFree(recovery.Finding{}); err == nil {
 		t.Error("another file would be written over")
@@ -86,9 +78,7 @@ func TestRecoverAsks(t *testing.T) {
 	}
 	recovered("--yes", "--spec-out", out).want(t, exitGood, "the records of fleet shop are there again", "")
 	spec, _, err := specfile.ReadSpec(out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if d := cmp.Diff(s.spec().Spec, spec); d != "" {
 		t.Errorf("the file is not the spec in Consul (-Consul +file):\n%s", d)
 	}

@@ -22,7 +22,7 @@ import (
 // client's delay.
 func TestReplayThroughAProxy(t *testing.T) {
 	t.Parallel()
-	l := newLabSite(t, 19)
+	l := newLabSite(t)
 	l.up("--proxy")
 	l.command("replay", "main").want(t, exitOther, "", "the history has no failover of group main")
 	l.command("replay", "main", "--list", "-o", "json").want(t, exitGood, `"failovers": []`, "")

@@ -27,9 +27,7 @@ func withFolders(t *testing.T) (*consultest.ACL, *consul.Client) {
 	keys := fleet.KeysOf("shop")
 	keepsFolders(t, root, "c1", keys.Excerpt("main"), keys.Excerpt("b"))
 	w, err := records.LoadWorld(t.Context(), root, "shop", time.Now(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, group := range []string{"main", "b"} {
 		value, err := records.Encode(w.Parts().Excerpt(keys, group, "c1"))
 		if _, failed := root.Txn(t.Context(), consul.Set(keys.Excerpt(group), value)); err != nil || failed != nil {

@@ -35,9 +35,7 @@ func (s *site) agentsHave(version int, keys ...string) {
 func (s *site) secretIs(version int, text, recipient string) {
 	password, _ := secret.NewPassword(text)
 	sealed, err := secret.Seal(recipient, password)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must(s.t, err)
 	g := s.group("main")
 	g.CredentialsVersion = version
 	s.put(s.keys.Group("main"), g)
@@ -54,9 +52,7 @@ func TestRotateAPassword(t *testing.T) {
 	}
 	rotate().want(t, exitOther, "", "write the new one into that file")
 	rotate("--password-file", from).want(t, exitOther, "", "holds the password that group \"main\" has")
-	if err := os.WriteFile(from, []byte("the-next-one"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(from, []byte("the-next-one"), 0o600))
 	s.run("apply", file(t, "spec.toml", spec)).want(t, exitOther, "", "redfleet credentials rotate main --password-file")
 	rotate("--password-file", from).want(t, exitOther, "", "upgrade redfleet there first")
 	s.agentsHave(1, s.key.Recipient())
@@ -92,9 +88,7 @@ func TestRotateTheKey(t *testing.T) {
 	s.run("key", "new", s.keyFile, "--key", s.keyFile).want(t, exitOther, "", "never written over")
 	s.run("key", "new", both, "--key", s.keyFile).want(t, exitGood, "install -m 600", "")
 	key, err := secret.LoadKey(both)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	s.run("key", "rotate", "--key", both, "--yes").want(t, exitOther, "", "missing on n1, n2, n3")
 	s.run("key", "drop", alone, "--key", both).want(t, exitOther, "", "first: redfleet key rotate")
 	s.agentsHave(1, key.Recipients()...)

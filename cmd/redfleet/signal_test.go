@@ -21,9 +21,7 @@ func TestHangup(t *testing.T) {
 	if ignores(t, cmd, syscall.SIGHUP) {
 		t.Fatal("it ignores a hangup")
 	}
-	if err := cmd.Process.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Process.Signal(syscall.SIGHUP))
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("upon a hangup: %v", err)
 	}
@@ -31,9 +29,7 @@ func TestHangup(t *testing.T) {
 	if !ignores(t, cmd, syscall.SIGHUP) {
 		t.Fatal("under nohup it does not ignore a hangup")
 	}
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Process.Signal(syscall.SIGTERM))
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("upon SIGTERM: %v", err)
 	}
@@ -44,14 +40,10 @@ func TestHangup(t *testing.T) {
 func daemon(t *testing.T, by string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	address := fmt.Sprintf("127.0.0.1:%d", redistest.FreePort(t, "127.0.0.1"))
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", by+` "$0" devconsul --listen "$1"`, self, address)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, cmd.Start())
 	waittest.For(t, waittest.Limit, "it serves", func() bool {
 		c, err := net.Dial("tcp", address)
 		if err != nil {
@@ -66,9 +58,7 @@ func daemon(t *testing.T, by string) *exec.Cmd {
 func ignores(t *testing.T, cmd *exec.Cmd, sig syscall.Signal) bool {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", cmd.Process.Pid))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var mask uint64
 	for line := range strings.Lines(string(text)) {
 		if value, is := strings.CutPrefix(line, "SigIgn:"); is {

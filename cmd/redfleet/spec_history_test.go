@@ -68,13 +68,9 @@ func TestRevisionsAreBounded(t *testing.T) {
 		return rec
 	}
 	for port := range revisions.Kept + 2 {
-		if err := s.editor().write(t.Context(), on(7000+port)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.editor().write(t.Context(), on(7000+port)))
 	}
-	if err := revisions.Keep(t.Context(), s.client, on(1).Spec, revisions.Revision{Spec: on(2).Spec}, 1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, revisions.Keep(t.Context(), s.client, on(1).Spec, revisions.Revision{Spec: on(2).Spec}, 1))
 	if got := s.history(); len(got) != revisions.Kept || got[0] != "3 : main port" {
 		t.Errorf("%d: %q", len(got), got)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/health"
 )
@@ -14,9 +15,7 @@ import (
 func (s *site) shards(t *testing.T, g *group) []health.Shard {
 	t.Helper()
 	w, err := s.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	return assess.Cluster(w, g.name).Shards
 }
 

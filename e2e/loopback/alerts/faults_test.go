@@ -132,14 +132,10 @@ func snapshotFails(t *testing.T, s *site, g *group) ([]string, remedy) {
 	master := s.connect(t, g, g.nodes[0], g.port)
 	dump := filepath.Join(strings.Trim(strings.Fields(master("CONFIG", "GET", "dir"))[1], "]"), "dump.rdb")
 	_ = os.Remove(dump)
-	if err := os.Mkdir(dump, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, os.Mkdir(dump, 0o700))
 	master("BGSAVE")
 	return names(g.nodes[:1]), s.byHand(t, "df -h", "repair the disk", func(alert) {
-		if err := os.Remove(dump); err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, os.Remove(dump))
 		master("BGSAVE")
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // fleetFaults returns a stage of sequential fleet-wide faults.
@@ -43,9 +45,7 @@ func noLease(t *testing.T, s *site, _ *group) ([]string, remedy) {
 		if err == nil && lease.Session != "" {
 			free, err = time.Now(), s.Client.DestroySession(t.Context(), lease.Session)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, err)
 	}
 	return nil, s.byHand(t, "redfleet-coordinator", "give the right back", func(alert) { s.coordinators.noSessions.Store(false) })
 }

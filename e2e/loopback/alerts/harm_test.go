@@ -13,6 +13,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/process"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -49,9 +50,7 @@ func (s *site) signal(t *testing.T, i instance, signal syscall.Signal) {
 	if err != nil || status.PID <= 0 {
 		t.Fatalf("%v has no process: %+v, %v", i, status, err)
 	}
-	if err := syscall.Kill(status.PID, signal); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, syscall.Kill(status.PID, signal))
 }
 
 // powerOff kills a node's agent and instances.
@@ -60,13 +59,9 @@ func (s *site) powerOff(t *testing.T, node int) {
 	s.end(name(node), syscall.SIGKILL)
 	units := s.units(t, node)
 	ids, err := units.List()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	for _, id := range ids {
-		if err := units.Kill(t.Context(), id); err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, units.Kill(t.Context(), id))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -95,9 +96,7 @@ func planned() stage {
 func (s *site) rotateKey(t *testing.T) {
 	t.Helper()
 	s.run(t, "key new both.key")
-	if err := os.Rename(filepath.Join(s.Dir, "both.key"), s.KeyFile()); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, os.Rename(filepath.Join(s.Dir, "both.key"), s.KeyFile()))
 	for _, node := range s.nodes {
 		s.end(name(node), syscall.SIGTERM)
 		s.startAgent(t, node)

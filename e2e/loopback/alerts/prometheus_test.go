@@ -44,9 +44,7 @@ func watch(t *testing.T, s *site, score *score) *watcher {
 	t.Helper()
 	w := &watcher{score: score, wanted: map[wanted]bool{}}
 	file, err := filepath.Abs(rules)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	job := func(name string) string {
 		return "- job_name: redfleet-" + name + "\n  honor_labels: true\n  static_configs:\n"
 	}

@@ -32,17 +32,13 @@ type importing struct {
 func (r *rig) beginImport(into, of, from string) importing {
 	r.t.Helper()
 	password := filepath.Join(r.t.TempDir(), "password")
-	if err := os.WriteFile(password, []byte(r.PasswordOf(of)+"\r\n"), 0o600); err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, os.WriteFile(password, []byte(r.PasswordOf(of)+"\r\n"), 0o600))
 	cmd := r.Command(r.t.Context(), "import", into, "--from", from, "--password-file", password)
 	said, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, err)
 	i := importing{r, bufio.NewScanner(said), sync.OnceValue(cmd.Wait)}
 	r.t.Cleanup(func() { _ = i.wait() })
 	return i
@@ -172,9 +168,7 @@ func TestImportOfAFileLong(t *testing.T) {
 	r.fill("old", "k", 500)
 	old := r.server("old", r.shards("old")[0].Master)
 	dir, err := old.ConfigGet(t.Context(), "dir").Result()
-	if err := errors.Join(err, old.Save(t.Context()).Err()); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, errors.Join(err, old.Save(t.Context()).Err()))
 	r.Run("import", "new", "--from", filepath.Join(dir["dir"], "dump.rdb"))
 	report(t, "import-file", differing(t, r.contents("old"), r.contents("new")), "keys=500")
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -53,9 +54,7 @@ func TestRestoreBesideScalingLong(t *testing.T) {
 	r.fill("wide", "lost", 3000)
 	old := r.server("old", r.shards("old")[0].Master)
 	dir, err := old.ConfigGet(t.Context(), "dir").Result()
-	if err := errors.Join(err, old.Save(t.Context()).Err()); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, errors.Join(err, old.Save(t.Context()).Err()))
 	restore := []string{"restore", "wide", "--from", filepath.Join(dir["dir"], "dump.rdb"), "--overwrite", "wide"}
 	r.Run("cluster", "move", "wide", "--slots", "0-3999", "--to", "3", "--keys-per-second", "20", "--yes")
 	r.Fails("redfleet operations", restore...)

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // exportShards unpacks the newest backup of a group into a directory with one subdirectory for each shard.
@@ -18,9 +20,7 @@ func (r *rig) exportShards(group string) (dir string, shards []string) {
 	dir, found := r.t.TempDir(), mustFind(r.t, r.repoOf(group))
 	for i := range found.Manifest.Shards {
 		shards = append(shards, filepath.Join(dir, fmt.Sprint("shard-", i)))
-		if err := r.repoOf(group).Unpack(r.t.Context(), found, i, shards[i]); err != nil {
-			r.t.Fatal(err)
-		}
+		fleettest.Must(r.t, r.repoOf(group).Unpack(r.t.Context(), found, i, shards[i]))
 	}
 	return dir, shards
 }
@@ -48,9 +48,7 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 	differing(t, want, r.contents("main"))
 
 	archive, err := exec.CommandContext(t.Context(), "tar", "cz", "-C", dir, ".").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	r.client("three").Set(t.Context(), "newer", 1, 0)
 	for _, tc := range []struct {
 		input []byte
@@ -82,9 +80,7 @@ func TestRestoreIntoANewGroupLong(t *testing.T) {
 	t.Parallel()
 	const password = "Long-enough-password-1"
 	file := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, os.WriteFile(file, []byte(password), 0o600))
 	user := fmt.Sprintf("[[group.user]]\nname = \"app\"\npassword = { file = %q }\n", file) +
 		"keys = [\"~*\"]\ncommands = [\"+@all\"]\n"
 	queue := sentinelGroup("queue", 6389) + fmt.Sprintf("password = { file = %q }\n", file)
@@ -92,9 +88,7 @@ func TestRestoreIntoANewGroupLong(t *testing.T) {
 	r.fill("main", "k", 50)
 	r.Run("backup", "main", "--to", r.store)
 	before := r.Run("spec", "show")
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, os.Remove(file))
 	r.Run("restore", "copy", "--of", "main", "--from", r.store, "--nodes", "n1,n2,n3", "--yes")
 	differing(t, r.contents("main"), r.contents("copy"))
 	added, kept := strings.CutPrefix(r.Run("spec", "show"), before)

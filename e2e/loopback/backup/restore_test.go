@@ -31,9 +31,7 @@ import (
 func (r *rig) repoOf(group string) *backup.Repo {
 	r.t.Helper()
 	s, err := store.Open(r.t.Context(), r.store, store.Access{})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, err)
 	r.t.Cleanup(func() { _ = s.Close() })
 	return backup.Open(s, r.Name, group, r.Key)
 }
@@ -106,9 +104,7 @@ func TestRestoreToTheSecondLong(t *testing.T) {
 			missing, later, slack := 0, 0, time.Duration(0)
 			for _, at := range moments {
 				found, err := repo.Find(t.Context(), "", at)
-				if err != nil {
-					t.Fatal(err)
-				}
+				fleettest.Must(t, err)
 				r.Run("restore", "copy", "--of", "main", "--from", r.store, "--to", at.UTC().Format(time.DateTime), "--overwrite", "copy")
 				got := r.contents("copy")
 				for i, w := range writes {
@@ -161,9 +157,7 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	r.fill("three", "k", keys)
 	const library = "#!lua name=lib\nredis.register_function('one', function() return 1 end)"
 	for _, sh := range r.shards("three") {
-		if err := r.server("three", sh.Master).FunctionLoad(t.Context(), library).Err(); err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, r.server("three", sh.Master).FunctionLoad(t.Context(), library).Err())
 	}
 	want := r.contents("three")
 	step := func(from, into string, more ...string) {
@@ -224,9 +218,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	found, err := r.repoOf("main").Find(t.Context(), "", time.Time{})
 	folder := func() string {
 		dir := t.TempDir()
-		if err := errors.Join(err, r.repoOf("main").Unpack(t.Context(), found, 0, dir)); err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, errors.Join(err, r.repoOf("main").Unpack(t.Context(), found, 0, dir)))
 		return filepath.Join(dir, "appendonlydir")
 	}
 	dir := folder()
@@ -278,9 +270,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	r.Run("restore", "main", "--from", other.store, "--old-key", other.KeyFile(), "--overwrite", "main")
 	report(t, "from-another-fleet", differing(t, theirs, r.contents("main")), "keys=%d", len(theirs))
 	dir = t.TempDir()
-	if err := other.repoOf("main").Unpack(t.Context(), mustFind(t, other.repoOf("main")), 0, dir); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, other.repoOf("main").Unpack(t.Context(), mustFind(t, other.repoOf("main")), 0, dir))
 	r.Run("restore", "three", "--from", dir, "--overwrite", "three")
 	r.Run("restore", "small", "--from", filepath.Join(dir, "appendonlydir", "appendonly.aof.1.base.rdb"), "--overwrite", "small")
 	report(t, "from-files", differing(t, theirs, r.contents("three"))+differing(t, theirs, r.contents("small")), "keys=%d", len(theirs))
@@ -289,9 +279,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 func mustFind(t *testing.T, repo *backup.Repo) backup.Found {
 	t.Helper()
 	found, err := repo.Find(t.Context(), "", time.Time{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	return found
 }
 
@@ -307,9 +295,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 	// hooked restores in this process.
 	hooked := func(overwrite bool, hook effect.Hook) (restore.Result, error) {
 		run, err := restore.Prepare(t.Context(), restore.OfBackup(repo, mustFind(t, repo)), r.servers("main"), restore.Options{Temp: r.temp, Effects: effect.New(hook)})
-		if err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, err)
 		defer run.Close()
 		return run.Run(t.Context(), overwrite)
 	}
@@ -343,9 +329,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 	// An empty group needs no --overwrite, even when the restore is rerun.
 	client.FlushAll(t.Context())
 	cmd := r.Command(r.t.Context(), again...)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, cmd.Start())
 	for until := time.Now().Add(time.Minute); client.DBSize(t.Context()).Val() == 0 && time.Now().Before(until); {
 		time.Sleep(time.Millisecond) // waittest polls too slowly to catch the restore halfway
 	}
@@ -392,8 +376,6 @@ func TestRestoreIsCutLong(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	report(t, "restore-over-a-failover", differing(t, want, r.contents("main")), "keys=%d", keys)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -38,9 +39,7 @@ func TestTakingBackupsLong(t *testing.T) {
 
 	// Kill the command during the upload. The next run uploads the rest.
 	slow := r.Command(r.t.Context(), "backup", "main", "--to", r.store, "--rate", "1KB")
-	if err := slow.Start(); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, slow.Start())
 	waittest.For(t, redistest.Patience, "it sends", func() bool {
 		begun, _ := filepath.Glob(filepath.Join(r.store, r.Name, "main", "backups", "*"))
 		return len(begun) > 0
@@ -67,9 +66,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	if err == nil {
 		err = newer.WriteKey(filepath.Join(r.temp, "new.key"))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	nobody := fleet.Addr{Host: r.Host(1), Port: redistest.FreePort(t, r.Host(1))}
 	for words, more := range map[string][]string{newer.Recipient(): nil, "restorable": {"--old-key", r.KeyFile()}} {
 		list := exec.CommandContext(t.Context(), r.Binary, append([]string{"backup", "list", "main", "--from", r.store, "--fleet", r.Name,
@@ -84,9 +81,7 @@ func TestTakingBackupsLong(t *testing.T) {
 func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 	t := r.t
 	s, err := store.Open(t.Context(), r.store, store.Access{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	defer s.Close()
 	ctx, stop := context.WithCancel(t.Context())
 	var follower sync.WaitGroup

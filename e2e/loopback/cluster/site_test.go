@@ -59,9 +59,7 @@ func (s *site) application(keys, large, size int, pause time.Duration) *applicat
 func (s *site) view(i *health.Instance) nodesconf.View {
 	s.t.Helper()
 	v, _, err := s.At(i.Addr).Cluster(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, err)
 	return v
 }
 
@@ -87,16 +85,12 @@ func (s *site) powerOff(node int) {
 	s.t.Helper()
 	now := s.Cluster()
 	for _, shard := range now.Shards {
-		if err := s.At(shard.Master.Addr).Pulse(s.t.Context(), len(shard.Servers)-1, 5*time.Second); err != nil {
-			s.t.Fatal(err)
-		}
+		fleettest.Must(s.t, s.At(shard.Master.Addr).Pulse(s.t.Context(), len(shard.Servers)-1, 5*time.Second))
 	}
 	_ = s.Agents[node].Stop()
 	for _, i := range now.Servers {
 		if i.Node == fmt.Sprint("n", node) {
-			if err := s.Units(node).Kill(s.t.Context(), i.Report.ID); err != nil {
-				s.t.Fatal(err)
-			}
+			fleettest.Must(s.t, s.Units(node).Kill(s.t.Context(), i.Report.ID))
 		}
 	}
 }
@@ -108,9 +102,7 @@ func (s *site) runs() map[fleet.Addr]string {
 	for _, i := range s.Cluster().Servers {
 		c := goredis.NewClient(&goredis.Options{Addr: i.Addr.String(), Password: s.Password()})
 		info := c.InfoMap(s.t.Context(), "server")
-		if err := errors.Join(info.Err(), c.Close()); err != nil {
-			s.t.Fatal(err)
-		}
+		fleettest.Must(s.t, errors.Join(info.Err(), c.Close()))
 		out[i.Addr] = info.Item("Server", "run_id")
 	}
 	return out

@@ -43,13 +43,9 @@ func TestAgentInTroubleLong(t *testing.T) {
 	}
 	tells("redfleet_agent_consul_up", "1")
 	pid, err := strconv.ParseFloat(tells(`redis_process_id.*kind="redis"`, ".+"), 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 
-	if err := first.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, first.Stop())
 	consul.SetError(http.StatusInternalServerError)
 	f.StartAgent(1, func(o *agent.Options) { o.Version = "1.2.3" })
 	tells(`redfleet_agent_build_info.*version="1.2.3"`, "1")

@@ -77,9 +77,7 @@ func TestSameAsTheExporterLong(t *testing.T) {
 
 func compare(t *testing.T, program string, s proxytest.Server, sentinel bool) {
 	password, err := secret.NewPassword(proxytest.Password)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	var e export.Exporter
 	e.Set([]export.Target{{Addr: s.Addr, Password: password}})
 	defer e.Set(nil)
@@ -126,9 +124,7 @@ func is(pattern, series string) bool { return regexp.MustCompile(pattern).MatchS
 func scrape(t *testing.T, url string) map[string]float64 {
 	t.Helper()
 	text, err := fleettest.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	sample, label := regexp.MustCompile(`^(redis_\w+)(\{.*\})? (\S+)\n`), regexp.MustCompile(`(\w+)="([^"]+)"`)
 	all, kind := map[string]float64{}, ""
 	for line := range strings.Lines(text) {

@@ -104,9 +104,7 @@ func TestCredentialOfSystemdLong(t *testing.T) {
 	t.Setenv("SYSTEMD_CREDENTIAL_SECRET", filepath.Join(f.Dir, "host.secret"))
 	path := filepath.Join(t.TempDir(), "fleet.key")
 	fleettest.Output(t, "systemd-creds", "encrypt", "--with-key=host", "--name=fleet.key", f.KeyFile(), path)
-	if err := os.Chmod(path, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, os.Chmod(path, 0o600))
 	if key, err := keystore.Node(t.Context(), path, "n1"); err != nil || key.Recipient() != f.Key.Recipient() {
 		t.Errorf("got %v, %v", key, err)
 	}

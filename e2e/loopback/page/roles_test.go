@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
@@ -36,13 +37,9 @@ func TestWithACLLong(t *testing.T) {
 	s := newSite(t, "--consul", acl.Addr, "--token-file", acl.RootFile(t))
 	token := func(p policy.Policy) string {
 		root := acl.Root(t)
-		if err := root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}); err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, root.CreatePolicy(t.Context(), consul.Policy{Name: p.Name(), Rules: p.HCL()}))
 		made, err := root.CreateToken(t.Context(), markup, p.Name())
-		if err != nil {
-			t.Fatal(err)
-		}
+		fleettest.Must(t, err)
 		return made.Secret
 	}
 	s.Await("document.activeElement.id === 'token'")
@@ -74,9 +71,7 @@ func TestWithACLLong(t *testing.T) {
 	s.Go("#/")
 	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
 
 	s.SignIn(token(policy.OfFleet(lab.Fleet, role.Operator)))

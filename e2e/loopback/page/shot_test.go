@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // shoot saves a screenshot for the manual if REDFLEET_PAGE_SHOTS is set.
@@ -23,9 +25,7 @@ func (s *site) shoot(name string) {
 		return
 	}
 	shot, err := png.Decode(bytes.NewReader(s.Screenshot()))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, err)
 	var file bytes.Buffer
 	err = (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&file, fewColours(shot))
 	if err = cmp.Or(err, os.WriteFile(filepath.Join(dir, "page-"+name+".png"), file.Bytes(), 0o644)); err != nil {

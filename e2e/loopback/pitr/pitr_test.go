@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/engine"
@@ -59,7 +60,7 @@ func number(t *testing.T, variable string, otherwise uint64) uint64 {
 		return otherwise
 	}
 	n, err := strconv.ParseUint(os.Getenv(variable), 10, 64)
-	must(t, err)
+	fleettest.Must(t, err)
 	return n
 }
 
@@ -70,13 +71,6 @@ func fetched(t *testing.T, name string) (bin string) {
 		t.Fatalf("this test needs %s: .ci/engines --fetch %[1]s", name)
 	}
 	return bin
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 type server struct {
@@ -119,10 +113,10 @@ func newLab(t *testing.T, path string) *lab {
 	l.replica = startServer(t, fmt.Sprint("replicaof ", l.master.addr.Host, " ", l.master.addr.Port))
 	l.target = startServer(t, "")
 	s, err := store.Open(t.Context(), t.TempDir(), store.Access{})
-	must(t, err)
+	fleettest.Must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	key, err := secret.GenerateKey()
-	must(t, err)
+	fleettest.Must(t, err)
 	l.repo = backup.Open(s, "shop", "main", key)
 	return l
 }
@@ -139,7 +133,7 @@ func (l *lab) run(t *testing.T, seed uint64) {
 	compared := 0
 	for i, m := range moments {
 		found, err := l.repo.Find(t.Context(), "", m.second)
-		must(t, err)
+		fleettest.Must(t, err)
 		compared += l.check(t, fmt.Sprint("round ", i, " from the log"), restore.OfBackup(l.repo, found), m.held)
 		if i%2 == 1 {
 			l.check(t, fmt.Sprint("round ", i, " from the AOF"), files(t, l.master.dir, m.second), m.held)
@@ -156,7 +150,7 @@ func (l *lab) run(t *testing.T, seed uint64) {
 
 func files(t *testing.T, path string, to time.Time) restore.Source {
 	in, err := scratch.Find(t.Context(), []string{path}, scratch.FindOptions{})
-	must(t, err)
+	fleettest.Must(t, err)
 	t.Cleanup(in.Close)
 	return restore.OfFiles("AOF", in, to)
 }
@@ -179,7 +173,7 @@ func (l *lab) record(t *testing.T, g *generator) (moments []moment) {
 	})
 	_, err := l.repo.Take(t.Context(), backup.Group{Spec: fleet.GroupSpec{Name: "main"}, Servers: servers},
 		backup.TakeOptions{Spool: t.TempDir()})
-	must(t, err)
+	fleettest.Must(t, err)
 
 	ctx, stop := context.WithCancel(t.Context())
 	var follower sync.WaitGroup
@@ -206,7 +200,7 @@ func (l *lab) nextSecond(t *testing.T) (second time.Time) {
 	after := time.Now().Add(100 * time.Millisecond)
 	waittest.For(t, redistest.Patience, "the log has another second", func() bool {
 		listing, err := l.repo.List(t.Context())
-		must(t, err)
+		fleettest.Must(t, err)
 		for _, w := range listing.Windows {
 			second = w.To
 		}

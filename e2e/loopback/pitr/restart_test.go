@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
 	"github.com/redfleet/redfleet/internal/restore"
@@ -67,7 +68,7 @@ func TestPersistOfAnExpiredFieldLong(t *testing.T) {
 				HSET skew a 3 b 4; HPEXPIREAT skew 999999 FIELDS 2 a b; HPERSIST skew FIELDS 2 a b`) {
 				log = append(log, resp.Command(c.words...)...)
 			}
-			must(t, os.WriteFile(path, log, 0o600))
+			fleettest.Must(t, os.WriteFile(path, log, 0o600))
 			l.check(t, "the restore", files(t, path, time.Time{}),
 				state{"0 h live": {"2", -1, -1}, "0 skew a": {"3", -1, -1}, "0 skew b": {"4", -1, -1}})
 		})
@@ -87,7 +88,7 @@ func TestRedis8ReplicationFaultsLong(t *testing.T) {
 		t.Error("the restored stream added a duplicate")
 	}
 
-	must(t, os.WriteFile(filepath.Join(l.master.dir, "redis.conf"), []byte("appendonly yes\ncrash-memcheck-enabled no\nport 0\nunixsocket s\n"), 0o600))
+	fleettest.Must(t, os.WriteFile(filepath.Join(l.master.dir, "redis.conf"), []byte("appendonly yes\ncrash-memcheck-enabled no\nport 0\nunixsocket s\n"), 0o600))
 	ctx, cancel := context.WithTimeout(t.Context(), redistest.Patience)
 	defer cancel()
 	restart := exec.CommandContext(ctx, "redis-server", "redis.conf")

@@ -18,6 +18,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/resp"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -38,9 +39,7 @@ func (w *way) keep(c io.Closer) {
 
 func (w *way) lead(t *testing.T, from, to string) {
 	l, err := net.Listen("tcp", from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fleettest.Must(t, err)
 	w.keep(l)
 	w.wg.Go(func() {
 		for {
@@ -174,9 +173,7 @@ func (s *place) lacks(n int, writes []write) (lost []write) {
 	c := goredis.NewClient(&goredis.Options{Addr: s.addr(n).String(), Password: password, Protocol: 2, DisableIdentity: true})
 	defer c.Close()
 	keys, err := c.Keys(s.t.Context(), "*").Result()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, err)
 	slices.Sort(keys)
 	if i := slices.IndexFunc(keys, func(key string) bool { return !strings.HasPrefix(key, "w:") }); i >= 0 {
 		s.t.Errorf("%s holds the key %q, which no client wrote", s.name, keys[i])

@@ -113,9 +113,7 @@ func (s *place) kill(nodes ...int) {
 	s.stopAgents(nodes...)
 	for _, id := range []fleet.InstanceID{"sentinel-main-26379", "redis-main-6379"} {
 		for _, n := range nodes {
-			if err := s.Units(n).Kill(s.t.Context(), id); err != nil {
-				s.t.Fatal(err)
-			}
+			fleettest.Must(s.t, s.Units(n).Kill(s.t.Context(), id))
 		}
 	}
 }

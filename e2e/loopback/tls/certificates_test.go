@@ -108,9 +108,7 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 				counts = append(counts, text)
 			}
 		}
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		fleettest.Must(r.t, err)
 		_ = l.Close()
 		return counts
 	}
@@ -270,9 +268,7 @@ func (r *rig) issuerOf(group string) *pki.Issuer {
 	e, _, errGet := r.Client.Get(r.t.Context(), r.Keys.Secret(group))
 	sealed, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
 	issuer, err := pki.Open(r.Key, sealed)
-	if err := errors.Join(errGet, errDecode, err); err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, errors.Join(errGet, errDecode, err))
 	return issuer
 }
 
@@ -280,14 +276,10 @@ func (r *rig) issuerOf(group string) *pki.Issuer {
 func (r *rig) farIssuer() *pki.Issuer {
 	r.t.Helper()
 	ca, err := pki.NewAuthority(r.Key, pki.FleetName(r.Name), time.Now())
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, err)
 	first, errNew := ca.NewIssuer("main", r.Key.Recipient(), time.Now())
 	c := &fleet.Certificates{CertificatesSpec: fleet.CertificatesSpec{Life: fleet.DefaultCertificateLife}, Authority: ca.Record, Issuer: first}
 	issuer, err := pki.Open(r.Key, fleet.Secret{Group: "main", TLS: c})
-	if err := errors.Join(errNew, err); err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, errors.Join(errNew, err))
 	return issuer
 }

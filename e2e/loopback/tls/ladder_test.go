@@ -153,9 +153,7 @@ func (r *rig) plaintextEnds() {
 // connections returns the established connections to the primary server, sentinel and bus ports.
 func (r *rig) connections() (all []string) {
 	table, err := os.ReadFile("/proc/net/tcp")
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, err)
 	for line := range strings.Lines(string(table)) {
 		f := strings.Fields(line)
 		host, port, _ := strings.Cut(f[1], ":")

@@ -166,7 +166,5 @@ func (r *rig) kill(node int) {
 	for _, name := range names {
 		err = errors.Join(err, units.Kill(r.t.Context(), name))
 	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	fleettest.Must(r.t, err)
 }

@@ -7,15 +7,15 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
 // registered returns the Consul agent's services by ID, without the fields that a failover changes.
 func (s *site) registered() map[string]string {
 	s.t.Helper()
 	services, err := s.client.AgentServices(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, err)
 	out := map[string]string{}
 	for id, x := range services {
 		delete(x.Meta, "renewed")

@@ -89,9 +89,7 @@ func (s *site) writeSettings() {
 func (s *site) settings(name, node string, values map[string]string) {
 	s.t.Helper()
 	text, err := os.ReadFile(s.file("shop", name))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, err)
 	top, table, _ := strings.Cut(string(text), "\n[consul]\n")
 	for key, value := range values {
 		line := regexp.MustCompile(`(?m)^(# )?` + key + ` = .*$`)
@@ -101,12 +99,8 @@ func (s *site) settings(name, node string, values map[string]string) {
 		top = line.ReplaceAllLiteralString(top, fmt.Sprintf("%s = %q", key, value))
 	}
 	top += fmt.Sprintf("\n[consul]\naddress = %q\n", s.addr) + strings.Replace(table, "\naddress =", "\n# address =", 1)
-	if err := os.MkdirAll(s.file(node), 0o700); err != nil {
-		s.t.Fatal(err)
-	}
-	if err := os.WriteFile(s.file(node, name), []byte(top), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, os.MkdirAll(s.file(node), 0o700))
+	fleettest.Must(s.t, os.WriteFile(s.file(node, name), []byte(top), 0o600))
 }
 
 // start runs a daemon such as "agent n1" with p, replacing the running one.
@@ -197,9 +191,7 @@ func (s *site) killAll() {
 func (s *site) world() fleet.World {
 	s.t.Helper()
 	w, err := records.LoadWorld(s.t.Context(), s.client, "shop", time.Now(), true)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, err)
 	return w
 }
 
@@ -212,9 +204,7 @@ func (s *site) master(group string) string {
 			Master struct{ Addr string }
 		}
 	}
-	if err := json.Unmarshal([]byte(s.run(s.released, "status", "-o", "json").Must(s.t)), &status); err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, json.Unmarshal([]byte(s.run(s.released, "status", "-o", "json").Must(s.t)), &status))
 	for _, g := range status.Groups {
 		if g.Name == group {
 			return g.Master.Addr

@@ -136,9 +136,7 @@ func bringUp(t *testing.T, released, present program) *old {
 
 func (f *old) write(name, text string) {
 	f.t.Helper()
-	if err := os.WriteFile(f.file(name), []byte(text), 0o600); err != nil {
-		f.t.Fatal(err)
-	}
+	fleettest.Must(f.t, os.WriteFile(f.file(name), []byte(text), 0o600))
 }
 
 // upgrade restarts the daemons in turn with the current version.
@@ -218,9 +216,7 @@ func (f *old) crash() {
 	for _, r := range f.world().Reports {
 		for _, i := range r.Report.Instances {
 			if i.Addr.String() == before {
-				if err := syscall.Kill(i.Unit.PID, syscall.SIGKILL); err != nil {
-					f.t.Fatal(err)
-				}
+				fleettest.Must(f.t, syscall.Kill(i.Unit.PID, syscall.SIGKILL))
 				delete(f.were, r.Report.Node+" "+string(i.ID))
 			}
 		}
@@ -287,9 +283,7 @@ func (f *old) removedUnderTheRelease() {
 	asked := func() fleet.Request { return slices.Collect(maps.Values(f.world().Requests))[0] }
 	f.leads(f.present)
 	slow := f.daemons["agent n3"].Process // freezing it stalls the removal
-	if err := slow.Signal(syscall.SIGSTOP); err != nil {
-		f.t.Fatal(err)
-	}
+	fleettest.Must(f.t, slow.Signal(syscall.SIGSTOP))
 	f.run(f.present, "group", "remove", "cache", "--yes").Must(f.t)
 	eventually(f.t, standsFor, "n2 has stopped what it ran of the group", func() string {
 		n2 := f.world().Reports["n2"].Report
@@ -305,9 +299,7 @@ func (f *old) removedUnderTheRelease() {
 		}
 		return ""
 	})
-	if err := slow.Signal(syscall.SIGCONT); err != nil {
-		f.t.Fatal(err)
-	}
+	fleettest.Must(f.t, slow.Signal(syscall.SIGCONT))
 	f.leads(f.present)
 	f.run(f.present, "group", "remove", "cache", "--yes", "--wait", "--timeout", "1m").Must(f.t)
 	f.run(f.present, "verify", "--wait", "--timeout", "1m").Must(f.t)

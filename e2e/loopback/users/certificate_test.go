@@ -22,9 +22,7 @@ func (s *site) issue(name string) {
 	s.Run("tls", "issue", "main", name, "--out", dir, "--wait")
 	own, err := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	ca, unread := os.ReadFile(filepath.Join(dir, "ca.pem"))
-	if err := errors.Join(err, unread); err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, errors.Join(err, unread))
 	s.tls = &tls.Config{GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }, RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	s.tls.RootCAs.AppendCertsFromPEM(ca)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -58,18 +59,14 @@ func TestUserThroughAProxyLong(t *testing.T) {
 func (s *site) upgradeFromFewerRights() {
 	for _, at := range s.servers() {
 		node := s.node(at)
-		if err := s.Agents[node].Stop(); err != nil {
-			s.t.Fatal(err)
-		}
+		fleettest.Must(s.t, s.Agents[node].Stop())
 		s.says([]fleet.Addr{at}, s.root(), "OK", "ACL", "SETUSER", string(fleet.ForProxy), "-spublish")
 		path := filepath.Join(s.AgentConfig(node).StateDir, "instances", string(fleet.NewInstanceID(fleet.KindRedis, "main", at.Port))+".json")
 		state, err := os.ReadFile(path)
 		if err == nil {
 			err = os.WriteFile(path, regexp.MustCompile(`"rights":\s*\d+`).ReplaceAll(state, []byte(`"rights":0`)), 0o600)
 		}
-		if err != nil {
-			s.t.Fatal(err)
-		}
+		fleettest.Must(s.t, err)
 		s.Agents[node] = s.StartAgent(node, nil)
 		waittest.For(s.t, patience, "the proxy user has its rights", func() bool {
 			return strings.Contains(s.ask(at, s.root(), "ACL", "DRYRUN", string(fleet.ForProxy), "SPUBLISH", "__redfleet__:wait", ""), "OK")

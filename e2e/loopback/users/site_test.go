@@ -178,9 +178,7 @@ func (s *site) node(at fleet.Addr) int {
 
 func (s *site) kill(kind fleet.Kind, at fleet.Addr) {
 	s.t.Helper()
-	if err := s.Units(s.node(at)).Kill(s.t.Context(), fleet.NewInstanceID(kind, "main", at.Port)); err != nil {
-		s.t.Fatal(err)
-	}
+	fleettest.Must(s.t, s.Units(s.node(at)).Kill(s.t.Context(), fleet.NewInstanceID(kind, "main", at.Port)))
 }
 
 // recover wipes Consul and rebuilds the records from the agents.

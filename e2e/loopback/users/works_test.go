@@ -11,6 +11,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -250,13 +251,9 @@ func askForMaster(b *bench) job {
 func takeBackup(b *bench) job {
 	master, replica := b.pair()
 	key, err := secret.GenerateKey()
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	fleettest.Must(b.t, err)
 	to, err := store.Open(b.t.Context(), b.t.TempDir(), store.Access{})
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	fleettest.Must(b.t, err)
 	servers := shards.Servers{Addrs: []fleet.Addr{master.addr, replica.addr}, Password: groupPassword, Own: fleet.OwnUsersUsed}
 	return func(ctx context.Context) error {
 		defer to.Close()
