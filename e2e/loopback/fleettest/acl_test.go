@@ -101,7 +101,7 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 			killed = true
 			put(t, f, f.Keys.Recovery("late"), "{}") // there is something to remove
 			if dropped.Name == f.Keys.Recovery("n1") {
-				loseControl(t, f) // there is something to offer
+				deleteKeys(t, f, f.Keys.Control(), f.Keys.Goal("n1")) // there is something to offer
 			}
 		}
 		if dropped.Name == f.Keys.Spec() && killed && !asked {
@@ -126,20 +126,11 @@ func askForSettings(t *testing.T, f *Fleet) {
 		fleet.Ask{Format: fleet.Format, Term: lease.Session, Settings: &s, Request: &fleet.Request{Kind: fleet.RequestSettings, Groups: []string{"main"}}})
 }
 
-func loseControl(t *testing.T, f *Fleet) {
-	t.Helper()
-	if _, err := f.Client.Txn(t.Context(), consul.Delete(f.Keys.Control()), consul.Delete(f.Keys.Goal("n1"))); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // told returns the raw agent reports, which include the instances' errors.
 func told(t *testing.T, f *Fleet) string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Reports())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	var b strings.Builder
 	for _, e := range entries {
 		b.WriteString("\n" + string(e.Value))

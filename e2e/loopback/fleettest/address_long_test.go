@@ -34,12 +34,10 @@ type renumbering struct {
 }
 
 func newRenumbering(t *testing.T, edit func(*fleet.GroupSpec)) *renumbering {
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.LeaseTTL = cutTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
 	r := &renumbering{story: newStory(f, nil), t: t}
-	r.victims = make(chan *mortal, 16)
 	r.coordinator(1)
 	for i := 1; i <= 3; i++ {
 		r.on(i, i)
@@ -63,13 +61,9 @@ func (r *renumbering) host(node int) int {
 // on starts a node's agent with the address number host.
 func (r *renumbering) on(node, host int) *mortal {
 	r.at.Store(node, host)
-	o := agent.Options{Config: r.f.AgentConfig(node), Log: r.f.Logger(fmt.Sprintf("agent n%d", node))}
 	there := r.f.AgentConfig(host)
-	o.Config.Address, o.Config.Bind, o.Config.HTTP = there.Address, there.Bind, there.HTTP
-	m := &mortal{node: node, again: func() *mortal { return r.on(node, host) }}
-	return r.f.runMortal(m, fmt.Sprintf("agent-%d", node), func(ctx context.Context) error {
-		o.Config.Consul.Address, o.Hook = m.line.Addr(), r.hook(m)
-		return agent.Run(ctx, o)
+	return r.agentWith(node, func(o *agent.Options) {
+		o.Config.Address, o.Config.Bind, o.Config.HTTP = there.Address, there.Bind, there.HTTP
 	})
 }
 
@@ -86,9 +80,7 @@ func (r *renumbering) freeName(i int) {
 	if err == nil && e.Session != "" {
 		err = r.f.Client.DestroySession(r.t.Context(), e.Session)
 	}
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	Must(r.t, err)
 }
 
 // off stops everything on the nodes.
@@ -215,7 +207,7 @@ func TestChangeAddressOfAllLong(t *testing.T) {
 // of a running master, and finally rotates all addresses.
 func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, bothTopologies()["replication"])
+	r := newRenumbering(t, withoutSentinels)
 	r.cloneStaysOut()
 	r.silence(r.master)
 	cli(t, r.f, r.master, redisPort, "CONFIG SET bind "+r.f.Host(8)) // keeps running without its old address
@@ -236,13 +228,9 @@ func (r *renumbering) cloneStaysOut() {
 	r.silence(r.master)
 	first, copied := f.AgentConfig(r.master), f.AgentConfig(clone)
 	for from, to := range map[string]string{first.StateDir: copied.StateDir, first.DataDir: copied.DataDir} {
-		if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, os.CopyFS(to, os.DirFS(from)))
 	}
-	if err := os.RemoveAll(copied.StateDir + "/run"); err != nil { // the processes are not copied
-		t.Fatal(err)
-	}
+	Must(t, os.RemoveAll(copied.StateDir+"/run")) // the processes are not copied
 	before, _ := f.World(t.Context())
 	f.StartAgent(clone, func(o *agent.Options) { o.Config.Node = node(r.master) })
 	waittest.For(t, servingIn, "the clone reports why it starts nothing", func() bool {

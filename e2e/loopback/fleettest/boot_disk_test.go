@@ -19,9 +19,9 @@ import (
 	"github.com/redfleet/redfleet/internal/specfile"
 )
 
-// TestBootFromAStrangeDisk checks that the fence rejects missing or inconsistent state, explains
+// TestBootWithBrokenState checks that the fence rejects missing or inconsistent state, explains
 // the fix and changes no file.
-func TestBootFromAStrangeDisk(t *testing.T) {
+func TestBootWithBrokenState(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, longDownAfter)
 	replica := others(master)[0] // a replica needs no peer's reply to start
@@ -64,13 +64,11 @@ func TestBootFromAStrangeDisk(t *testing.T) {
 			c := f.AgentConfig(replica)
 			conf := confFile(f, replica)
 			if path := tc.spoil(t, &c); path != "" {
-				before := read(t, path)
+				before := ReadFile(t, path)
 				t.Cleanup(func() { _ = os.WriteFile(path, []byte(before), 0o600) })
-				if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
-					t.Fatal(err)
-				}
+				Must(t, os.WriteFile(path, []byte(tc.text), 0o600))
 			}
-			before := read(t, conf)
+			before := ReadFile(t, conf)
 			start, err := boot.Fence(t.Context(), boot.Options{Config: c, Instance: tc.id})
 			if err == nil {
 				t.Fatalf("the fence let it start: %v", start)
@@ -78,7 +76,7 @@ func TestBootFromAStrangeDisk(t *testing.T) {
 			if !holds(err.Error(), tc.want...) {
 				t.Errorf("the refusal is %q, want %q in it", err, tc.want)
 			}
-			if read(t, conf) != before {
+			if ReadFile(t, conf) != before {
 				t.Error("the refused start changed redis.conf")
 			}
 		})
@@ -91,10 +89,10 @@ func TestBootFromAStrangeDisk(t *testing.T) {
 func TestBootBesideARunningServer(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	before := read(t, confFile(f, 1))
+	before := ReadFile(t, confFile(f, 1))
 	_, err := fenceOn(t, f, 1, 0)
 	heldBy(t, err, "port-in-use")
-	if read(t, confFile(f, 1)) != before {
+	if ReadFile(t, confFile(f, 1)) != before {
 		t.Error("the file of a running server was changed")
 	}
 }
@@ -105,9 +103,7 @@ func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	t.Parallel()
 	f, master := dark(t, longDownAfter) // keeps the sentinels young
 	for _, path := range []string{memoryFile(f, master), confFile(f, master)} {
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, os.Remove(path))
 	}
 	_, err := fenceOn(t, f, master, 0)
 	heldBy(t, err, "no-majority")
@@ -118,7 +114,7 @@ func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	startUnit(t, f, 2, sentinelID)
 	start, err := fenceOn(t, f, master, servingIn) // it still has its data
 	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
-	if !strings.Contains(read(t, memoryFile(f, master)), `"started": true`) {
+	if !strings.Contains(ReadFile(t, memoryFile(f, master)), `"started": true`) {
 		t.Error("the start was not remembered")
 	}
 }
@@ -130,21 +126,19 @@ func TestBootOverARoleThatIsOutdated(t *testing.T) {
 	f, master := dark(t, longDownAfter)
 	replica := others(master)[0]
 	var lines []string
-	for line := range strings.Lines(read(t, confFile(f, replica))) {
+	for line := range strings.Lines(ReadFile(t, confFile(f, replica))) {
 		if !strings.HasPrefix(line, "replicaof ") {
 			lines = append(lines, line)
 		}
 	}
-	if err := os.WriteFile(confFile(f, replica), []byte(strings.Join(lines, "")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(confFile(f, replica), []byte(strings.Join(lines, "")), 0o600))
 	_, err := fenceOn(t, f, replica, 0)
 	heldBy(t, err, "no-majority")
 	startUnit(t, f, 1, sentinelID)
 	startUnit(t, f, 2, sentinelID)
 	start, err := fenceOn(t, f, replica, servingIn)
 	startsAs(t, start, err, addrOf(f, master), "follow")
-	if !strings.Contains(read(t, confFile(f, replica)), "\nreplicaof "+f.Host(master)+" 6379\n") {
+	if !strings.Contains(ReadFile(t, confFile(f, replica)), "\nreplicaof "+f.Host(master)+" 6379\n") {
 		t.Error("the role was not written")
 	}
 }
@@ -152,12 +146,8 @@ func TestBootOverARoleThatIsOutdated(t *testing.T) {
 // passOver replaces a server's AOF with a snapshot.
 func passOver(t *testing.T, dir string) {
 	t.Helper()
-	if err := os.RemoveAll(filepath.Join(dir, "appendonlydir")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "dump.rdb"), []byte(rdbtest.RDB("kept")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.RemoveAll(filepath.Join(dir, "appendonlydir")))
+	Must(t, os.WriteFile(filepath.Join(dir, "dump.rdb"), []byte(rdbtest.RDB("kept")), 0o600))
 }
 
 // TestBootThatIsCut checks that a fence interrupted at any effect starts nothing, and that the next
@@ -170,10 +160,8 @@ func TestBootThatIsCut(t *testing.T) {
 	for _, label := range boot.Labels() {
 		for _, at := range []effect.Point{effect.Before, effect.After} {
 			// Force a rewrite of the file once the sentinels report the role.
-			conf := strings.ReplaceAll(read(t, confFile(f, master)), "\nreplica-read-only yes\n", "\nreplica-read-only no\n")
-			if err := os.WriteFile(confFile(f, master), []byte(conf), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			conf := strings.ReplaceAll(ReadFile(t, confFile(f, master)), "\nreplica-read-only yes\n", "\nreplica-read-only no\n")
+			Must(t, os.WriteFile(confFile(f, master), []byte(conf), 0o600))
 			if label == apply.LabelBegin { // data that the server would ignore
 				passOver(t, folder(f, master, fleet.KindRedis))
 			}
@@ -204,7 +192,7 @@ func TestBootThatIsCut(t *testing.T) {
 	}
 	start, err := fenceOn(t, f, master, servingIn)
 	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
-	if !strings.Contains(read(t, confFile(f, master)), "\nreplica-read-only yes\n") {
+	if !strings.Contains(ReadFile(t, confFile(f, master)), "\nreplica-read-only yes\n") {
 		t.Error("after the cuts the file is not what it should be")
 	}
 }

@@ -59,20 +59,21 @@ func TestBringUp(t *testing.T) {
 	}
 	t.Run("replication with 3 nodes", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
+		f := bring(t, 3, withoutSentinels)
 		checkReplication(t, f, 3)
 	})
-	t.Run("announcing host names", func(t *testing.T) {
+	t.Run("host names and a preferred node", func(t *testing.T) {
 		t.Parallel()
-		_, addr := StandIn(t)
-		f := New(t, &nets, addr)
-		f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Announce = fleet.AnnounceHostname })})
+		f := newFleet(t)
+		f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Announce, g.Prefer = fleet.AnnounceHostname, "n2" })})
 		f.StartCoordinator(1, nil)
 		for i := range 3 {
 			// These addresses have no portable host names, so use the address as the name.
 			f.StartAgent(i+1, func(o *agent.Options) { o.Config.AnnounceHostname = f.Host(i + 1) })
 		}
-		f.WaitServing(servingIn)
+		if master := f.master(t); master != 2 {
+			t.Errorf("the master is n%d, want n2", master)
+		}
 		checkReplication(t, f, 3)
 		for path, text := range confs(t, f) {
 			if strings.HasSuffix(path, "sentinel.conf") && !strings.Contains(text, "sentinel resolve-hostnames yes") {
@@ -80,28 +81,16 @@ func TestBringUp(t *testing.T) {
 			}
 		}
 	})
-	t.Run("the preferred node becomes master", func(t *testing.T) {
-		t.Parallel()
-		f := bring(t, 3, func(g *fleet.GroupSpec) { g.Prefer = "n2" })
-		if a := f.WaitServing(servingIn); a.Master.Node != "n2" {
-			t.Errorf("master is %s, want n2", a.Master.Node)
-		}
-	})
+
 }
 
 // checkReplication checks that every replica receives the master's writes and rejects direct
 // writes.
 func checkReplication(t *testing.T, f *Fleet, n int) {
 	t.Helper()
-	a := f.WaitServing(servingIn)
-	var master int
-	if _, err := fmt.Sscanf(a.Master.Node, "n%d", &master); err != nil {
-		t.Fatal(err)
-	}
+	master := f.master(t)
 	value := time.Now().String()
-	if err := f.Redis(master).Set(t.Context(), "greeting", value); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Redis(master).Set(t.Context(), "greeting", value))
 	for i := 1; i <= n; i++ {
 		if i == master {
 			continue
@@ -125,9 +114,7 @@ func checkReplication(t *testing.T, f *Fleet, n int) {
 func checkReportSizes(t *testing.T, f *Fleet) {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Reports())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, e := range entries {
 		if len(e.Value) == 0 || len(e.Value) > 4096 {
 			t.Errorf("%s has %d bytes, want 4096 at most", e.Key, len(e.Value))

@@ -25,7 +25,7 @@ func TestSmallCache(t *testing.T) {
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"48mb"}, "maxmemory-policy": {"allkeys-lru"}}
 	})
-	c := f.client(t, index(t, f.WaitServing(servingIn).Master.Node))
+	c := f.client(t, f.master(t))
 	const values = 2000
 	for round := range 5 { // 100 MB, more than any default backlog
 		if err := fillCache(t, c, 0, values); err != nil {
@@ -54,7 +54,7 @@ func TestFullMemory(t *testing.T) {
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"16mb"}, "maxmemory-policy": {"noeviction"}}
 	})
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	c := f.client(t, master)
 	for size, n := 10_000, 0; size > 0; size /= 10 { // no pipelining, since client buffers count too
 		for c.Set(t.Context(), fmt.Sprintf("k%d", n), strings.Repeat("x", size), 0).Err() == nil {
@@ -70,9 +70,7 @@ func TestFullMemory(t *testing.T) {
 	if a.State != fleet.GroupDegraded {
 		t.Errorf("the group is %s: %s", a.State, a.Reason)
 	}
-	if err := c.FlushAll(t.Context()).Err(); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, c.FlushAll(t.Context()).Err())
 	f.WaitServing(servingIn)
 	waittest.For(t, noticedIn, "one event of it, and one of its end", func() bool {
 		return eventsOf(t, f, "on "+node(master)+" refuses writes (OOM)") == 1 && eventsOf(t, f, "has memory for writes again") == 1
@@ -95,9 +93,7 @@ func fillCache(t *testing.T, c *goredis.Client, first, values int) error {
 func eventsOf(t *testing.T, f *Fleet, what string) int {
 	t.Helper()
 	events, err := f.Client.List(t.Context(), f.Keys.Events())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	n := 0
 	for _, e := range events {
 		if strings.Contains(string(e.Value), what) {

@@ -31,20 +31,12 @@ func foreign(t *testing.T, f *Fleet, host int, port int, conf string, args ...st
 // signal sends a signal to the process of an instance of node n<i>.
 func signal(t *testing.T, f *Fleet, i int, kind fleet.Kind, sig syscall.Signal) {
 	t.Helper()
-	port := redisPort
-	if kind == fleet.KindSentinel {
-		port = sentinelPort
-	}
-	st, err := f.Units(i).Status(t.Context(), fleet.NewInstanceID(kind, "main", port))
-	if err != nil {
-		t.Fatal(err)
-	}
+	st, err := f.Units(i).Status(t.Context(), instanceID(kind))
+	Must(t, err)
 	if st.State != fleet.UnitActive {
 		t.Fatalf("%s of n%d is %s", kind, i, st.State)
 	}
-	if err := syscall.Kill(st.PID, sig); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, syscall.Kill(st.PID, sig))
 }
 
 // restartAgent restarts the agent of node n<i>, which forces an immediate full poll.
@@ -59,7 +51,5 @@ func stopAgent(t *testing.T, f *Fleet, i int) {
 	f.mu.Lock()
 	d := f.running[fmt.Sprintf("agent-%d", i)]
 	f.mu.Unlock()
-	if err := d.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, d.Stop())
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,13 +17,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -46,8 +45,7 @@ type changing struct {
 // newChanging starts a cluster with the named engines installed alongside the host's.
 func newChanging(t *testing.T, beside ...string) *changing {
 	t.Helper()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.LeaseTTL = cutTTL
 	c := &changing{story: newStory(f, nil), t: t, spec: f.ClusterSpec(3, nil)}
 	f.Apply(fleet.SpecRecord{Spec: c.spec})
@@ -88,15 +86,14 @@ func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) st
 	}
 	c.t.Log(p.Lines(c.f.state(c.t), nil))
 	c.spec = next
-	putRecord(c.t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
+	c.f.Apply(fleet.SpecRecord{Spec: next})
 	return c.ask(kind)
 }
 
 func (c *changing) ask(kind fleet.RequestKind) string {
-	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
-	putRecord(c.t, c.f, c.f.Keys.Request(r.ID), r)
-	return r.ID
+	r := newRollout(time.Second, rolloutIn)
+	r.Kind = kind
+	return submit(c.t, c.f, r)
 }
 
 // comes waits until an operation satisfies so.
@@ -135,9 +132,7 @@ func (c *changing) starts() (counts []int) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
 		log, err := os.ReadFile(filepath.Join(seatDir(c.f, i), "redis.log"))
-		if err != nil {
-			c.t.Fatal(err)
-		}
+		Must(c.t, err)
 		for line := range strings.Lines(string(log)) {
 			if strings.Contains(line, "is now ready to exit") && !strings.Contains(line, ":S ") {
 				c.t.Errorf("%s was stopped as a master: %s", i.Addr, line)
@@ -163,9 +158,7 @@ func (c *changing) have(name, want string) {
 		live, errLive := c.f.At(i.Addr).ConfigGet(c.t.Context(), name)
 		text, errFile := os.ReadFile(filepath.Join(seatDir(c.f, i), "redis.conf"))
 		conf, errConf := redisconf.Parse(text)
-		if err := errors.Join(errLive, errFile, errConf); err != nil {
-			c.t.Fatal(err)
-		}
+		Must(c.t, errors.Join(errLive, errFile, errConf))
 		if filed := strings.Join(slices.Concat(conf.Get(name)...), " "); live[name] != want || filed != want {
 			c.t.Errorf("%s has %s %q, and %q in its file; want %q", i.Addr, name, live[name], filed, want)
 		}
@@ -217,28 +210,9 @@ func (c *changing) write(kind string) (use func(string), done func()) {
 	return func(p string) { password.Store(p) }, func() { c.t.Log("change kind="+kind, w.check(c.t, clusterClient(c.t, c.f))) }
 }
 
-// TestClusterRolloutHaltsLong checks that a directive that prevents startup affects only one node,
-// which the previous spec restores.
-func TestClusterRolloutHaltsLong(t *testing.T) {
-	t.Parallel()
-	c := newChanging(t)
-	_, done := c.write("revert")
-	c.oneDown()
-	c.spec.Groups[0].Config = fleet.Directives{"databases": {"0"}} // bypasses apply's validation
-	putRecord(t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: c.spec})
-	id := c.ask(fleet.RequestRollout)
-	if r := c.comes(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
-		t.Error("it does not say why")
-	}
-	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = nil }))
-	done()
-	if got := c.starts(); got[3] != 1 || got[4] == 1 {
-		t.Errorf("the instances were started %v times; want those of one node to be touched", got)
-	}
-}
-
 // TestClusterSettingsLong checks that directives and the node timeout change without a restart, and
-// that drift is reported or reverted.
+// that drift is reported or reverted. A directive that prevents startup must affect only one node,
+// which the previous spec restores.
 func TestClusterSettingsLong(t *testing.T) {
 	t.Parallel()
 	c := newChanging(t)
@@ -263,14 +237,28 @@ func TestClusterSettingsLong(t *testing.T) {
 	})
 	t.Log(a.Reason)
 	c.spec.Groups[0].OnDrift = fleet.OnDriftRevert
-	putRecord(t, c.f, c.f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: c.spec})
+	c.f.Apply(fleet.SpecRecord{Spec: c.spec})
 	c.verified()
 	c.have("cluster-node-timeout", "4000")
 	if got := cli(t, c.f, seatNode(i), i.Addr.Port, "CONFIG GET cluster-replica-no-failover"); !strings.HasSuffix(got, "\nno\n") {
 		t.Errorf("it is not set back: %s", got)
 	}
-	done()
 	c.started(1, 1, 1, 1, 1, 1)
+
+	c.oneDown()
+	working := c.spec.Groups[0].Config
+	c.spec.Groups[0].Config = maps.Clone(working)
+	c.spec.Groups[0].Config["databases"] = []string{"0"} // bypasses apply's validation
+	c.f.Apply(fleet.SpecRecord{Spec: c.spec})
+	id = c.ask(fleet.RequestRollout)
+	if r := c.comes(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
+		t.Error("it does not say why")
+	}
+	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = working }))
+	done()
+	if got := c.starts(); got[3] != 1 || got[4] == 1 {
+		t.Errorf("the instances were started %v times; want those of one node to be touched", got)
+	}
 }
 
 // TestClusterRotationLong rotates the password while slots move, and then the fleet key. A master
@@ -281,9 +269,9 @@ func TestClusterRotationLong(t *testing.T) {
 	f, old := c.f, c.f.Password()
 	kept := fillCluster(t, f, 6000)
 	use, done := c.write("rotate")
-	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshard, []string{"main"})
-	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: changingSlots(t, "0-2999"), From: 1, To: 2}}, KeysPerSecond: 100}
-	putRecord(t, f, f.Keys.Request(move.ID), move)
+	move := newOperation(fleet.RequestReshard)
+	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: fleet.AllSlots().Lowest(3000), From: 1, To: 2}}, KeysPerSecond: 100}
+	submit(t, f, move)
 	c.comes(move.ID, func(r fleet.Request) bool { return r.Cluster.Progress.Slots > 0 })
 
 	id, password := rotationBegin(t, f, rotationGrace)
@@ -296,7 +284,7 @@ func TestClusterRotationLong(t *testing.T) {
 	}
 	r = c.comes(move.ID, func(now fleet.Request) bool { return now.Cluster.Progress.Keys > r.Cluster.Progress.Keys })
 	r.Cluster.KeysPerSecond = 0
-	putRecord(t, f, f.Keys.Request(r.ID), r)
+	submit(t, f, r)
 	c.ends(move.ID)
 	done()
 	kept()
@@ -307,9 +295,7 @@ func TestClusterRotationLong(t *testing.T) {
 	}
 
 	both, err := f.Key.Renewed()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	c.give(both)
 	c.ends(rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()}))
 	c.give(both.For(both.Newest()).Alone())
@@ -324,23 +310,11 @@ func TestClusterRotationLong(t *testing.T) {
 	c.started(1, 1, 1, 1, 1, 2)
 }
 
-func changingSlots(t *testing.T, text string) fleet.Slots {
-	t.Helper()
-	slots, err := fleet.ParseSlots(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slots
-}
-
 // give restarts all daemons with a new fleet key.
 func (c *changing) give(key secret.Key) {
 	c.f.stopDaemons(3)
 	replaceKey(c.t, c.f, key)
-	c.coordinator(1)
-	for i := range 3 {
-		c.agent(i + 1)
-	}
+	c.start(3)
 	c.verified()
 }
 
@@ -387,19 +361,13 @@ func TestClusterEngineLong(t *testing.T) {
 // removes the cluster, recreates it with all its data, and recreates it empty after a purge.
 func TestClusterRemoveLong(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	c := &changing{story: newStory(f, nil), t: t}
 	taken, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(f.Host(2), "7001"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	defer taken.Close()
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, func(g *fleet.GroupSpec) { g.Port = 7000 })})
-	c.coordinator(1)
-	for i := range 3 {
-		c.agent(i + 1)
-	}
+	c.start(3)
 	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
 	waittest.For(t, servingIn, "the others run, and their masters have written", func() bool {
 		return 2 <= len(slices.DeleteFunc(f.Cluster().Servers, func(i *health.Instance) bool { return !i.Up || i.Report.Redis.ProbeSeen == "" }))
@@ -408,9 +376,8 @@ func TestClusterRemoveLong(t *testing.T) {
 
 	kept, was := fillCluster(t, f, 300), f.Cluster()
 	kept()
-	none := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}}
 	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused }
-	c.comes(take(t, f, none, fleet.RequestRemove, "main"), done)
+	c.comes(removeGroup(t, f), done)
 	waittest.For(t, servingIn, "nothing is left but its data", func() bool {
 		w := f.state(t)
 		return len(w.Services) == 0 && !w.Has("main") && len(w.Left("main")) == 3
@@ -429,7 +396,7 @@ func TestClusterRemoveLong(t *testing.T) {
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	c.verified()
 	kept()
-	c.comes(take(t, f, none, fleet.RequestRemove, "main"), done)
+	c.comes(removeGroup(t, f), done)
 	waittest.For(t, servingIn, "its directories are released", func() bool { return !f.state(t).Has("main") })
 	c.comes(c.ask(fleet.RequestPurge), done)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})

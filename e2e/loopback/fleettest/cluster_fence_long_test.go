@@ -107,6 +107,14 @@ func (c *fenced) pair(shard int) (master, replica *health.Instance) {
 	return s.Master, s.Servers[slices.IndexFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master })]
 }
 
+// wantMaster checks the master of the first shard.
+func (c *fenced) wantMaster(want *health.Instance) {
+	c.t.Helper()
+	if now, _ := c.pair(0); now.Addr != want.Addr {
+		c.t.Errorf("the master of shard 1 is %s, want %s", now.Addr, want.Addr)
+	}
+}
+
 func (c *fenced) say(i *health.Instance, lines ...string) string {
 	c.t.Helper()
 	return cli(c.t, c.Fleet, seatNode(i), i.Addr.Port, lines...)
@@ -127,9 +135,7 @@ func (c *fenced) dark(harm func(dir string) error, all ...*health.Instance) {
 		killSeat(c.t, c.Fleet, i)
 	}
 	for _, i := range all {
-		if err := harm(seatDir(c.Fleet, i)); err != nil {
-			c.t.Fatal(err)
-		}
+		Must(c.t, harm(seatDir(c.Fleet, i)))
 	}
 	for _, n := range nodes {
 		c.StartAgent(n, nil)
@@ -162,8 +168,7 @@ func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
 // TestClusterFormsWithCutsLong kills an agent before and after each effect of bootstrap.
 func TestClusterFormsWithCutsLong(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	r := &renumbering{t: t, story: newStory(f, []effect.Label{apply.LabelFolder, apply.LabelIdentity, apply.LabelNodes, apply.LabelRedis,
 		apply.LabelRemember, apply.LabelStart, apply.LabelRewrite, apply.LabelProbe, apply.LabelTryWrite, apply.LabelClear})}
@@ -181,8 +186,7 @@ func TestClusterFormsWithCutsLong(t *testing.T) {
 // TestClusterFormsOnceLong wipes the first master's node while the cluster forms.
 func TestClusterFormsOnceLong(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(6, nil)})
 	f.StartCoordinator(1, nil)
 	var goOn atomic.Bool
@@ -203,16 +207,23 @@ func TestClusterFormsOnceLong(t *testing.T) {
 	first := f.Cluster().Shards[0].Master
 	stopAgent(t, f, seatNode(first))
 	killSeat(t, f, first)
-	if err := os.RemoveAll(filepath.Dir(f.AgentConfig(seatNode(first)).DataDir)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.RemoveAll(filepath.Dir(f.AgentConfig(seatNode(first)).DataDir)))
 	f.StartAgent(seatNode(first), nil)
 	goOn.Store(true)
 	f.WaitServing(servingIn)
-	fencedOn(t, f).whole("the first master began anew")
+	fencedOn(t, f).whole("the first master was wiped")
 	if n := strings.Count(toldEvents(t, f), "the cluster is placed"); n != 1 {
 		t.Errorf("it was placed %d times", n)
 	}
+}
+
+// TestClusterRestartsLong restarts the instances of one cluster under different faults.
+func TestClusterRestartsLong(t *testing.T) {
+	t.Parallel()
+	c := newFenced(t, 6, nil)
+	unseenEpoch(t, c)
+	heldInstances(t, c)
+	majorityLost(t, c)
 }
 
 // TestClusterMeetsAgainLong checks recovery from CLUSTER RESET, CLUSTER FORGET and a MEET with a
@@ -245,7 +256,7 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 	c.whole("a ghost")
 
 	// Since Redis 7.2, a FORGET is gossiped for a minute.
-	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && os.Getenv("REDFLEET_FULL") == "" {
+	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && !Full() {
 		return
 	}
 	c.say(master, "CLUSTER FORGET "+other.ID, "CLUSTER FORGET "+replica.ID)
@@ -253,19 +264,15 @@ func TestClusterMeetsAgainLong(t *testing.T) {
 	c.agree(time.Minute+failoverIn, "FORGET")
 }
 
-// TestClusterLosesMostLong kills two of three masters, then all instances, then all instances with
+// majorityLost kills two of three masters, then all instances, then all instances with
 // their nodes.conf lost.
-func TestClusterLosesMostLong(t *testing.T) {
-	t.Parallel()
-	c := newFenced(t, 6, nil)
+func majorityLost(t *testing.T, c *fenced) {
 	c.onDisk()
 	one, heir := c.pair(0)
 	two, _ := c.pair(1)
 	c.dark(fenceNoHarm, one, two)
 	c.whole("two masters were killed")
-	if now, _ := c.pair(0); now.Addr != heir.Addr {
-		t.Errorf("the master of shard 1 is %s", now.Addr)
-	}
+	c.wantMaster(heir)
 	c.onDisk()
 	c.dark(fenceNoHarm, c.Cluster().Servers...)
 	c.whole("all were killed")
@@ -309,11 +316,9 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	c.whole("a master with an old snapshot")
 }
 
-// TestClusterUnheardEpochLong kills a master whose nodes.conf has an epoch that no peer has seen,
+// unseenEpoch kills a master whose nodes.conf has an epoch that no peer has seen,
 // as just after it received a slot.
-func TestClusterUnheardEpochLong(t *testing.T) {
-	t.Parallel()
-	c := newFenced(t, 6, nil)
+func unseenEpoch(t *testing.T, c *fenced) {
 	old, heir := c.pair(0)
 	c.dark(func(dir string) error {
 		path := filepath.Join(dir, nodesconf.File)
@@ -322,9 +327,7 @@ func TestClusterUnheardEpochLong(t *testing.T) {
 		return errors.Join(err, os.WriteFile(path, own.ReplaceAll(text, []byte("$1 9")), 0o600))
 	}, old)
 	c.whole("an epoch that nobody has heard of")
-	if now, _ := c.pair(0); now.Addr != heir.Addr {
-		t.Errorf("the master of shard 1 is %s", now.Addr)
-	}
+	c.wantMaster(heir)
 }
 
 // TestClusterCrashAfterFailoversLong kills a master right after it took over from a recently
@@ -348,9 +351,7 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	}
 	killSeat(t, c.Fleet, old)
 	c.whole("the crash")
-	if now, _ := c.pair(0); now.Addr != heir.Addr {
-		t.Errorf("the master of shard 1 is %s", now.Addr)
-	}
+	c.wantMaster(heir)
 }
 
 // TestClusterSourceWithoutAOFLong checks that a replica that replaces a migration source knows the
@@ -372,11 +373,9 @@ func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	}
 }
 
-// TestClusterHoldsLong checks that an instance is held only while its bus port is in use or it has
+// heldInstances checks that an instance is held only while its bus port is in use or it has
 // another cluster's files.
-func TestClusterHoldsLong(t *testing.T) {
-	t.Parallel()
-	c := newFenced(t, 6, nil)
+func heldInstances(t *testing.T, c *fenced) {
 	_, replica := c.pair(0)
 	n, dir := seatNode(replica), seatDir(c.Fleet, replica)
 	var bus net.Listener
@@ -399,14 +398,10 @@ func TestClusterHoldsLong(t *testing.T) {
 	}
 
 	stopAgent(t, c.Fleet, n)
-	if err := errors.Join(os.Remove(path), os.RemoveAll(c.AgentConfig(n).StateDir)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(os.Remove(path), os.RemoveAll(c.AgentConfig(n).StateDir)))
 	c.StartAgent(n, nil)
 	fenceHolds(t, c.Fleet, n, "its folder holds data, which a sync would wipe")
-	if err := os.Rename(dir, dir+".away"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Rename(dir, dir+".away"))
 	c.whole("the files were moved away")
 }
 
@@ -421,9 +416,7 @@ func TestClusterWithoutReplicasLong(t *testing.T) {
 	c.dark(func(string) error { return os.Rename(dir, dir+".unmounted") }, only)
 	fenceHolds(t, c.Fleet, seatNode(only), "it is the only server of shard 1, and its folder is gone")
 	stopAgent(t, c.Fleet, seatNode(only))
-	if err := errors.Join(os.RemoveAll(dir), os.Rename(dir+".unmounted", dir)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".unmounted", dir)))
 	c.StartAgent(seatNode(only), nil)
 	c.whole("its disk is back")
 }
@@ -432,8 +425,7 @@ func TestClusterWithoutReplicasLong(t *testing.T) {
 // master and replica after a failover.
 func TestClusterNamesLong(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(6, func(g *fleet.GroupSpec) { g.Cluster.Announce = fleet.AnnounceHostname })})
 	f.StartCoordinator(1, nil)
 	for i := 1; i <= 6; i++ {
@@ -496,9 +488,7 @@ func TestClusterBootFenceLong(t *testing.T) {
 	for _, s := range was.Shards[:2] {
 		killSeat(t, c.Fleet, s.Master)
 		dir := seatDir(c.Fleet, s.Master)
-		if err := errors.Join(os.RemoveAll(filepath.Join(dir, "appendonlydir")), os.RemoveAll(filepath.Join(dir, "dump.rdb"))); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, errors.Join(os.RemoveAll(filepath.Join(dir, "appendonlydir")), os.RemoveAll(filepath.Join(dir, "dump.rdb"))))
 	}
 	for _, s := range was.Shards[:2] {
 		up(s.Master, "follow")

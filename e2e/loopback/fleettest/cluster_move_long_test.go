@@ -6,14 +6,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"os"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
@@ -31,7 +29,7 @@ func moveEngines(t *testing.T, test func(t *testing.T, engine string)) {
 	t.Helper()
 	t.Parallel()
 	engines := []string{""}
-	if os.Getenv("REDFLEET_FULL") != "" {
+	if Full() {
 		engines = append(engines, "redis-7.4.7", "redis-8.8.0", "valkey-9.1.0")
 	}
 	for _, engine := range engines {
@@ -296,7 +294,7 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 func TestClusterMoveBusyLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		keys, slots, rate := 20_000, 1024, 50_000
-		if os.Getenv("REDFLEET_FULL") != "" {
+		if Full() {
 			keys, slots, rate = 100_000, 4096, 80_000
 		}
 		r := newMoveRig(t, engine, keys)
@@ -338,7 +336,7 @@ func TestClusterMoveWholeLong(t *testing.T) {
 			run("cut", false, func(_, _ nodesconf.View) error { return errMoveCut })
 			run("source killed", false, func(from, _ nodesconf.View) error { return r.kill(from.Myself) })
 			run("target killed", false, func(_, to nodesconf.View) error { return r.kill(to.Myself) })
-			if os.Getenv("REDFLEET_FULL") == "" {
+			if !Full() {
 				return
 			}
 			// An hour-long snapshot blocks the fork that each task needs.
@@ -358,9 +356,9 @@ func TestClusterMoveCoordinatorsLong(t *testing.T) {
 	r.LeaseTTL = cutTTL
 	request, _, _ := r.next(500)
 	stop := r.count(request.Moves[0].Slots, 10, 500)
-	asked := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshard, []string{"main"})
+	asked := newOperation(fleet.RequestReshard)
 	asked.Cluster = *request
-	putRecord(t, r.Fleet, r.Keys.Request(asked.ID), asked)
+	submit(t, r.Fleet, asked)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*failoverIn)
 	defer cancel()
 	config := r.coordinatorConfig(1)
@@ -377,4 +375,70 @@ func TestClusterMoveCoordinatorsLong(t *testing.T) {
 	}
 	stop()
 	r.check(request)
+}
+
+// TestClusterMoveSizesLong checks that a move that would cause a failover or evictions is refused
+// during planning, before its first key, and in later batches.
+func TestClusterMoveSizesLong(t *testing.T) {
+	r := newMoveRig(t, "", 1000)
+	for _, agent := range r.agents {
+		r.must(agent.Stop()) // they would undo the settings
+	}
+	for _, s := range r.layout.Shards {
+		r.must(r.client.Del(t.Context(), fleet.ProbeKey(s.Probe)).Err())
+	}
+	refused := func(err error, says string) {
+		t.Helper()
+		if !errors.Is(err, slotmove.ErrCannot) || !strings.Contains(err.Error(), says) {
+			t.Fatalf("%v, want a refusal with %q", err, says)
+		}
+		r.closed()
+		r.reachable()
+	}
+	refusedEarly := func(request *fleet.ClusterRequest, says string) {
+		t.Helper()
+		_, err := r.keeper(nil).Preflight(t.Context(), *request, time.Minute)
+		refused(err, says)
+		if refused(r.job(t.Context(), request, nil), says); request.Progress.Slots > 0 {
+			t.Fatalf("slots have moved: %+v", request.Progress)
+		}
+		later := *request
+		later.Progress.Keys = 1 // only the check of each batch is left
+		refused(r.job(t.Context(), &later, nil), says)
+	}
+
+	t.Log("a collection that is too large")
+	request, _, _ := r.next(200)
+	slots := request.Moves[0].Slots
+	big, noise := moveKeys("big-", slots.Without(slots.Lowest(199)), 1)[0], strings.Repeat(rand.Text(), 1<<16)
+	for i := range 50 {
+		r.must(r.client.HSet(t.Context(), big, fmt.Sprint(i), noise).Err())
+	}
+	refusedEarly(request, `"`+big+`"`)
+	r.must(r.client.Del(t.Context(), big).Err())
+	r.finish(request, nil)
+
+	t.Log("a target that is slower than expected")
+	request, _, to := r.next(1)
+	big = moveKeys("slow-", request.Moves[0].Slots, 1)[0]
+	r.put(map[string]string{big: noise})
+	hook, _ := moveAt(keeper.LabelSlotKeys, effect.Before, func() error { return r.say(to.Myself, "CLIENT", "PAUSE", 2000, "WRITE").Err() })
+	refused(r.job(t.Context(), request, hook), slotmove.ErrTimeout.Error()+`: key "`+big+`"`)
+	r.finish(request, nil)
+
+	t.Log("a target that would evict")
+	request, _, to = r.next(1000)
+	values := map[string]string{}
+	for _, key := range moveKeys("cached-", request.Moves[0].Slots, 500) {
+		values[key] = noise[:10_000]
+	}
+	r.put(values)
+	in, err := r.At(to.Self().Addr).Observe(t.Context())
+	r.must(err)
+	r.must(r.say(to.Myself, "CONFIG", "SET", "maxmemory", in.UsedMemory+3<<20, "maxmemory-policy", "allkeys-lru").Err())
+	refusedEarly(request, "--allow-eviction")
+	request.AllowEviction = true
+	if r.jobs(request, nil); request.Progress.Evicted == 0 {
+		t.Errorf("no evictions were counted: %+v", request.Progress)
+	}
 }

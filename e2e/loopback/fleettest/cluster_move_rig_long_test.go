@@ -44,8 +44,7 @@ type moveRig struct {
 // newMoveRig starts a cluster on an engine from .ci/engines, or on the host's if engine is "".
 func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
 	t.Helper()
-	_, addr := StandIn(t)
-	r := &moveRig{Fleet: New(t, &nets, addr), t: t, agents: map[string]*Daemon{}, want: map[string]string{}}
+	r := &moveRig{Fleet: newFleet(t), t: t, agents: map[string]*Daemon{}, want: map[string]string{}}
 	r.Apply(fleet.SpecRecord{Spec: r.ClusterSpec(6, func(g *fleet.GroupSpec) {
 		if engine != "" {
 			g.Engine, g.EngineVersion, _ = strings.Cut(engine, "-")
@@ -73,9 +72,7 @@ func newMoveRig(t *testing.T, engine string, keys int) *moveRig {
 
 func (r *moveRig) must(err error) {
 	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	Must(r.t, err)
 }
 
 func (r *moveRig) put(values map[string]string) {

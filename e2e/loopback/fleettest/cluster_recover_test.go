@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/redfleet/redfleet/coordinator/recovery"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -28,13 +27,13 @@ func TestClusterRecoverLong(t *testing.T) {
 	settled(t, f)
 	state := func() []any {
 		g := f.Cluster()
-		out := []any{standing(t, f)}
+		var out []any
 		for _, shard := range g.Shards {
 			out = append(out, shard.Shard, shard.Master.ID, shard.Servers[0].Report.Unit.PID, shard.Servers[1].Report.Unit.PID)
 		}
 		return out
 	}
-	before := state()
+	before, stored := state(), standing(t, f)
 
 	s.LoseAll()
 	o := recoverer(f, nil)
@@ -43,18 +42,13 @@ func TestClusterRecoverLong(t *testing.T) {
 	if shards := found.Document(f.Name).Groups[0].Shards; len(shards) != 3 {
 		t.Errorf("it tells of the shards %+v", shards)
 	}
-	if err := recovery.Write(t.Context(), o, found); err != nil {
-		t.Fatal(err)
-	}
-	f.WaitServing(servingIn)
-	goneAgain(t, f)
-	settled(t, f)
+	recoverTo(t, f, o, found, stored)
 	if d := cmp.Diff(before, state()); d != "" {
 		t.Errorf("what came back is something else (-before +after):\n%s", d)
 	}
 	old := f.Cluster().Shards[0].Master
 	killSeat(t, f, old)
-	f.WaitFor(failoverIn, "whole, with the master started anew", func(a fleet.Assessment) bool {
+	f.WaitFor(failoverIn, "healthy, with the master restarted", func(a fleet.Assessment) bool {
 		return wholeCluster(a) && f.Cluster().Shards[0].Servers[0].Report.Unit.PID != old.Report.Unit.PID
 	})
 	kept()

@@ -34,11 +34,6 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-func submit(t *testing.T, f *Fleet, r fleet.Request) {
-	t.Helper()
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-}
-
 // waitDone waits for a completed operation that satisfies match.
 func waitDone(t *testing.T, f *Fleet, what string, match func(fleet.Request) bool) (r fleet.Request) {
 	t.Helper()
@@ -95,8 +90,7 @@ func TestClusterSpreadLong(t *testing.T) {
 // interrupted after its first request.
 func TestClusterShardFailoverLong(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
 	asked := make(chan struct{})
 	first := f.StartCoordinator(1, func(ctx context.Context, l effect.Label, at effect.Point) error {
@@ -130,15 +124,16 @@ func TestClusterShardFailoverLong(t *testing.T) {
 		}
 	}
 	t.Log(w.check(t, clusterClient(t, f)))
+	checkClusterYield(t, f)
 }
 
-// TestClusterMendsItselfLong checks that repairs that cannot lose data run automatically, even
+// TestClusterAutomaticRepairLong checks that repairs that cannot lose data run automatically, even
 // while a reshard is paused.
-func TestClusterMendsItselfLong(t *testing.T) {
+func TestClusterAutomaticRepairLong(t *testing.T) {
 	t.Parallel()
 	f := bringCluster(t, 3, nil)
 	kept := fillCluster(t, f, 1000)
-	paused := operation.New(ulid.Make().String(), "a test", time.Now(), fleet.RequestReshard, []string{"main"})
+	paused := newOperation(fleet.RequestReshard)
 	paused.Phase, paused.Paused = fleet.RequestMoving, "a test"
 	submit(t, f, paused)
 	var ms []*health.Instance
@@ -162,7 +157,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 		}
 	}
 	slot := func(n int) int { return fleet.SlotOf(keys[n]) }
-	mended := func(words ...string) {
+	repaired := func(words ...string) {
 		t.Helper()
 		waitDone(t, f, words[0], func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, words...) })
 		f.WaitFor(failoverIn, "verified", assess.Verified)
@@ -176,7 +171,7 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	say(2, "CLUSTER SETSLOT %d IMPORTING %s", slot(1), ms[0].ID) // as after a failover of the source
 	send(0, 2, keys[1])
 	say(0, "CLUSTER SETSLOT %d MIGRATING %s", slot(2), ms[2].ID)
-	mended(fmt.Sprintf("%d were left half-way", slot(0)), "has keys that no client reaches", fmt.Sprintf("%d are open on", slot(2)))
+	repaired(fmt.Sprintf("%d were left half-way", slot(0)), "has keys that no client reaches", fmt.Sprintf("%d are open on", slot(2)))
 	if n, err := clusterClient(t, f).Exists(t.Context(), "{"+keys[0]+"}stays").Result(); n != 1 || !cluster.Says(f.Cluster().Shards[1].Master).Slots.Has(slot(0)) {
 		t.Errorf("the slot has not moved with all its keys: %d, %v", n, err)
 	}
@@ -184,15 +179,13 @@ func TestClusterMendsItselfLong(t *testing.T) {
 	for shard := range ms {
 		say(2-shard, "CLUSTER DELSLOTS %d 16383", slot(3))
 	}
-	mended("nobody owns")
+	repaired("nobody owns")
 
 	// Gossip corrects a wrong owner within a second, so run the repair job directly, and set the
 	// owner in the same packet as its first query.
 	w := f.state(t)
 	password, err := secret.NewPassword(f.Password())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	dialer := &injector{addr: ms[1].Addr.String(), command: "CLUSTER SETSLOT 16000 NODE " + ms[0].ID}
 	k := keeper.Open(keeper.Options{Layout: w.Cluster("main"), Password: password, Network: redis.Network{Dialer: dialer}})
 	defer k.Close()
@@ -238,13 +231,11 @@ func (c injectedConn) Write(query []byte) (int, error) {
 	return len(query), errors.Join(errWrite, errRead)
 }
 
-// TestClusterYieldLong checks that a cluster master's pre-stop hook waits for a replica to take
+// checkClusterYield checks that a cluster master's pre-stop hook waits for a replica to take
 // over.
-func TestClusterYieldLong(t *testing.T) {
-	t.Parallel()
-	f := bringCluster(t, 3, nil)
-	f.WaitFor(servingIn, "verified", assess.Verified)
+func checkClusterYield(t *testing.T, f *Fleet) {
 	s := f.Cluster().Shards[1]
+	replica := s.Servers[slices.IndexFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master })]
 	yields := func(wait time.Duration) (string, error) {
 		return boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(seatNode(s.Master)), Instance: s.Master.Report.ID, Wait: wait})
 	}
@@ -252,7 +243,41 @@ func TestClusterYieldLong(t *testing.T) {
 		t.Errorf("while nobody moves it: %v", err)
 	}
 	submit(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
-	if said, err := yields(failoverIn); err != nil || said != "it follows "+s.Servers[1].Addr.String() {
+	if said, err := yields(failoverIn); err != nil || said != "it follows "+replica.Addr.String() {
 		t.Errorf("%q, %v", said, err)
 	}
+}
+
+// TestClusterPartialTakeoverLong promotes replicas that do not know all the slots of their masters.
+func TestClusterPartialTakeoverLong(t *testing.T) {
+	t.Parallel()
+	f := bringCluster(t, 6, nil)
+	kept := fillCluster(t, f, 1000)
+	// forget removes 200 slots from the view of a shard's replica, and runs more commands in the same transaction.
+	forget := func(shard health.Shard, more string) (*health.Instance, fleet.Slots) {
+		replica := shard.Servers[slices.IndexFunc(shard.Servers, func(i *health.Instance) bool { return i != shard.Master })]
+		slots := cluster.Says(shard.Master).Slots.Lowest(200)
+		commands := fmt.Sprintf("MULTI\nCLUSTER DELSLOTSRANGE %d %d\n%sEXEC", slots[0].First, slots[0].Last, more)
+		if reply := cli(t, f, seatNode(replica), replica.Addr.Port, commands); strings.Contains(reply, "ERR") {
+			t.Fatal(reply)
+		}
+		return replica, slots
+	}
+
+	// The engine's own failover splits the shard, and the coordinator repairs it.
+	forget(f.Cluster().Shards[0], "CLUSTER FAILOVER TAKEOVER\n")
+	waitDone(t, f, "the split", func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, "has a second master") })
+	f.WaitFor(failoverIn, "verified", assess.Verified)
+	kept()
+
+	// A takeover by redfleet includes the missing slots.
+	shard := f.Cluster().Shards[1]
+	replica, unknown := forget(shard, "")
+	server := redis.Network{}.Server(replica.Addr, f.Password())
+	defer server.Close()
+	Must(t, server.TakeOver(t.Context(), unknown, nil))
+	if v, _, err := server.Cluster(t.Context()); err != nil || !slices.Equal(v.Self().Slots, cluster.Says(shard.Master).Slots) {
+		t.Errorf("the new master has slots %s, want %s: %v", v.Self().Slots, cluster.Says(shard.Master).Slots, err)
+	}
+	kept()
 }

@@ -3,7 +3,6 @@
 package fleettest
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,11 +31,7 @@ func seatDir(f *Fleet, i *health.Instance) string {
 // killSeat sends SIGKILL to a cluster instance.
 func killSeat(t *testing.T, f *Fleet, i *health.Instance) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	if err := f.Units(seatNode(i)).Kill(ctx, i.Report.ID); err != nil {
-		t.Fatal(err)
-	}
+	killInstance(t, f, seatNode(i), i.Report.ID)
 }
 
 // wholeCluster reports whether all checks pass, ignoring master placement.
@@ -60,9 +55,7 @@ func TestClusterComesBack(t *testing.T) {
 		os.RemoveAll,
 	} {
 		old := f.Cluster().Shards[n].Master
-		if err := harm(seatDir(f, old)); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, harm(seatDir(f, old)))
 		began := time.Now()
 		killSeat(t, f, old)
 		f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool { return a.Shards[n].Master != nil && a.Shards[n].Master.Addr != old.Addr })

@@ -3,15 +3,15 @@
 package fleettest
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/effect"
 )
 
-// TestCutsLong covers the points that TestCuts leaves out.
+// TestCutsLong covers the scenes and points that TestCuts leaves out.
 func TestCutsLong(t *testing.T) {
 	t.Parallel()
-	all := scenes(t)
-	cutEach(t, all[:1], effect.After)
-	cutEach(t, all, effect.Before)
+	cutEach(t, scenes(t), effect.Before)
+	cutEach(t, slices.DeleteFunc(scenes(t), func(s scene) bool { return s.name == "over data" }), effect.After)
 }

@@ -26,7 +26,7 @@ func TestBoundedMaster(t *testing.T) {
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Durability, g.MaxLag = fleet.Bounded, fleet.Duration(lag)
 	})
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	r := f.Redis(master)
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGSTOP)

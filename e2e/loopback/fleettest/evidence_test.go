@@ -67,9 +67,9 @@ func newCrash(t *testing.T, c *cut, edit func(*fleet.GroupSpec)) *crashScene {
 func (s *crashScene) ready() {
 	t := s.t
 	t.Helper()
-	s.old = index(t, s.WaitServing(servingIn).Master.Node)
+	s.old = s.master(t)
 	waittest.For(t, servingIn, "the master's agent knows that the group serves", func() bool {
-		return strings.Contains(read(t, memoryFile(s.Fleet, s.old)), `"served": true`)
+		return strings.Contains(ReadFile(t, memoryFile(s.Fleet, s.old)), `"served": true`)
 	})
 	waittest.For(t, failoverIn, "each sentinel could promote a replica", s.promotable)
 	waittest.For(t, failoverIn, "both replicas are online", func() bool {
@@ -107,14 +107,14 @@ func (s *crashScene) promotable() bool {
 	if err != nil {
 		return false
 	}
-	rec := w.Reports[fmt.Sprintf("n%d", s.old)]
-	master := rec.Report.Instance(fleet.NewInstanceID(fleet.KindRedis, "main", redisPort))
+	rec := w.Reports[node(s.old)]
+	master := rec.Report.Instance(redisID)
 	if master == nil || master.Redis == nil || len(master.Redis.Replicas) != 2 {
 		return false
 	}
 	for i := 1; i <= 3; i++ {
 		rec := w.Reports[fmt.Sprintf("n%d", i)]
-		r := rec.Report.Instance(fleet.NewInstanceID(fleet.KindSentinel, "main", sentinelPort))
+		r := rec.Report.Instance(sentinelID)
 		if r == nil || r.Sentinel == nil || len(r.Sentinel.Replicas) != 2 ||
 			slices.ContainsFunc(r.Sentinel.Replicas, func(x fleet.SeenInstance) bool { return !x.Promotable }) {
 			return false
@@ -195,9 +195,7 @@ func (s *crashScene) says(text string) {
 func (s *crashScene) hold() {
 	s.t.Helper()
 	session, err := s.Client.CreateSession(s.t.Context(), "another asker", time.Minute, 0)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, err)
 	if got, err := s.Client.Acquire(s.t.Context(), s.Keys.Claim("main"), nil, session); err != nil || !got {
 		s.t.Fatalf("the claim was not taken: %v", err)
 	}

@@ -22,15 +22,14 @@ func index(t *testing.T, node string) int {
 // kill sends SIGKILL to an instance of node n<i>.
 func kill(t *testing.T, f *Fleet, i int, kind fleet.Kind) {
 	t.Helper()
-	port := 6379
-	if kind == fleet.KindSentinel {
-		port = 26379
-	}
+	killInstance(t, f, i, instanceID(kind))
+}
+
+func killInstance(t *testing.T, f *Fleet, i int, id fleet.InstanceID) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if err := f.Units(i).Kill(ctx, fleet.NewInstanceID(kind, "main", port)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Units(i).Kill(ctx, id))
 }
 
 // masterTagged waits until node is the only passing master in Consul.
@@ -63,7 +62,7 @@ func waitMaster(t *testing.T, f *Fleet, old int) int {
 			return false
 		}
 		w, err := f.World(t.Context())
-		return err == nil && epoch(w) > 0 && (a.Master.Node != fmt.Sprintf("n%d", old) || epoch(w) > 1)
+		return err == nil && epoch(w) > 0 && (a.Master.Node != node(old) || epoch(w) > 1)
 	})
 	return index(t, a.Master.Node)
 }
@@ -87,10 +86,8 @@ func TestFailover(t *testing.T) {
 	t.Run("a master that is shut down returns as a replica", func(t *testing.T) {
 		t.Parallel()
 		f := bring(t, 3, quickDetection)
-		old := index(t, f.WaitServing(servingIn).Master.Node)
-		if err := f.Redis(old).Set(t.Context(), "kept", "yes"); err != nil {
-			t.Fatal(err)
-		}
+		old := f.master(t)
+		Must(t, f.Redis(old).Set(t.Context(), "kept", "yes"))
 		_ = f.Redis(old).Shutdown(t.Context(), false)
 		reads := f.Redis(old%3 + 1)
 		if got, _, err := reads.Get(t.Context(), "kept"); err != nil || got != "yes" {
@@ -106,7 +103,7 @@ func TestFailover(t *testing.T) {
 	t.Run("a master that crashes returns as a replica", func(t *testing.T) {
 		t.Parallel()
 		f := bring(t, 3, quickDetection)
-		old := index(t, f.WaitServing(servingIn).Master.Node)
+		old := f.master(t)
 		kill(t, f, old, fleet.KindRedis)
 		now := waitMaster(t, f, old)
 		masterTagged(t, f, now)
@@ -115,7 +112,7 @@ func TestFailover(t *testing.T) {
 	t.Run("an asked failover keeps password and roles", func(t *testing.T) {
 		t.Parallel()
 		f := bring(t, 3, nil)
-		old := index(t, f.WaitServing(servingIn).Master.Node)
+		old := f.master(t)
 		waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool {
 			return f.Sentinel(old).Failover(t.Context(), "main") == nil
 		})
@@ -126,7 +123,7 @@ func TestFailover(t *testing.T) {
 	t.Run("a crashed replica and a crashed sentinel start again", func(t *testing.T) {
 		t.Parallel()
 		f := bring(t, 3, nil)
-		master := index(t, f.WaitServing(servingIn).Master.Node)
+		master := f.master(t)
 		other := master%3 + 1
 		before := pids(t, f, 3)
 		kill(t, f, other, fleet.KindRedis)
@@ -141,11 +138,9 @@ func TestFailover(t *testing.T) {
 	})
 	t.Run("without sentinels a crashed master starts again as what it was", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
-		master := index(t, f.WaitServing(servingIn).Master.Node)
-		if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
-			t.Fatal(err)
-		}
+		f := bring(t, 3, withoutSentinels)
+		master := f.master(t)
+		Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 		onDisk(t, f, master)
 		kill(t, f, master, fleet.KindRedis)
 		waittest.For(t, failoverIn, "the master answers again", func() bool {
@@ -165,9 +160,7 @@ func pids(t *testing.T, f *Fleet, n int) map[string]string {
 	for i := 1; i <= n; i++ {
 		s := f.Units(i)
 		names, err := s.List()
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		for _, name := range names {
 			if st, err := s.Status(t.Context(), name); err == nil && st.State == fleet.UnitActive {
 				out[fmt.Sprintf("n%d/%s", i, name)] = st.Invocation

@@ -22,15 +22,11 @@ func recordFaults() []fault {
 			do: func(t *testing.T, g *group) {
 				err := g.Client.Register(t.Context(), consul.Service{ID: "stranger", Name: "test-main",
 					Tags: []string{"master"}, Addr: fleet.Addr{Host: g.Host(90), Port: redisPort}})
-				if err != nil {
-					t.Fatal(err)
-				}
+				Must(t, err)
 			},
 			names: func(g *group) []string { return []string{"stranger", g.Host(90)} },
 			heal: func(t *testing.T, g *group) {
-				if err := g.Client.Deregister(t.Context(), "stranger"); err != nil {
-					t.Fatal(err)
-				}
+				Must(t, g.Client.Deregister(t.Context(), "stranger"))
 			},
 		},
 		{
@@ -47,9 +43,7 @@ func recordFaults() []fault {
 				if err == nil { // instead of waiting for expiry
 					err = g.Client.DestroySession(t.Context(), e.Session)
 				}
-				if err != nil {
-					t.Fatal(err)
-				}
+				Must(t, err)
 			},
 			names: func(g *group) []string { return []string{node(g.one) + ": its agent is gone"} },
 			may:   []string{assess.CheckServices}, // its role checks get no response
@@ -62,18 +56,12 @@ func recordFaults() []fault {
 func editGroup(t *testing.T, g *group, edit func(*fleet.Group)) {
 	t.Helper()
 	e, _, err := g.Client.Get(t.Context(), g.Keys.Group("main"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	rec, err := records.Decode[fleet.Group](e.Key, e.Value)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	edit(&rec)
 	b, err := json.Marshal(rec)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	if _, err := g.Client.Txn(t.Context(), consul.CAS(e.Key, b, e.Index)); err != nil {
 		t.Fatal(err)
 	}

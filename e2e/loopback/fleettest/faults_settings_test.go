@@ -48,16 +48,12 @@ func settingFaults() []fault {
 			check: assess.CheckPersistence, what: "a snapshot that cannot be written",
 			do: func(t *testing.T, g *group) {
 				_ = os.Remove(snapshotFile(g)) // of the first sync
-				if err := os.Mkdir(snapshotFile(g), 0o700); err != nil {
-					t.Fatal(err)
-				}
+				Must(t, os.Mkdir(snapshotFile(g), 0o700))
 				cli(t, g.Fleet, g.one, redisPort, "BGSAVE")
 			},
 			names: func(g *group) []string { return []string{node(g.one) + " cannot write its snapshot"} },
 			heal: func(t *testing.T, g *group) {
-				if err := os.Remove(snapshotFile(g)); err != nil {
-					t.Fatal(err)
-				}
+				Must(t, os.Remove(snapshotFile(g)))
 				cli(t, g.Fleet, g.one, redisPort, "BGSAVE")
 			},
 		},
@@ -124,25 +120,20 @@ func snapshotFile(g *group) string {
 	return filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "dump.rdb")
 }
 
-// blockRewrite replaces redis.conf with a directory, which even root cannot overwrite.
+// blockRewrite replaces redis.conf with a directory, which even root cannot overwrite, and expects
+// an event (hazard S15).
 func blockRewrite(t *testing.T, g *group) {
 	conf := filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
-	if err := os.Rename(conf, conf+".aside"); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(conf, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Rename(conf, conf+".aside"))
+	Must(t, os.Mkdir(conf, 0o700))
+	waitEvent(t, g.Fleet, knownIn, node(g.one)+" cannot rewrite its redis.conf")
 }
 
 func unblockRewrite(t *testing.T, g *group) {
 	conf := filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
-	if err := os.Remove(conf); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(conf+".aside", conf); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Remove(conf))
+	Must(t, os.Rename(conf+".aside", conf))
+	waitEvent(t, g.Fleet, knownIn, node(g.one)+" can rewrite its redis.conf again")
 }
 
 // slowFaults returns faults that only the agent's infrequent checks detect.

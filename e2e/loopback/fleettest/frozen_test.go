@@ -48,16 +48,12 @@ func TestFrozenCoordinator(t *testing.T) {
 		w, err := f.World(t.Context())
 		return err == nil && len(w.Reports) == 3
 	})
-	if err := syscall.Kill(first.pid, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, syscall.Kill(first.pid, syscall.SIGSTOP))
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	waittest.For(t, takeover, "c2 leads", func() bool { return strings.Contains(holder(), "c2") })
 	f.WaitServing(servingIn)
 	before := written(t, f)
-	if err := syscall.Kill(first.pid, syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, syscall.Kill(first.pid, syscall.SIGCONT))
 	waittest.For(t, servingIn, "c1 knows that it no longer leads", func() bool {
 		for _, line := range strings.Split(f.Log.String(), "\n") {
 			if strings.Contains(line, "no longer holds the lease") && strings.Contains(line, "coordinator c1") {
@@ -71,9 +67,7 @@ func TestFrozenCoordinator(t *testing.T) {
 		t.Errorf("the group record changed after c1 woke:\n%s\n%s", before, after)
 	}
 	events, err := f.Client.List(t.Context(), f.Keys.Events())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, e := range events {
 		ev, err := records.Decode[fleet.Event](e.Key, e.Value)
 		if err != nil || ev.Who == "c1" {

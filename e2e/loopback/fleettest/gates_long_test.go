@@ -12,13 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/vitals"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -53,8 +51,7 @@ type gatesScene struct {
 // newGatesScene starts the group with hook installed in the canary's agent.
 func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
 	t.Helper()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, withConfig(nil)), InitialMaster: map[string]string{"main": "n1"}})
 	f.StartCoordinator(1, nil)
 	f.StartAgent(1, nil)
@@ -66,11 +63,7 @@ func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
 
 // ask starts a rollout whose soak outlasts the test.
 func (s gatesScene) ask(deadline time.Duration) string {
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Hour), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
-	putRecord(s.t, s.Fleet, s.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: s.Spec(3, withConfig(fleet.Directives{"databases": {"32"}}))})
-	putRecord(s.t, s.Fleet, s.Keys.Request(r.ID), r)
-	return r.ID
+	return applySpec(s.t, s.Fleet, s.Spec(3, withConfig(fleet.Directives{"databases": {"32"}})), newRollout(time.Hour, deadline))
 }
 
 func (s gatesScene) soaks(id string) {
@@ -148,12 +141,22 @@ func TestChangeCanarySlowDiskLong(t *testing.T) {
 	s.reverts("canary-slow-disk")
 }
 
-// TestChangeCanaryCutOffLong stops the canary's agent and freezes its instances during the soak.
+// TestChangeCanaryCutOffLong checks that nothing restarts while the master writes a snapshot. It
+// then stops the canary's agent and freezes its instances during the soak.
 func TestChangeCanaryCutOffLong(t *testing.T) {
 	t.Parallel()
 	s := newGatesScene(t, nil)
+	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
 	id := s.ask(rolloutIn)
+	waitOperation(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
+		return holds(r.Waits, "the gate save is closed: the server on n1")
+	})
+	s.started(1)
+	s.done()
+	cli(t, s.Fleet, 1, redisPort, "FLUSHALL")
+	s.done = application(t, s.Fleet)
 	s.soaks(id)
+
 	send := func(sig syscall.Signal) {
 		signal(t, s.Fleet, 2, fleet.KindRedis, sig)
 		signal(t, s.Fleet, 2, fleet.KindSentinel, sig)
@@ -188,24 +191,8 @@ func TestChangeCanaryWorseLong(t *testing.T) {
 	}
 	meanwhile(0, "the gate latency is closed: the server on n2", "CLIENT", "PAUSE", 200)
 	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutIn, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	putRecord(t, s.Fleet, s.Keys.Request(id), r)
 	meanwhile(10*time.Millisecond, "the gate errors is closed: the server on n2", "NOSUCHCOMMAND")
 	t.Log("change kind=canary-worse", s.done())
-}
-
-// TestChangeWaitsForASaveLong checks that nothing restarts while the master writes a snapshot.
-func TestChangeWaitsForASaveLong(t *testing.T) {
-	t.Parallel()
-	s := newGatesScene(t, nil)
-	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
-	id := s.ask(rolloutIn)
-	waitOperation(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
-		return r.Waits == "main: the gate save is closed: the server on n1 writes a snapshot, or its append-only file anew"
-	})
-	s.started(1)
-	cli(t, s.Fleet, 1, redisPort, "FLUSHALL")
-	s.soaks(id)
 }

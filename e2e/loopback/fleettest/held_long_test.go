@@ -34,9 +34,7 @@ func replaceDirectory(t *testing.T, dir string) {
 	for _, file := range files {
 		err = errors.Join(err, os.Rename(filepath.Join(dir+".old", file.Name()), filepath.Join(dir, file.Name())))
 	}
-	if err := errors.Join(err, os.Remove(dir+".old")); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(err, os.Remove(dir+".old")))
 }
 
 // override waits until the rule holds the instance, and starts it as fence --force does.
@@ -45,9 +43,7 @@ func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string
 	waittest.NoError(t, servingIn, func() error {
 		o, err := boot.PlanOverride(t.Context(), boot.Options{Config: f.AgentConfig(node), Instance: id}, rule)
 		if err == nil {
-			if err := o.Apply(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			Must(t, o.Apply(t.Context()))
 		}
 		return err
 	})
@@ -58,7 +54,7 @@ func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string
 func TestSyncLoopLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	replica := master%3 + 1
 	cli(t, f, master, redisPort, "SET kept yes")
 	replaceDirectory(t, folder(f, replica, fleet.KindRedis))
@@ -71,9 +67,7 @@ func TestSyncLoopLong(t *testing.T) {
 	}
 	syncs := func() int64 {
 		info, err := f.Redis(master).Observe(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		return info.FullSyncs
 	}
 	before := syncs()
@@ -92,7 +86,7 @@ func TestSyncLoopLong(t *testing.T) {
 func TestForcedStartLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	for _, i := range []int{master%3 + 1, (master+1)%3 + 1} {
 		stopAgent(t, f, i)

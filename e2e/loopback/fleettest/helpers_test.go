@@ -37,14 +37,12 @@ import (
 func withoutFailover(t *testing.T, f *Fleet, i int) {
 	t.Helper()
 	path := filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")
-	before := read(t, path)
+	before := ReadFile(t, path)
 	after := regexp.MustCompile(`(?m)^(sentinel monitor main \S+ 6379) 2$`).ReplaceAllString(before, "$1 9")
 	if after == before {
 		t.Fatalf("no line to be changed in:\n%s", redacted(before))
 	}
-	if err := os.WriteFile(path, []byte(after), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(path, []byte(after), 0o600))
 }
 
 func withFailover(t *testing.T, f *Fleet, nodes ...int) {
@@ -66,15 +64,6 @@ func newMaster(t *testing.T, f *Fleet, old int, addr fleet.Addr) int {
 	}
 	t.Fatalf("%v is none of the others' servers", addr)
 	return 0
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 // redacted removes the passwords from conf, for failure messages.
@@ -108,9 +97,7 @@ func fenceOn(t *testing.T, f *Fleet, i int, wait time.Duration) (boot.Start, err
 func startUnit(t *testing.T, f *Fleet, i int, id fleet.InstanceID, args ...string) {
 	t.Helper()
 	server, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	dir := apply.Dir(f.AgentConfig(i).DataDir, id)
 	conf := "redis.conf"
 	if id == sentinelID {
@@ -121,9 +108,7 @@ func startUnit(t *testing.T, f *Fleet, i int, id fleet.InstanceID, args ...strin
 	err = f.Units(i).Start(ctx, fleet.Unit{
 		Name: id, Dir: dir, Log: filepath.Join(dir, "boot.log"), Argv: append([]string{server, filepath.Join(dir, conf)}, args...),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 }
 
 // darken simulates a power loss: it stops all daemons and instances and keeps their files.
@@ -137,10 +122,8 @@ func darken(t *testing.T, f *Fleet) {
 func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 	t.Helper()
 	f = bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
-	master = index(t, f.WaitServing(servingIn).Master.Node)
-	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
-		t.Fatal(err)
-	}
+	master = f.master(t)
+	Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 	waittest.For(t, servingIn, "every agent has seen the data", func() bool {
 		for i := 1; i <= 3; i++ {
 			b, _ := os.ReadFile(memoryFile(f, i))
@@ -260,18 +243,13 @@ func cliTry(t *testing.T, f *Fleet, i, port int, password string, lines ...strin
 
 // folder returns the directory of an instance on node n<i>.
 func folder(f *Fleet, i int, kind fleet.Kind) string {
-	port := redisPort
-	if kind == fleet.KindSentinel {
-		port = sentinelPort
-	}
-	return filepath.Join(f.AgentConfig(i).DataDir, string(fleet.NewInstanceID(kind, "main", port)))
+	return apply.Dir(f.AgentConfig(i).DataDir, instanceID(kind))
 }
 
 // bringCluster starts a coordinator and n agents, and waits until their cluster serves.
 func bringCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(n, edit)})
 	f.startDaemons(n)
 	f.WaitServing(servingIn)
@@ -300,13 +278,9 @@ func fillCluster(t *testing.T, f *Fleet, n int) (kept func()) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, s := range f.Cluster().Shards {
-		if err := f.At(s.Master.Addr).Nudge(t.Context(), len(s.Servers)-1, 5*time.Second); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, f.At(s.Master.Addr).Nudge(t.Context(), len(s.Servers)-1, 5*time.Second))
 	}
 	return func() {
 		t.Helper()
@@ -556,11 +530,7 @@ func confs(t *testing.T, f *Fleet) map[string]string {
 	out := map[string]string{}
 	paths, _ := filepath.Glob(filepath.Join(f.Dir, "n*", "data", "*", "*.conf"))
 	for _, p := range paths {
-		b, err := os.ReadFile(p)
-		if err != nil {
-			t.Fatal(err)
-		}
-		out[p] = string(b)
+		out[p] = ReadFile(t, p)
 	}
 	if len(out) != 6 {
 		t.Fatalf("found %d files, want 6", len(out))
@@ -570,6 +540,32 @@ func confs(t *testing.T, f *Fleet) map[string]string {
 
 // knownIn is how outdated a status may be.
 const knownIn = 10 * time.Second
+
+// master waits until the group is serving, and returns the number of its master's node.
+func (f *Fleet) master(t *testing.T) int {
+	t.Helper()
+	return index(t, f.WaitServing(servingIn).Master.Node)
+}
+
+// newFleet prepares a fleet on its own in-memory Consul.
+func newFleet(t *testing.T) *Fleet {
+	t.Helper()
+	_, addr := StandIn(t)
+	return New(t, &nets, addr)
+}
+
+// withoutSentinels selects the replication topology.
+func withoutSentinels(g *fleet.GroupSpec) {
+	g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{}
+}
+
+// instanceID returns the ID of a node's server or sentinel.
+func instanceID(kind fleet.Kind) fleet.InstanceID {
+	if kind == fleet.KindSentinel {
+		return sentinelID
+	}
+	return redisID
+}
 
 // stopwatch measures time in a polling loop, excluding stalls of the host: at most step is counted
 // between two calls of elapsed.
@@ -591,8 +587,6 @@ func node(i int) string { return fmt.Sprintf("n%d", i) }
 func (f *Fleet) state(t *testing.T) fleet.World {
 	t.Helper()
 	w, err := f.World(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return w
 }

@@ -140,15 +140,15 @@ func TestHistoryNotices(t *testing.T) {
 	committed := control
 	committed.Committed = 7
 	for name, tt := range map[string]struct {
-		key         string
-		first, then any
-		made, anew  uint64
-		faults      int
+		key          string
+		first, then  any
+		made, remade uint64
+		faults       int
 	}{
 		"the same again":              {keys.Group("main"), group, group, 1, 1, 0},
 		"a plan is committed":         {keys.Control(), control, committed, 1, 1, 0},
 		"another decision":            {keys.Group("main"), group, other, 1, 1, 1},
-		"the same decision made anew": {keys.Group("main"), group, group, 1, 9, 1},
+		"the same decision recreated": {keys.Group("main"), group, group, 1, 9, 1},
 		"another password":            {keys.Secret("main"), sec, resealed, 1, 1, 1},
 		"a record that is garbage":    {keys.Group("main"), group, "?", 1, 1, 1},
 	} {
@@ -156,7 +156,7 @@ func TestHistoryNotices(t *testing.T) {
 			t.Parallel()
 			h := newHistory()
 			h.read(keys, []consul.Entry{entry(t, keys.Group("main"), group, 1), entry(t, keys.Secret("main"), sec, 1), entry(t, keys.Control(), control, 1)})
-			h.read(keys, []consul.Entry{entry(t, tt.key, tt.first, tt.made), entry(t, tt.key, tt.then, tt.anew)})
+			h.read(keys, []consul.Entry{entry(t, tt.key, tt.first, tt.made), entry(t, tt.key, tt.then, tt.remade)})
 			if got := h.faults(); len(got) != tt.faults {
 				t.Errorf("%d faults, want %d: %q", len(got), tt.faults, got)
 			}
@@ -167,8 +167,6 @@ func TestHistoryNotices(t *testing.T) {
 func entry(t *testing.T, key string, v any, made uint64) consul.Entry {
 	t.Helper()
 	b, err := records.Encode(v)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return consul.Entry{Key: key, Value: b, CreateIndex: made}
 }

@@ -24,9 +24,7 @@ type line struct {
 func newLine(t *testing.T, to string) *line {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	p := &line{to: to, listener: l, conns: map[net.Conn]bool{}}
 	p.work.Go(p.accept)
 	t.Cleanup(func() { p.cut(); p.work.Wait() })

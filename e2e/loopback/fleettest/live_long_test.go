@@ -43,9 +43,7 @@ func liveSettings(t *testing.T, f *Fleet) (all []liveSetting) {
 	scratch := redis.DialTimeout(foreign(t, f, 99, redisPort, ""), f.Password(), answersIn)
 	defer scratch.Close()
 	is, err := f.Redis(1).ConfigGet(t.Context(), "*")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 names:
 	for _, name := range slices.Sorted(maps.Keys(is)) {
 		if _, owned := fleet.OwnedDirective(name); owned || redisconf.Canonical(name) != name {
@@ -95,7 +93,7 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 	t.Parallel()
 	config, want := fleet.Directives{}, map[string]string{}
 	edit := func(g *fleet.GroupSpec) {
-		bothTopologies()["replication"](g)
+		withoutSentinels(g)
 		g.Config = config
 	}
 	f := bring(t, 1, edit)
@@ -125,16 +123,16 @@ func TestChangeLiveLong(t *testing.T) {
 	}
 	before, done := pids(t, f, 3), application(t, f)
 	waittest.For(t, 2*servingIn, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
-	replica := others(index(t, f.WaitServing(servingIn).Master.Node))[0]
+	replica := others(f.master(t))[0]
 	for i := 1; i <= 3; i++ {
 		liveAwait(t, f.Redis(i), want)
 	}
 	if t.Log("change kind=live", done()); changed(before, pids(t, f, 3)) > 0 {
-		t.Error("a process was started anew")
+		t.Error("a process was restarted")
 	}
 	stopAgent(t, f, replica)
 	kill(t, f, replica, fleet.KindRedis)
-	startUnit(t, f, replica, fleet.NewInstanceID(fleet.KindRedis, "main", redisPort))
+	startUnit(t, f, replica, redisID)
 	liveAwait(t, f.Redis(replica), want)
 }
 
@@ -150,7 +148,7 @@ func TestChangeDriftLong(t *testing.T) {
 		}
 	}
 	f := bring(t, 3, spec(""))
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	replica := others(master)[0]
 	server, was := f.Redis(replica), map[string]string{}
 	is, _ := server.ConfigGet(t.Context(), "*")
@@ -167,8 +165,8 @@ func TestChangeDriftLong(t *testing.T) {
 	f.WaitFor(servingIn, "verify names each, and values", func(a fleet.Assessment) bool {
 		w, _ := f.World(t.Context())
 		r := w.Reports[node(replica)].Report
-		shown := r.Instance(fleet.NewInstanceID(fleet.KindRedis, "main", redisPort)).Redis.Drift
-		return len(r.Instance(fleet.NewInstanceID(fleet.KindSentinel, "main", sentinelPort)).ByHand) == 2 &&
+		shown := r.Instance(redisID).Redis.Drift
+		return len(r.Instance(sentinelID).ByHand) == 2 &&
 			strings.Contains(failing(a), `acllog-max-len is "129", not "128"`) &&
 			!slices.ContainsFunc(slices.Collect(maps.Keys(was)), func(name string) bool { return !slices.Contains(shown, name) })
 	})
@@ -193,7 +191,7 @@ func TestChangeDriftLong(t *testing.T) {
 		t.Errorf("hz was set back %d times, and the events are\n%s", n, toldEvents(t, f))
 	}
 	if n, err := f.client(t, master).Exists(t.Context(), "large").Result(); n != 1 || changed(before, pids(t, f, 3)) > 0 {
-		t.Errorf("a key was evicted (%v), or a process started anew", err)
+		t.Errorf("a key was evicted (%v), or a process restarted", err)
 	}
 	t.Log("change kind=drift", done())
 }

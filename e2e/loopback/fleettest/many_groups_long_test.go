@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -23,21 +22,17 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// manyVariable, if set, runs TestChangeManyGroupsLong at full size.
-const manyVariable = "REDFLEET_FULL"
-
 // TestChangeManyGroupsLong rolls out a change to many groups. An independent observer checks that
 // each server restarts once, one per group at a time, and that all masters switch within one
 // window.
 func TestChangeManyGroupsLong(t *testing.T) {
 	groups, nodes, most, limit := 4, 5, 2, rolloutIn
-	if os.Getenv(manyVariable) == "" {
+	if !Full() {
 		t.Parallel()
 	} else {
 		groups, nodes, most, limit = 50, 30, 10, 12*time.Minute
 	}
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})
 	f.startDaemons(nodes)
 	masters, next := manyServe(t, f, limit), manySpec(f, groups, nodes, fleet.Directives{"databases": {"32"}})
@@ -62,8 +57,8 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	done := application(t, f)
 	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: most,
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
-	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
-	putRecord(t, f, f.Keys.Request(r.ID), r)
+	f.Apply(fleet.SpecRecord{Spec: next})
+	submit(t, f, r)
 	if r = waitOperation(t, f, r.ID, limit, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted || len(r.Windows) != 1 {
 		t.Fatalf("%s%s; the windows are %+v", r.Waits, r.Outcome, r.Windows)
 	}

@@ -10,11 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/change"
@@ -35,10 +32,7 @@ func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	if p.JudgeShapes(w, made, replace.Foresee); len(p.Refused) > 0 || !p.Reshapes("main") {
 		t.Fatalf("the plan is %+v", p)
 	}
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestReshape, []string{"main"})
-	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return applySpec(t, f, next, newOperation(fleet.RequestReshape))
 }
 
 // reshaped waits for an operation to finish and checks that every armed cut occurred. It shortens
@@ -77,7 +71,7 @@ func (s *story) reshaped(t *testing.T, id string) (outcome string) {
 func TestChangeSentinelSettingsLong(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	away := master%3 + 1
 	before, done := pids(t, f, 3), application(t, f)
 	to := func(downAfter time.Duration, quorum int) func(*fleet.GroupSpec) {
@@ -92,7 +86,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 		if err != nil || m.DownAfter != downAfter || m.Quorum != quorum || m.FailoverTimeout != 7*time.Second || m.ParallelSyncs != 2 {
 			t.Errorf("the sentinel on n%d has %+v (%v)", i, m, err)
 		}
-		if conf := read(t, filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
+		if conf := ReadFile(t, filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
 			t.Errorf("the sentinel on n%d has not written all down", i)
 		}
 	}
@@ -106,7 +100,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 		t.Errorf("the old service has %v (%v)", entries, err)
 	}
 	if n := changed(before, pids(t, f, 3)); n != 0 {
-		t.Errorf("%d processes were started anew", n)
+		t.Errorf("%d processes were restarted", n)
 	}
 
 	stopAgent(t, f, away)
@@ -177,8 +171,8 @@ func TestChangeMembersLong(t *testing.T) {
 // survives losing its master.
 func TestChangeGrowLong(t *testing.T) {
 	t.Parallel()
-	f, s := startInterruptible(t, 3, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	f, s := startInterruptible(t, 3, withoutSentinels)
+	master := f.master(t)
 	before := pids(t, f, 3)
 	w := startWriters(t, 1, 20*time.Millisecond, setOn(t, f.client(t, master))) // clients do not use Sentinel yet
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSentinel, apply.LabelStart})
@@ -186,7 +180,7 @@ func TestChangeGrowLong(t *testing.T) {
 	a := f.WaitServing(servingIn)
 	w.stop()
 	if n := changed(before, pids(t, f, 3)); n != 0 || a.Topology != fleet.Sentinel || len(a.Sentinels) != 3 || index(t, a.Master.Node) != master {
-		t.Errorf("%d processes were started anew, and the group is %+v", n, a)
+		t.Errorf("%d processes were restarted, and the group is %+v", n, a)
 	}
 
 	kill(t, f, master, fleet.KindRedis)

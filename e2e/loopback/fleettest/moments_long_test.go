@@ -68,9 +68,7 @@ func (m *moment) sync(t *testing.T, round int) {
 	value := strconv.Itoa(round) + "-while-one-was-away"
 	r := m.Redis(master)
 	for i := range manyKeys {
-		if err := r.Set(t.Context(), fmt.Sprint("k", i), value); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, r.Set(t.Context(), fmt.Sprint("k", i), value))
 	}
 	m.StartAgent(late, nil)
 	again := m.Redis(late)
@@ -82,9 +80,7 @@ func (m *moment) sync(t *testing.T, round int) {
 func (m *moment) rewrite(t *testing.T, round int) {
 	master := index(t, m.WaitServing(failoverIn).Master.Node)
 	value, _, err := m.Redis(master).Get(t.Context(), "k0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for i := 1; i <= 3; i++ {
 		_ = m.Redis(i).RewriteAOF(t.Context()) // fails during the rewrite after a sync
 	}

@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
@@ -25,7 +23,7 @@ import (
 func bothTopologies() map[string]func(*fleet.GroupSpec) {
 	return map[string]func(*fleet.GroupSpec){
 		"sentinel":    nil,
-		"replication": func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} },
+		"replication": withoutSentinels,
 	}
 }
 
@@ -40,8 +38,7 @@ func TestRestoredDump(t *testing.T) {
 	for name, edit := range bothTopologies() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, addr := StandIn(t)
-			f := New(t, &nets, addr)
+			f := newFleet(t)
 			f.startDaemons(cutNodes)
 			waittest.For(t, servingIn, "all nodes report", func() bool {
 				w, err := f.World(t.Context())
@@ -50,9 +47,8 @@ func TestRestoredDump(t *testing.T) {
 			putDump(t, f, 2, dump)
 			f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, edit)})
 			checkData(t, f)
-			entries, err := f.Client.List(t.Context(), f.Keys.Events())
-			if err != nil || !slices.ContainsFunc(entries, func(e consul.Entry) bool { return strings.Contains(string(e.Value), "initial master is n2") }) {
-				t.Errorf("no event says that n2 is the initial master: %v", err)
+			if eventsOf(t, f, "initial master is n2") == 0 {
+				t.Error("no event names n2 as the initial master")
 			}
 		})
 	}
@@ -67,9 +63,7 @@ const (
 func fill(t *testing.T, r *redis.Server, prefix string) {
 	t.Helper()
 	for i := range manyKeys {
-		if err := r.Set(t.Context(), fmt.Sprint(prefix, i), "x"); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, r.Set(t.Context(), fmt.Sprint(prefix, i), "x"))
 	}
 }
 
@@ -102,22 +96,18 @@ func allHold(t *testing.T, f *Fleet, want int64) {
 //suite:engines
 func TestKilledInTheFirstRewrite(t *testing.T) {
 	t.Parallel()
+	dump := keysDump(t)
 	for name, edit := range bothTopologies() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			killedInTheFirstRewrite(t, edit)
+			f := overKeys(t, dump, edit)
+			for range 2 {
+				waittest.For(t, servingIn, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
+				kill(t, f, 1, fleet.KindRedis)
+			}
+			allHold(t, f, manyKeys)
 		})
 	}
-}
-
-func killedInTheFirstRewrite(t *testing.T, edit func(*fleet.GroupSpec)) {
-	t.Helper()
-	f := overKeys(t, keysDump(t), edit)
-	for range 2 {
-		waittest.For(t, servingIn, "the master has the data", func() bool { return keysAt(t, f, 1) >= manyKeys })
-		kill(t, f, 1, fleet.KindRedis)
-	}
-	allHold(t, f, manyKeys)
 }
 
 // keysDump returns an RDB file with manyKeys keys.
@@ -134,17 +124,14 @@ func keysDump(t *testing.T) []byte {
 		return err == nil && info.Size() > manyKeys
 	})
 	dump, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return dump
 }
 
 // overKeys starts a three-node group with slow saves and dump on n1, and waits for the election.
 func overKeys(t *testing.T, dump []byte, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	putDump(t, f, 1, dump)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) {
 		quickDetection(g)
@@ -174,7 +161,7 @@ func TestAppendOnlyTurnedOff(t *testing.T) {
 		}
 	}
 	f := bring(t, 3, spec("yes"))
-	fill(t, f.Redis(index(t, f.WaitServing(servingIn).Master.Node)), "k")
+	fill(t, f.Redis(f.master(t)), "k")
 	allHold(t, f, manyKeys)
 	off := func() bool {
 		for i := 1; i <= 3; i++ {
@@ -209,11 +196,9 @@ func TestKilledAfterASync(t *testing.T) {
 		quickDetection(g)
 		g.Config = fleet.Directives{"repl-backlog-size": {"16384"}}
 	})
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	one, other := others(master)[0], others(master)[1]
-	if err := f.Redis(master).Set(t.Context(), "before", "x"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Redis(master).Set(t.Context(), "before", "x"))
 	waittest.For(t, servingIn, "the replica has the first key", func() bool { return keysAt(t, f, one) == 1 })
 	onDisk(t, f, one)
 	stopAgent(t, f, one)
@@ -239,10 +224,8 @@ func TestKilledAfterASync(t *testing.T) {
 	if !atOnce && !isRewriting(t, dir) {
 		t.Fatal("the rewrite finished before the kill")
 	}
-	conf := strings.Replace(read(t, confFile(f, one)), stalled, "rdb-key-save-delay "+keyDelay, 1)
-	if err := os.WriteFile(confFile(f, one), []byte(conf), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	conf := strings.Replace(ReadFile(t, confFile(f, one)), stalled, "rdb-key-save-delay "+keyDelay, 1)
+	Must(t, os.WriteFile(confFile(f, one), []byte(conf), 0o600))
 	f.StartAgent(one, nil)
 	f.StartAgent(other, nil)
 	time.Sleep(6 * time.Second) // let the sentinels promote a replica, if one is eligible
@@ -261,9 +244,7 @@ func killWithChildren(t *testing.T, f *Fleet, i int) {
 	if err != nil || st.PID <= 1 {
 		t.Fatalf("the server on n%d is not running: %+v, %v", i, st, err)
 	}
-	if err := syscall.Kill(-st.PID, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, syscall.Kill(-st.PID, syscall.SIGKILL))
 }
 
 // isRewriting reports whether dir has an unfinished AOF rewrite. The file's path changed in Redis
@@ -272,9 +253,7 @@ func isRewriting(t *testing.T, dir string) bool {
 	t.Helper()
 	for _, pattern := range []string{"appendonlydir/temp-appendonly.aof.incr", "temp-rewriteaof-*"} {
 		found, err := filepath.Glob(filepath.Join(dir, pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		if len(found) > 0 {
 			return true
 		}
@@ -291,7 +270,7 @@ func TestSyncedWhileItRan(t *testing.T) {
 	f := bring(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"repl-backlog-size": {"16384"}, "rdb-key-save-delay": {keyDelay}}
 	})
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	late := others(master)[0]
 	fill(t, f.Redis(master), "k")
 	allHold(t, f, manyKeys)
@@ -308,12 +287,57 @@ func TestSyncedWhileItRan(t *testing.T) {
 // memory returns the agent's stored state for its server.
 func memory(t *testing.T, f *Fleet, i int) (m converge.Memory) {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(f.AgentConfig(i).StateDir, "instances", "redis-main-6379.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := json.Unmarshal(b, &m); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, json.Unmarshal([]byte(ReadFile(t, memoryFile(f, i))), &m))
 	return m
+}
+
+// TestNewerDump checks that a snapshot from a newer engine puts the engine's error in the report,
+// and that the crash loop produces one event.
+func TestNewerDump(t *testing.T) {
+	t.Parallel()
+	id := redisID
+	dump := snapshot(t)
+	copy(dump, "REDIS9999")
+	f := newFleet(t)
+	putDump(t, f, 2, dump)
+	dir := folder(f, 2, fleet.KindRedis)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
+	f.startDaemons(3)
+	const words = "Can't handle RDB format version 9999"
+	waittest.For(t, servingIn, "the engine's last words in the report", func() bool {
+		w, err := f.World(t.Context())
+		if err != nil {
+			return false
+		}
+		for _, i := range w.Reports["n2"].Report.Instances {
+			if i.ID == id && strings.Contains(i.Reason, words) {
+				return true
+			}
+		}
+		return false
+	})
+	time.Sleep(4 * time.Second) // twenty starts without backoff
+	starts := func() int { return strings.Count(ReadFile(t, filepath.Join(dir, "redis.log")), words) }
+	waittest.For(t, servingIn, "a third start", func() bool { return starts() >= 3 })
+	if n := starts(); n > 7 {
+		t.Errorf("it was started %d times", n)
+	}
+	entries, err := f.Client.List(t.Context(), f.Keys.Events())
+	Must(t, err)
+	series, after := 0, []string{}
+	for _, e := range entries { // oldest first
+		switch text := string(e.Value); {
+		case !strings.Contains(text, `"agent n2"`) || !strings.Contains(text, string(id)):
+		case strings.Contains(text, "ends at each start"):
+			series++
+		case series > 0:
+			after = append(after, text)
+		}
+	}
+	if series != 1 || len(after) > 0 {
+		t.Errorf("%d events say that it ends at each start, want one, and none after it:\n%s", series, strings.Join(after, "\n"))
+	}
+	if got, err := os.ReadFile(filepath.Join(dir, "dump.rdb")); err != nil || string(got) != string(dump) {
+		t.Errorf("the snapshot was changed (%v)", err)
+	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/coordinator/recovery"
-	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -40,13 +39,23 @@ func offered(t *testing.T, f *Fleet, o recovery.Options) recovery.Finding {
 	return found
 }
 
+// recoverTo writes what was found, and checks that the group serves with the records in want.
+func recoverTo(t *testing.T, f *Fleet, o recovery.Options, found recovery.Finding, want map[string]string) {
+	t.Helper()
+	Must(t, recovery.Write(t.Context(), o, found))
+	f.WaitServing(servingIn)
+	goneAgain(t, f)
+	settled(t, f)
+	if d := cmp.Diff(want, standing(t, f)); d != "" {
+		t.Errorf("the recovered records differ (-before +after):\n%s", d)
+	}
+}
+
 // standing returns the records that recovery must restore unchanged: goals, secrets and control.
 func standing(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	out := map[string]string{}
 	for _, e := range entries {
 		switch {
@@ -88,23 +97,47 @@ func TestRecover(t *testing.T) {
 	if found, err := recovery.Look(t.Context(), o); err != nil || !holds(strings.Join(found.Refused, "\n"), "Consul is not empty") {
 		t.Errorf("a Consul that is whole: %v, refused %q", err, found.Refused)
 	}
-	for range 2 { // agents offer again after a second loss
+	for round := range 2 { // agents offer again after a second loss
 		s.LoseAll()
+		if round == 1 {
+			checkLossIsReported(t, f, same)
+		}
 		found := offered(t, f, o)
 		if m := found.Plan.Masters["main"]; m.Node == "" {
 			t.Error("it does not tell who is master")
 		}
-		if err := recovery.Write(t.Context(), o, found); err != nil {
-			t.Fatal(err)
-		}
-		f.WaitServing(servingIn)
-		goneAgain(t, f)
-		settled(t, f)
-		if d := cmp.Diff(before, standing(t, f)); d != "" {
-			t.Errorf("what came back is something else (-before +after):\n%s", d)
-		}
+		recoverTo(t, f, o, found, before)
 		same()
 	}
+}
+
+// checkLossIsReported checks that a total Consul loss is reported, changes nothing on the nodes, and
+// forms no new group over the old one.
+func checkLossIsReported(t *testing.T, f *Fleet, same func()) {
+	a := f.WaitFor(toldIn, "all agents report again", func(a fleet.Assessment) bool {
+		return holds(a.Reason, "3 agents report it") && a.Master != nil
+	})
+	if a.State == fleet.GroupServing || !holds(a.Reason, "Consul holds no spec for group main", "nothing is changed on the nodes") {
+		t.Errorf("status says %s: %s", a.State, a.Reason)
+	}
+	same()
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
+	a = f.WaitFor(toldIn, "told that Consul was emptied", func(a fleet.Assessment) bool {
+		return holds(a.Reason, "Consul was emptied or rebuilt", "nothing is changed on the nodes")
+	})
+	if a.State != fleet.GroupDegraded || a.Master == nil {
+		t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
+	}
+	waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
+		return holds(f.Log.String(), "nothing is written: node n1 belongs to fleet", "Consul is empty or was rebuilt")
+	})
+	time.Sleep(time.Second) // time for a wrong election
+	for _, key := range []string{f.Keys.Control(), f.Keys.Group("main"), f.Keys.Secret("main"), f.Keys.Goal("n1")} {
+		if e, found, err := f.Client.Get(t.Context(), key); err != nil || found && len(e.Value) > 0 {
+			t.Errorf("%s was written (found %v, %v): a new group over one that serves", key, found, err)
+		}
+	}
+	same()
 }
 
 // TestRecoverRefuses checks that recover never overwrites records, and detects a wrong key or a
@@ -134,9 +167,7 @@ func TestRecoverRefuses(t *testing.T) {
 		if err := recovery.Write(t.Context(), o, found); !errors.Is(err, recovery.ErrChanged) {
 			t.Errorf("written over %s: %v", key, err)
 		}
-		if _, err := f.Client.Txn(t.Context(), consul.Delete(key)); err != nil {
-			t.Fatal(err)
-		}
+		deleteKeys(t, f, key)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Quorum = 3 })})
 	refusal("another spec", "the spec in Consul does not say what the agents' goals do: group main: sentinel.quorum")
@@ -146,28 +177,20 @@ func TestRecoverRefuses(t *testing.T) {
 		t.Errorf("the operator's own spec is not taken: there is %v, %+v", found.There, found.Spec.Spec.Groups)
 	}
 	mine, err := f.Client.CreateSession(t.Context(), "another run", time.Minute, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	if _, err := f.Client.Acquire(t.Context(), f.Keys.Rebuild(), []byte("another run"), mine); err != nil {
 		t.Fatal(err)
 	}
 	if err := recovery.Write(t.Context(), o, found); !errors.Is(err, recovery.ErrLocked) {
 		t.Errorf("beside another run: %v", err)
 	}
-	if err := f.Client.DestroySession(t.Context(), mine); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Client.DestroySession(t.Context(), mine))
 	stopAgent(t, f, 3)
-	if _, err := f.Client.Txn(t.Context(), consul.Delete(f.Keys.Recovery("n3"))); err != nil {
-		t.Fatal(err)
-	}
+	deleteKeys(t, f, f.Keys.Recovery("n3"))
 	refusal("a node that offers nothing", "n3 offers nothing")
 	o.Without = []string{"n3"}
 	found = offered(t, f, o)
-	if err := recovery.Write(t.Context(), o, found); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, recovery.Write(t.Context(), o, found))
 	waittest.For(t, toldIn, "the node that was left out has a goal again", func() bool {
 		e, found, err := f.Client.Get(t.Context(), f.Keys.Goal("n3"))
 		return err == nil && found && len(e.Value) > 0
@@ -212,14 +235,6 @@ func TestRecoverUnderShippedPolicies(t *testing.T) {
 		found = offered(t, f, recoverer(f, nil)) // a denied run's writes remain
 	}
 	o.Client = acl.Client(t, shipped.HCL())
-	if err := recovery.Write(t.Context(), o, found); err != nil {
-		t.Fatal(err)
-	}
-	f.WaitServing(servingIn)
-	goneAgain(t, f)
-	settled(t, f)
-	if d := cmp.Diff(before, standing(t, f)); d != "" {
-		t.Errorf("what came back is something else (-before +after):\n%s", d)
-	}
+	recoverTo(t, f, o, found, before)
 	same()
 }

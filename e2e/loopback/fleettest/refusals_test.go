@@ -26,9 +26,9 @@ import (
 const toldIn = 15 * time.Second
 
 // form starts a coordinator and three agents; edit may change node n2's options.
-func form(t *testing.T, addr string, edit func(*Fleet, *agent.Options)) *Fleet {
+func form(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
 	t.Helper()
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.StartCoordinator(1, nil)
 	f.StartAgent(1, nil)
@@ -41,9 +41,7 @@ func form(t *testing.T, addr string, edit func(*Fleet, *agent.Options)) *Fleet {
 func program(t *testing.T, script string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "redis-server")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil { //nolint:gosec // it is to be run
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700)) //nolint:gosec // it is to be run
 	return path
 }
 
@@ -66,8 +64,7 @@ func TestNodeThatCannotServe(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			_, addr := StandIn(t)
-			f := form(t, addr, c.edit)
+			f := form(t, c.edit)
 			a := f.WaitFor(toldIn, "forming with the reason", func(a fleet.Assessment) bool {
 				return a.State == fleet.GroupForming && holds(a.Reason, c.says...)
 			})
@@ -83,9 +80,8 @@ func TestNodeThatCannotServe(t *testing.T) {
 // the port is free, and that an instance's own earlier process is recognized.
 func TestPortInUse(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
 	var taken net.Listener
-	f := form(t, addr, func(f *Fleet, _ *agent.Options) {
+	f := form(t, func(f *Fleet, _ *agent.Options) {
 		var err error
 		if taken, err = net.Listen("tcp", net.JoinHostPort(f.Host(2), "6379")); err != nil {
 			t.Fatal(err)
@@ -93,26 +89,20 @@ func TestPortInUse(t *testing.T) {
 	})
 	t.Cleanup(func() { _ = taken.Close() })
 	comm, err := os.ReadFile("/proc/self/comm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	who := fmt.Sprintf("port 6379 is in use by %s (pid %d)", strings.TrimSpace(string(comm)), os.Getpid())
 	a := f.WaitFor(toldIn, "told who has the port", func(a fleet.Assessment) bool {
 		return a.State != fleet.GroupServing && holds(a.Reason, "redis-main-6379 on n2", who)
 	})
 	t.Log(a.Reason)
-	if err := taken.Close(); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, taken.Close())
 	f.WaitServing(servingIn)
 
 	// Lose the supervisor's records while the instance keeps running.
 	stopAgent(t, f, 2)
 	run := filepath.Join(f.AgentConfig(2).StateDir, "run")
 	keep := f.Units(2)
-	if err := os.Rename(run, run+".lost"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Rename(run, run+".lost"))
 	before := pids(t, f, 3)
 	f.StartAgent(2, nil)
 	a = f.WaitFor(toldIn, "told that the process is the instance's own", func(a fleet.Assessment) bool {
@@ -124,32 +114,21 @@ func TestPortInUse(t *testing.T) {
 		t.Errorf("instances were restarted: %v, were %v", now, before)
 	}
 	_ = keep.Close()
-	if err := os.RemoveAll(run); err != nil { // so that cleanup finds the processes
-		t.Fatal(err)
-	}
-	if err := os.Rename(run+".lost", run); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.RemoveAll(run)) // so that cleanup finds the processes
+	Must(t, os.Rename(run+".lost", run))
 }
 
 // TestFleetKey checks that a daemon refuses to start without a usable key. With the wrong key, it
 // must start no instance and report why.
 func TestFleetKey(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	missing := filepath.Join(f.Dir, "missing.key")
 	open := filepath.Join(f.Dir, "open.key")
 	b, err := os.ReadFile(f.KeyFile())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(open, b, 0o644); err != nil { //nolint:gosec // that is the fault
-		t.Fatal(err)
-	}
-	if err := os.Chmod(open, 0o644); err != nil { //nolint:gosec // whatever the umask is
-		t.Fatal(err)
-	}
+	Must(t, err)
+	Must(t, os.WriteFile(open, b, 0o644)) //nolint:gosec // that is the fault
+	Must(t, os.Chmod(open, 0o644))        //nolint:gosec // whatever the umask is
 	for name, c := range map[string]struct {
 		file string
 		says []string
@@ -164,14 +143,10 @@ func TestFleetKey(t *testing.T) {
 	}
 
 	other, err := secret.GenerateKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	wrong := filepath.Join(f.Dir, "other.key")
-	if err := other.WriteKey(wrong); err != nil {
-		t.Fatal(err)
-	}
-	f = form(t, standInAddr(t), func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
+	Must(t, other.WriteKey(wrong))
+	f = form(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
 	a := f.WaitFor(toldIn, "told that the key is another", func(a fleet.Assessment) bool {
 		return holds(failing(a), "redis-main-6379 on n2", "sealed with another fleet's key", f.Key.Recipient(), other.Recipient())
 	})
@@ -183,17 +158,11 @@ func TestFleetKey(t *testing.T) {
 	}
 }
 
-func standInAddr(t *testing.T) string {
-	_, addr := StandIn(t)
-	return addr
-}
-
 // TestTwoAgents checks that an agent with a duplicate name or address fails with an error naming
 // both sides, without disturbing the first agent.
 func TestTwoAgents(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.StartAgent(1, nil)
 	waittest.For(t, toldIn, "n1 reports", func() bool {
 		w, err := f.World(t.Context())

@@ -9,17 +9,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/uninstalled"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -38,23 +35,14 @@ func correct(t *testing.T, f *Fleet, next fleet.Spec) string {
 		t.Fatalf("the plan is %+v", p)
 	}
 	rec, _, err := change.Record(w.Spec, next, p, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	groups := slices.Clone(p.Drop)
+	Must(t, err)
+	r := newOperation(fleet.RequestRemake)
+	r.Groups = slices.Clone(p.Drop)
 	for _, g := range p.Remake {
-		groups = append(groups, g.Name)
+		r.Groups = append(r.Groups, g.Name)
 	}
-	return take(t, f, rec, fleet.RequestRemake, groups...)
-}
-
-// take writes the spec, submits an operation that tears down groups, and returns its ID.
-func take(t *testing.T, f *Fleet, rec fleet.SpecRecord, kind fleet.RequestKind, groups ...string) string {
-	t.Helper()
-	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, groups)
 	putRecord(t, f, f.Keys.Spec(), rec)
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return submit(t, f, r)
 }
 
 func isDone(t *testing.T, f *Fleet, id string) func() bool {
@@ -68,25 +56,18 @@ func isDone(t *testing.T, f *Fleet, id string) func() bool {
 // interruptions, the recreated group must serve and no old instance may remain.
 func TestCorrectUnderCuts(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.LeaseTTL = cutTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Port = 6480 })}) // the agents' port
 	s := newStory(f, removeLabels())
 	s.arm(nil)
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
+	s.start(3)
 	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
 	waittest.For(t, servingIn, "it is half started: its sentinels run", func() bool { return len(pids(t, f, 3)) == 3 })
 	s.arm(removeLabels())
 	id := correct(t, f, f.Spec(3, nil))
 	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	s.until(t, 2*servingIn, "the group serves", func() bool {
-		a, err := f.Assessment(t.Context())
-		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
-	})
+	s.serving(t)
 	s.checkAllCut(t)
 	w := f.state(t)
 	for node, goal := range w.Goals {
@@ -104,19 +85,16 @@ func TestCorrectUnderCuts(t *testing.T) {
 	}
 }
 
-// TestRemoveAndMakeAgain checks that an interrupted removal stops a group's instances and services
+// TestRemoveAndRecreate checks that an interrupted removal stops a group's instances and services
 // but keeps its data. Recreated on other ports, the group must have the data and be unaffected by
 // the old sentinel state.
-func TestRemoveAndMakeAgain(t *testing.T) {
+func TestRemoveAndRecreate(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
 	master := f.WaitServing(servingIn).Master.Node
-	if err := f.Redis(index(t, master)).Set(t.Context(), "kept", "value"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Redis(index(t, master)).Set(t.Context(), "kept", "value"))
 	s.arm(removeLabels())
-	none := fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}
-	id := take(t, f, fleet.SpecRecord{Format: fleet.Format, Spec: none}, fleet.RequestRemove, "main")
+	id := removeGroup(t, f)
 	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
 	s.until(t, servingIn, "nothing of the group is left but its data", func() bool {
 		w, err := f.World(t.Context())
@@ -143,10 +121,7 @@ func TestRemoveAndMakeAgain(t *testing.T) {
 		t.Errorf("%d processes run on", n)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Port = 26380 })})
-	s.until(t, 2*servingIn, "the group serves again", func() bool {
-		a, err := f.Assessment(t.Context())
-		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
-	})
+	s.serving(t)
 	for i := range 3 {
 		waittest.For(t, servingIn, "the data is there again", func() bool {
 			got, _, err := f.Redis(i+1).Get(t.Context(), "kept")
@@ -154,4 +129,58 @@ func TestRemoveAndMakeAgain(t *testing.T) {
 		})
 	}
 	s.checkAllCut(t)
+}
+
+// TestSetUpAgain checks that an uninstalled fleet's name can be reused once its records are removed
+// from Consul.
+func TestSetUpAgain(t *testing.T) {
+	t.Parallel()
+	_, addr := StandIn(t)
+	old := bringOn(t, addr, 3, nil)
+	left, err := uninstalled.Look(t.Context(), old.Client, old.Name)
+	if err != nil || left.Refusal() == nil {
+		t.Fatalf("a fleet that serves could be removed from Consul (%v)", err)
+	}
+	uninstall(t, old)
+
+	if left, err = uninstalled.Look(t.Context(), old.Client, old.Name); err != nil {
+		t.Fatal(err)
+	}
+	Must(t, left.Remove(t.Context(), old.Client))
+	again := bringOn(t, addr, 3, nil)
+	if again.Key.Recipient() == old.Key.Recipient() {
+		t.Error("the new fleet has the old one's key: this shows nothing")
+	}
+}
+
+// uninstall stops all processes and destroys their Consul sessions.
+func uninstall(t *testing.T, f *Fleet) {
+	t.Helper()
+	darken(t, f)
+	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())
+	Must(t, err)
+	for _, e := range entries {
+		if e.Session == "" {
+			continue
+		}
+		Must(t, f.Client.DestroySession(t.Context(), e.Session))
+	}
+}
+
+// TestStartWithABackup follows docs/operations/disaster-recovery.md: remove the group, move its
+// directories aside, and put an RDB file on one node.
+func TestStartWithABackup(t *testing.T) {
+	t.Parallel()
+	backup := snapshot(t)
+	f := bring(t, cutNodes, nil)
+	Must(t, f.Redis(f.master(t)).Set(t.Context(), "newer", "x"))
+	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, removeGroup(t, f)))
+	for i := 1; i <= cutNodes; i++ {
+		data := f.AgentConfig(i).DataDir
+		Must(t, os.Rename(apply.Dir(data, redisID), filepath.Join(data, "main-before")))
+	}
+	putDump(t, f, 2, backup)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, nil)})
+	checkData(t, f)
+	allHold(t, f, 1)
 }

@@ -3,7 +3,6 @@
 package fleettest
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
+	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -43,8 +43,6 @@ type story struct {
 	mu      sync.Mutex   // guards cuts and watcher
 	cuts    []*cut
 	watcher func(node int, l effect.Label, at effect.Point)
-	// strandedFor sets agent.Options.StrandedFor.
-	strandedFor time.Duration
 	// editAgent, if set, changes the options of each agent.
 	editAgent func(*agent.Options)
 }
@@ -59,14 +57,11 @@ func newStory(f *Fleet, labels []effect.Label) *story {
 // startInterruptible starts a three-node group, a coordinator and the given number of agents, and
 // waits until the group serves.
 func startInterruptible(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *story) {
-	f := New(t, &nets, standInAddr(t))
+	f := newFleet(t)
 	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
 	s := newStory(f, nil)
-	s.coordinator(1)
-	for i := range agents {
-		s.agent(i + 1)
-	}
+	s.start(agents)
 	f.WaitServing(servingIn)
 	return f, s
 }
@@ -131,12 +126,15 @@ func (s *story) hook(m *mortal) effect.Hook {
 	}
 }
 
-func (s *story) agent(i int) *mortal {
-	o := agent.Options{Config: s.f.AgentConfig(i), Log: s.f.Logger(fmt.Sprintf("agent n%d", i)), StrandedFor: s.strandedFor}
-	if s.editAgent != nil {
-		s.editAgent(&o)
+func (s *story) agent(i int) *mortal { return s.agentWith(i, s.editAgent) }
+
+// agentWith starts the agent of node n<i>. edit, if set, changes its options, also after a restart.
+func (s *story) agentWith(i int, edit func(*agent.Options)) *mortal {
+	o := agent.Options{Config: s.f.AgentConfig(i), Log: s.f.Logger(fmt.Sprintf("agent n%d", i))}
+	if edit != nil {
+		edit(&o)
 	}
-	m := &mortal{node: i, again: func() *mortal { return s.agent(i) }}
+	m := &mortal{node: i, again: func() *mortal { return s.agentWith(i, edit) }}
 	return s.f.runMortal(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
 		o.Config.Consul.Address, o.Hook = m.line.Addr(), s.hook(m)
 		return agent.Run(ctx, o)
@@ -149,6 +147,23 @@ func (s *story) coordinator(i int) *mortal {
 	return s.f.runMortal(m, fmt.Sprintf("coordinator-%d", i), func(ctx context.Context) error {
 		o.Config.Consul.Address, o.Hook = m.line.Addr(), s.hook(m)
 		return coordinator.Run(ctx, o)
+	})
+}
+
+// start starts a coordinator and n agents.
+func (s *story) start(n int) {
+	s.coordinator(1)
+	for i := range n {
+		s.agent(i + 1)
+	}
+}
+
+// serving restarts killed daemons until the group is serving and all checks pass.
+func (s *story) serving(t *testing.T) {
+	t.Helper()
+	s.until(t, 2*servingIn, "the group serves", func() bool {
+		a, err := s.f.Assessment(t.Context())
+		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
 	})
 }
 
@@ -170,12 +185,50 @@ func (s *story) until(t *testing.T, limit time.Duration, what string, ok func() 
 func putRecord(t *testing.T, f *Fleet, key string, record any) {
 	t.Helper()
 	b, err := records.Encode(record)
-	if err != nil {
-		t.Fatal(err)
+	Must(t, err)
+	put(t, f, key, string(b))
+}
+
+func deleteKeys(t *testing.T, f *Fleet, keys ...string) {
+	t.Helper()
+	var ops []consul.Op
+	for _, key := range keys {
+		ops = append(ops, consul.Delete(key))
 	}
-	if _, err := f.Client.Txn(t.Context(), consul.Set(key, b)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := f.Client.Txn(t.Context(), ops...)
+	Must(t, err)
+}
+
+// newOperation returns an operation on group main.
+func newOperation(kind fleet.RequestKind) fleet.Request {
+	return operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
+}
+
+// newRollout returns a rollout of group main that restarts one server at a time.
+func newRollout(soak, deadline time.Duration) fleet.Request {
+	r := newOperation(fleet.RequestRollout)
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(deadline), MaxUnavailable: 1}
+	return r
+}
+
+// submit stores an operation and returns its ID.
+func submit(t *testing.T, f *Fleet, r fleet.Request) string {
+	t.Helper()
+	putRecord(t, f, f.Keys.Request(r.ID), r)
+	return r.ID
+}
+
+// applySpec stores a spec with the operation that carries it out, and returns the operation's ID.
+func applySpec(t *testing.T, f *Fleet, spec fleet.Spec, r fleet.Request) string {
+	t.Helper()
+	f.Apply(fleet.SpecRecord{Spec: spec})
+	return submit(t, f, r)
+}
+
+// removeGroup submits the removal of group main.
+func removeGroup(t *testing.T, f *Fleet) string {
+	t.Helper()
+	return applySpec(t, f, fleet.Spec{Fleet: fleet.FleetSpec{Name: f.Name}, Groups: []fleet.GroupSpec{}}, newOperation(fleet.RequestRemove))
 }
 
 // replaceNode submits a node replacement like `redfleet node remove`.
@@ -188,18 +241,13 @@ func replaceNode(t *testing.T, f *Fleet, node, with string) string {
 	}
 	r := replace.Made(ulid.Make().String(), "test", time.Now(), p)
 	putRecord(t, f, f.Keys.Spec(), replace.NewSpec(*w.Spec, p))
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return submit(t, f, r)
 }
 
 // resets counts the SENTINEL RESETs on node n<i>.
 func resets(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return bytes.Count(b, []byte("+reset-master master main"))
+	return strings.Count(ReadFile(t, filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.log")), "+reset-master master main")
 }
 
 // TestReplaceUnderCuts replaces a replica's node despite interruptions. The group must end
@@ -207,25 +255,19 @@ func resets(t *testing.T, f *Fleet, i int) int {
 // node must be stopped with its files kept (promises resumable and data-wins, hazards S4, S5).
 func TestReplaceUnderCuts(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
 	// The removed node must count as down before the reset, but the master must not.
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * time.Second) })})
 	s := newStory(f, replaceLabels())
-	s.coordinator(1)
-	for i := range 4 {
-		s.agent(i + 1)
-	}
-	leaving := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
+	s.start(4)
+	leaving := f.master(t)%3 + 1
 	for i := range 3 {
 		cli(t, f, i+1, sentinelPort, "SENTINEL DEBUG info-period 200") // or rediscovering replicas may take 10 s
 	}
-	if err := f.Redis(index(t, f.WaitServing(servingIn).Master.Node)).Set(t.Context(), "kept", "value"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Redis(f.master(t)).Set(t.Context(), "kept", "value"))
 	before := pids(t, f, 3)
-	left := fmt.Sprintf("n%d", leaving)
+	left := node(leaving)
 	id := replaceNode(t, f, left, "n4")
 	var quick *redis.SentinelClient
 	quickened := false
@@ -257,7 +299,7 @@ func TestReplaceUnderCuts(t *testing.T) {
 // checkReplaced checks the state after n4 replaced a node.
 func checkReplaced(t *testing.T, f *Fleet, a fleet.Assessment, leaving int) {
 	t.Helper()
-	left := fmt.Sprintf("n%d", leaving)
+	left := node(leaving)
 	if !slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == "n4" && r.Link == "up" }) {
 		t.Errorf("n4 is no replica: %+v", a.Replicas)
 	}

@@ -6,19 +6,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// TestReplacedMasterIsTold checks that an agent demotes its replaced master and writes an event
+// TestReplacedMasterIsDemoted checks that an agent demotes its replaced master and writes an event
 // with the reason. With a local sentinel, the master must lose its Consul tag first.
-func TestReplacedMasterIsTold(t *testing.T) {
+func TestReplacedMasterIsDemoted(t *testing.T) {
 	t.Parallel()
 	t.Run("a sentinel beside it", func(t *testing.T) {
 		t.Parallel()
@@ -37,8 +38,7 @@ func TestReplacedMasterIsTold(t *testing.T) {
 // replaced lets only the old master's agent demote it if own is set, and only the other agents otherwise.
 func replaced(t *testing.T, nodes int, own bool, edit func(*fleet.GroupSpec), hook func(f *Fleet, node int) effect.Hook) {
 	t.Helper()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(nodes, edit)})
 	f.StartCoordinator(1, nil)
 	var oldMaster atomic.Int64
@@ -55,7 +55,7 @@ func replaced(t *testing.T, nodes int, own bool, edit func(*fleet.GroupSpec), ho
 			}
 		})
 	}
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	oldMaster.Store(int64(old))
 	waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
 	waittest.For(t, failoverIn, "the old master is a replica", func() bool {
@@ -66,5 +66,44 @@ func replaced(t *testing.T, nodes int, own bool, edit func(*fleet.GroupSpec), ho
 	if !own {
 		told = fmt.Sprintf("demoted the old master on n%d", old)
 	}
-	waittest.For(t, failoverIn, told, func() bool { return strings.Contains(toldEvents(t, f), told) })
+	waitEvent(t, f, failoverIn, told)
+}
+
+// TestPromotedMachineIsGone checks recovery when a promoted replica's node is lost permanently
+// before the other replica follows it. The sentinel leading that failover would wait forever, and
+// another failover needs its vote (hazard S22).
+func TestPromotedMachineIsGone(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, quickDetection)})
+	f.StartCoordinator(1, nil)
+	agents := map[int]*mortal{}
+	for i := range 3 {
+		agents[i+1] = f.mortalAgent(i+1, nil)
+	}
+	old := f.master(t)
+	gone, stays := old%3+1, (old+1)%3+1
+
+	cli(t, f, stays, redisPort, "CONFIG SET masterauth wrong") // cannot follow a new master
+	cli(t, f, gone, redisPort, "CONFIG SET replica-priority 10")
+	cli(t, f, old, sentinelPort, "SENTINEL DEBUG info-period 100")
+	waittest.For(t, servingIn, "the sentinel would take the one that is to go", func() bool {
+		list, err := f.Sentinel(old).Replicas(t.Context(), "main")
+		return err == nil && slices.ContainsFunc(list, func(r redis.Instance) bool { return r.Addr.Host == f.Host(gone) && r.Priority == 10 })
+	})
+	Must(t, f.Sentinel(old).Failover(t.Context(), "main"))
+	waittest.For(t, failoverIn, "the others name the new master", func() bool {
+		view, err := f.Sentinel(stays).Observe(t.Context(), "main", false)
+		return err == nil && view.Report.Master.Host == f.Host(gone)
+	})
+	kill(t, f, old, fleet.KindRedis)
+	agents[gone].die()
+	kill(t, f, gone, fleet.KindRedis)
+	kill(t, f, gone, fleet.KindSentinel)
+
+	waittest.For(t, failoverIn, "another master takes writes", func() bool {
+		a, err := f.Assessment(t.Context())
+		return err == nil && a.Master != nil && a.Master.Node != node(gone) &&
+			f.Redis(index(t, a.Master.Node)).Set(t.Context(), "after", "it") == nil
+	})
 }

@@ -45,7 +45,7 @@ func TestReplayWithoutConsulLong(t *testing.T) {
 	t.Parallel()
 	server, addr := StandIn(t)
 	f := bringOn(t, addr, 3, quickDetection)
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	s := newScribe(t, f, "n", threeServers(f))
 	time.Sleep(masterLook)
 	server.SetFaults(devconsul.Faults{Error: 500})
@@ -72,13 +72,9 @@ func TestReplayOfAPlannedFailoverLong(t *testing.T) {
 	c := newCrash(t, nil, evident)
 	s := newScribe(t, c.Fleet, "n", threeServers(c.Fleet))
 	key, err := secret.LoadKey(c.KeyFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	d, err := drill.Failover(t.Context(), drill.Options{Client: c.Client, Fleet: c.Name, Group: "main", Key: key, Timeout: failoverIn, Who: "Ann", Tell: t.Logf})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	r := replayed(t, c.Fleet, fleet.MarkPlanned, fleet.MarkHeld, "+elected-leader", "+switch-master", fleet.MarkDemoted)
 	decidedAsLogged(t, c.Fleet, r)
 	s.felt(t, r)

@@ -142,7 +142,7 @@ func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 		if len(logs) != 1 {
 			t.Fatalf("the sentinel on %s has the logs %q", node, logs)
 		}
-		log := read(t, logs[0])
+		log := ReadFile(t, logs[0])
 		if strings.Contains(log, fmt.Sprintf("+vote-for-leader %s %d\n", id, r.Decided.Epoch)) {
 			voters = append(voters, node)
 		}
@@ -161,7 +161,7 @@ func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 func TestReplayOfAFrozenMaster(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, quickDetection)
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	s := newScribe(t, f, "n", threeServers(f))
 	time.Sleep(masterLook)
 	if told := toldEvents(t, f); strings.Contains(told, " says ") || strings.Contains(told, "seen on") {
@@ -169,7 +169,7 @@ func TestReplayOfAFrozenMaster(t *testing.T) {
 	}
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
 	r := replayed(t, f, "n1 +switch-master", "n2 +switch-master", "n3 +switch-master", "+sdown", "+odown", "+elected-leader", fleet.MarkSilent, fleet.MarkFollows)
-	if r.From != fmt.Sprintf("n%d", old) || r.To != fmt.Sprintf("n%d", s.other(t, old)) {
+	if r.From != node(old) || r.To != fmt.Sprintf("n%d", s.other(t, old)) {
 		t.Errorf("it moved from n%d, and the replay says %+v", old, r.Move)
 	}
 	decidedAsLogged(t, f, r)

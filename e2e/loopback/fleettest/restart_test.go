@@ -3,7 +3,6 @@
 package fleettest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -21,56 +18,33 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// TestFailStatic checks that restarting the daemons affects no instance (promise fail-static).
+func clientID(t *testing.T, c *redis.Server) string {
+	t.Helper()
+	id, err := c.ClientID(t.Context())
+	Must(t, err)
+	return id
+}
+
+// TestFailStatic checks that restarting the daemons affects no instance or client, and keeps what
+// Redis and Sentinel wrote to their files in a failover (promises fail-static and
+// sentinel-state-kept).
 func TestFailStatic(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
-	client := f.Redis(master)
-	if err := client.Set(t.Context(), "a", "1"); err != nil {
-		t.Fatal(err)
-	}
-	id := clientID(t, client)
-	before := pids(t, f, 3)
+	master := crashMaster(t, f)
+	before, same := confs(t, f), undisturbed(t, f)
 	f.stopDaemons(3)
 	// If Consul's checks have already failed, the reports no longer count.
 	last := fmt.Sprintf("n%d was the master then", master)
 	if a, err := f.Assessment(t.Context()); err != nil || a.Master == nil && !strings.Contains(a.Reason, last) {
-		t.Errorf("without any daemon the verdict shows no master: %+v, %v", a, err)
+		t.Errorf("without daemons the status shows no master: %+v, %v", a, err)
 	}
 	was := boots(t, f)
 	f.startDaemons(3)
-	reportAnew(t, f, was)
+	waitNewReports(t, f, was)
 	f.WaitServing(servingIn)
-	if d := cmp.Diff(before, pids(t, f, 3)); d != "" {
-		t.Errorf("processes changed (-before +after):\n%s", d)
-	}
-	if now := clientID(t, client); now != id {
-		t.Errorf("the client's connection broke: id %s, was %s", now, id)
-	}
-}
+	same()
 
-func clientID(t *testing.T, c *redis.Server) string {
-	t.Helper()
-	id, err := c.ClientID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return id
-}
-
-// TestStateSurvivesTheAgent checks that what Redis and Sentinel wrote to their files in a failover
-// survives an agent restart (promise sentinel-state-kept).
-func TestStateSurvivesTheAgent(t *testing.T) {
-	t.Parallel()
-	f := bring(t, 3, nil)
-	master := crashMaster(t, f)
-	before := confs(t, f)
-	f.stopDaemons(3)
-	was := boots(t, f)
-	f.startDaemons(3)
-	reportAnew(t, f, was)
-	f.WaitServing(servingIn)
 	running := pids(t, f, 3)
 	kill(t, f, master%3+1, fleet.KindSentinel) // started again from its own file
 	waittest.For(t, servingIn, "the sentinel runs again", func() bool {
@@ -108,13 +82,10 @@ func TestPowerLoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := bring(t, 3, nil)
-			master := index(t, f.WaitServing(servingIn).Master.Node)
-			if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
-				t.Fatal(err)
-			}
+			master := f.master(t)
+			Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 			onDisk(t, f, master)
-			f.stopDaemons(3)
-			f.killAll()
+			darken(t, f)
 			before := boots(t, f)
 			for i := range 3 {
 				f.StartAgent(i+1, nil)
@@ -122,7 +93,7 @@ func TestPowerLoss(t *testing.T) {
 			if withConsul {
 				f.StartCoordinator(1, nil)
 			}
-			reportAnew(t, f, before)
+			waitNewReports(t, f, before)
 			a := f.WaitServing(failoverIn)
 			if got, _, err := f.Redis(index(t, a.Master.Node)).Get(t.Context(), "kept"); err != nil || got != "yes" {
 				t.Errorf("after the power loss the master %s shows %q, %v", a.Master.Node, got, err)
@@ -143,7 +114,7 @@ func TestPowerLoss(t *testing.T) {
 func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, quickDetection)
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	waittest.For(t, servingIn, "the agents know that their files hold nothing", func() bool {
 		known := 0
 		for i := 1; i <= 3; i++ {
@@ -154,8 +125,7 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 		}
 		return known == 3
 	})
-	f.stopDaemons(3)
-	f.killAll()
+	darken(t, f)
 	for i := 1; i <= 3; i++ { // the old master comes last, after a failover among the others
 		if i != old {
 			f.StartAgent(i, nil)
@@ -173,9 +143,7 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 func lastAppend(t *testing.T, f *Fleet, i int) (last time.Time) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(folder(f, i, fleet.KindRedis), "appendonly*", "*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, path := range append(paths, filepath.Join(folder(f, i, fleet.KindRedis), "appendonly.aof")) {
 		if info, err := os.Stat(path); err == nil && info.ModTime().After(last) {
 			last = info.ModTime()
@@ -188,8 +156,7 @@ func lastAppend(t *testing.T, f *Fleet, i int) (last time.Time) {
 // with AOF disabled is flushed.
 func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 1, func(g *fleet.GroupSpec) { g.Topology, g.Sentinel = fleet.Replication, fleet.SentinelSpec{} })
-	f.WaitServing(servingIn)
+	f := bring(t, 1, withoutSentinels)
 	memory := func() converge.Memory { return memory(t, f, 1) }
 	waittest.For(t, servingIn, "the empty server's files are known to be empty", func() bool { return memory().EmptyMark != "" })
 	cli(t, f, 1, 6379, "SET kept yes")
@@ -213,9 +180,9 @@ func boots(t *testing.T, f *Fleet) map[string]string {
 	return out
 }
 
-// reportAnew waits until each restarted agent has reported. Until then, assessments use old
+// waitNewReports waits until each restarted agent has reported. Until then, assessments use old
 // reports.
-func reportAnew(t *testing.T, f *Fleet, before map[string]string) {
+func waitNewReports(t *testing.T, f *Fleet, before map[string]string) {
 	t.Helper()
 	waittest.For(t, servingIn, "every agent reports again", func() bool {
 		now := boots(t, f)
@@ -236,14 +203,9 @@ func TestNoEmptyMaster(t *testing.T) {
 					g.Sentinel = fleet.SentinelSpec{}
 				}
 			})
-			master := index(t, f.WaitServing(servingIn).Master.Node)
-			if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
-				t.Fatal(err)
-			}
-			waittest.For(t, servingIn, "the agent has seen the data", func() bool {
-				b, _ := os.ReadFile(filepath.Join(f.AgentConfig(master).StateDir, "instances", "redis-main-6379.json"))
-				return strings.Contains(string(b), `"had_data": true`)
-			})
+			master := f.master(t)
+			Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
+			waittest.For(t, servingIn, "the agent has seen the data", func() bool { return memory(t, f, master).HadData })
 			// Replication is asynchronous, so an immediate kill could lose the write.
 			waittest.For(t, servingIn, "every replica has the data", func() bool {
 				for i := 1; i <= 3; i++ {
@@ -267,7 +229,7 @@ func TestNoEmptyMaster(t *testing.T) {
 				if err != nil {
 					return false
 				}
-				rep := w.Reports[fmt.Sprintf("n%d", master)].Report
+				rep := w.Reports[node(master)].Report
 				i := rep.Instance("redis-main-6379")
 				return a.State != fleet.GroupServing && i != nil && strings.Contains(i.Reason, "its data is gone")
 			})
@@ -293,7 +255,7 @@ func TestLostFolder(t *testing.T) {
 					g.Sentinel = fleet.SentinelSpec{}
 				}
 			})
-			node := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
+			node := f.master(t)%3 + 1
 			before := pids(t, f, 3)
 			wipeInstance(t, f, node, id)
 			waittest.For(t, servingIn, "the instance runs again", func() bool {
@@ -318,13 +280,7 @@ func wipe(t *testing.T, f *Fleet, i int) {
 func wipeInstance(t *testing.T, f *Fleet, i int, id fleet.InstanceID) {
 	t.Helper()
 	stopAgent(t, f, i)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	if err := f.Units(i).Kill(ctx, id); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(apply.Dir(f.AgentConfig(i).DataDir, id)); err != nil {
-		t.Fatal(err)
-	}
+	killInstance(t, f, i, id)
+	Must(t, os.RemoveAll(apply.Dir(f.AgentConfig(i).DataDir, id)))
 	f.StartAgent(i, nil)
 }

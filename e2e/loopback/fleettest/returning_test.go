@@ -23,22 +23,20 @@ import (
 func TestStaleReplicaIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, quickDetection)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	one, other := others(master)[0], others(master)[1]
 	stopAgent(t, f, one)
 	kill(t, f, one, fleet.KindRedis)
 	signal(t, f, other, fleet.KindRedis, syscall.SIGSTOP)
 	r := f.Redis(master)
 	for i := range 100 {
-		if err := r.Set(t.Context(), fmt.Sprint("key", i), "x"); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, r.Set(t.Context(), fmt.Sprint("key", i), "x"))
 	}
 	start, err := boot.Fence(t.Context(), boot.Options{
 		Config: f.AgentConfig(one), Instance: redisID, Wait: servingIn, Network: &spyNetwork{noTimeout: addrOf(f, master).String()},
 	})
 	startsAs(t, start, err, addrOf(f, master), "follow", "as-it-was")
-	if conf := read(t, confFile(f, one)); !strings.Contains(conf, "\nreplica-priority 0\n") {
+	if conf := ReadFile(t, confFile(f, one)); !strings.Contains(conf, "\nreplica-priority 0\n") {
 		t.Fatalf("the stale replica could be promoted:\n%s", redacted(conf))
 	}
 	signal(t, f, master, fleet.KindRedis, syscall.SIGSTOP) // before the link can come up
@@ -83,22 +81,18 @@ func TestStaleReplicaIsNotPromoted(t *testing.T) {
 func TestForeignDataIsHeld(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	one := others(master)[0]
-	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 	info, err := f.Redis(master).Observe(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	dir := folder(f, one, fleet.KindRedis)
 	waittest.For(t, servingIn, "the replica has the key", func() bool {
 		_, found, err := f.Redis(one).Get(t.Context(), "kept")
 		return err == nil && found
 	})
 	waittest.For(t, servingIn, "the agent has noted the lineage", func() bool {
-		_, noted, _ := strings.Cut(read(t, memoryFile(f, one)), `"lineages": "`) // the first is its own ID from before the sync
+		_, noted, _ := strings.Cut(ReadFile(t, memoryFile(f, one)), `"lineages": "`) // the first is its own ID from before the sync
 		noted, _, _ = strings.Cut(noted, `"`)
 		return strings.Contains(noted, info.ReplID)
 	})
@@ -110,9 +104,7 @@ func TestForeignDataIsHeld(t *testing.T) {
 		t.Fatalf("no snapshot of lineage %s: %v", info.ReplID, err)
 	}
 	other := bytes.ReplaceAll(before, []byte(info.ReplID), bytes.Repeat([]byte("f"), 40))
-	if err := os.WriteFile(dump, other, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(dump, other, 0o600))
 	f.StartAgent(one, nil)
 	says := "its data files are of lineage " + strings.Repeat("f", 40)
 	f.WaitFor(noticedIn, "held with the reason", func(a fleet.Assessment) bool {
@@ -124,27 +116,8 @@ func TestForeignDataIsHeld(t *testing.T) {
 		t.Errorf("the files were touched: %v", err)
 	}
 	for _, path := range []string{dump, filepath.Join(dir, "appendonlydir")} {
-		if err := os.Rename(path, filepath.Join(t.TempDir(), "aside")); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, os.Rename(path, filepath.Join(t.TempDir(), "aside")))
 	}
 	f.WaitServing(failoverIn)
 	checkReplication(t, f, 3)
-}
-
-// TestTroublesAreTold checks that events promptly report when redis.conf becomes unwritable and
-// writable again (hazard S15).
-func TestTroublesAreTold(t *testing.T) {
-	t.Parallel()
-	f := bring(t, 3, nil)
-	g := &group{Fleet: f}
-	g.find(t)
-	told := func(what string) {
-		t.Helper()
-		waittest.For(t, 10*time.Second, "an event that says: "+what, func() bool { return eventsOf(t, f, what) > 0 })
-	}
-	blockRewrite(t, g)
-	told(node(g.one) + " cannot rewrite its redis.conf")
-	unblockRewrite(t, g)
-	told(node(g.one) + " can rewrite its redis.conf again")
 }

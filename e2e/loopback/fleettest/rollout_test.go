@@ -3,17 +3,13 @@
 package fleettest
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
@@ -30,21 +26,13 @@ func withConfig(config fleet.Directives) func(*fleet.GroupSpec) {
 
 func rollOut(t *testing.T, f *Fleet, config fleet.Directives) string {
 	t.Helper()
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
-	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: f.Spec(3, withConfig(config))})
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return applySpec(t, f, f.Spec(3, withConfig(config)), newRollout(time.Second, rolloutIn))
 }
 
 // serverStarts counts the starts in the server log of node n<i>.
 func serverStarts(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(folder(f, i, fleet.KindRedis), "redis.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.Count(string(b), "Server initialized")
+	return strings.Count(ReadFile(t, filepath.Join(folder(f, i, fleet.KindRedis), "redis.log")), "Server initialized")
 }
 
 // TestRollout checks that adding and removing restart-only directives restarts each server once,
@@ -68,7 +56,7 @@ func TestRollout(t *testing.T) {
 		}
 	}
 	if n := changed(before, pids(t, f, 3)); n != 3 {
-		t.Errorf("%d processes were started anew, of 3 servers and 3 sentinels", n)
+		t.Errorf("%d processes were restarted, of 3 servers and 3 sentinels", n)
 	}
 	s.checkAllCut(t)
 }

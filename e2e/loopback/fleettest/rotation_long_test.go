@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/agent"
@@ -39,23 +38,18 @@ const rotationGrace = fleet.Duration(time.Hour)
 
 func rotationAsk(t *testing.T, f *Fleet, kind fleet.RequestKind, how fleet.Rotation) string {
 	t.Helper()
-	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, []string{"main"})
+	r := newOperation(kind)
 	r.Rotation = how
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return submit(t, f, r)
 }
 
 // rotationBegin starts a password rotation.
 func rotationBegin(t *testing.T, f *Fleet, grace fleet.Duration) (id, password string) {
 	t.Helper()
 	p, err := secret.GeneratePassword(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	sealed, err := secret.Seal(f.Key.Recipient(), p)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
 }
 
@@ -140,7 +134,7 @@ func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
 	}
 	for i := 1; i <= 3; i++ {
 		for kind, port := range map[fleet.Kind]int{fleet.KindRedis: redisPort, fleet.KindSentinel: sentinelPort} {
-			at, conf := fleet.Addr{Host: f.Host(i), Port: port}, read(t, filepath.Join(folder(f, i, kind), string(kind)+".conf"))
+			at, conf := fleet.Addr{Host: f.Host(i), Port: port}, ReadFile(t, filepath.Join(folder(f, i, kind), string(kind)+".conf"))
 			if kind == fleet.KindSentinel {
 				conf = strings.Replace(conf, "requirepass \""+gone+"\"", "", 1)
 			}
@@ -184,7 +178,7 @@ func TestChangeRotationLong(t *testing.T) {
 	t.Log("change kind=rotation", done())
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)
 	if n := changed(before, pids(t, f, 3)); n != 0 || strings.Contains(toldEvents(t, f), "a login from") {
-		t.Errorf("%d processes were started anew, or a login is said to have failed:\n%s", n, toldEvents(t, f))
+		t.Errorf("%d processes were restarted, or a login is said to have failed:\n%s", n, toldEvents(t, f))
 	}
 	rotationOnly(t, f, password, old, false)
 	for _, place := range (searcher{t: t, f: f}).places() {
@@ -207,9 +201,9 @@ func TestChangeRotationBackLong(t *testing.T) {
 		t.Errorf("the group was called degraded:\n%s", events)
 	}
 	use(password)
-	move := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})
+	move := newOperation(fleet.RequestFailover)
 	move.Node = was
-	putRecord(t, f, f.Keys.Request(move.ID), move)
+	submit(t, f, move)
 	waittest.For(t, rotationIn, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
 	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
 	waittest.For(t, rotationIn, "the grace period restarts", rotationAt(t, f, id, fleet.RequestGrace, ""))
@@ -234,10 +228,8 @@ func TestChangeRotationBackLong(t *testing.T) {
 func TestChangeRotationDarkLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
-	if err := f.Redis(master).Set(t.Context(), "kept", "yes"); err != nil {
-		t.Fatal(err)
-	}
+	master, old := f.master(t), f.Password()
+	Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 	var steps atomic.Int32 // remaining for the master's node
 	held := func(o *agent.Options) {
 		o.Hook = func(_ context.Context, l effect.Label, at effect.Point) error {
@@ -301,7 +293,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 func TestChangeRotationAwayLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, quickDetection)
-	away, old := index(t, f.WaitServing(servingIn).Master.Node), f.Password()
+	away, old := f.master(t), f.Password()
 	stopAgent(t, f, away)
 	id, password := rotationBegin(t, f, 0)
 	waittest.For(t, rotationIn, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waits for "+node(away)))
@@ -318,7 +310,7 @@ func TestChangeRotationAwayLong(t *testing.T) {
 	f.StartAgent(away, nil)
 	f.WaitServing(failoverIn)
 	if n := changed(before, pids(t, f, 3)); n != 0 {
-		t.Errorf("%d processes were started anew", n)
+		t.Errorf("%d processes were restarted", n)
 	}
 	rotationOnly(t, f, password, old, false)
 }
@@ -351,9 +343,7 @@ func TestChangeRotationLostLong(t *testing.T) {
 func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
 	t.Helper()
 	f.Key = key
-	if err := errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())))
 }
 
 // TestChangeKeyLostLong restores Consul to before a rotation of the fleet key, after the old key was dropped everywhere.
@@ -363,9 +353,7 @@ func TestChangeKeyLostLong(t *testing.T) {
 	f := bringOn(t, addr, 3, nil)
 	password := f.Password()
 	both, err := f.Key.Renewed()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	restartWith := func(key secret.Key) {
 		replaceKey(t, f, key)
 		f.startDaemons(3)
@@ -389,15 +377,13 @@ func TestChangeKeyLostLong(t *testing.T) {
 func TestChangeKeyLong(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	master, old, before := index(t, f.WaitServing(servingIn).Master.Node), f.Password(), pids(t, f, 3)
+	master, old, before := f.master(t), f.Password(), pids(t, f, 3)
 	use, done := rotationClients(t, f, false)
 	id, password := rotationBegin(t, f, rotationGrace)
 	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(password)
 	both, err := f.Key.Renewed()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	replaceKey(t, f, both)
 	away, newest := others(master)[0], both.Newest()
 	stopAgent(t, f, away)
@@ -425,7 +411,7 @@ func TestChangeKeyLong(t *testing.T) {
 	f.WaitServing(servingIn)
 	t.Log("change kind=key", done())
 	if why, n := rotation.Needed(f.state(t), nil, newest, nil), changed(before, pids(t, f, 3)); why != "" || n != 0 {
-		t.Errorf("%d processes were started anew; who needs the old key: %q", n, why)
+		t.Errorf("%d processes were restarted; who needs the old key: %q", n, why)
 	}
 	rotationNobodyFailed(t, f, redisPort, sentinelPort)
 	rotationOnly(t, f, password, old, false)

@@ -69,7 +69,7 @@ func scenes(t *testing.T) []scene {
 
 // allLabels returns the effects of bootstrap. Other tests cover those of membership changes
 // (TestReplaceUnderCuts), group removal (TestCorrectUnderCuts), a master's crash
-// (TestEvidenceCuts), shutdown (the simulation) and demotion (TestReplacedMasterGivesWay), and
+// (TestEvidenceCuts), shutdown (the simulation) and demotion (TestDemotionUnderCuts), and
 // stranded replicas (TestStrandedUnderCuts).
 func allLabels() []effect.Label {
 	others := slices.Concat(replaceLabels(), crashLabels(), strandedLabels(), replacedLabels(), []effect.Label{apply.LabelRelease, apply.LabelSettings, agent.LabelHold})
@@ -117,9 +117,7 @@ func checkData(t *testing.T, f *Fleet) {
 func putDump(t *testing.T, f *Fleet, i int, dump []byte) {
 	t.Helper()
 	dir := folder(f, i, fleet.KindRedis)
-	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "dump.rdb"), dump, 0o600)))
 }
 
 // snapshot returns an RDB file with one key.
@@ -132,9 +130,7 @@ func snapshot(t *testing.T) []byte {
 	p.Do("SET", keptKey, keptValue)
 	p.Do("SAVE")
 	b, err := os.ReadFile(filepath.Join(dir, "dump.rdb"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return b
 }
 
@@ -150,9 +146,7 @@ func lostState() scene {
 			})
 			m.die()
 			_ = m.daemon.Wait(t, 10*time.Second)
-			if err := os.RemoveAll(f.AgentConfig(1).StateDir); err != nil {
-				t.Fatal(err)
-			}
+			Must(t, os.RemoveAll(f.AgentConfig(1).StateDir))
 		},
 	}
 }
@@ -166,9 +160,7 @@ func leftService() scene {
 				ID: "left", Name: "test-old", Addr: fleet.Addr{Host: f.Host(2), Port: 7000},
 				Meta: map[string]string{"fleet": f.Name, "node": "n2"},
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			Must(t, err)
 		},
 		check: func(t *testing.T, f *Fleet) {
 			waittest.For(t, servingIn, "the left service is gone", func() bool { // the report is written before the services
@@ -184,9 +176,9 @@ func crashed() scene {
 	return scene{
 		name: "crashed replica", coordinators: 1, labels: []effect.Label{publish.LabelEvents},
 		then: func(t *testing.T, f *Fleet) map[string]int {
-			other := index(t, f.WaitServing(servingIn).Master.Node)%cutNodes + 1
+			other := f.master(t)%cutNodes + 1
 			kill(t, f, other, fleet.KindRedis)
-			return map[string]int{fmt.Sprintf("n%d/%s", other, fleet.NewInstanceID(fleet.KindRedis, "main", 6379)): 1}
+			return map[string]int{fmt.Sprintf("n%d/%s", other, redisID): 1}
 		},
 	}
 }
@@ -215,9 +207,7 @@ func manyEvents() scene {
 func eventOps(t *testing.T, f *Fleet, n int) []consul.Op {
 	t.Helper()
 	value, err := records.Encode(fleet.Event{At: time.Now(), Who: "c9", Group: "main", What: "long ago"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	var ops []consul.Op
 	for range n {
 		ops = append(ops, consul.Create(f.Keys.Event(ulid.Make().String()), value))
@@ -269,26 +259,16 @@ func lateOffers() scene {
 // loseRecords removes every key of the fleet.
 func loseRecords(t *testing.T, f *Fleet) map[string]int {
 	settled(t, f)
-	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())
-	if err != nil {
-		t.Fatal(err)
-	}
-	var ops []consul.Op
-	for _, e := range entries {
-		ops = append(ops, consul.Delete(e.Key))
-	}
-	if _, err := f.Client.Txn(t.Context(), ops...); err != nil {
-		t.Fatal(err)
-	}
+	keys, err := f.Client.Keys(t.Context(), f.Keys.Prefix())
+	Must(t, err)
+	deleteKeys(t, f, keys...)
 	return nil
 }
 
 // rebuild runs the equivalent of `redfleet recover`.
 func rebuild(t *testing.T, f *Fleet) {
 	o := recoverer(f, nil)
-	if err := recovery.Write(t.Context(), o, offered(t, f, o)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, recovery.Write(t.Context(), o, offered(t, f, o)))
 }
 
 // largePlan returns a scene with more goals than fit in one transaction. The second group's nodes
@@ -327,18 +307,14 @@ func checkGoals(t *testing.T, f *Fleet, names []string) {
 func reportNodes(t *testing.T, f *Fleet, names []string) {
 	t.Helper()
 	session, err := f.Client.CreateSession(t.Context(), "nodes that only report", time.Minute, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	var ops []consul.Op
 	for i, n := range names {
 		b, err := records.Encode(fleet.Report{
 			Format: fleet.Format, Node: n, Agent: n, Boot: n, Address: fmt.Sprintf("192.0.2.%d", i+1), At: time.Now(),
 			Engines: []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "7.0.15"}},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		ops = append(ops, consul.Lock(f.Keys.Report(n), b, session))
 	}
 	if _, err := f.Client.Txn(t.Context(), ops...); err != nil {

@@ -25,30 +25,23 @@ import (
 func TestSecretsStaySecret(t *testing.T) {
 	t.Parallel()
 	const password = "planted-Pa55word-0123456789"
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	p, err := secret.NewPassword(password)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	sealed, err := secret.Seal(f.Key.Recipient(), p)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil), Passwords: map[string]string{"main": sealed}})
 	f.startDaemons(3)
 	f.WaitServing(servingIn)
 	if got := f.Password(); got != password {
 		t.Fatal("the group does not use the operator's password")
 	}
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	provokeErrors(t, f, old)
 	crashMaster(t, f)
 
 	key, err := os.ReadFile(f.KeyFile())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	_, private, found := strings.Cut(string(key), "AGE-SECRET-KEY-")
 	if !found {
 		t.Fatal("the key file holds no age key")
@@ -75,13 +68,9 @@ func provokeErrors(t *testing.T, f *Fleet, master int) {
 	t.Helper()
 	replica := f.Redis(master%3 + 1)
 	right := f.Password()
-	if err := replica.ConfigSet(t.Context(), "masterauth", "wrong"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, replica.ConfigSet(t.Context(), "masterauth", "wrong"))
 	f.WaitFor(servingIn, "the wrong masterauth is seen", func(a fleet.Assessment) bool { return failing(a) != "" })
-	if err := replica.ConfigSet(t.Context(), "masterauth", right); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, replica.ConfigSet(t.Context(), "masterauth", right))
 	f.WaitServing(servingIn)
 }
 
@@ -117,9 +106,7 @@ func (s searcher) logs(word string) []string {
 
 func (s searcher) kv(word string) (hits []string) {
 	entries, err := s.f.Client.List(s.t.Context(), "")
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, err)
 	for _, e := range entries {
 		if bytes.Contains(e.Value, []byte(word)) || strings.Contains(e.Key, word) {
 			hits = append(hits, e.Key)
@@ -136,9 +123,7 @@ func (s searcher) plantKV(word string) {
 
 func (s searcher) services(word string) (hits []string) {
 	all, err := s.f.Client.AgentServices(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, err)
 	for id, svc := range all {
 		if strings.Contains(fmt.Sprintf("%+v", svc), word) {
 			hits = append(hits, id)
@@ -149,9 +134,7 @@ func (s searcher) services(word string) (hits []string) {
 
 func (s searcher) plantService(word string) {
 	svc := consul.Service{ID: "control", Name: "control", Meta: map[string]string{"x": word}, Addr: fleet.Addr{Host: "127.0.0.1", Port: 1}}
-	if err := s.f.Client.Register(s.t.Context(), svc); err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, s.f.Client.Register(s.t.Context(), svc))
 }
 
 // processes searches the arguments and environment of every readable process.
@@ -174,9 +157,7 @@ func (s searcher) plantProcess(word string) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	cmd := exec.CommandContext(ctx, "sleep", "20")
 	cmd.Env = []string{"CONTROL=" + word}
-	if err := cmd.Start(); err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, cmd.Start())
 	s.t.Cleanup(func() { cancel(); _ = cmd.Wait() })
 	waittest.For(s.t, servingIn, "the control process is there", func() bool {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", cmd.Process.Pid))
@@ -200,9 +181,7 @@ func (s searcher) files(see func(path string, info fs.FileInfo, content []byte))
 		}
 		return nil
 	})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, err)
 }
 
 func (s searcher) openFiles(word string) (hits []string) {
@@ -225,7 +204,5 @@ func (s searcher) otherFiles(word string) (hits []string) {
 }
 
 func (s searcher) plantFile(name, word string, mode os.FileMode) {
-	if err := os.WriteFile(filepath.Join(s.f.Dir, name), []byte(word), mode); err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, os.WriteFile(filepath.Join(s.f.Dir, name), []byte(word), mode))
 }

@@ -8,14 +8,10 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redisconf"
@@ -30,13 +26,9 @@ func setting(t *testing.T, f *Fleet, i int, name string) (live, file string) {
 		return err.Error(), ""
 	}
 	b, err := os.ReadFile(confFile(f, i))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	conf, err := redisconf.Parse(b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, args := range conf.Get(name) {
 		file += redisconf.Join(args...)
 	}
@@ -45,10 +37,7 @@ func setting(t *testing.T, f *Fleet, i int, name string) (live, file string) {
 
 func changeSettings(t *testing.T, f *Fleet, spec fleet.Spec) string {
 	t.Helper()
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestSettings, []string{"main"})
-	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: spec})
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return applySpec(t, f, spec, newOperation(fleet.RequestSettings))
 }
 
 // TestChangeSettings checks that a new maxmemory is applied live despite interruptions, reaches a
@@ -58,21 +47,12 @@ func changeSettings(t *testing.T, f *Fleet, spec fleet.Spec) string {
 //suite:engines
 func TestChangeSettings(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.LeaseTTL = cutTTL
-	spec := func(maxmemory string) fleet.Spec {
-		return f.Spec(3, func(g *fleet.GroupSpec) {
-			g.Config = fleet.Directives{"maxmemory": {maxmemory}, "maxmemory-policy": {"allkeys-lru"}}
-		})
+	limit := func(maxmemory string) func(*fleet.GroupSpec) {
+		return withConfig(fleet.Directives{"maxmemory": {maxmemory}, "maxmemory-policy": {"allkeys-lru"}})
 	}
-	f.Apply(fleet.SpecRecord{Spec: spec("32mb")})
-	s := newStory(f, nil)
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
-	replica := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
+	f, s := startInterruptible(t, 3, limit("32mb"))
+	spec := func(maxmemory string) fleet.Spec { return f.Spec(3, limit(maxmemory)) }
+	replica := f.master(t)%3 + 1
 	before := pids(t, f, 3)
 	everywhere := func(name, want, written string) func() bool {
 		return func() bool {
@@ -98,7 +78,7 @@ func TestChangeSettings(t *testing.T) {
 	s.until(t, servingIn, "each server has 64mb", has64mb)
 	s.checkAllCut(t)
 	if n := changed(before, pids(t, f, 3)); n > 0 {
-		t.Errorf("%d processes were started anew", n)
+		t.Errorf("%d processes were restarted", n)
 	}
 
 	// Change maxmemory persistently and hz temporarily.
@@ -114,9 +94,7 @@ func TestChangeSettings(t *testing.T) {
 			rewritten.Store(began.Load())
 		}
 	})
-	if err := os.Chmod(confFile(f, replica), 0o640); err != nil { // triggers an immediate rewrite
-		t.Fatal(err)
-	}
+	Must(t, os.Chmod(confFile(f, replica), 0o640)) // triggers an immediate rewrite
 	waittest.For(t, 2*servingIn, "the agent has run CONFIG REWRITE", rewritten.Load)
 	if live, file := setting(t, f, replica, "hz"); live != "77" || file == "77" {
 		t.Errorf("hz is %s, and %q in redis.conf; want 77 in memory only", live, file)
@@ -152,15 +130,15 @@ func TestChangeSettings(t *testing.T) {
 	})
 }
 
-// TestSetForTheMoment checks that a switchover does not persist a manual CONFIG SET on the master.
-func TestSetForTheMoment(t *testing.T) {
+// TestSwitchoverKeepsConfigSetTemporary checks that a switchover does not persist a manual CONFIG SET on the master.
+func TestSwitchoverKeepsConfigSetTemporary(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	cli(t, f, old, redisPort, "CONFIG SET hz 77")
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestFailover, []string{"main"})
-	r.Node, r.Within, r.Force = fmt.Sprintf("n%d", old), fleet.Duration(servingIn), []string{assess.CheckDrift}
-	putRecord(t, f, f.Keys.Request(r.ID), r)
+	r := newOperation(fleet.RequestFailover)
+	r.Node, r.Within, r.Force = node(old), fleet.Duration(servingIn), []string{assess.CheckDrift}
+	submit(t, f, r)
 	waittest.For(t, failoverIn, "the old master's new role is in its file, and hz is not", func() bool {
 		_, follows := setting(t, f, old, "replicaof")
 		live, hz := setting(t, f, old, "hz")

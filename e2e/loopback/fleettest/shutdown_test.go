@@ -17,16 +17,17 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent"
+	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// TestShutdownByHand sends SIGTERM to a master, which stops accepting writes and waits for its
+// TestManualShutdown sends SIGTERM to a master, which stops accepting writes and waits for its
 // replicas. A replica with all confirmed writes must take over. Down-after exceeds the timeouts, so
 // only the agent can trigger the failover.
-func TestShutdownByHand(t *testing.T) {
+func TestManualShutdown(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * failoverIn) })
 	s := &crashScene{Fleet: f, t: t}
@@ -39,9 +40,7 @@ func TestShutdownByHand(t *testing.T) {
 		waittest.For(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
 		units := f.Units(master)
 		was, err := units.Status(t.Context(), redisID)
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		signal(t, f, master, fleet.KindRedis, syscall.SIGTERM)
 		waittest.For(t, failoverIn, "it has ended", func() bool {
 			now, err := units.Status(t.Context(), redisID)
@@ -49,7 +48,7 @@ func TestShutdownByHand(t *testing.T) {
 		})
 		stop()
 		now := index(t, f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
-			return a.Master != nil && a.Master.Node != fmt.Sprintf("n%d", master)
+			return a.Master != nil && a.Master.Node != node(master)
 		}).Master.Node)
 		l.check(t, f.client(t, now))
 	}
@@ -117,9 +116,7 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 	}
 	signal(t, f, 3, fleet.KindRedis, syscall.SIGSTOP)
 	defer signal(t, f, 3, fleet.KindRedis, syscall.SIGCONT)
-	if err := f.client(t, 1).Set(t.Context(), "n3", "lacks it", 0).Err(); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.client(t, 1).Set(t.Context(), "n3", "lacks it", 0).Err())
 	signal(t, f, 1, fleet.KindRedis, syscall.SIGTERM)
 	waittest.For(t, failoverIn, "n2 is asked to acknowledge", asked.Load)
 }
@@ -127,7 +124,7 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 // bringWithMasterAgent is like bring, with the master on n1. edit changes the options of its agent.
 func bringWithMasterAgent(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
 	t.Helper()
-	f := New(t, &nets, standInAddr(t))
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
 	f.StartCoordinator(1, nil)
 	f.StartAgent(1, func(o *agent.Options) { edit(f, o) })
@@ -156,22 +153,18 @@ func TestShutdownThatFails(t *testing.T) {
 	done := application(t, f)
 	(&crashScene{Fleet: f, t: t}).ready()
 	dump := filepath.Join(folder(f, 1, fleet.KindRedis), "dump.rdb")
-	if err := errors.Join(os.RemoveAll(dump), os.MkdirAll(filepath.Join(dump, "no file can take its place"), 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(os.RemoveAll(dump), os.MkdirAll(filepath.Join(dump, "no file can take its place"), 0o700)))
 	delayShutdown(requesting, t, f)
 	err := f.client(t, 1).WithTimeout(failoverIn).Do(t.Context(), "SHUTDOWN", "SAVE").Err()
 	if !holds(fmt.Sprint(err), "Errors trying to SHUTDOWN") || requesting.Err() == nil {
 		t.Fatalf("SHUTDOWN returned %v; the agent was about to request a failover: %t", err, requesting.Err() != nil)
 	}
 	resume()
-	if err := os.RemoveAll(dump); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.RemoveAll(dump))
 	waitMaster(t, f, 1)
 	t.Log(done())
 	waittest.For(t, failoverIn, "nothing keeps the old master from serving again", func() bool {
-		return !strings.Contains(read(t, memoryFile(f, 1)), "gave_up")
+		return !strings.Contains(ReadFile(t, memoryFile(f, 1)), "gave_up")
 	})
 }
 
@@ -182,9 +175,7 @@ func delayShutdown(ctx context.Context, t *testing.T, f *Fleet) {
 	master := f.Redis(1)
 	info, errInfo := master.Observe(ctx)
 	conn, err := net.Dial("tcp", addrOf(f, 1).String())
-	if err := errors.Join(errInfo, err); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, errors.Join(errInfo, err))
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	// PSYNC is rejected while replies are pending.
 	fmt.Fprintf(conn, "AUTH %s\r\nREPLCONF ip-address %s listening-port %d\r\n", f.Password(), f.Host(2), redisPort)
@@ -195,5 +186,47 @@ func delayShutdown(ctx context.Context, t *testing.T, f *Fleet) {
 	waittest.For(t, servingIn, "the master has a third replica", func() bool {
 		info, err := master.Observe(ctx)
 		return err == nil && len(info.Replicas) == 3
+	})
+}
+
+// TestYieldWaits checks that the pre-stop hook returns immediately for a replica, a dead server and
+// a master without replicas, and otherwise waits until its timeout.
+func TestYieldWaits(t *testing.T) {
+	t.Parallel()
+	f := bring(t, 3, nil)
+	master := f.master(t)
+	f.stopDaemons(3) // prevent switchovers and restarts
+	agent, err := net.Listen("tcp", f.AgentConfig(master).HTTP)
+	Must(t, err)
+	defer agent.Close()
+	yields := func(i int, wait time.Duration) (string, error) {
+		return boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(i), Instance: redisID, Wait: wait})
+	}
+	ids, err := boot.Servers(f.AgentConfig(master))
+	if err != nil || len(ids) != 1 || ids[0] != redisID {
+		t.Errorf("%v, %v", ids, err)
+	}
+	replica := others(master)[0]
+	if said, err := yields(replica, time.Minute); err != nil || said != "it follows "+addrOf(f, master).String() {
+		t.Errorf("a replica: %q, %v", said, err)
+	}
+	if _, err := yields(master, 200*time.Millisecond); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "after 200ms") {
+		t.Errorf("the master: %v", err)
+	}
+	_ = agent.Close()
+	if _, err := yields(master, time.Minute); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "no agent runs here") {
+		t.Errorf("without an agent: %v", err)
+	}
+	for _, i := range others(master) {
+		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
+	}
+	waittest.For(t, failoverIn, "nobody follows the master", func() bool {
+		_, err := yields(master, time.Minute)
+		return errors.Is(err, boot.ErrNotYielded) && strings.Contains(err.Error(), "no replica follows it")
+	})
+	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
+	waittest.For(t, failoverIn, "it has ended", func() bool {
+		said, err := yields(master, time.Minute)
+		return err == nil && strings.Contains(said, "ended already")
 	})
 }

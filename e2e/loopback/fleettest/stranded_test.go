@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -22,21 +23,15 @@ func strandedLabels() []effect.Label { return []effect.Label{apply.LabelStranded
 // (hazard S1, promise resumable).
 func TestStrandedUnderCuts(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.LeaseTTL = cutTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	s := newStory(f, strandedLabels())
-	s.strandedFor = 300 * time.Millisecond
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	s.editAgent = func(o *agent.Options) { o.StrandedFor = 300 * time.Millisecond }
+	s.start(3)
+	master := f.master(t)
 	lost, other := master%3+1, (master+1)%3+1
-	if err := f.Redis(master).Set(t.Context(), "kept", "value"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.Redis(master).Set(t.Context(), "kept", "value"))
 	before := pids(t, f, 3)
 	s.strand(t, lost, other, master)
 	knows := func(i int) bool {
@@ -52,7 +47,7 @@ func TestStrandedUnderCuts(t *testing.T) {
 	if got, _, err := f.Redis(lost).Get(t.Context(), "kept"); got != "value" || err != nil {
 		t.Errorf("the replica says %q, %v", got, err)
 	}
-	one := fmt.Sprintf("n%d/%s", lost, fleet.NewInstanceID(fleet.KindRedis, "main", 6379))
+	one := fmt.Sprintf("n%d/%s", lost, redisID)
 	for who, pid := range pids(t, f, 3) {
 		if restarted := before[who] != pid; restarted != (who == one) {
 			t.Errorf("%s was %s and is %s", who, before[who], pid)
@@ -63,17 +58,13 @@ func TestStrandedUnderCuts(t *testing.T) {
 // strand makes lost a replica of other, and resets every sentinel.
 func (s *story) strand(t *testing.T, lost, other, master int) {
 	t.Helper()
-	if err := s.f.Redis(lost).ReplicaOf(t.Context(), fleet.Addr{Host: s.f.Host(other), Port: 6379}); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, s.f.Redis(lost).ReplicaOf(t.Context(), fleet.Addr{Host: s.f.Host(other), Port: 6379}))
 	s.until(t, servingIn, "the master does not list the replica any more", func() bool {
 		info, err := s.f.Redis(master).Observe(t.Context())
 		return err == nil && len(info.Replicas) == 1
 	})
 	for i := range 3 {
 		cli(t, s.f, i+1, sentinelPort, "SENTINEL DEBUG info-period 100")
-		if err := s.f.Sentinel(i+1).Reset(t.Context(), "main"); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, s.f.Sentinel(i+1).Reset(t.Context(), "main"))
 	}
 }

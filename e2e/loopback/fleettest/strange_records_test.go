@@ -3,24 +3,17 @@
 package fleettest
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -36,11 +29,9 @@ func put(t *testing.T, f *Fleet, key, value string) {
 // connection to the master has broken.
 func undisturbed(t *testing.T, f *Fleet) func() {
 	t.Helper()
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	client := f.Redis(master)
-	if err := client.Set(t.Context(), "mine", "yes"); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, client.Set(t.Context(), "mine", "yes"))
 	before, id := pids(t, f, 3), clientID(t, client)
 	return func() {
 		t.Helper()
@@ -59,24 +50,18 @@ func stopCoordinator(f *Fleet) { f.stopDaemons(0) }
 func newer(t *testing.T, f *Fleet, node string) string {
 	t.Helper()
 	e, _, err := f.Client.Get(t.Context(), f.Keys.Goal(node))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	goal := map[string]any{}
-	if err := json.Unmarshal(e.Value, &goal); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, json.Unmarshal(e.Value, &goal))
 	goal["format"], goal["instances"] = fleet.Format+1, "in another shape"
 	b, err := json.Marshal(goal)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return string(b)
 }
 
-// TestStrangeRecords checks that an unreadable record is rejected and reported, while the previous
+// TestUnreadableRecords checks that an unreadable record is rejected and reported, while the previous
 // state stays in effect and no instance is disturbed.
-func TestStrangeRecords(t *testing.T) {
+func TestUnreadableRecords(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
 	same := undisturbed(t, f)
@@ -113,25 +98,21 @@ func TestStrangeRecords(t *testing.T) {
 			t.Errorf("the refusal was logged %d times, want once for each goal", n)
 		}
 	})
-	t.Run("the coordinator writes the goal anew", func(t *testing.T) {
+	t.Run("the coordinator rewrites the goal", func(t *testing.T) {
 		f.StartCoordinator(1, nil)
 		f.WaitServing(servingIn)
 		same()
 	})
 	t.Run("a control record that cannot be read", func(t *testing.T) {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Control())
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		put(t, f, f.Keys.Control(), "nonsense")
 		waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
 			return holds(f.Log.String(), "nothing is written: "+f.Keys.Control()+": the record cannot be read")
 		})
 		for _, node := range []string{"n1", "n2", "n3"} { // agents read control when their goal changes
 			goal, _, err := f.Client.Get(t.Context(), f.Keys.Goal(node))
-			if err != nil {
-				t.Fatal(err)
-			}
+			Must(t, err)
 			put(t, f, goal.Key, strings.Replace(string(goal.Value), "{", `{"later":true,`, 1))
 		}
 		f.WaitFor(toldIn, "refused by the agents", func(a fleet.Assessment) bool {
@@ -143,9 +124,7 @@ func TestStrangeRecords(t *testing.T) {
 	})
 	t.Run("a group record that cannot be read", func(t *testing.T) {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Group("main"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		put(t, f, f.Keys.Group("main"), "nonsense")
 		a := f.WaitFor(toldIn, "told by status", func(a fleet.Assessment) bool {
 			return holds(a.Reason, "the group's record "+f.Keys.Group("main")+" cannot be read", "nothing is changed")
@@ -162,9 +141,9 @@ func TestStrangeRecords(t *testing.T) {
 	})
 }
 
-// TestStrangeDisk checks that a damaged file or another group's file is reported and left
+// TestDamagedFiles checks that a damaged file or another group's file is reported and left
 // unchanged, and stops no running instance.
-func TestStrangeDisk(t *testing.T) {
+func TestDamagedFiles(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, nil)
 	same := undisturbed(t, f)
@@ -198,9 +177,7 @@ func TestStrangeDisk(t *testing.T) {
 	// A replica with another group's directory is not restarted.
 	stopAgent(t, f, 2)
 	identity := filepath.Join(folder(f, 2, fleet.KindRedis), "identity")
-	if err := os.WriteFile(identity, []byte("another-group"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(identity, []byte("another-group"), 0o600))
 	kill(t, f, 2, fleet.KindRedis)
 	f.StartAgent(2, nil)
 	f.WaitFor(toldIn, "told that the folder is another group's", func(a fleet.Assessment) bool {
@@ -220,127 +197,14 @@ func TestStrangeDisk(t *testing.T) {
 func damage(t *testing.T, path string) (restore func()) {
 	t.Helper()
 	good, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	const bad = "{\"agent\": \"half a"
-	if err := os.WriteFile(path, []byte(bad), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(path, []byte(bad), 0o600))
 	return func() {
 		if now, err := os.ReadFile(path); err != nil || string(now) != bad {
 			t.Errorf("%s was written over: %q, %v", path, now, err)
 		}
-		if err := os.WriteFile(path, good, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-// TestEmptiedConsul checks that a total Consul loss is reported, changes nothing on the nodes, and
-// forms no new group over the old one.
-func TestEmptiedConsul(t *testing.T) {
-	t.Parallel()
-	s, addr := StandIn(t)
-	f := bringOn(t, addr, 3, nil)
-	same := undisturbed(t, f)
-	s.LoseAll()
-	a := f.WaitFor(toldIn, "all agents report again", func(a fleet.Assessment) bool {
-		return holds(a.Reason, "3 agents report it") && a.Master != nil
-	})
-	if a.State == fleet.GroupServing || !holds(a.Reason, "Consul holds no spec for group main", "nothing is changed on the nodes") {
-		t.Errorf("status says %s: %s", a.State, a.Reason)
-	}
-	same()
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	a = f.WaitFor(toldIn, "told that Consul was emptied", func(a fleet.Assessment) bool {
-		return holds(a.Reason, "Consul was emptied or rebuilt", "nothing is changed on the nodes")
-	})
-	if a.State != fleet.GroupDegraded || a.Master == nil {
-		t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
-	}
-	waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
-		return holds(f.Log.String(), "nothing is written: node n1 belongs to fleet", "Consul is empty or was rebuilt")
-	})
-	time.Sleep(time.Second) // time for a wrong election
-	for _, key := range []string{f.Keys.Control(), f.Keys.Group("main"), f.Keys.Secret("main"), f.Keys.Goal("n1")} {
-		if e, found, err := f.Client.Get(t.Context(), key); err != nil || found && len(e.Value) > 0 {
-			t.Errorf("%s was written (found %v, %v): a new group over one that serves", key, found, err)
-		}
-	}
-	same()
-}
-
-// TestRolledBackRealConsul restores a snapshot without services into a running real Consul. The
-// redfleet agents must register them immediately, whereas the Consul agent would take one to two
-// minutes.
-func TestRolledBackRealConsul(t *testing.T) {
-	t.Parallel()
-	addr := consultest.StartReal(t)
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	rollBack(t, addr, func() func() {
-		var services []struct{ Node, ServiceID string }
-		if err := json.Unmarshal(askConsul(t, http.MethodGet, addr, "/v1/catalog/service/test-main", nil), &services); err != nil || len(services) != 6 {
-			t.Fatalf("three servers and three sentinels are %d services: %v", len(services), err)
-		}
-		for _, s := range services {
-			body, err := json.Marshal(s)
-			if err != nil {
-				t.Fatal(err)
-			}
-			askConsul(t, http.MethodPut, addr, "/v1/catalog/deregister", bytes.NewReader(body))
-		}
-		old := askConsul(t, http.MethodGet, addr, "/v1/snapshot", nil)
-		return func() { askConsul(t, http.MethodPut, addr, "/v1/snapshot", bytes.NewReader(old)) }
-	})
-}
-
-// askConsul sends Consul an HTTP request that must succeed.
-func askConsul(t *testing.T, method, addr, path string, body io.Reader) []byte {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s %s: %s, %v: %s", method, path, resp.Status, err, answer)
-	}
-	return answer
-}
-
-// rollBack starts a group, takes a snapshot, forces a newer plan, and restores the snapshot.
-func rollBack(t *testing.T, addr string, snapshot func() (restore func())) {
-	t.Helper()
-	f := bringOn(t, addr, 3, nil)
-	same := undisturbed(t, f)
-	var at span
-	waittest.For(t, toldIn, "all nodes follow the last plan", func() bool {
-		at = epochs(t, f)
-		return at.lowest == at.highest && at.committed == at.highest
-	})
-	restore := snapshot()
-	lost := []consul.Op{consul.Delete(f.Keys.Goal("n1")), consul.Delete(f.Keys.Goal("n2")), consul.Delete(f.Keys.Goal("n3"))}
-	if _, err := f.Client.Txn(t.Context(), lost...); err != nil {
-		t.Fatal(err)
-	}
-	waittest.For(t, toldIn, "all nodes follow a newer plan", func() bool { return epochs(t, f).lowest > at.highest })
-	at = epochs(t, f)
-	restore()
-	waittest.For(t, toldIn, "all nodes follow a plan above all that went before", func() bool {
-		now := epochs(t, f)
-		return now.lowest > at.highest && now.committed >= now.highest
-	})
-	master := f.WaitServing(servingIn).Master
-	masterTagged(t, f, index(t, master.Node))
-	same()
-	if !holds(f.Log.String(), "Consul was restored from an older snapshot") {
-		t.Error("nobody says that Consul was rolled back")
+		Must(t, os.WriteFile(path, good, 0o600))
 	}
 }
 
@@ -384,7 +248,7 @@ func TestTwoFleetsOnOneConsul(t *testing.T) {
 	if fleets["test"].Password() == fleets["second"].Password() {
 		t.Error("both fleets have the same password")
 	}
-	if a, b := fleetID(t, fleets["test"]), fleetID(t, fleets["second"]); a == b {
+	if a, b := fleets["test"].state(t).Control.FleetID, fleets["second"].state(t).Control.FleetID; a == b {
 		t.Errorf("both fleets have the identity %s", a)
 	}
 }
@@ -395,17 +259,4 @@ func addresses(w fleet.World) []string {
 		out = append(out, w.Reports[fmt.Sprintf("n%d", i)].Report.Address)
 	}
 	return out
-}
-
-func fleetID(t *testing.T, f *Fleet) string {
-	t.Helper()
-	e, _, err := f.Client.Get(context.WithoutCancel(t.Context()), f.Keys.Control())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, err := records.Decode[fleet.Control](e.Key, e.Value)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c.FleetID
 }

@@ -26,7 +26,7 @@ func TestFirstWriteAfterVerified(t *testing.T) {
 	for round := range 4 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			f := bring(t, 3, nil)
-			master := index(t, f.WaitServing(servingIn).Master.Node)
+			master := f.master(t)
 			arrives(t, f, master, "first")
 			wipe(t, f, others(master)[0])
 			f.WaitFor(servingIn, "the loss in the verdict", func(a fleet.Assessment) bool { return failing(a) != "" })
@@ -39,9 +39,7 @@ func TestFirstWriteAfterVerified(t *testing.T) {
 // arrives checks that a write reaches each replica within streamsIn.
 func arrives(t *testing.T, f *Fleet, master int, key string) {
 	t.Helper()
-	if err := f.client(t, master).Set(t.Context(), key, "x", 0).Err(); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, f.client(t, master).Set(t.Context(), key, "x", 0).Err())
 	for _, i := range others(master) {
 		c, elapsed := f.client(t, i), stopwatch(5*time.Millisecond)
 		for ; ; time.Sleep(time.Millisecond) {

@@ -23,55 +23,17 @@ import (
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// TestPowerLossIsKnown powers off all nodes. Although their sessions last for minutes, no status
-// may show the group serving after knownIn, including the surviving coordinator's.
-func TestPowerLossIsKnown(t *testing.T) {
+// TestSilentAgents checks that an unresponsive agent is detected within knownIn while its server is
+// still shown as master. It then powers off all nodes. Although their sessions last for minutes, no
+// status may show the group serving after knownIn, including the surviving coordinator's.
+func TestSilentAgents(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	f.StartCoordinator(1, nil)
-	var agents []*mortal
-	for i := range 3 {
-		agents = append(agents, f.mortalAgent(i+1, nil))
-	}
-	f.WaitServing(servingIn)
-	elapsed := stopwatch(pollStep)
-	for _, m := range agents {
-		m.die()
-	}
-	f.killAll()
-	a := f.WaitFor(servingIn, "nobody is heard", func(a fleet.Assessment) bool {
-		if took := elapsed(); took > knownIn {
-			t.Fatalf("the status still shows a master after %s, want %s", took, knownIn)
-		}
-		return a.State != fleet.GroupServing && a.Master == nil
-	})
-	if a.State != fleet.GroupDegraded || len(a.Unheard) == 0 {
-		t.Errorf("%s: %s", a.State, a.Reason)
-	}
-	w := f.state(t)
-	for node, r := range w.Reports {
-		if !r.Alive {
-			t.Errorf("the session of %s has ended, and that told it", node)
-		}
-	}
-	waittest.For(t, servingIn, "the coordinator says so too", func() bool {
-		return strings.Contains(toldEvents(t, f), "nobody of the group has been heard since")
-	})
-}
-
-// TestFrozenAgentIsNoDeadServer checks that an unresponsive agent is detected within knownIn while
-// its server is still shown as master.
-func TestFrozenAgentIsNoDeadServer(t *testing.T) {
-	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.StartCoordinator(1, nil)
 	agents := map[string]*mortal{}
 	for i := range 3 {
-		agents[fmt.Sprintf("n%d", i+1)] = f.mortalAgent(i+1, nil)
+		agents[node(i+1)] = f.mortalAgent(i+1, nil)
 	}
 	master := f.WaitServing(servingIn).Master.Node
 	elapsed := stopwatch(pollStep)
@@ -87,16 +49,37 @@ func TestFrozenAgentIsNoDeadServer(t *testing.T) {
 	if err != nil || a.State != fleet.GroupDegraded || !seen(a, assess.CheckReports, []string{master}) {
 		t.Errorf("%s: %s (%v)", a.State, a.Reason, err)
 	}
-	agents[master].again()
+	agents[master] = agents[master].again()
 	f.WaitServing(servingIn)
+
+	elapsed = stopwatch(pollStep)
+	for _, m := range agents {
+		m.die()
+	}
+	f.killAll()
+	a = f.WaitFor(servingIn, "nobody is heard", func(a fleet.Assessment) bool {
+		if took := elapsed(); took > knownIn {
+			t.Fatalf("the status still shows a master after %s, want %s", took, knownIn)
+		}
+		return a.State != fleet.GroupServing && a.Master == nil
+	})
+	if a.State != fleet.GroupDegraded || len(a.Unheard) == 0 {
+		t.Errorf("%s: %s", a.State, a.Reason)
+	}
+	w := f.state(t)
+	for node, r := range w.Reports {
+		if !r.Alive {
+			t.Errorf("the session of %s has ended, and that told it", node)
+		}
+	}
+	waitEvent(t, f, servingIn, "nobody of the group has been heard since")
 }
 
-// TestTwoMastersAreTold checks that status reports two masters when a frozen master resumes after a
+// TestTwoMastersAreReported checks that status reports two masters when a frozen master resumes after a
 // failover. Neither the agents nor the sentinels can demote it until then.
-func TestTwoMastersAreTold(t *testing.T) {
+func TestTwoMastersAreReported(t *testing.T) {
 	t.Parallel()
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.StartCoordinator(1, nil)
 	var reported atomic.Bool
@@ -109,7 +92,7 @@ func TestTwoMastersAreTold(t *testing.T) {
 	for i := range 3 {
 		f.StartAgent(i+1, func(o *agent.Options) { o.Hook = blockDemotion })
 	}
-	old := index(t, f.WaitServing(servingIn).Master.Node)
+	old := f.master(t)
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
 	waittest.For(t, failoverIn, "SENTINEL FAILOVER is accepted", func() bool { return f.Sentinel(old%3+1).Failover(t.Context(), "main") == nil })
 	waittest.For(t, failoverIn, "no sentinel names the old master", func() bool { return sentinelsNaming(t, f, old) == 0 })
@@ -155,12 +138,12 @@ func sentinelsNaming(t *testing.T, f *Fleet, master int) (n int) {
 	return n
 }
 
-// TestMovesAreTold checks that each failover writes one event with both masters and the reason,
+// TestFailoverEvents checks that each failover writes one event with both masters and the reason,
 // even without a coordinator.
-func TestMovesAreTold(t *testing.T) {
+func TestFailoverEvents(t *testing.T) {
 	t.Parallel()
 	f := bring(t, 3, quickDetection)
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	stopCoordinator(f)
 	for _, c := range []struct {
 		why string
@@ -174,8 +157,8 @@ func TestMovesAreTold(t *testing.T) {
 		old := master
 		c.do(old)
 		master = waitMaster(t, f, old)
-		line := fleet.Moved(fmt.Sprintf("n%d", master), fmt.Sprintf("n%d", old)) + ": " + c.why
-		waittest.For(t, failoverIn, line, func() bool { return strings.Contains(toldEvents(t, f), line) })
+		line := fleet.Moved(node(master), node(old)) + ": " + c.why
+		waitEvent(t, f, failoverIn, line)
 	}
 	if n := strings.Count(toldEvents(t, f), ", was n"); n != 2 {
 		t.Errorf("%d events tell of 2 moves:\n%s", n, toldEvents(t, f))
@@ -186,9 +169,7 @@ func TestMovesAreTold(t *testing.T) {
 func toldEvents(t *testing.T, f *Fleet) string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Events())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	var b strings.Builder
 	for _, entry := range entries {
 		if e, err := records.Decode[fleet.Event](entry.Key, entry.Value); err == nil {
@@ -198,12 +179,18 @@ func toldEvents(t *testing.T, f *Fleet) string {
 	return b.String()
 }
 
-// TestReplacedMasterGivesWay checks that an agent starts to demote the old master within a few polls
+// waitEvent waits for an event that contains text.
+func waitEvent(t *testing.T, f *Fleet, limit time.Duration, text string) {
+	t.Helper()
+	waittest.For(t, limit, "an event with "+text, func() bool { return strings.Contains(toldEvents(t, f), text) })
+}
+
+// TestDemotionUnderCuts checks that an agent starts to demote the old master within a few polls
 // of a manual SENTINEL FAILOVER, and completes this despite interruptions. Writes to that master are
 // lost (hazard S12). The sentinels, which take at least 8 s, are kept from demoting it.
-func TestReplacedMasterGivesWay(t *testing.T) {
+func TestDemotionUnderCuts(t *testing.T) {
 	t.Parallel()
-	f := New(t, &nets, standInAddr(t))
+	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
 	s := newStory(f, replacedLabels())
 	var polls atomic.Int32 // of the old master by its agent, until the first attempt to demote it
@@ -214,10 +201,7 @@ func TestReplacedMasterGivesWay(t *testing.T) {
 			}
 		}}
 	}
-	s.coordinator(1)
-	for i := range 3 {
-		s.agent(i + 1)
-	}
+	s.start(3)
 	f.WaitServing(servingIn)
 	sentinel, old := f.Sentinel(2), f.Redis(1)
 	waittest.NoError(t, failoverIn, func() error { return sentinel.Failover(t.Context(), "main") })

@@ -11,11 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/change"
 	"github.com/redfleet/redfleet/internal/effect"
@@ -29,8 +26,7 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 	if own := enginetest.Installed(t); own.Name != fleet.EngineRedis || fleet.DataFormat(own.Name, own.Version.String()) > 11 {
 		t.Fatalf("this test begins with a Redis up to 7.2 in PATH, and there is %s", own)
 	}
-	_, addr := StandIn(t)
-	f := New(t, &nets, addr)
+	f := newFleet(t)
 	f.LeaseTTL = cutTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	s := newStory(f, nil)
@@ -59,11 +55,7 @@ func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) s
 	if len(p.Set) != 1 || !p.Set[0].Rolls {
 		t.Fatalf("%s is no rollout: %v", e, p.Refused)
 	}
-	r := operation.New(ulid.Make().String(), "test", time.Now(), fleet.RequestRollout, []string{"main"})
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(soak), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: 1}
-	putRecord(t, f, f.Keys.Spec(), fleet.SpecRecord{Format: fleet.Format, Spec: next})
-	putRecord(t, f, f.Keys.Request(r.ID), r)
-	return r.ID
+	return applySpec(t, f, next, newRollout(soak, rolloutIn))
 }
 
 // upgradeEnds waits for the rollout to finish without halting.
@@ -129,12 +121,11 @@ func TestChangeEngineLong(t *testing.T) {
 		cli(t, f, i, redisPort, "CONFIG REWRITE")
 	}
 	before, done := pids(t, f, 3), application(t, f)
-	id, canary := upgradeTo(t, f, valkey, time.Hour), 0
+	id := upgradeTo(t, f, valkey, time.Hour)
 	s.until(t, rolloutIn, "the canary soaks", func() bool {
-		node := f.state(t).Requests[id].Canary.Node
-		canary = strings.Index(" 123", strings.TrimPrefix(node, "n"))
-		return node != ""
+		return f.state(t).Requests[id].Canary.Node != ""
 	})
+	canary := index(t, f.state(t).Requests[id].Canary.Node)
 	cli(t, f, canary, redisPort, "SAVE")
 	s.arm([]effect.Label{apply.LabelAside})
 	upgradeEnds(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis"}, time.Second))
@@ -160,15 +151,13 @@ func TestChangeEngineLong(t *testing.T) {
 func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
-	master := index(t, f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, 3*time.Second)
 	s.until(t, rolloutIn, "the point of no return is named", func() bool {
 		return strings.Contains(f.state(t).Requests[id].Waits, "the point of no return is next")
 	})
-	if err := f.Units(master).Kill(t.Context(), fleet.NewInstanceID(fleet.KindRedis, "main", redisPort)); err != nil {
-		t.Fatal(err)
-	}
+	kill(t, f, master, fleet.KindRedis)
 	upgradeEnds(t, s, id)
 	upgradeRuns(t, f, "redis_version:8.8.0", 0)
 	if got := cli(t, f, master, redisPort, "GET kept"); !strings.Contains(got, "yes") {
@@ -181,15 +170,14 @@ func TestChangeUpgradeOvertakenLong(t *testing.T) {
 func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	t.Parallel()
 	f, s := upgradeFleet(t, "redis-8.8.0")
-	number := func(node string) int { return strings.Index(" 123", strings.TrimPrefix(node, "n")) }
-	master := number(f.WaitServing(servingIn).Master.Node)
+	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Hour)
-	s.until(t, rolloutIn, "the canary soaks", func() bool { return strings.Contains(f.state(t).Requests[id].Waits, "has to stay well") })
+	s.until(t, rolloutIn, "the canary soaks", func() bool { return f.state(t).Requests[id].Phase == fleet.RequestSoak })
 	r := f.state(t).Requests[id]
 	r.Paused = "test"
 	putRecord(t, f, f.Keys.Request(id), r)
-	canary := number(r.Canary.Node)
+	canary := index(t, r.Canary.Node)
 	cli(t, f, canary, redisPort, "CONFIG SET replica-priority 1")
 	s.until(t, rolloutIn, "a sentinel prefers the canary", func() bool {
 		return strings.Contains(cli(t, f, 1, sentinelPort, "SENTINEL REPLICAS main"), "slave-priority\n1\n")

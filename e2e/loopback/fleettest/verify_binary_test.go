@@ -51,13 +51,11 @@ type verdictJSON struct {
 func TestVerifyBinary(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Join(t.TempDir(), "redfleet")
-	if err := prebuilt.Install(bin); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, prebuilt.Install(bin))
 	s, addr := StandIn(t)
 	f := New(t, &nets, addr)
 	verifies := startForVerify(t, f, s, bin)
-	replica := index(t, f.WaitServing(servingIn).Master.Node)%3 + 1
+	replica := f.master(t)%3 + 1
 	stopCoordinator(f)
 
 	v := verifies(exitGood) // without a coordinator

@@ -101,9 +101,7 @@ func (g *group) find(t *testing.T) {
 func staysWhole(t *testing.T, g *group) {
 	for until := time.Now().Add(time.Second); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
 		a, err := g.Assessment(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		if bad := failing(a); bad != "" || a.State != fleet.GroupServing {
 			t.Fatalf("%s: %s\n%s", a.State, a.Reason, bad)
 		}
