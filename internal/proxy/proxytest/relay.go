@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/proxy/poll"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Relay is a running relay with its write and read addresses.
@@ -38,6 +39,7 @@ func Run(t testing.TB, o relay.Options) Relay {
 	}
 	l := &o.Limits
 	l.Clients, l.ClientBuffer, l.GroupBuffer, l.Wait = cmp.Or(l.Clients, 1000), cmp.Or(l.ClientBuffer, 64<<20), cmp.Or(l.GroupBuffer, 1<<30), cmp.Or(l.Wait, 15*time.Second)
+	o.Timeout = cmp.Or(o.Timeout, waittest.Limit)
 	if o.Name, o.Poller, o.Clients, o.Log = cmp.Or(o.Name, "p1"), poller, new(atomic.Int64), Quiet(); o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}

@@ -2,7 +2,9 @@ package proxytest
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -30,6 +32,16 @@ func start(t testing.TB, file string, lines []string, args ...string) Server {
 	addr := fleet.Addr{Host: Host, Port: redistest.FreePort(t, Host)}
 	conf := fmt.Sprintf("bind %s\nport %d\nrequirepass %s\n%s\n", Host, addr.Port, Password, strings.Join(lines, "\n"))
 	return Server{redistest.Start(t, redistest.Write(t, t.TempDir(), file, []byte(conf)), addr.String(), Password, args...), addr}
+}
+
+// Freeze stops the server's process until resume is called.
+func (s Server) Freeze() (resume func()) {
+	pid, _ := strconv.Atoi(s.Info("process_id"))
+	if pid <= 0 {
+		panic("the server reports no process ID")
+	}
+	_ = syscall.Kill(pid, syscall.SIGSTOP)
+	return func() { _ = syscall.Kill(pid, syscall.SIGCONT) }
 }
 
 // Follow makes s a replica of master and waits until it is in sync.

@@ -51,6 +51,7 @@ func TestACrashClosesClientsInDoubt(t *testing.T) {
 	sent.Gets("certain")
 	multi.Send("MULTI", "INCR n", "EXEC")
 	r.awaitBlocked(r.master, 2)
+	r.catchUp()
 	multi.Waits()
 	r.master.Stop(syscall.SIGKILL)
 	sent.Gets("closed")

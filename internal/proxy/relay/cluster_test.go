@@ -16,10 +16,9 @@ import (
 // newCluster starts a relay and three masters, which own the keys b, c and a in that order.
 func newCluster(t *testing.T) (*rig, []proxytest.Server) {
 	t.Helper()
-	r, servers := &rig{t: t}, proxytest.Cluster(t, 3)
-	r.Relay = proxytest.Run(t, relay.Options{Watcher: r, Cluster: true})
-	r.route = relay.Route{Gate: relay.Open, Login: servers[0].Addr, Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, servers[0]),
-		Servers: map[fleet.Addr]fleet.Addr{}}
+	servers := proxytest.Cluster(t, 3)
+	r := newRigFor(t, servers[0], relay.Options{Cluster: true})
+	r.route.Shards, r.route.Servers = nil, map[fleet.Addr]fleet.Addr{}
 	for i, s := range servers {
 		r.route.Servers[s.Addr] = s.Addr
 		r.route.Shards = append(r.route.Shards, relay.Shard{Master: s.Addr, Slots: fleet.Slots{{First: i * fleet.SlotCount / 3, Last: (i+1)*fleet.SlotCount/3 - 1}}})

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -90,7 +91,7 @@ func (r *Relay) dial(key linkKey, owner *session) *link {
 	key.server.links++
 	via := r.dialer()
 	r.dials.Go(func() {
-		ctx, cancel := context.WithTimeout(r.ctx, greetIn)
+		ctx, cancel := context.WithTimeout(r.ctx, cmp.Or(r.Timeout, greetIn))
 		defer cancel()
 		conn, err := via.DialContext(ctx, "tcp", key.server.addr.String())
 		r.post(func() { l.connect(conn, err) })

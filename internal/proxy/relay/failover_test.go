@@ -3,16 +3,15 @@ package relay_test
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/lead"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
-	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -122,6 +121,7 @@ func TestACrash(t *testing.T) {
 	sent.Send("INCR n", "INCR n")
 	multi.Send("MULTI", "INCR n", "INCR n", "EXEC")
 	r.awaitBlocked(r.master, 2)
+	r.catchUp()
 	sent.Waits()
 	multi.Waits()
 	r.master.Stop(syscall.SIGKILL)
@@ -131,9 +131,10 @@ func TestACrash(t *testing.T) {
 
 	unsent.Send("INCR u", "INCR u")
 	impatient.Send("INCR i")
+	r.catchUp()
 	impatient.Waits()
 	_ = impatient.Close() // like a client library before a retry
-	waittest.For(t, redistest.Patience, "the client is gone", func() bool { return r.Stats().Clients == 4 })
+	waittest.For(t, waittest.Limit, "the client is gone", func() bool { return r.Stats().Clients == 4 })
 	r.replica.Do("REPLICAOF", "NO", "ONE")
 	r.route.Lineage++
 	r.lead(r.replica, relay.Open)
@@ -218,15 +219,16 @@ func TestNothingArrivesLate(t *testing.T) {
 	r := newRig(t, relay.Limits{})
 	c := r.client()
 	c.Want("PING", "+PONG")
-	pid, _ := strconv.Atoi(r.master.Info("process_id"))
-	_ = syscall.Kill(pid, syscall.SIGSTOP)
+	before, resume := r.Stats().Commands, r.master.Freeze()
 	c.Send("SET a "+strings.Repeat("x", 900<<10), "SET late 1") // exceeds the server's socket buffer
+	waittest.For(t, waittest.Limit, "the relay has both commands", func() bool { return r.Stats().Commands == before+2 })
+	r.catchUp()
 	c.Waits()
 	r.route.Until = time.Now()
 	r.lead(r.master, relay.Open)
 	c.Gets("-INDOUBT…", "-INDOUBT…")
-	_ = syscall.Kill(pid, syscall.SIGCONT)
-	waittest.For(t, redistest.Patience, "the server has missed the link", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST")), "redfleet-proxy") })
+	resume()
+	waittest.For(t, waittest.Limit, "the server has missed the link", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST")), "redfleet-proxy") })
 	if n := r.master.Do("DBSIZE"); n != int64(0) {
 		t.Errorf("%v writes have arrived", n)
 	}
@@ -276,30 +278,68 @@ func TestAClientThatDoesNotWait(t *testing.T) {
 	waittest.For(t, waittest.Limit, "both are carried out", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
 }
 
-// TestAClientLeavesWhileTheProxyConnects checks that its commands run on that server, and on no other.
+// leaveWhileConnecting sends commands that need a new link, and disconnects after the relay has waited for that link.
+// It calls meanwhile before the link is established, and returns when the session has ended.
+func (r *rig) leaveWhileConnecting(c *proxytest.Client, meanwhile func(), commands ...string) {
+	r.t.Helper()
+	others, before, release := r.Stats().Clients-1, r.dials.Load(), r.holdDials()
+	c.Send(commands...)
+	waittest.For(r.t, waittest.Limit, "the relay dials", func() bool { return r.dials.Load() > before })
+	c.Waits()
+	_ = c.Close()
+	r.catchUp()
+	meanwhile()
+	release()
+	waittest.For(r.t, waittest.Limit, "the session ends", func() bool { return r.Stats().Clients == others })
+}
+
+// TestAClientLeavesWhileTheProxyConnects checks that its commands run on the masters of that moment, and on no other
+// server.
 func TestAClientLeavesWhileTheProxyConnects(t *testing.T) {
 	t.Parallel()
-	for failover, want := range map[bool]int{false: 1, true: 0} {
-		r := newRig(t, relay.Limits{})
-		other := proxytest.Start(t)
-		pid, _ := strconv.Atoi(r.master.Info("process_id"))
-		c := r.client()
-		_ = syscall.Kill(pid, syscall.SIGSTOP)
-		c.Send("INCR n")
-		r.Stats() // waits until the relay has woken up
-		c.Waits()
-		_ = c.Close()
-		r.Stats()
-		if r.Stats(); failover {
-			r.lead(other, relay.Open)
-			waittest.For(t, waittest.Limit, "the command is dropped", func() bool { return r.Stats().Clients == 0 })
-		}
-		_ = syscall.Kill(pid, syscall.SIGCONT)
-		waittest.For(t, waittest.Limit, "the session ends", func() bool { return r.Stats().Clients == 0 })
-		if got := calls(r.master, "incr") + calls(other, "incr"); got != want {
-			t.Errorf("with failover %t, the command ran %d times, want %d", failover, got, want)
+	wantCalls := func(t *testing.T, command string, want int, servers ...proxytest.Server) {
+		t.Helper()
+		for i, s := range servers {
+			if got := calls(s, command); got != want {
+				t.Errorf("server %d ran %s %d times, want %d", i, command, got, want)
+			}
 		}
 	}
+	t.Run("one server", func(t *testing.T) {
+		r := newRig(t, relay.Limits{})
+		r.leaveWhileConnecting(r.client(), func() {}, "INCR n")
+		wantCalls(t, "incr", 1, r.master)
+	})
+	t.Run("failover", func(t *testing.T) {
+		r := newPair(t)
+		r.lead(r.master, relay.Open, r.replica.Addr)
+		r.replica.Do("REPLICAOF", "NO", "ONE")
+		r.leaveWhileConnecting(r.client(), func() { r.lead(r.replica, relay.Open) }, "INCR n")
+		wantCalls(t, "incr", 0, r.master, r.replica)
+	})
+	t.Run("cluster", func(t *testing.T) {
+		r, servers := newCluster(t)
+		r.leaveWhileConnecting(r.client(), func() {}, "INCR a", "INCR b", "MSET a 1 b 2 c 3", "INCR c")
+		wantCalls(t, "incr", 1, servers...)
+		wantCalls(t, "mset", 1, servers...)
+
+		r.client().Want(`EVAL "return redis.call('decr', KEYS[1])" 1 a`, ":0")
+		for _, s := range servers {
+			s.Do("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all")
+		}
+		call := "EVALSHA " + hashOf("return redis.call('decr', KEYS[1])")
+		r.leaveWhileConnecting(r.addUser("app"), func() {}, call+" 1 b", call+" 1 c")
+		wantCalls(t, "decr", 1, servers...)
+	})
+	t.Run("TLS and a named user", func(t *testing.T) {
+		r := newSecuredRig(t, relay.Limits{})
+		r.useProxyUser(fleet.Sentinel, r.master)
+		r.master.Do("ACL", "SETUSER", "app", "on", ">pw", "~*", "+incr", "+select")
+		c := proxytest.Connect(t, r.Writes).Secure(r.group.ClientConfig())
+		c.Want("PING", "-NOAUTH…")
+		r.leaveWhileConnecting(c, func() {}, "AUTH app pw", "INCR n", "SELECT 1", "INCR n")
+		wantCalls(t, "incr", 2, r.master)
+	})
 }
 
 func TestThePasswordChanges(t *testing.T) {

@@ -16,12 +16,13 @@ func TestWhatClientsFelt(t *testing.T) {
 	writer.Want("SET n 0", "+OK")
 	popper.Send("BLPOP l 0")
 	r.awaitBlocked(r.master, 1)
+	r.catchUp()
 	r.Felt()
 	var sent time.Time
 	r.failOver(func() {
 		sent = time.Now()
 		writer.Send("INCR n", "INCR n", "RPUSH l a")
-		r.Stats() // waits until the relay has woken up for them
+		r.catchUp()
 		time.Sleep(6 * relay.SlowFrom)
 	})
 	writer.Gets(":1", ":2", ":1")

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"time"
@@ -200,7 +201,7 @@ func (r *Relay) noteSubscribed(sub subscription) {
 // closed.
 func (r *Relay) Thaw(f Frozen, find func(uint64) net.Conn) {
 	r.call(func() {
-		r.sequence, r.interrupted, r.resubscribeBy = f.Sequence, f.Interrupted, r.now.Add(resubscribeIn)
+		r.sequence, r.interrupted, r.resubscribeBy = f.Sequence, f.Interrupted, r.now.Add(cmp.Or(r.Timeout, resubscribeIn))
 		for _, body := range f.Scripts {
 			r.cacheScript("", []byte(body), true)
 		}

@@ -105,6 +105,7 @@ func TestHandingOverWithoutAnswers(t *testing.T) {
 	r.awaitBlocked(r.master, 1)
 	r.lead(r.master, relay.Closed)
 	unsent.Send("INCR u", "SELECT 1", "INCR u")
+	r.catchUp()
 	unsent.Waits()
 	r.replace(50*time.Millisecond, func() { r.master.Do("CLIENT", "UNPAUSE") })
 	sent.Gets("-INDOUBT…", "-INDOUBT…")

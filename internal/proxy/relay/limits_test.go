@@ -1,15 +1,12 @@
 package relay_test
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -127,25 +124,19 @@ func TestTLSIsToldFromClear(t *testing.T) {
 // TestNoHerd checks that the number of concurrent dials is limited.
 func TestNoHerd(t *testing.T) {
 	t.Parallel()
-	var dials atomic.Int32
-	open := make(chan struct{})
-	r := &rig{t: t, master: proxytest.Start(t), route: relay.Route{Password: proxytest.Password}}
-	r.Relay = proxytest.Run(t, relay.Options{Watcher: r, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-		if dials.Add(1) > 1 { // the first link checks passwords
-			<-open
-		}
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}})
+	r := newRig(t, relay.Limits{Wait: waittest.Limit})
 	r.lead(r.master, relay.Closed)
 	var clients []*proxytest.Client
 	for range 200 {
 		clients = append(clients, r.client())
 		clients[len(clients)-1].Send("SUBSCRIBE a")
 	}
+	before, release := r.dials.Load(), r.holdDials()
 	r.lead(r.master, relay.Open)
+	waittest.For(t, waittest.Limit, "the relay dials", func() bool { return r.dials.Load()-before >= 32 })
 	clients[0].Waits()
-	n := dials.Load() - 1
-	if close(open); n != 32 {
+	n := r.dials.Load() - before
+	if release(); n != 32 {
 		t.Errorf("%d links are being made at once", n)
 	}
 	for _, c := range clients {

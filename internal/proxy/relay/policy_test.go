@@ -13,7 +13,6 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -144,7 +143,7 @@ func (r replicatedCluster) checkPubSub(t *testing.T, protocol string) {
 	for _, subscriber := range []*proxytest.Client{writes, reads, direct} {
 		_ = subscriber.Close()
 	}
-	waittest.For(t, redistest.Patience, "the subscribers are gone", func() bool {
+	waittest.For(t, waittest.Limit, "the subscribers are gone", func() bool {
 		return c.Do("PUBSUB SHARDCHANNELS")+c.Do("PUBSUB CHANNELS") == "[][]"
 	})
 }

@@ -64,10 +64,8 @@ func TestAnyConversation(test *testing.T) {
 
 // BenchmarkPipeline measures the relay's allocations. The client allocates nothing.
 func BenchmarkPipeline(b *testing.B) {
-	r := &rig{master: proxytest.Start(b), route: relay.Route{Password: proxytest.Password}}
-	r.Relay = proxytest.Run(b, relay.Options{Watcher: r})
-	r.lead(r.master, relay.Open)
-	c := proxytest.LogIn(b, r.Writes)
+	r := newRigFor(b, proxytest.Start(b), relay.Options{})
+	c := r.client()
 	_ = c.SetDeadline(time.Time{})
 	commands, replies := []byte(strings.Repeat(string(resp.Command("SET", "a", strings.Repeat("x", 64))), 16)), make([]byte, 16*len(resp.OK))
 	b.ReportAllocs()

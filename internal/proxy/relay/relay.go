@@ -35,6 +35,8 @@ type Options struct {
 	Log     logrus.FieldLogger
 	// CloseInDoubt closes a client's connection instead of replying INDOUBT.
 	CloseInDoubt bool
+	// Timeout, if set, replaces greetIn and resubscribeIn. Tests use it to outlast a stall of the host.
+	Timeout time.Duration
 }
 
 // Limits bounds the resources that clients can use.

@@ -1,7 +1,9 @@
 package relay_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,10 +23,11 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // rig is a relay in front of real servers, with routes set by the test.
 type rig struct {
 	proxytest.Relay
-	t               *testing.T
+	t               testing.TB
 	master, replica proxytest.Server
 	route           relay.Route
-	refusals        atomic.Int32
+	refusals, dials atomic.Int32
+	gate            atomic.Pointer[chan struct{}]
 	// prepare configures the relay that replaces this one.
 	prepare func()
 }
@@ -35,11 +38,43 @@ func (r *rig) Refused()   { r.refusals.Add(1) }
 
 func newRig(t *testing.T, limits relay.Limits) *rig {
 	t.Helper()
-	r := &rig{t: t, master: proxytest.Start(t)}
-	r.Relay = proxytest.Run(t, relay.Options{Watcher: r, Limits: limits})
-	r.route = relay.Route{Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, r.master)}
-	r.lead(r.master, relay.Open)
+	return newRigFor(t, proxytest.Start(t), relay.Options{Limits: limits})
+}
+
+// newRigFor starts a relay that routes to master.
+func newRigFor(t testing.TB, master proxytest.Server, o relay.Options) *rig {
+	t.Helper()
+	r := &rig{t: t, master: master, route: relay.Route{Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, master)}}
+	o.Watcher, o.Dial = r, r.dial
+	r.Relay = proxytest.Run(t, o)
+	r.lead(master, relay.Open)
 	return r
+}
+
+func (r *rig) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	r.dials.Add(1)
+	if gate := r.gate.Load(); gate != nil {
+		select {
+		case <-*gate:
+		case <-ctx.Done():
+		}
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+// holdDials delays new links until release is called.
+func (r *rig) holdDials() (release func()) {
+	gate := make(chan struct{})
+	r.gate.Store(&gate)
+	return func() { close(gate) }
+}
+
+// catchUp returns once the relay has read and handled the short commands that clients have sent. That takes one round
+// that may have polled too early, one that reads them, and one to show that the second has ended.
+func (r *rig) catchUp() {
+	for range 3 {
+		r.Stats()
+	}
 }
 
 // newPair returns a rig with a master and a replica.
@@ -50,7 +85,7 @@ func newPair(t *testing.T) *rig {
 	return r
 }
 
-func commandsOf(t *testing.T, s proxytest.Server) map[string]redis.Command {
+func commandsOf(t testing.TB, s proxytest.Server) map[string]redis.Command {
 	t.Helper()
 	server := redis.DialTimeout(s.Addr, proxytest.Password, redistest.Patience)
 	defer server.Close()

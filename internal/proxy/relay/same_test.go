@@ -104,7 +104,7 @@ func TestASubscriberChangesItsProtocol(t *testing.T) {
 	c.Want("HELLO 3", "%7…")
 	c.Want("SUBSCRIBE a", ">[subscribe a :1]")
 	c.Want("HELLO 2", "[server…")
-	waittest.For(t, redistest.Patience, "its link has followed", func() bool {
+	waittest.For(t, waittest.Limit, "its link has followed", func() bool {
 		return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST", "TYPE", "pubsub")), "resp=3")
 	})
 	r.master.Do("PUBLISH", "a", 1)
@@ -233,7 +233,7 @@ func TestUsersWithFewRights(t *testing.T) {
 	a.Want("DEL n", "-NOPERM…")
 	before := r.Stats().Links
 	r.master.Do("ACL", "DELUSER", "no-channels")
-	waittest.For(t, redistest.Patience, "the user's links have ended", func() bool { return r.Stats().Links <= before-3 })
+	waittest.For(t, waittest.Limit, "the user's links have ended", func() bool { return r.Stats().Links <= before-3 })
 	a.Want("GET n", "closed")
 }
 

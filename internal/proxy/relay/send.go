@@ -48,7 +48,7 @@ func (s *session) dispatch(r *request) bool {
 		return true
 	}
 	to := s.serverFor(r)
-	if s.connecting = nil; s.onlyTo != nil && (to != s.onlyTo || to.why != "") {
+	if s.delayed = false; s.onlyTo != nil && !s.mayOutliveClient(r, to) {
 		s.gaveUp = true
 		return false
 	}
@@ -69,9 +69,6 @@ func (s *session) dispatch(r *request) bool {
 	case s.open > 0 && s.overtakes(r, l):
 		return false
 	case l == nil || !l.ready || l.crowded() || s.relay.now.Before(s.rests):
-		if l != nil && !l.ready {
-			s.connecting = to
-		}
 		return s.giveUp(r, to)
 	}
 	if r.refusal == none || r.is(blocks) {
@@ -150,6 +147,7 @@ func (s *session) prepare(r *request, l *link) {
 // giveUp fails the request and returns true if the session is overdue.
 func (s *session) giveUp(r *request, to *server) bool {
 	if !s.overdue() {
+		s.delayed = to != nil && to.why == "" && r.refusal != early
 		return false
 	}
 	why := s.relay.route.Why

@@ -3,6 +3,7 @@ package relay
 import (
 	"container/list"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -56,9 +57,11 @@ type session struct {
 	// gaveUp means the client left after waiting for a server, not right after its last command.
 	gaveUp         bool
 	stirred, waits bool
-	// connecting is the server for whose new link the session waits. If the client leaves meanwhile, it becomes onlyTo:
-	// the commands still run there, as on a slow Redis, but not after a failure or on another server.
-	connecting, onlyTo *server
+	// delayed means the session waits only for a new link, a script or room on a link, on a server that has not failed.
+	// If the client leaves meanwhile, onlyTo lists the shards' servers: the commands still run there, as on a slow
+	// Redis, but not after a failure or on another server.
+	delayed bool
+	onlyTo  []*server
 
 	// in is the input being parsed, and backlog the input after it.
 	in       []byte
@@ -136,10 +139,7 @@ func (s *session) read() bool {
 	input := all[begun : begun+clientRead]
 	n, err := s.socket.Read(input)
 	if err != nil {
-		s.ended, s.gaveUp = true, !s.since.IsZero() && s.relay.now.Sub(s.since) >= retryEvery
-		if s.gaveUp && s.connecting != nil {
-			s.gaveUp, s.onlyTo = false, s.connecting
-		}
+		s.endInput()
 	}
 	switch {
 	case n == 0:
@@ -156,6 +156,26 @@ func (s *session) read() bool {
 	}
 	s.Spoke = true
 	return true
+}
+
+// endInput records that the client has left, and decides whether its waiting commands may still run.
+func (s *session) endInput() {
+	s.ended = true
+	switch {
+	case s.since.IsZero() || s.relay.now.Sub(s.since) < retryEvery:
+	case s.delayed:
+		s.onlyTo = []*server{}
+		for _, sh := range s.relay.shards {
+			s.onlyTo = append(s.onlyTo, s.serverOf(sh))
+		}
+	default:
+		s.gaveUp = true
+	}
+}
+
+// mayOutliveClient reports whether a request may go to a server after its client has left; see onlyTo.
+func (s *session) mayOutliveClient(r *request, to *server) bool {
+	return to != nil && to.why == "" && (r.is(checks) || r.node != nil || slices.Contains(s.onlyTo, to))
 }
 
 func (r *Relay) buffer() []byte {

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"time"
 )
@@ -27,7 +28,7 @@ func (r *Relay) tidy() {
 		case l.closed:
 		case l.outdated():
 			l.close()
-		case !l.ready && idle >= greetIn:
+		case !l.ready && idle >= cmp.Or(r.Timeout, greetIn):
 			l.breaks(errors.New("it does not answer"))
 		case !l.retired.IsZero() && r.now.Sub(l.retired) >= answerIn:
 			l.close()

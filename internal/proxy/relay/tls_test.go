@@ -26,14 +26,12 @@ type securedRig struct {
 
 func newSecuredRig(t *testing.T, limits relay.Limits) securedRig {
 	t.Helper()
-	r := securedRig{rig: &rig{t: t}, group: proxytest.Certify(t)}
-	r.master, r.tls.Way = r.group.Start(t)
-	r.tls.ToServers, r.tls.ToClients = r.group.ClientConfig(), r.group.ServerConfig(proxytest.Host)
-	r.Relay = proxytest.Run(t, relay.Options{Watcher: r.rig, Limits: limits})
-	r.SetTLS(r.tls)
+	r := securedRig{group: proxytest.Certify(t)}
+	master, way := r.group.Start(t)
+	r.tls = relay.TLS{Way: way, ToServers: r.group.ClientConfig(), ToClients: r.group.ServerConfig(proxytest.Host)}
+	r.rig = newRigFor(t, master, relay.Options{Limits: limits})
 	r.prepare = func() { r.SetTLS(r.tls) }
-	r.route = relay.Route{Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, r.master)}
-	r.lead(r.master, relay.Open)
+	r.prepare()
 	return r
 }
 
@@ -82,12 +80,12 @@ func TestTLSToABusyServer(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	c := r.secured()
-	c.Want("SET first 1", "+OK")
-	sleeper := proxytest.LogIn(t, r.master.Addr.String())
-	sleeper.Send(`EVAL "local from = redis.call('TIME'); repeat local t = redis.call('TIME') until (t[1]-from[1])*1e6+t[2]-from[2] > 3e5" 0`)
-	value := strings.Repeat("v", 12<<20)
+	c.Want("WATCH first", "+OK") // opens the dedicated link that a large command needs
+	before, value, resume := r.Stats().Commands, strings.Repeat("v", 12<<20), r.master.Freeze()
 	_, _ = c.Write(resp.Command("APPEND", "k", value))
-	sleeper.Gets("nil")
+	waittest.For(t, waittest.Limit, "the relay has the command", func() bool { return r.Stats().Commands > before })
+	c.Waits()
+	resume()
 	c.Gets(fmt.Sprint(":", len(value)))
 	if n := calls(r.master, "append"); n != 1 {
 		t.Errorf("it was carried out %d times", n)
@@ -103,7 +101,7 @@ func TestTLSRefuses(t *testing.T) {
 	for _, config := range []*tls.Config{other, none} {
 		proxytest.Connect(t, r.Writes).Secure(config).Want("AUTH "+proxytest.Password, "closed")
 	}
-	waittest.For(t, redistest.Patience, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
+	waittest.For(t, waittest.Limit, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
 	if n := calls(r.master, "auth"); n > 2 { // the test's own logins
 		t.Errorf("the server has judged %d passwords", n)
 	}
@@ -123,12 +121,16 @@ func TestTLSRefuses(t *testing.T) {
 // TestAServerOfAnotherGroupIsShownNoPassword also rules out a fallback to plaintext.
 func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
 	t.Parallel()
-	r := newSecuredRig(t, relay.Limits{Wait: 3 * time.Second}) // as long as a handshake with a server may take
+	r := newSecuredRig(t, relay.Limits{Wait: waittest.Limit})
 	r.master, r.tls.Way = proxytest.Certify(t).Start(t)
 	r.SetTLS(r.tls)
 	r.lead(r.master, relay.Open)
 	before := calls(r.master, "auth")
-	if got := proxytest.Connect(t, r.Writes).Do("AUTH " + proxytest.Password); !strings.Contains(got, "is of another fleet") {
+	c := proxytest.Connect(t, r.Writes)
+	c.Send("AUTH " + proxytest.Password)
+	waittest.For(t, waittest.Limit, "the first handshake has failed", func() bool { return r.dials.Load() > 1 })
+	r.SetWait(0)
+	if got := c.Next(); !strings.Contains(got, "is of another fleet") {
 		t.Errorf("got %s", got)
 	}
 	if n := calls(r.master, "auth"); n != before {
@@ -151,7 +153,7 @@ func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
 	n := 0
 	writes := func(what string, until func() bool) {
 		t.Helper()
-		waittest.For(t, redistest.Patience, what, func() bool {
+		waittest.For(t, waittest.Limit, what, func() bool {
 			n += 2
 			writer.Send("INCR n", "INCR n")
 			writer.Gets(fmt.Sprint(":", n-1), fmt.Sprint(":", n))
