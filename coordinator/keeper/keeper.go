@@ -3,6 +3,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -23,6 +24,9 @@ type Options struct {
 	Password secret.Password
 	Network  redis.Network
 	Effects  effect.Runner
+	// ProxyTimeout is how long a planned change waits for the proxies to pause, while clients of the other proxies
+	// wait too. The limits of the later steps are multiples of it. The default is one second.
+	ProxyTimeout time.Duration
 }
 
 // Keeper has a connection to each instance of one cluster.
@@ -33,6 +37,7 @@ type Keeper struct {
 
 // Open returns a Keeper that connects on demand.
 func Open(o Options) *Keeper {
+	o.ProxyTimeout = cmp.Or(o.ProxyTimeout, time.Second)
 	k := &Keeper{Options: o, servers: map[string]*redis.Server{}}
 	for _, seat := range o.Layout.Seats() {
 		k.servers[seat.ID] = o.Network.Server(seat.Addr(), o.Password.Reveal())
@@ -65,12 +70,12 @@ func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	}
 }
 
-// lookWithin is the timeout for querying an instance.
+// lookWithin is the timeout for querying an instance, unless Network sets one.
 const lookWithin = 500 * time.Millisecond
 
 // Look queries all instances concurrently and returns the views received, by node ID.
 func (k *Keeper) Look(ctx context.Context) map[string]nodesconf.View {
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, lookWithin))
 	defer cancel()
 	views := map[string]nodesconf.View{}
 	var mu sync.Mutex

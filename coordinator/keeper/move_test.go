@@ -4,31 +4,19 @@ package keeper
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
-	"github.com/redfleet/redfleet/internal/secret"
 )
 
 // TestSourceLearnsTheNewOwnerOverTheBus checks that CLUSTER SETSLOT does not overtake the target's packets (hazard R9).
 func TestSourceLearnsTheNewOwnerOverTheBus(t *testing.T) {
 	masters := proxytest.Cluster(t, 2)
-	layout := &fleet.Layout{}
-	for i, s := range masters {
-		seat := fleet.Seat{Node: "n1", Host: s.Addr.Host, Port: s.Addr.Port, ID: fmt.Sprint(s.Do("CLUSTER", "MYID"))}
-		layout.Shards = append(layout.Shards, fleet.Shard{Number: i + 1, Seats: []fleet.Seat{seat}})
-	}
-	password, err := secret.NewPassword(proxytest.Password)
-	if err != nil {
-		t.Fatal(err)
-	}
-	k := Open(Options{Layout: layout, Password: password})
-	defer k.Close()
-	source, target := layout.Seats()[0].ID, layout.Seats()[1].ID
+	k := openKeeper(t, masters)
+	source, target := k.Layout.Seats()[0].ID, k.Layout.Seats()[1].ID
 	var taken, given time.Time
 	k.Effects = effect.New(func(ctx context.Context, l effect.Label, at effect.Point) error {
 		switch {

@@ -1,6 +1,7 @@
 package keeper
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -17,94 +18,96 @@ import (
 // LabelProxies is the effect of a notice to the cluster's proxies.
 const LabelProxies effect.Label = "cluster.hold-proxies"
 
-const (
-	// holdFor is how long proxies hold commands after a notice if the coordinator dies before the next one.
-	holdFor = 3 * time.Second
-	// quietWithin is how long proxies may take to finish the commands in flight.
-	quietWithin = 300 * time.Millisecond
-	// resubscribedWithin is how long they may take to move their subscribers.
-	resubscribedWithin = 2 * time.Second
-)
-
 // withSlotsHeld runs a change that gives slots to the instance owner. The proxies hold publishers from before the
 // change until all of them have moved their subscribers, so no message is lost. The change does not depend on that:
-// if a proxy does not respond in time, only messages for its subscribers can be lost.
+// if a proxy does not respond in time, only messages from or for its clients can be lost.
 func (k *Keeper) withSlotsHeld(ctx context.Context, views map[string]nodesconf.View, slots fleet.Slots, owner string,
 	change func() error,
 ) error {
-	live := slices.Collect(maps.Keys(views))
-	proxies, hosts := 0, []string{}
-	for i, n := range k.countEach(ctx, live, registeredProxies) {
-		if proxies += n; n > 0 {
-			hosts = append(hosts, live[i])
-		}
-	}
+	registered := k.countProxies(ctx, slices.Collect(maps.Keys(views))) // a proxy leaves an instance that does not answer
+	live, proxies := slices.Collect(maps.Keys(registered)), sum(registered)
 	if proxies == 0 {
 		return change()
 	}
-	announce := func(step redis.HoldStep) bool {
+	holdFor := 3 * k.ProxyTimeout // ends the hold if the coordinator dies
+	announce := func(step redis.HoldStep) (sent bool) {
 		// A lost leadership must not leave commands waiting.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookWithin)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), k.ProxyTimeout)
 		defer cancel()
-		return k.Effects.Do(ctx, LabelProxies, func(ctx context.Context) error {
+		_ = k.Effects.Do(ctx, LabelProxies, func(ctx context.Context) error {
+			sent = true // a notice may arrive even if its PUBLISH fails
 			// The cluster bus drops a message if a link is down, so each instance with a proxy gets the notice directly too.
 			at := time.Now()
 			var direct sync.WaitGroup
 			defer direct.Wait()
-			for _, id := range hosts {
-				direct.Go(func() { _ = k.servers[id].HoldSlots(ctx, step, slots, at, holdFor) }) // it may have paused PUBLISH
+			for id, n := range registered {
+				if n > 0 {
+					direct.Go(func() { _ = k.servers[id].HoldSlots(ctx, step, slots, at, holdFor) }) // it may have paused PUBLISH
+				}
 			}
 			return k.servers[owner].HoldSlots(ctx, step, slots, at, holdFor)
-		}) == nil
+		})
+		return sent
 	}
 	defer announce(redis.HoldEnd)
 	if announce(redis.HoldBegin) {
-		soon(ctx, quietWithin, func() bool { return k.countProxies(ctx, live) == 0 })
+		paused := soon(ctx, k.ProxyTimeout, func() bool {
+			counts := k.countProxies(ctx, live)
+			return len(counts) == len(live) && sum(counts) == 0
+		})
+		// An instance answers a publisher before it writes the message to the cluster bus. After one more reply from
+		// every instance, all messages are written, and after another they are read, unless the network delays them.
+		for i := 0; paused && i < 2; i++ {
+			k.countProxies(ctx, live)
+		}
 	}
 	if err := change(); err != nil {
 		return err
 	}
 	// A proxy reads the slot map from any instance.
-	soon(ctx, lookWithin, func() bool { return k.countAgreeing(ctx, live, slots, owner) == len(live) })
+	soon(ctx, k.ProxyTimeout, func() bool { return k.countAgreeing(ctx, live, slots, owner) == len(live) })
 	if announce(redis.HoldResubscribe) {
-		soon(ctx, resubscribedWithin, func() bool { return k.countProxies(ctx, live) >= proxies })
+		soon(ctx, 2*k.ProxyTimeout, func() bool { return sum(k.countProxies(ctx, live)) >= proxies })
 	}
 	return nil
 }
 
-// countProxies returns how many proxies are registered at the instances and not holding commands.
-func (k *Keeper) countProxies(ctx context.Context, ids []string) int {
-	return sum(k.countEach(ctx, ids, registeredProxies))
-}
-
-func registeredProxies(ctx context.Context, s *redis.Server) int {
-	n, _ := s.Proxies(ctx) // a proxy leaves an instance that does not answer
-	return n
+// countProxies returns how many proxies are registered and not holding commands, for each instance that answers.
+func (k *Keeper) countProxies(ctx context.Context, ids []string) map[string]int {
+	return k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) { return s.Proxies(ctx) })
 }
 
 // countAgreeing returns how many of the instances know that the slots belong to owner.
 func (k *Keeper) countAgreeing(ctx context.Context, ids []string, slots fleet.Slots, owner string) int {
-	return sum(k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) int {
+	return sum(k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) {
 		if v, _, err := s.Cluster(ctx); err != nil || len(slots.Without(slotmove.Owned(v, owner))) > 0 {
-			return 0
+			return 0, err
 		}
-		return 1
+		return 1, nil
 	}))
 }
 
-func (k *Keeper) countEach(ctx context.Context, ids []string, count func(context.Context, *redis.Server) int) []int {
-	ctx, cancel := context.WithTimeout(ctx, lookWithin)
+// countEach queries the instances concurrently, and omits those that fail.
+func (k *Keeper) countEach(ctx context.Context, ids []string, count func(context.Context, *redis.Server) (int, error)) map[string]int {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(k.Network.Timeout, redis.DefaultTimeout))
 	defer cancel()
-	counts := make([]int, len(ids))
+	counts := map[string]int{}
+	var mu sync.Mutex
 	var queries sync.WaitGroup
-	for i, id := range ids {
-		queries.Go(func() { counts[i] = count(ctx, k.servers[id]) })
+	for _, id := range ids {
+		queries.Go(func() {
+			if n, err := count(ctx, k.servers[id]); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				counts[id] = n
+			}
+		})
 	}
 	queries.Wait()
 	return counts
 }
 
-func sum(counts []int) (total int) {
+func sum(counts map[string]int) (total int) {
 	for _, n := range counts {
 		total += n
 	}
@@ -114,7 +117,7 @@ func sum(counts []int) (total int) {
 // subscribedSlots returns the source's slots whose move makes a proxy move subscribers: those of sharded channels,
 // slot 0, whose master has the other subscriptions, and the highest slot, with which the source may lose its last.
 func (p *pair) subscribedSlots(ctx context.Context) fleet.Slots {
-	if len(p.owned) == 0 || p.countProxies(ctx, slices.Collect(maps.Keys(p.views))) == 0 {
+	if len(p.owned) == 0 || sum(p.countProxies(ctx, slices.Collect(maps.Keys(p.views)))) == 0 {
 		return nil
 	}
 	slots, err := bounded(ctx, p.source.SubscribedSlots)

@@ -1,6 +1,6 @@
 //go:build long
 
-package keeper_test
+package keeper
 
 import (
 	"testing"

@@ -1,8 +1,10 @@
 //go:build integration || long
 
-package keeper_test
+package keeper
 
 import (
+	"bytes"
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -12,19 +14,46 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
 	"github.com/redfleet/redfleet/internal/proxy/relay"
 	"github.com/redfleet/redfleet/internal/proxy/watch"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-func startProxy(t *testing.T, servers []proxytest.Server) (address string) {
+// slowDialer delays selected input of its connections, as if the process that reads it were not scheduled.
+type slowDialer struct{ stall atomic.Pointer[stall] }
+
+// stall delays each read that contains text until done is closed.
+type stall struct {
+	text string
+	done <-chan struct{}
+}
+
+func (d *slowDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	return slowConn{conn, d}, err
+}
+
+type slowConn struct {
+	net.Conn
+	dialer *slowDialer
+}
+
+func (c slowConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if s := c.dialer.stall.Load(); s != nil && bytes.Contains(b[:n], []byte(s.text)) {
+		<-s.done
+	}
+	return n, err
+}
+
+func startProxy(t *testing.T, servers []proxytest.Server, dialer redis.Dialer) (address string) {
 	t.Helper()
-	options := watch.Options{Dialer: new(net.Dialer), Log: proxytest.Quiet(), Changed: func() {}}
+	options := watch.Options{Dialer: dialer, Log: proxytest.Quiet(), Changed: func() {}, Timeout: waittest.Limit}
 	w := watch.New(options, proxytest.RouteOf(fleet.Cluster, servers, nil))
 	r := proxytest.Run(t, relay.Options{Watcher: w, Cluster: true})
 	var running sync.WaitGroup
@@ -34,12 +63,15 @@ func startProxy(t *testing.T, servers []proxytest.Server) (address string) {
 	return r.Writes
 }
 
-func openKeeper(t *testing.T, masters, replicas []proxytest.Server) *keeper.Keeper {
+// openKeeper returns a keeper whose timeouts outlast a stall of the host. Each argument has one server per shard.
+func openKeeper(t *testing.T, seats ...[]proxytest.Server) *Keeper {
 	t.Helper()
 	layout := &fleet.Layout{}
-	for i := range masters {
+	layout.Cluster.NodeTimeout = fleet.Duration(waittest.Limit)
+	for i := range seats[0] {
 		shard := fleet.Shard{Number: i + 1}
-		for _, s := range []proxytest.Server{masters[i], replicas[i]} {
+		for _, servers := range seats {
+			s := servers[i]
 			id := fmt.Sprint(s.Do("CLUSTER", "MYID"))
 			shard.Seats = append(shard.Seats, fleet.Seat{Node: "n1", Host: s.Addr.Host, Port: s.Addr.Port, ID: id})
 		}
@@ -49,22 +81,23 @@ func openKeeper(t *testing.T, masters, replicas []proxytest.Server) *keeper.Keep
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := keeper.Open(keeper.Options{Layout: layout, Password: password})
+	k := Open(Options{Layout: layout, Password: password, Network: redis.Network{Timeout: waittest.Limit}, ProxyTimeout: waittest.Limit / 4})
 	t.Cleanup(k.Close)
 	return k
 }
 
-// feed is one way of publishing numbered messages. Both strings have a %d for the number.
+// feed is one way of publishing numbered messages. publish and message have a %d for the number. reply is
+// a prefix of each reply, which counts the subscribers on the server that publishes.
 type feed struct {
-	publish, message string
-	sent             atomic.Int64
+	publish, reply, message string
+	sent                    atomic.Int64
 }
 
 // run publishes until stop is set.
 func (f *feed) run(t *testing.T, c *proxytest.Client, stop *atomic.Bool) {
 	for ; !stop.Load(); time.Sleep(2 * time.Millisecond) {
 		command := fmt.Sprintf(f.publish, f.sent.Load())
-		if got := c.Do(command); got[0] != ':' {
+		if got := c.Do(command); !strings.HasPrefix(got, f.reply) {
 			t.Errorf("%s: %s", command, got)
 			return
 		}
@@ -103,7 +136,8 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	for _, s := range servers {
 		s.Do("ACL", "SETUSER", "app", "on", ">secret", "+subscribe", "+psubscribe", "+ssubscribe", "allchannels")
 	}
-	publishing, subscribing := startProxy(t, servers), startProxy(t, servers)
+	var toPublishers, toSubscribers slowDialer
+	publishing, subscribing := startProxy(t, servers, &toPublishers), startProxy(t, servers, &toSubscribers)
 	k := openKeeper(t, masters, replicas)
 	waittest.For(t, waittest.Limit, "both proxies are registered", func() bool {
 		n := int64(0)
@@ -114,12 +148,12 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	})
 
 	feeds := []*feed{
-		{publish: "PUBLISH news %d", message: "[message news %d]"},
-		{publish: `EVAL "return redis.call('publish', 'jobs', ARGV[1])" 1 c %d`, message: "[pmessage [_j]* jobs %d]"},
+		{publish: "PUBLISH news %d", reply: ":8", message: "[message news %d]"},
+		{publish: `EVAL "return redis.call('publish', 'jobs', ARGV[1])" 1 c %d`, reply: ":", message: "[pmessage [_j]* jobs %d]"},
 	}
 	subscribe := []string{"SUBSCRIBE news", "PSUBSCRIBE [_j]*"} // the pattern also matches the notices to the proxies
 	for _, channel := range []string{"a", "b", "c", "d"} {
-		feeds = append(feeds, &feed{publish: "SPUBLISH " + channel + " %d", message: "[smessage " + channel + " %d]"})
+		feeds = append(feeds, &feed{publish: "SPUBLISH " + channel + " %d", reply: ":8", message: "[smessage " + channel + " %d]"})
 		subscribe = append(subscribe, "SSUBSCRIBE "+channel)
 	}
 	subscribers := map[*proxytest.Client]string{}
@@ -145,10 +179,10 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 		running.Go(func() { f.run(t, c, &stop) })
 	}
 
-	changeMasters(t, k, func() {
+	changeMasters(t, k, &toPublishers, &toSubscribers, func() {
 		for _, f := range feeds {
 			before := f.sent.Load()
-			waittest.For(t, waittest.Limit, "messages are published", func() bool { return f.sent.Load() > before+3 })
+			waittest.For(t, waittest.Limit, "messages are published", func() bool { return f.sent.Load() > before+3 || t.Failed() })
 		}
 		waittest.NoError(t, waittest.Limit, func() error { return checkSettled(servers) })
 		t.Logf("the cluster has settled at message %d of channel jobs", feeds[1].sent.Load())
@@ -161,26 +195,37 @@ func testPlannedChangesKeepMessages(t *testing.T) {
 	proxytest.LogIn(t, publishing).Want("PUBLISH news last", ":8") // the subscribers have followed slot 0
 }
 
-// changeMasters switches each shard over, and then moves the slot of a sharded channel and slot 0.
-func changeMasters(t *testing.T, k *keeper.Keeper, between func()) {
+// changeMasters switches each shard over, moves the slot of a sharded channel, and moves slot 0 back and forth. During
+// some of these changes, one of the proxies is slow.
+func changeMasters(t *testing.T, k *Keeper, publishing, subscribing *slowDialer, between func()) {
 	t.Helper()
-	var jobs []operation.Job
-	for _, shard := range k.Layout.Shards {
-		jobs = append(jobs, operation.Job{Task: operation.TaskFailover, To: shard.Seats[1].ID})
+	failover := func(shard int) operation.Job {
+		return operation.Job{Task: operation.TaskFailover, To: k.Layout.Shards[shard-1].Seats[1].ID}
 	}
-	a := fleet.SlotOf("a")
-	for _, move := range []fleet.SlotMove{
-		{Slots: fleet.Slots{{First: a - 5, Last: a + 5}}, From: 3, To: 1},
-		{Slots: fleet.Slots{{First: 0, Last: 5}}, From: 1, To: 2},
+	move := func(first, from, to int) operation.Job {
+		moves := []fleet.SlotMove{{Slots: fleet.Slots{{First: first, Last: first + 10}}, From: from, To: to}}
+		return operation.Job{Task: operation.TaskMove, For: fleet.Request{Cluster: fleet.ClusterRequest{Moves: moves}}}
+	}
+	const notices, slotMaps = "__redfleet__:notice", "myself"
+	for _, change := range []struct {
+		job   operation.Job
+		slow  *slowDialer
+		input string
+	}{
+		{job: failover(1)}, {job: failover(2)}, {job: failover(3)}, {job: move(fleet.SlotOf("a")-5, 3, 1)}, {job: move(0, 1, 2)},
+		{move(0, 2, 1), subscribing, notices},
+		{move(0, 1, 2), publishing, notices},
+		{move(0, 2, 1), subscribing, slotMaps},
 	} {
-		request := fleet.Request{Cluster: fleet.ClusterRequest{Moves: []fleet.SlotMove{move}}}
-		jobs = append(jobs, operation.Job{Task: operation.TaskMove, For: request})
-	}
-	for _, job := range jobs {
 		between()
-		result, err := k.Do(t.Context(), job)
+		if change.slow != nil {
+			done := make(chan struct{})
+			change.slow.stall.Store(&stall{change.input, done})
+			time.AfterFunc(1200*time.Millisecond, func() { close(done) })
+		}
+		result, err := k.Do(t.Context(), change.job)
 		if progress, _ := result.(fleet.SlotProgress); err != nil || progress.Slots != progress.Of {
-			t.Fatalf("%s: %+v, %v", job.Task, result, err)
+			t.Fatalf("%s: %+v, %v", change.job.Task, result, err)
 		}
 	}
 	between()

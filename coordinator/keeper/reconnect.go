@@ -64,11 +64,11 @@ func (k *Keeper) linkDown(ctx context.Context, ids []string) string {
 			return fmt.Sprintf("%s has no bus link to %s", seat.Name(), v.Nodes[at].Addr)
 		}
 	}
-	unlinked := sum(k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) int {
+	unlinked := len(ids) - sum(k.countEach(ctx, ids, func(ctx context.Context, s *redis.Server) (int, error) {
 		if in, err := s.Observe(ctx); err != nil || in.Master.Port != 0 && !in.LinkUp {
-			return 1
+			return 0, err
 		}
-		return 0
+		return 1, nil
 	}))
 	if unlinked > 0 {
 		return fmt.Sprintf("the replication link is down on %d of the replicas", unlinked)

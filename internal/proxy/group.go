@@ -73,10 +73,10 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	g.shown = fleet.ProxyGroup{Group: g.name, Keys: p.origins(g.name), Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
 	g.doors = append(p.doors(g.shown.Port, own.Socket, false), p.doors(g.shown.ReadPort, own.ReadSocket, true)...)
 	heirloom := p.estate.group(route)
-	g.watcher = watch.New(watch.Options{Log: g.Log, Changed: p.wake, Knew: heirloom.Knew}, route)
+	g.watcher = watch.New(watch.Options{Log: g.Log, Changed: p.wake, Knew: heirloom.Knew, Timeout: p.Timeout}, route)
 	g.relay = relay.New(relay.Options{Name: c.Name, Cluster: route.Topology == fleet.Cluster, Clients: &p.clients, Poller: poller,
 		Limits: relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20, GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()},
-		Dial:   new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log, CloseInDoubt: c.ClosesInDoubt(g.name)})
+		Dial:   new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log, CloseInDoubt: c.ClosesInDoubt(g.name), Timeout: p.Timeout})
 	if own.PasswordFile != "" {
 		if password, err := secret.ReadPasswordFile(own.PasswordFile); err != nil {
 			g.Log.WithError(err).Warn("password_file is passed over; the proxy learns the password from a client that logs in with it")

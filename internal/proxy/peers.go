@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -94,8 +95,8 @@ func (p *proxy) peers(group string) (peers []relay.Peer) {
 
 // answering returns the peers that accept connections. Consul takes up to 30 s to notice a dead
 // proxy.
-func answering(ctx context.Context, peers []relay.Peer) []relay.Peer {
-	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+func (p *proxy) answering(ctx context.Context, peers []relay.Peer) []relay.Peer {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, 500*time.Millisecond))
 	defer cancel()
 	var all sync.WaitGroup
 	for i, peer := range peers {

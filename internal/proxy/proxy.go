@@ -34,6 +34,9 @@ type Options struct {
 	Replace <-chan struct{}
 	// TLS is shared by the runs of one process. It may be nil.
 	TLS *TLSHandover
+	// Timeout, if set, replaces the timeouts of calls to servers, to other proxies and, during shutdown, to Consul.
+	// Tests use it to outlast a stall of the host.
+	Timeout time.Duration
 }
 
 // proxy is owned by Run's goroutine, except for synchronized fields.
@@ -168,7 +171,7 @@ func (p *proxy) leave(ctx context.Context) {
 	p.publisher.show(p.report())
 	var all sync.WaitGroup
 	for _, g := range p.groups {
-		all.Go(func() { g.relay.Leave(answering(ctx, p.peers(g.route.Group)), p.Config.Notice.Std()) })
+		all.Go(func() { g.relay.Leave(p.answering(ctx, p.peers(g.route.Group)), p.Config.Notice.Std()) })
 	}
 	all.Wait()
 	p.state = fleet.ProxyStopped

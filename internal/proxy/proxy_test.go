@@ -64,8 +64,12 @@ func addressOf(c specfile.ProxyConfig) string {
 func (s site) run(c specfile.ProxyConfig, inherited *os.File) (stop, replace func() *os.File) {
 	ctx, cancel := context.WithCancel(context.Background())
 	replaced, left := make(chan struct{}), make(chan *os.File, 1)
+	timeout := waittest.Limit
+	if c.Consul.Address != s.address { // shutdown would wait that long for an unreachable Consul
+		timeout = 0
+	}
 	go func() {
-		f, err := proxy.Run(ctx, proxy.Options{Config: c, Version: "1.0", Log: proxytest.Quiet(), Inherited: inherited, Replace: replaced})
+		f, err := proxy.Run(ctx, proxy.Options{Config: c, Version: "1.0", Log: proxytest.Quiet(), Inherited: inherited, Replace: replaced, Timeout: timeout})
 		if err != nil {
 			s.t.Error(err)
 		}

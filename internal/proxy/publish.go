@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,7 +88,7 @@ func (u *publisher) finish() {
 	if u.p.state == fleet.ProxyStopped {
 		select {
 		case <-u.done:
-		case <-time.After(lastWordsIn):
+		case <-time.After(cmp.Or(u.p.Timeout, lastWordsIn)):
 		}
 	}
 }

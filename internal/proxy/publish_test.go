@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	"github.com/sirupsen/logrus"
 
@@ -47,7 +46,7 @@ func TestReportThatCameLate(t *testing.T) {
 	}()
 	key := fleet.KeysOf(c.Fleet).Proxy(c.Name)
 	newest := func() (e consul.Entry) {
-		waittest.For(t, 10*time.Second, "Consul has the newer report", func() bool {
+		waittest.For(t, waittest.Limit, "Consul has the newer report", func() bool {
 			if e, _, err = client.Get(ctx, key); err != nil {
 				t.Fatal(err)
 			}

@@ -31,6 +31,8 @@ type attendance struct {
 	at       fleet.Addr
 	presence *redis.Presence
 	tried    time.Time
+	// listenBy ends the wait for subscribers to reach a new master; zero once they are there.
+	listenBy time.Time
 	// held is when the hold expires, and proxies how many proxies were notified.
 	held    time.Time
 	proxies int
@@ -40,6 +42,8 @@ type attendance struct {
 	last lead.Server
 	// resubscribeAt is when a cluster's proxies were told to move their subscribers; zero once that has begun.
 	resubscribeAt time.Time
+	// resubscribed means that the subscribers have moved in the current hold.
+	resubscribed bool
 }
 
 // attend sets the route's gate. master is zero if there is none.
@@ -48,12 +52,20 @@ func (w *Watcher) attend(ctx context.Context, master fleet.Addr) {
 	if now.Before(w.held) {
 		w.hurry(now)
 	}
+	if master != (fleet.Addr{}) && master != w.at {
+		w.absent()
+		w.at, w.listenBy = master, now.Add(w.limit(listenersIn))
+	}
 	switch {
 	case master == fleet.Addr{}:
 		w.route.Gate = relay.Closed
 		return
-	case master != w.at:
-		w.arrive(ctx, master)
+	case !w.listenBy.IsZero():
+		if !w.awaitListeners() {
+			w.hurry(now)
+			return
+		}
+		w.awaitProxies(ctx)
 	case now.Before(w.held):
 		w.route.Gate, w.route.Why = relay.Closed, ""
 		return
@@ -65,18 +77,25 @@ func (w *Watcher) attend(ctx context.Context, master fleet.Addr) {
 	w.route.Gate, w.held, w.proxies, w.last = relay.Open, time.Time{}, 0, lead.Server{}
 }
 
-// arrive moves subscribers to a new master before any proxy publishes there.
-func (w *Watcher) arrive(ctx context.Context, master fleet.Addr) {
-	w.absent()
-	w.at, w.route.Gate = master, relay.Listening
+// awaitListeners moves subscribers to a new master. It returns false if the write lease must be renewed first.
+func (w *Watcher) awaitListeners() bool {
+	w.route.Gate = relay.Listening
 	w.relay.Follow(w.route)
-	w.relay.AwaitListeners(listenersIn)
+	if !w.relay.AwaitListeners(min(time.Until(w.listenBy), time.Until(w.route.Until))) && time.Now().Before(w.listenBy) {
+		return false
+	}
+	w.listenBy = time.Time{}
+	return true
+}
+
+// awaitProxies registers at a new master, and waits until the other proxies have moved their subscribers too.
+func (w *Watcher) awaitProxies(ctx context.Context) {
 	if w.present(ctx); w.proxies < 2 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, listenersIn)
+	ctx, cancel := context.WithTimeout(ctx, w.limit(listenersIn))
 	defer cancel()
-	server := w.network().Server(master, w.password)
+	server := w.network().Server(w.at, w.password)
 	defer server.Close()
 	for n, err := server.Proxies(ctx); err == nil && n < w.proxies; n, err = server.Proxies(ctx) {
 		time.Sleep(time.Millisecond)
@@ -84,7 +103,7 @@ func (w *Watcher) arrive(ctx context.Context, master fleet.Addr) {
 }
 
 func (w *Watcher) present(ctx context.Context) {
-	trying, cancel := context.WithTimeout(ctx, attendIn)
+	trying, cancel := context.WithTimeout(ctx, w.limit(attendIn))
 	defer cancel()
 	p, err := w.network().Attend(trying, w.at, w.password)
 	if w.presence, w.tried = p, time.Now(); err != nil {
@@ -126,9 +145,9 @@ func (w *Watcher) hear(ctx context.Context, hold redis.Hold, err error) {
 	case hold.For <= 0 && !w.held.IsZero():
 		w.held = now
 	case hold.For > 0:
-		w.held, w.proxies, w.route.Gate = now.Add(min(hold.For, longestHold)), hold.Proxies, relay.Closed
+		w.held, w.proxies, w.route.Gate = now.Add(min(hold.For, w.limit(longestHold))), hold.Proxies, relay.Closed
 		w.relay.Follow(w.route)
-		if w.relay.AwaitQuiet(quietIn) {
+		if w.relay.AwaitQuiet(w.limit(quietIn)) {
 			w.letGo(ctx)
 		}
 	}
@@ -148,7 +167,7 @@ func (w *Watcher) believes(hold redis.Hold, now time.Time) bool {
 // letGo records the master's offset after this proxy's last write, and signals that writes have
 // stopped.
 func (w *Watcher) letGo(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, attendIn)
+	ctx, cancel := context.WithTimeout(ctx, w.limit(attendIn))
 	defer cancel()
 	server := w.network().Server(w.at, w.password)
 	defer server.Close()

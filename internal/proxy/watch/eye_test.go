@@ -7,13 +7,14 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestKilledServerIsGone checks the fact on which lead.Next skips the fence after a crash.
 func TestKilledServerIsGone(t *testing.T) {
 	server := proxytest.Start(t)
 	server.Stop(syscall.SIGKILL)
-	e := eye{w: New(Options{Dialer: new(net.Dialer)}, fleet.Route{}), key: eyeKey{question: whatAreYou, addr: server.Addr}}
+	e := eye{w: New(Options{Dialer: new(net.Dialer), Timeout: waittest.Limit}, fleet.Route{}), key: eyeKey{question: whatAreYou, addr: server.Addr}}
 	defer e.hangUp()
 	if s := e.ask(t.Context()); !s.Gone {
 		t.Errorf("got %+v", s.Answer)

@@ -10,12 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-const (
-	// freshViewsIn is how long moving the subscribers waits for a server that is slow to report its slot map.
-	freshViewsIn = 250 * time.Millisecond
-	// subscribersIn is how long publishers wait for this proxy's subscribers to reach a shard's new master.
-	subscribersIn = 1500 * time.Millisecond
-)
+// freshViewsIn is how long moving the subscribers waits for all slot maps. After that, one current map is enough.
+const freshViewsIn = 250 * time.Millisecond
 
 // attendCluster keeps the proxy registered at one server of a cluster, and advances a hold. Notices reach every
 // server, so the proxy stays where it is for as long as that server is a member and answers.
@@ -29,7 +25,9 @@ func (w *Watcher) attendCluster(ctx context.Context, f lead.Facts, views []lead.
 	if i := slices.Index(usable, w.at); len(usable) > 0 && (i < 0 || w.presence == nil) {
 		if w.absent(); i < 0 || f.Now.Sub(w.tried) >= attendAgain {
 			w.at = usable[(i+1)%len(usable)]
-			w.present(ctx)
+			if w.present(ctx); w.presence != nil && len(w.route.Held) > 0 && !w.resubscribed {
+				w.presence.Writes(false)
+			}
 		}
 	}
 	if len(w.route.Held) == 0 {
@@ -37,10 +35,11 @@ func (w *Watcher) attendCluster(ctx context.Context, f lead.Facts, views []lead.
 	}
 	w.hurry(f.Now)
 	stale := func(v lead.View) bool { return v.Error == "" && v.Asked.Before(w.resubscribeAt) }
+	fresh := func(v lead.View) bool { return v.Error == "" && !stale(v) }
 	switch {
 	case !f.Now.Before(w.held):
 		w.endHold()
-	case w.resubscribeAt.IsZero():
+	case w.resubscribeAt.IsZero(), !slices.ContainsFunc(views, fresh):
 	case !slices.ContainsFunc(views, stale) || f.Now.Sub(w.resubscribeAt) >= freshViewsIn:
 		w.resubscribeAt = time.Time{}
 		w.relay.Follow(w.route)
@@ -50,12 +49,13 @@ func (w *Watcher) attendCluster(ctx context.Context, f lead.Facts, views []lead.
 
 // followHold carries out a step of a hold.
 func (w *Watcher) followHold(hold redis.Hold, now time.Time) {
-	until := now.Add(min(hold.For, longestHold))
+	limit := min(hold.For, w.limit(longestHold))
+	until := now.Add(limit)
 	switch {
 	case hold.Step == redis.HoldBegin:
-		w.route.Held, w.held, w.resubscribeAt = hold.Slots, until, time.Time{}
+		w.route.Held, w.held, w.resubscribeAt, w.resubscribed = hold.Slots, until, time.Time{}, false
 		w.relay.Follow(w.route)
-		w.relay.AwaitHeld(quietIn)
+		w.relay.AwaitHeld(limit / 4) // the coordinator waits for a third
 		w.presence.Writes(false)
 	case len(w.route.Held) == 0: // it has expired, or began before the proxy registered
 	case hold.Step == redis.HoldResubscribe:
@@ -69,13 +69,16 @@ func (w *Watcher) followHold(hold redis.Hold, now time.Time) {
 
 // moveSubscribers moves the subscribers in the background, then signals the coordinator.
 func (w *Watcher) moveSubscribers(ctx context.Context) {
-	hold := w.held
+	hold, limit := w.held, time.Until(w.held)/2 // the coordinator waits for two thirds
 	w.tasks.Go(func() {
-		if !w.relay.AwaitSubscribers(subscribersIn) && ctx.Err() == nil {
-			w.Log.Warnf("subscribers did not reach the new master within %s and may miss messages", subscribersIn)
+		if !w.relay.AwaitSubscribers(limit) && ctx.Err() == nil {
+			w.Log.Warnf("subscribers did not reach the new master within %s and may miss messages", limit.Round(time.Second/10))
 		}
 		w.tell(ctx, func() {
-			if w.presence != nil && w.held.Equal(hold) {
+			if !w.held.Equal(hold) {
+				return
+			}
+			if w.resubscribed = true; w.presence != nil {
 				w.presence.Writes(true)
 			}
 		})

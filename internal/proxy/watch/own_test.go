@@ -18,11 +18,9 @@ func TestItsOwnUser(t *testing.T) {
 	for _, purpose := range []fleet.Purpose{fleet.ForProxy, fleet.ForRedfleet} {
 		user, password := purpose.Login(proxytest.Password)
 		made := redis.NewUser(user, []string{password}, redis.Rights(purpose, fleet.InstanceGoal{Kind: fleet.KindRedis}))
-		root := redis.DialTimeout(server.Addr, proxytest.Password, waittest.Limit)
-		if err := root.SetUsers(t.Context(), []redis.User{made}, nil); err != nil {
+		if err := dial(t, server).SetUsers(t.Context(), []redis.User{made}, nil); err != nil {
 			t.Fatal(err)
 		}
-		_ = root.Close()
 	}
 	server.Do("ACL", "SETUSER", "shop", "on", ">secret", "~*", "+incr", "+select")
 	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{server}, nil))
@@ -36,16 +34,13 @@ func TestItsOwnUser(t *testing.T) {
 	shop.Want("SELECT 1", "+OK")
 	shop.Want("INCR n", ":1")
 
-	steers := redis.Network{}.For(fleet.ForRedfleet, fleet.OwnUsersUsed).Server(server.Addr, proxytest.Password)
+	steers := redis.Network{Timeout: waittest.Limit}.For(fleet.ForRedfleet, fleet.OwnUsersUsed).Server(server.Addr, proxytest.Password)
 	defer steers.Close()
-	count := func(want int) {
-		waittest.For(t, waittest.Limit, "the proxy is counted, or holds", func() bool { n, err := steers.Proxies(t.Context()); return err == nil && n == want })
-	}
-	count(1)
+	awaitWriters(t, steers, 1)
 	if err := steers.HoldProxies(t.Context(), time.Minute, 1); err != nil {
 		t.Fatal(err)
 	}
-	count(0)
+	awaitWriters(t, steers, 0)
 	shop.Send("INCR n")
 	shop.Waits()
 	if err := steers.ReleaseProxies(t.Context()); err != nil {

@@ -7,6 +7,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"slices"
@@ -29,6 +30,9 @@ type Options struct {
 	Changed func()
 	// Knew is the state handed over by the previous proxy.
 	Knew Knowledge
+	// Timeout, if set, replaces the timeouts of queries and of each step of a switchover. Tests use it to outlast a
+	// stall of the host. It does not extend the write lease.
+	Timeout time.Duration
 }
 
 // Knowledge is a watcher's handover state. It contains passwords.
@@ -164,8 +168,11 @@ func (w *Watcher) road() road {
 
 func (w *Watcher) network() redis.Network {
 	r := w.road()
-	return redis.Network{Dialer: w.Dialer}.Over(r.way, r.config)
+	return redis.Network{Dialer: w.Dialer, Timeout: w.Timeout}.Over(r.way, r.config)
 }
+
+// limit returns Options.Timeout, or else d.
+func (w *Watcher) limit(d time.Duration) time.Duration { return cmp.Or(w.Timeout, d) }
 
 // Run updates the relay's route until ctx is done.
 func (w *Watcher) Run(ctx context.Context, r *relay.Relay) {

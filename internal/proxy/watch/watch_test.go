@@ -65,8 +65,13 @@ func (p *proxy) cutFrom(servers ...proxytest.Server) {
 
 func start(t *testing.T, route fleet.Route) *proxy {
 	t.Helper()
+	return startWithTimeout(t, route, waittest.Limit)
+}
+
+func startWithTimeout(t *testing.T, route fleet.Route, timeout time.Duration) *proxy {
+	t.Helper()
 	p := &proxy{}
-	p.Watcher = watch.New(watch.Options{Dialer: p, Log: proxytest.Quiet(), Changed: func() {}}, route)
+	p.Watcher = watch.New(watch.Options{Dialer: p, Log: proxytest.Quiet(), Changed: func() {}, Timeout: timeout}, route)
 	p.Relay = proxytest.Run(t, relay.Options{Watcher: p.Watcher, Cluster: route.Topology == fleet.Cluster})
 	var running sync.WaitGroup
 	running.Go(func() { p.Watcher.Run(t.Context(), p.Relay.Relay) })
@@ -80,6 +85,19 @@ func (p *proxy) await(t *testing.T, state fleet.Leading, masters ...proxytest.Se
 		s := p.Status()
 		return s.State == state && slices.EqualFunc(s.Masters, masters, func(a fleet.Addr, m proxytest.Server) bool { return a == m.Addr })
 	})
+}
+
+// dial returns a client with which a test sends notices.
+func dial(t *testing.T, s proxytest.Server) *redis.Server {
+	server := redis.DialTimeout(s.Addr, proxytest.Password, waittest.Limit)
+	t.Cleanup(func() { _ = server.Close() })
+	return server
+}
+
+// awaitWriters waits until want proxies are registered at the server and not holding commands.
+func awaitWriters(t *testing.T, s *redis.Server, want int) {
+	t.Helper()
+	waittest.For(t, waittest.Limit, fmt.Sprint(want, " proxies may write"), func() bool { n, err := s.Proxies(t.Context()); return err == nil && n == want })
 }
 
 type group struct {
@@ -166,53 +184,88 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	one, other := start(t, g.route), start(t, g.route)
 	writer, subscriber := proxytest.LogIn(t, one.Writes), proxytest.LogIn(t, other.Writes)
 	subscriber.Want("SUBSCRIBE news", "[subscribe news :1]")
-	master := redis.DialTimeout(g.master.Addr, proxytest.Password, waittest.Limit)
-	defer master.Close()
-	count := func(want int) {
-		t.Helper()
-		waittest.For(t, waittest.Limit, fmt.Sprint(want, " proxies may write"), func() bool { n, err := master.Proxies(t.Context()); return err == nil && n == want })
-	}
+	master := dial(t, g.master)
 	hold := func() {
 		t.Helper()
-		count(2)
+		awaitWriters(t, master, 2)
 		if err := master.HoldProxies(t.Context(), time.Minute, 2); err != nil {
 			t.Fatal(err)
 		}
-		count(0)
+		awaitWriters(t, master, 0)
 		writer.Send("INCR n")
 		writer.Waits()
 	}
-	count(2)
+	awaitWriters(t, master, 2)
 	stranger := proxytest.LogIn(t, g.master.Addr.String())
 	stranger.Want("SUBSCRIBE __redfleet__:notice", "[subscribe…")
 	hold()
 	if err := master.ReleaseProxies(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := writer.Within(2 * time.Second); got != ":1" {
-		t.Fatalf("after the release: %s", got)
-	}
-	count(2)
+	writer.Gets(":1")
+	awaitWriters(t, master, 2)
 	heard, _ := stranger.Raw(redistest.Patience)
 	notice := resp.Text(resp.Items(heard)[2])
-	for _, again := range []string{notice, strings.Replace(notice, " 2 ", " 2 0", 1), fmt.Sprintf("hold 5000 2 %d 00", time.Now().UnixMicro())} {
+	for _, again := range []string{notice, strings.Replace(notice, " 2 ", " 2 0", 1), fmt.Sprintf("hold 60000 2 %d 00", time.Now().UnixMicro())} {
 		g.master.Do("PUBLISH", "__redfleet__:notice", again)
 	}
 	subscriber.Waits()
-	if writer.Send("PING"); writer.Within(2*time.Second) != "+PONG" {
+	if writer.Do("PING") != "+PONG" {
 		t.Fatal("somebody without the password has held the proxy")
 	}
-	hold() // never released, as if the holder died
-	writer.Gets(":2")
 
 	hold()
 	writer.Send("PUBLISH news first")
 	g.replica.AwaitInStep(t, g.master)
 	g.promote()
 	g.master.Do("REPLICAOF", g.replica.Addr.Host, g.replica.Addr.Port)
-	writer.Gets(":3", ":1")
+	writer.Gets(":2", ":1")
 	subscriber.Gets("[message news first]")
 	writer.Want("WAIT 1 9000", ":1")
+}
+
+// TestAHoldExpires checks that the proxy caps a hold that is never released, as when the coordinator dies.
+func TestAHoldExpires(t *testing.T) {
+	t.Parallel()
+	server := proxytest.Start(t)
+	p := startWithTimeout(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{server}, nil), 0)
+	c, master := proxytest.LogIn(t, p.Writes), dial(t, server)
+	awaitWriters(t, master, 1)
+	began := time.Now()
+	if err := master.HoldProxies(t.Context(), time.Hour, 1); err != nil {
+		t.Fatal(err)
+	}
+	awaitWriters(t, master, 0)
+	if c.Want("INCR n", ":1"); time.Since(began) < 5*time.Second {
+		t.Errorf("the hold ended after %s", time.Since(began))
+	}
+	awaitWriters(t, master, 1)
+}
+
+// TestAHoldAwaitsSlowCommands checks that a cluster's proxy does not report a pause while a command may still publish.
+func TestAHoldAwaitsSlowCommands(t *testing.T) {
+	t.Parallel()
+	servers := proxytest.Cluster(t, 2)
+	p := start(t, proxytest.RouteOf(fleet.Cluster, servers, nil))
+	c, first, second := proxytest.LogIn(t, p.Writes), dial(t, servers[0]), dial(t, servers[1])
+	writers := func() int {
+		a, _ := first.Proxies(t.Context())
+		b, _ := second.Proxies(t.Context())
+		return a + b
+	}
+	waittest.For(t, waittest.Limit, "the proxy is registered", func() bool { return writers() == 1 })
+	servers[1].Do("CLIENT", "PAUSE", 60000, "WRITE")
+	c.Send("SPUBLISH a 1")
+	waittest.For(t, waittest.Limit, "the command is paused", func() bool { return servers[1].Info("blocked_clients") == "1" })
+	if err := first.HoldSlots(t.Context(), redis.HoldBegin, fleet.SlotsOf(fleet.SlotOf("a")), time.Now(), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Within(500 * time.Millisecond); got != "silent" || writers() != 1 {
+		t.Fatalf("got %s, and %d proxies may write", got, writers())
+	}
+	servers[1].Do("CLIENT", "UNPAUSE")
+	c.Gets(":0")
+	waittest.For(t, waittest.Limit, "the proxy has paused", func() bool { return writers() == 0 })
 }
 
 // TestARotation checks that the proxy learns a rotated password before any client sends it.
@@ -234,7 +287,7 @@ func TestARotation(t *testing.T) {
 		s.Do("ACL", "SETUSER", "default", "<"+proxytest.Password)
 		s.Do("CLIENT", "KILL", "TYPE", "normal")
 	}
-	waittest.For(t, redistest.Patience, "its links have ended", func() bool { return p.Stats().Links == 0 })
+	waittest.For(t, waittest.Limit, "its links have ended", func() bool { return p.Stats().Links == 0 })
 	c.Want("INCR n", ":2")
 
 	// The proxy learns a manually changed password only when clients log in again.
@@ -255,20 +308,24 @@ func TestReplicasAreRead(t *testing.T) {
 	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{master, replica}, nil))
 	reader := proxytest.LogIn(t, p.Reads)
 	proxytest.LogIn(t, p.Writes).Want("SET a 1", "+OK")
-	reader.Want("ROLE", "[slave…")
+	waittest.For(t, waittest.Limit, "the replica is read", func() bool { return strings.HasPrefix(reader.Do("ROLE"), "[slave") })
 	replica.Stop(syscall.SIGKILL)
 	reader.Want("GET a", "1")
 	reader.Want("SET a 2", "-READONLY…")
 }
 
-// TestABusyMaster checks that SCRIPT KILL reaches a busy master.
+// TestABusyMaster checks that SCRIPT KILL reaches a busy master, even after a poll has failed.
 func TestABusyMaster(t *testing.T) {
 	t.Parallel()
-	master := proxytest.Start(t, "lua-time-limit 1500")
+	master := proxytest.Start(t, "lua-time-limit 10")
 	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{master}, nil))
 	looper, rescuer := proxytest.LogIn(t, p.Writes), proxytest.LogIn(t, p.Writes)
+	observer := proxytest.LogIn(t, master.Addr.String())
 	looper.Send(`EVAL "while true do end" 0`)
+	waittest.For(t, waittest.Limit, "the script runs", func() bool { return strings.HasPrefix(observer.Do("PING"), "-BUSY") })
+	p.cutFrom(master)
 	p.await(t, fleet.Astray)
+	p.cutFrom()
 	rescuer.Want("SCRIPT KILL", "+OK")
 	looper.Gets("-ERR…")
 }
