@@ -6,6 +6,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
@@ -43,7 +44,36 @@ func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, as
 	}
 	p.JudgeShapes(now, made, replace.Foresee)
 	p.JudgeScales(func(want fleet.GroupSpec) change.Scaling { return scalingOf(scaling.Scale(now, want)) })
-	return p, nil
+	return p, refuseDuringAdoption(p, next, now)
+}
+
+// refuseDuringAdoption refuses the changes that adopted instances accept only after moving to redfleet's units. Package change
+// refuses them too, but only once the agents report those instances.
+func refuseDuringAdoption(p change.Plan, next fleet.Spec, now fleet.World) error {
+	if now.Spec == nil || len(p.Refused) > 0 {
+		return nil
+	}
+	for _, g := range next.Groups {
+		old, _ := now.Spec.Spec.Group(g.Name)
+		needsMove := old.EngineVersion != g.EngineVersion || slices.Contains(p.Users, g.Name) || slices.Contains(ChangedGroups(p, true), g.Name) ||
+			slices.ContainsFunc(p.TLS, func(l change.Line) bool { return l.Group == g.Name })
+		if needsMove && beingAdopted(now, g.Name) {
+			return fmt.Errorf("group %q is still being adopted; this change is possible once its instances have moved to redfleet's units", g.Name)
+		}
+	}
+	return nil
+}
+
+// beingAdopted reports whether a group is marked for adoption, and lacks its record or the report of an instance on a live node.
+func beingAdopted(now fleet.World, group string) bool {
+	if _, marked := now.Spec.Adopt[group]; !marked {
+		return false
+	}
+	rec, recorded := now.Groups[group]
+	return !recorded || rec.Adopted != nil && slices.ContainsFunc(rec.Adopted.Instances, func(i fleet.AdoptedInstance) bool {
+		r := now.Reports[i.Node]
+		return !i.From.Moved && r.Alive && r.Report.Instance(fleet.NewInstanceID(i.Kind, group, i.Addr.Port)) == nil
+	})
 }
 
 // scalingOf summarizes a scaling plan for the plan of an apply.

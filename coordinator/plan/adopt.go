@@ -47,6 +47,22 @@ func awaitsTurn(w fleet.World, group string) (waits bool) {
 	return waits
 }
 
+// Unmoved returns why a group's instances cannot be stopped or reconfigured yet, or "": an adopted one still runs under its
+// original unit. It relies on the record until the agent reports the instance, and ignores offline nodes.
+func Unmoved(w fleet.World, group string) string {
+	rec := w.Groups[group]
+	if rec.Adopted == nil {
+		return ""
+	}
+	for _, was := range rec.Adopted.Instances {
+		r, id := w.Reports[was.Node], fleet.NewInstanceID(was.Kind, group, was.Addr.Port)
+		if in := r.Report.Instance(id); !was.From.Moved && r.Alive && w.Silence(was.Node) == "" && (in == nil || in.Under != "") {
+			return fmt.Sprintf("%s on %s was adopted and still runs under %s; restart each such unit once, which moves it to redfleet's", id, was.Node, was.From.Unit)
+		}
+	}
+	return ""
+}
+
 // withMoved records which adopted instances have moved to redfleet's units.
 func withMoved(w fleet.World, rec fleet.Group, p *Plan) fleet.Group {
 	if rec.Adopted == nil {

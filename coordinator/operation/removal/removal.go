@@ -63,10 +63,23 @@ func RemoveGroup(w fleet.World, name string) Removal {
 			p.Warnings = append(p.Warnings, node+" does not report; what it runs of the group is stopped as soon as its agent reaches Consul")
 		}
 	}
+	if why := adopting(w, name); why != "" && len(p.Refused) == 0 {
+		p.Refused = append(p.Refused, why)
+	}
 	if data := leftData(w, name); !recorded && len(data) > 0 {
 		p.Warnings = append(p.Warnings, "data that lies there for it stays in the folders "+strings.Join(data, ", "))
 	}
 	return p
+}
+
+// adopting returns a refusal for a group whose adoption is too recent to show in the reports, or "".
+func adopting(w fleet.World, name string) string {
+	for _, r := range operation.Open(w) {
+		if r.Kind == fleet.RequestAdopt && operation.Begun(r) && r.Paused == "" && r.Waits == "" && slices.Contains(r.Groups, name) {
+			return "operation " + r.ID + " is adopting it"
+		}
+	}
+	return plan.Unmoved(w, name)
 }
 
 func (p *Removal) stop(node string, inst fleet.InstanceGoal, report fleet.ReportRecord) {

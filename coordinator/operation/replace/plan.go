@@ -174,6 +174,9 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	case w.Dormant(name) != "":
 		refuse("%s", w.Dormant(name))
 		return
+	case plan.Unmoved(w, name) != "":
+		refuse("%s", plan.Unmoved(w, name))
+		return
 	case a.Master == nil:
 		refuse("no server is its master now (%s); it must serve first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(name))
 		return
