@@ -3,6 +3,7 @@
 package datacopy
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -30,10 +31,13 @@ func Kinds() operation.Kinds {
 	return operation.Kinds{restore, imported}
 }
 
-// New returns the record of a command that begins to copy into a group. It is refused while slots move or the group is
-// being removed; a move that is paused or halted is no obstacle.
+// New returns the record of a command that begins to copy into a group. It is refused while slots move, the group is
+// being removed or its site is not active; a move that is paused or halted is no obstacle.
 func New(w fleet.World, r fleet.Request, group string) (fleet.Request, error) {
 	r.Groups, r.Into, r.Phase, r.Since = nil, group, fleet.RequestBegun, r.At
+	if why := w.Dormant(group); why != "" {
+		return r, errors.New(why)
+	}
 	for _, other := range operation.Open(w) {
 		moves := other.Kind == fleet.RequestScale || other.Kind == fleet.RequestReshard
 		switch {

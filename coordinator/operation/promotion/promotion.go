@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/site"
 )
@@ -21,7 +22,7 @@ const serversIn = 10 * time.Second
 // Kind returns the site operation, whose phases are the site states.
 func Kind() operation.Kind {
 	return operation.Kind{
-		Name: fleet.RequestSite, Next: next, Inherits: true, KeepsSpec: true,
+		Name: fleet.RequestSite, Next: next, Own: resumeLost, Inherits: true, KeepsSpec: true,
 		Phases: []fleet.RequestPhase{phase(fleet.SiteClaiming), phase(fleet.SiteChoosing), phase(fleet.SiteStarting), phase(fleet.SiteDemoting)},
 		Words: func(r fleet.Request) string {
 			what := map[fleet.SiteState]string{fleet.SiteClaiming: " becomes the active site", fleet.SiteDemoting: " becomes the standby"}[r.Site.To.State]
@@ -31,6 +32,29 @@ func Kind() operation.Kind {
 }
 
 func phase(s fleet.SiteState) fleet.RequestPhase { return fleet.RequestPhase(s) }
+
+// resumeLost continues a promotion or demotion whose operation Consul has lost. Otherwise neither site would get a master, or
+// a standby would permanently accept a full sync from a site that has lost its data. It never assumes --accept-loss.
+func resumeLost(w fleet.World, o operation.Options) (operation.Step, bool) {
+	for _, g := range w.Spec.Spec.Groups {
+		if g.Site == nil {
+			continue
+		}
+		is := w.Site(g.Name)
+		open := func(r fleet.Request) bool { return r.Kind == fleet.RequestSite && slices.Contains(r.Groups, g.Name) }
+		if is == nil || !slices.Contains(Kind().Phases, phase(is.State)) || slices.ContainsFunc(operation.Open(w), open) {
+			continue
+		}
+		r := operation.New(o.ID(), "coordinator", w.Now, fleet.RequestSite, []string{g.Name})
+		if r.Site.From, r.Site.To = is.Site, is.Site; is.State.Owns() {
+			r.Site.To.State = fleet.SiteClaiming
+		}
+		s, due := operation.Advance(w, r, phase(is.State), "")
+		s.Events = []fleet.Event{operation.Event(w, g.Name, r, "operation "+r.ID+" continues the site switch of group "+g.Name, "Consul has lost the operation that started it")}
+		return s, due
+	}
+	return operation.Step{}, false
+}
 
 // run is an operation with its group's current state.
 type run struct {
@@ -46,7 +70,12 @@ func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, 
 		return operation.Finish(w, r, true, "the fleet has no such group with two sites")
 	}
 	u := run{w: w, r: r, rec: w.Groups[r.Groups[0]], is: w.Site(r.Groups[0]).Site, since: w.Now.Sub(r.Since)}
+	removal, leaves := plan.Leaving(w)[u.rec.Name]
 	switch {
+	case leaves && r.Phase == fleet.RequestMade: // a promotion would stop the other site, and leave the group without a master
+		return operation.Finish(w, r, true, "operation "+removal.ID+" removes the group; nothing was changed")
+	case leaves:
+		return operation.Wait(r, "waits for operation "+removal.ID+", which removes the group")
 	case r.Phase == fleet.RequestMade && u.is != r.Site.From:
 		return operation.Finish(w, r, true, fmt.Sprintf("the group is %s under epoch %d by now; nothing was changed", u.is.State, u.is.Epoch))
 	case r.Phase == fleet.RequestMade:
@@ -135,7 +164,7 @@ func (u run) claim() (operation.Step, bool) {
 }
 
 func (u run) choose() (operation.Step, bool) {
-	servers, late, _ := u.instances(fleet.KindRedis)
+	servers, late, all := u.instances(fleet.KindRedis)
 	slices.SortStableFunc(servers, func(a, b told) int { return cmp.Compare(u.rank(a.node), u.rank(b.node)) })
 	var nodes []string
 	var data []fleet.SiteData
@@ -153,7 +182,10 @@ func (u run) choose() (operation.Step, bool) {
 		return operation.Wait(u.r, "waits until "+late[0]+" tells what it holds")
 	}
 	best, least := site.Furthest(data), u.r.Site.Least
-	if !data[best].Continues(least) {
+	switch {
+	case least.ReplID == "" && len(data) < all: // see resumeLost
+		return operation.Wait(u.r, "waits until every server has reported its data; to continue without the others, run redfleet site promote "+u.rec.Name+" again")
+	case least.ReplID != "" && !data[best].Continues(least):
 		return operation.Wait(u.r, fmt.Sprintf("no server that is heard holds what was announced (offset %d), and %s is the furthest (offset %d): "+
 			"bring the other one back, or run redfleet site promote %s again", least.Offset, nodes[best], data[best].Offset, u.rec.Name))
 	}
@@ -196,6 +228,9 @@ func (u run) start() (operation.Step, bool) {
 		return operation.Wait(u.r, "waits until most sentinels run; start their nodes, or see redfleet status "+u.rec.Name)
 	case len(late) > 0 && u.since < serversIn:
 		return operation.Wait(u.r, "waits until "+late[0]+" follows "+master)
+	}
+	if u.r.Site.Least.ReplID == "" { // see resumeLost
+		return u.end(fleet.SiteActive, master+" is the master")
 	}
 	lost := "what the other site took beyond that is not here"
 	if u.r.Site.Whole {

@@ -203,7 +203,7 @@ func forgetting(w fleet.World, r fleet.Request, o operation.Options) (operation.
 	var s operation.Step
 	for _, group := range r.Groups {
 		c, ok := circleOf(w, group)
-		if !ok || c.monitor == nil {
+		if !ok || c.monitor == nil || w.Site(group).Dormant() { // a promotion starts the sentinels with new files
 			continue
 		}
 		t := c.turn(r.With, o)
@@ -291,7 +291,7 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		if _, named := w.Spec.Spec.Group(group); !named {
 			continue
 		}
-		if a := assess.Group(w, group); a.State != fleet.GroupServing {
+		if a := assess.Group(w, group); a.State != fleet.GroupServing && a.State != fleet.GroupStandby {
 			return operation.Wait(r, "waits until group "+group+" is as it should be; redfleet verify says what is missing")
 		}
 	}

@@ -39,6 +39,10 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		if !serves {
 			continue
 		}
+		if why := w.Dormant(name); why != "" {
+			waits = append(waits, why)
+			continue
+		}
 		v := g.next()
 		if v != nil && v.result != nil {
 			r.Result = v.result

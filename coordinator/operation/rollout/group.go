@@ -89,6 +89,9 @@ func (g group) restarts() bool {
 
 // next decides the group's next step. It restarts a server only if mayEnd is set.
 func (g group) next(o operation.Options, mayEnd bool) verdict {
+	if why := g.w.Dormant(g.rec.Name); why != "" {
+		return g.wait(why, "")
+	}
 	rolling, servers := *g.rec.Settings.Rolling, g.nodes()
 	if len(rolling.Awaited) > 0 {
 		return g.await(o, servers)

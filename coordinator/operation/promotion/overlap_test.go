@@ -1,0 +1,150 @@
+package promotion_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
+	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// townAt returns a fleet whose group is in a site state, with the given operations.
+func townAt(t *testing.T, state fleet.SiteState, open ...fleet.Request) *operationtest.Town {
+	to := operationtest.New(t, fleet.Sentinel, 3)
+	to.W = assesstest.AtSite(stands(state))
+	to.W.Requests = map[string]fleet.Request{}
+	to.Plan()
+	for _, r := range open {
+		r.Groups, r.Since = []string{"main"}, to.W.Now
+		to.W.Requests[r.ID] = r
+	}
+	return to
+}
+
+// advance takes steps until none is due, with unchanged reports, and describes an operation.
+func advance(t *testing.T, to *operationtest.Town, id string) string {
+	t.Helper()
+	for range 20 {
+		s, due := to.Next(operation.Options{ID: func() string { return "own" }})
+		if !due {
+			_, progress, _ := strings.Cut(kinds.All().InWords(to.W.Requests[id]), ": ")
+			return progress
+		}
+		to.Take(s)
+	}
+	t.Fatalf("the operations do not come to rest: %+v", to.W.Requests)
+	return ""
+}
+
+func siteSwitch(id string, from, to fleet.SiteState) fleet.Request {
+	return fleet.Request{ID: id, Kind: fleet.RequestSite, Phase: fleet.RequestMade,
+		Site: fleet.SiteRequest{From: stands(from), To: fleet.Site{Epoch: 3, Turn: 2, State: to}}}
+}
+
+// TestSwitchPassesOtherOperations checks that only a removal of the group stops a promotion or demotion, whichever came first.
+func TestSwitchPassesOtherOperations(t *testing.T) {
+	for _, kind := range kinds.All() {
+		if kind.Name == fleet.RequestSite {
+			continue
+		}
+		for state, other := range map[string]fleet.Request{
+			"queued":  {Phase: fleet.RequestMade},
+			"running": {Phase: kind.Phases[0]},
+			"paused":  {Phase: kind.Phases[0], Paused: "me"},
+			"halted":  {Phase: kind.Phases[0], Halted: true},
+		} {
+			for _, r := range []fleet.Request{
+				siteSwitch("0", fleet.SiteStandby, fleet.SiteClaiming), siteSwitch("2", fleet.SiteStandby, fleet.SiteClaiming),
+				siteSwitch("0", fleet.SiteFenced, fleet.SiteDemoting), siteSwitch("2", fleet.SiteFenced, fleet.SiteDemoting),
+			} {
+				other.ID, other.Kind = "1", kind.Name
+				all := kinds.All()
+				for i := range all { // the other operation never ends
+					if all[i].Name != fleet.RequestSite {
+						all[i].Next = func(fleet.World, fleet.Request, operation.Options) (operation.Step, bool) {
+							return operation.Step{}, false
+						}
+						all[i].Gate, all[i].Own = nil, nil
+					}
+				}
+				to := townAt(t, r.Site.From.State, other, r)
+				for range 2 {
+					s, _ := all.Next(to.W, operation.Options{})
+					to.Take(s)
+				}
+				removes := kind.Name == fleet.RequestRemove || kind.Name == fleet.RequestRemake
+				if got := to.W.Requests[r.ID]; operation.Begun(got) == removes || removes && !strings.Contains(got.Outcome, "removes the group") {
+					t.Errorf("with a %s %s: %s", state, kind.Name, all.InWords(got))
+				}
+			}
+		}
+	}
+}
+
+// TestOperationsAfterASwitch checks what becomes of the operations at a site that is not active.
+func TestOperationsAfterASwitch(t *testing.T) {
+	const inactive = "group main is not the active site"
+	rollout := fleet.Rollout{Deadline: fleet.Duration(time.Minute), MaxUnavailable: 1}
+	for name, tc := range map[string]struct {
+		site  fleet.SiteState
+		other fleet.Request
+		want  string
+	}{
+		"a queued rollout":     {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestMade}, "done; " + inactive},
+		"a running rollout":    {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: rollout}, "waves; main: " + inactive},
+		"a resumed rollout":    {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: rollout, Resumed: true}, "waves; main: " + inactive},
+		"an overdue rollout":   {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: fleet.Rollout{MaxUnavailable: 1}}, "waves; halted: main: after 0s " + inactive},
+		"a queued reshape":     {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestMade}, "done; " + inactive},
+		"a running reshape":    {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestBegun}, "begun; " + inactive},
+		"a queued replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade}, "done; " + inactive},
+		"a fenced replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "settling; waits until group main"},
+		"a standby's":          {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "done; done: n4 leaves"},
+		"a running switchover": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n2"}, "done; no server is known to be the master (it is fenced"},
+		"settings":             {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestMade}, "begun; waits until redis-main"},
+	} {
+		tc.other.ID = "1"
+		to := townAt(t, tc.site, tc.other)
+		if got := advance(t, to, "1"); !strings.HasPrefix(got, tc.want) {
+			t.Errorf("%s: %s\nwant %s", name, got, tc.want)
+		}
+	}
+	if _, err := datacopy.New(townAt(t, fleet.SiteStandby).W, fleet.Request{}, "main"); err == nil || !strings.Contains(err.Error(), inactive) {
+		t.Errorf("a restore into a standby: %v", err)
+	}
+}
+
+// TestLostSwitchContinues checks the state that a Consul restore or `recover` leaves: the agents are switching, and no
+// operation is open.
+func TestLostSwitchContinues(t *testing.T) {
+	for name, tc := range map[string]struct {
+		site fleet.SiteState
+		// reported are the nodes that have reported their data.
+		reported []string
+		want     string
+	}{
+		"claiming":           {fleet.SiteClaiming, nil, "claiming; waits until the other site's master has stopped"},
+		"a server is silent": {fleet.SiteChoosing, []string{"n1", "n2"}, "choosing; waits until every server has reported"},
+		"choosing":           {fleet.SiteChoosing, []string{"n1", "n2", "n3"}, "starting; waits until n1 is the master"},
+		"starting":           {fleet.SiteStarting, nil, "done; done: n1 is the master"},
+		"demoting":           {fleet.SiteDemoting, nil, "done; done: n1 follows the other site"},
+		"active":             {fleet.SiteActive, nil, ""},
+		"standby":            {fleet.SiteStandby, nil, ""},
+		"fenced":             {fleet.SiteFenced, nil, ""},
+	} {
+		to := townAt(t, tc.site)
+		assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Site = fleet.Site{} })
+		for _, node := range tc.reported {
+			assesstest.Redis(to.W, node).Site.Holds = &fleet.SiteData{ReplID: "a", Offset: 9}
+		}
+		advance(t, to, "own")
+		to.W.Now = to.W.Now.Add(time.Minute)
+		if got := advance(t, to, "own"); !strings.HasPrefix(got, tc.want) || tc.want == "" && len(to.W.Requests) > 0 {
+			t.Errorf("%s: %s\nwant %s", name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+//go:build long
+
+package site
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
+)
+
+// TestSiteOverlapLong checks that a standby survives the demotion of a replaced master at the active site, and that a
+// promotion completes without loss although it meets a password rotation, a rollout and the loss of the standby's Consul.
+func TestSiteOverlapLong(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 3, withSentinels, nil)
+	home, away := p.home, p.away
+	away.apply()
+	l := p.load(home)
+	p.more(l, 100)
+	writes := l.stop()
+	p.awaitSync(home, home, home.all()...)
+	p.awaitSync(home, away, away.all()...)
+
+	// A forced failover leaves the old master running, so the agents demote it.
+	const demotes = "demoting the server on"
+	sentinel := redis.DialSentinel(fleet.Addr{Host: home.Host(1), Port: 26379}, password)
+	defer sentinel.Close()
+	waittest.For(t, patience, "a sentinel starts a failover", func() bool { return sentinel.Failover(t.Context(), "main") == nil })
+	waittest.For(t, patience, "an agent demotes the old master", func() bool { return strings.Contains(home.Log.String(), demotes) })
+	home.is(fleet.SiteActive)
+	l = p.load(home)
+	p.more(l, 100)
+	if lost := p.behind(l) + len(away.lacks(1, writes)); lost > 0 {
+		t.Errorf("the standby lacks %d writes", lost)
+	}
+	away.is(fleet.SiteStandby)
+
+	for _, s := range []*place{home, away} {
+		s.Run("credentials", "rotate", "main", "--password-file", s.WriteFile("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
+	}
+	home.Run("restart", "main", "--yes", "--soak", "2s", "--skip-gate", "disk,fsync,memory")
+	home.stopAgents(home.all()...) // the promotion waits for them to stop the master
+	l = p.load(home, away)
+	away.is(fleet.SiteStandby)
+	away.Try("site", "promote", "main", "--yes", "--timeout", "2s")
+	waittest.For(t, patience, "the standby's agents claim the epoch", func() bool { return away.ask(1).Mark.State == fleet.SiteClaiming })
+	away.recoverConsul()
+	home.start(home.all()...)
+	away.is(fleet.SiteActive)
+	home.is(fleet.SiteFenced)
+	waittest.For(t, patience, "the rollout reports why it waits", func() bool { return home.Try("operations").Contains("not the active site") })
+	home.switches("demote")
+	p.more(l, 100)
+	writes = l.stop()
+	p.awaitSync(away, home, home.all()...)
+	if lost := len(away.lacks(away.master(), writes)) + len(home.lacks(1, writes)); lost > 0 {
+		t.Errorf("%d writes are lost", lost)
+	}
+	if strings.Contains(away.Log.String(), demotes) {
+		t.Error("an agent demoted a server of the promoted site")
+	}
+}
+
+// recoverConsul deletes the site's records and rebuilds them with `redfleet recover`.
+func (s *place) recoverConsul() {
+	s.t.Helper()
+	_ = s.coordinator.Stop()
+	keys, err := s.Client.Keys(s.t.Context(), s.Keys.Prefix())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.stopAgents(s.all()...)
+	for _, key := range keys {
+		if _, err := s.Client.Txn(s.t.Context(), consul.Delete(key)); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.start(s.all()...)
+	waittest.For(s.t, patience, "the records are rebuilt", func() bool { return s.Try("recover", "--yes").Code == 0 })
+	s.coordinator = s.StartCoordinator(1, nil)
+}
