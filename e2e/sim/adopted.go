@@ -9,6 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
+	"github.com/redfleet/redfleet/coordinator/rebuild"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -58,7 +59,7 @@ func (j *judge) asItRan() {
 		return
 	}
 	var g fleet.Group
-	if read(w, keys.Group("main"), &g) && (g.Adopted == nil || g.Decision.Rule != "adopted") {
+	if read(w, keys.Group("main"), &g) && (g.Adopted == nil || g.Decision.Rule != "adopted" && g.Decision.Rule != rebuild.Rule) {
 		w.fail("one-election", "the master of a group that was built by hand was chosen by the rule %q", g.Decision.Rule)
 	}
 	for _, n := range w.nodes {
@@ -75,11 +76,14 @@ func (j *judge) asItRan() {
 // role change.
 func (j *judge) untouched(n *node, u *packaged) {
 	w := j.w
+	if w.isOff(n.host) {
+		return
+	}
 	if !u.runs() {
 		w.fail("fail-static", "%s on %s has ended", u.name, n.name)
 		return
 	}
-	failsOver := !w.schedule.oneMaster() || w.schedule.has(MoveMaster)
+	failsOver := !w.schedule.oneMaster() || w.schedule.has(MoveMaster) || w.schedule.Overlap.includes(failoverAction)
 	if failsOver || !strings.HasPrefix(string(u.instance), "redis-") {
 		return
 	}

@@ -28,7 +28,7 @@ func rolloutFlags() fleet.Rollout {
 // applyEdit models `redfleet spec show`, an edit of group main, and `redfleet apply`.
 func (w *World) applyEdit(edit func(*fleet.GroupSpec)) command {
 	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
-		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing {
+		if now.Spec == nil || now.Groups["main"].Phase != fleet.PhaseServing && !w.schedule.Overlap.includes(adoptAction) {
 			return nil, nil, errors.New("group main does not serve")
 		}
 		next := now.Spec.Spec
@@ -50,6 +50,7 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 	}
 	asked := change.Asked{Rollout: rolloutFlags()}
 	planner := admin.Planner{Judge: judgeDirectives, Key: func() (secret.Key, error) { return w.key, nil },
+		Files: func(string) ([]byte, error) { return []byte(handPassword), nil }, // only an adopted group has a password file
 		Usual: func(context.Context, string) (map[string]string, error) { return map[string]string{}, nil }}
 	p, err := planner.Plan(w.judge.ctx, next, now, asked)
 	if err != nil || len(p.Refused) > 0 {

@@ -299,5 +299,8 @@ func specOf(s Schedule, more bool) fleet.Spec {
 	if more {
 		spec.Groups = append(spec.Groups, group("more", 6380))
 	}
+	if s.Overlap.includes(adoptAction) { // a fleet without any group has no records to restore or recover
+		spec.Groups = []fleet.GroupSpec{group("more", 6380)}
+	}
 	return spec.WithDefaults()
 }

@@ -100,6 +100,10 @@ func (o *overlap) play(ctx context.Context) {
 		pending = append(pending, second)
 	}
 	o.finish(ctx)
+	if a.createsGroup && b.needsMove {
+		o.requireRefusal(ctx, first, pending[len(pending)-1])
+		return
+	}
 	if b.name == deadNodeAction { // the first may have been refused because of the dead node
 		slices.Reverse(pending)
 	}
@@ -112,6 +116,9 @@ func (o *overlap) play(ctx context.Context) {
 // prepare runs the actions' prerequisites and waits until the group is healthy.
 func (o *overlap) prepare(ctx context.Context, actions ...action) bool {
 	pause(ctx, 8*time.Second)
+	if o.schedule.adopts() {
+		return o.await(ctx, settleMost, func() string { return cmp.Or(o.verdict(), o.unadoptable()) })
+	}
 	for _, a := range actions {
 		if o.await(ctx, settleMost, o.verdict); a.prepare != nil {
 			o.submit(&submission{command: a.prepare(o.World)})
@@ -128,7 +135,7 @@ func (o *overlap) begin(ctx context.Context, a action) *submission {
 	ask, pausedAtOnce := a.ask(o.World), false
 	s := o.submit(&submission{command: func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		requests, spec, err := ask(now, create)
-		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && (brief(requests[last]) || a.name == rotateKeyAction) {
+		if last := len(requests) - 1; last >= 0 && o.cell.State == Paused && (brief(requests[last]) || a.name == rotateKeyAction || a.createsGroup) {
 			requests[last].Paused, pausedAtOnce = operatorName, true
 		}
 		return requests, spec, err
@@ -363,6 +370,23 @@ func (o *overlap) askAgain(ctx context.Context, s *submission) {
 	if why := o.incomplete(s); why != "" {
 		o.end(Stuck, "refused again, with nothing else under way: "+why)
 	}
+}
+
+// requireRefusal ends a cell whose second operation needs the adopted instances to move. The models lack that move, so the
+// cell ends when the adoption is complete and the operation is refused for that reason.
+func (o *overlap) requireRefusal(ctx context.Context, adoption, second *submission) {
+	if o.cell.Second == removeAction && o.mainSpec().Name == "" { // it cancelled the adoption
+		o.await(ctx, settleMost, func() string { return o.dataPlane(ctx) })
+	} else {
+		o.askAgain(ctx, adoption)
+		if o.cell.Second != deadNodeAction { // a group with a dead node does not pass verification
+			o.await(ctx, settleMost, o.unadopted)
+		}
+		if why := o.incomplete(o.submit(second)); !strings.Contains(why, "was adopted") {
+			o.end(Stuck, "it is not refused until the instances have moved: "+why)
+		}
+	}
+	o.checkData(ctx)
 }
 
 // unreported names a node whose report Consul lacks. An agent without instances notices at its next

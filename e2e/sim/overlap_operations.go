@@ -37,11 +37,19 @@ type action struct {
 	copies bool
 	// interrupts marks interruptions, which appear only as columns.
 	interrupts bool
+	// needsMove marks operations that must be refused until an adopted group has moved to redfleet's units.
+	needsMove bool
+	// createsGroup marks the adoption, which appears only as a row: no other operation can precede it.
+	createsGroup bool
+	// excludes gives the reason for each column that the action's rows omit.
+	excludes map[string]string
 }
 
 // The actions that the script of a cell treats specially.
 const (
+	adoptAction     = "adopt"
 	drainAction     = "drain"
+	failoverAction  = "failover"
 	upgradeAction   = "upgrade"
 	rotateKeyAction = "rotate-key"
 	removeAction    = "remove-group"
@@ -55,25 +63,30 @@ const (
 func actions() []action {
 	return []action{
 		{name: "settings", ask: raise("timeout")},
-		{name: "rollout", kind: RollOut, ask: raise(restartDirective), midway: fleet.RequestSoak, halt: killCanary},
-		{name: upgradeAction, kind: RollOut, ask: upgradeEngine, midway: fleet.RequestSoak, halt: killCanary},
-		{name: "failover", ask: switchOver},
-		{name: drainAction, kind: DrainNode, ask: drainMaster},
-		{name: "add-replica", kind: ReplaceNode, only: fleet.Sentinel, spares: 1, ask: addReplica, halt: haltRecord},
-		{name: "replace-node", kind: ReplaceNode, spares: 1, ask: replaceNode},
+		{name: "rollout", kind: RollOut, ask: raise(restartDirective), midway: fleet.RequestSoak, halt: killCanary, needsMove: true},
+		{name: upgradeAction, kind: RollOut, ask: upgradeEngine, midway: fleet.RequestSoak, halt: killCanary, needsMove: true},
+		{name: failoverAction, ask: switchOver},
+		{name: drainAction, kind: DrainNode, ask: drainMaster, needsMove: true},
+		{name: "add-replica", kind: ReplaceNode, only: fleet.Sentinel, spares: 1, ask: addReplica, halt: haltRecord, needsMove: true},
+		{name: "replace-node", kind: ReplaceNode, spares: 1, ask: replaceNode, needsMove: true},
 		{name: "scale-out", kind: ScaleCluster, only: fleet.Cluster, spares: 1, ask: scaleBy(1), midway: fleet.RequestMoving, halt: haltRecord},
 		{name: "scale-in", kind: ScaleCluster, only: fleet.Cluster, spares: 1, prepare: scaleBy(1), ask: scaleBy(-1), midway: fleet.RequestMoving, halt: haltRecord},
 		{name: "reshard", only: fleet.Cluster, ask: moveSlots, halt: haltRecord},
-		{name: "rotate-password", kind: RotatePassword, ask: fixed(Event{Kind: RotatePassword, Other: "5s"})},
-		{name: "users", kind: ChangeUsers, ask: addUser},
+		{name: "rotate-password", kind: RotatePassword, ask: fixed(Event{Kind: RotatePassword, Other: "5s"}), needsMove: true},
+		{name: "users", kind: ChangeUsers, ask: addUser, needsMove: true},
 		{name: "rotate-user", kind: RotateUser, prepare: fixed(Event{Kind: ChangeUsers}), ask: fixed(Event{Kind: RotateUser, Other: "5s"})},
-		{name: "tls", kind: ChangeTLS, ask: toggleTLS},
+		{name: "tls", kind: ChangeTLS, ask: toggleTLS, needsMove: true},
 		{name: "new-issuer", kind: RotateIssuer, prepare: fixed(Event{Kind: ChangeTLS}), ask: fixed(Event{Kind: RotateIssuer, Other: "5s"})},
 		{name: rotateKeyAction, kind: RotatePassword, ask: rotateFleetKey},
 		{name: "restore", ask: copyInto(fleet.RequestRestore), copies: true, halt: killCopy},
 		{name: "import", ask: copyInto(fleet.RequestImport), copies: true, halt: killCopy},
-		{name: removeAction, ask: removeGroup},
-		{name: deadNodeAction, kind: ReplaceNode, spares: 1, ask: replaceDeadNode, interrupts: true},
+		{name: removeAction, ask: removeGroup, needsMove: true},
+		{name: adoptAction, kind: AdoptGroup, only: fleet.Sentinel, ask: adoptGroup, createsGroup: true, excludes: map[string]string{
+			"settings":    "an adopted server gets settings when it moves to redfleet's unit, which is not simulated; see adoptionUnderFaults",
+			"rotate-user": "a group can have users only after that move",
+			"new-issuer":  "a group can have TLS only after that move",
+		}},
+		{name: deadNodeAction, kind: ReplaceNode, spares: 1, ask: replaceDeadNode, interrupts: true, needsMove: true},
 		{name: olderSnapshot, kind: Rollback, interrupts: true},
 		{name: midwaySnapshot, kind: Rollback, interrupts: true},
 		{name: recoverAction, kind: LoseConsul, interrupts: true},
@@ -100,6 +113,8 @@ func (w *World) unusedNode() string {
 	w.sparesUsed++
 	return "n" + strconv.Itoa(nodeCount+w.sparesUsed)
 }
+
+func adoptGroup(w *World) command { return verb(w.adoption).command() }
 
 // raise increases a numeric directive.
 func raise(directive string) func(*World) command {

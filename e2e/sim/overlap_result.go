@@ -41,6 +41,12 @@ func (o *overlap) checkEnd(ctx context.Context) {
 	if read(o.World, keys.Secret("main"), &sec); sec.Recipient != o.key.Newest() {
 		o.end(Silent, "the group's secret is not encrypted with the newest fleet key")
 	}
+	o.checkData(ctx)
+}
+
+// checkData checks that adopted instances are untouched, and counts the lost writes.
+func (o *overlap) checkData(ctx context.Context) {
+	o.judge.asItRan()
 	o.cell.Lost = o.lostWrites(ctx)
 }
 

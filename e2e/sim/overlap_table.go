@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -41,13 +42,18 @@ func (c Cell) String() string {
 	return fmt.Sprintf("topology=%s first=%s state=%s second=%s", c.Topology, c.First, c.State, c.Second)
 }
 
-// Cells returns all cells of the overlap table.
-func Cells() (all []Cell) {
+// Cells returns all cells of the overlap table. A cell's position is its seed, so new rows go last.
+func Cells() []Cell {
+	columns := slices.DeleteFunc(actions(), func(a action) bool { return a.createsGroup })
+	return append(cellsOf(columns, columns), cellsOf([]action{actionNamed(adoptAction)}, columns)...)
+}
+
+func cellsOf(rows, columns []action) (all []Cell) {
 	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Cluster} {
-		for _, first := range actions() {
+		for _, first := range rows {
 			for _, state := range []string{Running, Paused, Halted} {
-				for _, second := range actions() {
-					if cmp.Or(first.only, topology) == topology && cmp.Or(second.only, topology) == topology && first.canBe(state) {
+				for _, second := range columns {
+					if cmp.Or(first.only, topology) == topology && cmp.Or(second.only, topology) == topology && first.canBe(state) && first.excludes[second.name] == "" {
 						all = append(all, Cell{Topology: topology, First: first.name, State: state, Second: second.name})
 					}
 				}
