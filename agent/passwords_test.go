@@ -2,8 +2,6 @@ package agent
 
 import (
 	"io"
-	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/pki"
@@ -29,10 +28,7 @@ func must[T any](v T, err error) T {
 // TestSecretsBesideAnOlderRelease checks that certificates and users survive when older daemons
 // write or store secrets without them.
 func TestSecretsBesideAnOlderRelease(t *testing.T) {
-	stand := devconsul.New(devconsul.Options{})
-	server := httptest.NewServer(stand.Handler())
-	client := must(consul.New(consul.Options{Address: strings.TrimPrefix(server.URL, "http://")}))
-	t.Cleanup(func() { client.Close(); stand.Close(); server.CloseClientConnections(); server.Close() })
+	_, client := devconsultest.Connect(t, devconsul.Options{})
 	log, key, keys, now := logrus.New(), must(secret.GenerateKey()), fleet.KeysOf("shop"), time.Now()
 	log.SetOutput(io.Discard)
 	ca := must(pki.NewAuthority(key, "shop", now))

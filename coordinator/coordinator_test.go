@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -62,15 +62,8 @@ func (l *lines) count(text string) int {
 func newScene(t *testing.T, nodes int) *scene {
 	t.Helper()
 	s := &scene{t: t, keys: fleet.KeysOf("shop"), log: &lines{}}
-	s.server = devconsul.New(devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1})
-	h := httptest.NewServer(s.server.Handler())
-	t.Cleanup(func() { s.server.Close(); h.CloseClientConnections(); h.Close() })
-	s.addr = strings.TrimPrefix(h.URL, "http://")
-	var err error
-	if s.client, err = consul.New(consul.Options{Address: s.addr}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.client.Close)
+	s.server, s.addr = devconsultest.Start(t, devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1})
+	s.client = devconsultest.Client(t, consul.Options{Address: s.addr})
 	key, err := secret.GenerateKey()
 	if err != nil {
 		t.Fatal(err)
@@ -262,7 +255,7 @@ func TestAStalePlanIsNotWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := &daemon{name: "c1", fleet: "shop", keys: s.keys, client: s.client, key: key, effects: effect.New(nil), log: log, now: time.Now}
-	err = s.client.Lease(s.keys.Lease(), "c1", 10*time.Second, 0).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
+	err = s.client.Lease(s.keys.Lease(), "c1", time.Minute, 0).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
 		a := &term{daemon: d, held: held}
 		w := fleet.World{}
 		first := plan.Plan{FleetID: "f", Epoch: 1, Goals: []fleet.Goal{{Format: fleet.Format, Node: "n1", Epoch: 1}}}

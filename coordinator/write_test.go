@@ -47,7 +47,7 @@ func (s *scene) leads(do func(ctx context.Context, wr *writer) error) {
 		}
 		return nil
 	})
-	err = s.client.Lease(s.keys.Lease(), "c1", 10*time.Second, 0).Run(s.t.Context(), func(ctx context.Context, held *consul.Held) error {
+	err = s.client.Lease(s.keys.Lease(), "c1", time.Minute, 0).Run(s.t.Context(), func(ctx context.Context, held *consul.Held) error {
 		spec, _, err := s.client.Get(ctx, s.keys.Spec())
 		if err != nil {
 			return err

@@ -20,12 +20,13 @@ import (
 	"github.com/redfleet/redfleet/internal/process"
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 	"github.com/redfleet/redfleet/templates"
 )
 
-// TestStartDoesNotWaitForGood checks that a start times out while a child of the old process, such
+// TestStartTimesOut checks that a start times out while a child of the old process, such
 // as a background save, holds the unit's lock. Waiting would stall the agent's other instances.
-func TestStartDoesNotWaitForGood(t *testing.T) {
+func TestStartTimesOut(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	store, err := state.Open(filepath.Join(dir, "state"))
@@ -48,7 +49,7 @@ func TestStartDoesNotWaitForGood(t *testing.T) {
 	}
 	a := &Applier{DataDir: dir, Store: store, Starter: units, Effects: effect.New(nil),
 		Engines: map[string]engine.Engine{fleet.EngineRedis: {Server: "/bin/true"}}}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit)
 	defer cancel()
 	if err := a.start(ctx, converge.Step{}, Target{Goal: goal}); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 		t.Errorf("the start gave %v, the test's own time: %v", err, ctx.Err())

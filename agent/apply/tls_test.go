@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"fmt"
 	"math"
 	"testing"
 
@@ -11,17 +10,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestEndClearAfterACut checks recovery from a switch to TLS that was interrupted before it
 // recorded the last plaintext connection.
 func TestEndClearAfterACut(t *testing.T) {
 	t.Parallel()
-	addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
-	conf := redistest.Write(t, t.TempDir(), "redis.conf", fmt.Appendf(nil, "bind %s\nport %d\n", addr.Host, addr.Port))
-	redistest.Start(t, conf, addr.String(), "")
+	_, addr := redistest.Serve(t, t.TempDir(), "")
 	connect := func() (*redis.Server, int64) {
-		s := redis.Network{}.Server(addr, "")
+		s := redis.DialTimeout(addr, "", waittest.Limit)
 		t.Cleanup(func() { _ = s.Close() })
 		id, err := s.ConnectionID(t.Context())
 		if err != nil {

@@ -82,22 +82,22 @@ func TestJudge(t *testing.T) {
 		want Verdict
 		said string
 	}{
-		"empty and unused":            {with(func(*fact) {}), TakeOut, "no key, no client, no data"},
-		"a key":                       {with(func(f *fact) { f.use.keys = 1 }), Refuse, "holds 1 key"},
-		"a client":                    {with(func(f *fact) { f.use.clients = 1 }), Refuse, "1 client"},
-		"replicas":                    {with(func(f *fact) { f.use.replicas = 2 }), Refuse, "2 replicas"},
-		"a replica":                   {with(func(f *fact) { f.use.replica = true }), Refuse, "is a replica"},
-		"data on disk":                {with(func(f *fact) { f.data = "there is data in /var/lib/redis" }), Refuse, "there is data"},
-		"no answer":                   {with(func(f *fact) { f.askErr = errors.New("WRONGPASS") }), Refuse, "cannot be asked whether it is empty (WRONGPASS)"},
-		"no configuration":            {with(func(f *fact) { f.unreadable = errors.New("denied"); f.settings = settings{} }), Refuse, "cannot be read (denied)"},
-		"an operator's own unit":      {with(func(f *fact) { f.unit.Fragment = ownUnit }), Refuse, "no package's"},
-		"stopped, with data, at boot": {with(func(f *fact) { f.unit.Running = false; f.data = "there is data in /x" }), Refuse, "there is data"},
-		"stopped, empty, at boot":     {with(func(f *fact) { f.unit.Running = false }), TakeOut, "unused"},
-		"off for good, with data":     {with(func(f *fact) { f.unit.Running, f.unit.Enabled, f.data = false, false, "there is data" }), Leave, "neither runs"},
-		"masked":                      {with(func(f *fact) { f.unit.Running, f.unit.Masked = false, true }), Leave, "neither runs"},
-		"masked, and runs still":      {with(func(f *fact) { f.unit.Masked, f.use.keys = true, 1 }), Refuse, "1 key"},
-		"a sentinel that watches":     {with(func(f *fact) { f.sentinel, f.settings.watches = true, []string{"it watches shop"} }), Refuse, "watches shop"},
-		"an unused sentinel":          {with(func(f *fact) { f.sentinel = true }), TakeOut, "its package's example"},
+		"empty and unused":                {with(func(*fact) {}), TakeOut, "no key, no client, no data"},
+		"a key":                           {with(func(f *fact) { f.use.keys = 1 }), Refuse, "holds 1 key"},
+		"a client":                        {with(func(f *fact) { f.use.clients = 1 }), Refuse, "1 client"},
+		"replicas":                        {with(func(f *fact) { f.use.replicas = 2 }), Refuse, "2 replicas"},
+		"a replica":                       {with(func(f *fact) { f.use.replica = true }), Refuse, "is a replica"},
+		"data on disk":                    {with(func(f *fact) { f.data = "there is data in /var/lib/redis" }), Refuse, "there is data"},
+		"no answer":                       {with(func(f *fact) { f.askErr = errors.New("WRONGPASS") }), Refuse, "cannot be asked whether it is empty (WRONGPASS)"},
+		"no configuration":                {with(func(f *fact) { f.unreadable = errors.New("denied"); f.settings = settings{} }), Refuse, "cannot be read (denied)"},
+		"an operator's own unit":          {with(func(f *fact) { f.unit.Fragment = ownUnit }), Refuse, "no package's"},
+		"stopped, with data, at boot":     {with(func(f *fact) { f.unit.Running = false; f.data = "there is data in /x" }), Refuse, "there is data"},
+		"stopped, empty, at boot":         {with(func(f *fact) { f.unit.Running = false }), TakeOut, "unused"},
+		"stopped and disabled, with data": {with(func(f *fact) { f.unit.Running, f.unit.Enabled, f.data = false, false, "there is data" }), Leave, "neither runs"},
+		"masked":                          {with(func(f *fact) { f.unit.Running, f.unit.Masked = false, true }), Leave, "neither runs"},
+		"masked, and runs still":          {with(func(f *fact) { f.unit.Masked, f.use.keys = true, 1 }), Refuse, "1 key"},
+		"a sentinel that watches":         {with(func(f *fact) { f.sentinel, f.settings.watches = true, []string{"it watches shop"} }), Refuse, "watches shop"},
+		"an unused sentinel":              {with(func(f *fact) { f.sentinel = true }), TakeOut, "its package's example"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := judge(tc.f)
@@ -180,9 +180,17 @@ func TestRealSentinel(t *testing.T) {
 	conf := redistest.Write(t, dir, "sentinel.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nsentinel monitor mymaster 127.0.0.1 %d 2\n", port, dir, serverPort))
 	p := redistest.Start(t, conf, fmt.Sprintf("127.0.0.1:%d", port), "", "--sentinel")
 	u := systemd.Unit{Name: "redis-sentinel.service", Fragment: shippedUnit, Running: true, Argv: []string{"/usr/bin/redis-sentinel", conf}}
-	if got := judge(gather(t.Context(), u, nil)); got.Verdict != Refuse || !strings.Contains(got.Found, "1 client") {
-		t.Errorf("with a client: %+v", got)
+	awaitRefusal := func(unused []string, reason string) {
+		t.Helper()
+		waittest.For(t, waittest.Limit, "it is refused for "+reason, func() bool {
+			got := judge(gather(t.Context(), u, unused))
+			if got.Verdict != Refuse {
+				t.Fatalf("with %s: %+v", reason, got)
+			}
+			return strings.Contains(got.Found, reason)
+		})
 	}
+	awaitRefusal(nil, "1 client")
 	waittest.For(t, waittest.Limit, "the sentinel has both of its connections", func() bool { return server.Info("connected_clients") == "3" })
 	_ = server.Client.Close()
 	_ = p.Client.Close()
@@ -195,9 +203,7 @@ func TestRealSentinel(t *testing.T) {
 	waittest.For(t, waittest.Limit, "the server that it watches is unused too", func() bool {
 		return judge(gather(t.Context(), u, []string{unused.clients})).Verdict == TakeOut
 	})
-	if got := judge(gather(t.Context(), u, []string{"sentinel-00000000-"})); got.Verdict != Refuse || !strings.Contains(got.Found, "2 clients") {
-		t.Errorf("watched by another sentinel: %+v", got)
-	}
+	awaitRefusal([]string{"sentinel-00000000-"}, "2 clients") // those of another sentinel
 }
 
 func TestIncludesAreRefused(t *testing.T) {

@@ -13,8 +13,10 @@ import (
 
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -143,7 +145,8 @@ func TestSurveyOfOwnUnits(t *testing.T) {
 			}
 			none := func(context.Context, string) (map[string]string, error) { return nil, nil }
 			found, err := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
-				Units: func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
+				Network: redis.Network{Timeout: waittest.Limit},
+				Units:   func(context.Context, ...string) ([]systemd.Unit, error) { return units, nil },
 				Judge: func(_ context.Context, _ string, _ fleet.Directives) (engine.Verdict, error) {
 					return engine.Verdict{}, nil
 				},

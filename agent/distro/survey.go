@@ -78,7 +78,7 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 		refuse("%v", errNoPort)
 		return f
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(askTimeout, s.Network.Timeout))
 	defer cancel()
 	if f.Kind == fleet.KindSentinel {
 		err = s.sentinel(ctx, set, &f)

@@ -13,9 +13,11 @@ import (
 
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func parsed(t *testing.T, text string) []redisconf.Directive {
@@ -160,7 +162,8 @@ func TestTheServersFolder(t *testing.T) {
 	redistest.Start(t, conf, f.Addr.String(), "")
 	none := func(context.Context, string) (map[string]string, error) { return nil, nil }
 	s := Surveyor{Host: "127.0.0.1", DataDir: t.TempDir(), Defaults: none, Seeds: none, Digest: func(secret.Password) string { return "" },
-		Judge: func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
+		Network: redis.Network{Timeout: waittest.Limit},
+		Judge:   func(context.Context, string, fleet.Directives) (engine.Verdict, error) { return engine.Verdict{}, nil }}
 	if err := s.server(t.Context(), settings{dir: "./no-such-folder"}, &f); err != nil {
 		t.Fatal(err)
 	}

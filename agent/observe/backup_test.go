@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/rdb"
 	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -76,7 +77,7 @@ func TestAnAOFThatWasRemoved(t *testing.T) {
 	w := &watched{}
 	gone := func() bool {
 		t.Helper()
-		c := o.redis().Server(g.Addr, "")
+		c := redis.DialTimeout(g.Addr, "", waittest.Limit)
 		defer c.Close()
 		info, err := c.Observe(t.Context())
 		if err != nil {

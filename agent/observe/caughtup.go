@@ -43,7 +43,7 @@ func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) 
 		return false
 	}
 	w.keysAt = o.Now()
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(askTimeout, o.timeout))
 	defer cancel()
 	c := w.via.Server(info.Master, w.password.Reveal())
 	defer c.Close()

@@ -16,11 +16,9 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	t.Parallel()
 	g := fleet.InstanceGoal{Monitor: &fleet.Monitor{}}
 	start := func() *redistest.Proc {
-		at := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
+		p, at := redistest.Serve(t, t.TempDir(), "", "repl-diskless-sync no")
 		g.Servers = append(g.Servers, fleet.Member{Addr: at})
-		dir := t.TempDir()
-		conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nsave \"\"\nrepl-diskless-sync-delay 0\n", at.Port, dir))
-		return redistest.Start(t, conf, at.String(), "")
+		return p
 	}
 	old, next, other := start(), start(), start()
 	g.Addr = g.Servers[0].Addr
@@ -32,6 +30,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 		waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return p.Info("master_link_status") == "up" })
 	}
 	o := New(t.TempDir(), nil, nil, time.Now)
+	o.timeout = waittest.Limit
 	defer o.Close()
 	branched := func() bool {
 		c := o.redis().Server(g.Addr, "")
@@ -53,11 +52,11 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 	if branched() {
 		t.Error("a master is not to be promoted")
 	}
-	next.Do("CONFIG", "SET", "rdb-key-save-delay", "3000000")
+	next.Do("CONFIG", "SET", "rdb-key-save-delay", "600000000") // holds the full sync until it is restarted below
 	follow(old, 1)
 	waittest.For(t, waittest.Limit, "the old master is known for what it is", branched)
 	if old.Info("master_link_status") == "up" {
-		t.Error("it was in step before")
+		t.Error("it is already in sync")
 	}
 	cutOff := func() bool {
 		c := o.redis().Server(g.Addr, "")
@@ -66,6 +65,8 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 		return err == nil && o.cutOff(t.Context(), g, &watched{}, info)
 	}
 	waittest.For(t, waittest.Limit, "the replica has no link while its master responds", cutOff)
+	next.Do("CONFIG", "SET", "rdb-key-save-delay", "0")
+	next.Do("CLIENT", "KILL", "TYPE", "replica")
 	if inSync(old); cutOff() {
 		t.Error("it has its link")
 	}
@@ -78,19 +79,15 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 // not delay the next comparison.
 func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
 	t.Parallel()
-	start := func(more string) (*redistest.Proc, fleet.Addr) {
-		at, dir := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}, t.TempDir()
-		conf := fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nsave \"\"\nrepl-diskless-sync-delay 0\n%s", at.Port, dir, more)
-		return redistest.Start(t, redistest.Write(t, dir, "redis.conf", conf), at.String(), ""), at
-	}
-	master, at := start("repl-ping-replica-period 3600\n")
+	master, at := redistest.Serve(t, t.TempDir(), "", "repl-ping-replica-period 3600")
 	master.Do("MSET", "a", "1", "b", "1", "c", "1")
-	replica, its := start(fmt.Sprintf("replicaof %s %d\nreplica-read-only no\n", at.Host, at.Port))
+	replica, its := redistest.Serve(t, t.TempDir(), "", fmt.Sprintf("replicaof %s %d", at.Host, at.Port), "replica-read-only no")
 	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return replica.Info("master_link_status") == "up" })
 	replica.Do("FLUSHALL")
 	o := New(t.TempDir(), nil, nil, time.Now)
+	o.timeout = waittest.Limit
 	defer o.Close()
-	w := &watched{keys: 3, server: o.redis().Server(its, "")}
+	w := &watched{keys: 3, via: o.redis(), server: o.redis().Server(its, "")}
 	defer w.close()
 	info, err := w.server.Observe(t.Context())
 	if err != nil {

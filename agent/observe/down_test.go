@@ -2,7 +2,6 @@ package observe
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,10 +36,7 @@ func TestServerThatLoads(t *testing.T) {
 // TestOnlyTheProbe checks that a lone probe key is distinguished from client data, also on a
 // disconnected replica (no-empty-master).
 func TestOnlyTheProbe(t *testing.T) {
-	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
-	at := fleet.Addr{Host: "127.0.0.1", Port: port}
-	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nrequirepass pw\nsave \"\"\n", port, dir))
-	server := redistest.Start(t, conf, at.String(), "pw")
+	server, at := redistest.Serve(t, t.TempDir(), "pw")
 	g := fleet.InstanceGoal{Group: "main", Addr: fleet.Addr{Host: "n1", Port: 6379}, Servers: []fleet.Member{{Node: "n2", Addr: at}}}
 	probe := fleet.ProbeKey("main")
 	for _, step := range []struct {

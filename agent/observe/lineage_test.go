@@ -30,22 +30,17 @@ func TestFileLineageWithoutAKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	start := func(dir, more string) (*redistest.Proc, fleet.Addr) {
-		at := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
-		conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil,
-			"bind 127.0.0.1\nport %[1]d\ndir %[2]s\nrequirepass %[3]s\nmasterauth %[3]s\nsave \"\"\nrepl-diskless-sync-delay 0\n%[4]s", at.Port, dir, password.Reveal(), more))
-		return redistest.Start(t, conf, at.String(), password.Reveal()), at
-	}
-	master, at := start(t.TempDir(), "")
+	master, at := redistest.Serve(t, t.TempDir(), password.Reveal())
 	g := fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, "main", 6379), Kind: fleet.KindRedis, Group: "main", Assigned: fleet.Running}
 	o := New(t.TempDir(), store, active{}, time.Now)
+	o.timeout = waittest.Limit
 	defer o.Close()
 	dir := apply.Dir(o.DataDir, g.ID)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
 
-	synced, _ := start(dir, fmt.Sprintf("appendonly yes\nreplicaof 127.0.0.1 %d\n", at.Port))
+	synced, _ := redistest.Serve(t, dir, password.Reveal(), "appendonly yes", fmt.Sprintf("replicaof 127.0.0.1 %d", at.Port))
 	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return synced.Info("master_link_status") == "up" })
 	first := master.Info("master_replid")
 	synced.Stop(syscall.SIGKILL)
@@ -53,15 +48,10 @@ func TestFileLineageWithoutAKey(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	alone, self := start(dir, "appendonly yes\n")
+	alone, self := redistest.Serve(t, dir, password.Reveal(), "appendonly yes")
 	g.Addr = self
-	var seen Seen
-	waittest.For(t, waittest.Limit, "the server answers a look in time", func() bool {
-		seen = o.Look(t.Context(), g, password)
-		return seen.Info != nil
-	})
-	switch {
-	case seen.Info.Keys != 0 || seen.Info.ReplID == first || seen.Info.ReplID2 == first:
+	switch seen := o.Look(t.Context(), g, password); {
+	case seen.Info == nil || seen.Info.Keys != 0 || seen.Info.ReplID == first || seen.Info.ReplID2 == first:
 		t.Fatalf("it does not run without a key in a history of its own: %+v, %s", seen.Info, seen.Answer)
 	case seen.FileLineage != first:
 		t.Errorf("its files are of lineage %q, want %q", seen.FileLineage, first)

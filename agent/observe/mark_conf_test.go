@@ -66,23 +66,18 @@ func TestRewriteOfANewRole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	start := func() (*redistest.Proc, fleet.Addr) {
-		at := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
-		conf := redistest.Write(t, t.TempDir(), "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\nsave \"\"\n", at.Port))
-		return redistest.Start(t, conf, at.String(), ""), at
-	}
-	server, at := start()
-	_, other := start()
+	server, at := redistest.Serve(t, t.TempDir(), "")
+	_, other := redistest.Serve(t, t.TempDir(), "")
 	now := time.Now()
 	o := New(t.TempDir(), store, active{}, func() time.Time { return now })
+	o.timeout = waittest.Limit
 	defer o.Close()
 	g := fleet.InstanceGoal{ID: fleet.NewInstanceID(fleet.KindRedis, "main", 6379), Kind: fleet.KindRedis, Group: "main", Assigned: fleet.Running, Addr: at}
 	due := func() bool {
-		var seen Seen
-		waittest.For(t, waittest.Limit, "the server answers a look in time", func() bool {
-			seen = o.Look(t.Context(), g, secret.Password{})
-			return seen.Info != nil
-		})
+		seen := o.Look(t.Context(), g, secret.Password{})
+		if seen.Info == nil {
+			t.Fatalf("the server does not respond: %s", seen.Answer)
+		}
 		return seen.Facts.Redis.RewriteDue
 	}
 	if !due() {

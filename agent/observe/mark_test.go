@@ -9,7 +9,9 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestEmptyMark checks that files modified since the last poll are not marked as empty based on a
@@ -24,7 +26,7 @@ func TestEmptyMark(t *testing.T) {
 	}
 	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nappendonly yes\nappendfsync always\n", g.Addr.Port, dir))
 	s := redistest.Start(t, conf, g.Addr.String(), "")
-	w := &watched{server: o.redis().Server(g.Addr, "")}
+	w := &watched{server: redis.DialTimeout(g.Addr, "", waittest.Limit)}
 	defer w.close()
 	first := o.emptyMark(t.Context(), g, w)
 	if first == "" {

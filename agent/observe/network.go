@@ -34,7 +34,7 @@ func (Machine) Local(host netip.Addr) error { return netport.Local(host) }
 func (Machine) Owner(addr netip.AddrPort) (netport.Process, bool) { return netport.Owner(addr) }
 
 // redis returns a plaintext network, for instances outside the group.
-func (o *Observer) redis() redis.Network { return redis.Network{Dialer: o.Network} }
+func (o *Observer) redis() redis.Network { return redis.Network{Dialer: o.Network, Timeout: o.timeout} }
 
 // Via returns the network for a group's instances, with its TLS mode and login.
 func (o *Observer) Via(g fleet.InstanceGoal) redis.Network {

@@ -49,6 +49,8 @@ type Observer struct {
 
 	watched map[fleet.InstanceID]*watched
 	sites   map[string]*sites
+	// timeout lets tests extend the timeouts of queries.
+	timeout time.Duration
 }
 
 // watched is the state kept for an instance between polls.

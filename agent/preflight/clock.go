@@ -50,7 +50,7 @@ func gatherClocks(ctx context.Context, in *Input) ([]clockFact, error) {
 	}
 	transport := &http.Transport{DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
-	client := &http.Client{Transport: transport, Timeout: dialTimeout}
+	client := &http.Client{Transport: transport, Timeout: max(dialTimeout, in.timeout)}
 	var wait sync.WaitGroup
 	for i, node := range nodes {
 		wait.Go(func() {

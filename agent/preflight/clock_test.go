@@ -2,20 +2,21 @@ package preflight
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
-// agentAt starts a fake peer agent with a skewed clock. Real agents on one kernel share a clock.
-func agentAt(t *testing.T, ahead time.Duration, old bool) string {
-	t.Helper()
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// skewedAgent is a fake peer agent with a skewed clock. Real agents on one kernel share a clock.
+func skewedAgent(ahead time.Duration, old bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
 		now := time.Now().Add(ahead).UTC()
 		w.Header().Set("Date", now.Format(http.TimeFormat))
 		if old || r.URL.Path != ClockPath {
@@ -23,9 +24,7 @@ func agentAt(t *testing.T, ahead time.Duration, old bool) string {
 			return
 		}
 		fmt.Fprintln(w, now.Format(time.RFC3339Nano))
-	}))
-	t.Cleanup(s.Close)
-	return s.Listener.Addr().String()
+	}
 }
 
 func TestClock(t *testing.T) {
@@ -36,7 +35,7 @@ func TestClock(t *testing.T) {
 		seen  string
 	}{
 		"together":               {0, false, OK, "n2 is "},
-		"a little":               {800 * time.Millisecond, false, OK, "ahead"}, // exceeds half of a slow round trip
+		"a little":               {800 * time.Millisecond, false, OK, "800ms ahead"},
 		"behind":                 {-10 * time.Second, false, Warning, "behind"},
 		"far ahead":              {90 * time.Minute, false, Error, "1h"},
 		"an old agent":           {0, true, OK, "n2 is "},
@@ -44,17 +43,23 @@ func TestClock(t *testing.T) {
 		"an old one, a little":   {800 * time.Millisecond, true, OK, "n2 is "}, // within the Date header's resolution
 		"an old one, far behind": {-time.Minute, true, Error, "behind"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			host, port, err := net.SplitHostPort(agentAt(t, c.ahead, c.old))
-			if err != nil {
-				t.Fatal(err)
-			}
-			in := &Input{Config: config(), Plan: peers(Peer{Node: "n2", Host: host, Ports: []int{6379}})}
-			in.Config.HTTP = net.JoinHostPort("127.0.0.1", port)
-			if f := runOne(t.Context(), t, "clock", in); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
-				t.Errorf("%+v; want %s with %q", f, c.want, c.seen)
+		synctest.Test(t, func(t *testing.T) {
+			in, client := &Input{}, &http.Client{Transport: devconsultest.Direct{Handler: skewedAgent(c.ahead, c.old)}}
+			if f := judgeClocks(in, []clockFact{in.clockOf(t.Context(), client, "n2", "n2:6481")}); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
+				t.Errorf("%s: %+v; want %s with %q", name, f, c.want, c.seen)
 			}
 		})
+	}
+}
+
+// TestClockOfAPeer checks that a peer is queried on the port of the local agent.
+func TestClockOfAPeer(t *testing.T) {
+	s := httptest.NewServer(skewedAgent(90*time.Minute, false))
+	defer s.Close()
+	in := &Input{Config: config(), Plan: peers(Peer{Node: "n2", Host: "127.0.0.1", Ports: []int{6379}}), timeout: waittest.Limit}
+	in.Config.HTTP = s.Listener.Addr().String()
+	if f := runOne(t.Context(), t, "clock", in); f.Status != Error || !strings.Contains(f.Found, "n2 is 1h") {
+		t.Errorf("%+v", f)
 	}
 }
 

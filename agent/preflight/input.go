@@ -54,6 +54,8 @@ type Input struct {
 
 	listeners *listeners
 	distro    distroFact
+	// timeout lets tests extend dialTimeout.
+	timeout time.Duration
 }
 
 // Consul is the read-only subset of the client that the checks use (hazard K6).

@@ -97,7 +97,7 @@ func (in *Input) try(ctx context.Context, w *wayFact) {
 }
 
 func (in *Input) dial(ctx context.Context, w *wayFact) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(dialTimeout, in.timeout))
 	defer cancel()
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", w.at)
 	var timeout interface{ Timeout() bool }
@@ -119,7 +119,7 @@ func (in *Input) dial(ctx context.Context, w *wayFact) {
 
 // greeting reads the peer's greeting into w. Redis sends none, in which case w is unchanged.
 func (in *Input) greeting(c net.Conn, w *wayFact) {
-	_ = c.SetReadDeadline(time.Now().Add(dialTimeout / 2)) // an error surfaces in the read
+	_ = c.SetReadDeadline(time.Now().Add(max(dialTimeout, in.timeout) / 2)) // an error surfaces in the read
 	line, _ := bufio.NewReader(c).ReadString('\n')
 	fields := strings.Fields(line)
 	if len(fields) != 3 || fields[0] != greetingWord {

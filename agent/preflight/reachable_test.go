@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // peers returns a plan with one local server and the given peers.
@@ -37,7 +38,7 @@ func TestReachable(t *testing.T) {
 		"alone":                    {peers(), NotApplicable, "nothing on other nodes"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := runOne(t.Context(), t, "reachable", &Input{Config: config(), Plan: c.plan})
+			f := runOne(t.Context(), t, "reachable", &Input{Config: config(), Plan: c.plan, timeout: waittest.Limit})
 			if f.Status != c.want || !strings.Contains(f.Found, c.seen) {
 				t.Errorf("%+v; want %s with %q", f, c.want, c.seen)
 			}
@@ -81,7 +82,7 @@ func TestSilence(t *testing.T) {
 func TestListen(t *testing.T) {
 	port2, port3 := closedPort(t, "127.0.0.2"), closedPort(t, "127.0.0.3")
 	node := func(name, host string, port int, beside ...Peer) *Input {
-		in := &Input{Config: config(), Plan: peers(beside...), Root: machine(t, nil), Listen: 1500 * time.Millisecond}
+		in := &Input{Config: config(), Plan: peers(beside...), Root: machine(t, nil), Listen: waittest.Limit, timeout: waittest.Limit}
 		in.Config.Node, in.Config.Address, in.Config.Bind, in.Config.HTTP = name, host, []string{host}, ""
 		in.Plan.Instances[0].Ports = []int{port}
 		return in
@@ -90,13 +91,12 @@ func TestListen(t *testing.T) {
 	n3 := node("n3", "127.0.0.3", port3, Peer{Node: "n2", Host: "127.0.0.2", Ports: []int{port2}})
 	results := make(chan Document, 2)
 	for _, in := range []*Input{n2, n3} {
-		go func() {
-			d, err := RunListening(t.Context(), in, nil)
-			if err != nil {
-				t.Error(err)
-			}
-			results <- d
-		}()
+		var err error
+		if in.listeners, err = listen(t.Context(), in); err != nil {
+			t.Fatal(err)
+		}
+		go func() { results <- Run(t.Context(), in, nil) }()
+		time.Sleep(dialAgain) // so that n2 is usually refused at first
 	}
 	for range 2 {
 		d := <-results
@@ -107,15 +107,24 @@ func TestListen(t *testing.T) {
 			t.Errorf("%s takes its own listener for somebody else's: %+v", d.Node, r)
 		}
 	}
+	n2.listeners.close()
+	n3.listeners.close()
 	alone := node("n2", "127.0.0.2", port2, Peer{Node: "n3", Host: "127.0.0.3", Ports: []int{port3}})
 	alone.Listen = 300 * time.Millisecond
 	d, err := RunListening(t.Context(), alone, nil)
+	if r := result(d, "ports"); r.Status != OK {
+		t.Errorf("alone: %+v", r)
+	}
 	if r := result(d, "reachable"); err != nil || r.Status != Error || !strings.Contains(r.Found, fmt.Sprintf("n3 refuses TCP %d, and no preflight greeted", port3)) {
 		t.Errorf("alone: %+v, %v", r, err)
 	}
 	self := node("n2", "127.0.0.2", port2, Peer{Node: "n3", Host: "127.0.0.2", Ports: []int{port2}})
 	self.Listen = 300 * time.Millisecond
+	began := time.Now()
 	d, err = RunListening(t.Context(), self, nil)
+	if took := time.Since(began); took < self.Listen {
+		t.Errorf("it listened for only %v", took)
+	}
 	if r := result(d, "reachable"); err != nil || r.Status != Error || !strings.Contains(r.Found, "(for n3) is answered by n2") {
 		t.Errorf("a stranger: %+v, %v", r, err)
 	}
@@ -127,7 +136,7 @@ func TestListenEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	began := time.Now()
-	if _, err := RunListening(ctx, in, nil); err == nil || time.Since(began) > checkTimeout {
+	if _, err := RunListening(ctx, in, nil); err == nil || time.Since(began) >= in.Listen {
 		t.Errorf("it ended after %v with %v", time.Since(began), err)
 	}
 }

@@ -16,19 +16,15 @@ import (
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestOffersAnew checks that an agent republishes its recovery offer if a Consul snapshot restores
+// TestRepublishesOffer checks that an agent republishes its recovery offer if a Consul snapshot restores
 // an older one, so that recover does not use stale state (hazard K8).
-func TestOffersAnew(t *testing.T) {
-	stand, addr := devconsultest.Start(t, devconsul.Options{})
-	client, err := consul.New(consul.Options{Address: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
+func TestRepublishesOffer(t *testing.T) {
+	stand, client := devconsultest.Connect(t, devconsul.Options{})
 	offered := make(chan struct{}, 10)
 	log := logrus.New()
 	log.SetOutput(io.Discard)
@@ -55,7 +51,7 @@ func TestOffersAnew(t *testing.T) {
 		t.Helper()
 		select {
 		case <-offered:
-		case <-time.After(10 * time.Second):
+		case <-time.After(waittest.Limit):
 			t.Fatal("nothing was offered")
 		}
 		e, found, err := client.Get(t.Context(), p.Keys.Recovery("n1"))

@@ -21,6 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/role"
@@ -39,12 +40,8 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t, stand: devconsul.New(devconsul.Options{})}
-	stand := httptest.NewServer(s.stand.Handler())
-	var err error
-	if s.client, err = consul.New(consul.Options{Address: stand.URL}); err != nil {
-		t.Fatal(err)
-	}
+	s := &site{t: t}
+	s.stand, s.client = devconsultest.Connect(t, devconsul.Options{})
 	log, _ := test.NewNullLogger()
 	pictures := picture.Follow(s.client, "shop")
 	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: pictures, Page: http.NotFoundHandler(), Log: log, Run: echo,
@@ -56,7 +53,7 @@ func newSite(t *testing.T) *site {
 	var running sync.WaitGroup
 	running.Go(func() { pictures.Run(ctx) })
 	running.Go(func() { s.server.Serve(ctx, address) })
-	t.Cleanup(func() { cancel(); running.Wait(); s.client.Close(); s.stand.Close(); stand.Close() })
+	t.Cleanup(func() { cancel(); running.Wait() })
 	waittest.For(t, waittest.Limit, "the API listens", func() bool { return answers(t, address) })
 	return s
 }
@@ -196,7 +193,7 @@ func TestQuestions(t *testing.T) {
 		}
 	}
 	_ = left.Body.Close()
-	waittest.For(t, 10*time.Second, "the command stops after its client disconnects", func() bool { return len(s.server.acts) == 0 })
+	waittest.For(t, waittest.Limit, "the command stops after its client disconnects", func() bool { return len(s.server.acts) == 0 })
 }
 
 // pictures reads snapshots from /v1/stream.

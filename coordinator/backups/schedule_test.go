@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/shards"
@@ -32,18 +33,10 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Parallel()
-	s, servers := &site{t: t}, shards.Servers{Password: "pw"}
-	for i := range 2 {
-		addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
-		conf := fmt.Sprintf("bind 127.0.0.1\nport %d\nrequirepass pw\nmasterauth pw\nsave \"\"\nrepl-diskless-sync-delay 0\nrepl-backlog-size 16kb\n", addr.Port)
-		if i > 0 {
-			conf += fmt.Sprintf("replicaof 127.0.0.1 %d\n", servers.Addrs[0].Port)
-		}
-		p := redistest.Start(t, redistest.Write(t, t.TempDir(), "redis.conf", []byte(conf)), addr.String(), "pw")
-		if servers.Addrs = append(servers.Addrs, addr); i == 0 {
-			s.master = p
-		}
-	}
+	master, first := redistest.Serve(t, t.TempDir(), "pw", "repl-backlog-size 16kb")
+	_, second := redistest.Serve(t, t.TempDir(), "pw", "repl-backlog-size 16kb", fmt.Sprintf("replicaof %s %d", first.Host, first.Port))
+	s := &site{t: t, master: master}
+	servers := shards.Servers{Network: redis.Network{Timeout: waittest.Limit}, Addrs: []fleet.Addr{first, second}, Password: "pw"}
 	s.write(1)
 	key, err := secret.GenerateKey()
 	s.must(err)
@@ -63,7 +56,7 @@ func (s *site) write(kilobytes int) {
 	for range kilobytes {
 		s.master.Do("SET", "key", strings.Repeat("x", 1<<10))
 	}
-	s.master.Do("WAIT", 1, 2500)
+	s.master.Do("WAIT", 1, 0)
 }
 
 // lead runs one leadership term. It ends 300 ms after the record satisfies until, so that any
@@ -78,7 +71,7 @@ func (s *site) lead(until func(fleet.Backups) bool) {
 	log.SetOutput(s.t.Output())
 	schedule := New(Options{Fleet: "f", Config: specfile.BackupConfig{SpoolDir: s.t.TempDir() + "/spool"}, Log: log, Wake: func() {}, Running: &running})
 	schedule.Hand(ctx, map[string]Group{"g": s.Group})
-	waittest.NoError(s.t, 30*time.Second, func() error {
+	waittest.NoError(s.t, waittest.Limit, func() error {
 		if record := *schedule.Standing("g"); !until(record) {
 			return fmt.Errorf("the record stays at %+v", record)
 		}

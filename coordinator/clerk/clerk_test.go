@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -39,19 +39,14 @@ type office struct {
 
 func inOffice(t *testing.T, do func(o *office)) {
 	t.Helper()
-	o := &office{t: t, stand: devconsul.New(devconsul.Options{}), w: assesstest.Many(2)}
-	server := httptest.NewServer(o.stand.Handler())
-	client, err := consul.New(consul.Options{Address: server.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { client.Close(); o.stand.Close(); server.Close() }()
+	stand, client := devconsultest.Connect(t, devconsul.Options{})
+	o := &office{t: t, stand: stand, w: assesstest.Many(2)}
 	o.w.Services = nil
 	keys, log := fleet.KeysOf(assesstest.Fleet), logrus.New()
 	log.SetOutput(io.Discard)
 	once, done := context.WithCancel(t.Context())
 	defer done()
-	err = client.Lease(keys.Lease(), "c1", time.Minute, 0).Run(once, func(_ context.Context, held *consul.Held) error {
+	err := client.Lease(keys.Lease(), "c1", time.Minute, 0).Run(once, func(_ context.Context, held *consul.Held) error {
 		defer done()
 		o.Clerk = New(Options{Client: client, Held: held, Keys: keys, Name: "c1", Log: log, Effects: effect.New(func(ctx context.Context, l effect.Label, at effect.Point) error {
 			if o.cut == nil {

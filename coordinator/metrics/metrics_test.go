@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
@@ -18,9 +19,11 @@ import (
 func scrape(t *testing.T, w fleet.World, age time.Duration, err error) string {
 	t.Helper()
 	answer := httptest.NewRecorder()
-	Handler("shop", "c1", func(context.Context) (*picture.Picture, error) {
-		return &picture.Picture{World: w, Groups: assess.Fleet(w), AsOf: time.Now().Add(-age)}, err
-	}).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+	synctest.Test(t, func(t *testing.T) { // so that the age is exact
+		Handler("shop", "c1", func(context.Context) (*picture.Picture, error) {
+			return &picture.Picture{World: w, Groups: assess.Fleet(w), AsOf: time.Now().Add(-age)}, err
+		}).ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+	})
 	var text strings.Builder
 	for line := range strings.Lines(answer.Body.String()) {
 		if !strings.HasPrefix(line, "#") {
@@ -69,7 +72,7 @@ func TestWhatIsTold(t *testing.T) {
 
 func TestAnOldPictureIsNotTold(t *testing.T) {
 	text := scrape(t, lostN3(), old, nil)
-	if has(t, text, "consul_up 0"); strings.Count(text, "\n") != 2 || !strings.Contains(text, "redfleet_picture_age_seconds 7") {
+	if has(t, text, "consul_up 0"); strings.Count(text, "\n") != 2 || !strings.Contains(text, "redfleet_picture_age_seconds 7\n") {
 		t.Error(text)
 	}
 	if text := scrape(t, lostN3(), 0, context.DeadlineExceeded); text != "redfleet_consul_up 0\n" {

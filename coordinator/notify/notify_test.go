@@ -244,7 +244,7 @@ func hanging(s *scene) {
 	s.tell("a", "b")
 	h.want("a", "b")
 	began := time.Now()
-	if d.stop(); time.Since(began) > 5*time.Second {
+	if d.stop(); time.Since(began) > long.Std()/2 {
 		s.t.Errorf("its end took %s", time.Since(began))
 	}
 }

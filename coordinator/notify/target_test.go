@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -126,15 +127,27 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-// TestCommandLeavesNothing checks that child processes are killed after both timeout and success.
+// TestCommandLeavesNothing checks that child processes are killed after both cancellation and success.
 func TestCommandLeavesNothing(t *testing.T) {
 	t.Parallel()
-	for then, want := range map[string]string{"wait": "has not ended within 3s", "true": "<nil>"} {
-		timeout := map[string]time.Duration{"wait": 3 * time.Second, "true": waittest.Limit}[then]
-		out := filepath.Join(t.TempDir(), "pid")
-		err := Try(t.Context(), "shop", "ann", specfile.Receiver{Timeout: fleet.Duration(timeout), Command: []string{"sh", "-c", `sleep 300 & echo $! >"$0"; ` + then, out}})
-		pid, _ := os.ReadFile(out)
-		if !strings.Contains(fmt.Sprint(err), want) || len(pid) == 0 {
+	err := Try(t.Context(), "shop", "ann", specfile.Receiver{Timeout: fleet.Duration(100 * time.Millisecond), Command: []string{"sh", "-c", "sleep 300 & wait"}})
+	if !strings.Contains(fmt.Sprint(err), "has not ended within 100ms") {
+		t.Errorf("a command that hangs: %v", err)
+	}
+	for then, cancelled := range map[string]bool{"wait": true, "true": false} {
+		ctx, cancel := context.WithCancel(t.Context())
+		t.Cleanup(cancel)
+		out, ended := filepath.Join(t.TempDir(), "pid"), make(chan error, 1)
+		go func() {
+			ended <- Try(ctx, "shop", "ann", specfile.Receiver{Timeout: fleet.Duration(time.Hour), Command: []string{"sh", "-c", `sleep 300 & echo $! >"$0"; ` + then, out}})
+		}()
+		var pid []byte
+		waittest.For(t, waittest.Limit, "the child starts", func() bool { pid, _ = os.ReadFile(out); return len(pid) > 0 })
+		if cancelled {
+			cancel()
+		}
+		waittest.For(t, waittest.Limit, "the command exits", func() bool { return len(ended) > 0 })
+		if err := <-ended; (err != nil) != cancelled {
 			t.Fatalf("%s: %v", then, err)
 		}
 		waittest.NoError(t, waittest.Limit, func() error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/records"
@@ -34,13 +34,8 @@ type lost struct {
 // empty starts an empty in-memory Consul.
 func empty(t *testing.T) *lost {
 	t.Helper()
-	l := &lost{t: t, stand: devconsul.New(devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1}), keys: fleet.KeysOf("shop")}
-	server := httptest.NewServer(l.stand.Handler())
-	client, err := consul.New(consul.Options{Address: strings.TrimPrefix(server.URL, "http://")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { client.Close(); l.stand.Close(); server.CloseClientConnections(); server.Close() })
+	stand, client := devconsultest.Connect(t, devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1})
+	l := &lost{t: t, stand: stand, keys: fleet.KeysOf("shop")}
 	key, err := secret.GenerateKey()
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package audit
 import (
 	"context"
 	"fmt"
-	"net/http/httptest"
 	"slices"
 	"sync"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -22,19 +22,17 @@ import (
 // entry, impersonate a coordinator, or evict witnessed or later entries.
 func TestKeep(t *testing.T) {
 	t.Parallel()
-	stand, keys := devconsul.New(devconsul.Options{}), fleet.KeysOf("shop")
-	server := httptest.NewServer(stand.Handler())
-	c, err := consul.New(consul.Options{Address: server.URL})
+	_, c := devconsultest.Connect(t, devconsul.Options{})
+	keys := fleet.KeysOf("shop")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	must(err)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	defer func() { cancel(); running.Wait(); c.Close(); stand.Close(); server.Close() }()
+	defer func() { cancel(); running.Wait() }()
 	seen := fleet.Audit{ID: ulid.MustNewDefault(time.Now().Add(-time.Hour)).String(), Who: "Ann", Witness: "c1"}
 	must(Witness(ctx, c, keys, seen))
 	seen.Who = "somebody else"
@@ -60,7 +58,7 @@ func TestKeep(t *testing.T) {
 		}
 		return fmt.Errorf("the log has %d entries", len(has))
 	})
-	_, err = c.Txn(ctx, consul.Delete(keys.Event(last.ID)))
+	_, err := c.Txn(ctx, consul.Delete(keys.Event(last.ID)))
 	must(err)
 	got, err := Read(ctx, c, "shop")
 	must(err)

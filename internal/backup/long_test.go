@@ -70,9 +70,13 @@ func TestTheLogIsExactLong(t *testing.T) {
 
 	t.Log("the master does not answer as a second begins")
 	mu.Lock()
-	late := time.Now().Truncate(time.Second).Add(2 * time.Second)
-	time.Sleep(time.Until(late) - 500*time.Millisecond)
-	master.Do("DEBUG", "SLEEP", 0.9)
+	pid, err := strconv.Atoi(master.Info("process_id"))
+	must(t, err)
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(1500 * time.Millisecond)))
+	must(t, syscall.Kill(pid, syscall.SIGSTOP))
+	late := time.Now().Truncate(time.Second).Add(time.Second)
+	time.Sleep(time.Until(late) + 4*MostSlack)
+	must(t, syscall.Kill(pid, syscall.SIGCONT))
 	mu.Unlock()
 	r.second(f)
 	refused(t, r.unpackFails("", late), "does not know where that second began", "the nearest before it is 2", "the nearest after it is 2")
@@ -96,7 +100,7 @@ func TestTheLogIsExactLong(t *testing.T) {
 	r.second(f)
 	back := r.away()
 	waittest.For(t, waittest.Limit, "it tells of the store", func() bool { return strings.Contains(f.now().Problem, r.folder) })
-	waittest.For(t, redistest.Patience, "it lets go", func() bool { return other.Info("connected_slaves") == "0" })
+	waittest.For(t, waittest.Limit, "it lets go", func() bool { return other.Info("connected_slaves") == "0" })
 	back()
 	r.second(f)
 
@@ -275,7 +279,7 @@ func TestNoSentinelLearnsABackupLong(t *testing.T) {
 		known = sentinel.Do("SENTINEL", "REPLICAS", "main").([]any)
 		return len(known) > 0
 	})
-	server := redis.Dial(master.addr, password)
+	server := r.way().Network.Server(master.addr, password)
 	defer server.Close()
 	if info, err := server.Observe(t.Context()); len(known) != 1 || err != nil || len(info.Replicas) != 1 {
 		t.Errorf("the sentinel knows %v, and an agent %v (%v)", known, info.Replicas, err)

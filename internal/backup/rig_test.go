@@ -12,6 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/secret"
 	"github.com/redfleet/redfleet/internal/shards"
@@ -28,10 +29,8 @@ type server struct {
 
 func startServer(t *testing.T, dir string, lines ...string) server {
 	t.Helper()
-	addr := fleet.Addr{Host: "127.0.0.1", Port: redistest.FreePort(t, "127.0.0.1")}
-	conf := fmt.Sprintf("bind %s\nport %d\nrequirepass %s\nmasterauth %[3]s\nsave \"\"\nrepl-diskless-sync yes\nrepl-diskless-sync-delay 0\n%s\n",
-		addr.Host, addr.Port, password, strings.Join(lines, "\n"))
-	return server{redistest.Start(t, redistest.Write(t, dir, "redis.conf", []byte(conf)), addr.String(), password), addr}
+	p, addr := redistest.Serve(t, dir, password, append([]string{"repl-diskless-sync yes"}, lines...)...)
+	return server{p, addr}
 }
 
 // rig holds servers, a directory store and a spool.
@@ -84,6 +83,7 @@ func (s server) awaitStream(t *testing.T, master server) {
 	waittest.For(t, waittest.Limit, "the link is up", func() bool { return s.Info("master_link_status") == "up" })
 	master.Do("SET", "{b}fed", s.addr.Port)
 	master.Do("DEL", "{b}fed")
+	waittest.For(t, waittest.Limit, "the replica receives writes", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
 }
 
 func must(t *testing.T, err error) {
@@ -103,7 +103,7 @@ func refused(t *testing.T, err error, words ...string) {
 }
 
 func (r *rig) way() shards.Servers {
-	way := shards.Servers{Password: password, Cluster: r.cluster}
+	way := shards.Servers{Network: redis.Network{Timeout: waittest.Limit}, Password: password, Cluster: r.cluster}
 	for _, s := range r.servers {
 		way.Addrs = append(way.Addrs, s.addr)
 	}

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -107,7 +106,7 @@ func TestSwitchoverLeavesNoGapLong(t *testing.T) {
 			t.Errorf("round %d: the new master has made %s full syncs, want %s", round, got, syncs)
 		}
 	}
-	waittest.For(t, redistest.Patience, "the log has left the master", func() bool { return c.master.Info("connected_slaves") == "2" })
+	waittest.For(t, waittest.Limit, "the log has left the master", func() bool { return c.master.Info("connected_slaves") == "2" })
 	c.checkEverySecond(r, f, first)
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 )
 
 func TestAddress(t *testing.T) {
@@ -64,12 +65,12 @@ func TestNotConsul(t *testing.T) {
 	t.Parallel()
 	_, server := standIn(t)
 	for _, address := range []string{server + "/", server} {
-		c := newClient(t, consul.Options{Address: address})
+		c := devconsultest.Client(t, consul.Options{Address: address})
 		if entries, err := c.List(t.Context(), "redfleet/shop/"); err != nil || len(entries) != 1 {
 			t.Errorf("%s: %d entries, %v; want the one", address, len(entries), err)
 		}
 	}
-	c := newClient(t, consul.Options{Address: server + "/elsewhere"})
+	c := devconsultest.Client(t, consul.Options{Address: server + "/elsewhere"})
 	if entries, err := c.List(t.Context(), "redfleet/shop/"); err == nil || !strings.Contains(err.Error(), "not Consul") {
 		t.Errorf("below a path where Consul is not: %v, %v", entries, err)
 	}
@@ -92,7 +93,7 @@ func TestWebPage(t *testing.T) {
 	}))
 	t.Cleanup(moved.Close)
 	for address, want := range map[string]string{page.URL: "is not Consul", moved.URL: "; write " + server + " as its address"} {
-		c := newClient(t, consul.Options{Address: address})
+		c := devconsultest.Client(t, consul.Options{Address: address})
 		err := consul.Patiently(t.Context(), func(err error) { t.Errorf("it asks again after %v", err) }, func(ctx context.Context) error {
 			_, err := c.Txn(ctx, consul.Set("redfleet/shop/spec", nil))
 			return err
@@ -101,7 +102,7 @@ func TestWebPage(t *testing.T) {
 			t.Errorf("%s: %v; want %q", address, err, want)
 		}
 	}
-	if entries, err := newClient(t, consul.Options{Address: moved.URL}).List(t.Context(), "redfleet/shop/"); err != nil || len(entries) != 1 {
+	if entries, err := devconsultest.Client(t, consul.Options{Address: moved.URL}).List(t.Context(), "redfleet/shop/"); err != nil || len(entries) != 1 {
 		t.Errorf("a redirected read: %d entries, %v", len(entries), err)
 	}
 }

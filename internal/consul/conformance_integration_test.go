@@ -14,5 +14,5 @@ import (
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	addr := consultest.StartReal(t)
-	consultest.Run(t, clients(addr), consultest.Options{Address: addr, TTL: 10 * time.Second, Interval: time.Second})
+	consultest.Run(t, clients(addr), consultest.Options{Address: addr, TTL: time.Minute, Interval: time.Second})
 }

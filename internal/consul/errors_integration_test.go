@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -32,12 +33,12 @@ func TestTokens(t *testing.T) {
 	if err := os.WriteFile(file, []byte(root+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	rooted := newClient(t, consul.Options{Address: addr, TokenFile: file})
+	rooted := devconsultest.Client(t, consul.Options{Address: addr, TokenFile: file})
 	waittest.NoError(t, waittest.Limit, func() error {
 		_, err := rooted.Txn(t.Context(), consul.Set("redfleet/shop/spec", []byte("{}")))
 		return err
 	})
-	poor := newClient(t, consul.Options{Address: addr, Token: poorToken(t, addr, root)})
+	poor := devconsultest.Client(t, consul.Options{Address: addr, Token: poorToken(t, addr, root)})
 	if list, err := poor.List(t.Context(), "redfleet/"); !errors.Is(err, consul.ErrDenied) {
 		t.Errorf("a token for another key lists %v, error %v; want that it was refused", list, err)
 	}
@@ -45,7 +46,7 @@ func TestTokens(t *testing.T) {
 		"no token":    {Address: addr},
 		"wrong token": {Address: addr, Token: "99999999-2222-3333-4444-555555555555"},
 	} {
-		c := newClient(t, o)
+		c := devconsultest.Client(t, o)
 		for call, do := range map[string]func() error{
 			"get":  func() error { _, _, err := c.Get(t.Context(), "redfleet/shop/spec"); return err },
 			"list": func() error { _, err := c.List(t.Context(), "redfleet/"); return err },

@@ -65,7 +65,7 @@ func TestErrorsOfEveryCall(t *testing.T) {
 				// Only here, since a busy host could exceed this timeout.
 				o.Timeout = 100 * time.Millisecond
 			}
-			c := newClient(t, o)
+			c := devconsultest.Client(t, o)
 			server.SetFaults(tt.faults)
 			for call, do := range calls(c) {
 				err := do(t.Context())
@@ -93,7 +93,7 @@ func TestAnswerWithoutEnd(t *testing.T) {
 			}
 		}))
 		t.Cleanup(server.Close)
-		_, err := newClient(t, consul.Options{Address: server.URL}).Leader(t.Context())
+		_, err := devconsultest.Client(t, consul.Options{Address: server.URL}).Leader(t.Context())
 		if !errors.Is(err, consul.ErrOut) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2000 {
 			t.Errorf("%.300s; want %q", err, want)
 		}
@@ -187,16 +187,6 @@ func TestWatchesAreIdleAtRest(t *testing.T) {
 	cancel()
 	<-ended
 	<-ended
-}
-
-func newClient(t *testing.T, o consul.Options) *consul.Client {
-	t.Helper()
-	c, err := consul.New(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
 }
 
 func errorText(err error) string {

@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 	"unicode/utf16"
 
 	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
 )
 
 // standIn starts a fake Consul with one record.
@@ -23,7 +23,7 @@ func standIn(t *testing.T) (*devconsul.Server, string) {
 	stand := devconsul.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())
 	t.Cleanup(server.Close)
-	if _, err := newClient(t, consul.Options{Address: server.URL}).Txn(t.Context(), consul.Set("redfleet/shop/spec", []byte("x"))); err != nil {
+	if _, err := devconsultest.Client(t, consul.Options{Address: server.URL}).Txn(t.Context(), consul.Set("redfleet/shop/spec", []byte("x"))); err != nil {
 		t.Fatal(err)
 	}
 	return stand, server.URL
@@ -62,13 +62,14 @@ func TestTLS(t *testing.T) {
 		{"exported in DER", "", consul.TLS{CAFile: saved("ca.cer", string(ca.Certificate.Raw)), CertFile: cert, KeyFile: key}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			began := time.Now()
+			calls := 0
 			err := consul.Patiently(t.Context(), nil, func(ctx context.Context) error {
-				_, err := newClient(t, consul.Options{Address: front, TLS: tt.tls}).List(ctx, "redfleet/")
+				calls++
+				_, err := devconsultest.Client(t, consul.Options{Address: front, TLS: tt.tls}).List(ctx, "redfleet/")
 				return err
 			})
-			if took := time.Since(began); took > consul.Patience/2 {
-				t.Errorf("it waited %s for what does not mend", took)
+			if calls != 1 {
+				t.Errorf("%d calls, want no retry", calls)
 			}
 			if tt.says == "" && err != nil || tt.says != "" && (err == nil || !strings.Contains(err.Error(), tt.says)) {
 				t.Errorf("got %v, want %q", err, tt.says)
@@ -102,7 +103,7 @@ func TestNoCertificate(t *testing.T) {
 func TestHTTPSWhereThereIsNone(t *testing.T) {
 	_, plain := standIn(t)
 	ask := func(address string) string {
-		_, err := newClient(t, consul.Options{Address: address}).List(t.Context(), "redfleet/")
+		_, err := devconsultest.Client(t, consul.Options{Address: address}).List(t.Context(), "redfleet/")
 		return errorText(err)
 	}
 	if got := ask(strings.Replace(plain, "http://", "https://", 1)); !strings.HasSuffix(got, "; write http:// before its address") {

@@ -20,7 +20,7 @@ func TestConformance(t *testing.T) {
 	t.Parallel()
 	_, addr := devconsultest.Start(t, devconsul.Options{MinInterval: 50 * time.Millisecond})
 	consultest.Run(t, clients(addr),
-		consultest.Options{Address: addr, TTL: 10 * time.Second, Interval: 50 * time.Millisecond})
+		consultest.Options{Address: addr, TTL: time.Minute, Interval: 50 * time.Millisecond})
 }
 
 func TestExpiry(t *testing.T) {
@@ -32,13 +32,5 @@ func TestExpiry(t *testing.T) {
 }
 
 func clients(addr string) func(t *testing.T) *consul.Client {
-	return func(t *testing.T) *consul.Client {
-		t.Helper()
-		c, err := consul.New(consul.Options{Address: addr})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(c.Close)
-		return c
-	}
+	return func(t *testing.T) *consul.Client { return devconsultest.Client(t, consul.Options{Address: addr}) }
 }

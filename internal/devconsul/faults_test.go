@@ -29,10 +29,10 @@ func put(t *testing.T, c *consul.Client, value string) {
 
 // watched holds the latest result of a watch on key.
 type watched struct {
-	value   atomic.Value
-	index   atomic.Uint64
-	errors  atomic.Int64
-	mending atomic.Int64
+	value      atomic.Value
+	index      atomic.Uint64
+	errors     atomic.Int64
+	recoveries atomic.Int64
 }
 
 func watch(t *testing.T, addr string) *watched {
@@ -40,7 +40,7 @@ func watch(t *testing.T, addr string) *watched {
 	w := &watched{}
 	c, err := consul.New(consul.Options{Address: addr, OnError: func(_ string, err error) {
 		if err == nil {
-			w.mending.Add(1)
+			w.recoveries.Add(1)
 			return
 		}
 		w.errors.Add(1)
@@ -116,7 +116,7 @@ func TestWatchOutlivesAnOutage(t *testing.T) {
 			server.SetFaults(devconsul.Faults{})
 			put(t, c, "2")
 			w.await(t, "2")
-			if w.mending.Load() == 0 {
+			if w.recoveries.Load() == 0 {
 				t.Error("nobody was told that Consul is back")
 			}
 		})
@@ -235,8 +235,7 @@ func TestRestore(t *testing.T) {
 
 func TestFreezeHoldsRequestsUntilItEnds(t *testing.T) {
 	t.Parallel()
-	server, addr := devconsultest.Start(t, devconsul.Options{})
-	c := clients(addr)(t)
+	server, c := devconsultest.Connect(t, devconsul.Options{})
 	server.Freeze(true)
 	ended := make(chan error, 1)
 	go func() {
@@ -256,8 +255,7 @@ func TestFreezeHoldsRequestsUntilItEnds(t *testing.T) {
 
 func TestDelay(t *testing.T) {
 	t.Parallel()
-	server, addr := devconsultest.Start(t, devconsul.Options{})
-	c := clients(addr)(t)
+	server, c := devconsultest.Connect(t, devconsul.Options{})
 	server.SetDelay(80 * time.Millisecond)
 	began := time.Now()
 	put(t, c, "1")
@@ -269,8 +267,7 @@ func TestDelay(t *testing.T) {
 // TestAnswerLostAfterTheEffect checks that a write can take effect and still return ErrOut.
 func TestAnswerLostAfterTheEffect(t *testing.T) {
 	t.Parallel()
-	server, addr := devconsultest.Start(t, devconsul.Options{})
-	c := clients(addr)(t)
+	server, c := devconsultest.Connect(t, devconsul.Options{})
 	server.SetFaults(devconsul.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
 	if _, err := c.Txn(t.Context(), consul.Set(key, []byte("1"))); !errors.Is(err, consul.ErrOut) {
 		t.Errorf("error %v", err)
@@ -330,7 +327,7 @@ func TestAmbiguousAcquire(t *testing.T) {
 	const lease = "redfleet/shop/lease"
 	done := errors.New("done")
 	// A second session would have to wait out the first one's lock-delay.
-	err = c.Lease(lease, "c1", 10*time.Second, time.Minute).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
+	err = c.Lease(lease, "c1", time.Minute, time.Minute).Run(t.Context(), func(ctx context.Context, held *consul.Held) error {
 		if e, _, err := c.Get(ctx, lease); e.Session != held.Session() || err != nil {
 			t.Errorf("the key is held by %q, want %q; error %v", e.Session, held.Session(), err)
 		}

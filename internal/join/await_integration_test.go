@@ -70,7 +70,7 @@ func TestAwait(t *testing.T) {
 	if _, err := m.root.Txn(t.Context(), consul.Lock(key, encode(t, report), session)); err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.Await(limited(10*time.Second), up, func(string) {}); err != nil {
+	if err := plan.Await(limited(time.Minute), up, func(string) {}); err != nil {
 		t.Error(err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/waittest"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -161,7 +162,7 @@ func TestAProxysReport(t *testing.T) {
 	waits("group main")
 	r.Groups[0].Port = 7379
 	report()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit)
 	defer cancel()
 	if err := plan.Await(ctx, &units{state: systemd.Daemon{Active: "active"}}, func(string) {}); err != nil || len(plan.Served) != 1 {
 		t.Errorf("it serves %v (%v)", plan.Served, err)

@@ -16,12 +16,7 @@ import (
 // TestLoadGroup checks that reports of other groups' nodes are read only if one of the group's own
 // records is missing.
 func TestLoadGroup(t *testing.T) {
-	_, addr := devconsultest.Start(t, devconsul.Options{})
-	client, err := consul.New(consul.Options{Address: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	_, client := devconsultest.Connect(t, devconsul.Options{})
 	k := fleet.KeysOf("shop")
 	all := []consul.Op{
 		consul.Set(k.Spec(), []byte(`{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"a","nodes":["n1"]},{"name":"b","nodes":["n10"]}]}}`)),

@@ -12,7 +12,7 @@ import (
 // Certificate returns an instance's certificate, or nil on a plaintext connection. It sends no
 // password.
 func (n Network) Certificate(ctx context.Context, addr fleet.Addr) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	conn, err := n.dialer().DialContext(ctx, "tcp", addr.String())
 	if err != nil {

@@ -7,6 +7,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -44,7 +45,11 @@ type Network struct {
 	User string
 	// As is set by For.
 	As fleet.Purpose
+	// Timeout optionally replaces DefaultTimeout.
+	Timeout time.Duration
 }
+
+func (n Network) timeout() time.Duration { return cmp.Or(n.Timeout, DefaultTimeout) }
 
 // conn is what Server and SentinelClient share.
 type conn struct {
@@ -211,7 +216,7 @@ func Probe(ctx context.Context, addr fleet.Addr, password string) error {
 
 // Probe is like the function Probe but uses n.
 func (n Network) Probe(ctx context.Context, addr fleet.Addr, password string) error {
-	c := n.dial(addr, password, DefaultTimeout)
+	c := n.dial(addr, password, n.timeout())
 	defer func() { _ = c.Close() }()
 	return c.Ping(ctx)
 }

@@ -16,7 +16,7 @@ const earName = "redfleet-events"
 // Hear subscribes to the Sentinel events named in words and calls heard for each, until ctx is done
 // or the connection closes. It sends no pings.
 func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, heard func(word, text string)) error {
-	soon, cancel := context.WithTimeout(ctx, DefaultTimeout)
+	soon, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	conn, _ := n.dialOnce(soon, "tcp", sentinel.String())
 	in := frames{conn: conn}
@@ -26,7 +26,7 @@ func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string,
 	if password != "" {
 		hello = append(resp.Command(n.Auth(password)...), hello...)
 	}
-	_ = conn.SetWriteDeadline(time.Now().Add(DefaultTimeout))
+	_ = conn.SetWriteDeadline(time.Now().Add(n.timeout()))
 	_, err := conn.Write(hello)
 	for err == nil {
 		var frame []byte

@@ -113,6 +113,9 @@ func secured(t *testing.T, lines ...string) *process {
 	return server(t, append([]string{"requirepass " + password, "masterauth " + password}, lines...)...)
 }
 
+// patient outlasts a stall of the host.
+var patient = redis.Network{Timeout: waittest.Limit}
+
 func dial(t *testing.T, addr fleet.Addr, password string) *redis.Server {
 	t.Helper()
 	c := redis.DialTimeout(addr, password, waittest.Limit)

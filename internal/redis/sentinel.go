@@ -28,7 +28,7 @@ func DialSentinelTimeout(addr fleet.Addr, password string, timeout time.Duration
 
 // Sentinel is like DialSentinel but uses n.
 func (n Network) Sentinel(addr fleet.Addr, password string) *SentinelClient {
-	return &SentinelClient{n.dial(addr, password, DefaultTimeout)}
+	return &SentinelClient{n.dial(addr, password, n.timeout())}
 }
 
 // Master returns the sentinel's entry for a master, or ErrNoMaster.

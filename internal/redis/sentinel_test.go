@@ -120,7 +120,7 @@ func TestHello(t *testing.T) {
 		if after.Report.CKQuorum != "" || after.Report.Usable != 3 {
 			t.Errorf("sentinel %d: %d usable, %s", n, after.Report.Usable, after.Report.CKQuorum)
 		}
-		ignore := cmpopts.IgnoreFields(fleet.SentinelReport{}, "Peers", "Usable", "Replicas", "MasterFlags")
+		ignore := cmpopts.IgnoreFields(fleet.SentinelReport{}, "Peers", "Usable", "Replicas", "MasterFlags", "Tilt")
 		if diff := cmp.Diff(before[n].Report, after.Report, ignore); diff != "" {
 			t.Errorf("sentinel %d (-before +after):\n%s", n, diff)
 		}
@@ -235,7 +235,7 @@ func TestSentinelObserve(t *testing.T) {
 	waittest.For(t, waittest.Limit, "INFO of both replicas is there", func() bool {
 		v = observe(t, c, true)
 		return len(v.Replicas) == 2 && v.Replicas[0].LinkUp && v.Replicas[1].LinkUp && len(v.Master.RunID) == 40 &&
-			v.Report.Replicas[0].Reached && v.Report.Replicas[1].Reached
+			v.Report.Replicas[0].Reached && v.Report.Replicas[1].Reached && !v.Report.Tilt
 	})
 	want := fleet.SentinelReport{
 		Version: enginetest.Installed(t).Version.String(), MyID: id(0), Monitored: []string{"main"}, Master: m.addr,
@@ -368,7 +368,7 @@ func TestSentinelPassword(t *testing.T) {
 		t.Error("a sentinel without a password has ours")
 	}
 	closed := sentinel(t, 0, freeAddr(t))
-	c := redis.DialSentinel(closed.addr, "wrong")
+	c := patient.Sentinel(closed.addr, "wrong")
 	defer func() { _ = c.Close() }()
 	if _, err := c.Observe(t.Context(), "main", false); !errors.Is(err, redis.ErrAuth) {
 		t.Errorf("observe with a wrong password: %v", err)

@@ -28,7 +28,7 @@ func DialTimeout(addr fleet.Addr, password string, timeout time.Duration) *Serve
 
 // Server is like Dial but uses n.
 func (n Network) Server(addr fleet.Addr, password string) *Server {
-	return &Server{n.dial(addr, password, DefaultTimeout)}
+	return &Server{n.dial(addr, password, n.timeout())}
 }
 
 // Role is a ROLE reply.

@@ -192,7 +192,7 @@ func TestPasswords(t *testing.T) {
 		{"wrong", withPassword.addr, "planted-wrong", redis.ErrAuth},
 		{"none given", withPassword.addr, "", redis.ErrAuth},
 	} {
-		if err := redis.Probe(ctx, c.addr, c.password); !errors.Is(err, c.want) || strings.Contains(fmt.Sprint(err), "planted") {
+		if err := patient.Probe(ctx, c.addr, c.password); !errors.Is(err, c.want) || strings.Contains(fmt.Sprint(err), "planted") {
 			t.Errorf("%s: probe: %v; want %v", c.name, err, c.want)
 		}
 		_, err := dial(t, c.addr, c.password).Observe(ctx)
@@ -215,12 +215,12 @@ func TestPasswords(t *testing.T) {
 	if in, err := c.Observe(ctx); err != nil || in.PasswordOK || !in.MasterAuthOK {
 		t.Errorf("after requirepass was changed: %+v, %v", in, err)
 	}
-	if err := redis.Probe(ctx, other.addr, password); !errors.Is(err, redis.ErrAuth) {
+	if err := patient.Probe(ctx, other.addr, password); !errors.Is(err, redis.ErrAuth) {
 		t.Errorf("probe after requirepass was changed: %v", err)
 	}
-	for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
-		if text := fmt.Sprintf(verb, c); strings.Contains(text, "planted") {
-			t.Errorf("%s of a client shows the password: %s", verb, text)
+	for _, format := range []string{"%v", "%+v", "%#v", "%s"} {
+		if text := fmt.Sprintf(format, c); strings.Contains(text, "planted") {
+			t.Errorf("%s of a client shows the password: %s", format, text)
 		}
 	}
 }
@@ -287,7 +287,7 @@ func TestLoading(t *testing.T) {
 	ctx := t.Context()
 	m := secured(t, "loading-process-events-interval-bytes 1024", "dbfilename dump.rdb", "rdbcompression no")
 	c := dial(t, m.addr, password)
-	for i := range 100 {
+	for i := range 600 { // a minute of loading
 		if err := c.Set(ctx, fmt.Sprint("key", i), strings.Repeat("x", 2000)); err != nil {
 			t.Fatal(err)
 		}
@@ -308,8 +308,7 @@ func TestLoading(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start(t)
-	slow := redis.DialTimeout(m.addr, password, 10*time.Second)
-	defer func() { _ = slow.Close() }()
+	slow := dial(t, m.addr, password)
 	in, err := slow.Observe(ctx)
 	if err != nil || !in.Loading || !in.PasswordOK {
 		t.Errorf("observe while loading: %+v, %v", in, err)
@@ -392,7 +391,7 @@ func TestRejectedClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := redis.Probe(t.Context(), m.addr, password); err == nil {
+	if err := patient.Probe(t.Context(), m.addr, password); err == nil {
 		t.Error("there was room for a second client")
 	}
 	if in, err := c.Observe(t.Context()); err != nil || in.Rejected <= before.Rejected {

@@ -26,7 +26,7 @@ const getAck = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
 // waits for it before streaming (replication.c, repl_start_cmd_stream_on_ack).
 func (n Network) Acknowledge(ctx context.Context, replica fleet.Addr, password string) error {
 	way := &wire{dialer: n.Dialer}
-	c := Network{Dialer: way, As: n.As}.dial(replica, password, DefaultTimeout)
+	c := Network{Dialer: way, As: n.As}.dial(replica, password, n.timeout())
 	defer func() { _ = c.Close() }()
 	if err := c.Ping(ctx); err != nil {
 		return err

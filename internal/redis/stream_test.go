@@ -2,9 +2,8 @@ package redis_test
 
 import (
 	"testing"
-	"time"
 
-	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // TestAcknowledge checks that Acknowledge and Pulse make a replica report its offset before the
@@ -31,13 +30,13 @@ func TestAcknowledge(t *testing.T) {
 			if asked++; asked > 20 {
 				t.Fatalf("round %d: asked %d times, it has acknowledged %d of %d", round, asked, acked, wrote)
 			}
-			if err := (redis.Network{}).Acknowledge(t.Context(), r.addr, password); err != nil {
+			if err := patient.Acknowledge(t.Context(), r.addr, password); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	_, before := last()
-	if err := c.Pulse(t.Context(), 1, 5*time.Second); err != nil {
+	if err := c.Pulse(t.Context(), 1, waittest.Limit/2); err != nil {
 		t.Fatal(err)
 	}
 	if acked, _ := last(); acked <= before {

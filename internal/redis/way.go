@@ -97,7 +97,7 @@ const handshakeIn = 5 * DefaultTimeout
 // SpeaksClear reports whether a port answers a plaintext PING; a TLS port closes the connection. It
 // sends no password.
 func (n Network) SpeaksClear(ctx context.Context, addr fleet.Addr) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, DefaultTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.timeout())
 	defer cancel()
 	conn, err := n.dialer().DialContext(ctx, "tcp", addr.String())
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/child"
+	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
 
@@ -48,7 +49,8 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 		t.Fatal(err)
 	}
 	p.Client = redis.NewClient(&redis.Options{
-		Addr: addr, Password: password, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1, ReadTimeout: waittest.Limit,
+		Addr: addr, Password: password, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1,
+		DialTimeout: waittest.Limit, ReadTimeout: waittest.Limit,
 	})
 	t.Cleanup(func() {
 		p.Stop(syscall.SIGKILL)
@@ -56,6 +58,19 @@ func Start(t testing.TB, conf, addr, password string, args ...string) *Proc {
 	})
 	p.awaitPing()
 	return p
+}
+
+// Serve starts a server without save points on a free loopback port, with its redis.conf and data in dir. The password,
+// if any, also applies to replication. lines are appended to the configuration.
+func Serve(t testing.TB, dir, password string, lines ...string) (*Proc, fleet.Addr) {
+	t.Helper()
+	addr := fleet.Addr{Host: "127.0.0.1", Port: FreePort(t, "127.0.0.1")}
+	conf := fmt.Sprintf("bind %s\nport %d\ndir %q\nsave \"\"\nrepl-diskless-sync-delay 0\n", addr.Host, addr.Port, dir)
+	if password != "" {
+		conf += fmt.Sprintf("requirepass %s\nmasterauth %[1]s\n", password)
+	}
+	conf += strings.Join(lines, "\n") + "\n"
+	return Start(t, Write(t, dir, "redis.conf", []byte(conf)), addr.String(), password), addr
 }
 
 func (p *Proc) awaitPing() {

@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
 	"github.com/redfleet/redfleet/internal/scratch"
@@ -56,7 +57,7 @@ func TestRestoresOneFilePerShard(t *testing.T) {
 		waittest.For(t, waittest.Limit, "the last claim has ended", func() bool {
 			return !strings.Contains(fmt.Sprint(group.Do("CLIENT", "LIST")), "name=redfleet")
 		})
-		return Prepare(t.Context(), aofSource(t, texts...), shards.Servers{Addrs: []fleet.Addr{at}}, o)
+		return Prepare(t.Context(), aofSource(t, texts...), shards.Servers{Network: redis.Network{Timeout: waittest.Limit}, Addrs: []fleet.Addr{at}}, o)
 	}
 	const library = "FUNCTION LOAD #!lua name=lib\nredis.register_function('f', function() return 1 end)"
 	for want, texts := range map[string][]string{

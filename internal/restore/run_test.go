@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redistest"
 	"github.com/redfleet/redfleet/internal/resp"
 	"github.com/redfleet/redfleet/internal/scratch"
@@ -41,7 +42,7 @@ func TestShardsTakeTurns(t *testing.T) {
 		}})
 	}
 	prepare := func() *Restore {
-		r, err := Prepare(t.Context(), source, shards.Servers{Addrs: []fleet.Addr{at}}, o)
+		r, err := Prepare(t.Context(), source, shards.Servers{Network: redis.Network{Timeout: waittest.Limit}, Addrs: []fleet.Addr{at}}, o)
 		if err != nil {
 			t.Fatal(err)
 		}

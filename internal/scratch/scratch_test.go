@@ -25,8 +25,8 @@ import (
 
 // snapshot returns an RDB file from the installed engine with 100 live keys and one expired key.
 func snapshot(t *testing.T) (content []byte, keys keytest.Contents, written time.Time) {
-	dir, port := t.TempDir(), redistest.FreePort(t, "127.0.0.1")
-	p := redistest.Start(t, redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "port %d\nbind 127.0.0.1\n", port)), fmt.Sprint("127.0.0.1:", port), "")
+	dir := t.TempDir()
+	p, _ := redistest.Serve(t, dir, "")
 	keytest.Fill(t, p.Client, "k", 100)
 	keys = keytest.Read(t, p.Client)
 	pipe := p.Client.Pipeline() // so that no expiry cycle runs before the save
@@ -74,7 +74,7 @@ func load(t *testing.T, parent, path string, to time.Time) (*goredis.Client, err
 	if err != nil {
 		return nil, err
 	}
-	c := goredis.NewClient(&goredis.Options{Network: "unix", Addr: s.At().Addr, Protocol: 2, DisableIdentity: true})
+	c := goredis.NewClient(&goredis.Options{Network: "unix", Addr: s.At().Addr, Protocol: 2, DisableIdentity: true, ReadTimeout: waittest.Limit})
 	t.Cleanup(func() { _ = c.Close(); s.Stop() })
 	return c, s.DropFiles()
 }

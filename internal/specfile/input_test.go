@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 	"unicode/utf16"
@@ -65,9 +66,15 @@ func utf16LE(text string) string {
 }
 
 // TestDeepFiles checks the nesting limit. The TOML library's memory use is quadratic in a key's
-// depth: over 4 GB for a 40 KB file.
+// depth: over 4 GB for a 40 KB file. The test is not parallel because it measures the CPU time of the process.
 func TestDeepFiles(t *testing.T) {
-	t.Parallel()
+	cpuTime := func() time.Duration {
+		var u syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	}
 	const much = 20000
 	for name, text := range map[string]string{
 		"a key":              "\n" + strings.Repeat("a.", much) + "a = 1",
@@ -76,12 +83,12 @@ func TestDeepFiles(t *testing.T) {
 		"lists":              "\na = " + strings.Repeat("[", much) + strings.Repeat("]", much),
 		"inline tables":      "\na = " + strings.Repeat("{a=", much) + "1" + strings.Repeat("}", much),
 	} {
-		began := time.Now()
+		began := cpuTime()
 		_, _, err := ReadSpec(written(t, text))
 		if err == nil || !strings.Contains(err.Error(), "file.toml:2: more than 16 tables or lists") {
 			t.Errorf("%s: %.200v", name, err)
 		}
-		if took := time.Since(began); took > 5*time.Second {
+		if took := cpuTime() - began; took > 5*time.Second {
 			t.Errorf("%s: refused after %s", name, took)
 		}
 	}

@@ -31,7 +31,8 @@ func TestFolderAwayAndBack(t *testing.T) {
 // TestFolderThatHangs uses a FIFO to block in the kernel, like an NFS mount whose server is down.
 func TestFolderThatHangs(t *testing.T) {
 	dir := t.TempDir()
-	s := open(t, dir, store.Access{Patience: 500 * time.Millisecond})
+	s := open(t, dir, store.Access{})
+	store.SetPatience(s, 500*time.Millisecond)
 	must(t, syscall.Mkfifo(dir+"/hangs", 0o600))
 	_, err := get(t, s, "hangs")
 	says(t, err, "no answer for 500ms")

@@ -19,12 +19,7 @@ import (
 // untouched.
 func site(t *testing.T) (*consul.Client, fleet.Keys) {
 	t.Helper()
-	_, addr := devconsultest.Start(t, devconsul.Options{NoChecks: true})
-	client, err := consul.New(consul.Options{Address: addr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
+	_, client := devconsultest.Connect(t, devconsul.Options{NoChecks: true})
 	for _, name := range []string{"shop", "shop-eu"} {
 		keys := fleet.KeysOf(name)
 		put(t, client, keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", Address: "10.0.0.1"})

@@ -40,7 +40,7 @@ func (e *env) register(t *testing.T, s consul.Service) {
 		t.Fatalf("registering %s: %v", s.ID, err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), waittest.Limit)
 		defer cancel()
 		if err := e.Deregister(ctx, s.ID); err != nil {
 			t.Errorf("cleaning up: %v", err)

@@ -60,7 +60,7 @@ func renewAndDestroy(t *testing.T, e *env) {
 }
 
 func shortTTL(t *testing.T, e *env) {
-	_, err := e.CreateSession(t.Context(), e.name, e.opts.TTL/2, 0)
+	_, err := e.CreateSession(t.Context(), e.name, 5*time.Second, 0) // the default minimum is 10 s
 	if err == nil || errors.Is(err, consul.ErrOut) {
 		t.Errorf("error %v, want one about the TTL", err)
 	}
@@ -86,10 +86,8 @@ func oneHolder(t *testing.T, e *env) {
 }
 
 func lockDelay(t *testing.T, e *env) {
-	const delay = 3 * time.Second // long enough for the attempts below
-	key, first, second := e.key("lease"), e.session(t, delay), e.session(t, 0)
+	key, first, second := e.key("lease"), e.session(t, time.Minute), e.session(t, 0)
 	acquire(t, e, key, first, true)
-	ended := time.Now()
 	if err := e.DestroySession(t.Context(), first); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +98,15 @@ func lockDelay(t *testing.T, e *env) {
 	acquire(t, e, key, second, false)
 	_, err = e.Txn(t.Context(), consul.Lock(key, nil, second))
 	wantConflict(t, err, 0)
-	waittest.For(t, 5*delay, "the lock-delay ends", func() bool {
+
+	const delay = time.Second
+	key, first = e.key("brief"), e.session(t, delay)
+	acquire(t, e, key, first, true)
+	ended := time.Now()
+	if err := e.DestroySession(t.Context(), first); err != nil {
+		t.Fatal(err)
+	}
+	waittest.For(t, 10*delay, "the lock-delay ends", func() bool {
 		got, err := e.Acquire(t.Context(), key, nil, second)
 		if err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/waittest"
 )
 
 // Options describes the server under test.
@@ -110,7 +111,7 @@ func (e *env) session(t *testing.T, lockDelay time.Duration) string {
 		t.Fatalf("creating a session: %v", err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), waittest.Limit)
 		defer cancel()
 		if err := e.DestroySession(ctx, id); err != nil {
 			t.Errorf("cleaning up: %v", err)

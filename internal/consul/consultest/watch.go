@@ -12,7 +12,7 @@ import (
 
 // soon is the timeout for a watch to fire. It normally takes milliseconds; the margin is for a busy
 // host.
-const soon = 5 * time.Second
+const soon = 15 * time.Second
 
 // synced is the timeout for the catalog to catch up with the Consul agent. This normally takes
 // milliseconds, but a sync can fail just after a leader election and is then retried 15 to 30 s

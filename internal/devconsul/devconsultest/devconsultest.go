@@ -24,18 +24,31 @@ func Start(t testing.TB, o devconsul.Options) (server *devconsul.Server, addr st
 	return s, strings.TrimPrefix(srv.URL, "http://")
 }
 
+// Connect is like Start, but returns a client instead of the address.
+func Connect(t testing.TB, o devconsul.Options) (*devconsul.Server, *consul.Client) {
+	t.Helper()
+	s, addr := Start(t, o)
+	return s, Client(t, consul.Options{Address: addr})
+}
+
+// Client returns a client that is closed when the test ends.
+func Client(t testing.TB, o consul.Options) *consul.Client {
+	t.Helper()
+	c, err := consul.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
 // InProcess runs a server until the test ends and returns a client for it. It uses no sockets, so it
 // works under synctest.
 func InProcess(t testing.TB, o devconsul.Options) *consul.Client {
 	t.Helper()
 	s := devconsul.New(o)
 	t.Cleanup(s.Close)
-	c, err := consul.New(consul.Options{Address: "consul", Transport: Direct{Handler: s.Handler()}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
+	return Client(t, consul.Options{Address: "consul", Transport: Direct{Handler: s.Handler()}})
 }
 
 // Direct is a transport that calls a devconsul handler in-process. It supports all faults except

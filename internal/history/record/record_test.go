@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 const password = "correct-horse"
 
 // patience bounds a recording, which includes several consecutive waits.
-const patience = 6 * redistest.Patience
+const patience = 3 * waittest.Limit
 
 // group is a real master, its replica, and one sentinel.
 type group struct {
@@ -37,9 +37,8 @@ type group struct {
 func startGroup(t *testing.T) group {
 	t.Helper()
 	g := group{servers: map[string]*redistest.Proc{}, addresses: map[string]string{}}
-	master := redistest.FreePort(t, "127.0.0.1")
-	g.start(t, "n1", master, "")
-	g.start(t, "n2", redistest.FreePort(t, "127.0.0.1"), fmt.Sprintf("replicaof 127.0.0.1 %d\n", master))
+	master := g.start(t, "n1")
+	g.start(t, "n2", fmt.Sprintf("replicaof 127.0.0.1 %d", master))
 	waittest.For(t, waittest.Limit, "the replica gets each write", func() bool { return strings.Contains(g.servers["n1"].Info("slave0"), "state=online") })
 	port := redistest.FreePort(t, "127.0.0.1")
 	g.sentinelAddress = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
@@ -53,17 +52,17 @@ func startGroup(t *testing.T) group {
 	return g
 }
 
-func (g *group) start(t *testing.T, node string, port int, more string) {
+func (g *group) start(t *testing.T, node string, lines ...string) (port int) {
 	t.Helper()
-	g.addresses[node] = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-	conf := fmt.Sprintf("port %d\nbind 127.0.0.1\nrequirepass %s\nmasterauth %s\nrepl-diskless-sync-delay 0\nsave \"\"\n%s", port, password, password, more)
-	g.servers[node] = redistest.Start(t, redistest.Write(t, t.TempDir(), "redis.conf", []byte(conf)), g.addresses[node], password)
+	p, addr := redistest.Serve(t, t.TempDir(), password, lines...)
+	g.servers[node], g.addresses[node] = p, addr.String()
+	return addr.Port
 }
 
 func (g *group) options() Options {
 	return Options{Group: "main", Servers: g.addresses, Sentinels: []string{g.sentinelAddress}, Password: password,
 		WaitWriters: 1, Writers: 1, WritePause: 2 * time.Millisecond, ProbePause: 5 * time.Millisecond, ReadPause: 10 * time.Millisecond,
-		Limit: 5 * time.Second} // long enough for a busy host
+		Limit: redistest.Patience}
 }
 
 // more waits for n more acknowledged writes.
