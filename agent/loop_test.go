@@ -32,7 +32,7 @@ func TestWithoutAOF(t *testing.T) {
 	}{
 		"off":                        {false, redis.Info{}, true},
 		"on":                         {false, redis.Info{AOF: true}, false},
-		"on, and written anew":       {false, redis.Info{AOF: true, AOFRewrite: true}, false},
+		"on, and being rewritten":    {false, redis.Info{AOF: true, AOFRewrite: true}, false},
 		"turned on, not written yet": {true, redis.Info{AOF: true, AOFRewrite: true}, true},
 		"turned on, and written":     {true, redis.Info{AOF: true}, false},
 	} {

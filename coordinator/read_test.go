@@ -284,7 +284,7 @@ func TestWhoIsNotAtRest(t *testing.T) {
 		{"a fleet as it should be", without("none"), nil, true},
 		{"an agent of an older release", old(true), nil, false},
 		{"one that may come back", old(false), nil, false},
-		{"one that is gone for good", old(false), func(w *fleet.World, _ *writer) { w.Now = w.Now.Add(2 * time.Hour) }, true},
+		{"one that is permanently offline", old(false), func(w *fleet.World, _ *writer) { w.Now = w.Now.Add(2 * time.Hour) }, true},
 		{"news that no report knows", without(s.keys.News("n1")), nil, false},
 		{"a node that has not come yet", without(s.keys.Report("n3")), nil, true},
 		{"an empty folder (K4)", without(s.keys.Requests()), nil, false},

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-var update = flag.Bool("update", false, "write the goldens anew")
+var update = flag.Bool("update", false, "regenerate the golden files")
 
 func redisData(edit func(*RedisData)) RedisData {
 	d := RedisData{

@@ -31,7 +31,7 @@ func TestMembers(t *testing.T) {
 		"it does not answer":        {goal(fleet.KindRedis, held), Instance{Identity: group, Unit: active, Memory: ran}, []Kind{Retire}, false},
 		"systemd is starting it":    {goal(fleet.KindRedis, held), Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitActivating}, Memory: Memory{Started: true, Retired: true}}, []Kind{Retire}, false},
 		"down, and may start again": {goal(fleet.KindRedis, held), Instance{Identity: group, Unit: down, Memory: ran}, []Kind{Retire}, false},
-		"down for good":             {goal(fleet.KindRedis, held), Instance{Identity: group, Unit: down, Memory: Memory{Started: true, Retired: true}}, nil, true},
+		"retired and down":          {goal(fleet.KindRedis, held), Instance{Identity: group, Unit: down, Memory: Memory{Started: true, Retired: true}}, nil, true},
 		"it never ran":              {goal(fleet.KindRedis, held), Instance{Identity: group, Unit: down}, nil, true},
 		"a sentinel that never ran": {goal(fleet.KindSentinel, func(g *fleet.InstanceGoal) { held(g); changed(g) }), Instance{Identity: group, Unit: down}, nil, true},
 		"nothing is there":          {goal(fleet.KindRedis, held), Instance{Unit: down}, nil, true},

@@ -28,7 +28,7 @@ func TestWhoGetsPasswords(t *testing.T) {
 	}{
 		"a server that lacks them":      {nil, "i1", false},
 		"that has them":                 {edits{got}, "-", true},
-		"that was started anew":         {edits{got, func(w *world) { w.in.Unit.Invocation = "i2" }}, "i2", true},
+		"that was restarted":            {edits{got, func(w *world) { w.in.Unit.Invocation = "i2" }}, "i2", true},
 		"of a group never rotated":      {edits{func(w *world) { w.in.Passwords.Changed = 0 }}, "-", true},
 		"that left":                     {edits{func(w *world) { w.g.Assigned = fleet.Held }}, "-", false},
 		"in another group's folder":     {edits{func(w *world) { w.in.Identity = "other" }}, "-", false},

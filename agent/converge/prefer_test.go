@@ -31,7 +31,7 @@ func TestPriorityByTheGoal(t *testing.T) {
 		"it has branched off":      {true, false, Redis{Role: fleet.RoleReplica, Priority: 100, BranchedOff: true}, Memory{}, "lower-priority 0"},
 		"drained, and preferred":   {true, true, replica(100), Memory{}, "lower-priority 0"},
 		"a drained master":         {false, true, Redis{Role: fleet.RoleMaster, Priority: 100}, Memory{}, "lower-priority 0"},
-		"drained, and in step":     {false, true, replica(0), Memory{RaisePriority: true}, ""},
+		"drained, and in sync":     {false, true, replica(0), Memory{RaisePriority: true}, ""},
 		"drained, and cut in that": {false, true, replica(100), Memory{RaisePriority: true}, "lower-priority 0"},
 		"undrained":                {false, false, replica(0), Memory{RaisePriority: true}, "raise-priority 0"},
 	} {

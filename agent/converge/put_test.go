@@ -17,8 +17,8 @@ func TestASnapshotAlone(t *testing.T) {
 	server := func(role fleet.Role, keys, offset int64) []fence.ServerView {
 		return []fence.ServerView{{Addr: addr("n2", 6379), Answered: true, Role: role, Master: addr("n1", 6379), Keys: keys, ReplID: "L1", Offset: offset, Priority: 100}}
 	}
-	anew := server(fleet.RoleMaster, 0, 900)
-	anew[0].ReplID = "L2"
+	recreated := server(fleet.RoleMaster, 0, 900)
+	recreated[0].ReplID = "L2"
 	young := votes("n1")
 	for i := range young {
 		young[i].Uptime = time.Second
@@ -38,9 +38,9 @@ func TestASnapshotAlone(t *testing.T) {
 		"the same, put in place of the append-only file, and somebody writes already": {
 			Disk{PassedOver: true, Restored: true, Dataset: fleet.Dataset{Present: true, ReplID: "L1"}}, votes("n2"), server(fleet.RoleMaster, 5, 900), "data-wins"},
 		"a snapshot alone beside a master without a key, of another history": {
-			Disk{Dataset: fleet.Dataset{Present: true, ReplID: "L1"}}, votes("n2"), anew, "data-wins"},
+			Disk{Dataset: fleet.Dataset{Present: true, ReplID: "L1"}}, votes("n2"), recreated, "data-wins"},
 		"the same, and it is from before all keys were deleted": {
-			Disk{Outlived: true, Dataset: fleet.Dataset{Present: true, ReplID: "L1"}}, votes("n2"), anew, "follow"},
+			Disk{Outlived: true, Dataset: fleet.Dataset{Present: true, ReplID: "L1"}}, votes("n2"), recreated, "follow"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

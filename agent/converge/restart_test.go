@@ -16,7 +16,7 @@ func TestRestartInARollout(t *testing.T) {
 		memory Memory
 		want   []Kind
 	}{
-		"a replica in step":            {replica, Memory{Restarted: 1, Settings: 1}, []Kind{Restart}},
+		"a replica in sync":            {replica, Memory{Restarted: 1, Settings: 1}, []Kind{Restart}},
 		"a master":                     {Redis{Role: fleet.RoleMaster}, Memory{RaisePriority: true}, nil},
 		"its master may be gone":       {Redis{Role: fleet.RoleReplica}, Memory{}, nil},
 		"it cannot sync":               {Redis{Role: fleet.RoleReplica, CutOff: true}, Memory{}, []Kind{Restart}},

@@ -15,7 +15,7 @@ func TestUpgradeSteps(t *testing.T) {
 	}{
 		"a sentinel's turn":       {func(*fleet.InstanceGoal, *Instance) {}, []Kind{Restart}},
 		"its unit comes first":    {func(_ *fleet.InstanceGoal, in *Instance) { in.Memory.Upgraded = 1 }, []Kind{SetEngine, Introduce}},
-		"it was started anew":     {func(_ *fleet.InstanceGoal, in *Instance) { in.Memory.Restarted = 2 }, []Kind{Introduce, Restart}},
+		"it was restarted":        {func(_ *fleet.InstanceGoal, in *Instance) { in.Memory.Restarted = 2 }, []Kind{Introduce, Restart}},
 		"a server":                {func(g *fleet.InstanceGoal, _ *Instance) { g.Kind = fleet.KindRedis }, []Kind{Introduce, Restart}},
 		"it never ran":            {func(_ *fleet.InstanceGoal, in *Instance) { in.Memory = Memory{} }, []Kind{Introduce, Restart}},
 		"it has left":             {func(g *fleet.InstanceGoal, _ *Instance) { g.Assigned = fleet.Held }, []Kind{Introduce, Restart}},

@@ -185,7 +185,7 @@ func TestDecide(t *testing.T) {
 		"replicas lag":                {func(c *Case) { c.Servers[0].Offset, c.Servers[1].Offset = 99, 99 }, Wait, "no-synced-replica", ""},
 		"replicas have what was seen": {func(c *Case) { c.Servers[0].Offset, c.Servers[1].Offset = 100, 100 }, Ask, "ask", "n3"},
 		"one replica has less":        {func(c *Case) { c.Servers[1].Offset = 119 }, Wait, "no-sentinel", ""},
-		"it has less, and that is asked anew": {func(c *Case) {
+		"it has less, and that is queried again": {func(c *Case) {
 			c.Servers[1].Offset = 119
 			know(c, "n2", fence.Known{Priority: 100, Offset: 90, InfoAge: time.Second + 1})
 		}, Ask, "ask", "n3"},

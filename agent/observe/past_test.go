@@ -76,7 +76,7 @@ func TestLag(t *testing.T) {
 		has  func(looks int64) int64 // acknowledged offset, with 10 bytes written per poll
 		want int64
 	}{
-		"in step":          {func(n int64) int64 { return n / 10 * 10 * 10 }, 0},
+		"in sync":          {func(n int64) int64 { return n / 10 * 10 * 10 }, 0},
 		"at half the pace": {func(n int64) int64 { return n * 10 / 2 }, 500 - 150 - 250},
 		"stands still":     {func(int64) int64 { return 0 }, 500 - 150},
 	} {

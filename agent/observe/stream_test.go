@@ -27,7 +27,7 @@ func TestFeed(t *testing.T) {
 		{"something was written", 60, 1, []redis.Replica{replicaAt(14)}, false, false, 0},
 		{"it has got that", 60, 1, []redis.Replica{replicaAt(60)}, false, false, 1},
 		{"it lags behind", 900, 1, []redis.Replica{replicaAt(60)}, false, false, 1},
-		{"it was synced anew between two looks", 900, 2, []redis.Replica{replicaAt(900)}, true, true, 0},
+		{"it was resynced between two polls", 900, 2, []redis.Replica{replicaAt(900)}, true, true, 0},
 		{"it is gone", 900, 2, nil, false, false, 0},
 		{"it is back", 950, 2, []redis.Replica{replicaAt(900)}, true, true, 0},
 	}

@@ -76,7 +76,7 @@ func TestDownFor(t *testing.T) {
 	waittest.For(t, waittest.Limit, "the downtime grows", func() bool { return downFor() >= 30*time.Millisecond })
 	note()
 	if d := downFor(); d < 30*time.Millisecond {
-		t.Errorf("a second note began anew: %v", d)
+		t.Errorf("a second note reset the downtime: %v", d)
 	}
 	path := filepath.Join(dir, downFile(id))
 	for name, text := range map[string]string{

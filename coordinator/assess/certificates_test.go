@@ -42,8 +42,8 @@ func TestCertificates(t *testing.T) {
 		"clients'": {func(w fleet.World) {
 			w.Groups[at.Group].Certified.Clients = map[string]time.Time{"a": left(6 * day), "b": left(day), "gone": left(-1), "well": left(8 * day)}
 		}, "true", "b, a"},
-		"back in clear": {func(w fleet.World) { ends(-1)(w); at.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOff }) }, "none", ""},
-		"no issuer yet": {func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Certified = nil }) }, "none", ""},
+		"back to plaintext": {func(w fleet.World) { ends(-1)(w); at.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOff }) }, "none", ""},
+		"no issuer yet":     {func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Certified = nil }) }, "none", ""},
 	} {
 		w := at.Healthy(fleet.Sentinel, 3)
 		at.EditGroup(w, func(g *fleet.Group) {

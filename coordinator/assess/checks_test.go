@@ -330,7 +330,7 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			changed(w, "n1", "n2", "n3")
 			at.Redis(w, "n2").Redis.Drift = []string{"maxmemory"}
 		}, "n2 differs in maxmemory from its settings"},
-		"first release: each was started anew": {func(w fleet.World) { firstRelease(w); changed(w, "n1", "n2", "n3") }, "none"},
+		"first release: each was restarted": {func(w fleet.World) { firstRelease(w); changed(w, "n1", "n2", "n3") }, "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -200,7 +200,7 @@ func TestVerdicts(t *testing.T) {
 		{"replication: a master that lists its replicas vouches for them", fleet.Replication, 3, func(w fleet.World) {
 			reported(w, "n1", 5*time.Second)
 		}, fleet.GroupServing, "n1", "n1 serves with 2 replicas"},
-		{"replication: a replica syncs anew", fleet.Replication, 2, func(w fleet.World) {
+		{"replication: a replica resyncs", fleet.Replication, 2, func(w fleet.World) {
 			at.Redis(w, "n1").Redis.Replicas = nil
 			at.Redis(w, "n2").Redis.Link = "down"
 			reported(w, "n2", 5*time.Second)

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "regenerate the golden files")
 
 // TestVerifyTable compares the check table that operators see with golden files, including after
 // the loss of the master's node.

@@ -25,7 +25,7 @@ func TestVerdictsOnSites(t *testing.T) {
 		edit  func(fleet.World)
 		want  string
 	}{
-		"in step":               {fleet.SiteStandby, on(nil), "standby [] 2 up 0: it follows the other site with 3 servers, less than 64 KiB behind"},
+		"in sync":               {fleet.SiteStandby, on(nil), "standby [] 2 up 0: it follows the other site with 3 servers, less than 64 KiB behind"},
 		"a little behind":       {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = assess.MaxLag }, all...), "standby [] 2 up 16777216: it follows the other site with 3 servers, 16 MiB behind"},
 		"one far behind":        {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = 32 << 20 }, "n2"), "degraded [CheckFails] 2 up 0: it is the standby, but n2 is 32 MiB behind the other site"},
 		"two have no link":      {fleet.SiteStandby, on(cut, "n1", "n3"), "degraded [CheckFails] 2 up 0: it is the standby, but n1 does not follow the other site (why); n3 does"},
@@ -92,7 +92,7 @@ func TestLinksAtASite(t *testing.T) {
 		edit  func(*fleet.InstanceReport)
 		want  string
 	}{
-		"a standby in step":          {fleet.SiteStandby, func(*fleet.InstanceReport) {}, "n1 up, n2 up, n3 up"},
+		"a standby in sync":          {fleet.SiteStandby, func(*fleet.InstanceReport) {}, "n1 up, n2 up, n3 up"},
 		"no stream comes":            {fleet.SiteStandby, func(i *fleet.InstanceReport) { i.Site.Link = false }, "n1 up, n2 down, n3 up"},
 		"its own link is down":       {fleet.SiteStandby, func(i *fleet.InstanceReport) { i.Redis.Link = "down" }, "n1 up, n2 down, n3 up"},
 		"the active site needs none": {fleet.SiteActive, func(i *fleet.InstanceReport) { i.Site.Link = false }, "n2 up, n3 up"},

@@ -28,15 +28,15 @@ func TestTLSThatIsNotTheSpecs(t *testing.T) {
 		edit func(fleet.World)
 		want string
 	}{
-		"made in clear":     {func(fleet.World) {}, differs},
-		"on its way":        {request(fleet.RequestTLS, fleet.RequestBegun, "main"), "none"},
-		"that is over":      {request(fleet.RequestTLS, fleet.RequestDone, "main"), differs},
-		"another group":     {request(fleet.RequestTLS, fleet.RequestBegun, "other"), differs},
-		"another operation": {request(fleet.RequestFailover, fleet.RequestBegun, "main"), differs},
-		"forming":           {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying }) }, "none"},
-		"there":             {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn }) }, "none"},
-		"dropped at on":     {dropped(fleet.TLSOn), "its TLS is at the stage on" + keep + `"on"; one without it turns TLS off`},
-		"dropped at both":   {dropped(fleet.TLSBoth), "its TLS is at the stage both" + keep + `"both"`},
+		"created without TLS": {func(fleet.World) {}, differs},
+		"on its way":          {request(fleet.RequestTLS, fleet.RequestBegun, "main"), "none"},
+		"that is over":        {request(fleet.RequestTLS, fleet.RequestDone, "main"), differs},
+		"another group":       {request(fleet.RequestTLS, fleet.RequestBegun, "other"), differs},
+		"another operation":   {request(fleet.RequestFailover, fleet.RequestBegun, "main"), differs},
+		"forming":             {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying }) }, "none"},
+		"there":               {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn }) }, "none"},
+		"dropped at on":       {dropped(fleet.TLSOn), "its TLS is at the stage on" + keep + `"on"; one without it turns TLS off`},
+		"dropped at both":     {dropped(fleet.TLSBoth), "its TLS is at the stage both" + keep + `"both"`},
 		"an instance is further": {func(w fleet.World) { assesstest.Redis(w, "n2").TLS.Way = fleet.Way{Stage: fleet.TLSBoth, Step: 1} },
 			"redis-main-6379 on n2 has gone to the stage both"},
 	} {

@@ -39,7 +39,7 @@ func TestARouteIsFiledAndKept(t *testing.T) {
 			delete(o.w.Groups, "main1")
 			o.w.Problems = map[string]string{o.Keys.Group("main1"): "garbage"}
 		}, nil, true},
-		"it is made anew": {func(o *office) { delete(o.w.Groups, "main1") }, []string{".routes/main1"}, false},
+		"it is recreated": {func(o *office) { delete(o.w.Groups, "main1") }, []string{".routes/main1"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -38,9 +38,9 @@ func kinds(crier map[fleet.RequestPhase]bool) operation.Kinds {
 	brief, heir := toy(crier), toy(crier)
 	brief.Name, brief.Brief, brief.KeepsSpec = "brief", true, false
 	heir.Name, heir.Inherits = "heir", true
-	mender := heir
-	mender.Name, mender.Mends = "mender", true
-	return operation.Kinds{toy(crier), brief, heir, mender}
+	repairer := heir
+	repairer.Name, repairer.Mends = "repairer", true
+	return operation.Kinds{toy(crier), brief, heir, repairer}
 }
 
 func said(phases ...fleet.RequestPhase) map[fleet.RequestPhase]bool {
@@ -123,21 +123,21 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// TestWhoMends checks that a kind with Mends set takes over despite another running operation,
+// TestRepairTakesOver checks that a kind with Mends set takes over despite another running operation,
 // which may be waiting for it.
-func TestWhoMends(t *testing.T) {
+func TestRepairTakesOver(t *testing.T) {
 	for name, tc := range map[string]struct {
 		open  []string
 		waits string
 	}{
-		"beside one that has begun":       {[]string{"a mender one g", "b toy one g", "c mender made g"}, ""},
-		"not with nothing to take over":   {[]string{"a toy one g", "b toy one g", "c mender made g"}, "a"},
-		"nor for another group's sake":    {[]string{"a mender one h", "b toy one g", "c mender made g"}, "b"},
-		"nor from one that has not begun": {[]string{"d mender made g", "b toy one g", "c mender made g"}, "b"},
-		"its first step alone":            {[]string{"a mender one g", "b toy one g", "c mender one g"}, "b"},
-		"not before an older one begins":  {[]string{"a mender one g", "b toy made g", "c mender made g"}, "b"},
-		"not beside a brief one":          {[]string{"a mender one g", "b brief one g", "c mender made g"}, "b"},
-		"not from one that is paused":     {[]string{"a mender one g paused", "c mender made g"}, "a"},
+		"beside one that has begun":       {[]string{"a repairer one g", "b toy one g", "c repairer made g"}, ""},
+		"not with nothing to take over":   {[]string{"a toy one g", "b toy one g", "c repairer made g"}, "a"},
+		"nor for another group's sake":    {[]string{"a repairer one h", "b toy one g", "c repairer made g"}, "b"},
+		"nor from one that has not begun": {[]string{"d repairer made g", "b toy one g", "c repairer made g"}, "b"},
+		"its first step alone":            {[]string{"a repairer one g", "b toy one g", "c repairer one g"}, "b"},
+		"not before an older one begins":  {[]string{"a repairer one g", "b toy made g", "c repairer made g"}, "b"},
+		"not beside a brief one":          {[]string{"a repairer one g", "b brief one g", "c repairer made g"}, "b"},
+		"not from one that is paused":     {[]string{"a repairer one g paused", "c repairer made g"}, "a"},
 		"no other heir":                   {[]string{"a heir one g", "b toy one g", "c heir made g"}, "b"},
 	} {
 		w, k := world(tc.open...), kinds(said("made"))

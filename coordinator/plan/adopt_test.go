@@ -58,9 +58,9 @@ func TestAdoptedGoals(t *testing.T) {
 	}
 }
 
-// TestMovedForGood checks that the goal records when an adopted instance runs under redfleet,
+// TestMoveIsPermanent checks that the goal records when an adopted instance runs under redfleet,
 // because another host may later take the node's name.
-func TestMovedForGood(t *testing.T) {
+func TestMoveIsPermanent(t *testing.T) {
 	t.Parallel()
 	in := fleet.InstanceReport{GroupID: "g", Kind: fleet.KindRedis, State: fleet.Running, Moved: true}
 	for name, tc := range map[string]struct {

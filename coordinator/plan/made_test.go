@@ -81,7 +81,7 @@ func TestASpecChangeMovesNothingThatRuns(t *testing.T) {
 				delete(w.Goals, "n2") // a lost goal must be recreated unchanged
 				w = carryOut(w, plan.Next(w, counter()))
 				if d := cmp.Diff(before["n2"].Instances, w.Goals["n2"].Instances); d != "" {
-					t.Errorf("the lost goal (-before +anew):\n%s", d)
+					t.Errorf("the lost goal (-before +rewritten):\n%s", d)
 				}
 			})
 		}

@@ -212,12 +212,12 @@ func TestEpochs(t *testing.T) {
 				assesstest.Edit(*w, node, func(r *fleet.ReportRecord) { r.Report.Epoch = goal.Epoch })
 			}
 		}, nil, func(uint64) uint64 { return 0 }},
-		"a goal whose plan was never committed is written anew": {func(w *fleet.World) {
+		"a goal whose plan was never committed is rewritten": {func(w *fleet.World) {
 			g := w.Goals["n2"]
 			g.Epoch += 5
 			w.Goals["n2"] = g
 		}, []string{"n2"}, func(c uint64) uint64 { return c + 6 }},
-		"a lost goal is written anew": {func(w *fleet.World) { delete(w.Goals, "n3") },
+		"a lost goal is rewritten": {func(w *fleet.World) { delete(w.Goals, "n3") },
 			[]string{"n3"}, func(c uint64) uint64 { return c + 1 }},
 		"agents that are ahead of a restored Consul are overtaken": {func(w *fleet.World) {
 			for node := range w.Reports {
@@ -296,12 +296,12 @@ func TestASilentNodesAddressComesFromItsGroup(t *testing.T) {
 		if goal.Node == "n1" {
 			own := slices.DeleteFunc(goal.Instances, func(i fleet.InstanceGoal) bool { return i.Group != assesstest.Group })
 			if d := cmp.Diff(before.Instances, own); d != "" {
-				t.Errorf("the lost goal (-before +anew):\n%s", d)
+				t.Errorf("the lost goal (-before +rewritten):\n%s", d)
 			}
 			return
 		}
 	}
-	t.Error("the lost goal is not written anew")
+	t.Error("the lost goal is not rewritten")
 }
 
 // TestPhases checks that a group advances only as far as the reports justify, and can skip a phase.

@@ -105,7 +105,7 @@ func TestRemoveAGroup(t *testing.T) {
 	heed(w)
 	w = carryOut(w, plan.Next(w, counter()))
 	if w.Groups[assesstest.Group].ID == "" || len(w.Goals["n3"].Instances) != 2 || !w.Goals["n3"].Instances[0].Removed || len(w.Goals["n2"].Instances) != 2 {
-		t.Fatalf("the group that is made anew: %+v, %+v", w.Groups, w.Goals)
+		t.Fatalf("the group that is recreated: %+v, %+v", w.Groups, w.Goals)
 	}
 	// The stale report and old directory of n3 must not block the start.
 	for _, node := range []string{"n1", "n2"} {
@@ -137,7 +137,7 @@ func TestLeaving(t *testing.T) {
 		want     string
 	}{
 		"a removal":                  {[]asked{{fleet.RequestRemove, fleet.RequestMade}}, "r0"},
-		"it is to be made anew":      {[]asked{{fleet.RequestRemake, fleet.RequestMade}}, "r0"},
+		"it is to be recreated":      {[]asked{{fleet.RequestRemake, fleet.RequestMade}}, "r0"},
 		"a removal that is done":     {[]asked{{fleet.RequestRemove, fleet.RequestDone}}, ""},
 		"its settings are changed":   {[]asked{{fleet.RequestSettings, fleet.RequestBegun}}, ""},
 		"the first of two has begun": {[]asked{{fleet.RequestRemake, fleet.RequestBegun}, {fleet.RequestRemove, fleet.RequestMade}}, "r0"},
@@ -164,7 +164,7 @@ func TestDown(t *testing.T) {
 		want bool
 	}{
 		"it runs":                       {func(*fleet.ReportRecord, *fleet.InstanceReport) {}, false},
-		"it is stopped for good":        {func(_ *fleet.ReportRecord, i *fleet.InstanceReport) { i.Retired = true }, true},
+		"it is retired":                 {func(_ *fleet.ReportRecord, i *fleet.InstanceReport) { i.Retired = true }, true},
 		"it was never set up":           {func(_ *fleet.ReportRecord, i *fleet.InstanceReport) { i.State = fleet.Absent }, true},
 		"its agent has nothing of it":   {func(r *fleet.ReportRecord, _ *fleet.InstanceReport) { r.Report.Instances = nil }, true},
 		"stopped, of an older goal":     {func(r *fleet.ReportRecord, i *fleet.InstanceReport) { i.Retired = true; r.Report.Epoch-- }, false},
@@ -215,7 +215,7 @@ func TestTheRecordOfARemovedGroup(t *testing.T) {
 		"as it was made": {fleet.RequestRemove, nil, &fleet.Membership{Request: "r1", Change: 1, Retired: all}},
 		"its members were changed before": {fleet.RequestRemove, &fleet.Membership{Request: "r0", Change: 4, Servers: all, Sentinels: all, Quorum: 2},
 			&fleet.Membership{Request: "r1", Change: 5, Retired: all}},
-		"it is made anew": {fleet.RequestRemake, nil, nil},
+		"it is recreated": {fleet.RequestRemake, nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := served(t)

@@ -70,7 +70,7 @@ func TestTake(t *testing.T) {
 	}
 }
 
-func TestOnlyFromAReplicaInStep(t *testing.T) {
+func TestOnlyFromAReplicaInSync(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	master, replica := r.servers[0], r.servers[1]
@@ -356,25 +356,25 @@ func TestWritesDoNotOutrunASlowSnapshot(t *testing.T) {
 	}
 }
 
-func TestTheFirstBackupOfAGroupMadeAnewIsNotTakenForTheData(t *testing.T) {
+func TestEmptyBackupOfARecreatedGroupIsNotTheDefault(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
-	anew := func() Manifest {
-		m, err := r.Take(t.Context(), Group{ID: "anew", Servers: r.way()}, TakeOptions{Spool: r.spool})
+	takeRecreated := func() Manifest {
+		m, err := r.Take(t.Context(), Group{ID: "recreated", Servers: r.way()}, TakeOptions{Spool: r.spool})
 		must(t, err)
 		return m
 	}
 	r.servers[0].fill(10)
 	before := r.take()
 	r.servers[0].Do("FLUSHALL")
-	empty := anew()
+	empty := takeRecreated()
 	_, err := r.Find(t.Context(), "", time.Time{})
 	refused(t, err, "recreated", before.ID, empty.ID)
 	if got := r.find(Latest, time.Time{}).Manifest.ID; got != empty.ID {
 		t.Errorf("the latest is %s", got)
 	}
 	r.servers[0].fill(5)
-	if want, got := anew().ID, r.find("", time.Time{}).Manifest.ID; got != want {
+	if want, got := takeRecreated().ID, r.find("", time.Time{}).Manifest.ID; got != want {
 		t.Errorf("with its data back it is %s, want %s", got, want)
 	}
 }

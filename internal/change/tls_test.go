@@ -68,9 +68,9 @@ func TestAnOlderCoordinatorMakesNoSecuredGroup(t *testing.T) {
 	withTLS.TLS, withUsers.Users = fleet.TLSOn, []fleet.UserSpec{{Name: "shop"}}
 	var old *fleet.SpecRecord
 	for i, step := range []struct {
-		g             fleet.GroupSpec
-		anew, changed bool
-		named, want   string
+		g                  fleet.GroupSpec
+		recreated, changed bool
+		named, want        string
 	}{
 		{withTLS, true, true, "", fleet.NeedsNewer},
 		{plain, true, true, "", ""},
@@ -81,7 +81,7 @@ func TestAnOlderCoordinatorMakesNoSecuredGroup(t *testing.T) {
 		{plain, true, true, "", "n2"},
 	} {
 		next, p, initial := fleet.Spec{Groups: []fleet.GroupSpec{step.g}}, Plan{}, map[string]string{}
-		if step.anew {
+		if step.recreated {
 			p.Remake = next.Groups
 		}
 		if step.named != "" {

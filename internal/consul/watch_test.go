@@ -201,13 +201,13 @@ func TestFollow(t *testing.T) {
 func TestNextIndex(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct{ had, got, want uint64 }{
-		"first answer":                {0, 42, 42},
-		"went on":                     {42, 43, 43},
-		"nothing new":                 {42, 42, 42},
-		"went backwards: start anew":  {42, 41, 0},
-		"no index: never wait on 0":   {0, 0, 1},
-		"lost its index: start anew":  {42, 0, 0},
-		"after a start anew, waiting": {0, 7, 7},
+		"first answer":              {0, 42, 42},
+		"went on":                   {42, 43, 43},
+		"nothing new":               {42, 42, 42},
+		"went backwards: reset":     {42, 41, 0},
+		"no index: never wait on 0": {0, 0, 1},
+		"lost its index: reset":     {42, 0, 0},
+		"after a reset, waiting":    {0, 7, 7},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -57,7 +57,7 @@ func TestPersistence(t *testing.T) {
 		{"quotes within quotes", Directives{"appendonly": {"'no'"}, "save": {`""`}}, false, false},
 		{"quotes and blanks", Directives{"appendonly": {` "no" `}, "save": {"'' "}}, false, false},
 		{"a list, of which the last counts", Directives{"appendonly": {"no", "yes"}, "save": {"900 1", ""}}, true, false},
-		{"saves anew", Directives{"save": {"900 1", "", "60 5"}}, true, true},
+		{"save points after a reset", Directives{"save": {"900 1", "", "60 5"}}, true, true},
 	} {
 		if persistent, saves := tc.config.Persistent(), tc.config.Saves(); persistent != tc.persistent || saves != tc.saves {
 			t.Errorf("%s: append-only file %t, snapshots %t; want %t, %t", tc.name, persistent, saves, tc.persistent, tc.saves)

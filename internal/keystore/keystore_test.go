@@ -34,8 +34,8 @@ func TestWhoseKeyItIs(t *testing.T) {
 	own, _ := fleets.OfMachine("n1")
 	proxys, _ := fleets.OfProxy(nil)
 	for _, c := range []struct {
-		key               secret.Key
-		node, agent, verb string
+		key                  secret.Key
+		node, agent, command string
 	}{
 		{fleets, "n1", "", ""},
 		{own, "n1", "", "needs the fleet's"},
@@ -47,8 +47,8 @@ func TestWhoseKeyItIs(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, agent := keystore.Node(t.Context(), path, c.node)
-		if _, verb := keystore.Fleet(t.Context(), path); !says(agent, c.agent) || !says(verb, c.verb) {
-			t.Errorf("the key of %q on %s: %v; %v", c.key.Machine(), c.node, agent, verb)
+		if _, command := keystore.Fleet(t.Context(), path); !says(agent, c.agent) || !says(command, c.command) {
+			t.Errorf("the key of %q on %s: %v; %v", c.key.Machine(), c.node, agent, command)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func TestTheKeyStays(t *testing.T) {
 	}
 	after, err := os.ReadFile(l.KeyFile())
 	if err != nil || string(after) != string(before) {
-		t.Errorf("the key was made anew (%v)", err)
+		t.Errorf("the key was regenerated (%v)", err)
 	}
 }
 

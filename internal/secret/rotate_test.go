@@ -33,14 +33,14 @@ func TestTwoKeys(t *testing.T) {
 		t.Error("a machine that has the old key alone makes another digest")
 	}
 	sealed, _ := secret.Seal(old.Recipient(), password)
-	anew, err := next.Reseal(sealed)
-	if got, errOpen := next.Alone().Open(anew, ""); err != nil || errOpen != nil || !got.Equal(password) {
+	resealed, err := next.Reseal(sealed)
+	if got, errOpen := next.Alone().Open(resealed, ""); err != nil || errOpen != nil || !got.Equal(password) {
 		t.Errorf("the new key alone: %v, %v", err, errOpen)
 	}
-	if _, err := old.Open(anew, ""); !errors.Is(err, secret.ErrWrongKey) {
+	if _, err := old.Open(resealed, ""); !errors.Is(err, secret.ErrWrongKey) {
 		t.Errorf("the old key: %v", err)
 	}
-	for _, same := range []string{anew, ""} {
+	for _, same := range []string{resealed, ""} {
 		if got, err := next.Reseal(same); got != same || err != nil {
 			t.Errorf("what needs no sealing is another text: %v", err)
 		}

@@ -19,12 +19,12 @@ func TestSealedForOneGroup(t *testing.T) {
 	marked, _ := secret.SealFor(to, "cart", longest)
 	plain, _ := secret.Seal(to, longest)
 
-	anew, err := key.SealAnew(marked, to, "cart")
+	resealed, err := key.SealAnew(marked, to, "cart")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := key.Open(anew, to); err != nil || got.Reveal() != longest.Reveal() {
-		t.Errorf("sealed anew, it is another password: %v", err)
+	if got, err := key.Open(resealed, to); err != nil || got.Reveal() != longest.Reveal() {
+		t.Errorf("encrypted again, it is another password: %v", err)
 	}
 	for name, c := range map[string][2]string{"another group's": {marked, "car"}, "one for no group": {plain, "cart"}} {
 		if _, err := key.SealAnew(c[0], to, c[1]); err == nil || !strings.Contains(err.Error(), "not sealed for this group") {

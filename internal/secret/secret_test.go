@@ -75,8 +75,8 @@ func TestNothingShowsItself(t *testing.T) {
 	}
 	out := map[string]string{}
 	for name, v := range values {
-		for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d", "%T"} {
-			out[name+" "+verb] = fmt.Sprintf(verb, v)
+		for _, format := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d", "%T"} {
+			out[name+" "+format] = fmt.Sprintf(format, v)
 		}
 		b, err := json.Marshal(v)
 		if err != nil {
@@ -150,7 +150,7 @@ func TestSealAndOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if raw, err := base64.StdEncoding.DecodeString(sealed); err != nil || bytes.Contains(raw, []byte(planted)) {
-		t.Errorf("sealed in clear: %v", err)
+		t.Errorf("stored as plaintext: %v", err)
 	}
 	again, err := Seal(k.Recipient(), p)
 	if err != nil || again == sealed {

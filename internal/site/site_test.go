@@ -64,8 +64,8 @@ func TestNext(t *testing.T) {
 		edit func(*Case)
 		want string
 	}{
-		"in step":                  {0, func(*Case) {}, "|"},
-		"in step behind a fellow":  {2, func(*Case) {}, "|"},
+		"in sync":                  {0, func(*Case) {}, "|"},
+		"in sync behind a fellow":  {2, func(*Case) {}, "|"},
 		"it follows a replica":     {0, func(c *Case) { each(c.Own, parked) }, "follow h2|"},
 		"the master, where alone":  {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent) }, "follow h1|"},
 		"a fellow comes first":     {1, func(c *Case) { parked(&c.Own[1]) }, "follow n1|"},
@@ -78,7 +78,7 @@ func TestNext(t *testing.T) {
 		"no link yet":              {0, func(c *Case) { c.Own[0].Link, c.Same = false, 0 }, "|it has no link"},
 		"ahead of its upstream":    {0, func(c *Case) { each(c.Own, parked); c.Own[0].Offset++ }, "|h2:6379 has not come as far"},
 		"home knows no standby":    {0, func(c *Case) { each(c.Own, parked); each(c.Others, marked(0, "")) }, "|the other site does not know"},
-		"home was made anew":       {0, func(c *Case) { c.is(3, fleet.SiteStandby); each(c.Own, parked) }, "|the other site is active under epoch 1"},
+		"home was recreated":       {0, func(c *Case) { c.is(3, fleet.SiteStandby); each(c.Own, parked) }, "|the other site is active under epoch 1"},
 		"home started again":       {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 50)) }, "follow h2|"},
 		"home lost its data":       {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 49)) }, "stop h2|"},
 		"an empty one sees it too": {0, func(c *Case) { each(c.Own, parked); history("c", 0)(&c.Own[0]); each(c.Others, history("b", 1)) }, "stop h2|"},
@@ -108,7 +108,7 @@ func TestNext(t *testing.T) {
 		"the chosen one comes late":  {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
 		"it has lost its data":       {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
 		"or the last of it":          {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},
-		"started anew with all":      {0, func(c *Case) { c.promoted(); c.Own[0].Silent = -1 }, "attach|"},
+		"restarted with all":         {0, func(c *Case) { c.promoted(); c.Own[0].Silent = -1 }, "attach|"},
 		"no master that counts":      {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent); c.Others[0].Counts = true }, "|the other site has no server"},
 		"such a one is left":         {0, func(c *Case) { c.Own[0].Follows = at("h1"); each(c.Others[1:], silent); c.Others[0].Counts = true }, "park|"},
 		"one that had more":          {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|its data"},
@@ -197,7 +197,7 @@ func TestForecasts(t *testing.T) {
 		edit            func(*Case)
 		promote, demote string
 	}{
-		"in step":          {func(c *Case) { c.Others[0].Offset += 7 }, "2 Nothing is lost. The other site's master is 7 bytes ahead", "the standby already"},
+		"in sync":          {func(c *Case) { c.Others[0].Offset += 7 }, "2 Nothing is lost. The other site's master is 7 bytes ahead", "the standby already"},
 		"home is gone":     {func(c *Case) { each(c.Others, silent); c.Own[2].Offset++ }, "2 n3 is the furthest, at offset 1001", "the standby already"},
 		"no link":          {func(c *Case) { each(c.Own, parked); c.Others[0].Offset += 7 }, "have 7 bytes more", "the standby already"},
 		"stuck":            {func(c *Case) { c.is(2, fleet.SiteClaiming); each(c.Others, silent) }, "2 n1", "promote the other site first"},
@@ -212,7 +212,7 @@ func TestForecasts(t *testing.T) {
 		tc.edit(&c)
 		p, errP := Promote(c.Memory.Site, c.Own, c.Others)
 		d, errD := Demote(c.Memory.Site, c.Own, c.Others)
-		if got := fmt.Sprintf("%d %s %v", p.To.Epoch, p.Says, errP); !strings.Contains(got, tc.promote) || p.Planned != (name == "in step") {
+		if got := fmt.Sprintf("%d %s %v", p.To.Epoch, p.Says, errP); !strings.Contains(got, tc.promote) || p.Planned != (name == "in sync") {
 			t.Errorf("%s: promote: %s", name, got)
 		}
 		if got := fmt.Sprintf("%t %s %v", d.Discards, d.Says, errD); !strings.Contains(got, tc.demote) {

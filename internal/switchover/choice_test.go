@@ -30,7 +30,7 @@ func TestLedToANode(t *testing.T) {
 		"it must not be promoted":      {func(f *Facts) { f.Servers[2].Priority, read(f, 3).Promotable = 0, false }, "n3 has no replica"},
 		"the other lags":               {func(f *Facts) { f.Servers[1].Offset-- }, "the replica on n2 is at offset"},
 	} {
-		c, f := course(), inStep()
+		c, f := course(), inSync()
 		c.To, f.Servers[2].Priority = "n3", 1
 		for _, s := range f.Sentinels {
 			s.Report.Replicas[0].Priority, s.Report.Replicas[1].Priority = 100, 1
@@ -45,7 +45,7 @@ func TestLedToANode(t *testing.T) {
 // TestLedToTheFirst covers a target at index 0 of each list.
 func TestLedToTheFirst(t *testing.T) {
 	t.Parallel()
-	c, f := course(), inStep()
+	c, f := course(), inSync()
 	c.To, f.Servers[1].Priority, f.Sentinels[1].Report.Replicas[1].Priority = "n2", 1, 100
 	f.Servers[0], f.Servers[1] = f.Servers[1], f.Servers[0]
 	if s := Next(c, f); s.Do != Ask {

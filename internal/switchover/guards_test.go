@@ -15,7 +15,7 @@ func TestWhichReasonIsTold(t *testing.T) {
 		want Action
 		says string
 	}{
-		"in step at the last moment": {func(_ *Course, f *Facts) { f.Since = CatchUp(downAfter) }, Ask, "offset 1000"},
+		"in sync at the last moment": {func(_ *Course, f *Facts) { f.Since = CatchUp(downAfter) }, Ask, "offset 1000"},
 		"the first sentinel is asked": {func(c *Course, f *Facts) {
 			c.Ask = at(1)
 			f.Sentinels[2].Error = "timeout"
@@ -32,7 +32,7 @@ func TestWhichReasonIsTold(t *testing.T) {
 			f.Servers[2] = Server{Member: at(3), Error: "timeout"}
 		}, Wait, "the replica on n3 does not answer"},
 	} {
-		c, f := course(), inStep()
+		c, f := course(), inSync()
 		tt.edit(&c, &f)
 		if got := Next(c, f); got.Do != tt.want || !strings.Contains(got.Why, tt.says) {
 			t.Errorf("%s: %+v, want %s and %q", name, got, tt.want, tt.says)

@@ -24,8 +24,8 @@ func course() Course {
 	return Course{DownAfter: downAfter, Master: at(1), Ask: at(2), Epoch: 7, ReplID: lineage, Offset: offset}
 }
 
-// inStep returns facts in which all replicas are in sync, so Next returns Ask.
-func inStep() Facts {
+// inSync returns facts in which all replicas are in sync, so Next returns Ask.
+func inSync() Facts {
 	f := Facts{Left: Pause(downAfter)}
 	for n := 1; n <= 3; n++ {
 		s := Server{Member: at(n), Role: fleet.RoleReplica, Master: at(1).Addr, LinkUp: true, ReplID: lineage, Offset: offset, Priority: 100}
@@ -41,7 +41,7 @@ func inStep() Facts {
 
 // promoted returns facts in which n2 is promoted and two sentinels name it.
 func promoted() Facts {
-	f := inStep()
+	f := inSync()
 	f.Asked, f.SinceAsked = true, time.Second
 	f.Servers[1] = Server{Member: at(2), Role: fleet.RoleMaster, ReplID: "b", ReplID2: lineage, SecondOffset: offset + 1, Offset: 5000, Priority: 100}
 	for i := range 2 {
@@ -52,7 +52,7 @@ func promoted() Facts {
 
 // busy returns facts in which the requested failover is in progress.
 func busy() Facts {
-	f := inStep()
+	f := inSync()
 	f.Asked, f.SinceAsked = true, time.Second
 	f.Sentinels[1].Report.MasterFlags = "master,failover_in_progress"
 	return f
@@ -65,7 +65,7 @@ func TestReplicaThatJustCrashed(t *testing.T) {
 	for flags, want := range map[string]Action{"slave,disconnected": Wait, "s_down,slave,disconnected": Ask, "slave": Ask} {
 		down, restarted := Server{Member: at(3), Error: "connection refused", Gone: true}, Server{Member: at(3), Role: fleet.RoleReplica, Master: at(1).Addr}
 		for _, replica := range []Server{down, restarted} {
-			f := inStep()
+			f := inSync()
 			f.Servers[2], f.Sentinels[1].Report.Replicas[1] = replica, fleet.SeenInstance{Addr: at(3).Addr, Flags: flags}
 			if got := Next(course(), f); got.Do != want {
 				t.Errorf("%s, %+v: %+v", flags, replica, got)
@@ -82,13 +82,13 @@ func TestInVain(t *testing.T) {
 		edit func(s *Server)
 		says string
 	}{
-		"all in step":                     {func(*Server) {}, ""},
+		"all in sync":                     {func(*Server) {}, ""},
 		"one is cut off":                  {func(s *Server) { s.LinkUp = false }, "n3 has no link"},
 		"one that cannot be promoted is":  {func(s *Server) { s.LinkUp, s.Priority = false, 0 }, "does not know yet"},
 		"one that does not answer may be": {func(s *Server) { *s = Server{Member: at(3), Error: "refused", Role: fleet.RoleReplica, Priority: 100} }, "n3 does not answer"},
 		"one that says it is a master":    {func(s *Server) { s.LinkUp, s.Role = false, fleet.RoleMaster }, ""},
 	} {
-		f := inStep()
+		f := inSync()
 		tt.edit(&f.Servers[2])
 		if got := InVain(course(), f); !strings.Contains(got, tt.says) || (got == "") != (tt.says == "") {
 			t.Errorf("%s: %q, want %q", name, got, tt.says)
@@ -105,11 +105,11 @@ func TestNextBeforeAsking(t *testing.T) {
 		want Action
 		says string
 	}{
-		"all in step":                     {func(*Facts) {}, Ask, "offset 1000"},
+		"all in sync":                     {func(*Facts) {}, Ask, "offset 1000"},
 		"a replica is ahead by a PING":    {func(f *Facts) { f.Servers[2].Offset++ }, Ask, ""},
 		"one is behind":                   {func(f *Facts) { f.Servers[2].Offset-- }, Wait, "n3 is at offset 999"},
 		"one is behind for too long":      {func(f *Facts) { f.Servers[2].Offset--; f.Since = CatchUp(downAfter) }, Back, "n3 is at offset 999"},
-		"in step in the last moment":      {func(f *Facts) { f.Since = CatchUp(downAfter) }, Ask, ""},
+		"in sync in the last moment":      {func(f *Facts) { f.Since = CatchUp(downAfter) }, Ask, ""},
 		"a silent one tells nothing":      {func(f *Facts) { f.Servers[2] = Server{Member: at(3), Error: "refused"} }, Wait, "n3 does not answer"},
 		"both are silent":                 {func(f *Facts) { f.Servers[0].Error, f.Sentinels[1].Error = "x", "x" }, Wait, "master on n1"},
 		"stopped, and no master any more": {func(f *Facts) { f.Stop, f.Servers[0].Role = true, fleet.RoleReplica }, Back, "told to stop"},
@@ -151,7 +151,7 @@ func TestNextBeforeAsking(t *testing.T) {
 			f.Sentinels[1].Report.Replicas = append(f.Sentinels[1].Report.Replicas, fleet.SeenInstance{Addr: at(9).Addr})
 		}, Ask, ""},
 	} {
-		f := inStep()
+		f := inSync()
 		tt.edit(&f)
 		got := Next(course(), f)
 		if got.Do != tt.want || !strings.Contains(got.Why, tt.says) || got.Why == "" {
@@ -169,13 +169,13 @@ func TestAskAnyOfThem(t *testing.T) {
 	for n, want := range map[int]Action{1: Ask, 2: Ask, 3: Ask, 4: Wait} {
 		c := course()
 		c.Ask = at(n)
-		if got := Next(c, inStep()); got.Do != want {
+		if got := Next(c, inSync()); got.Do != want {
 			t.Errorf("n%d: %+v", n, got)
 		}
 	}
 	c := course()
 	c.Master = at(4)
-	if got := Next(c, inStep()); got.Do != Wait && got.Do != Back {
+	if got := Next(c, inSync()); got.Do != Wait && got.Do != Back {
 		t.Errorf("a master that is no member: %+v", got)
 	}
 }
@@ -298,7 +298,7 @@ func TestNeverALoss(t *testing.T) {
 
 // generated returns the facts of a successful switchover with random changes.
 func generated(random *rand.Rand) Facts {
-	f := []func() Facts{inStep, promoted, busy}[random.IntN(3)]()
+	f := []func() Facts{inSync, promoted, busy}[random.IntN(3)]()
 	f.Since, f.Left = time.Duration(random.Int64N(int64(downAfter))), time.Duration(random.Int64N(int64(Pause(downAfter)*2)))-Pause(downAfter)/2
 	if f.Asked {
 		f.SinceAsked = time.Duration(random.Int64N(int64(2 * HoldAfterAsk)))

@@ -54,8 +54,8 @@ func (s stall) at(t time.Duration) bool { return t >= s.from && t < s.to }
 type simulated struct {
 	random *rand.Rand
 	c      Course
-	// inStep is when the replicas catch up.
-	now, inStep        time.Duration
+	// inSync is when the replicas catch up.
+	now, inSync        time.Duration
 	servers, sentinels [3]stall
 	runner             stall
 	// Event times. given is when Sentinel itself demotes the old master, and dies is when that
@@ -78,7 +78,7 @@ func newSimulated(seed uint64) *simulated {
 	g.c.DownAfter = []time.Duration{ShortestDownAfter, downAfter, 30 * time.Second}[r.IntN(3)]
 	g.until = Pause(g.c.DownAfter)
 	if r.IntN(4) == 0 {
-		g.inStep = upTo(r, Pause(g.c.DownAfter))
+		g.inSync = upTo(r, Pause(g.c.DownAfter))
 	}
 	for _, list := range []*[3]stall{&g.servers, &g.sentinels} {
 		for i := range list {
@@ -223,7 +223,7 @@ func (g *simulated) demote() {
 
 // facts simulates one poll, which takes aLook if an instance is stalled.
 func (g *simulated) facts() Facts {
-	f := inStep()
+	f := inSync()
 	silent := func(s stall) bool { return s.at(g.now) }
 	takes := 5 * ms
 	for i := range f.Servers {
@@ -238,7 +238,7 @@ func (g *simulated) facts() Facts {
 		case i == 1 && g.now >= g.promoted:
 			*s = promoted().Servers[1]
 			g.shown = true
-		case i > 0 && g.now < g.inStep:
+		case i > 0 && g.now < g.inSync:
 			s.Offset--
 		}
 	}

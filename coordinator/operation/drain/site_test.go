@@ -30,7 +30,7 @@ func TestUndrainAtAStandby(t *testing.T) {
 		server fleet.State
 		want   string
 	}{
-		"all are in step":        {"", fleet.Running, back},
+		"all are in sync":        {"", fleet.Running, back},
 		"its server is not":      {"n2", fleet.Running, "main: the server on n2 is not in step yet"},
 		"another one is not":     {"n3", fleet.Running, back},
 		"the other site is gone": {"n1 n2 n3", fleet.Running, back},

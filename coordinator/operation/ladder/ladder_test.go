@@ -68,7 +68,7 @@ func TestEachStageIsPassed(t *testing.T) {
 
 func TestWhatHoldsAStage(t *testing.T) {
 	n2 := func(tw town) *fleet.InstanceReport { return assesstest.Redis(tw.W, "n2") }
-	inClear := func(tw town) { n2(tw).TLS.ClearClients = []string{"10.0.0.57"} }
+	plaintext := func(tw town) { n2(tw).TLS.ClearClients = []string{"10.0.0.57"} }
 	stayed := func(tw town) {
 		n2(tw).TLS = fleet.TLSReport{Way: fleet.Way{Stage: fleet.TLSReady, Step: 6}, Waits: "it cannot"}
 		n2(tw).Redis.Link = "down"
@@ -83,15 +83,15 @@ func TestWhatHoldsAStage(t *testing.T) {
 		edit     func(town)
 		waits    string
 	}{
-		"no issuer":         {fleet.TLSOff, fleet.TLSOn, func(tw town) { assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Certified = nil }) }, "issuer"},
-		"an older secret":   {fleet.TLSOff, fleet.TLSOn, func(tw town) { n2(tw).SecretVersion = 0 }, "on n2 has the group's issuer"},
-		"a client in clear": {fleet.TLSReady, fleet.TLSOn, inClear, "on n2 from 10.0.0.57"},
-		"that, going back":  {fleet.TLSReady, fleet.TLSOff, inClear, ""},
+		"no issuer":          {fleet.TLSOff, fleet.TLSOn, func(tw town) { assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Certified = nil }) }, "issuer"},
+		"an older secret":    {fleet.TLSOff, fleet.TLSOn, func(tw town) { n2(tw).SecretVersion = 0 }, "on n2 has the group's issuer"},
+		"a plaintext client": {fleet.TLSReady, fleet.TLSOn, plaintext, "on n2 from 10.0.0.57"},
+		"that, going back":   {fleet.TLSReady, fleet.TLSOff, plaintext, ""},
 		"that, and told": {fleet.TLSReady, fleet.TLSOn, func(tw town) {
 			r := tw.W.Requests["r1"]
 			r.Force = []string{fleet.ForceClearClients}
 			tw.W.Requests["r1"] = r
-			inClear(tw)
+			plaintext(tw)
 		}, ""},
 		"a machine is dead":      {fleet.TLSReady, fleet.TLSOn, func(tw town) { assesstest.Kill(tw.W, "n3") }, "when it is whole"},
 		"one has not switched":   {fleet.TLSSwitched, fleet.TLSOn, stayed, "on n2: it cannot"},

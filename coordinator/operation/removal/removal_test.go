@@ -155,9 +155,9 @@ func TestARemovalBegins(t *testing.T) {
 		"it serves":                      {kind: fleet.RequestRemove, edit: func(*operationtest.Town) {}, says: removed},
 		"it forms":                       {kind: fleet.RequestRemove, edit: forming, says: removed},
 		"it was never elected":           {kind: fleet.RequestRemove, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
-		"to be made anew, it forms":      {kind: fleet.RequestRemake, edit: forming, says: remade},
-		"to be made anew, never elected": {kind: fleet.RequestRemake, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
-		"to be made anew, it serves": {kind: fleet.RequestRemake, edit: func(*operationtest.Town) {}, stays: true,
+		"to be recreated, it forms":      {kind: fleet.RequestRemake, edit: forming, says: remade},
+		"to be recreated, never elected": {kind: fleet.RequestRemake, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
+		"to be recreated, it serves": {kind: fleet.RequestRemake, edit: func(*operationtest.Town) {}, stays: true,
 			says: "main began to serve meanwhile, and keeps what it was made with; nothing was changed on the nodes"},
 		"those of another group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "other"), says: removed},
 		"those of the group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "main"),
@@ -214,9 +214,9 @@ func TestWhatTheFirstReleaseCannotCarryOut(t *testing.T) {
 	}
 }
 
-// TestOnlyWhatNeverServedIsMadeAnew checks that a remake skips a group that has started serving,
+// TestOnlyWhatNeverServedIsRecreated checks that a remake skips a group that has started serving,
 // and still takes down the other.
-func TestOnlyWhatNeverServedIsMadeAnew(t *testing.T) {
+func TestOnlyWhatNeverServedIsRecreated(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.W.Groups["other"] = fleet.Group{Format: fleet.Format, ID: "x", Name: "other", Phase: fleet.PhaseStarting}
 	to.W.Requests["r0"] = operation.New("r0", "test", to.Now, fleet.RequestRemake, []string{assesstest.Group, "other"})

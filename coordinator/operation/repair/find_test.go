@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/nodesconf"
 )
 
-var update = flag.Bool("update", false, "write the golden file anew")
+var update = flag.Bool("update", false, "regenerate the golden file")
 
 // scene is a cluster with shards a, b and c. In shard a, a1 is master at epoch 1, and a2 and a3 are
 // replicas.

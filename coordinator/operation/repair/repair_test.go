@@ -70,7 +70,7 @@ func TestSteps(t *testing.T) {
 func TestOwn(t *testing.T) {
 	says := func(w fleet.World, shard, n int) *fleet.ClusterReport { return at.Says(w, at.Seat(w, shard, n)) }
 	open := func(w fleet.World) { says(w, 1, 0).Open = set("1") }
-	mended, _ := json.Marshal(Result{Mended: []Finding{{}}})
+	repaired, _ := json.Marshal(Result{Mended: []Finding{{}}})
 	// after adds one past repair per letter: v had no effect, r was refused, m succeeded, o was
 	// manual and had no effect.
 	after := func(past string, ago time.Duration) func(fleet.World) {
@@ -82,7 +82,7 @@ func TestOwn(t *testing.T) {
 				r := New(fmt.Sprint(i+1), byItself, w.Now, at.Group, fleet.RepairChoice{})
 				r.Phase, r.Since, r.Refused = fleet.RequestDone, w.Now.Add(-ago), how == 'r'
 				if how == 'm' || how == 'r' {
-					r.Result = mended
+					r.Result = repaired
 				} else if how == 'o' {
 					r.By = "ann"
 				}
@@ -135,7 +135,7 @@ func TestOwn(t *testing.T) {
 		{func(w fleet.World) { open(w); w.Requests["1"] = New("1", "ann", w.Now, at.Group, fleet.RepairChoice{}) }, false},
 		{func(w fleet.World) {
 			open(w)
-			w.Requests["1"] = fleet.Request{Kind: fleet.RequestRepair, Groups: []string{at.Group}, Result: mended}
+			w.Requests["1"] = fleet.Request{Kind: fleet.RequestRepair, Groups: []string{at.Group}, Result: repaired}
 		}, false},
 		{after("vvmo", 3*time.Second), true}, {after("m", 3*time.Second-1), false},
 		{after("mvr", 12*time.Second), true}, {after("mvr", 12*time.Second-1), false},

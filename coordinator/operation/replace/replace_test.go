@@ -392,7 +392,7 @@ func TestRefusals(t *testing.T) {
 				r.Report.Instances = []fleet.InstanceReport{{ID: assesstest.ServerID(), Group: assesstest.Group, GroupID: "other"}}
 			})
 		}, "n3", "n4", "a folder of another group"},
-		"the only replica in step": {func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.Link = "down" }, "n3", "", "only replica in step"},
+		"the only replica in sync": {func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.Link = "down" }, "n3", "", "only replica in step"},
 		"no write would be taken": {func(to *operationtest.Town) {
 			to.W.Spec.Spec.Groups[0].Config = fleet.Directives{"min-replicas-to-write": {"2"}}
 			for node := range to.W.Goals {
@@ -566,9 +566,9 @@ func TestARequestThatWaits(t *testing.T) {
 	}
 }
 
-// TestTheLastInStep checks that a removal is refused only if the replica is the last in sync and
+// TestLastReplicaInSync checks that a removal is refused only if the replica is the last in sync and
 // another could catch up.
-func TestTheLastInStep(t *testing.T) {
+func TestLastReplicaInSync(t *testing.T) {
 	for name, tc := range map[string]struct {
 		topology fleet.Topology
 		nodes    int

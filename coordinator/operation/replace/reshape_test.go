@@ -39,7 +39,7 @@ func TestReshape(t *testing.T) {
 		return out
 	}
 	const out, settings = " is taken out; its files are kept\n", "its sentinels get changed settings\n"
-	const known, inStep = "its new sentinels are known to the others\n", "its new replicas are in step\n"
+	const known, inSync = "its new sentinels are known to the others\n", "its new replicas are in step\n"
 	for name, c := range map[string]struct {
 		topology fleet.Topology
 		nodes    int
@@ -50,22 +50,22 @@ func TestReshape(t *testing.T) {
 	}{
 		"settings": {fleet.Sentinel, 3, "", on(three, three, retuned, quorumOf(3), func(g *fleet.GroupSpec) { g.Service = "other" }),
 			"its service is other from now on\n" + settings, 0},
-		"a replica more":                 {fleet.Sentinel, 3, "", on(four, three), "a replica comes on n4\n" + inStep, 0},
+		"a replica more":                 {fleet.Sentinel, 3, "", on(four, three), "a replica comes on n4\n" + inSync, 0},
 		"sentinels alone on their nodes": {fleet.Sentinel, 3, "", on(three, five), "a sentinel comes on n4, n5\n" + known + settings, 0},
 		"members keep their replicas": {fleet.Sentinel, 5, "", on(five, three),
 			"the sentinel on n4" + out + "the sentinel on n5" + out + forget(three), 0},
 		"the master keeps its server": {fleet.Sentinel, 5, "", on(five, "n2 n3 n4 n5"), "the sentinel on n1" + out + forget("n2 n3 n4 n5"), 0},
 		"the master goes last": {fleet.Sentinel, 3, "", on("n3 n4", "n3 n4 n5", retuned),
-			settings + "a sentinel comes on n4, n5\n" + known + "a replica comes on n4\n" + inStep + "the server with the sentinel on n2" + out + forget("n1 n3 n4 n5") +
+			settings + "a sentinel comes on n4, n5\n" + known + "a replica comes on n4\n" + inSync + "the server with the sentinel on n2" + out + forget("n1 n3 n4 n5") +
 				"the server with the sentinel on n1" + out + forget("n3 n4 n5"), 1},
 		"the dead go first": {fleet.Sentinel, 5, "n5", on(three, three),
 			"the server with the sentinel on n5" + out + "the server with the sentinel on n4" + out + forget(three), 0},
 		"who left counts until it is forgotten": {fleet.Sentinel, 7, "", on("n1 n2 n3 n4 n5 n6 n7", three),
 			"the sentinel on n4" + out + "the sentinel on n5" + out + "the sentinel on n6" + out + forget("n1 n2 n3 n7") + "the sentinel on n7" + out + forget(three), 0},
-		"without sentinels": {fleet.Replication, 3, "", on("n1 n2 n4", ""), "a replica comes on n4\n" + inStep + "the server on n3" + out, 0},
+		"without sentinels": {fleet.Replication, 3, "", on("n1 n2 n4", ""), "a replica comes on n4\n" + inSync + "the server on n3" + out, 0},
 		"it grows":          {fleet.Replication, 3, "", on(three, three, retuned), "a sentinel comes on n1, n2, n3\nits sentinels start\n" + known, 0},
 		"it grows past a dead node": {fleet.Replication, 3, "n3", on("n1 n2 n4", "n1 n2 n4"),
-			"a sentinel comes on n1, n2, n4\nits sentinels start\n" + known + "a replica comes on n4\n" + inStep + "the server on n3" + out, 0},
+			"a sentinel comes on n1, n2, n4\nits sentinels start\n" + known + "a replica comes on n4\n" + inSync + "the server on n3" + out, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := newVillage(t, c.topology, c.nodes)

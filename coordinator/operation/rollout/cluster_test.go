@@ -154,7 +154,7 @@ func TestEachServerOfANodeCounts(t *testing.T) {
 		"it is slow":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Fsync = fleet.Duration(time.Second) }, "the gate fsync is closed: the server on n1:6380", firstNode},
 		"a master fails":       {"n3:6379", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the gate errors is closed: the server on n3:6379", firstNode},
 		"it failed before":     {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the server on n1 has to stay well", firstNode},
-		"it is not in step":    {"n1:6379", 2, func(r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, "the server on n1:6379 is not in step yet", firstNode},
+		"it is not in sync":    {"n1:6379", 2, func(r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, "the server on n1:6379 is not in step yet", firstNode},
 		"it refuses":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.SettingsError = "no" }, halted + "the server on n1:6380 refuses a setting", firstNode},
 		"a slot is open":       {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Cluster.Open = fleet.AllSlots() }, "the check slots fails", ""},
 	} {

@@ -194,11 +194,11 @@ func TestWhoHasTheSettings(t *testing.T) {
 				}
 				return
 			}
-			verb := "have"
+			word := "have"
 			if strings.Contains(tc.outcome, "get them") {
-				verb = "get"
+				word = "get"
 			}
-			want := "done: the servers of " + assesstest.Group + " " + verb + " their new settings" + tc.outcome
+			want := "done: the servers of " + assesstest.Group + " " + word + " their new settings" + tc.outcome
 			if r.Phase != fleet.RequestDone || r.Outcome != want || r.Refused != tc.refused {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}

@@ -97,7 +97,7 @@ func deleting(t *testing.T, e *env) {
 	first := e.write(t, key, "3")
 	entry, _, err := e.Get(t.Context(), key)
 	if err != nil || entry.CreateIndex != first {
-		t.Errorf("a key made anew has create index %d, error %v; want %d", entry.CreateIndex, err, first)
+		t.Errorf("a recreated key has create index %d, error %v; want %d", entry.CreateIndex, err, first)
 	}
 }
 

@@ -45,7 +45,7 @@ func namesStep(t *testing.T, e *env) {
 	wantConflict(t, err, 2)
 	text := err.Error()
 	if !strings.Contains(text, e.key("a")) || !strings.Contains(text, "cas") {
-		t.Errorf("the error names neither key nor verb: %v", err)
+		t.Errorf("the error names neither key nor operation: %v", err)
 	}
 	if strings.Contains(text, "secret value") {
 		t.Errorf("the error shows the value: %v", err)

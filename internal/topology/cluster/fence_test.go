@@ -191,7 +191,7 @@ func TestClusterFence(t *testing.T) {
 		want, nodes string
 	}{
 		"the first master":                       {downCase(a1, "", never, forming), true, "seed", asMade},
-		"a first start beside a replica in step": {downCase(a1, "", never, forming, all, has("a2", 0, 0)), true, "await-failover a2", ""},
+		"a first start beside a replica in sync": {downCase(a1, "", never, forming, all, has("a2", 0, 0)), true, "await-failover a2", ""},
 		"the first replica":                      {downCase(a2, "", never, forming), true, "follow a1", asMade},
 		"a first start after a failover":         {downCase(a1, "", never, forming, answer(failedOver, "b2")), true, "follow a2", failedOver},
 		"it ran while the cluster formed":        {downCase(a1, asMade, forming), false, "no-majority", ""},

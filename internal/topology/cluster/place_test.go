@@ -157,7 +157,7 @@ func TestRelay(t *testing.T) {
 	}
 }
 
-func TestRelayNamesAnew(t *testing.T) {
+func TestRelayAssignsNewIDs(t *testing.T) {
 	g, machines := placeSite(6, 4, 1, "")
 	old := undrawn("1: n1 n4, 2: n2 n5, 3: n3 n6")
 	old.Numbered = 6

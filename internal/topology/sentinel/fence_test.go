@@ -349,7 +349,7 @@ func TestFirst(t *testing.T) {
 			fence.Case{Self: fence.Self{Addr: me}, Seed: &fleet.Seed{Master: other, Fresh: true}, Sentinels: names(other, 3, nil)}, true, other, "seed"},
 		"an elected replica with data follows no empty master": {
 			fence.Case{Self: fence.Self{Addr: me, HasData: true}, Seed: &fleet.Seed{Master: other}, Servers: emptied(other)}, false, fleet.Addr{}, "data-wins"},
-		"a machine made anew that the sentinels name waits for a silent peer": {
+		"a rebuilt node that the sentinels name waits for a silent peer": {
 			fence.Case{Self: fence.Self{Addr: me}, Sentinels: names(me, 3, nil), Servers: []fence.ServerView{{Addr: other}}}, false, fleet.Addr{}, "no-empty-master"},
 		"the elected master of a fresh group lost its data, and the sentinels name another by now": {
 			fence.Case{Self: fence.Self{Addr: me}, Seed: &fleet.Seed{Master: me, Fresh: true}, Sentinels: names(other, 3, nil),

@@ -17,7 +17,7 @@ func TestAMasterAtANewAddress(t *testing.T) {
 	}{
 		"a replica has lost its link":    {func(*fence.Case) {}, "await-failover"},
 		"or has not noticed that yet":    {func(c *fence.Case) { c.Servers[0].LinkDownFor = 0 }, "await-failover"},
-		"it was started anew too":        {func(c *fence.Case) { c.Servers[0].LinkDownFor = -1 }, "young-sentinels"},
+		"it was restarted too":           {func(c *fence.Case) { c.Servers[0].LinkDownFor = -1 }, "young-sentinels"},
 		"this machine was never off":     {func(c *fence.Case) { c.Self.Rebooted = false }, "young-sentinels"},
 		"at its address they would know": {func(c *fence.Case) { c.Self.Renumbered = false }, "young-sentinels"},
 	} {
