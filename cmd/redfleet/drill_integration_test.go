@@ -36,7 +36,7 @@ func TestDrill(t *testing.T) {
 	}
 	l.command("operations", "--all").want(t, exitGood, "the master was on "+r.MasterBefore, "") // run by the coordinator
 	var h history.History
-	if text, err := os.ReadFile(all); err != nil || json.Unmarshal(text, &h) != nil || len(h.Faults) != 1 || len(h.Groups[0].Writes) < 100 {
+	if text, err := os.ReadFile(all); err != nil || json.Unmarshal(text, &h) != nil || len(h.Faults) != 1 || len(h.Groups[0].Writes) < r.Acknowledged {
 		t.Errorf("the history has %d faults (%v)", len(h.Faults), err)
 	}
 	if text, err := os.ReadFile(svg); err != nil || !strings.Contains(string(text), "<svg") {

@@ -45,7 +45,7 @@ func sameHelp(t *testing.T, released, present program) {
 var (
 	subcommands = regexp.MustCompile(`(?ms)^Available Commands:\n(.*?)\n\n`)
 	flagLine    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+)( \S+)?  `)
-	exitCodes   = regexp.MustCompile(`(?s)Exit codes?:.*?\n\n`)
+	exitCodes   = regexp.MustCompile(`(?s)Exit codes?[:,].*?\n\n`)
 	exitCode    = regexp.MustCompile(`(?m)(?:[:·]|^)\s+(\d+)\s`)
 )
 
