@@ -37,8 +37,8 @@ const (
 )
 
 // lagMargin is subtracted from max_lag to get min-replicas-max-lag. The server checks lag once a
-// second, in whole seconds, so it can overshoot by 2 s (measured on Redis 7.0.15: 3.65 s at 2,
-// docs/operations/guarantees.md), but max_lag allows only 1 s.
+// second, in whole seconds, so it can overshoot by 2 s (measured on Redis 7.0.15: 3.65 s at 2),
+// but max_lag allows only 1 s.
 const lagMargin = Duration(time.Second)
 
 // WithDurability returns the group's config plus the directives of its durability level; Fast has
