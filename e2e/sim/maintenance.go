@@ -94,8 +94,9 @@ func (w *World) unmaintained(ctx context.Context) string {
 		_, err := w.askFailover(w.judge.masterNode())
 		w.trace(operatorName, "moves the master: %v", err)
 	}
-	if drained := now.DrainedIn("main"); len(drained) > 0 {
-		node := drained[0]
+	// A node that was drained before the group formed counts too.
+	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return now.Drained(n.name) }); i >= 0 {
+		node := w.nodes[i].name
 		if !slices.ContainsFunc(open, func(r fleet.Request) bool { return r.Kind == fleet.RequestUndrain }) {
 			_, err := w.runCommand(drainCommand(fleet.RequestUndrain, node))
 			w.trace(operatorName, "undrains %s: %v", node, err)
