@@ -223,10 +223,15 @@ func changeMasters(t *testing.T, k *Keeper, publishing, subscribing *slowDialer,
 			change.slow.stall.Store(&stall{change.input, done})
 			time.AfterFunc(1200*time.Millisecond, func() { close(done) })
 		}
-		result, err := k.Do(t.Context(), change.job)
-		if progress, _ := result.(fleet.SlotProgress); err != nil || progress.Slots != progress.Of {
-			t.Fatalf("%s: %+v, %v", change.job.Task, result, err)
-		}
+		waittest.For(t, waittest.Limit, "the change is complete", func() bool {
+			result, err := k.Do(t.Context(), change.job)
+			progress, _ := result.(fleet.SlotProgress)
+			// A move that has used up its time leaves the rest to the next job.
+			if err != nil || progress.Slots != progress.Of && progress.Took.Std() < moveFor {
+				t.Fatalf("%s: %+v, %v", change.job.Task, result, err)
+			}
+			return progress.Slots == progress.Of
+		})
 	}
 	between()
 }

@@ -28,7 +28,7 @@ func conversation(t *rapid.T) (all []byte) {
 		}
 		line := rapid.SampledFrom(pool).Draw(t, "command")
 		if all = append(all, resp.Command(strings.Fields(line)...)...); line == "RESET" {
-			all = append(all, resp.Command("AUTH", proxytest.Password)...)
+			all = append(all, resp.Command("AUTH", "default", proxytest.Password)...)
 		}
 		multi = line == "MULTI" || multi && line != "EXEC" && line != "DISCARD" && line != "RESET"
 	}
@@ -40,13 +40,19 @@ func conversation(t *rapid.T) (all []byte) {
 func TestAnyConversation(test *testing.T) {
 	test.Parallel()
 	r := newRig(test, relay.Limits{})
-	r.master.Do("CONFIG", "SET", "hz", 500) // makes short timeouts fire promptly
+	// A server with a password closes a client that has over 1 KB of unsent replies when RESET logs it out.
+	reference := proxytest.Start(test)
+	reference.Do("ACL", "SETUSER", "default", "nopass")
+	for _, s := range []proxytest.Server{r.master, reference} {
+		s.Do("CONFIG", "SET", "hz", 500) // makes short timeouts fire promptly
+	}
 	rapid.Check(test, func(t *rapid.T) {
 		input, hello, size := conversation(t), rapid.SampledFrom([]string{"HELLO 2", "HELLO 3"}).Draw(t, "hello"), rapid.IntRange(10, 400).Draw(t, "size")
-		replies := func(address string) string {
-			r.master.Do("FLUSHALL")
-			c := proxytest.LogIn(test, address)
+		replies := func(server proxytest.Server, address string) string {
+			server.Do("FLUSHALL")
+			c := proxytest.Connect(test, address)
 			defer c.Close()
+			c.Want("AUTH default "+proxytest.Password, "+OK")
 			c.Do(hello)
 			for rest := input; len(rest) > 0; rest = rest[min(size, len(rest)):] {
 				_, _ = c.Write(rest[:min(size, len(rest))])
@@ -56,7 +62,7 @@ func TestAnyConversation(test *testing.T) {
 			all, _ := io.ReadAll(c)
 			return regexp.MustCompile(`-(ERR|EXECABORT .*because of:) .*`).ReplaceAllString(string(all), "-ERR") // either of two errors may be reported
 		}
-		if want, got := replies(r.master.Addr.String()), replies(r.Writes); got != want {
+		if want, got := replies(reference, reference.Addr.String()), replies(r.master, r.Writes); got != want {
 			t.Fatalf("\n got %q\nwant %q", got, want)
 		}
 	})
