@@ -65,7 +65,8 @@ func orphan(w fleet.World, name string) fleet.Assessment {
 			addOrphan(&a, node, r.Alive && w.Silence(node) == "", i)
 		}
 	}
-	if a.Master != nil {
+	// After Consul has lost its data, a replica's agent may report before the master's.
+	if a.Master != nil || slices.ContainsFunc(a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Link == "up" }) {
 		a.State = fleet.GroupDegraded
 	}
 	orphanShards(&a, w)

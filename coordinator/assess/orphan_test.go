@@ -138,3 +138,17 @@ func TestFilesOfNoGroup(t *testing.T) {
 		})
 	}
 }
+
+func TestAnOrphanIsNotDownWhileAReplicaReachesItsMaster(t *testing.T) {
+	t.Parallel()
+	for link, want := range map[string]fleet.GroupState{"up": fleet.GroupDegraded, "down": fleet.GroupDown} {
+		w := at.Healthy(fleet.Sentinel, 3)
+		w.Spec = nil
+		delete(w.Reports, "n1")
+		delete(w.Reports, "n3")
+		at.Redis(w, "n2").Redis.Link = link
+		if a := assess.Fleet(w)[0]; a.State != want {
+			t.Errorf("with the link %s, the group is %s", link, a.State)
+		}
+	}
+}
