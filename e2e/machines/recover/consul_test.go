@@ -30,23 +30,24 @@ func snapshotWhenFirstCommitted(ctx context.Context, t *testing.T, n *machine.No
 	return epoch
 }
 
-// committed returns the committed epoch, using the management token if there is one.
+// committed returns the committed epoch.
 func committed(ctx context.Context, n *machine.Node) (uint64, error) {
+	var control fleet.Control
+	err := readRecord(ctx, n, fleet.KeysOf(machinetest.FleetName).Control(), &control)
+	return control.Committed, err
+}
+
+// readRecord decodes a key's value, using the management token if there is one.
+func readRecord(ctx context.Context, n *machine.Node, key string, record any) error {
 	argv := []string{"consul", "kv", "get"}
 	if r, err := n.Run(ctx, "test", "-e", managementFile); err == nil && r.Code == 0 {
 		argv = append(argv, "-token-file", managementFile)
 	}
-	r, err := n.Run(ctx, append(argv, fleet.KeysOf(machinetest.FleetName).Control())...)
+	r, err := n.Run(ctx, append(argv, key)...)
 	if err != nil || r.Code != 0 {
-		return 0, fmt.Errorf("no control record: %w: exit status %d: %s", err, r.Code, r.Stderr)
+		return fmt.Errorf("reading %s: %w: exit status %d: %s", key, err, r.Code, r.Stderr)
 	}
-	var control struct {
-		Committed uint64 `json:"committed"`
-	}
-	if err := json.Unmarshal([]byte(r.Stdout), &control); err != nil {
-		return 0, fmt.Errorf("the control record: %w: %s", err, r.Stdout)
-	}
-	return control.Committed, nil
+	return json.Unmarshal([]byte(r.Stdout), record)
 }
 
 // lose stops all Consul servers, writes files, deletes their data and starts them again.

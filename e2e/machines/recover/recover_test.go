@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -23,7 +25,7 @@ func TestRecover(t *testing.T) {
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	f.BringUp(ctx, t)
 	n, watched := f.Nodes[0], watch(ctx, t, f)
-	epoch := epochOf(ctx, t, n)
+	sameGoals := watchGoals(ctx, t, f)
 
 	lose(ctx, t, f, nil)
 	began := time.Now()
@@ -31,9 +33,7 @@ func TestRecover(t *testing.T) {
 	told(ctx, t, f, shown)
 	f.WaitServing(ctx, t)
 	fmt.Printf("e2e recover acl=no verified_s=%.1f\n", time.Since(began).Seconds())
-	if now := epochOf(ctx, t, n); now != epoch {
-		t.Errorf("the committed epoch was %d and is %d: goals were rewritten", epoch, now)
-	}
+	sameGoals()
 	watched.undisturbed(ctx, t)
 }
 
@@ -79,7 +79,7 @@ func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 // lost recreates Consul with a new management token and recovers the records as in
 // docs/operations/disaster-recovery.md.
 func (s *site) lost(ctx context.Context, t *testing.T) {
-	epoch := epochOf(ctx, t, s.first)
+	sameGoals := watchGoals(ctx, t, s.Fleet)
 	const management = "66666666-7777-8888-9999-000000000000"
 	lose(ctx, t, s.Fleet, map[string]string{aclFile: machinetest.DenyingACLs(management)})
 	began := time.Now()
@@ -98,9 +98,7 @@ func (s *site) lost(ctx context.Context, t *testing.T) {
 	told(ctx, t, s.Fleet, shown)
 	s.WaitServing(ctx, t)
 	fmt.Printf("e2e recover acl=yes verified_s=%.1f\n", time.Since(began).Seconds())
-	if now := epochOf(ctx, t, s.first); now != epoch {
-		t.Errorf("the committed epoch was %d and is %d: goals were rewritten", epoch, now)
-	}
+	sameGoals()
 	s.MustRedfleet(ctx, t, s.first, "plan", "/root/fleet.toml", "--detailed-exitcode") // the rebuilt spec equals the applied one
 }
 
@@ -109,6 +107,27 @@ func epochOf(ctx context.Context, t *testing.T, n *machine.Node) uint64 {
 	epoch, err := committed(ctx, n)
 	machinetest.Check(t, err)
 	return epoch
+}
+
+// watchGoals returns a check that no goal has changed. The coordinator may reissue them once under the next epoch,
+// which makes the agents report immediately.
+func watchGoals(ctx context.Context, t *testing.T, f *machinetest.Fleet) (check func()) {
+	read := func() (goals []fleet.Goal) {
+		for _, n := range f.Nodes {
+			var g fleet.Goal
+			machinetest.Check(t, readRecord(ctx, f.Nodes[0], fleet.KeysOf(machinetest.FleetName).Goal(n.Name), &g))
+			g.Epoch, g.Ancestors, g.Signature = 0, nil, ""
+			goals = append(goals, g)
+		}
+		return goals
+	}
+	epoch, before := epochOf(ctx, t, f.Nodes[0]), read()
+	return func() {
+		t.Helper()
+		if now, diff := epochOf(ctx, t, f.Nodes[0]), cmp.Diff(before, read()); now < epoch || now > epoch+1 || diff != "" {
+			t.Errorf("the committed epoch was %d and is %d; changes to the goals:\n%s", epoch, now, diff)
+		}
+	}
 }
 
 // told checks that the output of recover names each node, the group, its current master and the
