@@ -153,11 +153,18 @@ func drainEnd(t *testing.T, s *story, node int) {
 func TestChangeDrainLong(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
-	first := f.master(t)
 	done := application(t, f)
 	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority}
-	s.arm(labels, newCut(switchover.LabelDemote, effect.Before)) // an agent then demotes the old master
-	for _, node := range append([]int{first}, others(first)...) {
+	for round := range 3 {
+		node := f.master(t)
+		switch round {
+		case 0:
+			s.arm(labels)
+		case 1: // alone, because another kill could end the switchover earlier; an agent then demotes the old master
+			s.arm(nil, newCut(switchover.LabelDemote, effect.Before))
+		default:
+			node = others(node)[0]
+		}
 		drainNode(t, s, node)
 		if r := drainAsk(t, s, fleet.RequestDrain, node%3+1); !r.Refused || !strings.Contains(r.Outcome, "1 of 3 sentinels would be left") {
 			t.Errorf("a second node: %s", r.Outcome)
@@ -165,8 +172,7 @@ func TestChangeDrainLong(t *testing.T) {
 		if r := switchTo(t, s, node); !r.Refused || !strings.Contains(r.Outcome, "is drained") {
 			t.Errorf("a failover to it: %s", r.Outcome)
 		}
-		if node == first {
-			s.checkAllCut(t)
+		if s.checkAllCut(t); round == 0 {
 			s.arm(labels)
 		}
 		drainEnd(t, s, node)
