@@ -28,6 +28,24 @@ func TestClusterSchedules(t *testing.T) {
 			on "agent: register a service" after 3: freeze-self target=self other= for=21.411759466s
 			at 1.423987437s: apply target=main other= for=0s
 			at 20.230557184s: consul-out-for-all target=n1 other=n2 for=14.447464064s`},
+		"a master without an AOF reboots while its replica is partitioned": {shows: "waiting a while for a replica", schedule: `seed 550510 plain=false persist=false evidence=true
+			cluster nodes=6
+			on "coordinator: carry out a request" after 8: kill-redis target=source other= for=3.792s
+			at 1.301913937s: apply target=main other= for=0s
+			at 9.517914609s: scale-cluster target=4 other=0 for=7.5s
+			at 12.41364998s: power-off target=master other=1 for=864ms
+			at 12.478853965s: isolate target=replica other=1 for=1.297s`},
+		"delayed packets leave a demoted master in its successor's epoch": {shows: "the master of shard 3 is n1:6380", schedule: `seed 550941 plain=false persist=false evidence=true
+			cluster nodes=3
+			on "agent: write nodes.conf" before 2: kill-self target=self other= for=0s
+			at 1.282248496s: apply target=main other= for=0s
+			at 4.004588554s: freeze-host target=n2 other=n3 for=818.411521ms
+			at 8.764815629s: freeze-coordinator target=c1 other=n2 for=11.803236644s
+			at 10.484019364s: rollout target= other= for=5s
+			at 11.772105361s: freeze-coordinator target=c2 other=n2 for=10.782702547s
+			at 15.08764297s: scale-cluster target=4 other=20 for=7.5s
+			at 18.006107236s: isolate target=master other=1 for=5.231519359s
+			at 30.795233421s: isolate target=master other=1 for=13.418914252s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s

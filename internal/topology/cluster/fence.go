@@ -152,8 +152,8 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	if other, may := fence.MayHaveMore(c); may {
 		return behind(c, v, other)
 	}
-	if c.Self.Behind && !c.Self.Rebooted && !allAnswer(c) && waits {
-		return fence.Hold("maybe-newer-data", lacks+": waiting a while for a replica that does not answer")
+	if c.Self.Volatile && !allAnswer(c) && waits { // starting now would reset that replica to the old files
+		return fence.Hold("maybe-newer-data", "its data files may be outdated: waiting a while for a replica that does not answer")
 	}
 	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
 }

@@ -192,6 +192,7 @@ func TestClusterFence(t *testing.T) {
 	}{
 		"the first master":                       {downCase(a1, "", never, forming), true, "seed", asMade},
 		"a first start beside a replica in sync": {downCase(a1, "", never, forming, all, has("a2", 0, 0)), true, "await-failover a2", ""},
+		"a peer has it in its successor's epoch": {downCase(a1, failedOver, answer("a1:4="+slotsA+" a2:4"+others, "b1"), answer(failedOver, "a2")), false, "follow a2", failedOver},
 		"the first replica":                      {downCase(a2, "", never, forming), true, "follow a1", asMade},
 		"a first start after a failover":         {downCase(a1, "", never, forming, answer(failedOver, "b2")), true, "follow a2", failedOver},
 		"it ran while the cluster formed":        {downCase(a1, asMade, forming), false, "no-majority", ""},
@@ -258,7 +259,9 @@ func TestClusterFence(t *testing.T) {
 		"so, with two replicas":     {downCase(three, threefold, answer(threefold, "a2", "a3"), cutOffToo, behind, cutOff(-time.Second)), false, "maybe-newer-data", ""},
 		"so, beside a silent one":   {downCase(a1, asMade, voters, behind, downFor(patience-1)), false, "maybe-newer-data", ""},
 		"which does not come":       {downCase(a1, asMade, voters, behind, downFor(patience)), false, "as-it-was", asMade},
-		"so, after a loss of power": {downCase(a1, asMade, voters, behind, rebooted), false, "as-it-was", asMade},
+		"so, after a loss of power": {downCase(a1, asMade, voters, behind, rebooted), false, "maybe-newer-data", ""},
+		"snapshot, silent replica":  {downCase(a1, asMade, voters, snapshot, rebooted), false, "maybe-newer-data", ""},
+		"AOF, silent replica":       {downCase(a1, asMade, voters, rebooted), false, "as-it-was", asMade},
 		"so, beside an empty one":   {downCase(a1, asMade, all, behind, cutOff(-time.Second), has("a2", 0, 0)), false, "as-it-was", asMade},
 		"the only one, unmounted":   {downCase(a1, "", voters, empty, func(c *fence.Case) { c.Servers, c.Self.NoRole = nil, true }), false, "no-data", ""},
 		"slots were moving":         {downCase(a1, asMade+" [5>b1 [100<b1", all), false, "open-slots", asMade + " [5>b1 [100<b1"},

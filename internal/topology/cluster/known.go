@@ -59,8 +59,10 @@ func known(c fence.Case) nodesconf.View {
 
 // wordsOf returns the master entries of all views, highest epoch first. A responding peer is
 // authoritative about itself. So is the local file, unless peers know the instance in a higher
-// epoch.
+// epoch. Within an epoch, an instance's own claim comes before what others say about a silent one: a replica
+// advertises its master's epoch, so a delayed packet can leave a demoted master as the owner in its successor's epoch.
 func wordsOf(c fence.Case) (words []nodesconf.Node) {
+	var secondhand []nodesconf.Node
 	own := c.Cluster.Own
 	views := append([]nodesconf.View{own}, c.Cluster.Peers...)
 	if c.Seed != nil {
@@ -70,11 +72,16 @@ func wordsOf(c fence.Case) (words []nodesconf.Node) {
 		for _, n := range v.Nodes {
 			_, answers := viewOf(c.Cluster.Peers, n.ID)
 			outdone := answers || n.ID == own.Myself && !own.Self().Replica && n.Epoch <= own.Self().Epoch
-			if !n.Replica && !n.Handshake && (n.ID == v.Myself || !outdone) {
+			switch {
+			case n.Replica || n.Handshake:
+			case n.ID == v.Myself:
 				words = append(words, n)
+			case !outdone:
+				secondhand = append(secondhand, n)
 			}
 		}
 	}
+	words = append(words, secondhand...)
 	slices.SortStableFunc(words, func(a, b nodesconf.Node) int { return cmp.Compare(b.Epoch, a.Epoch) })
 	if slices.ContainsFunc(words, func(n nodesconf.Node) bool { return tookOver(c, n) }) {
 		return slices.DeleteFunc(words, func(n nodesconf.Node) bool { return n.ID == own.Myself })
