@@ -55,8 +55,8 @@ func TestClusterSchedules(t *testing.T) {
 			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
 			at 1.427568152s: apply target=main other= for=0s
 			at 12.724895699s: kill-redis target=master other=1 for=3.963s
-			at 18.517663721s: lose-nodes-conf target=master other=1 for=3.505s
-			at 19.133262091s: kill-redis target=master other=1 for=3.296s`},
+			at 16.517663721s: lose-nodes-conf target=replica other=1 for=3.505s
+			at 17.133262091s: kill-redis target=master other=1 for=3.296s`},
 		"so, while the one before it starts anew": {shows: "waiting a while for a replica", schedule: `seed 100 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
