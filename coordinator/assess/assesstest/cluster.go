@@ -188,6 +188,27 @@ func StopSeat(w fleet.World, seat fleet.Seat) {
 	fail(w, []fleet.Seat{seat})
 }
 
+// Revive restarts a member as a replica, or as master if its shard has none.
+func Revive(w fleet.World, seat fleet.Seat) {
+	for _, o := range Layout(w).Seats() {
+		if i := At(w, o); i != nil && i.Redis != nil {
+			i.Redis.Cluster.Failing = slices.DeleteFunc(i.Redis.Cluster.Failing, func(id string) bool { return id == seat.ID })
+		}
+	}
+	Edit(w, seat.Node, func(r *fleet.ReportRecord) {
+		r.Report.At = Now().Add(-5 * time.Second)
+		r.Report.Instances = slices.DeleteFunc(r.Report.Instances, func(i fleet.InstanceReport) bool { return i.ID == seat.Instance(Group) })
+	})
+	_, s, _ := Layout(w).Seat(seat.ID)
+	start(w, s, seat)
+	for _, o := range Layout(w).Seats() {
+		if !slices.Contains(running(w, Layout(w).Seats()), o) {
+			Says(w, seat).Failing = append(Says(w, seat).Failing, o.ID)
+		}
+	}
+	relink(w)
+}
+
 func seatsOn(w fleet.World, nodes ...string) []fleet.Seat {
 	return slices.DeleteFunc(Layout(w).Seats(), func(s fleet.Seat) bool { return !slices.Contains(nodes, s.Node) })
 }
