@@ -122,7 +122,7 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	case converge.EndClear:
 		return a.endClear(ctx, s, t)
 	case converge.EndStranded:
-		return a.end(ctx, LabelStranded, t)
+		return a.endStranded(ctx, t)
 	case converge.Restart:
 		return a.end(ctx, LabelRestart, t)
 	case converge.EndSyncLoop:

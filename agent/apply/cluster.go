@@ -64,6 +64,17 @@ func (a *Applier) promote(ctx context.Context, s converge.Step, t Target) error 
 	})
 }
 
+// endStranded stops an instance so that the fence restarts it. A cluster master saves its offset on the way, and then
+// starts as a replica.
+func (a *Applier) endStranded(ctx context.Context, t Target) error {
+	if t.Goal.Cluster != nil && t.Redis != nil {
+		if err := a.Effects.Do(ctx, LabelTend, t.Redis.ForceFullSync); err != nil {
+			return err
+		}
+	}
+	return a.end(ctx, LabelStranded, t)
+}
+
 func (a *Applier) tend(ctx context.Context, s converge.Step, t Target) error {
 	if t.Redis == nil {
 		return nil // exited since planning
@@ -75,6 +86,9 @@ func (a *Applier) tend(ctx context.Context, s converge.Step, t Target) error {
 		case converge.ForgetNode:
 			return t.Redis.ForgetNode(ctx, s.Peer.ID)
 		case converge.Replicate:
+			if err := t.Redis.ForceFullSync(ctx); err != nil {
+				return err
+			}
 			return t.Redis.Replicate(ctx, s.Peer.ID)
 		default:
 			return t.Redis.ResetReplica(ctx)

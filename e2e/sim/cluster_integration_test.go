@@ -46,6 +46,17 @@ func TestClusterSchedules(t *testing.T) {
 			at 15.08764297s: scale-cluster target=4 other=20 for=7.5s
 			at 18.006107236s: isolate target=master other=1 for=5.231519359s
 			at 30.795233421s: isolate target=master other=1 for=13.418914252s`},
+		"a replaced master deletes its keys and becomes a replica": {shows: "keys of the slots that", schedule: `seed 560075 plain=false persist=true evidence=false
+			cluster nodes=3
+			on "agent: write nodes.conf" after 1: expire-lease target=self other= for=0s
+			on "cluster.fail-over" after 1: expire-lease target=self other= for=0s
+			on "slots.import" after 19: freeze-redis target=target other= for=8.390551518s
+			on "coordinator: carry out a request" after 4: power-off target=self other= for=8.530272984s
+			at 765.039075ms: apply target=main other= for=0s
+			at 2.726411285s: lose-nodes-conf target=replica other=1 for=793.390824ms
+			at 8.3364177s: scale-cluster target=4 other=0 for=7.5s
+			at 10.958369571s: stop-redis target=master other=1 for=3.517s
+			at 22.421445342s: kill-redis target=master other=1 for=2.239s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s

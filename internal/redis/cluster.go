@@ -77,6 +77,17 @@ func (s *Server) Replicate(ctx context.Context, id string) error {
 	return err
 }
 
+// ForceFullSync advances a master's offset beyond its successor's history, so that it cannot become a replica by a
+// partial sync. Before Redis 7.2, a master that loses slots deletes their keys without advancing the offset
+// (hazard R10). It does nothing on a replica.
+func (s *Server) ForceFullSync(ctx context.Context) error {
+	role, err := s.Role(ctx)
+	if err != nil || role.Role != fleet.RoleMaster {
+		return err
+	}
+	return s.Nudge(ctx, 0, 0)
+}
+
 // ResetReplica turns a replica into an empty, isolated master. It fails on a master with keys.
 func (s *Server) ResetReplica(ctx context.Context) error {
 	if _, err := s.do(ctx, "CLUSTER", "RESET", "SOFT"); err != nil {
