@@ -244,7 +244,10 @@ func (m merger) addedGroup(name string) (Step, bool) {
 		g.Password, g.Prefer, g.Backup = was.Password, was.Prefer, was.Backup
 	}
 	p.Groups[0].Decision.Reason = cmp.Or(p.Groups[0].Decision.Reason, "the record was rebuilt from the agents' goals after Consul was restored")
-	s := Step{Step: operation.Step{Groups: p.Groups, Secrets: p.Secrets}, Spec: m.specWith(g, p.Secrets)}
+	s := m.endOperations(name, func(r fleet.Request) bool { // they were meant for an earlier group of that name
+		return r.Kind == fleet.RequestRemake || r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestPurge
+	})
+	s.Groups, s.Secrets, s.Spec = p.Groups, p.Secrets, m.specWith(g, p.Secrets)
 	return m.withEvent(s, name, "the whole group", "if it has a backup schedule, apply its spec again"), true
 }
 

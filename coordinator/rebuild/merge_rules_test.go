@@ -159,6 +159,17 @@ func TestAddedGroupDoesNotReplaceAnotherOfItsName(t *testing.T) {
 	}
 }
 
+func TestAddedGroupEndsRemovalsOfAnEarlierGroup(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[fleet.RequestKind]int{fleet.RequestRemake: 1, fleet.RequestRemove: 1, fleet.RequestPurge: 1, fleet.RequestSettings: 0} {
+		m := withoutRecords()
+		m.w.Requests = map[string]fleet.Request{"r": {ID: "r", Kind: kind, Groups: []string{"zz"}, Phase: fleet.RequestBegun}}
+		if s, due := m.addedGroup("zz"); !due || len(s.Groups) != 1 || len(s.Requests) != want || want > 0 && !s.Requests[0].Refused {
+			t.Errorf("%s: restored: %v; the operations are %+v", kind, due, s.Requests)
+		}
+	}
+}
+
 func TestAddedGroupKeepsWhatOnlyTheSpecHas(t *testing.T) {
 	t.Parallel()
 	m := withoutRecords()

@@ -20,6 +20,9 @@ func TestSentinelSchedules(t *testing.T) {
 			at 1.400398392s: apply target=main other= for=0s
 			at 8.082909649s: change-settings target= other= for=10s
 			at 21.518267295s: node-remove-failover target=master other= for=15s`},
+		"a snapshot brings back the recreation of a group that serves": {shows: "ended for group more", schedule: `on "coordinator: carry out a request" after 1: consul-rollback target=self other= for=2.746s
+			at 1.259332752s: apply target=main other= for=0s
+			at 7.869718307s: remake-group target= other= for=5s`},
 		"the coordinator dies while the old master's agent is frozen": {shows: string(agent.LabelDepose), schedule: `seed 200761 plain=false persist=true evidence=true
 			on "agent: write the probe key" before 2: power-off target=self other= for=3.731958048s
 			on "coordinator: prune events and requests" before 3: freeze-self target=self other= for=1.616001251s
