@@ -136,6 +136,8 @@ func TestPlan(t *testing.T) {
 			Instance{Identity: group, Unit: up, Redis: &Redis{Role: fleet.RoleReplica, BranchedOff: true, AOF: true}}, []Kind{LowerPriority}, fleet.Addr{}, ""},
 		"an append-only file that was removed is recreated": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: up, Redis: &Redis{Role: fleet.RoleReplica, AOFIsGone: true, AOF: true}}, []Kind{RenewAOF}, fleet.Addr{}, ""},
+		"an AOF write error outlasts its cause": {goal(fleet.KindRedis, nil),
+			Instance{Identity: group, Unit: up, Redis: &Redis{Role: fleet.RoleReplica, AOFErrorIsStale: true, AOF: true}}, []Kind{RenewAOF}, fleet.Addr{}, ""},
 		"nor is one whose link is up and that is behind": {goal(fleet.KindRedis, nil),
 			Instance{Identity: group, Unit: up, Memory: Memory{RaisePriority: true}, Redis: &Redis{Role: fleet.RoleReplica, LinkUp: true, AOF: true}}, nil, fleet.Addr{}, ""},
 		"one that was made master has nothing to catch up with": {goal(fleet.KindRedis, nil),

@@ -239,6 +239,8 @@ type Redis struct {
 	SharedBase bool
 	// AOFIsGone is set, once a minute, if the running server's AOF was deleted.
 	AOFIsGone bool
+	// AOFErrorIsStale is set if the server still reports an AOF write error although its disk works again.
+	AOFErrorIsStale bool
 	// RefusesWrites is set if a master has too few good replicas.
 	RefusesWrites bool
 	// Master is a replica's master. Stranded is set once [Stranded] has been true for long enough.

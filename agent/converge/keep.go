@@ -40,6 +40,8 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	}
 	if r.AOFIsGone {
 		add(RenewAOF, "its append-only files are gone from its folder")
+	} else if r.AOFErrorIsStale {
+		add(RenewAOF, "its disk works again, but the server still reports an AOF write error")
 	}
 	if r.SharedBase {
 		add(RewriteAOF, "it began with the snapshot, and a copy over dump.rdb would change both")

@@ -74,6 +74,14 @@ func (o *Observer) aofIsGone(g fleet.InstanceGoal, w *watched, info *redis.Info)
 	return o.aofMark(g.ID) == ""
 }
 
+// aofErrorIsStale reports whether an AOF write error has outlasted a successful rewrite, which proves that the disk works.
+// Only a successful write clears the error. If the first rewrite fails, the server discards what it had to write, and
+// then refuses writes permanently.
+func (w *watched) aofErrorIsStale(info *redis.Info) bool {
+	w.failedInRewrite = info.AOF && !info.AOFOK && (w.failedInRewrite || info.AOFRewrite)
+	return w.failedInRewrite && !info.AOFRewrite && !info.AOFRewriteFailed && !info.AOFPending
+}
+
 // newestOf returns the latest modification time and total size of the existing paths.
 func newestOf(paths []string) (newest time.Time, size int64) {
 	for _, path := range paths {

@@ -60,6 +60,8 @@ type watched struct {
 	password secret.Password
 	addr     fleet.Addr
 	memory   state.Reread[converge.Memory]
+	// failedInRewrite is set if the current AOF write error was seen during a rewrite.
+	failedInRewrite bool
 	// via connects to the group in TLS mode way. listens is the last mode confirmed for this
 	// process.
 	via          redis.Network

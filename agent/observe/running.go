@@ -47,7 +47,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		RewriteDue: w.rewriteAt.IsZero() || o.Now().Sub(w.rewriteAt) >= rewriteEvery || w.rewriteFile != o.mark(g.ID),
 	}
 	s.Facts.Redis.SharedBase = o.sharedBase(g, w, &info)
-	s.Facts.Redis.AOFIsGone = o.aofIsGone(g, w, &info)
+	s.Facts.Redis.AOFIsGone, s.Facts.Redis.AOFErrorIsStale = o.aofIsGone(g, w, &info), w.aofErrorIsStale(&info)
 	if !info.AOF && g.Config.Persistent() {
 		s.Facts.Disk, _ = o.disk(g, converge.Memory{}) // detects a start from a snapshot
 	}

@@ -52,6 +52,8 @@ type Info struct {
 	AOFOK  bool
 	// AOFRewrite means a rewrite is running or scheduled.
 	AOFRewrite bool
+	// AOFRewriteFailed means the last rewrite failed, and AOFPending that data waits to be written.
+	AOFRewriteFailed, AOFPending bool
 	// Snapshot means a background save to a file or replica is running.
 	Snapshot bool
 	// Commands and Errors count commands and error replies since startup or CONFIG RESETSTAT.
@@ -236,6 +238,10 @@ func (in *Info) take(key, value string) {
 		in.Errors = number(value)
 	case "rdb_last_bgsave_status":
 		in.SaveOK = value == "ok"
+	case "aof_last_bgrewrite_status":
+		in.AOFRewriteFailed = value == "err"
+	case "aof_buffer_length":
+		in.AOFPending = value != "0"
 	case "aof_last_write_status":
 		in.AOFOK = value == "ok"
 	case "rejected_connections":

@@ -62,9 +62,9 @@ func (s *server) infoPersistence() string {
 		}
 		return "ok"
 	}
-	return fmt.Sprintf("loading:%s\nasync_loading:0\nrdb_changes_since_last_save:%d\nrdb_bgsave_in_progress:%s\nrdb_last_save_time:%d\nrdb_last_bgsave_status:%s\naof_enabled:%s\naof_rewrite_in_progress:%s\naof_rewrite_scheduled:%s\naof_last_bgrewrite_status:ok\naof_last_write_status:%s\n",
+	return fmt.Sprintf("loading:%s\nasync_loading:0\nrdb_changes_since_last_save:%d\nrdb_bgsave_in_progress:%s\nrdb_last_save_time:%d\nrdb_last_bgsave_status:%s\naof_enabled:%s\naof_rewrite_in_progress:%s\naof_rewrite_scheduled:%s\naof_last_bgrewrite_status:ok\naof_last_write_status:%s\naof_buffer_length:%d\n",
 		flag(s.loading()), s.dirty, flag(s.has(saves) || s.has(feeds)), s.saved.Unix(), word(s.saveFailed),
-		flag(s.aof.state != aofOff && !s.loading()), flag(s.has(rewrites)), flag(s.aof.scheduled), word(s.aof.failed))
+		flag(s.aof.state != aofOff && !s.loading()), flag(s.has(rewrites)), flag(s.aof.scheduled), word(s.aof.failed), len(s.aof.pending))
 }
 
 func (s *server) infoKeyspace() string {
