@@ -57,6 +57,19 @@ func TestClusterSchedules(t *testing.T) {
 			at 8.3364177s: scale-cluster target=4 other=0 for=7.5s
 			at 10.958369571s: stop-redis target=master other=1 for=3.517s
 			at 22.421445342s: kill-redis target=master other=1 for=2.239s`},
+		"a proxy has commands in flight when all nodes lose power": {shows: "INDOUBT", schedule: `seed 570768 plain=false persist=true evidence=true
+			cluster nodes=3
+			proxies first=n1
+			on "cluster.fail-over" after 1: freeze-self target=self other= for=17.641s
+			at 1.189195281s: apply target=main other= for=0s
+			at 6.065621559s: kill-redis target=master other=2 for=7.153s
+			at 25.48005427s: power-off-all target=n3 other=n1 for=13.436271691s`},
+		"a master's disk fails during its first AOF rewrite": {shows: "still reports an AOF write error", schedule: `seed 570832 plain=false persist=true evidence=false
+			cluster nodes=3
+			at 512.774092ms: apply target=main other= for=0s
+			at 1.788917285s: freeze-host target=n2 other=n3 for=9.01390799s
+			at 16.357248711s: power-off target=master other=1 for=4.205s
+			at 28.208006849s: read-only target=master other=1 for=3.23s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s

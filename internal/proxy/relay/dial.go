@@ -104,6 +104,7 @@ func (l *link) connect(conn net.Conn, err error) {
 	case err == nil && l.closed:
 		_ = conn.Close()
 	case err == nil:
+		l.connected = l.relay.now
 		l.socket, err = l.relay.Poller.Attach(conn, l)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {

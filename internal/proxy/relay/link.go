@@ -23,7 +23,7 @@ type link struct {
 	socket                 poll.Socket
 	ready, closed, stirred bool
 	// used is the time of last use, and retired when the link stopped accepting requests.
-	used, retired time.Time
+	connected, used, retired time.Time
 
 	out buffer
 	// given and written count queued and sent bytes. If writes is set, sending the rest requires

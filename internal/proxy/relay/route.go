@@ -35,6 +35,9 @@ type Route struct {
 	Servers map[fleet.Addr]fleet.Addr
 	// RunIDs distinguishes successive processes at an address.
 	RunIDs map[fleet.Addr]string
+	// Replaced is when the previous process at an address was last seen. Links that connected earlier are dead, although
+	// TCP can take minutes to notice that after a power loss.
+	Replaced map[fleet.Addr]time.Time
 	// Login is a reachable server for password checks.
 	Login fleet.Addr
 	// Password is the default user's. Locked means no password learned from clients is still valid.

@@ -30,6 +30,8 @@ func (r *Relay) tidy() {
 			l.close()
 		case !l.ready && idle >= cmp.Or(r.Timeout, greetIn):
 			l.breaks(errors.New("it does not answer"))
+		case l.ready && l.connected.Before(r.route.Replaced[l.server.addr]):
+			l.breaks(errors.New("the server has restarted"))
 		case !l.retired.IsZero() && r.now.Sub(l.retired) >= answerIn:
 			l.close()
 		case l.ready && l.head != nil && lapsed && idle >= answerIn && !l.key.reads && l.key.login.In && l.socket.Undelivered():

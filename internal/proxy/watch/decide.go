@@ -46,10 +46,10 @@ func (w *Watcher) decide(ctx context.Context) {
 	w.mu.Unlock()
 	passwords, _ := w.keys.all()
 	w.route.Lineage, w.route.Locked = memory.Lineage, locked && w.triedAll(passwords)
-	w.route.RunIDs = map[fleet.Addr]string{}
+	w.route.RunIDs, w.route.Replaced = map[fleet.Addr]string{}, map[fleet.Addr]time.Time{}
 	for _, e := range w.eyes {
 		if e.key.question == whatAreYou {
-			w.route.RunIDs[e.key.addr] = e.seen.runID
+			w.route.RunIDs[e.key.addr], w.route.Replaced[e.key.addr] = e.seen.runID, e.seen.replaced
 		}
 	}
 	witness := w.witness()

@@ -56,6 +56,8 @@ type sight struct {
 	named fleet.Addr
 	view  lead.View
 	runID string
+	// running is when that process last answered, and replaced when the one before it did.
+	running, replaced time.Time
 	// password was used to log in, and masterAuth is the password that the server presents to
 	// others.
 	password, masterAuth string
@@ -144,7 +146,13 @@ func (e *eye) ask(ctx context.Context) sight {
 	default:
 		var in redis.Info
 		in, s.masterAuth, err = e.server.Standing(ctx)
-		s.runID = cmp.Or(in.RunID, e.last.runID)
+		s.runID, s.running, s.replaced = cmp.Or(in.RunID, e.last.runID), e.last.running, e.last.replaced
+		if s.runID != e.last.runID {
+			s.replaced = e.last.running
+		}
+		if in.RunID != "" {
+			s.running = asked
+		}
 		if s.Server = standingOf(in); redis.Busy(err) && e.last.Role != "" { // keep the role, so SCRIPT KILL can be routed
 			s.Server, err = e.last.Server, nil
 		} else if err != nil { // in case the next reply is BUSY
