@@ -70,6 +70,13 @@ func TestClusterSchedules(t *testing.T) {
 			at 1.788917285s: freeze-host target=n2 other=n3 for=9.01390799s
 			at 16.357248711s: power-off target=master other=1 for=4.205s
 			at 28.208006849s: read-only target=master other=1 for=3.23s`},
+		"a move's first target loses its disk while the source is partitioned": {shows: "from an interrupted slot move", schedule: `seed 570958 plain=false persist=true evidence=true
+			cluster nodes=6
+			on "slots.send-keys" after 1: freeze-self target=self other= for=15.968s
+			at 1.136154634s: apply target=main other= for=0s
+			at 10.689703224s: scale-cluster target=4 other=0 for=7.5s
+			at 17.137274659s: lose-disk target=replica other=1 for=12.554019976s
+			at 25.855823198s: isolate target=master other=1 for=7.127273579s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s

@@ -72,14 +72,16 @@ func fault(g health.Group, unchecked bool) (slots faultySlots, sign string) {
 }
 
 // uncheckedMove reports whether a slot move was paused, halted or replaced after a failed job, and no repair has
-// succeeded since. If both of its masters failed over, no slot is marked as open, yet keys remain on the target.
+// succeeded since. If both of its masters failed over, no slot is marked as open, yet keys remain on the target. Such keys
+// also make the removal of that shard fail.
 func uncheckedMove(w fleet.World, group string) bool {
 	var failed, repaired time.Time
 	for _, r := range w.Requests {
 		stopped := r.Halted || r.Cluster.Failures > 0 && (r.Paused != "" || r.Refused)
+		cannotPart := r.Phase == fleet.RequestParting && r.Cluster.Failures > 0
 		switch {
 		case !slices.Contains(r.Groups, group):
-		case len(r.Cluster.Moves) > 0 && stopped && r.Cluster.Ended.After(failed):
+		case (len(r.Cluster.Moves) > 0 && stopped || cannotPart) && r.Cluster.Ended.After(failed):
 			failed = r.Cluster.Ended
 		case r.Kind == fleet.RequestRepair && r.Phase == fleet.RequestDone && !r.Refused && r.Since.After(repaired):
 			repaired = r.Since

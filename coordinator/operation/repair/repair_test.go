@@ -105,6 +105,8 @@ func TestOwn(t *testing.T) {
 		due  bool
 	}{
 		{move(fleet.Request{}, 1, "", 0), false},
+		{move(fleet.Request{Phase: fleet.RequestParting}, 0, "", 0), false},
+		{move(fleet.Request{Phase: fleet.RequestParting}, 1, "", 0), true},
 		{move(fleet.Request{Paused: "ann"}, 0, "", 0), false},
 		{move(fleet.Request{Paused: "ann"}, 1, "", 0), true},
 		{move(fleet.Request{Refused: true}, 1, "", 0), true},

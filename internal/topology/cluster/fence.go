@@ -107,6 +107,13 @@ func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
 	if !covered(v) && (was.Replica || !c.Cluster.FromFile) {
 		return fence.Hold("no-view", "some slots have no owner that it can learn of, and may be its own: bring the other instances back; where all run: redfleet cluster repair")
 	}
+	silent := func(n nodesconf.Node) bool {
+		_, answers := viewOf(c.Cluster.Peers, n.ID)
+		return len(n.Slots) > 0 && !answers
+	}
+	if !c.Self.HasData && slices.ContainsFunc(c.Servers, hasKeys) && slices.ContainsFunc(v.Nodes, silent) {
+		return fence.Hold("no-empty-master", "its replica has keys, which may be from an interrupted slot move: waiting until every master answers")
+	}
 	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots, and no other master", shard.Number)), v)
 }
 

@@ -193,6 +193,8 @@ func TestClusterFence(t *testing.T) {
 		"the first master":                       {downCase(a1, "", never, forming), true, "seed", asMade},
 		"a first start beside a replica in sync": {downCase(a1, "", never, forming, all, has("a2", 0, 0)), true, "await-failover a2", ""},
 		"a peer has it in its successor's epoch": {downCase(a1, failedOver, answer("a1:4="+slotsA+" a2:4"+others, "b1"), answer(failedOver, "a2")), false, "follow a2", failedOver},
+		"empty, and a move's source is silent":   {downCase(d1, slotless, empty, answer(slotless, "d2", "b1", "c1")), false, "no-empty-master", ""},
+		"empty, and no master is moving slots":   {downCase(d1, slotless, empty, answer(slotless, "d2", "a1", "b1", "c1")), false, "no-slots", slotless},
 		"the first replica":                      {downCase(a2, "", never, forming), true, "follow a1", asMade},
 		"a first start after a failover":         {downCase(a1, "", never, forming, answer(failedOver, "b2")), true, "follow a2", failedOver},
 		"it ran while the cluster formed":        {downCase(a1, asMade, forming), false, "no-majority", ""},
