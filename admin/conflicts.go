@@ -16,7 +16,8 @@ func Reshaping(now fleet.World, p replace.Plan) error {
 		asked, _ := now.Spec.Spec.Group(c.Before.Name)
 		m := now.Groups[asked.Name].Members
 		if open := replace.Reshapes(now, asked.Name); len(open) > 0 && (!asked.SameMembers(c.Before) || m != nil && m.Joining != nil) {
-			return fmt.Errorf("operation %s changes the members of group %s; nothing was changed; wait for it, or take %s out of the spec and apply that, which takes over",
+			return fmt.Errorf("operation %s is changing the members of group %s; nothing was changed; wait for it, or supersede it by "+
+				"applying a spec without %s",
 				open[0].ID, asked.Name, p.Node)
 		}
 	}
@@ -31,7 +32,7 @@ func Queued(now fleet.World) error {
 			continue // it runs alongside a removal, and would itself wait for a dead node
 		}
 		if r.Phase == fleet.RequestMade && r.Kind != fleet.RequestAdopt && len(r.Cluster.Moves) == 0 && r.Kind != fleet.RequestScale && r.Kind != fleet.RequestTLS { // these change no existing group, or yield
-			return fmt.Errorf("operation %s (%s) has not begun; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))
+			return fmt.Errorf("operation %s (%s) has not started; nothing was changed; see: redfleet operations", r.ID, kinds.All().InWords(r))
 		}
 	}
 	return nil
@@ -41,7 +42,7 @@ func Queued(now fleet.World) error {
 func MovingSlots(now fleet.World, group string) (err error) {
 	for _, r := range operation.Open(now) {
 		if (r.Kind == fleet.RequestScale || r.Kind == fleet.RequestReshard && !r.Halted) && r.Groups[0] == group {
-			err = fmt.Errorf("operation %s changes the slots of %s; wait for its end: redfleet operations --watch", r.ID, group)
+			err = fmt.Errorf("operation %s is moving the slots of %s; wait for it to complete: redfleet operations --watch", r.ID, group)
 		}
 	}
 	return err

@@ -112,7 +112,7 @@ func lacks(h role.Holder, name string, v role.Verb, group string, denied error) 
 }
 
 func (e *roleError) Error() string {
-	return fmt.Sprintf("this needs the role %s %s, where this token has %s; nothing was changed: %v", e.verb.Needs, scope(e.group), cmp.Or(string(e.has), "none"), e.denied)
+	return fmt.Sprintf("this command needs the role %s %s, but this token has %s; nothing was changed: %v", e.verb.Needs, scope(e.group), cmp.Or(string(e.has), "none"), e.denied)
 }
 
 func (e *roleError) Unwrap() error { return e.denied }

@@ -48,33 +48,33 @@ func newAdopt() *cobra.Command {
 	var a adoptFlags
 	cmd := &cobra.Command{
 		Use:   "adopt GROUP",
-		Short: "Take over groups that were built by hand or by Ansible, as they run",
-		Long: `Takes over a master, its replicas and its sentinels that run under other units of systemd, without a restart
-and without a lost connection; with --all each master that a sentinel watches, and each cluster. redfleet must be
-installed and joined on each of their machines: the agents tell what runs there. --dry-run shows what was found, what would be
-refused and why, and the group's spec, and changes nothing. --all adopts the groups that it can, and can be run again.
+		Short: "Take over a running Redis deployment that was set up manually or by Ansible",
+		Long: `Takes over a master, its replicas and its sentinels from their existing systemd units, without restarting them or
+dropping connections. redfleet must be installed and joined on each of their nodes, because the agents discover the
+instances. --dry-run shows what was found, any reasons for refusal and the group's spec, without changing anything.
+--all adopts every cluster and every master that a sentinel monitors. It skips refused groups and is safe to repeat.
 
-A group keeps its password, which --password-file names, its master name and its settings. Each instance moves
-to redfleet's own unit and folder when it is restarted next, by whomever; "redfleet status" says which have.
-Restart one at a time: replicas and sentinels first, the master last.
+A group keeps its password (pass it with --password-file), master name and settings. Each instance moves to redfleet's
+own unit and directory at its next restart, whatever the cause; "redfleet status" shows which have moved. Restart one
+at a time: replicas and sentinels first, the master last.
 
-A Redis Cluster is taken over in the same way, with the ids, ports and slots that it has. Where the machines run
-more than one group, --server names an instance of the one that is meant.
+A Redis Cluster is adopted in the same way, and keeps its IDs, ports and slots. If the nodes run several groups, select
+one by passing any of its instances with --server.
 
-Sentinels that watch several masters stay yours. Each group gets its own beside them, on another port, and both
-answer clients. Give the clients that port; then --leave-shared has the shared ones watch the group no more.
+Sentinels that monitor several masters are not adopted. Each group gets its own sentinels on another port, and both
+sets answer clients. Point the clients at the new port, then use --leave-shared to remove the group from the shared set.
 
-Exit codes: 0 done, or the dry run found nothing against it · 1 refused, with --all one group at least · 5 somebody
-else changed the spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
+Exit codes: 0 adopted, or the dry run found no problems · 1 refused (with --all, at least one group) · 5 the spec was
+changed concurrently · 6 not completed within --timeout, or Consul is unreachable.`,
 		Example: `  redfleet adopt sessions --dry-run
   redfleet adopt sessions --master-name mymaster --password-file /root/redis.password
   redfleet adopt carts --server 10.0.0.11:7000 --password-file /root/redis.password
   redfleet adopt --all --password-file /root/cache.password --password-file /root/queue.password --wait
   redfleet adopt --all --leave-shared --wait
-  systemctl restart redis-server          # on one machine: this server moves`,
+  systemctl restart redis-server          # on one node: moves its server to a redfleet unit`,
 		Args: func(cmd *cobra.Command, given []string) error {
 			if a.all && len(given)+len(a.ask.MasterName) > 0 {
-				return usagef("--all takes every master, under its own name; leave GROUP and --master-name out")
+				return usagef("--all adopts every master under its own name; omit GROUP and --master-name")
 			}
 			if a.all {
 				return nil
@@ -91,15 +91,16 @@ else changed the spec just now · 6 not done within --timeout, or Consul cannot 
 	a.out.flag(cmd)
 	a.patience.flags(cmd, untilDone, 10*time.Minute)
 	f := cmd.Flags()
-	f.BoolVar(&a.all, "all", false, "every master that a sentinel watches, and every cluster")
-	f.StringVar(&a.ask.MasterName, "master-name", "", "`NAME` under which the sentinels watch the group, where they watch several")
-	f.StringVar(&a.server, "server", "", "`ADDRESS:PORT` of one of the group's servers, where there are several clusters")
-	f.StringArrayVar(&a.files, "password-file", nil, "`FILE` with the group's password, as it is now; with --all once for each password")
-	f.IntVar(&a.ask.SentinelPort, "sentinel-port", 0, "first `PORT` for the own sentinels of groups that share theirs (default: the next after the shared ones')")
-	f.BoolVar(&a.leave, "leave-shared", false, "have the shared sentinels watch an adopted group no more: its clients ask its own")
-	f.BoolVar(&a.ignoreClients, "ignore-clients", false, "with --leave-shared: although clients are connected to the shared sentinels")
-	f.BoolVar(&a.dry, "dry-run", false, "show what was found and what would be done, and change nothing")
-	f.BoolVar(&a.yes, "yes", false, "do not ask")
+	f.BoolVar(&a.all, "all", false, "adopt every cluster and every master that a sentinel monitors")
+	f.StringVar(&a.ask.MasterName, "master-name", "", "master `NAME` of the group, if the sentinels monitor several")
+	f.StringVar(&a.server, "server", "", "`ADDRESS:PORT` of one of the group's servers, if there are several clusters")
+	f.StringArrayVar(&a.files, "password-file", nil, "`FILE` with the group's current password; with --all, repeat for each password")
+	f.IntVar(&a.ask.SentinelPort, "sentinel-port", 0, "first `PORT` for the new sentinels of groups with shared ones (default: the next "+
+		"after the shared port)")
+	f.BoolVar(&a.leave, "leave-shared", false, "remove an adopted group from the shared sentinels, once its clients use the new ones")
+	f.BoolVar(&a.ignoreClients, "ignore-clients", false, "with --leave-shared: continue even if clients are connected to the shared sentinels")
+	f.BoolVar(&a.dry, "dry-run", false, "show what was found and what would be done, without changing anything")
+	f.BoolVar(&a.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -110,19 +111,20 @@ func (a *adoptFlags) check() error {
 	}
 	switch {
 	case a.server != "" && (a.all || a.leave):
-		return usagef("--server names the one group that is to be adopted; it goes with neither --all nor --leave-shared")
+		return usagef("--server selects a single group to adopt; it cannot be combined with --all or --leave-shared")
 	case a.server != "" && err != nil:
-		return usagef("--server is %q; give the address and the port of a server, as in 10.0.0.11:7000", a.server)
+		return usagef("--server is %q; use the address and port of a server, such as 10.0.0.11:7000", a.server)
 	case a.leave && (len(a.files) > 0 || a.ask.MasterName != "" || a.ask.SentinelPort != 0):
-		return usagef("--leave-shared is a step of its own, for groups that are adopted: it takes no --password-file, --master-name or --sentinel-port")
+		return usagef("--leave-shared is a separate step after adoption; it cannot be combined with --password-file, --master-name or --sentinel-port")
 	case a.ignoreClients && !a.leave:
-		return usagef("--ignore-clients goes with --leave-shared")
+		return usagef("--ignore-clients requires --leave-shared")
 	case a.ask.SentinelPort < 0 || a.ask.SentinelPort > 65535:
-		return usagef("--sentinel-port is %d; give it a port, as in 26400", a.ask.SentinelPort)
+		return usagef("--sentinel-port is %d; use a valid port, such as 26400", a.ask.SentinelPort)
 	case !a.dry && !a.leave && len(a.files) == 0:
-		return usagef("--password-file is missing: the group keeps its password, which is sealed with the fleet's key; for a look, --dry-run")
+		return usagef("--password-file is missing: the group keeps its password, which is stored encrypted with the fleet key; for a " +
+			"preview, use --dry-run")
 	case !a.dry && a.out.json() && !a.yes:
-		return usagef("redfleet adopt asks before it changes anything, which -o json leaves no room for; give --yes too")
+		return usagef("cannot prompt for confirmation with -o json; add --yes")
 	}
 	return nil
 }
@@ -211,8 +213,8 @@ func (a *adoptFlags) find(e *editor) ([]adopt.Finding, error) {
 		err = view.Survey(a.stdout, s, style(a.stdout))
 	}
 	if err == nil && len(s.Groups)+len(s.Adopted) == 0 {
-		err = errors.New("no agent reports a sentinel that watches a master, or an instance of a cluster; redfleet must be installed and joined on every machine, " +
-			"and looks every 30 s at the units named redis*, valkey* and sentinel*")
+		err = errors.New("no agent reports a cluster instance or a sentinel that monitors a master; install and join redfleet on every " +
+			"node: the agents scan the units named redis*, valkey* and sentinel* every 30 s")
 	}
 	return s.Groups, err
 }
@@ -250,9 +252,9 @@ func refusedAdoption(found []adopt.Finding, all bool) error {
 		switch {
 		case len(f.Refused) == 0:
 		case all:
-			errs = append(errs, fmt.Errorf("group %s cannot be adopted as it is, and stays as it is:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
+			errs = append(errs, fmt.Errorf("group %s cannot be adopted and was skipped:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
 		default:
-			errs = append(errs, fmt.Errorf("group %s cannot be adopted as it is; nothing was changed:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
+			errs = append(errs, fmt.Errorf("group %s cannot be adopted; nothing was changed:\n  %s", f.Group, strings.Join(f.Refused, "\n  ")))
 		}
 	}
 	return errors.Join(errs...)

@@ -45,7 +45,8 @@ func sharing(name string, w fleet.World, group string) (leavingShared, error) {
 		}
 		r, open := adoption.Unsharing(w, one)
 		if !open || r.Phase == adoption.Joining {
-			return l, fmt.Errorf("the own sentinels of group %s do not all run yet, so clients cannot have moved to them; nothing was changed; see redfleet operations", one)
+			return l, fmt.Errorf("the new sentinels of group %s are not all running yet, so clients cannot have moved to them; nothing "+
+				"was changed; see redfleet operations", one)
 		}
 		spec, _ := w.Spec.Spec.Group(one)
 		g := sharedGroup{Group: one, MasterName: spec.Sentinel.MasterName, Operation: r.ID}
@@ -69,11 +70,11 @@ func (a *adoptFlags) leaveShared(ctx context.Context, e *editor) error {
 	case err != nil || len(l.Groups) == 0:
 		return err
 	case len(l.Clients) > 0 && !a.ignoreClients:
-		return fmt.Errorf("nothing was changed, since clients may be cut off:\n  %s\ngive them the own sentinels, and try again some seconds later; "+
-			"if they ask for other masters only, or only monitor, give --ignore-clients", strings.Join(l.Clients, "\n  "))
+		return fmt.Errorf("nothing was changed, because clients could lose access to the master:\n  %s\npoint them at the new sentinels "+
+			"and retry after a few seconds; if they only query other masters or are monitoring tools, add --ignore-clients", strings.Join(l.Clients, "\n  "))
 	case a.dry:
 		return nil
-	case !a.yes && !confirmed(a.stdin, a.stdout, "A client that asks only the shared sentinels will find no master. Leave them?"):
+	case !a.yes && !confirmed(a.stdin, a.stdout, "Clients that use only the shared sentinels will not find the master. Leave the shared sentinels?"):
 		return errors.New("nothing was changed")
 	}
 	var asked []fleet.Request
@@ -88,7 +89,7 @@ func (a *adoptFlags) leaveShared(ctx context.Context, e *editor) error {
 		return a.await(ctx, e, asked)
 	}
 	if !a.out.json() {
-		fmt.Fprintf(a.stdout, "agreed; follow it with: redfleet operations --fleet %s --watch\n", e.name)
+		fmt.Fprintf(a.stdout, "confirmed; follow it with: redfleet operations --fleet %s --watch\n", e.name)
 	}
 	return nil
 }
@@ -129,7 +130,8 @@ func leaderAdopts(ctx context.Context, client *consul.Client, name string, found
 		return nil
 	}
 	if err := leaderKnows(ctx, client, name); err != nil {
-		return fmt.Errorf("group %s is a cluster, or has shared sentinels, a unix socket or host names, which need a coordinator of this release: %w", found[i].Group, err)
+		return fmt.Errorf("group %s is a cluster, or has shared sentinels, a unix socket or host names, which require a coordinator "+
+			"newer than version 0.1.0: %w", found[i].Group, err)
 	}
 	return nil
 }

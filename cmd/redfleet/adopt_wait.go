@@ -43,11 +43,12 @@ func (a *adoptFlags) await(ctx context.Context, e *editor, asked []fleet.Request
 		case through:
 			return nil
 		case time.Now().After(until):
-			return &exitError{exitUnreachable, fmt.Errorf("it is not done after %s; the coordinator goes on with it: redfleet operations", a.patience.timeout)}
+			return &exitError{exitUnreachable, fmt.Errorf("the adoption has not completed after %s and continues in the background; "+
+				"see: redfleet operations", a.patience.timeout)}
 		}
 		select {
 		case <-ctx.Done():
-			return &exitError{exitUnreachable, fmt.Errorf("it is not waited for any longer, and goes on: redfleet operations (%w)", ctx.Err())}
+			return &exitError{exitUnreachable, fmt.Errorf("stopped waiting; the adoption continues in the background; see: redfleet operations (%w)", ctx.Err())}
 		case <-time.After(adoptLook):
 		}
 	}

@@ -14,9 +14,9 @@ func newAgent() *cobra.Command {
 	var config string
 	cmd := &cobra.Command{
 		Use:   "agent --config FILE",
-		Short: "Run the agent of this machine",
-		Long: `Runs the agent of this machine in the foreground: it registers the node, watches its goal in Consul,
-starts and watches the instances, and reports. Instances outlive it.`,
+		Short: "Run the agent on this node",
+		Long: `Runs the agent in the foreground. It registers the node, watches its goal in Consul, starts and monitors the
+instances, and reports their state. The instances keep running when the agent stops.`,
 		Example: `  redfleet agent --config /etc/redfleet/agent.toml`,
 		Args:    args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -31,7 +31,7 @@ starts and watches the instances, and reports. Instances outlive it.`,
 			}
 			defer ignoreHangup(log)()
 			if err := lean.Apply(); err != nil {
-				log.WithError(err).Debug("the agent uses some more processor time than it could")
+				log.WithError(err).Debug("cannot tune the runtime; the agent will use slightly more CPU time")
 			}
 			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log, Version: thisBuild().Version})
 		},
@@ -42,6 +42,6 @@ starts and watches the instances, and reports. Instances outlive it.`,
 
 // configFlag adds --config, a daemon's only flag.
 func configFlag(cmd *cobra.Command, config *string, standard string) {
-	cmd.Flags().StringVar(config, "config", standard, "the daemon's own `FILE`")
+	cmd.Flags().StringVar(config, "config", standard, "settings `FILE` of the daemon")
 	_ = cmd.MarkFlagFilename("config", "toml") // fails only for an undefined flag
 }

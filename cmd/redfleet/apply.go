@@ -23,54 +23,53 @@ func newApply() *cobra.Command {
 	a := &application{conn: &connection{}}
 	cmd := &cobra.Command{
 		Use:   "apply FILE|PLAN",
-		Short: "Give a fleet its spec",
-		Long: `Checks a spec as "redfleet spec check" does, shows what it would make, and writes it to Consul; the
-coordinator does the rest. A password that comes from a file is sealed with the fleet's key before it leaves
-this machine.
+		Short: "Apply a spec or a saved plan to a fleet",
+		Long: `Validates a spec like "redfleet spec check", shows the plan and writes the spec to Consul. The coordinator then carries
+out the changes. Passwords from files are encrypted with the fleet key before they leave this host.
 
-Directives and the durability of a group that serves are changed on all its servers while they run, where the engine
-can do that; a server that is away gets them when it is back. Else a rollout restarts one server at a time, the master
-last and after a planned failover. It asks first for that, and where keys can go, as with a smaller maxmemory.
+Directives and durability are changed online on all servers of a serving group, if the engine supports it; an offline
+server is updated when it returns. Otherwise, a rolling restart updates one server at a time, and the master last,
+after a switchover. Restarts need confirmation, as do changes that can evict keys, such as a smaller maxmemory.
 
-Its replicas, its sentinels and their settings change while it serves too, and a group of topology replication can get
-sentinels. Who comes is in step before anybody goes, a master that leaves is moved first, and every file is kept. It asks
-first where members or the service change. A cluster with other shards, replicas, instances or nodes is scaled as by
-"redfleet cluster scale", and it asks first too.
+Replicas, sentinels and their settings also change online, and a group with topology replication can gain sentinels.
+New replicas sync before old ones are removed, a departing master is switched over first, and no files are deleted.
+Changing a cluster's shards, replicas, instances or nodes scales it like "redfleet cluster scale". Scaling and changes
+to the members or the service need confirmation.
 
-With another tls a group that serves goes from clear to TLS, or back, one stage at a time; it asks first. Before its
-port speaks TLS alone it waits until no client is connected in clear, and names those that are.
+Changing tls moves a serving group from plaintext to TLS, or back, in stages, after confirmation. Before the port
+becomes TLS-only, the operation lists the plaintext clients and waits for them to disconnect.
 
-Its users come to each server and sentinel, or to none where the engine of a node refuses a rule. A node that is away is
-waited for, unless --without names it. It asks first where a user goes.
+ACL users are applied to every server and sentinel, or to none if any node's engine rejects a rule. The change waits
+for offline nodes unless you name them with --without. Removing a user needs confirmation.
 
-A plan that "redfleet plan --out" has saved is applied as it was shown, without these questions. It is refused where
-the fleet has moved on since.
+A plan saved by "redfleet plan --out" is applied as shown, without these prompts. It is refused if the fleet has
+changed since it was saved.
 
-A group that never served is made anew as the spec says now, or taken down where the spec leaves it out. Data that
-it holds all the same is kept, and counts when a group of that name is made again; then its name has to be typed, or
-given with --remake. A group that served is removed by name: redfleet group remove.
+A group that has never served is recreated from the new spec, or removed if the spec omits it. If it has data, you must
+type its name or pass it with --remake; the data is kept and reused if a group with that name is created again. To
+remove a group that has served, use redfleet group remove.
 
-The admin of one group applies a spec that has this group alone, as redfleet spec show prints it for that token. Only
-its durability and those directives can change that reach nothing beyond it.
+A group admin applies a spec with only that group, as printed by redfleet spec show for that token, and can change
+only the durability and the directives that have no effect outside the group.
 
-Where an election stopped because it could not decide, --initial-master names the node to begin with.
+If the election of the first master cannot decide, select the node with --initial-master.
 
-Exit codes: 0 written, or nothing to change, with --wait verified too · 1 refused · 2 it asked, and nobody agreed ·
-3 written, and not verified within --timeout, a rollout halted, or the waiting failed · 5 somebody else applied a spec
-just now, or since the plan · 6 Consul cannot be reached.`,
+Exit codes: 0 applied or nothing to change (with --wait, also verified) · 1 refused · 2 not confirmed · 3 applied, but
+not verified within --timeout, a rollout halted, or the wait failed · 5 the spec was changed concurrently or since the
+plan was saved · 6 Consul is unreachable.`,
 		Example: `  redfleet apply spec.toml
   redfleet apply spec.toml --wait                       # until every group is verified
   redfleet apply spec.toml --initial-master sessions=n2
   redfleet apply spec.toml --yes                        # a smaller maxmemory, from a script
-  redfleet apply spec.toml --soak 10m                   # the first server of a rollout stays alone for so long
+  redfleet apply spec.toml --soak 10m                   # observe the canary of a rolling restart for 10 minutes
   redfleet apply friday.plan
-  redfleet apply spec.toml --remake sessions            # it never served, and holds data all the same`,
+  redfleet apply spec.toml --remake sessions            # recreate a group that has data but never served`,
 		Args: args("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer a.close()
 			text, err := readFile(cmd.Context(), args[0])
 			if err != nil {
-				return fmt.Errorf("read the file: %w", err)
+				return fmt.Errorf("cannot read the file: %w", err)
 			}
 			if change.IsSaved(text) {
 				return a.runSaved(cmd, args[0], text)
@@ -107,8 +106,8 @@ type application struct {
 // applyFlags adds the flags that matter only when writing.
 func (a *application) applyFlags(cmd *cobra.Command) {
 	a.patience.flags(cmd, untilVerified, 5*time.Minute)
-	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask where a change can cost keys, restarts servers, or changes members")
-	cmd.Flags().StringArrayVar(&a.remake, "remake", nil, "`GROUP` that never served and is made anew, or taken down, although it holds data")
+	cmd.Flags().BoolVar(&a.yes, "yes", false, "skip the confirmation prompt for changes that can evict keys, restart servers or change members")
+	cmd.Flags().StringArrayVar(&a.remake, "remake", nil, "recreate or remove a `GROUP` that has never served, even though it has data")
 }
 
 func (a *application) close() {
@@ -134,7 +133,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 	}
 	for _, name := range append(rolloutFlagNames(), "initial-master", "settings", "end-clear-clients", "without") {
 		if cmd.Flags().Changed(name) {
-			return usagef("--%s is part of the plan %s; give it to redfleet plan", name, source)
+			return usagef("--%s is part of the plan %s; pass it to redfleet plan instead", name, source)
 		}
 	}
 	a.asked, a.yes = saved.Asked, true
@@ -143,7 +142,7 @@ func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) e
 		return err
 	}
 	if moved := saved.Moved(a.now, p.saved.Lines); len(moved) > 0 {
-		return &exitError{exitLocked, fmt.Errorf("fleet %s has moved on since %s was made; nothing was changed, plan again:\n  %s", a.name, source, strings.Join(moved, "\n  "))}
+		return &exitError{exitLocked, fmt.Errorf("fleet %s has changed since %s was saved; nothing was changed; run redfleet plan again:\n  %s", a.name, source, strings.Join(moved, "\n  "))}
 	}
 	return a.carryOut(cmd, p)
 }
@@ -156,7 +155,7 @@ func (a *application) carryOut(cmd *cobra.Command, p planned) error {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(p.Refused, "\n  "))
 	}
 	if !p.saved.Changes {
-		if _, err := fmt.Fprintf(a.out, "fleet %s has this spec already; nothing to change\n", a.name); err != nil {
+		if _, err := fmt.Fprintf(a.out, "fleet %s already has this spec; nothing to change\n", a.name); err != nil {
 			return err
 		}
 		return a.await(ctx, p.record.Spec, underWay(a.now)...)

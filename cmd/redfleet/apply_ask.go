@@ -19,10 +19,10 @@ func (a *application) named(p change.Plan) error {
 		if slices.Contains(a.remake, group) {
 			continue
 		}
-		fmt.Fprintf(a.ask, "Group %s never served, and %s holds data of it. Its servers are stopped; the data is kept, and counts when a group of\n"+
-			"that name is made again. Type the group's name to go on: ", group, strings.Join(p.Data[group], ", "))
+		fmt.Fprintf(a.ask, "Group %s has never served, but has data on %s. Its servers will be stopped. The data is kept, and is reused "+
+			"if a\ngroup with that name is created again. Type the group's name to continue: ", group, strings.Join(p.Data[group], ", "))
 		if !typed(a.in, group) {
-			return &exitError{exitPending, fmt.Errorf("group %s was not named, and nothing was changed; without a terminal give --remake %s", group, group)}
+			return &exitError{exitPending, fmt.Errorf("group %s was not confirmed; nothing was changed; in a script, use --remake %s", group, group)}
 		}
 	}
 	return nil
@@ -44,11 +44,11 @@ func (a *application) agreed(p change.Plan) error {
 	risky := a.unseen
 	if rolled := admin.ChangedGroups(p, true); len(rolled) > 0 {
 		risky = true
-		fmt.Fprintf(a.ask, "In %s the servers restart one at a time. The master is moved before its turn, and writes wait for about a third of a second.\n", count(len(rolled), "group"))
+		fmt.Fprintf(a.ask, "This needs a rolling restart of %s. Each master is switched over before it restarts, which pauses writes for about 0.3 s.\n", count(len(rolled), "group"))
 	}
 	for _, s := range p.Set {
 		if u := s.Upgrade; u != nil && u.NoReturn != "" {
-			fmt.Fprintf(a.ask, "Group %s: the move of its master is the point of no return, since %s.\n", s.Group.Name, u.NoReturn)
+			fmt.Fprintf(a.ask, "Group %s: the switchover is the point of no return, because %s.\n", s.Group.Name, u.NoReturn)
 		}
 		if s.Evicts != "" {
 			risky = true
@@ -71,7 +71,7 @@ func (a *application) agreed(p change.Plan) error {
 	for _, s := range p.Scale {
 		if l := s.Lines()[0]; l.Effect == change.MovesData {
 			risky = true
-			fmt.Fprintf(a.ask, "Cluster %s is scaled while it serves (%s).\n", l.Group, l.Reason)
+			fmt.Fprintf(a.ask, "Cluster %s will be scaled online (%s).\n", l.Group, l.Reason)
 		}
 	}
 	for _, l := range p.BackupLines("") {
@@ -83,11 +83,11 @@ func (a *application) agreed(p change.Plan) error {
 	for _, l := range p.UserLines("") {
 		if l.Reason == change.EndsUser {
 			risky = true
-			fmt.Fprintf(a.ask, "Group %s loses its user %s: %s.\n", l.Group, strings.TrimPrefix(l.Key, "user."), l.Reason)
+			fmt.Fprintf(a.ask, "Group %s: user %s will be removed: %s.\n", l.Group, strings.TrimPrefix(l.Key, "user."), l.Reason)
 		}
 	}
-	if !risky || a.yes || confirmed(a.in, a.ask, "Change it?") {
+	if !risky || a.yes || confirmed(a.in, a.ask, "Apply these changes?") {
 		return nil
 	}
-	return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+	return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 }

@@ -17,10 +17,10 @@ import (
 // ownSettings rejects changes that the coordinator would deny a group admin.
 func ownSettings(next fleet.GroupSpec, now fleet.World) error {
 	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
-		return fmt.Errorf("nothing was changed: group %s does not serve, and until then its spec needs the role admin in the whole fleet", next.Name)
+		return fmt.Errorf("nothing was changed: group %s is not serving yet, so changing its spec needs the role admin in the whole fleet", next.Name)
 	}
 	if why := change.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
-		return fmt.Errorf("nothing was changed: %s; such a token is made by: %s", strings.Join(why, "; "), howToGet(role.Admin, ""))
+		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "), howToGet(role.Admin, ""))
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (a *application) writeOrAsk(ctx context.Context, rec fleet.SpecRecord, aske
 	case !a.conn.filed:
 		return write()
 	case len(asked) != 1:
-		return errors.New("nothing was changed: this is no change of the group's settings alone, and needs the role admin in the whole fleet")
+		return errors.New("nothing was changed: this changes more than the group's settings, and needs the role admin in the whole fleet")
 	}
 	r, settings := asked[0], fleet.AskedSettings{Was: a.now.Spec.Spec.Groups[0], Next: rec.Spec.Groups[0]}
 	asked[0], err = a.conn.submit(ctx, a.name, r, fleet.Ask{Request: &r, Settings: &settings}, write)

@@ -22,7 +22,7 @@ func (a *application) await(ctx context.Context, spec fleet.Spec, asked ...fleet
 	}
 	a.conn.fleet = spec.Fleet.Name
 	if err := a.verified(ctx, asked, groups); err != nil {
-		return &exitError{exitCheckFailed, fmt.Errorf("the spec is applied, and not verified: %w", err)}
+		return &exitError{exitCheckFailed, fmt.Errorf("the spec was applied but not verified: %w", err)}
 	}
 	_, err := fmt.Fprintf(a.out, "fleet %s is verified: %s\n", spec.Fleet.Name, strings.Join(groups, ", "))
 	return err
@@ -46,7 +46,7 @@ func (a *application) verified(ctx context.Context, asked []fleet.Request, group
 	case err != nil || v.OK:
 		return err
 	case ctx.Err() != nil:
-		return errors.New("it is not waited for any longer, and goes on; redfleet verify says which checks fail")
+		return errors.New("stopped waiting; the change continues in the background; redfleet verify shows the failing checks")
 	}
-	return fmt.Errorf("checks fail after %s; redfleet verify says which", a.patience.timeout)
+	return fmt.Errorf("checks still fail after %s; see: redfleet verify", a.patience.timeout)
 }

@@ -88,7 +88,8 @@ func followFailover(ctx context.Context, o rehearsal.Options, r fleet.Request, p
 	case !done(r) && o.Drill != "" && begun(r): // the drill's clients observe the outcome
 		return drill.Switched{Warnings: []string{err.Error()}}, nil
 	case !done(r) && ctx.Err() != nil:
-		return drill.Switched{}, &exitError{exitUnreachable, errors.New("it was not waited for any longer, and goes on: redfleet operations")}
+		return drill.Switched{}, &exitError{exitUnreachable, errors.New("stopped waiting; the switchover continues in the background; " +
+			"see: redfleet operations")}
 	case !done(r), o.To != "" && r.Result == nil: // only a coordinator can choose the target
 		return drill.Switched{}, err
 	}
@@ -105,7 +106,7 @@ func outcomeOf(r fleet.Request) (drill.Switched, error) {
 	var told failover.Result
 	if r.Result != nil {
 		if err := json.Unmarshal(r.Result, &told); err != nil {
-			return drill.Switched{}, fmt.Errorf("the result of operation %s: %w", r.ID, err)
+			return drill.Switched{}, fmt.Errorf("cannot decode the result of operation %s: %w", r.ID, err)
 		}
 	}
 	switch {
@@ -131,7 +132,7 @@ func (e *toldError) Error() string { return e.text }
 func (e *toldError) Unwrap() error { return e.is }
 
 // errBegun means the coordinator has already started the request.
-var errBegun = errors.New("it has begun")
+var errBegun = errors.New("the operation has already started")
 
 // withdraw cancels a request that has not started.
 func withdraw(ctx context.Context, o rehearsal.Options, r fleet.Request) error {
@@ -149,7 +150,7 @@ func withdraw(ctx context.Context, o rehearsal.Options, r fleet.Request) error {
 		case now.Phase != fleet.RequestMade:
 			return errBegun
 		}
-		now.Phase, now.Refused, now.Outcome = fleet.RequestDone, true, "no coordinator began with it in time, and it was taken back"
+		now.Phase, now.Refused, now.Outcome = fleet.RequestDone, true, "withdrawn because no coordinator started it in time"
 		b, err := records.Encode(now)
 		if err != nil {
 			return err

@@ -19,9 +19,9 @@ func newAudit() *cobra.Command {
 	var since time.Duration
 	cmd := &cobra.Command{
 		Use:   "audit [GROUP]",
-		Short: "Show who changed a fleet: when, from where, by which verb and plan",
-		Long: `Shows the audit log, oldest first: each verb that has written something, whether it was given on the page, through
-the API or on the command line. With GROUP it shows those that were about this group. It writes nothing.`,
+		Short: "Show the audit log: who changed the fleet, when, from where and how",
+		Long: `Shows the audit log, oldest first. It lists every command that made a change, whether from the web UI, the API or the
+command line. With GROUP, only the entries for that group are shown. This command is read-only.`,
 		Example: `  redfleet audit --since 24h
   redfleet audit sessions -o json | jq -r '.entries[] | [.at, .who, .verb] | @tsv'`,
 		Args:              usage(cobra.MaximumNArgs(1)),
@@ -51,6 +51,6 @@ the API or on the command line. With GROUP it shows those that were about this g
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
-	cmd.Flags().DurationVar(&since, "since", 0, "only what was done in this time, as in 10m or 24h")
+	cmd.Flags().DurationVar(&since, "since", 0, "show only entries newer than this, such as 10m or 24h")
 	return cmd
 }

@@ -46,7 +46,7 @@ func witness(ctx context.Context, keys fleet.Keys, entry *fleet.Audit, id string
 		a.ID = ulid.Make().String()
 	}
 	if err := audit.Witness(context.WithoutCancel(ctx), s.own, keys, a); err != nil && !errors.Is(err, consul.ErrDenied) {
-		fmt.Fprintf(trailOf(ctx).warn, "warning: it is done, and redfleet audit may name no witness of it: %v\n", err)
+		fmt.Fprintf(trailOf(ctx).warn, "warning: the change was made, but its entry in redfleet audit may have no witness: %v\n", err)
 	}
 }
 

@@ -124,7 +124,7 @@ func noteWrites(ctx context.Context, client *consul.Client) {
 			err = audit.Tell(ctx, client, keys, entry)
 		}
 		if err != nil && !errors.Is(err, consul.ErrDenied) {
-			fmt.Fprintf(t.warn, "warning: it is done, and may be missing in redfleet audit: %v\n", err)
+			fmt.Fprintf(t.warn, "warning: the change was made, but may be missing from redfleet audit: %v\n", err)
 		}
 	})
 }

@@ -64,10 +64,11 @@ func followRequest(ctx context.Context, client *consul.Client, name string, r fl
 	case r.Phase == fleet.RequestDone || enough(r):
 		return r, nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return r, &exitError{exitUnreachable, fmt.Errorf("operation %s is not done after %s; the coordinator goes on with it: redfleet operations", r.ID, timeout)}
+		return r, &exitError{exitUnreachable, fmt.Errorf("operation %s has not completed after %s and continues in the background; see: "+
+			"redfleet operations", r.ID, timeout)}
 	}
 	if errors.Is(err, context.Canceled) {
-		err = &exitError{exitUnreachable, fmt.Errorf("%s is not waited for any longer, and goes on: redfleet operations", r.ID)}
+		err = &exitError{exitUnreachable, fmt.Errorf("stopped waiting; operation %s continues in the background; see: redfleet operations", r.ID)}
 	}
 	return r, err
 }

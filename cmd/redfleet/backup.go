@@ -28,15 +28,15 @@ func newBackup() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup GROUP",
-		Short: "Back a group up; list, verify, export and expire its backups",
-		Long: `Takes the group's data from replicas that are in step, and puts it into a store: compressed, and sealed with the fleet's
-key. No master forks, so a group without such a replica is refused. All shards of a cluster are taken at one moment,
-for which their writes wait for some hundredths of a second.
+		Short: "Back up a group, or list, verify, export and expire its backups",
+		Long: `Takes a snapshot from replicas that are in sync, compresses it, encrypts it with the fleet key and uploads it to a
+store. Masters never fork for a backup, so a group without such a replica is refused. A cluster backup is consistent
+across shards, which pauses their writes for tens of milliseconds.
 
-The backup is whole on this machine's disk before it is sent. Where sending is cut, the next run sends the rest first.
+The complete backup is spooled to local disk before the upload. If the upload is interrupted, the next run resumes it first.
 
-Exit codes: 0 it is in the store · 1 it is not · 6 Consul cannot be reached.`,
-		Example: `  redfleet backup main                     # into the store that the spec names
+Exit codes: 0 the backup is stored · 1 failed · 6 Consul is unreachable.`,
+		Example: `  redfleet backup main                     # to the store in the spec
   redfleet backup main --to /mnt/backups
   redfleet backup main --to s3://backups/redis --rate 20MB
   redfleet backup list main`,
@@ -52,15 +52,15 @@ Exit codes: 0 it is in the store · 1 it is not · 6 Consul cannot be reached.`,
 	f.conn.flags(cmd)
 	f.conn.keyFlag(cmd)
 	f.out.flag(cmd)
-	cmd.Flags().StringVar(&f.to, "to", "", "`STORE` that it goes to: "+storeForms)
+	cmd.Flags().StringVar(&f.to, "to", "", "destination `STORE`: "+storeForms)
 	f.sendFlags(cmd)
 	cmd.AddCommand(newBackupList(), newBackupVerify(), newBackupExpire(), newBackupExport())
 	return cmd
 }
 
 func (f *backupFlags) sendFlags(cmd *cobra.Command) {
-	cmd.Flags().Var(textValue{&f.rate}, "rate", "send at most so many `BYTES` a second, as 20MB (else what the spec says)")
-	cmd.Flags().StringVar(&f.spool, "spool", "", "`DIR` where it waits until it is sent (else redfleet/spool in your cache folder)")
+	cmd.Flags().Var(textValue{&f.rate}, "rate", "upload limit in `BYTES` per second, such as 20MB (default: from the spec)")
+	cmd.Flags().StringVar(&f.spool, "spool", "", "`DIR` that holds the backup until it is uploaded (default: redfleet/spool in your cache directory)")
 }
 
 func (f *backupFlags) run(cmd *cobra.Command, group string) error {
@@ -71,7 +71,7 @@ func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 	}
 	where := cmp.Or(f.to, g.spec.Backup.To)
 	if where == "" {
-		return usagef("the spec names no store for group %q; name one with --to: %s", group, storeKinds)
+		return usagef("the spec has no backup store for group %q; set one with --to: %s", group, storeKinds)
 	}
 	if !cmd.Flags().Changed("rate") {
 		f.rate = g.spec.Backup.Rate
@@ -79,7 +79,7 @@ func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 	if f.spool == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return usagef("%w; name a folder where the backup can wait until it is sent with --spool", err)
+			return usagef("%w; use --spool to set a directory that holds the backup until it is uploaded", err)
 		}
 		f.spool = filepath.Join(cache, "redfleet", "spool")
 	}
@@ -91,7 +91,7 @@ func (f *backupFlags) run(cmd *cobra.Command, group string) error {
 	m, err := backup.Open(s, g.name, group, g.key).Take(ctx, backup.Group{Spec: g.spec, ID: g.record.ID, Servers: g.servers},
 		backup.TakeOptions{Spool: f.spool, Rate: int64(f.rate), Gently: true, Progress: backupProgress(cmd.ErrOrStderr())})
 	if err != nil {
-		return fmt.Errorf("no backup was made: %w", err)
+		return fmt.Errorf("backup failed: %w", err)
 	}
 	if f.out.json() {
 		return writeJSON(cmd.OutOrStdout(), m)

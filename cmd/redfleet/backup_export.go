@@ -26,14 +26,14 @@ func newBackupExport() *cobra.Command {
 	var f exportFlags
 	cmd := &cobra.Command{
 		Use:   "export GROUP --out DIR",
-		Short: "Write a backup, or a point in time, as plain RDB files",
+		Short: "Export a backup or a point in time as plain RDB files",
 		Long: `Decrypts a backup and writes one RDB file for each shard: dump.rdb, or shard-001.rdb and so on for a
 cluster. A plain server loads them, and so does redfleet restore --from DIR. The files are not encrypted.
 
 With --from it needs only the store, the fleet key and an installed engine: no fleet and no Consul. A directory
 that already has RDB files is refused.
 
-Exit codes: 0 all files are written · 1 none is.`,
+Exit codes: 0 all files were written · 1 failed, and no files were written.`,
 		Example: `  redfleet backup export main --out ./main
   redfleet backup export main --from /mnt/backups --key fleet.key --out ./main
   redfleet backup export main --to "2026-12-26 12:03:17 UTC" --out ./before`,

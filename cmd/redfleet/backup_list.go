@@ -19,9 +19,9 @@ func newBackupList() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "list GROUP",
-		Short: "List a group's backups, and the seconds that it can be restored to",
-		Long: `Reads the manifest of each backup, and sees whether its pieces are there. What is in them shows only in a restore,
-or in redfleet backup verify. With --from it needs only the store and the fleet key.`,
+		Short: "List a group's backups and its point-in-time recovery ranges",
+		Long: `Reads the manifest of each backup and checks that its chunks exist. Only a restore or redfleet backup verify checks
+their contents. With --from, only the store and the fleet key are needed.`,
 		Example: `  redfleet backup list main
   redfleet backup list main --from /mnt/backups --fleet shop --key fleet.key -o json`,
 		Args: args("GROUP"),
@@ -58,12 +58,12 @@ func newBackupExpire() *cobra.Command {
 	var e expiry
 	cmd := &cobra.Command{
 		Use:   "expire GROUP",
-		Short: "Remove the backups that are no longer to be kept",
-		Long: `A backup stays while it is one of the newest --keep good ones, or younger than --keep-for; without both flags the spec
-says that. The last good backup and the last proven one always stay, and so does the log from the oldest one on.
-What runs that died more than a day ago have left goes too.
+		Short: "Delete backups that are past their retention",
+		Long: `A backup is kept while it is among the newest --keep good backups or is younger than --keep-for. If neither flag is
+set, the retention in the spec applies. The last good backup, the last verified backup and the point-in-time recovery
+log since the oldest backup are always kept. Files left by an interrupted backup are deleted after 24 hours.
 
-Exit codes: 0 done, or nothing is to go · 1 failed · 2 shown, and not agreed to.`,
+Exit codes: 0 deleted, or nothing to delete · 1 failed · 2 not confirmed.`,
 		Example: `  redfleet backup expire main
   redfleet backup expire main --from /mnt/backups --keep 3 --keep-for 14d --yes`,
 		Args: args("GROUP"),
@@ -72,8 +72,8 @@ Exit codes: 0 done, or nothing is to go · 1 failed · 2 shown, and not agreed t
 	e.flags(cmd)
 	e.out.flag(cmd)
 	cmd.Flags().IntVar(&e.rule.Keep, "keep", 0, "keep the newest `N` good backups")
-	cmd.Flags().Var(textValue{&e.rule.KeepFor}, "keep-for", "keep each backup for this `TIME`, as 36h or 14d")
-	cmd.Flags().BoolVar(&e.yes, "yes", false, "do not ask")
+	cmd.Flags().Var(textValue{&e.rule.KeepFor}, "keep-for", "keep each backup for this `TIME`, such as 36h or 14d")
+	cmd.Flags().BoolVar(&e.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -81,9 +81,9 @@ func (e *expiry) run(cmd *cobra.Command, group string) error {
 	ctx := cmd.Context()
 	switch {
 	case e.out.json() && !e.yes:
-		return usagef("it asks before it removes anything, which -o json leaves no room for; give --yes too")
+		return usagef("cannot prompt for confirmation with -o json; add --yes")
 	case cmd.Flags().Changed("keep") && e.rule.Keep < 1:
-		return usagef("--keep is %d, and the last good backup always stays; give 1 or more", e.rule.Keep)
+		return usagef("--keep is %d, but the last good backup is always kept; use 1 or more", e.rule.Keep)
 	case cmd.Flags().Changed("keep-for") && e.rule.KeepFor == 0:
 		e.rule.Keep = max(e.rule.Keep, 1)
 	}
@@ -100,8 +100,8 @@ func (e *expiry) run(cmd *cobra.Command, group string) error {
 	if err != nil {
 		return err
 	}
-	if !x.Empty() && !e.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), fmt.Sprintf("This removes for good from %s: %s. Do this?", b.store, expired(x))) {
-		return &exitError{exitPending, errors.New("nothing was removed; --yes agrees without being asked")}
+	if !x.Empty() && !e.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), fmt.Sprintf("This permanently deletes from %s: %s. Continue?", b.store, expired(x))) {
+		return &exitError{exitPending, errors.New("nothing was removed; use --yes to skip the confirmation prompt")}
 	}
 	switch err = b.Remove(ctx, x); {
 	case err != nil:
@@ -109,7 +109,7 @@ func (e *expiry) run(cmd *cobra.Command, group string) error {
 	case e.out.json():
 		return writeJSON(cmd.OutOrStdout(), x)
 	case x.Empty():
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "nothing is to go; kept: %s\n", count(x.Kept, "backup"))
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "nothing to remove; kept: %s\n", count(x.Kept, "backup"))
 	default:
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "removed %s\n", expired(x))
 	}
@@ -133,10 +133,10 @@ func expired(x backup.Expired) string {
 		what = append(what, fmt.Sprintf("%s (%s)", count(len(x.Backups), "backup"), strings.Join(brief(x.Backups), ", ")))
 	}
 	if len(x.Unfinished) > 0 {
-		what = append(what, "the remains of "+count(len(x.Unfinished), "run"))
+		what = append(what, "the files of "+count(len(x.Unfinished), "interrupted backup"))
 	}
 	if x.LogParts > 0 {
 		what = append(what, count(x.LogParts, "part")+" of the log")
 	}
-	return fmt.Sprintf("%s, %s in all; kept: %s", strings.Join(what, ", "), view.Bytes(x.Size), count(x.Kept, "backup"))
+	return fmt.Sprintf("%s, %s in total; kept: %s", strings.Join(what, ", "), view.Bytes(x.Size), count(x.Kept, "backup"))
 }

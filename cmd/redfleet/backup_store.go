@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	storeKinds = "a folder, s3://… or ssh://…"
-	storeForms = storeKinds + " (else the one in the spec)"
+	storeKinds = "a directory, s3://… or ssh://…"
+	storeForms = storeKinds + " (default: from the spec)"
 )
 
 // openStore is like store.Open, but also accepts a relative path.
@@ -47,8 +47,8 @@ func (a *archive) flags(cmd *cobra.Command) {
 	a.conn.flags(cmd)
 	a.conn.keyFlag(cmd)
 	cmd.ValidArgsFunction = completeGroups(&a.conn)
-	cmd.Flags().StringVar(&a.from, "from", "", "`STORE` of the backups: "+storeForms)
-	cmd.Flags().StringArrayVar(&a.oldKeys, "old-key", nil, "`FILE` with a key that the fleet had before, for backups of that time; can be repeated")
+	cmd.Flags().StringVar(&a.from, "from", "", "backup `STORE`: "+storeForms)
+	cmd.Flags().StringArrayVar(&a.oldKeys, "old-key", nil, "`FILE` with a previous fleet key, for older backups; repeatable")
 }
 
 // groupBackups is a group's backup repository. The caller must close store.
@@ -60,7 +60,7 @@ type groupBackups struct {
 
 func (a *archive) open(ctx context.Context, group string) (b groupBackups, err error) {
 	if !fleet.ValidName(group) {
-		return b, usagef("%q cannot be the name of a group; names are lower-case letters, digits and hyphens", group)
+		return b, usagef("%q is not a valid group name; use lower-case letters, digits and hyphens", group)
 	}
 	key, err := a.key()
 	if err != nil {
@@ -78,7 +78,7 @@ func (a *archive) open(ctx context.Context, group string) (b groupBackups, err e
 			return b, fmt.Errorf("%w; with --from no spec is needed", err)
 		}
 		if where = spec.To; where == "" {
-			return b, usagef("the spec names no store for group %q; name one with --from: %s", group, storeKinds)
+			return b, usagef("the spec has no backup store for group %q; set one with --from: %s", group, storeKinds)
 		}
 	}
 	if b.store, err = openStore(ctx, where); err != nil {

@@ -40,12 +40,13 @@ func newBackupVerify() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "verify GROUP",
-		Short: "Prove a backup by restoring it into a scratch server",
-		Long: `Checks every piece of a backup, has a scratch server on this machine load it shard by shard, and compares its keys' numbers
-with those that the masters had. The outcome is filed beside the backup, also a bad one: a backup whose proof has failed is
-restored only where it is named. No group is touched, and with --from it needs nothing of the fleet but its name and key.
+		Short: "Verify a backup by restoring it into a temporary server",
+		Long: `Checks every chunk of a backup, loads each shard into a temporary server on this host, and compares the key counts with
+those of the masters at the time of the backup. The result is stored with the backup. A backup that fails is restored
+only if you select it explicitly. No group is affected. With --from, only the store, fleet name and fleet key are needed.
 
-Exit codes: 0 it is good · 1 it could not be tried, as without an engine or the memory for it · 3 it is bad.`,
+Exit codes: 0 verified · 1 verification could not run, for example without an engine or enough memory · 3 the backup
+failed verification.`,
 		Example: `  redfleet backup verify main
   redfleet backup verify main --from /mnt/backups --backup 20261226T0300 -o json`,
 		Args: args("GROUP"),
@@ -66,11 +67,11 @@ Exit codes: 0 it is good · 1 it could not be tried, as without an engine or the
 			if out.json() {
 				err = errors.Join(err, writeJSON(cmd.OutOrStdout(), proof))
 			} else if proof.OK {
-				fmt.Fprintf(cmd.OutOrStdout(), "backup %s of %s/%s is good: %s %s has loaded %s, as many as were counted when it was taken\n",
+				fmt.Fprintf(cmd.OutOrStdout(), "backup %s of %s/%s is verified: %s %s loaded %s, matching the count at backup time\n",
 					proof.Backup, b.fleet, args[0], proof.Engine, proof.Version, count(int(proof.Keys), "key"))
 			}
 			if !proof.OK {
-				return &exitError{exitCheckFailed, errors.Join(fmt.Errorf("backup %s is bad: %s; take a new one: redfleet backup %s", proof.Backup, proof.Problem, args[0]), err)}
+				return &exitError{exitCheckFailed, errors.Join(fmt.Errorf("backup %s failed verification: %s; take a new one: redfleet backup %s", proof.Backup, proof.Problem, args[0]), err)}
 			}
 			return err
 		},
@@ -78,6 +79,6 @@ Exit codes: 0 it is good · 1 it could not be tried, as without an engine or the
 	a.flags(cmd)
 	engineFlags(cmd, &scratch.where)
 	out.flag(cmd)
-	cmd.Flags().StringVar(&id, "backup", "", "`ID` of the backup, or its beginning (else the newest)")
+	cmd.Flags().StringVar(&id, "backup", "", "`ID` of the backup, or a prefix of it (default: the newest)")
 	return cmd
 }

@@ -62,10 +62,10 @@ func filesOf(ctx context.Context) secret.Files {
 	return func(name string) ([]byte, error) {
 		text, sent := s.Files[name]
 		if !sent { // do not echo the name: it may be the password or spec itself
-			return nil, fmt.Errorf(`the call names a file that is not among its %s; a coordinator opens none of its own: send the text in "files", under that name`, count(len(s.Files), "file"))
+			return nil, fmt.Errorf(`the request refers to a file that is not among its %s; a coordinator does not read local files, so send the content under that name in "files"`, count(len(s.Files), "file"))
 		}
 		if len(text) > textfile.MaxSize {
-			return nil, fmt.Errorf("%s is larger than %d bytes, the most that is read of such a file", name, textfile.MaxSize)
+			return nil, fmt.Errorf("%s is larger than the limit of %d bytes", name, textfile.MaxSize)
 		}
 		return []byte(strings.TrimPrefix(text, "\ufeff")), nil
 	}

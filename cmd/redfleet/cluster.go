@@ -5,7 +5,7 @@ import "github.com/spf13/cobra"
 func newCluster() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "cluster",
-		Short: "Scale, rebalance and repair a Redis Cluster while it serves",
+		Short: "Scale, rebalance and repair a Redis Cluster online",
 		Example: `  redfleet cluster scale shop --shards 6
   redfleet cluster repair shop`,
 	})

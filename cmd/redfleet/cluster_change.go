@@ -24,11 +24,11 @@ import (
 // scalingExits is the help footer of commands that scale a cluster or move slots.
 const scalingExits = `
 
-It shows its plan first, and asks. The coordinator does the work; this command may end before, and "redfleet operations"
-follows, pauses and resumes it.
+The command shows its plan and prompts for confirmation. The coordinator does the work, even if this command exits. Use
+"redfleet operations" to follow, pause or resume it.
 
-Exit codes: 0 asked for, with --wait done, or nothing to change · 1 refused, or it halted · 2 it asked, and nobody agreed ·
-5 somebody changed the spec just now · 6 Consul cannot be reached, or --timeout is over.`
+Exit codes: 0 submitted (with --wait, completed), or nothing to change · 1 refused or halted · 2 not confirmed ·
+5 the spec was changed concurrently · 6 Consul is unreachable, or --timeout expired.`
 
 // clusterChange holds the flags shared by the scaling commands.
 type clusterChange struct {
@@ -68,9 +68,9 @@ func (c *clusterChange) verb(cmd *cobra.Command, plan func(e *editor, g fleet.Gr
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case c.out.json() && !c.yes && !c.dryRun:
-			return usagef("it asks before it changes anything, which -o json leaves no room for; give --yes or --dry-run too")
+			return usagef("cannot prompt for confirmation with -o json; add --yes or --dry-run")
 		case c.throttle < 0:
-			return usagef("--keys-per-second is %d; give a number above 0, or leave it out for no limit", c.throttle)
+			return usagef("--keys-per-second is %d; use a number above 0, or omit it for no limit", c.throttle)
 		}
 		e, err := c.conn.edit(cmd, "")
 		if err != nil {
@@ -94,16 +94,16 @@ func (c *clusterChange) verb(cmd *cobra.Command, plan func(e *editor, g fleet.Gr
 	}
 	c.conn.flags(cmd)
 	c.out.flag(cmd)
-	cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask")
-	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "show the plan, and change nothing")
+	cmd.Flags().BoolVar(&c.yes, "yes", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&c.dryRun, "dry-run", false, "show the plan without changing anything")
 	c.patience.flags(cmd, untilDone, time.Hour)
 	return cmd
 }
 
 // moveFlags adds the flags of commands that can move slots.
 func (c *clusterChange) moveFlags(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&c.throttle, "keys-per-second", 0, "move no more than `N` keys a second")
-	cmd.Flags().BoolVar(&c.byKeys, "by-keys", false, "move key by key, also where the engine can move whole slots")
+	cmd.Flags().IntVar(&c.throttle, "keys-per-second", 0, "migrate at most `N` keys per second")
+	cmd.Flags().BoolVar(&c.byKeys, "by-keys", false, "migrate key by key, even if the engine supports atomic slot migration")
 	cmd.Flags().BoolVar(&c.evict, "allow-eviction", false, "move slots even if the receiving shards have to evict keys")
 	c.conn.keyFlag(cmd)
 }
@@ -156,7 +156,7 @@ func clusterNamed(e *editor, name string) (fleet.GroupSpec, error) {
 			if known = append(known, g.Name); g.Name == name && g.Topology == fleet.Cluster {
 				return g, nil
 			} else if g.Name == name {
-				return g, fmt.Errorf("group %s is no cluster: its topology is %s, and its nodes are changed in the spec: redfleet apply", name, g.Topology)
+				return g, fmt.Errorf("group %s is not a cluster (its topology is %s); to change its nodes, edit the spec and run redfleet apply", name, g.Topology)
 			}
 		}
 	}
@@ -180,8 +180,8 @@ func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocum
 		return c.tell(cmd, doc, doc.needless+"; nothing to change")
 	case c.dryRun:
 		return c.tell(cmd, doc, "nothing was changed: --dry-run")
-	case !c.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this?"):
-		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+	case !c.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Continue?"):
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	r := doc.request
 	r.By = who(cmd.Context())
@@ -189,7 +189,7 @@ func (c *clusterChange) carryOut(cmd *cobra.Command, e *editor, doc scalingDocum
 		return err
 	}
 	if !c.out.json() {
-		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
+		fmt.Fprintf(cmd.OutOrStdout(), "operation %s submitted; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
 	}
 	if c.patience.wait {
 		if r, err = awaitRequest(cmd.Context(), e.client, e.name, r, c.patience.timeout, cmd.ErrOrStderr()); err != nil {

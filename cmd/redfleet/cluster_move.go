@@ -26,8 +26,8 @@ func newClusterMove() *cobra.Command {
 	var to int
 	cmd := c.verb(&cobra.Command{
 		Use:   "move GROUP --slots A-B --to SHARD",
-		Short: "Move slots of a cluster to one shard",
-		Long:  `Moves slots with their keys to one shard, from whichever shards own them, while the cluster serves.`,
+		Short: "Move a range of slots to another shard",
+		Long:  `Reshards a cluster online by migrating slots and their keys from their current owners to one shard.`,
 		Example: `  redfleet cluster move shop --slots 100-199 --to 3
   redfleet cluster move shop --slots 42,7000-7099 --to 1 --keys-per-second 5000 --wait`,
 		Args: args("GROUP"),
@@ -37,13 +37,13 @@ func newClusterMove() *cobra.Command {
 		case err != nil:
 			return scalingDocument{}, usagef("--slots: %v", err)
 		case len(slots) == 0 || to == 0:
-			return scalingDocument{}, usagef("name the slots and their shard, as in --slots 100-199 --to 3")
+			return scalingDocument{}, usagef("specify the slots and the target shard, such as --slots 100-199 --to 3")
 		}
-		return resharded(e.now, g, fmt.Sprintf("shard %d owns %s already", to, slots.Brief()), func(o scaling.Owners) []fleet.SlotMove { return o.To(to, slots) }), nil
+		return resharded(e.now, g, fmt.Sprintf("shard %d already owns %s", to, slots.Brief()), func(o scaling.Owners) []fleet.SlotMove { return o.To(to, slots) }), nil
 	})
 	c.moveFlags(cmd)
-	cmd.Flags().StringVar(&text, "slots", "", "`SLOTS` that move, as in 0-99,4000")
-	cmd.Flags().IntVar(&to, "to", 0, "the number of the `SHARD` that gets them")
+	cmd.Flags().StringVar(&text, "slots", "", "`SLOTS` to move, such as 0-99,4000")
+	cmd.Flags().IntVar(&to, "to", 0, "number of the target `SHARD`")
 	return cmd
 }
 
@@ -65,12 +65,13 @@ func newClusterRebalance() *cobra.Command {
 	var sample time.Duration
 	cmd := &cobra.Command{
 		Use:   "rebalance GROUP",
-		Short: "Even out the slots, the memory or the load of a cluster's shards",
-		Long: `Moves slots until the shards have the same number of them, or about the same memory, or the same load.
+		Short: "Rebalance a cluster's shards by slots, memory or load",
+		Long: `Moves slots until the shards have the same number of slots, or about the same memory usage or load.
 
-Memory and load are measured on the masters, from this machine and with the fleet's key: by CLUSTER SLOT-STATS where the
-engine counts them, else by MEMORY USAGE of some keys of each slot, and by MONITOR for --sample or 100,000 commands, which
-slows a master down meanwhile. Shards within 5 % of each other are left alone. One slot cannot be split.`,
+Memory and load are measured on the masters from this host, which needs the fleet key. CLUSTER SLOT-STATS is used if
+the engine collects these statistics. Otherwise, memory is estimated with MEMORY USAGE on some keys of each slot, and
+load with MONITOR, which slows the master down for --sample or 100,000 commands. Shards within 5% of each other are
+not rebalanced. A single slot cannot be split.`,
 		Example: `  redfleet cluster rebalance shop
   redfleet cluster rebalance shop --by memory --dry-run
   redfleet cluster rebalance shop --by load --sample 10s --wait`,
@@ -79,32 +80,32 @@ slows a master down meanwhile. Shards within 5 % of each other are left alone. O
 	c.verb(cmd, func(e *editor, g fleet.GroupSpec, _ []string) (scalingDocument, error) {
 		switch {
 		case !slices.Contains([]string{"slots", "memory", "load"}, by):
-			return scalingDocument{}, usagef("--by is %q; give slots, memory or load", by)
+			return scalingDocument{}, usagef("--by is %q; use slots, memory or load", by)
 		case sample <= 0:
-			return scalingDocument{}, usagef("--sample is %s; give it a time above 0, as in 5s", sample)
+			return scalingDocument{}, usagef("--sample is %s; use a duration above 0, such as 5s", sample)
 		}
-		doc := resharded(e.now, g, "its shards have the same number of slots", func(o scaling.Owners) []fleet.SlotMove { return scaling.Even(e.now.Groups[g.Name].Cluster, o) })
+		doc := resharded(e.now, g, "the shards have the same number of slots", func(o scaling.Owners) []fleet.SlotMove { return scaling.Even(e.now.Groups[g.Name].Cluster, o) })
 		if by == "slots" || len(doc.Refused) > 0 {
 			return doc, nil
 		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "measuring the %s of each slot\n", by)
 		weights, err := c.weigh(cmd.Context(), e, g.Name, by == "load", sample)
 		if err != nil {
-			return doc, fmt.Errorf("measuring the %s; nothing was changed: %w", by, err)
+			return doc, fmt.Errorf("cannot measure the %s; nothing was changed: %w", by, err)
 		}
 		all := weights.Of(fleet.AllSlots())
 		if all == 0 {
-			return doc, fmt.Errorf("no slot has any %s; nothing was changed; measure while the cluster is in use, or go --by slots", by)
+			return doc, fmt.Errorf("no slot has any %s; nothing was changed; measure while the cluster is in use, or use --by slots", by)
 		}
-		doc = resharded(e.now, g, "no slot that could move would make their "+by+" more even", func(o scaling.Owners) []fleet.SlotMove { return o.Balance(weights) })
+		doc = resharded(e.now, g, "moving slots would not make the shards' "+by+" more even", func(o scaling.Owners) []fleet.SlotMove { return o.Balance(weights) })
 		for _, s := range doc.Shards {
 			doc.Shares = append(doc.Shares, shardShare{Shard: s.Shard, Of: by, Now: weights.Of(s.Slots) / all, Then: weights.Of(s.Then) / all})
 		}
 		return doc, nil
 	})
 	c.moveFlags(cmd)
-	cmd.Flags().StringVar(&by, "by", "slots", "`WHAT` is evened out: slots, memory or load")
-	cmd.Flags().DurationVar(&sample, "sample", 5*time.Second, "for how long the load is measured")
+	cmd.Flags().StringVar(&by, "by", "slots", "`WHAT` to balance: slots, memory or load")
+	cmd.Flags().DurationVar(&sample, "sample", 5*time.Second, "how long to measure the load")
 	return cmd
 }
 

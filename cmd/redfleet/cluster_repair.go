@@ -39,15 +39,15 @@ func newClusterRepair() *cobra.Command {
 	f := &repairFlags{}
 	cmd := &cobra.Command{
 		Use:   "repair GROUP",
-		Short: "Mend a cluster, and name the choice where data could be lost",
-		Long: `Has the coordinator ask every instance of a cluster, and mend what can lose no data: open slots, slots that nobody
-owns, keys on the wrong master, and instances that disagree. It does that by itself too, within seconds.
+		Short: "Repair a cluster, and list the options if data could be lost",
+		Long: `The coordinator queries every instance of the cluster and makes the repairs that cannot lose data: open slots, unowned
+slots, keys on the wrong master, and instances that disagree. It also does this automatically, within seconds.
 
-Where data could be lost it stops, and shows each way out with what that loses. Run it again with the flag of one.
-A machine that comes back is always the better way.
+If a repair could lose data, the command stops and lists each option with what it loses. Run it again with the flag of
+the option that you choose. Bringing the failed node back is always preferable.
 
-Exit codes: 0 nothing is left to mend · 1 something is, or it went wrong · 2 it waits for a choice, or one was not
-agreed to · 6 not done within --timeout, no coordinator leads, or Consul cannot be reached.`,
+Exit codes: 0 nothing left to repair · 1 problems remain, or the repair failed · 2 a choice is required or was not
+confirmed · 6 not completed within --timeout, no coordinator is leader, or Consul is unreachable.`,
 		Example: `  redfleet cluster repair shop
   redfleet cluster repair shop --promote n4:6379 --promote n5:6379
   redfleet cluster repair shop --give-up 3 --yes`,
@@ -58,18 +58,18 @@ agreed to · 6 not done within --timeout, no coordinator leads, or Consul cannot
 	f.conn.flags(cmd)
 	f.out.flag(cmd)
 	flags := cmd.Flags()
-	flags.StringSliceVar(&f.promote, "promote", nil, "replica, as `NODE:PORT`, that takes over without votes; repeatable")
-	flags.IntSliceVar(&f.giveUp, "give-up", nil, "`SHARD` of which no copy is left: its slots go to the others, empty; repeatable")
-	flags.IntVar(&f.keep, "keep", 0, "`SHARD` whose values count where two masters have the same keys")
-	flags.StringSliceVar(&f.forget, "forget", nil, "`ID` of an instance without a seat, or its beginning; repeatable")
-	flags.DurationVar(&f.timeout, "timeout", 5*time.Minute, "how long it may take")
-	flags.BoolVar(&f.yes, "yes", false, "do not ask")
+	flags.StringSliceVar(&f.promote, "promote", nil, "promote the replica at `NODE:PORT` without an election; repeatable")
+	flags.IntSliceVar(&f.giveUp, "give-up", nil, "abandon a `SHARD` with no remaining copy, and assign its slots, empty, to the others; repeatable")
+	flags.IntVar(&f.keep, "keep", 0, "`SHARD` whose values are kept if two masters have the same keys")
+	flags.StringSliceVar(&f.forget, "forget", nil, "`ID` or ID prefix of an instance that is not a member of the group; repeatable")
+	flags.DurationVar(&f.timeout, "timeout", 5*time.Minute, "how long to wait for the repair")
+	flags.BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
 func (f *repairFlags) run(cmd *cobra.Command, group string) error {
 	if f.timeout < time.Second {
-		return usagef("--timeout is %s; give it 1s or more, as in 5m", f.timeout)
+		return usagef("--timeout is %s; use 1s or more, such as 5m", f.timeout)
 	}
 	defer lostOutput()()
 	w, err := f.conn.load(cmd.Context())
@@ -80,14 +80,14 @@ func (f *repairFlags) run(cmd *cobra.Command, group string) error {
 		return err
 	}
 	if w.world.Groups[group].Cluster == nil {
-		return usagef("group %s is no cluster, or is not made yet; see: redfleet status %[1]s", group)
+		return usagef("group %s is not a cluster, or has not been created yet; see: redfleet status %[1]s", group)
 	}
 	choice, chosen, err := f.choice(cmd, w.world, group)
 	if err != nil {
 		return err
 	}
 	if len(chosen) > 0 && f.out.json() && !f.yes {
-		return usagef("it asks before it loses anything, which -o json leaves no room for; give --yes too")
+		return usagef("cannot prompt for confirmation with -o json; add --yes")
 	}
 	report := repairReport{Fleet: w.name, Group: group, Mended: []repair.Finding{}, Left: []repair.Finding{}}
 	if err = f.mend(cmd, w, &report, fleet.RepairChoice{}); err == nil && len(chosen) > 0 && len(report.Left) > 0 {
@@ -111,7 +111,7 @@ func (f *repairFlags) mend(cmd *cobra.Command, w world, report *repairReport, ch
 	result := repair.ResultOf(r)
 	report.Mended, report.Left = append(report.Mended, result.Mended...), append([]repair.Finding{}, result.Left...)
 	if result.Error != "" {
-		return fmt.Errorf("the repair broke off, and can be run again: %s", result.Error)
+		return fmt.Errorf("the repair did not complete and is safe to retry: %s", result.Error)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (f *repairFlags) choice(cmd *cobra.Command, w fleet.World, group string) (c
 	for _, text := range f.promote {
 		seats := slices.DeleteFunc(l.Seats(), func(s fleet.Seat) bool { return s.Name() != text && s.Node != text && s.ID != text })
 		if len(seats) != 1 {
-			return c, nil, usagef("--promote %s names %d instances of %s; give one as NODE:PORT, as redfleet cluster repair %[3]s shows it", text, len(seats), group)
+			return c, nil, usagef("--promote %s matches %d instances of %s; specify one as NODE:PORT, as shown by redfleet cluster repair %[3]s", text, len(seats), group)
 		}
 		c.Promote, chosen = append(c.Promote, seats[0].ID), append(chosen, "--promote "+seats[0].Name())
 	}
@@ -133,7 +133,7 @@ func (f *repairFlags) choice(cmd *cobra.Command, w fleet.World, group string) (c
 	for _, text := range f.forget {
 		ids := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(strangers))), func(id string) bool { return text == "" || !strings.HasPrefix(id, text) })
 		if len(ids) != 1 {
-			return c, nil, usagef("--forget %q begins the ids of %d instances without a seat; give one, as redfleet cluster repair %s shows it", text, len(ids), group)
+			return c, nil, usagef("--forget %q matches the IDs of %d non-member instances; specify one, as shown by redfleet cluster repair %s", text, len(ids), group)
 		}
 		c.Forget, chosen = append(c.Forget, ids[0]), append(chosen, fmt.Sprintf("--forget %.8s", ids[0]))
 	}
@@ -167,28 +167,28 @@ func (f *repairFlags) agreed(cmd *cobra.Command, report repairReport, chosen []s
 			}
 		}
 		if len(lines) == offered {
-			return fmt.Errorf("%s is no way out of what is wrong now; no choice was carried out", flag)
+			return fmt.Errorf("%s does not apply to any current problem; no option was applied", flag)
 		}
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), strings.Join(lines, "\n"))
-	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this?") {
-		return &exitError{exitPending, errors.New("no choice was carried out; --yes does it without asking")}
+	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Continue?") {
+		return &exitError{exitPending, errors.New("no option was applied; use --yes to skip the confirmation prompt")}
 	}
 	return nil
 }
 
 func (r repairReport) print(w io.Writer, looked bool) {
 	for _, f := range r.Mended {
-		fmt.Fprintf(w, "mended: %s: %s\n", f.What, f.Mend)
+		fmt.Fprintf(w, "repaired: %s: %s\n", f.What, f.Mend)
 	}
 	for _, f := range r.Left {
-		fmt.Fprintln(w, "not mended:", f.What)
+		fmt.Fprintln(w, "not repaired:", f.What)
 		for _, way := range f.Ways {
 			fmt.Fprintf(w, "  %s\n      loses %s\n", way.Flag, way.Loses)
 		}
 	}
 	if looked && len(r.Left) == 0 {
-		fmt.Fprintf(w, "each slot of %s has one owner, none is open, and all instances that answer agree\n", r.Group)
+		fmt.Fprintf(w, "each slot of %s has one owner, none is open, and all reachable instances agree\n", r.Group)
 	}
 }
 
@@ -198,7 +198,8 @@ func (r repairReport) ended(err error) error {
 	case err != nil || len(r.Left) == 0:
 		return err
 	case slices.ContainsFunc(r.Left, func(f repair.Finding) bool { return len(f.Ways) > 0 }):
-		return &exitError{exitPending, fmt.Errorf("each way on can lose data, so the choice is yours: redfleet cluster repair %s with the flags of the ways above", r.Group)}
+		return &exitError{exitPending, fmt.Errorf("every option can lose data, so you must choose: run redfleet cluster repair %s with "+
+			"the flags of the options above", r.Group)}
 	}
-	return fmt.Errorf("%s is not mended; see: redfleet status %[1]s", r.Group)
+	return fmt.Errorf("cluster %s is not fully repaired; see: redfleet status %[1]s", r.Group)
 }

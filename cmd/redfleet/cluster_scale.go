@@ -22,14 +22,14 @@ func newClusterScale() *cobra.Command {
 	var nodes []string
 	cmd := &cobra.Command{
 		Use:   "scale GROUP",
-		Short: "Give a cluster other shards, replicas or nodes while it serves",
-		Long: `Writes the numbers into the fleet's spec, and brings the cluster there; what is not given stays. New instances start and
-get in step. Then as few slots move as give each shard the same number, where the shards have changed. Then masters that
-are to go hand over by planned failovers, and what is not needed any more is stopped; its folder is kept.
+		Short: "Change the shards, replicas or nodes of a running cluster",
+		Long: `Updates the spec and scales the cluster to match. Values that you omit stay the same. First, new instances start and
+sync. If the number of shards changed, resharding then moves the fewest slots that give each shard an equal number.
+Finally, departing masters are switched over and unneeded instances are stopped. Their directories are kept.
 
-A node runs as many instances as --instances says. Without that each server on it needs a core, and its maxmemory. One that
-is asked for while another is under way takes over from that. Write the same numbers into your own spec file, or the next
-apply takes them back: "redfleet spec show" prints the spec.`,
+--instances sets how many instances a node may run. Without it, each server needs one core and its maxmemory. A new
+scaling operation replaces one that is in progress. Update your spec file too, or the next apply reverts the change;
+"redfleet spec show" prints the current spec.`,
 		Example: `  redfleet cluster scale shop --shards 6 --dry-run
   redfleet cluster scale shop --shards 4 --replicas 2 --wait
   redfleet cluster scale shop --shards 4 --nodes n1,n2,n3,n4 --keys-per-second 20000`,
@@ -52,15 +52,15 @@ apply takes them back: "redfleet spec show" prints the spec.`,
 		doc := scaled(e.now, want)
 		underWay := slices.ContainsFunc(operation.Open(e.now), func(r fleet.Request) bool { return r.Kind == fleet.RequestScale && r.Groups[0] == g.Name })
 		if len(doc.Refused) == 0 && !doc.Changes() && !underWay && g.SameSize(want) && e.now.Groups[g.Name].Cluster.Into(g).SameSize(want) {
-			doc.needless = fmt.Sprintf("cluster %s has %s with %s each already", g.Name, count(g.Shards, "shard"), count(g.Copies()-1, "replica"))
+			doc.needless = fmt.Sprintf("cluster %s already has %s with %s each", g.Name, count(g.Shards, "shard"), count(g.Copies()-1, "replica"))
 		}
 		return doc, nil
 	})
 	c.moveFlags(cmd)
-	cmd.Flags().IntVar(&shards, "shards", 0, "`N` masters, each with a share of the slots")
-	cmd.Flags().IntVar(&replicas, "replicas", 0, "`M` replicas of each master")
-	cmd.Flags().IntVar(&instances, "instances", 0, "a node may run `K` instances; 0 is as many as its cores and memory allow")
-	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "all `NODES` that it is to run on, with commas between")
+	cmd.Flags().IntVar(&shards, "shards", 0, "scale to a total of `N` shards")
+	cmd.Flags().IntVar(&replicas, "replicas", 0, "run `M` replicas per master")
+	cmd.Flags().IntVar(&instances, "instances", 0, "allow `K` instances per node; 0 means as many as its cores and memory allow")
+	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "comma-separated list of all `NODES` to run on")
 	return cmd
 }
 
@@ -68,16 +68,16 @@ func newClusterRemove() *cobra.Command {
 	var c clusterChange
 	return c.verb(&cobra.Command{
 		Use:   "remove GROUP SHARD",
-		Short: "Take a shard that owns no slots out of a cluster",
-		Long: `Takes one shard out, and writes the smaller number of shards into the fleet's spec. It is refused while the shard owns
-slots: "redfleet cluster move" takes them elsewhere. Its instances are stopped and forgotten; their folders are kept.`,
+		Short: "Remove a shard that owns no slots",
+		Long: `Removes one shard and lowers the number of shards in the spec. A shard that owns slots is refused; move them first with
+"redfleet cluster move". Its instances are stopped and removed from the cluster. Their directories are kept.`,
 		Example: `  redfleet cluster move shop --slots 4096-8191 --to 1 --wait
   redfleet cluster remove shop 2`,
 		Args: args("GROUP", "SHARD"),
 	}, func(e *editor, g fleet.GroupSpec, args []string) (scalingDocument, error) {
 		number, err := strconv.Atoi(args[1])
 		if err != nil {
-			return scalingDocument{}, usagef("%q is no shard; give its number, as redfleet status shows it", args[1])
+			return scalingDocument{}, usagef("%q is not a shard number; redfleet status lists the shards", args[1])
 		}
 		if l := e.now.Groups[g.Name].Cluster; l != nil {
 			if s, _ := l.Shard(number); !s.Leaves {
@@ -94,7 +94,7 @@ func scaled(now fleet.World, want fleet.GroupSpec, leave ...int) scalingDocument
 	doc := scalingDocument{Plan: scaling.Scale(now, want, leave...), spec: &rec, request: clusterRequest("", fleet.RequestScale, want.Name)}
 	doc.request.Cluster.Shards = leave
 	if wrong := operation.NewlyWrong(now.Spec.Spec.WithDefaults(), rec.Spec.WithDefaults()); wrong != "" && len(doc.Refused) == 0 {
-		doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{"the spec would be wrong: " + wrong}
+		doc.Shards, doc.Refused = []scaling.ShardPlan{}, []string{"the spec would be invalid: " + wrong}
 	}
 	return doc
 }
@@ -132,7 +132,7 @@ func clustersWithout(now fleet.World, node, with string) (out resized) {
 		}
 		out = append(out, resized{{g, scaled(now, g).Plan}}...)
 		if twice {
-			out[len(out)-1].plan = scaling.Plan{Refused: []string{with + " is in it already; name a node that is not"}}
+			out[len(out)-1].plan = scaling.Plan{Refused: []string{with + " is already a member; choose another node"}}
 		}
 	}
 	return out

@@ -68,22 +68,22 @@ func (c *connection) member() (specfile.AgentConfig, error) {
 func (c *connection) flags(cmd *cobra.Command) {
 	c.cmd = cmd
 	f := cmd.Flags()
-	f.StringVar(&c.fleet, "fleet", "", "`NAME` of the fleet ($REDFLEET_FLEET, else the one in agent.toml)")
-	f.StringVar(&c.consul, "consul", "", "`ADDRESS` of Consul, host:port or URL ($CONSUL_HTTP_ADDR, else the one in agent.toml, else 127.0.0.1:8500)")
-	f.StringVar(&c.tokenFile, "token-file", "", "`FILE` with the Consul token ($CONSUL_HTTP_TOKEN_FILE)")
+	f.StringVar(&c.fleet, "fleet", "", "fleet `NAME` (default: $REDFLEET_FLEET, then agent.toml)")
+	f.StringVar(&c.consul, "consul", "", "Consul `ADDRESS`, as host:port or URL (default: $CONSUL_HTTP_ADDR, then agent.toml, then 127.0.0.1:8500)")
+	f.StringVar(&c.tokenFile, "token-file", "", "`FILE` with the Consul token (default: $CONSUL_HTTP_TOKEN_FILE)")
 	c.tell = func(text string) { _, _ = fmt.Fprintln(cmd.ErrOrStderr(), text) } // nowhere to report an error
 }
 
 // keyFlag adds --key, for commands that encrypt or decrypt secrets.
 func (c *connection) keyFlag(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.key, "key", "", "`FILE` with the fleet's key ($REDFLEET_KEY_FILE, else /etc/redfleet/fleet.key)")
+	cmd.Flags().StringVar(&c.key, "key", "", "`FILE` with the fleet key (default: $REDFLEET_KEY_FILE, then /etc/redfleet/fleet.key)")
 }
 
 // fleetName returns the fleet name from the API call, flag, environment or agent.toml.
 func (c *connection) fleetName() (string, error) {
 	if call := calledBy(c.context()); call != nil {
 		if c.fleet != "" && c.fleet != call.Fleet {
-			return "", usagef("this coordinator is of fleet %q, and not of %q", call.Fleet, c.fleet)
+			return "", usagef("this coordinator belongs to fleet %q, not %q", call.Fleet, c.fleet)
 		}
 		return call.Fleet, nil
 	}
@@ -91,15 +91,15 @@ func (c *connection) fleetName() (string, error) {
 	if name == "" {
 		m, err := c.member()
 		if err != nil {
-			return "", fmt.Errorf("which fleet is not known; mend this machine's agent.toml, or name the fleet with --fleet: %w", err)
+			return "", fmt.Errorf("cannot determine the fleet; fix this node's agent.toml, or set --fleet: %w", err)
 		}
 		name = m.Fleet
 	}
 	switch {
 	case name == "":
-		return "", usagef("which fleet is not known; name it with --fleet or REDFLEET_FLEET (for a lab: . .lab/env)")
+		return "", usagef("no fleet is specified; set --fleet or REDFLEET_FLEET (for a lab: . .lab/env)")
 	case !fleet.ValidName(name):
-		return "", usagef("%q cannot be the name of a fleet; names are lower-case letters, digits and hyphens", name)
+		return "", usagef("%q is not a valid fleet name; use lower-case letters, digits and hyphens", name)
 	}
 	return name, nil
 }
@@ -142,7 +142,7 @@ func (c *connection) connect() (*consul.Client, error) {
 			o.TLS, o.AuthFile = beneathEnvironment(readable(m.Consul))
 		}
 	case err != nil && !errors.Is(err, fs.ErrPermission): // without read permission, use the defaults
-		return nil, fmt.Errorf("where Consul is is not known; mend this machine's agent.toml, or name Consul with --consul: %w", err)
+		return nil, fmt.Errorf("cannot determine the Consul address; fix this node's agent.toml, or set --consul: %w", err)
 	default:
 		o.Address = m.Consul.Address
 		o.TLS, o.AuthFile = beneathEnvironment(m.Consul)
@@ -150,7 +150,8 @@ func (c *connection) connect() (*consul.Client, error) {
 	client, err := consul.New(o)
 	var file *fs.PathError
 	if errors.As(err, &file) && slices.Contains([]string{o.CAFile, o.CertFile, o.KeyFile, o.AuthFile}, file.Path) {
-		err = fmt.Errorf("%w; %s names that file: run this as root, or name Consul with --consul and what is your own in CONSUL_CACERT, CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY and CONSUL_HTTP_AUTH",
+		err = fmt.Errorf("%w; that file is set in %s: run this as root, or use --consul with your own CONSUL_CACERT, "+
+			"CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY and CONSUL_HTTP_AUTH",
 			err, c.agentFile())
 	}
 	return client, err
@@ -213,7 +214,7 @@ func (c *connection) sealingKey(name string, now fleet.World) (secret.Key, error
 	if now.Control != nil && now.Control.Recipient == key.Recipient() {
 		return key, nil
 	}
-	return secret.Key{}, fmt.Errorf("the key is of fleet %q, and this is fleet %q: name its own with --key, or mend the fleet's name", key.Fleet(), name)
+	return secret.Key{}, fmt.Errorf("the key belongs to fleet %q, not %q: pass the right key with --key, or correct the fleet name", key.Fleet(), name)
 }
 
 // second returns a warning if a new fleet's name differs from the fleet of this host or shell,
@@ -227,8 +228,8 @@ func (c *connection) second(name string) string {
 	if os.Getenv(source) == "" {
 		source = c.agentFile()
 	}
-	return fmt.Sprintf("warning: this makes a new fleet, %q, while %s names %q. If that one was meant, mend the name under [fleet], apply again, "+
-		"and remove the new one: redfleet fleet remove %s\n", name, source, own, name)
+	return fmt.Sprintf("warning: this creates a new fleet, %q, but %s specifies %q. If you meant that fleet, correct the name under "+
+		"[fleet], apply again, and remove the new one: redfleet fleet remove %s\n", name, source, own, name)
 }
 
 // output is the -o flag.
@@ -246,7 +247,7 @@ func (o *output) String() string { return string(*o) }
 // Set accepts "table" or "json".
 func (o *output) Set(s string) error {
 	if s != "table" && s != "json" {
-		return usagef("unknown output %q%s; known are table and json", s, didYouMean(s, []string{"table", "json"}))
+		return usagef("unknown output %q%s; use table or json", s, didYouMean(s, []string{"table", "json"}))
 	}
 	*o = output(s)
 	return nil

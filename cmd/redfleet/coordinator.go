@@ -25,9 +25,9 @@ func newCoordinator() *cobra.Command {
 	var config string
 	cmd := &cobra.Command{
 		Use:   "coordinator --config FILE",
-		Short: "Run a coordinator of a fleet",
-		Long: `Runs a coordinator in the foreground. Any number of them can run side by side: one holds the lease
-in Consul and leads, and another takes over when it is gone. Each serves the page, the API and the fleet's metrics.`,
+		Short: "Run a coordinator",
+		Long: `Runs a coordinator in the foreground. You can run any number of them: the leader holds a lease in Consul, and another
+takes over if it fails. Every coordinator serves the web UI, the API and the fleet's metrics.`,
 		Example: `  redfleet coordinator --config /etc/redfleet/coordinator.toml`,
 		Args:    args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -74,7 +74,7 @@ func besideCoordinator(cmd *cobra.Command, cfg specfile.CoordinatorConfig, log l
 	var notified notify.Counts
 	running.Go(func() {
 		if err := notify.Run(ctx, notify.Options{Config: cfg, Log: log, Journal: notify.Journaled(cfg), Counts: &notified}); err != nil {
-			log.WithError(err).Error("nobody is notified")
+			log.WithError(err).Error("notifications are not being sent")
 		}
 	})
 	if cfg.HTTP != specfile.Off {

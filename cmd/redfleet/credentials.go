@@ -15,7 +15,7 @@ import (
 func newCredentials() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "credentials",
-		Short: "Read and rotate the passwords of a fleet's groups",
+		Short: "Show and rotate group and user passwords",
 		Example: `  redfleet credentials show main
   redfleet credentials rotate main --grace 2h --wait`,
 	})
@@ -29,9 +29,9 @@ func newCredentialsShow() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show GROUP",
 		Short: "Print a group's password on stdout",
-		Long: `Opens a group's sealed password with the fleet's key and prints it on stdout, and nothing else there.
-Consul holds only the sealed one: without the key nobody can read it. During a rotation it is the one that every
-instance accepts: the new one from the time when all do.`,
+		Long: `Decrypts a group's password with the fleet key and prints only the password on stdout. Consul stores it encrypted, so
+it cannot be read without the key. During a rotation, the old password is printed until every instance accepts the
+new one.`,
 		Example: `  redfleet credentials show main
   redfleet credentials show main --user shop
   redis-cli -h 10.0.0.11 --askpass         # and paste it: an argument would show it to every user`,
@@ -63,7 +63,7 @@ instance accepts: the new one from the time when all do.`,
 }
 
 func userFlag(cmd *cobra.Command, user *string) {
-	cmd.Flags().StringVar(user, "user", "", "`NAME` of the user whose password is meant; else it is the group's")
+	cmd.Flags().StringVar(user, "user", "", "use the password of the ACL user `NAME` instead of the group password")
 }
 
 // ofUser is like fleet.Secret.OfUser, but returns an error if there is no such password.
@@ -73,9 +73,9 @@ func ofUser(sec fleet.Secret, user string) (fleet.Secret, error) {
 	case found || user == "":
 		return its, nil
 	case slices.Contains(names, user):
-		return sec, fmt.Errorf("user %q of group %q logs in by a certificate, and has no password", user, sec.Group)
+		return sec, fmt.Errorf("user %q of group %q logs in with a certificate and has no password", user, sec.Group)
 	case len(names) == 0:
-		return sec, usagef("--user: group %q has no users; [[group.user]] in the spec makes one", sec.Group)
+		return sec, usagef("--user: group %q has no users; add one with [[group.user]] in the spec", sec.Group)
 	}
 	return sec, usagef("--user: group %q has no user %q; it has %s", sec.Group, user, strings.Join(names, ", "))
 }
@@ -92,5 +92,5 @@ func noSecret(cmd *cobra.Command, conn *connection, group string) error {
 	if err := w.group(group); err != nil {
 		return err
 	}
-	return fmt.Errorf("group %q has no password yet: the coordinator makes it when the group has elected its master; see: redfleet status", group)
+	return fmt.Errorf("group %q has no password yet: the coordinator generates it once the first master is elected; see: redfleet status", group)
 }

@@ -33,21 +33,21 @@ type rotator struct {
 
 const rotationExits = `
 
-Exit codes: 0 asked for, with --wait come so far · 1 refused · 2 shown, and not agreed to · 6 Consul cannot be reached,
-or --timeout is over.`
+Exit codes: 0 submitted (with --wait, the awaited stage was reached) · 1 refused · 2 not confirmed · 6 Consul is
+unreachable, or --timeout expired.`
 
-const untilGrace = "wait until the grace has begun; with --grace 0 until it is done"
+const untilGrace = "wait until the grace period starts or, with --grace 0, until the rotation completes"
 
 func (r *rotator) flags(cmd *cobra.Command, until string) {
 	r.conn.flags(cmd)
 	r.out.flag(cmd)
 	r.patience.flags(cmd, until, 15*time.Minute)
-	cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&r.yes, "yes", false, "skip the confirmation prompt")
 	withoutFlag(cmd, &r.how.Without)
 }
 
 func withoutFlag(cmd *cobra.Command, nodes *[]string) {
-	cmd.Flags().StringSliceVar(nodes, "without", nil, "do not wait for this `NODE` while it is away; it needs Consul to come back")
+	cmd.Flags().StringSliceVar(nodes, "without", nil, "do not wait for this `NODE` while it is offline; it needs Consul to rejoin")
 }
 
 // ofGroup sets up a command that changes one group's passwords. prepare returns the confirmation
@@ -56,11 +56,11 @@ func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(
 	cmd.Long += rotationExits
 	cmd.Args, cmd.ValidArgsFunction = args("GROUP"), completeGroups(&r.conn)
 	r.flags(cmd, untilGrace)
-	cmd.Flags().DurationVar((*time.Duration)(&r.how.Grace), "grace", grace, "how long both passwords stay valid, for clients to move")
+	cmd.Flags().DurationVar((*time.Duration)(&r.how.Grace), "grace", grace, "how long both passwords stay valid, so that clients can switch")
 	userFlag(cmd, &r.how.User)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if r.how.Grace < 0 {
-			return usagef("--grace is %s; give it 0 or more, as in 1h", r.how.Grace)
+			return usagef("--grace is %s; use 0 or more, such as 1h", r.how.Grace)
 		}
 		r.conn.group = args[0]
 		e, err := r.open(cmd)
@@ -69,7 +69,7 @@ func (r *rotator) ofGroup(cmd *cobra.Command, grace time.Duration, prepare func(
 		}
 		defer e.client.Close()
 		if r.how.User != "" && r.conn.filed {
-			return errors.New("nothing was changed: the password of a user needs the role admin in the whole fleet")
+			return errors.New("nothing was changed: changing a user's password needs the role admin in the whole fleet")
 		}
 		sec, err := servingSecret(cmd, e, args[0])
 		if err != nil {
@@ -96,25 +96,27 @@ func newCredentialsRotate() *cobra.Command {
 	var file string
 	cmd := r.ofGroup(&cobra.Command{
 		Use:   "rotate GROUP",
-		Short: "Give a group a new password, with two valid ones in between",
-		Long: `Has the coordinator bring a new password to the group's servers and sentinels. Nothing is restarted. First all of them
-accept it beside the old one, then they show it to each other. Then the grace begins: redfleet credentials show prints the
-new password, and clients move to it. At its end the old one is taken away, and logins that fail are named by address.
+		Short: "Rotate a password, with a grace period in which both are valid",
+		Long: `Rotates the password of a group's servers and sentinels without restarts. First, all instances accept the new password
+alongside the old one, and then they use it to connect to each other. Next, the grace period starts: redfleet credentials
+show prints the new password for you to deploy to clients. When it ends, the old password is removed, and failed logins
+are reported by address. The coordinator does the work, and waits for offline nodes.
 
-Within the grace redfleet credentials finish ends it sooner or later, and redfleet credentials revert brings the old
-password back. A node that is away is waited for.`,
+During the grace period, redfleet credentials finish shortens or extends it, and redfleet credentials revert rolls back
+to the old password.`,
 		Example: `  redfleet credentials rotate sessions --grace 2h --wait
   redfleet credentials rotate sessions --password-file /root/sessions.pass --yes
   redfleet credentials rotate sessions --user shop --wait`,
 	}, 24*time.Hour, func(e *editor, sec fleet.Secret) (_ string, err error) {
 		if s := e.now.Site(sec.Group); s != nil && len(s.Spec.Servers) > 0 && (file == "" || r.how.Grace == 0) {
-			return "", fmt.Errorf("nothing was changed: group %s shares its password with another site; rotate it at both with the same --password-file, at the second within the --grace of the first", sec.Group)
+			return "", fmt.Errorf("nothing was changed: group %s shares its password with another site; rotate it at both sites with "+
+				"the same --password-file, starting the second within the --grace of the first", sec.Group)
 		}
 		r.how.Sealed, err = newPassword(&r.conn, e, sec, r.how, file)
-		return fmt.Sprintf("%s gets a new password, and the old one is taken away %s. Do this?", capital(r.how.Whose(sec.Group)), afterGrace(r.how.Grace)), err
+		return fmt.Sprintf("%s will get a new password, and the old one will be removed %s. Continue?", capital(r.how.Whose(sec.Group)), afterGrace(r.how.Grace)), err
 	})
 	r.conn.keyFlag(cmd)
-	cmd.Flags().StringVar(&file, "password-file", "", "`FILE` with the new password; else one is generated")
+	cmd.Flags().StringVar(&file, "password-file", "", "`FILE` with the new password (default: generate one)")
 	return cmd
 }
 
@@ -122,9 +124,9 @@ func newCredentialsFinish() *cobra.Command {
 	var r rotator
 	return r.ofGroup(&cobra.Command{
 		Use:   "finish GROUP",
-		Short: "End the grace of a rotation now, or at another time",
-		Long: `Takes the group's second password away without waiting for the end of the grace. With --grace the grace counts anew
-instead. With --without a rotation goes on that waits for a node which is away.`,
+		Short: "End, shorten or extend the grace period of a password rotation",
+		Long: `Removes the group's second password without waiting for the grace period to end. With --grace, the grace period
+restarts instead. Use --without to continue a rotation that is waiting for an offline node.`,
 		Example: `  redfleet credentials finish sessions --wait
   redfleet credentials finish sessions --without n3 --grace 24h`,
 	}, 0, func(_ *editor, sec fleet.Secret) (string, error) {
@@ -132,7 +134,7 @@ instead. With --without a rotation goes on that waits for a node which is away.`
 		if sec.Back {
 			which = "new"
 		}
-		return fmt.Sprintf("The %s password of %s is taken away %s. Do this?", which, r.how.Whose(sec.Group), afterGrace(r.how.Grace)), nil
+		return fmt.Sprintf("The %s password of %s will be removed %s. Continue?", which, r.how.Whose(sec.Group), afterGrace(r.how.Grace)), nil
 	})
 }
 
@@ -140,12 +142,12 @@ func newCredentialsRevert() *cobra.Command {
 	r := rotator{how: fleet.Rotation{Back: true}}
 	return r.ofGroup(&cobra.Command{
 		Use:   "revert GROUP",
-		Short: "Bring the old password back, within the grace of a rotation",
-		Long: `Makes the password from before the rotation the group's again. The new one stays valid for a grace of its own, for the
-clients that have moved to it, and is then taken away.`,
+		Short: "Roll back a password rotation during its grace period",
+		Long: `Restores the password from before the rotation. The new password stays valid for another grace period, for clients
+that already use it, and is then removed.`,
 		Example: `  redfleet credentials revert sessions --grace 1h --wait`,
 	}, 24*time.Hour, func(_ *editor, sec fleet.Secret) (string, error) {
-		return fmt.Sprintf("%s gets its old password back, and the new one is taken away %s. Do this?", capital(r.how.Whose(sec.Group)), afterGrace(r.how.Grace)), nil
+		return fmt.Sprintf("%s will return to its old password, and the new one will be removed %s. Continue?", capital(r.how.Whose(sec.Group)), afterGrace(r.how.Grace)), nil
 	})
 }
 
@@ -153,14 +155,14 @@ func capital(words string) string { return strings.ToUpper(words[:1]) + words[1:
 
 func afterGrace(grace fleet.Duration) string {
 	if grace == 0 {
-		return "at once: a client that has no other is locked out when it connects anew"
+		return "immediately: clients that still use it are locked out when they reconnect"
 	}
 	return "after " + grace.String()
 }
 
 func (r *rotator) open(cmd *cobra.Command) (*editor, error) {
 	if r.out.json() && !r.yes {
-		return nil, usagef("it asks before it changes anything, which -o json leaves no room for; give --yes too")
+		return nil, usagef("cannot prompt for confirmation with -o json; add --yes")
 	}
 	return openWithout(cmd, &r.conn, r.how.Without)
 }
@@ -172,7 +174,7 @@ func openWithout(cmd *cobra.Command, conn *connection, without []string) (*edito
 		return nil, err
 	}
 	if e.now.Control == nil || e.now.Spec == nil {
-		err = fmt.Errorf("Consul has no group of fleet %q; see: redfleet status", e.name)
+		err = fmt.Errorf("fleet %q has no groups in Consul; see: redfleet status", e.name)
 	}
 	known := slices.Sorted(maps.Keys(e.now.Goals))
 	for _, node := range without {
@@ -192,7 +194,7 @@ func servingSecret(cmd *cobra.Command, e *editor, group string) (fleet.Secret, e
 		return fleet.Secret{}, usagef("fleet %q has no group %q%s", e.name, group, didYouMean(group, slices.Sorted(maps.Keys(e.now.Groups))))
 	}
 	if e.now.Groups[group].Phase != fleet.PhaseServing {
-		return fleet.Secret{}, fmt.Errorf("nothing was changed: group %q does not serve yet; see: redfleet status", group)
+		return fleet.Secret{}, fmt.Errorf("nothing was changed: group %q is not serving yet; see: redfleet status", group)
 	}
 	at := fleet.KeysOf(e.name).Secret(group)
 	entry, _, err := e.client.Get(cmd.Context(), at)
@@ -210,11 +212,12 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, how fleet.Rotati
 		from, whose = u.Password.File, fmt.Sprintf("user %q", how.User)
 	}
 	if file == "" && from != "" {
-		return "", fmt.Errorf("nothing was changed: the spec takes the password of %s from %s; write the new one into that file, and name it with --password-file", whose, from)
+		return "", fmt.Errorf("nothing was changed: the spec reads the password of %s from %s; write the new one to that file and pass "+
+			"it with --password-file", whose, from)
 	}
 	if conn.filed { // a group admin lacks the fleet key, which decrypts every group's secrets
 		if file == "" {
-			return "", errors.New("without the fleet's key you could not read a generated password; name the new one with --password-file")
+			return "", errors.New("you cannot read a generated password without the fleet key; pass the new password with --password-file")
 		}
 		next, err := filesOf(conn.context()).Password(file)
 		if err != nil {
@@ -228,7 +231,7 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, how fleet.Rotati
 	}
 	now, err := key.Open(sec.Sealed, sec.Recipient)
 	if err != nil {
-		return "", fmt.Errorf("the password of group %q: %w", sec.Group, err)
+		return "", fmt.Errorf("cannot decrypt the password of group %q: %w", sec.Group, err)
 	}
 	next, err := secret.GeneratePassword(rand.Reader)
 	if file != "" {
@@ -238,7 +241,7 @@ func newPassword(conn *connection, e *editor, sec fleet.Secret, how fleet.Rotati
 		return "", err
 	}
 	if next.Equal(now) {
-		return "", fmt.Errorf("nothing was changed: %s holds the password that %s has", file, whose)
+		return "", fmt.Errorf("nothing was changed: %s contains the current password of %s", file, whose)
 	}
 	return secret.Seal(key.For(sec.Recipient).Recipient(), next)
 }
@@ -252,14 +255,14 @@ func (r *rotator) request(by string, kind fleet.RequestKind, groups []string) fl
 // ask prompts for confirmation, writes the request and the optional spec, and follows the request.
 func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet.Request, spec *fleet.SpecRecord) error {
 	if !r.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
-		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	made, err := r.write(cmd.Context(), e, made, spec)
 	if err != nil {
 		return err
 	}
 	if !r.out.json() {
-		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", made.ID, e.name)
+		fmt.Fprintf(cmd.OutOrStdout(), "operation %s submitted; follow it with: redfleet operations --fleet %s --watch\n", made.ID, e.name)
 	}
 	if r.patience.wait {
 		if made, err = r.follow(cmd, e, made); err != nil {
@@ -270,7 +273,7 @@ func (r *rotator) ask(cmd *cobra.Command, e *editor, question string, made fleet
 	case r.out.json():
 		return writeJSON(cmd.OutOrStdout(), kinds.All().Entry(made))
 	case made.Phase == fleet.RequestGrace:
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s; move the clients to the one that this prints: redfleet credentials show %s --fleet %s\n", made.Waits, r.how.Args(made.Groups[0]), e.name)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s; switch the clients to the password printed by: redfleet credentials show %s --fleet %s\n", made.Waits, r.how.Args(made.Groups[0]), e.name)
 	case made.Outcome != "":
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), made.Outcome)
 	}
@@ -286,7 +289,7 @@ func (r *rotator) write(ctx context.Context, e *editor, made fleet.Request, spec
 		return made, err
 	}
 	if err = e.put(ctx, *spec, consul.Create(fleet.KeysOf(e.name).Request(made.ID), b)); errors.Is(err, consul.ErrConflict) {
-		err = &exitError{exitLocked, errors.New("somebody else changed the spec just now; nothing was changed; try again")}
+		err = &exitError{exitLocked, errors.New("the spec was changed concurrently; nothing was changed; try again")}
 	}
 	return made, err
 }

@@ -61,7 +61,7 @@ func (c *connection) beginCopy(ctx context.Context, kind fleet.RequestKind, grou
 		renewing.Wait()
 		r.Phase, r.Since, r.Outcome = fleet.RequestDone, time.Now(), "done"
 		if failure != nil {
-			r.Refused, r.Outcome = true, "the command failed or was stopped; its output says why"
+			r.Refused, r.Outcome = true, "the command failed or was interrupted; see its output"
 		}
 		_ = write() // on failure, the record expires
 	}, nil

@@ -24,18 +24,18 @@ func wayOn(cmd *cobra.Command, err error) string {
 	}
 	var lacking *roleError
 	if errors.As(err, &lacking) {
-		return "next: who has Consul's management token makes one with that role: " + howToGet(lacking.verb.Needs, lacking.group)
+		return "next: use a Consul management token to create a token with that role: " + howToGet(lacking.verb.Needs, lacking.group)
 	}
 	var d *consul.DeniedError
 	if !errors.As(err, &d) {
-		return "next: name a file with a token that this Consul knows in --token-file; `redfleet init --consul ADDRESS` makes one for each role"
+		return "next: pass a valid Consul token with --token-file; `redfleet init --consul ADDRESS` creates one for each role"
 	}
 	if len(d.Rights) > 0 && d.Rights[0].Resource == "acl" {
-		return "next: give a management token in --token-file, or leave --consul out to have the consul commands printed for somebody who has one"
+		return "next: pass a management token with --token-file, or omit --consul to print the consul commands for an administrator to run"
 	}
 	name := fleetOf(cmd, d.Rights)
 	if v, known := verbOf(cmd); known && v.Needs == role.Viewer {
-		return byPolicy(name, d) + fmt.Sprintf("\n      This needs the role viewer; a person gets it by: %s", howToGet(v.Needs, ""))
+		return byPolicy(name, d) + fmt.Sprintf("\n      This needs the role viewer; create a personal token with: %s", howToGet(v.Needs, ""))
 	}
 	return byPolicy(name, d)
 }
@@ -44,13 +44,14 @@ func wayOn(cmd *cobra.Command, err error) string {
 func byPolicy(name string, d *consul.DeniedError) string {
 	p, found := policy.Least(name, policy.Node{}, d.Rights...)
 	if !found || p.Role == policy.RoleAgent || p.Role == policy.RoleCoordinator {
-		return "next: `redfleet init --consul ADDRESS` makes a policy and a token for each role; use the one that is meant for this"
+		return "next: `redfleet init --consul ADDRESS` creates a policy and a token for each role; use the token intended for this command"
 	}
 	if d.Accessor == "" {
-		return fmt.Sprintf("next: name the file of a token with the policy %s in --token-file; `redfleet init --fleet %s --consul ADDRESS …` makes both (tokens/%s.token)",
+		return fmt.Sprintf("next: pass a token with the policy %s in --token-file; `redfleet init --fleet %s --consul ADDRESS …` "+
+			"creates both (tokens/%s.token)",
 			p.Name(), name, p.Title())
 	}
-	return fmt.Sprintf("next: consul acl token update -accessor-id %s -append-policy-name %s   (`redfleet init --consul ADDRESS` makes that policy)",
+	return fmt.Sprintf("next: consul acl token update -accessor-id %s -append-policy-name %s   (`redfleet init --consul ADDRESS` creates that policy)",
 		d.Accessor, p.Name())
 }
 

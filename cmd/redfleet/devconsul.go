@@ -13,7 +13,7 @@ func newDevConsul() *cobra.Command {
 		Short:  "Run the lab's stand-in for Consul",
 		Hidden: true,
 		Long: `Runs an in-memory stand-in for the part of Consul's HTTP API that redfleet uses. It is for the lab
-and for tests: it forgets everything when it ends, and checks no token.`,
+and for tests: it loses all data when it exits, and does not check tokens.`,
 		Example: `  redfleet devconsul --listen 127.0.0.10:8500`,
 		Args:    args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

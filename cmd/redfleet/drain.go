@@ -43,19 +43,19 @@ type drainReport struct {
 func newDrain() *cobra.Command {
 	return (&drainFlags{kind: fleet.RequestDrain}).command(&cobra.Command{
 		Use:   "drain NODE",
-		Short: "Make a node fit to go down: move its masters away, and keep them away",
-		Long: `Moves every master away from a node by a planned failover, and waits until the node may go down. Until redfleet
-undrain, also over a reboot, no server there is promoted, nothing new starts there, and a rollout leaves its groups
-alone. Its replicas and sentinels go on, and come back after a reboot.
+		Short: "Prepare a node for maintenance by moving its masters elsewhere",
+		Long: `Performs a switchover for every master on a node, and waits until the node is safe to shut down. The node stays drained
+until redfleet undrain, even across reboots: its servers are not promoted, no new instances start on it, and rolling
+restarts leave its groups alone. Its replicas and sentinels keep running, and start again after a reboot.
 
-It is refused where a group would lose the quorum of its sentinels, its master, or the replicas that it needs to
-take writes. Other nodes that are drained count as gone. --skip GROUP accepts that for one group, whose master is
-then not moved. In a cluster each shard is judged so; its masters can still elect a replica on the node after a crash.
+A drain is refused if a group would lose its sentinel quorum, its master, or the replicas that it needs to accept
+writes. Other drained nodes count as down. --skip GROUP accepts this for one group and leaves its master in place.
+A cluster is checked per shard, and can still elect a replica on the drained node after a crash.
 
-It asks nothing, and can be run again. The coordinator does it, so that this command may end before.
+The command does not prompt and is safe to repeat. The coordinator does the work, even if this command exits.
 
-Exit codes: 0 the node may go down; with --wait=false only: asked for · 1 refused · 3 a failover may have lost
-writes · 6 not done within --deadline, no coordinator leads, or Consul cannot be reached.`,
+Exit codes: 0 the node is safe to shut down (with --wait=false, only submitted) · 1 refused · 3 a switchover may have
+lost writes · 6 not completed within --deadline, no coordinator is leader, or Consul is unreachable.`,
 		Example: `  redfleet drain n1 && ssh root@n1 systemctl reboot
   redfleet drain n1 --deadline 2m --skip scratch`,
 	})
@@ -64,13 +64,13 @@ writes · 6 not done within --deadline, no coordinator leads, or Consul cannot b
 func newUndrain() *cobra.Command {
 	return (&drainFlags{kind: fleet.RequestUndrain}).command(&cobra.Command{
 		Use:   "undrain NODE",
-		Short: "Take a drain back, and wait until the node's groups can count on it",
-		Long: `Lets the servers of a drained node be promoted again, and waits until they are in step and its sentinels are
-reached. Then the next node can be drained. No master is moved back; redfleet failover GROUP --to NODE does that.
-The masters of a cluster are brought apart again by the coordinator.
+		Short: "Return a drained node to service",
+		Long: `Makes the servers of a drained node eligible for promotion again, and waits until they are in sync and its sentinels
+are reachable. You can then drain the next node. Masters are not moved back; use redfleet failover GROUP --to NODE
+for that. In a cluster, the coordinator rebalances the masters automatically.
 
-Exit codes: 0 its groups can count on it; with --wait=false only: asked for · 6 not back within --deadline, no
-coordinator leads, or Consul cannot be reached.`,
+Exit codes: 0 the node is back in service (with --wait=false, only submitted) · 6 not back within --deadline, no
+coordinator is leader, or Consul is unreachable.`,
 		Example: `  redfleet undrain n1
   redfleet undrain n1 --deadline 30m && redfleet drain n2`,
 	})
@@ -87,17 +87,17 @@ func (f *drainFlags) command(cmd *cobra.Command) *cobra.Command {
 	f.conn.flags(cmd)
 	f.out.flag(cmd)
 	flags := cmd.Flags()
-	flags.DurationVar(&f.deadline, "deadline", 5*time.Minute, "how long it may take")
-	flags.StringSliceVar(&f.skip, "skip", nil, "`GROUP` that is not looked after; repeatable")
-	flags.BoolVar(&f.wait, "wait", true, "wait until it is done")
-	flags.Bool("yes", false, "changes nothing: it does not ask")
+	flags.DurationVar(&f.deadline, "deadline", 5*time.Minute, "time limit for the operation")
+	flags.StringSliceVar(&f.skip, "skip", nil, "`GROUP` to ignore; repeatable")
+	flags.BoolVar(&f.wait, "wait", true, "wait until the operation completes")
+	flags.Bool("yes", false, "has no effect: this command never prompts")
 	_ = flags.MarkHidden("yes") // fails only for an undefined flag
 	return cmd
 }
 
 func (f *drainFlags) run(cmd *cobra.Command, node string) error {
 	if f.deadline < time.Second {
-		return usagef("--deadline is %s; give it 1s or more, as in 5m", f.deadline)
+		return usagef("--deadline is %s; use 1s or more, such as 5m", f.deadline)
 	}
 	defer lostOutput()()
 	w, err := f.conn.load(cmd.Context())
@@ -118,7 +118,7 @@ func (f *drainFlags) run(cmd *cobra.Command, node string) error {
 	case err != nil:
 		report.Outcome = err.Error()
 	case !report.Done:
-		report.Outcome = fmt.Sprintf("operation %s is made; follow it with: redfleet operations --fleet %s --watch", r.ID, w.name)
+		report.Outcome = fmt.Sprintf("operation %s submitted; follow it with: redfleet operations --fleet %s --watch", r.ID, w.name)
 	}
 	if f.out.json() {
 		return errors.Join(writeJSON(cmd.OutOrStdout(), report), err)
@@ -132,7 +132,7 @@ func (f *drainFlags) run(cmd *cobra.Command, node string) error {
 // carryOut submits the operation and returns its last known state.
 func (f *drainFlags) carryOut(cmd *cobra.Command, w world, node string) (fleet.Request, error) {
 	if refused := drain.Refusals(w.world, node, f.skip); f.kind == fleet.RequestDrain && len(refused) > 0 {
-		return fleet.Request{}, fmt.Errorf("%s must not go down, and nothing was changed:\n  %s\n--skip GROUP accepts that for a group", node, strings.Join(refused, "\n  "))
+		return fleet.Request{}, fmt.Errorf("%s is not safe to shut down; nothing was changed:\n  %s\nuse --skip GROUP to accept this for a group", node, strings.Join(refused, "\n  "))
 	}
 	client, err := f.conn.client()
 	if err != nil {
@@ -163,7 +163,7 @@ func (f *drainFlags) follow(cmd *cobra.Command, client *consul.Client, name stri
 		}
 	}, done)
 	if r.Phase == fleet.RequestMade && withdraw(context.WithoutCancel(cmd.Context()), rehearsal.Options{Client: client, Fleet: name}, r) == nil {
-		return r, &exitError{exitUnreachable, errors.New("no coordinator has begun with it, and it was taken back; nothing was changed")}
+		return r, &exitError{exitUnreachable, errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")}
 	}
 	var result drain.Result
 	_ = json.Unmarshal(r.Result, &result) // empty on success or refusal

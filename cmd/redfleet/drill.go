@@ -38,14 +38,14 @@ func newDrill() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "drill",
 		Short: "Rehearse a failure on a live group, and measure what clients see",
-		Long: `Rehearses a failure on a live group: a failover that is asked for, the end of the master's process, or a master
-that its peers cannot reach. Two clients of the drill's own write 50 numbers a second each, through Sentinel,
-under keys that begin with redfleet:drill and are removed at the end. It reports for how long no write was
-acknowledged, which acknowledged ones were lost, and when the group was whole again.
+		Long: `Rehearses a failure on a live group: a switchover, a master crash, or a network partition that isolates the master.
+Two test clients each send 50 writes per second, using Sentinel, to keys with the prefix redfleet:drill, which are
+deleted afterwards. The drill reports how long writes were unavailable, which acknowledged writes were lost, and
+when the group was healthy again.
 
-In a cluster it is about the master of one shard (--shard), and the clients write into that shard.
+In a cluster, the drill targets the master of one shard (--shard), and the clients write to that shard.
 
-The group's own clients see the failure too.`,
+The failure also affects your applications.`,
 		Example: `  redfleet drill failover sessions
   redfleet drill kill sessions --via 'ssh root@{node}'
   redfleet drill isolate sessions --for 20s
@@ -62,26 +62,26 @@ func newDrillOf(kind drill.Kind) *cobra.Command {
 	f := &drillFlags{}
 	cmd := &cobra.Command{
 		Use:   string(kind) + " GROUP",
-		Short: map[drill.Kind]string{drill.Failover: "Fail over in good order", drill.Kill: "Kill the master's process", drill.Isolate: "Cut the master's machine off from its peers, for a time"}[kind],
+		Short: map[drill.Kind]string{drill.Failover: "Rehearse a switchover", drill.Kill: "Kill the master process to rehearse a failover", drill.Isolate: "Isolate the master's node with a temporary network partition"}[kind],
 		Long: map[drill.Kind]string{
-			drill.Failover: `Does what redfleet failover does, so that no acknowledged write is lost: holds the master's writes, asks one
-sentinel for a failover, makes the old master a replica, and waits until the group is whole.`,
-			drill.Kill: `Has the master's process killed (SIGKILL), and waits until the group is whole. That needs root on its machine,
-which no agent gives away: --via says how to run a command there, or it is shown, for you to run.`,
-			drill.Isolate: `Has the master's machine cut off from the group's other servers and sentinels for the time of --for, while
-clients still reach it, and waits until the group is whole. The cut ends by itself, even where redfleet dies.
-That needs root on its machine: --via says how to run a command there, or it is shown, for you to run. Run the
-drill from a machine that is none of the group's: a peer is cut off too.`,
+			drill.Failover: `Performs a switchover like redfleet failover, without losing acknowledged writes: pauses writes on the master, requests
+a failover from one sentinel, makes the old master a replica, and waits until the group is healthy.`,
+			drill.Kill: `Kills the master process (SIGKILL) and waits until the group is healthy. This needs root on the master's node, which
+agents do not provide. Use --via to run the command there; otherwise it is printed for you to run.`,
+			drill.Isolate: `Partitions the master's node from the group's other servers and sentinels for the duration of --for, while clients can
+still reach it, and waits until the group is healthy. The partition expires automatically, even if redfleet crashes.
+This needs root on that node. Use --via to run the command there; otherwise it is printed for you to run. Run the drill
+from a host outside the group, because the group's other nodes lose their connection to the master.`,
 		}[kind] + `
 
-It refuses where a check of redfleet verify fails (--force CHECK passes over it), most sentinels do not agree,
-one is in TILT, or no replica can be promoted.
+The drill is refused if a check of redfleet verify fails (--force CHECK ignores it), no majority of sentinels agrees,
+a sentinel is in TILT mode, or no replica can be promoted.
 
-Exit codes: 0 done, and whole again · 1 refused, or it went wrong · 2 shown, and not agreed to · 3 something that
-must hold did not · 5 a drill or failover is under way · 6 not whole in time, or Consul cannot be reached.`,
+Exit codes: 0 completed and healthy again · 1 refused or failed · 2 not confirmed · 3 a guarantee was violated ·
+5 a drill or switchover is in progress · 6 not healthy in time, or Consul is unreachable.`,
 		Example: map[drill.Kind]string{
 			drill.Failover: "  redfleet drill failover sessions\n  redfleet drill failover sessions --yes -o json",
-			drill.Kill:     "  redfleet drill kill sessions --via 'ssh root@{node}'\n  redfleet drill kill sessions          # shows what to run on the master's machine",
+			drill.Kill:     "  redfleet drill kill sessions --via 'ssh root@{node}'\n  redfleet drill kill sessions          # shows what to run on the master's node",
 			drill.Isolate:  "  redfleet drill isolate sessions --for 20s --via 'ssh root@{address}'",
 		}[kind],
 		Args:              args("GROUP"),
@@ -90,14 +90,14 @@ must hold did not · 5 a drill or failover is under way · 6 not whole in time, 
 	}
 	f.usual(cmd)
 	flags := cmd.Flags()
-	flags.IntVar(&f.shard, "shard", 0, "`NUMBER` of the shard that it is about, in a cluster")
-	flags.StringVar(&f.svg, "svg", "", "`FILE` to draw the course of it into")
-	flags.StringVar(&f.history, "history", "", "`FILE` for all that was recorded, as JSON")
+	flags.IntVar(&f.shard, "shard", 0, "`NUMBER` of the target shard, in a cluster")
+	flags.StringVar(&f.svg, "svg", "", "write a timeline diagram to `FILE`")
+	flags.StringVar(&f.history, "history", "", "write the full recording to `FILE`, as JSON")
 	if kind.OnMachine() {
-		flags.StringVar(&f.via, "via", "", "`COMMAND` that runs another as root on the master's machine, with {node} or {address} in it")
+		flags.StringVar(&f.via, "via", "", "`COMMAND` prefix for running as root on the master's node, containing {node} or {address}")
 	}
 	if kind == drill.Isolate {
-		flags.DurationVar(&f.cut, "for", drill.UsualCut, "how long the machine is cut off")
+		flags.DurationVar(&f.cut, "for", drill.UsualCut, "duration of the partition")
 	}
 	return cmd
 }
@@ -108,9 +108,9 @@ func (f *drillFlags) usual(cmd *cobra.Command) {
 	f.conn.keyFlag(cmd)
 	f.out.flag(cmd)
 	flags := cmd.Flags()
-	flags.DurationVar(&f.timeout, "timeout", 2*time.Minute, "how long the group may take to be whole again")
-	flags.StringArrayVar(&f.force, "force", nil, "`CHECK` of redfleet verify that may be bad; repeatable")
-	flags.BoolVar(&f.yes, "yes", false, "do not ask")
+	flags.DurationVar(&f.timeout, "timeout", 2*time.Minute, "how long to wait for the group to be healthy again")
+	flags.StringArrayVar(&f.force, "force", nil, "ignore this failing `CHECK` of redfleet verify; repeatable")
+	flags.BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 }
 
 func (f *drillFlags) run(cmd *cobra.Command, kind drill.Kind, group string) error {
@@ -177,44 +177,44 @@ func (f *drillFlags) agreed(cmd *cobra.Command, o *rehearsal.Options, found rehe
 		of = fmt.Sprintf("shard %d of %s", o.Shard, o.Group)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "The master of %s is on %s (%s). %s\n", of, found.Master.Node, found.Master.Addr, foretold(*o, found.Ask.Node))
-	if !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this?") {
-		return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
+	if !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Continue?") {
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	return nil
 }
 
 // foretold describes the action and its impact on clients.
 func foretold(o rehearsal.Options, asked string) string {
-	const wait = " Its clients get no write through until another server is master, or this one is back."
+	const wait = " Clients cannot write until another server is master or this one is back."
 	switch o.Kind {
 	case drill.Failover:
 		if o.Shard != 0 {
-			return "Its writes are held, and a replica takes over." + wait
+			return "Writes will be paused, and a replica will take over." + wait
 		}
 		if o.To != "" {
-			return "Once the sentinels prefer " + o.To + " its writes are held, and that server takes over." + wait
+			return "Once the sentinels prefer " + o.To + " as master, writes will be paused and that server will take over." + wait
 		}
-		return "Its writes are held, and the sentinel on " + asked + " is asked for a failover." + wait
+		return "Writes will be paused, and the sentinel on " + asked + " will be asked to start a failover." + wait
 	case drill.Kill:
-		return "The master's process is killed." + wait
+		return "The master process will be killed." + wait
 	case drill.Isolate:
 	}
 	if o.Shard != 0 {
-		return fmt.Sprintf("The master's machine is cut off from the cluster's other machines for %s, with all its instances. Clients still reach it, and "+
-			"what it takes until the node timeout is over is lost once another server is master.", o.Cut)
+		return fmt.Sprintf("The master's node and all its instances will be partitioned from the other cluster nodes for %s. Clients "+
+			"can still reach it, and the writes that it accepts until the node timeout are lost once another server is master.", o.Cut)
 	}
-	return fmt.Sprintf("The master's machine is cut off from its peers for %s. Clients still reach it, and what it takes from then on is lost "+
-		"once another server is master: with durability = \"fast\" it takes writes until some 10 s after the cut has ended, else until max_lag "+
-		"after it began.", o.Cut)
+	return fmt.Sprintf("The master's node will be partitioned from its peers for %s. Clients can still reach it, and the writes that it "+
+		"accepts are lost once another server is master. With durability = \"fast\", it accepts writes until about 10 "+
+		"s after the partition ends; otherwise, until max_lag after it starts.", o.Cut)
 }
 
 func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) (rehearsal.Options, error) {
 	o := rehearsal.Options{Group: group, Kind: kind, Shard: f.shard, To: f.to, Cut: f.cut, Timeout: f.timeout, Force: f.force, Via: strings.Fields(f.via), Who: who(cmd.Context()), Effects: effect.New(nil)}
 	if f.out.json() && !f.yes {
-		return o, usagef("it asks before it does anything, which -o json leaves no room for; give --yes too")
+		return o, usagef("cannot prompt for confirmation with -o json; add --yes")
 	}
 	if f.timeout < time.Second || f.timeout > time.Hour {
-		return o, usagef("--timeout is %s; it may be 1s to 1h", f.timeout)
+		return o, usagef("--timeout is %s; it must be 1s to 1h", f.timeout)
 	}
 	if kind == drill.Isolate {
 		if err := checkCut(f.cut); err != nil {
@@ -223,7 +223,7 @@ func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) 
 	}
 	for _, name := range f.force {
 		if !drill.Forceable(name) {
-			return o, usagef("--force %s: nothing passes over that; --force takes the name of a check of redfleet verify", name)
+			return o, usagef("--force %s: this cannot be overridden; --force takes the name of a check of redfleet verify", name)
 		}
 	}
 	o.Tell = func(format string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) }
@@ -237,7 +237,7 @@ func (f *drillFlags) options(cmd *cobra.Command, kind drill.Kind, group string) 
 
 func checkCut(cut time.Duration) error {
 	if cut < drill.ShortestCut || cut > drill.LongestCut {
-		return usagef("--for is %s; it may be %s to %s", cut, drill.ShortestCut, drill.LongestCut)
+		return usagef("--for is %s; it must be %s to %s", cut, drill.ShortestCut, drill.LongestCut)
 	}
 	return nil
 }
@@ -280,7 +280,7 @@ func ended(r drill.Report) error {
 	case len(r.Violations) > 0:
 		return &exitError{code: exitCheckFailed}
 	case !r.Whole:
-		return &exitError{exitUnreachable, fmt.Errorf("group %s is not whole in the time given (--timeout): %s", r.Group, r.Why)}
+		return &exitError{exitUnreachable, fmt.Errorf("group %s did not become healthy within --timeout: %s", r.Group, r.Why)}
 	}
 	return nil
 }

@@ -20,23 +20,22 @@ func newDrillAct() *cobra.Command {
 	var shard int
 	cmd := &cobra.Command{
 		Use:   "act kill|isolate GROUP",
-		Short: "Do a drill's part on this machine, as root",
-		Long: `Does on this machine what a drill needs done on the master's: kill ends the process of GROUP's server here with
-SIGKILL; isolate cuts this machine off from the group's other servers and sentinels, in both directions, for the
-time of --for. Nothing is measured: redfleet drill kill, or isolate, does that, and says when to run this.
+		Short: "Inject a drill's failure on this node, as root",
+		Long: `Runs the part of a drill that must happen on the master's node. kill sends SIGKILL to the local server of GROUP. isolate
+blocks traffic in both directions between this node and the group's other servers and sentinels, for the duration of
+--for. Nothing is measured: redfleet drill kill or isolate does that, and tells you when to run this command.
 
-The cut ends by itself, even where redfleet or the connection dies: the kernel forgets its rules after that time,
-and a timer of systemd's removes the table (inet redfleet_drill). To end it at once: nft delete table inet
-redfleet_drill. It needs nft.
+isolate requires nft. The partition expires automatically, even if redfleet or your connection dies: the kernel rules
+time out, and a systemd timer removes the table. To end it immediately, run: nft delete table inet redfleet_drill
 
-Exit codes: 0 done · 1 refused, or it went wrong · 2 not agreed to.`,
+Exit codes: 0 completed · 1 refused or failed · 2 not confirmed.`,
 		Example: `  redfleet drill act kill sessions
   redfleet drill act isolate sessions --for 20s --yes`,
 		Args: args("kill|isolate", "GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			kind := drill.Kind(args[0])
 			if !kind.OnMachine() {
-				return usagef("%q cannot be done here%s; known are kill and isolate", args[0], didYouMean(args[0], []string{string(drill.Kill), string(drill.Isolate)}))
+				return usagef("unknown action %q%s; use kill or isolate", args[0], didYouMean(args[0], []string{string(drill.Kill), string(drill.Isolate)}))
 			}
 			if err := checkCut(cut); err != nil {
 				return err
@@ -50,13 +49,13 @@ Exit codes: 0 done · 1 refused, or it went wrong · 2 not agreed to.`,
 				return err
 			}
 			if !yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), fmt.Sprintf("%s %s on %s?", kind, g.ID, cfg.Node)) {
-				return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
+				return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 			}
 			if kind == drill.Isolate {
 				if err := machine.Isolate(cmd.Context(), cfg, g, cut, effect.New(nil)); err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is cut off from the peers of group %s for %s\n", cfg.Node, g.Group, cut)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is isolated from its peers in group %s for %s\n", cfg.Node, g.Group, cut)
 				return err
 			}
 			pid, err := machine.Kill(cmd.Context(), cfg, g, effect.New(nil))
@@ -68,8 +67,8 @@ Exit codes: 0 done · 1 refused, or it went wrong · 2 not agreed to.`,
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/agent.toml")
-	cmd.Flags().DurationVar(&cut, "for", drill.UsualCut, "how long isolate lasts")
+	cmd.Flags().DurationVar(&cut, "for", drill.UsualCut, "with isolate: duration of the partition")
 	cmd.Flags().IntVar(&shard, "shard", 0, "`NUMBER` of the server's shard, in a cluster")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }

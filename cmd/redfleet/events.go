@@ -37,10 +37,10 @@ func newEvents() *cobra.Command {
 	var since time.Duration
 	cmd := &cobra.Command{
 		Use:   "events [GROUP]",
-		Short: "Show what happened in a fleet: when, who, what and why",
-		Long: `Shows the fleet's history, oldest first, as far as it is kept. It writes nothing.
+		Short: "Show the event history of a fleet",
+		Long: `Shows the fleet's retained events, oldest first. This command is read-only.
 
-With GROUP it shows the events that name this group. Then a token is enough that opens this group alone.`,
+With GROUP, only the events of that group are shown, and a token scoped to that group is sufficient.`,
 		Example: `  redfleet events
   redfleet events sessions --since 10m
   redfleet events --watch -o json`,
@@ -72,8 +72,8 @@ With GROUP it shows the events that name this group. Then a token is enough that
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on and show each new event (with -o json one per line)")
-	cmd.Flags().DurationVar(&since, "since", 0, "only what happened in this time, as in 10m or 24h")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "keep running and print new events (with -o json, one per line)")
+	cmd.Flags().DurationVar(&since, "since", 0, "show only events newer than this, such as 10m or 24h")
 	return cmd
 }
 

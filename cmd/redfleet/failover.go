@@ -21,33 +21,31 @@ func newFailover() *cobra.Command {
 	f := &drillFlags{}
 	cmd := &cobra.Command{
 		Use:   "failover GROUP",
-		Short: "Move the master of a group to another node, and lose no write",
-		Long: `Moves the master of a group to another node, for work on the master's machine. No acknowledged write is lost:
-writes are held until every replica that could be promoted has them all, one sentinel was asked for a failover,
-most sentinels name the new master, and the old one is its replica. Writes wait meanwhile, for about a third of a
-second.
+		Short: "Perform a switchover without losing acknowledged writes",
+		Long: `Performs a switchover (planned failover): moves a group's master to another node, for example before maintenance. No
+acknowledged write is lost. Writes are paused for about 0.3 s, until every promotable replica has caught up, one
+sentinel has started the failover, a majority of sentinels report the new master, and the old master is its replica.
 
-Sentinel chooses the new master. With --to NODE it is that one: its replica is preferred until the sentinels have
-seen that, which takes up to 10 s in which writes go on. NODE must have a replica that is in step, and must not be
-drained. Where it has the master already there is nothing to do.
+Sentinel chooses the new master unless you pass --to NODE. That node's replica is then given priority, and writes
+continue for up to 10 s until the sentinels notice. NODE must have a replica that is in sync, and must not be drained.
+If it already has the master, nothing is done.
 
-The coordinator does it, so that this command may end before. Where none leads the command does it itself, but
-for --to. While one leads the role operator is enough, also in this group alone (redfleet role policy), and
-needs no key.
+The coordinator does the work, even if this command exits. If no coordinator is leader, the command performs the
+switchover itself, except with --to. With a leader, you need no key, only the role operator in the fleet or in this
+group (see redfleet role policy).
 
-With --from NODE it does so only where the master is on NODE. Where it is on another one already, and the group
-is well, there is nothing to do, which is good too: NODE may then be worked on.
+With --from NODE, the master moves only if it is on NODE. If it is already elsewhere and the group is healthy, the
+command succeeds without changes, and maintenance on NODE can begin.
 
-Where it cannot be done so, nothing is changed: a check of redfleet verify fails (--force CHECK passes over it),
-most sentinels do not agree, one is in TILT, a replica that could be promoted lags or does not answer, or
-down_after is below 3 s.
+The switchover is refused if a check of redfleet verify fails (--force CHECK ignores it), no majority of sentinels
+agrees, a sentinel is in TILT mode, a promotable replica is lagging or not responding, or down_after is below 3 s.
 
-In a cluster say which masters move: --shard N, --from NODE for those of a node, or --all. They move one after the
-other, and only a coordinator does it. A shard that has just failed over waits for up to four node timeouts.
+In a cluster, select the masters with --shard N, --from NODE or --all. They move one at a time, and a coordinator is
+required. A shard that has just failed over waits for up to four node timeouts.
 
-Exit codes: 0 done, and whole again, or nothing to do · 1 refused, nothing was changed, or not led to --to ·
-2 shown, and not agreed to · 3 writes may have been lost, or Sentinel decides · 5 a drill or failover is under
-way · 6 not whole in time, interrupted while it goes on, or Consul cannot be reached.`,
+Exit codes: 0 completed and healthy again, or nothing to do · 1 refused, nothing was changed, or the new master is not
+the --to node · 2 not confirmed · 3 writes may have been lost, or Sentinel was left to finish · 5 a drill or switchover
+is in progress · 6 not healthy in time, interrupted while the switchover continues, or Consul is unreachable.`,
 		Example: `  redfleet failover sessions
   redfleet failover sessions --to n2
   redfleet failover shop --shard 2
@@ -57,10 +55,10 @@ way · 6 not whole in time, interrupted while it goes on, or Consul cannot be re
 		RunE:              func(cmd *cobra.Command, args []string) error { return f.failover(cmd, args[0]) },
 	}
 	f.usual(cmd)
-	cmd.Flags().StringVar(&f.from, "from", "", "`NODE` that the master moves away from; nothing is done where it is elsewhere")
-	cmd.Flags().StringVar(&f.to, "to", "", "`NODE` that the master moves to; nothing is done where it is there")
-	cmd.Flags().IntSliceVar(&f.shards, "shard", nil, "`NUMBER` of a cluster's shard whose master moves; repeatable")
-	cmd.Flags().BoolVar(&f.all, "all", false, "move the master of every shard of a cluster")
+	cmd.Flags().StringVar(&f.from, "from", "", "move the master off `NODE`; does nothing if it is elsewhere")
+	cmd.Flags().StringVar(&f.to, "to", "", "move the master to `NODE`; does nothing if it is already there")
+	cmd.Flags().IntSliceVar(&f.shards, "shard", nil, "`NUMBER` of the cluster shard to switch over; repeatable")
+	cmd.Flags().BoolVar(&f.all, "all", false, "switch over every shard of a cluster")
 	for _, name := range []string{"from", "to"} {
 		namesOf(cmd, name, "servers")
 	}
@@ -82,7 +80,7 @@ func (f *drillFlags) failover(cmd *cobra.Command, group string) error {
 		return f.failoverShards(cmd, o, w)
 	}
 	if err == nil && w.group(group) == nil && (f.all || len(f.shards) > 0) {
-		return usagef("group %s is no cluster, and has one master; leave --shard and --all out", group)
+		return usagef("group %s is not a cluster and has only one master; omit --shard and --all", group)
 	}
 	if err == nil && f.conn.holder != nil {
 		return f.byCoordinator(cmd, o, w)
@@ -143,9 +141,9 @@ func (f *drillFlags) move(cmd *cobra.Command, o rehearsal.Options) error {
 func (f *drillFlags) checkTo(cmd *cobra.Command) error {
 	switch {
 	case f.to == "" && cmd.Flags().Changed("to"):
-		return usagef("--to is empty; give it the name of a node, or leave it out")
+		return usagef("--to is empty; specify a node or omit the flag")
 	case f.to != "" && f.from != "":
-		return usagef("give --from or --to, not both: --to moves the master from wherever it is")
+		return usagef("use --from or --to, not both: --to moves the master from wherever it is")
 	}
 	return nil
 }
@@ -160,7 +158,7 @@ func (f *drillFlags) canLeadTo(w world, group string) error {
 		nodes = append(nodes, s.Node)
 	}
 	if len(nodes) > 0 && !slices.Contains(nodes, f.to) {
-		return usagef("--to %s: group %s has no server on a node of that name; it has them on %s", f.to, group, strings.Join(nodes, ", "))
+		return usagef("--to %s: group %s has no server on that node; its servers are on %s", f.to, group, strings.Join(nodes, ", "))
 	}
 	if why := failover.CannotLead(w.world, group, f.to); why != "" {
 		return fmt.Errorf("%w: %s", rehearsal.ErrRefused, why)
@@ -171,7 +169,7 @@ func (f *drillFlags) canLeadTo(w world, group string) error {
 // knowsFrom refuses a --from that names none of the nodes with a server of the group.
 func (f *drillFlags) knowsFrom(group string, nodes []string) error {
 	if f.from != "" && !slices.Contains(nodes, f.from) {
-		return usagef("--from %s: group %s has no server on a node of that name%s", f.from, group, didYouMean(f.from, nodes))
+		return usagef("--from %s: group %s has no server on that node%s", f.from, group, didYouMean(f.from, nodes))
 	}
 	return nil
 }
@@ -194,7 +192,7 @@ func switchedAs(d drill.Switched, err error) error {
 	case err != nil:
 		return err
 	case !d.Whole:
-		return &exitError{exitUnreachable, fmt.Errorf("group %s is not whole in the time given (--timeout): %s", d.Group, d.Why)}
+		return &exitError{exitUnreachable, fmt.Errorf("group %s did not become healthy within --timeout: %s", d.Group, d.Why)}
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ const reportsRefreshIn = 2 * time.Second
 func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	c := shardfailover.Look(w.world, o.Group)
 	if len(c.Shards) == 0 {
-		return fmt.Errorf("%w: the cluster does not serve yet; see: redfleet status %s", rehearsal.ErrRefused, o.Group)
+		return fmt.Errorf("%w: the cluster is not serving yet; see: redfleet status %s", rehearsal.ErrRefused, o.Group)
 	}
 	r, err := f.shardRequest(o, w.world.Groups[o.Group].Cluster, c)
 	if err != nil {
@@ -52,7 +52,7 @@ func (f *drillFlags) failoverShards(cmd *cobra.Command, o rehearsal.Options, w w
 		c = shardfailover.Look(w.world, o.Group)
 	}
 	if why := f.unwell(w, o.Group); why != "" {
-		return fmt.Errorf("%w, group %q is not fit for it (--force CHECK goes on all the same):\n  %s", rehearsal.ErrRefused, o.Group, why)
+		return fmt.Errorf("%w: group %q is not healthy (--force CHECK ignores a check):\n  %s", rehearsal.ErrRefused, o.Group, why)
 	}
 	d := shardsSwitched{Fleet: o.Fleet, Group: o.Group, Shards: []shardfailover.Move{}, Whole: true, Warnings: []string{}}
 	if len(c.Due(r)) == 0 {
@@ -79,11 +79,11 @@ func (f *drillFlags) shardRequest(o rehearsal.Options, l *fleet.Layout, c shardf
 	r.Node, r.To, r.Force = f.from, f.to, o.Force
 	switch {
 	case f.all && len(f.shards) > 0:
-		return r, usagef("give --shard or --all, not both")
+		return r, usagef("use --shard or --all, not both")
 	case !f.all && len(f.shards) == 0 && f.from == "":
-		return r, usagef("%s is a cluster: say which masters move, with --shard N, with --from NODE for those of a node, or with --all; redfleet status %[1]s shows the shards", o.Group)
+		return r, usagef("%s is a cluster: select the masters to move with --shard N, --from NODE or --all; redfleet status %[1]s shows the shards", o.Group)
 	case f.to != "" && !slices.Contains(l.Seated(), f.to):
-		return r, usagef("--to %s: group %s has no server on a node of that name; it has them on %s", f.to, o.Group, strings.Join(l.Seated(), ", "))
+		return r, usagef("--to %s: group %s has no server on that node; its servers are on %s", f.to, o.Group, strings.Join(l.Seated(), ", "))
 	}
 	for _, n := range f.shards {
 		if err := knownShard(l, o.Group, "shard", n); err != nil {
@@ -118,14 +118,14 @@ func (f *drillFlags) agreedShards(cmd *cobra.Command, c shardfailover.Cluster, r
 		case m.Error == "":
 			lines = append(lines, fmt.Sprintf("  shard %d: from %s to %s", number, m.From, m.To))
 		case lasts > 0:
-			lines = append(lines, fmt.Sprintf("  shard %d: within %s, since %s", number, lasts, m.Error))
+			lines = append(lines, fmt.Sprintf("  shard %d: within %s, because %s", number, lasts, m.Error))
 		default:
 			return fmt.Errorf("%w: shard %d: %s", rehearsal.ErrRefused, number, m.Error)
 		}
 	}
-	question := fmt.Sprintf("These masters of %s move, one after the other. The writes of each shard wait meanwhile.\n%s\nDo this?", c.Spec.Name, strings.Join(lines, "\n"))
+	question := fmt.Sprintf("These masters of %s will be switched over one at a time, briefly pausing each shard's writes.\n%s\nContinue?", c.Spec.Name, strings.Join(lines, "\n"))
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
-		return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (f *drillFlags) awaitShards(ctx context.Context, o rehearsal.Options, d *sh
 	}
 	for _, c := range verdict.New(w.world, w.groups, o.Group).Failed() {
 		if c.Name == cluster.CheckMasters {
-			d.Warnings = append(d.Warnings, c.Seen+" now; after a minute the coordinator brings them apart, and redfleet drain keeps them off a node")
+			d.Warnings = append(d.Warnings, c.Seen+"; the coordinator rebalances the masters after a minute; use redfleet drain to keep them off a node")
 		}
 	}
 	return nil
@@ -176,13 +176,13 @@ func (f *drillFlags) showShards(cmd *cobra.Command, d shardsSwitched) error {
 	var lines []string
 	for _, m := range d.Shards {
 		if m.Moved && m.Held > 0 {
-			lines = append(lines, fmt.Sprintf("%s; writes were held for %d ms at most", m, m.Held.Std().Milliseconds()))
+			lines = append(lines, fmt.Sprintf("%s; writes were paused for at most %d ms", m, m.Held.Std().Milliseconds()))
 		} else if m.Moved {
 			lines = append(lines, m.String())
 		}
 	}
 	if d.Operation == "" {
-		lines = []string{"no master has to move; nothing was done"}
+		lines = []string{"no master needs to move; nothing was changed"}
 	}
 	for _, line := range append(lines, d.Warnings...) {
 		fmt.Fprintln(cmd.OutOrStdout(), line)
@@ -201,7 +201,8 @@ func (f *drillFlags) moveShard(cmd *cobra.Command, w world, o rehearsal.Options)
 // askCoordinator submits r and waits for it, withdrawing it if it has not started in time.
 func askCoordinator(cmd *cobra.Command, conn *connection, w world, r fleet.Request, timeout time.Duration) (fleet.Request, error) {
 	if leader := w.world.Leader; leader != nil && *leader == "" {
-		return r, &exitError{exitUnreachable, errors.New("no coordinator leads, and only one can do this; nothing was done: start one")}
+		return r, &exitError{exitUnreachable, errors.New("no coordinator is leader, and this command requires one; nothing was changed; " +
+			"start a coordinator")}
 	}
 	client, err := conn.client()
 	if err != nil {
@@ -217,7 +218,7 @@ func askCoordinator(cmd *cobra.Command, conn *connection, w world, r fleet.Reque
 		}
 	}, func(fleet.Request) bool { return false })
 	if r.Phase == fleet.RequestMade && withdraw(context.WithoutCancel(cmd.Context()), rehearsal.Options{Client: client, Fleet: w.name}, r) == nil {
-		return r, &exitError{exitUnreachable, errors.New("no coordinator has begun with it, and it was taken back; nothing was changed")}
+		return r, &exitError{exitUnreachable, errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")}
 	}
 	return r, err
 }
@@ -236,9 +237,9 @@ func (f *drillFlags) checkShard(cmd *cobra.Command, w world, group string) error
 	case given && l != nil:
 		return knownShard(l, group, "shard", f.shard)
 	case l != nil:
-		return usagef("%s is a cluster: say which master it is about, with --shard N; redfleet status %[1]s shows the shards", group)
+		return usagef("%s is a cluster: select a master with --shard N; redfleet status %[1]s shows the shards", group)
 	case given:
-		return usagef("group %s is no cluster, or is not made yet; leave --shard out", group)
+		return usagef("group %s is not a cluster, or has not been created yet; omit --shard", group)
 	}
 	return nil
 }

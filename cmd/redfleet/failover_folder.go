@@ -21,7 +21,7 @@ func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w wo
 	w = w.only(o.Group)
 	a := w.groups[0]
 	if a.Master == nil {
-		return fmt.Errorf("%w: no server of group %q is known to be the master: %s", rehearsal.ErrRefused, o.Group, a.Reason)
+		return fmt.Errorf("%w: group %q has no known master: %s", rehearsal.ErrRefused, o.Group, a.Reason)
 	}
 	nodes := []string{a.Master.Node}
 	for _, r := range a.Replicas {
@@ -36,10 +36,10 @@ func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w wo
 	if o.From = a.Master.Node; f.from != "" && f.from != o.From || f.to == o.From {
 		return f.idle(cmd, o, w)
 	}
-	question := fmt.Sprintf("The master of %s is on %s (%s). Its writes are held until the server on %s is master.\nDo this?",
+	question := fmt.Sprintf("The master of %s is on %s (%s). Writes will be paused until the server on %s is master.\nContinue?",
 		o.Group, o.From, a.Master.Addr, cmp.Or(f.to, "another node"))
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
-		return &exitError{exitPending, errors.New("nothing was done; --yes does it without asking")}
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	r, err := askCoordinator(cmd, &f.conn, w, failoverOf(o), o.Timeout+movesIn)
 	if r.Phase != fleet.RequestDone {
@@ -59,7 +59,7 @@ func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w wo
 func (f *drillFlags) idle(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	for _, c := range verdict.New(w.world, w.groups).Failed() {
 		if !slices.Contains(f.force, c.Name) {
-			return fmt.Errorf("%w, group %q is not fit for it:\n  %s: %s; wanted: %s", rehearsal.ErrRefused, o.Group, c.Name, c.Seen, c.Want)
+			return fmt.Errorf("%w: group %q is not healthy:\n  %s: %s; wanted: %s", rehearsal.ErrRefused, o.Group, c.Name, c.Seen, c.Want)
 		}
 	}
 	return f.show(cmd, drill.Switched{Whole: true, Warnings: []string{},

@@ -18,22 +18,22 @@ func newFence() *cobra.Command {
 	var force forcedStart
 	cmd := &cobra.Command{
 		Use:   "fence INSTANCE",
-		Short: "Decide whether a Redis instance may start, and as what",
-		Long: `Decides whether a redis instance of this machine may start, and as what, and writes the role into its
-redis.conf. Its systemd unit runs this before each start of the server (ExecStartPre); it needs neither Consul
-nor the agent, only what the agent left on disk and the answers of the group's sentinels and servers.
+		Short: "Decide whether a Redis instance may start, and in which role",
+		Long: `Decides whether a Redis instance on this node may start, and writes its role to its redis.conf. The systemd unit runs
+this before every server start (ExecStartPre). It needs neither Consul nor the agent, only the agent's state on disk
+and responses from the group's sentinels and servers.
 
-While the answer is no it asks again until --wait is over. Exit codes: 0 the server may start, 4 it is held
-(the rule and the reason are on stderr), 1 something on this machine is wrong.
+While the start is blocked, it retries until --wait expires. Exit codes: 0 the server may start, 4 it is held
+(the rule and the reason are on stderr), 1 an error occurred on this node.
 
 --force starts a held instance once, after a confirmation (exit code 2 if declined). Run it as root on the instance's node.
 If Consul is reachable, it needs the role admin and is listed in redfleet audit.
 
-  no-majority   too few of the group answer to tell who the master is. Use it only if the silent nodes are down: if they
+  no-majority   too few members respond to identify the master. Use it only if the unreachable nodes are down: if they
                 have promoted another master, the writes to one of the two are lost. It works for a new sentinel too.
   sync-loop     a replica was stopped for repeated full syncs. This retries now.`,
 		Example: `  redfleet fence redis-sessions-6379
-  journalctl -u redfleet-redis@sessions-6379     # what it said at the last start
+  journalctl -u redfleet-redis@sessions-6379     # the decision at the last start
   redfleet fence redis-sessions-6379 --force no-majority`,
 		Args: args("INSTANCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,7 +57,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/agent.toml")
-	cmd.Flags().DurationVar(&wait, "wait", 20*time.Second, "how long to go on asking while the answer is no")
+	cmd.Flags().DurationVar(&wait, "wait", 20*time.Second, "how long to retry while the start is blocked")
 	force.flags(cmd)
 	return cmd
 }
@@ -66,7 +66,7 @@ If Consul is reachable, it needs the role admin and is listed in redfleet audit.
 func heldExit(err error) error {
 	var held *boot.Held
 	if errors.As(err, &held) {
-		return &exitError{exitHalted, fmt.Errorf("%w; nothing is started", err)}
+		return &exitError{exitHalted, fmt.Errorf("%w; nothing was started", err)}
 	}
 	return err
 }

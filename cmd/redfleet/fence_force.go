@@ -28,7 +28,7 @@ type forcedStart struct {
 
 func (f *forcedStart) flags(cmd *cobra.Command) {
 	f.conn.flags(cmd)
-	cmd.Flags().StringVar(&f.rule, "force", "", "start the instance once although `RULE` holds it: "+strings.Join(converge.Overridable(), " or "))
+	cmd.Flags().StringVar(&f.rule, "force", "", "start the instance once even though `RULE` blocks it: "+strings.Join(converge.Overridable(), " or "))
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "with --force: do not prompt")
 }
 

@@ -31,20 +31,20 @@ func newFleetMigrate() *cobra.Command {
 	f := &migrateFlags{}
 	cmd := &cobra.Command{
 		Use:   "migrate FLEET",
-		Short: "Have the spec kept by group, which the first release cannot read",
-		Long: `A fleet's spec is one record in Consul, which every release reads and which holds some 1,000 groups. This has each
-group's part kept as a record of its own, for 10,000 groups. What the spec says stays the same, and nothing happens
-on any machine.
+		Short: "Store the spec as one record per group, for large fleets",
+		Long: `By default, the spec is one Consul record, which every version can read and which holds about 1,000 groups. This
+command stores one record per group instead, which supports 10,000 groups. The content of the spec stays the same, and
+no node is affected.
 
-Do it once all coordinators and command lines are upgraded: those of the first release refuse such a spec, and a
-coordinator of it that leads does nothing. Its agents go on. --back makes one record of the spec again.
+Upgrade all coordinators and command-line binaries first: version 0.1.0 rejects this format, and a 0.1.0 leader does
+nothing. Agents of that version keep working. --back converts the spec to a single record again.
 
-It shows first what it would do, and asks. If it is interrupted, nothing has changed or all has.
+The command shows the change and prompts for confirmation. The migration is atomic, even if it is interrupted.
 
-Exit codes: 0 done, or nothing to do · 1 refused · 2 shown, and not agreed to · 5 somebody applied a spec just now ·
-6 Consul cannot be reached.`,
+Exit codes: 0 migrated, or nothing to do · 1 refused · 2 not confirmed · 5 the spec was changed concurrently ·
+6 Consul is unreachable.`,
 		Example: `  redfleet fleet migrate shop
-  redfleet fleet migrate shop --back --yes     # before the first release is installed again`,
+  redfleet fleet migrate shop --back --yes     # before a downgrade to version 0.1.0`,
 		Args: args("FLEET"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.conn.fleet = args[0]
@@ -55,8 +55,8 @@ Exit codes: 0 done, or nothing to do · 1 refused · 2 shown, and not agreed to 
 	f.conn.flags(cmd)
 	_ = cmd.Flags().MarkHidden("fleet") // passed as the argument
 	f.out.flag(cmd)
-	cmd.Flags().BoolVar(&f.back, "back", false, "make one record of it again, which the first release reads")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&f.back, "back", false, "convert back to a single record, which version 0.1.0 can read")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -80,13 +80,13 @@ func (f *migrateFlags) run(cmd *cobra.Command) error {
 		}
 	}
 	if !f.yes && (f.out.json() || !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), f.question(m))) {
-		return errors.Join(f.tell(cmd, m, "as before"), &exitError{exitPending, errors.New("nothing was changed; --yes does it without asking")})
+		return errors.Join(f.tell(cmd, m, "as before"), &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")})
 	}
 	rec := e.stored.Record
 	rec.Format, rec.Spec.Fleet.Name, e.stored.ByGroup = fleet.Format, e.name, !f.back // even if there is no spec yet
 	err = e.write(ctx, rec)
 	if errors.Is(err, consul.ErrTooLarge) {
-		return fmt.Errorf("a spec of %s is too large for that; nothing was changed", count(m.Groups, "group"))
+		return fmt.Errorf("a spec with %s is too large for that format; nothing was changed", count(m.Groups, "group"))
 	}
 	if err != nil {
 		return err
@@ -108,29 +108,31 @@ func leaderKnows(ctx context.Context, client *consul.Client, name string) error 
 	case err != nil:
 		return err
 	case lease.Session == "":
-		return fmt.Errorf("no coordinator of fleet %q leads, so it is not known whether they can read a spec by group; nothing was changed: start one", name)
+		return fmt.Errorf("no coordinator is leader in fleet %q, so support for per-group records cannot be checked; nothing was "+
+			"changed; start a coordinator", name)
 	case folders.Session != lease.Session:
-		return fmt.Errorf("the coordinator %s does not keep the groups' folders; nothing was changed. Either it is of the first release: upgrade all "+
-			"coordinators. Or its policy is: `redfleet init --consul ADDRESS` prints how to renew the policies. Or it leads since a moment only", lease.Value)
+		return fmt.Errorf("coordinator %s does not maintain the per-group records; nothing was changed. If it runs version 0.1.0, "+
+			"upgrade all coordinators. If its ACL policy is from that version, `redfleet init --consul ADDRESS` prints how "+
+			"to update the policies. If it has just become leader, try again", lease.Value)
 	}
 	return nil
 }
 
 func (f *migrateFlags) question(m migration) string {
 	if f.back {
-		return fmt.Sprintf("The spec of fleet %s, with %s, becomes one record again.\nDo this?", m.Fleet, count(m.Groups, "group"))
+		return fmt.Sprintf("The spec of fleet %s (%s) will be stored as a single record again.\nContinue?", m.Fleet, count(m.Groups, "group"))
 	}
-	return fmt.Sprintf("The spec of fleet %s, with %s, is kept by group from now on. Coordinators and command lines of the first\n"+
-		"release cannot read it then, also those that do not run now; --back undoes it.\nDo this?", m.Fleet, count(m.Groups, "group"))
+	return fmt.Sprintf("The spec of fleet %s (%s) will be stored per group. Coordinators and command-line binaries of version "+
+		"0.1.0,\nincluding any that are not running now, will be unable to read it; --back reverts this.\nContinue?", m.Fleet, count(m.Groups, "group"))
 }
 
 func (f *migrateFlags) tell(cmd *cobra.Command, m migration, when string) error {
 	if f.out.json() {
 		return writeJSON(cmd.OutOrStdout(), m)
 	}
-	form := "is one record"
+	form := "is stored as a single record"
 	if m.ByGroup {
-		form = "is kept by group"
+		form = "is stored per group"
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "the spec of fleet %s %s %s\n", m.Fleet, form, when)
 	return err

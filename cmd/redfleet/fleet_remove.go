@@ -15,7 +15,7 @@ import (
 func newFleet() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "fleet",
-		Short: "Have a fleet's spec kept by group, or free the name of a fleet that was uninstalled",
+		Short: "Migrate a fleet's spec storage, or remove an uninstalled fleet from Consul",
 		Example: `  redfleet fleet migrate shop
   redfleet fleet remove shop`,
 	})
@@ -29,18 +29,18 @@ func newFleetRemove() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "remove FLEET",
-		Short: "Remove from Consul what an uninstalled fleet left there",
-		Long: `For a fleet whose machines no longer run redfleet: removes its records from Consul, with its identity and the
-sealed passwords of its groups, and its services from this machine's Consul agent. Then its name is free, and
-redfleet init, join and apply can set up a new fleet under it. It shows first what it would remove, and asks.
+		Short: "Delete the Consul records of an uninstalled fleet",
+		Long: `Cleans up after a fleet whose nodes no longer run redfleet. Deletes its Consul records, including its identity and the
+encrypted group passwords, and deregisters its services from the local Consul agent. You can then reuse the name with
+redfleet init, join and apply. The command shows what it will delete and prompts for confirmation.
 
-It refuses while an agent or a coordinator of the fleet lives. No file on any machine is touched: data and keys
-stay. A machine that kept /var/lib/redfleet and is to join the new fleet has to have that folder moved away.
+It is refused while any agent or coordinator of the fleet is running. Data and key files on the nodes are not touched.
+Before an old node joins the new fleet, move its /var/lib/redfleet directory aside.
 
-It needs a token that may write all keys of the fleet, such as a management token.
+You need a token that can write all keys of the fleet, such as a management token.
 
-Exit codes: 0 removed, or nothing was there · 1 refused · 2 shown, and not agreed to · 5 somebody wrote
-meanwhile; run it again · 6 Consul cannot be reached.`,
+Exit codes: 0 removed, or nothing to remove · 1 refused · 2 not confirmed · 5 a record was written concurrently;
+run it again · 6 Consul is unreachable.`,
 		Example: `  redfleet fleet remove shop
   redfleet fleet remove shop --token-file management.token --yes`,
 		Args: args("FLEET"),
@@ -53,7 +53,7 @@ meanwhile; run it again · 6 Consul cannot be reached.`,
 	conn.flags(cmd)
 	_ = cmd.Flags().MarkHidden("fleet") // passed as the argument
 	out.flag(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -69,7 +69,7 @@ func removeFleet(cmd *cobra.Command, conn *connection, out output, yes bool) err
 		return err
 	}
 	if left.Nothing() {
-		return tellLeft(w, out, left, fmt.Sprintf("Consul holds nothing of fleet %s: its name is free\n", name))
+		return tellLeft(w, out, left, fmt.Sprintf("Consul has no records of fleet %s: its name is free\n", name))
 	}
 	if !out.json() {
 		if err := showLeft(w, left); err != nil {
@@ -80,15 +80,16 @@ func removeFleet(cmd *cobra.Command, conn *connection, out output, yes bool) err
 		return errors.Join(tellLeft(w, out, left, ""), err)
 	}
 	if !yes && (out.json() || !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Remove this from Consul?")) {
-		return errors.Join(tellLeft(w, out, left, ""), &exitError{exitPending, errors.New("nothing was removed; --yes removes without asking")})
+		return errors.Join(tellLeft(w, out, left, ""), &exitError{exitPending, errors.New("nothing was removed; use --yes to skip the confirmation prompt")})
 	}
 	if err := left.Remove(ctx, client); errors.Is(err, consul.ErrConflict) {
-		return fmt.Errorf("%w; something of the fleet was written just now, and what had not been removed by then is still there: look whether an agent came back, and run this again", err)
+		return fmt.Errorf("%w; a record of the fleet was written concurrently, so the removal is incomplete: check whether an agent "+
+			"came back online, and run this again", err)
 	} else if err != nil {
 		return err
 	}
-	return tellLeft(w, out, left, fmt.Sprintf("removed; a new fleet can be named %s: redfleet init --fleet %s …\n"+
-		"On a machine that is to join it and was in the old one, move /var/lib/redfleet away first.\n", name, name))
+	return tellLeft(w, out, left, fmt.Sprintf("removed; a new fleet can be named %s: redfleet init --fleet %s …\nBefore an old node "+
+		"joins the new fleet, move its /var/lib/redfleet aside.\n", name, name))
 }
 
 // showLeft prints what would be removed and the consequences.
@@ -97,11 +98,11 @@ func showLeft(w io.Writer, l *uninstalled.Left) error {
 	for _, n := range l.Nodes {
 		nodes = append(nodes, n.Node+" at "+n.Address)
 	}
-	_, err := fmt.Fprintf(w, `of fleet %s Consul holds %s below redfleet/%s/, redfleet/%[3]s.groups/ and redfleet/%[3]s.revisions/:
+	_, err := fmt.Fprintf(w, `fleet %s has %s in Consul under redfleet/%s/, redfleet/%[3]s.groups/ and redfleet/%[3]s.revisions/:
   groups    %s
   nodes     %s
   services  %s
-The sealed passwords of the groups are among them, and with the records nothing but the machines' own files has them.
+These include the encrypted group passwords. After the removal, the only copies are in the nodes' local files.
 `, l.Fleet, count(len(l.Keys), "record"), l.Fleet, orNone(l.Groups), orNone(nodes), orNone(l.Services))
 	return err
 }

@@ -15,7 +15,7 @@ type gateList []fleet.Gate
 
 func skipGateFlag(cmd *cobra.Command, gates *[]fleet.Gate) {
 	all := gateNames(fleet.Gates())
-	cmd.Flags().Var((*gateList)(gates), "skip-gate", "a `GATE` that a rollout passes over, or several with commas: "+strings.Join(all, ", "))
+	cmd.Flags().Var((*gateList)(gates), "skip-gate", "skip this `GATE` in a rolling restart, or several separated by commas: "+strings.Join(all, ", "))
 	choices(cmd, "skip-gate", all)
 }
 
@@ -34,7 +34,7 @@ func (l *gateList) Set(text string) error {
 	all := gateNames(fleet.Gates())
 	for name := range strings.SplitSeq(strings.ToLower(text), ",") {
 		if name = strings.TrimSpace(name); !slices.Contains(all, name) {
-			return fmt.Errorf("the gates are %s, and not %q%s", strings.Join(all, ", "), name, didYouMean(name, all))
+			return fmt.Errorf("valid gates are %s, not %q%s", strings.Join(all, ", "), name, didYouMean(name, all))
 		}
 		*l = append(*l, fleet.Gate(name))
 	}

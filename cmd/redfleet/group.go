@@ -5,7 +5,7 @@ import "github.com/spf13/cobra"
 func newGroup() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "group",
-		Short: "Open a group to a token of its own, or take it out of a fleet",
+		Short: "Print a group's ACL policy, remove a group, or purge its data",
 		Example: `  redfleet group policy sessions
   redfleet group remove sessions`,
 	})

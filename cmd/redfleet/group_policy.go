@@ -13,13 +13,13 @@ func newGroupPolicy() *cobra.Command {
 	var operator bool
 	cmd := &cobra.Command{
 		Use:   "policy GROUP",
-		Short: "Print a policy for Consul's ACL that opens one group, and no other",
-		Long: `Prints the policy for people who may look at one group: redfleet status, verify and events, each with the group's
-name. With --operator they also have the role operator in it, and may read its sealed password. It changes
-nothing. redfleet role policy has all roles, and makes tokens too.
+		Short: "Print a Consul ACL policy scoped to one group",
+		Long: `Prints a policy for read access to one group: redfleet status, verify and events, each with the group's name.
+--operator also grants the role operator in the group and read access to its encrypted password. This command changes
+nothing. redfleet role policy supports all roles and can also create tokens.
 
-Such a token reads the group's folder in Consul, which the coordinator that leads keeps up to date. Where none
-leads it shows nothing, while a token for the whole fleet still does.`,
+A token with this policy reads the group's key prefix in Consul, which the leader coordinator keeps up to date. If no
+coordinator is leader, it shows nothing, whereas a fleet-wide token still works.`,
 		Example: `  redfleet group policy sessions | consul acl policy create -name sessions-viewer -rules -
   consul acl token create -policy-name sessions-viewer`,
 		Args:              args("GROUP"),
@@ -38,7 +38,7 @@ leads it shows nothing, while a token for the whole fleet still does.`,
 		},
 	}
 	conn.flags(cmd)
-	cmd.Flags().BoolVar(&operator, "operator", false, "also operate the group, and read the sealed password")
+	cmd.Flags().BoolVar(&operator, "operator", false, "also allow operating the group and reading its encrypted password")
 	return cmd
 }
 

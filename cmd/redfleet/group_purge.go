@@ -31,20 +31,20 @@ func newGroupPurge() *cobra.Command {
 	var f groupRemoveFlags
 	cmd := &cobra.Command{
 		Use:   "purge GROUP",
-		Short: "Delete the data that a group left when it was removed",
-		Long: `Has the agents delete the folders of a group that redfleet group remove has taken out of the fleet. This cannot be
-taken back. It names the nodes that hold data, and wants the group's name typed once more.
+		Short: "Delete the data files of a removed group",
+		Long: `Deletes the data directories of a group that was removed with redfleet group remove. This cannot be undone. The command
+lists the nodes that have data, and prompts you to type the group's name.
 
-A machine that is off keeps its copy; run this again when it is back.
+An offline node keeps its copy; run the command again when its agent is back.
 
-Exit codes: 0 asked for, with --wait done, or there is nothing to delete · 1 refused · 2 shown, and not agreed to ·
-6 Consul cannot be reached, or --timeout is over.`,
+Exit codes: 0 submitted (with --wait, completed), or nothing to delete · 1 refused · 2 not confirmed ·
+6 Consul is unreachable, or --timeout expired.`,
 		Example: `  redfleet group purge sessions --wait
   redfleet group purge sessions --yes -o json`,
 		Args: args("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.out.json() && !f.yes {
-				return usagef("it asks before it changes anything, which -o json leaves no room for; give --yes too")
+				return usagef("cannot prompt for confirmation with -o json; add --yes")
 			}
 			p, err := f.purge(cmd, args[0])
 			if err != nil {
@@ -54,7 +54,7 @@ Exit codes: 0 asked for, with --wait done, or there is nothing to delete · 1 re
 				return writeJSON(cmd.OutOrStdout(), p)
 			}
 			if p.Outcome == "" {
-				p.Outcome = "operation " + p.ID + " is made; follow it with: redfleet operations --watch"
+				p.Outcome = "operation " + p.ID + " submitted; follow it with: redfleet operations --watch"
 			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), p.Outcome)
 			return err
@@ -62,7 +62,7 @@ Exit codes: 0 asked for, with --wait done, or there is nothing to delete · 1 re
 	}
 	f.conn.flags(cmd)
 	f.out.flag(cmd)
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 	f.patience.flags(cmd, untilDone, 5*time.Minute)
 	return cmd
 }
@@ -75,22 +75,22 @@ func (f *groupRemoveFlags) purge(cmd *cobra.Command, group string) (purged, erro
 	}
 	defer e.client.Close()
 	if e.now.Spec == nil {
-		return p, fmt.Errorf("Consul has no spec of fleet %q, so nothing says which groups are in use; nothing was changed", e.name)
+		return p, fmt.Errorf("Consul has no spec of fleet %q, so the groups in use are unknown; nothing was changed", e.name)
 	}
 	if e.now.Has(group) {
-		return p, fmt.Errorf("the fleet has a group %q; nothing was changed; first: redfleet group remove %s --wait", group, group)
+		return p, fmt.Errorf("group %q is still in the fleet; nothing was changed; first run: redfleet group remove %s --wait", group, group)
 	}
 	if p.Nodes, p.Away = removal.Purges(e.now, group); len(p.Nodes) == 0 {
-		p.Phase, p.Outcome = fleet.RequestDone, fmt.Sprintf("no agent that reports has data of a group %q; nothing to delete", group)
+		p.Phase, p.Outcome = fleet.RequestDone, fmt.Sprintf("no online node has data of group %q; nothing to delete", group)
 		if len(p.Away) > 0 {
-			p.Outcome += "; away, with data: " + strings.Join(p.Away, ", ")
+			p.Outcome += "; offline nodes with data: " + strings.Join(p.Away, ", ")
 		}
 		return p, nil
 	}
 	if !f.yes {
-		fmt.Fprintf(cmd.ErrOrStderr(), "The data of group %s on %s is deleted for good. Type the group's name to go on: ", group, strings.Join(p.Nodes, ", "))
+		fmt.Fprintf(cmd.ErrOrStderr(), "The data of group %s on %s will be permanently deleted. Type the group's name to continue: ", group, strings.Join(p.Nodes, ", "))
 		if !typed(bufio.NewReader(cmd.InOrStdin()), group) {
-			return p, &exitError{exitPending, errors.New("the group was not named, and nothing was changed; without a terminal give --yes")}
+			return p, &exitError{exitPending, errors.New("the group name was not confirmed; nothing was changed; in a script, use --yes")}
 		}
 	}
 	r := operation.New(ulid.Make().String(), who(cmd.Context()), time.Now(), fleet.RequestPurge, []string{group})

@@ -28,25 +28,25 @@ func newGroupRemove() *cobra.Command {
 	var f groupRemoveFlags
 	cmd := &cobra.Command{
 		Use:   "remove GROUP",
-		Short: "Stop a group and take it out of the fleet; its data is kept",
-		Long: `Stops all that a group runs, its sentinels and replicas first and its master last, takes its entries out of
-Consul's catalog and the group out of the spec. It shows first what is stopped, and asks.
+		Short: "Stop a group and remove it from the fleet, keeping its data files",
+		Long: `Stops all instances of a group, sentinels and replicas first and the master last, and removes the group from the Consul
+catalog and the spec. The command shows what it will stop and prompts for confirmation.
 
-Every data folder stays where it is, and is named. A group of the same name that is applied later is made over
-that data. To have one begin without, first run redfleet group purge, or give it another name. A generated password
-goes with the group: clients of one that is made again need the new one. A cluster keeps its slots and masters,
-so it needs the same number of shards, and the nodes that have its data.
+The data directories are kept and listed. A later group with the same name reuses that data. To start empty, run
+redfleet group purge first, or choose another name. A generated password is deleted with the group, so clients of a
+recreated group need the new one. A cluster keeps its slots and masters, so it must be recreated with the same number
+of shards and the nodes that have its data.
 
-The coordinator does all that; this command may end before. A machine that is off hears of it when it is back.
+The coordinator does the work, even if this command exits. An offline node applies the removal when it returns.
 
-Exit codes: 0 asked for, with --wait done · 1 refused · 2 shown, and not agreed to · 5 somebody changed the spec
-just now · 6 Consul cannot be reached, or --timeout is over.`,
+Exit codes: 0 submitted (with --wait, completed) · 1 refused · 2 not confirmed · 5 the spec was changed concurrently ·
+6 Consul is unreachable, or --timeout expired.`,
 		Example: `  redfleet group remove sessions --wait
   redfleet group remove sessions --yes -o json`,
 		Args: args("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.out.json() && !f.yes {
-				return usagef("it asks before it changes anything, which -o json leaves no room for; give --yes too")
+				return usagef("cannot prompt for confirmation with -o json; add --yes")
 			}
 			return f.run(cmd, args[0])
 		},
@@ -54,7 +54,7 @@ just now · 6 Consul cannot be reached, or --timeout is over.`,
 	}
 	f.conn.flags(cmd)
 	f.out.flag(cmd)
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 	f.patience.flags(cmd, untilDone, 15*time.Minute)
 	return cmd
 }
@@ -74,7 +74,7 @@ func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
 	if len(p.Refused) > 0 {
 		return fmt.Errorf("nothing was changed:\n  %s", strings.Join(p.Refused, "\n  "))
 	}
-	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Stop this group and take it out of the fleet?") {
+	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Stop this group and remove it from the fleet?") {
 		return &exitError{exitPending, errors.New("nothing was changed")}
 	}
 	spec := fleet.SpecRecord{Format: fleet.Format, Spec: fleet.Spec{Fleet: fleet.FleetSpec{Name: e.name}}}
@@ -86,8 +86,8 @@ func (f *groupRemoveFlags) run(cmd *cobra.Command, group string) error {
 		return err
 	}
 	if !f.out.json() {
-		fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n"+
-			"take the group out of your spec file too: the next apply of it would make the group again\n", r.ID, e.name)
+		fmt.Fprintf(cmd.OutOrStdout(), "operation %s submitted; follow it with: redfleet operations --fleet %s --watch\nremove the "+
+			"group from your spec file too, or the next apply will recreate it\n", r.ID, e.name)
 	}
 	if f.patience.wait {
 		if r, err = awaitRequest(cmd.Context(), e.client, e.name, r, f.patience.timeout, cmd.ErrOrStderr()); err != nil {
