@@ -35,10 +35,10 @@ func Handler() http.Handler {
 		content, err := files.ReadFile("files/" + name)
 		switch {
 		case err != nil:
-			http.Error(w, "there is no such file; the page is at /, and the API at /v1/", http.StatusNotFound)
+			http.Error(w, "not found; the web UI is at / and the API at /v1/", http.StatusNotFound)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			h.Set("Allow", "GET, HEAD")
-			http.Error(w, "the page is only read; the API is at /v1/", http.StatusMethodNotAllowed)
+			http.Error(w, "method not allowed; the API is at /v1/", http.StatusMethodNotAllowed)
 		default:
 			h.Set("Content-Type", types[path.Ext(name)])
 			// Always revalidate, so that files of two releases are never mixed.

@@ -147,7 +147,7 @@ func TestShardsLong(t *testing.T) {
 		t.Errorf("exit code %d, or another shard's master has moved:\n%s", exit, text)
 	}
 	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
-	s.Await(pagetest.Says(`[aria-label="Backups"]`, "is followed"))
+	s.Await(pagetest.Says(`[aria-label="Backups"]`, "recording"))
 	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // last verified backup
 	fitsAPhone(t, s.Page, "#/group/main")
 }

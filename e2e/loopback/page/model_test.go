@@ -156,7 +156,7 @@ func TestEveryTextLong(t *testing.T) {
 		staysText(t, p, "main")
 	}
 	holds(t, p, "users are listed with their rules", pagetest.Says("main", "users.checkout.commands")+"&&"+pagetest.Says("main", "/checkout.pass")+"&&!"+pagetest.Says("main", "[object"))
-	holds(t, p, "it says that nobody leads", pagetest.Says(`[data-banner="leader"]`, "This picture is"))
+	holds(t, p, "it says that nobody leads", pagetest.Says(`[data-banner="leader"]`, "The data shown is"))
 	staysText(t, p, `[data-banner="halted"]`)
 	p.Ask(pagetest.Button("restart"))
 	staysText(t, p, "dialog .printed")
@@ -165,5 +165,5 @@ func TestEveryTextLong(t *testing.T) {
 	p.Close()
 	fitsAPhone(t, p, views...)
 	p.Go("#/%")
-	holds(t, p, "a broken address is said to be one", pagetest.Says("h1", "No such view"))
+	holds(t, p, "a broken address is said to be one", pagetest.Says("h1", "Page not found"))
 }

@@ -95,7 +95,7 @@ func (s *site) usersText() {
 		staysText(s.t, s.Page, where)
 	}
 	visit(s.Page, "#/audit")
-	holds(s.t, s.Page, "the audit log names the page", pagetest.Says(`[data-audit="operations pause"] [data-title="Through"]`, "page"))
+	holds(s.t, s.Page, "the audit log names the page", pagetest.Says(`[data-audit="operations pause"] [data-title="Via"]`, "page"))
 	holds(s.t, s.Page, "it names the operation", pagetest.Says(`[data-audit="restart"]`, "operation "+s.operations(fleet.RequestRollout)[0].ID))
 	s.Go("#/settings")
 	s.Await(pagetest.Says(".spec", "<b>bold</b>"))

@@ -122,7 +122,7 @@ func (s *site) foreignPage() {
 // saysItsAge checks that the UI shows the age of its data while the coordinator or Consul is down.
 func (s *site) saysItsAge() {
 	ages := func(banner string) {
-		s.Await(fmt.Sprintf(`Number(/picture is (\d+) s old/.exec(document.querySelector('[data-banner=%q]')?.innerText)?.[1]) >= 3`, banner))
+		s.Await(fmt.Sprintf(`Number(/data shown is (\d+) s old/.exec(document.querySelector('[data-banner=%q]')?.innerText)?.[1]) >= 3`, banner))
 		holds(s.t, s.Page, "the last picture stays", pagetest.Has(`.stale [data-group="main"]`)+"&&"+pagetest.Says(".pulse", "not live"))
 	}
 	s.Run("lab", "kill", "n1", "--only", "coordinator")

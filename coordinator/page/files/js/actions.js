@@ -28,9 +28,9 @@ export const restart = (g) => button({
 
 export function drain(n, kind) {
   const [verb, label, says] = n.drained
-    ? ['undrain', 'Undrain', `The servers on ${n.name} may be promoted again. This waits until they are in step. No master is moved back.`]
-    : ['drain', 'Drain', `Every master on ${n.name} moves to another node by a planned failover, and none is promoted there until you undrain it. `
-      + 'Its replicas and sentinels go on. It is refused where a group could not do without the node.'];
+    ? ['undrain', 'Undrain', `The servers on ${n.name} become eligible for promotion again. The command waits until they are in sync. Masters are not moved back.`]
+    : ['drain', 'Drain', `Every master on ${n.name} is switched over to another node, and its servers are not promoted until you undrain it. `
+      + 'Its replicas and sentinels keep running. The drain is refused if a group cannot tolerate losing the node.'];
   return button({ verb, label, says, title: `${label} ${n.name}`, command: `redfleet ${verb} ${n.name}`, body: { node: n.name } }, undefined, { class: kind });
 }
 
@@ -40,8 +40,8 @@ export function hold(o) {
   }, o.groups?.length === 1 ? o.groups[0] : undefined, { class: 'small' });
   return [
     o.paused || o.halted
-      ? one('resume', 'Resume', 'It goes on where it was, from what the coordinator sees then.')
-      : one('pause', 'Pause', 'The coordinator takes no further step of it until it is resumed. What was done stays, and other operations on the same groups wait behind it.'),
-    o.phase === 'made' && one('abort', 'Abort', 'It ends, and the spec says again what it said before. This is refused once it has changed something.'),
+      ? one('resume', 'Resume', 'The operation continues where it stopped, based on the current state of the fleet.')
+      : one('pause', 'Pause', 'The operation stops until you resume it. Completed steps are kept, and other operations on the same groups wait for it.'),
+    o.phase === 'made' && one('abort', 'Abort', 'The operation is aborted and the spec is reverted. This is refused if the operation has already made changes.'),
   ];
 }

@@ -26,11 +26,11 @@ async function call(path, { body, accept, signal } = {}) {
   try {
     answer = await fetch(`v1/${path}`, { method: body ? 'POST' : 'GET', body: JSON.stringify(body), headers, signal, cache: 'no-store' });
   } catch {
-    throw new Refusal(0, { error: 'the coordinator does not answer' });
+    throw new Refusal(0, { error: 'the coordinator is not responding' });
   }
   if (answer.ok) return answer;
   const told = await answer.json().catch(() => null);
-  throw new Refusal(answer.status, told?.error ? told : { error: `the answer was ${answer.status} ${answer.statusText}` });
+  throw new Refusal(answer.status, told?.error ? told : { error: `unexpected response: ${answer.status} ${answer.statusText}` });
 }
 
 export const get = (path, query, signal) => call(query ? `${path}?${new URLSearchParams(query)}` : path, { signal });

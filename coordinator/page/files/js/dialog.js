@@ -37,7 +37,7 @@ async function give(r) {
       if ('exit' in line) return show(r, { step: 'ended', exit: line.exit, error: line.error && { message: line.error, advice: line.do } });
       show(r, line.question && { step: 'question', question: line.question });
     }
-    throw new Error('the connection was lost. What the coordinator has begun goes on: see Operations');
+    throw new Error('the connection was lost. An operation that has started keeps running: see Operations');
   } catch (error) {
     show(r, { step: 'ended', error });
   }
@@ -76,15 +76,15 @@ function choices(r) {
   // The second click of a double click may land here.
   const agree = (f) => (e) => e.detail < 2 && f();
   if (r.step === 'confirm') return [button('Cancel', 'no', close), button(r.label, 'yes', agree(() => give(r)), 'primary')];
-  if (r.step === 'running') return [status('busy', 'Running. What has begun goes on if you close this.'), button('Close', 'close', close)];
+  if (r.step === 'running') return [status('busy', 'Running. Closing this dialog does not stop an operation that has started.'), button('Close', 'close', close)];
   if (r.step === 'ended') return [ending(r), button('Close', 'close', close)];
   if (yesOrNo.test(r.printed)) return [button('No', 'no', () => answer(r, 'n')), button('Yes', 'yes', agree(() => answer(r, 'y')), 'primary')];
   return [h('input', { 'aria-label': 'Your answer', autocomplete: 'off', autocapitalize: 'off', spellcheck: 'false' }), button('Cancel', 'no', close),
-    h('button.primary', { 'data-answer': 'text', onclick: () => answer(r, dialog.querySelector('input').value) }, 'Answer')];
+    h('button.primary', { 'data-answer': 'text', onclick: () => answer(r, dialog.querySelector('input').value) }, 'Submit')];
 }
 
 function ending(r) {
   if (r.exit === 0) return status('good', 'Done');
-  if (r.declined) return status('idle', 'Nothing was done');
+  if (r.declined) return status('idle', 'Nothing was changed');
   return r.exit !== undefined && h('span.status.dim', `Exit code ${r.exit}`);
 }

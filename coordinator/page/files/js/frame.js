@@ -11,7 +11,7 @@ export const stale = () => Boolean(state.lost || state.fleet?.away);
 
 export function bar(current) {
   return h('header.bar',
-    h('button.skip', { type: 'button', onclick: () => document.querySelector('h1')?.focus() }, 'Skip to the content'),
+    h('button.skip', { type: 'button', onclick: () => document.querySelector('h1')?.focus() }, 'Skip to content'),
     h('a.brand', { href: '#/' }, h('img', { src: 'icon.svg', alt: '', width: 18, height: 18 }), h('span.dim', 'redfleet'), h('span', state.self?.fleet)),
     state.fleet && tabs(current),
     state.self && h('div.session', pulse(), who()));
@@ -40,7 +40,7 @@ function pulse() {
 
 function who() {
   const { acl, name, role } = state.self;
-  if (!acl) return h('span.who.dim', { title: 'Consul has no ACL: whoever reaches this page may do everything' }, 'no ACL');
+  if (!acl) return h('span.who.dim', { title: 'Consul ACLs are disabled: anyone who can reach the web UI has full access' }, 'no ACL');
   return [
     h('span.who', { title: name }, token.get() ? name : 'anonymous'),
     h('span.tag', role || 'some groups'),
@@ -53,12 +53,12 @@ export function banners() {
   // Only the first words are announced: the age changes each second.
   const banner = (name, tone, title, ...text) => h('p.banner', { key: name, class: tone, 'data-banner': name },
     mark(tone), h('span', h('strong', { role: 'alert' }, title), text.map((t) => t && ` ${t}`)));
-  const age = known(fleet?.as_of) && `This picture is ${span(now() - Date.parse(fleet.as_of))} old, from ${clock(fleet.as_of, now())}.`;
-  if (lost?.resting) return now() - Date.parse(fleet.as_of) > 5000 && banner('lost', 'busy', 'Connecting again.', age);
-  if (lost) return banner('lost', 'warn', sentence(lost.message), age, sentence(lost.advice), 'The page keeps trying; every other coordinator serves it too.');
-  if (fleet?.away) return banner('away', 'warn', 'Consul is away.', age, 'Redis and its failovers go on without it.', `(${fleet.away})`);
+  const age = known(fleet?.as_of) && `The data shown is ${span(now() - Date.parse(fleet.as_of))} old, from ${clock(fleet.as_of, now())}.`;
+  if (lost?.resting) return now() - Date.parse(fleet.as_of) > 5000 && banner('lost', 'busy', 'Reconnecting.', age);
+  if (lost) return banner('lost', 'warn', sentence(lost.message), age, sentence(lost.advice), 'Retrying. You can also open the web UI on a different coordinator.');
+  if (fleet?.away) return banner('away', 'warn', 'Cannot reach Consul.', age, 'Redis keeps serving and can still fail over.', `(${fleet.away})`);
   return [
-    fleet?.leader === '' && banner('leader', 'warn', 'No coordinator leads.', age, 'Operations wait until one does. Redis and its failovers go on.'),
-    fleet?.halted && banner('halted', 'bad', 'The coordinators write nothing.', sentence(fleet.halted)),
+    fleet?.leader === '' && banner('leader', 'warn', 'No coordinator is leader.', age, 'Operations wait until one is elected. Redis keeps serving and can still fail over.'),
+    fleet?.halted && banner('halted', 'bad', 'The coordinators have halted.', sentence(fleet.halted)),
   ];
 }

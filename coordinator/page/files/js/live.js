@@ -67,7 +67,7 @@ async function read(ended) {
       first = false;
       take(picture);
     }
-    return new Refusal(0, { error: 'the coordinator does not answer' });
+    return new Refusal(0, { error: 'the coordinator is not responding' });
   } finally {
     clearTimeout(timer);
     ended.removeEventListener('abort', end);

@@ -21,7 +21,7 @@ const routes = [
   ['audit', auditView, 'audit'], ['sign-in', signInView],
 ];
 
-const unknownView = () => [heading('No such view'), empty(['This address leads nowhere. ', h('a', { href: '#/' }, 'See the fleet'), '.'])];
+const unknownView = () => [heading('Page not found'), empty(['There is no page at this address. ', h('a', { href: '#/' }, 'Go to the fleet overview'), '.'])];
 
 function wordsOf(hash) {
   try {

@@ -102,5 +102,5 @@ export function fetched(name, stamp, read, show) {
   return doc.value === undefined ? empty('Loading…') : show(doc.value);
 }
 
-export const checks = (failed) => table(['Check.tight', 'Seen.wide', 'Wanted.wide'], failed.map((c) => (
+export const checks = (failed) => table(['Check.tight', 'Observed.wide', 'Expected.wide'], failed.map((c) => (
   { key: c.name, 'data-check': c.name, cells: [status('bad', c.name), c.seen, h('span.dim', c.want)] })));

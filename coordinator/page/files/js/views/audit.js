@@ -8,7 +8,7 @@ const command = (a) => [a.verb, ...a.args].join(' ');
 
 export function auditView() {
   const read = async () => (await (await get('audit')).json()).entries.sort((a, b) => (a.id < b.id ? 1 : -1));
-  const show = (all) => paged('audit', filtered(all, (a) => [command(a), a.who, a.accessor, a.from, a.via, a.groups, a.operations, a.plan]), entries, 'Nobody has changed anything yet.');
+  const show = (all) => paged('audit', filtered(all, (a) => [command(a), a.who, a.accessor, a.from, a.via, a.groups, a.operations, a.plan]), entries, 'No audit entries yet.');
   return [heading('Audit log', filter('entries')), fetched('audit', newestEvent(), read, show)];
 }
 
@@ -17,6 +17,6 @@ function details(a) {
   return [...(a.changes ?? []), made].map((line) => line && h('p.reason', line));
 }
 
-const entries = (some) => table(['When.tight', 'What.lead', 'Who', 'From', 'Through.tight'], some.map((a) => ({
+const entries = (some) => table(['Time.tight', 'Command.lead', 'User', 'Source', 'Via.tight'], some.map((a) => ({
   key: a.id, 'data-audit': a.verb, cells: [time(a.at), [h('code', command(a)), details(a)], h('span', { title: a.accessor }, a.who), h('span.addr', a.from), a.via],
 })));

@@ -17,16 +17,16 @@ export function eventsView(group) {
     changed();
   };
   return [
-    heading(group ? `Events of ${group}` : 'Events',
-      h('div.actions', h('label.check', h('input', { id: 'sentinels', type: 'checkbox', checked: withSentinels, onchange }), 'Sentinels’ own'), filter('events'))),
-    paged('events', filtered(chosen, (e) => [e.what, e.why, e.who, e.node, e.group, e.kind]), (some) => eventList(some, group), 'Nothing has happened yet.'),
+    heading(group ? `Events for ${group}` : 'Events',
+      h('div.actions', h('label.check', h('input', { id: 'sentinels', type: 'checkbox', checked: withSentinels, onchange }), 'Sentinel events'), filter('events'))),
+    paged('events', filtered(chosen, (e) => [e.what, e.why, e.who, e.node, e.group, e.kind]), (some) => eventList(some, group), 'No events yet.'),
   ];
 }
 
 export function recentEvents(about, group) {
   const events = state.events.all().filter((e) => !sighting(e) && about(e)).slice(0, 6);
   return section('Recent events', h('a', { href: group ? address('events', group) : address('events') }, 'All events'),
-    events.length ? eventList(events, group) : empty('None are kept.'));
+    events.length ? eventList(events, group) : empty('No recent events.'));
 }
 
 /** eventList leaves out the name of the group whose view it is in. */

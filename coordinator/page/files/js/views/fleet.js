@@ -16,16 +16,16 @@ export function fleetView() {
   return [
     heading(headline(groups, unwell)),
     h('div.sums.panel',
-      sum('Groups', groups, { bad: 'down', warn: 'degraded', busy: 'coming up', good: 'serving' }),
+      sum('Groups', groups, { bad: 'down', warn: 'degraded', busy: 'starting', good: 'serving' }),
       sum('Nodes', nodes, { bad: 'failing', warn: 'with an instance down', idle: 'drained', good: 'ok' }),
       lastFailover()),
     h('div.columns',
       h('div',
         state.fleet.failed?.length > 0 && section('Failed checks', null, checks(state.fleet.failed)),
-        section('Groups', filter('groups'), paged('groups', listed, groupTable, 'There is no group yet. redfleet apply FILE makes the first.'))),
+        section('Groups', filter('groups'), paged('groups', listed, groupTable, 'No groups yet. Create one with redfleet apply FILE.'))),
       h('div',
-        unwell.length > 0 && section('Nodes to look at', more('nodes', unwell), h('ul.list.panel', unwell.slice(0, few).map(sickNode))),
-        running.length > 0 && section('Under way', more('operations', running), operationList(running.slice(0, few))),
+        unwell.length > 0 && section('Unhealthy nodes', more('nodes', unwell), h('ul.list.panel', unwell.slice(0, few).map(sickNode))),
+        running.length > 0 && section('In progress', more('operations', running), operationList(running.slice(0, few))),
         recentEvents(() => true))),
   ];
 }
@@ -39,10 +39,10 @@ function headline(groups, unwell) {
   const some = (list, one, many) => (all === 1 ? `${list[0].name} ${one}` : `${number(list.length)} of ${count(all, 'group')} ${list.length === 1 ? one : many}`);
   if (groups.bad.length) return some(groups.bad, 'is down', 'are down');
   if (groups.warn.length) return some(groups.warn, 'is degraded', 'are degraded');
-  if (groups.busy.length) return some(groups.busy, 'is coming up', 'are coming up');
+  if (groups.busy.length) return some(groups.busy, 'is starting', 'are starting');
   if (!all) return 'No groups';
   const serves = all === 1 ? `${groups.good[0].name} is serving` : `All ${number(all)} groups are serving`;
-  return unwell.length ? `${serves}; ${count(unwell.length, 'node needs', 'nodes need')} a look` : serves;
+  return unwell.length ? `${serves}; ${count(unwell.length, 'node needs', 'nodes need')} attention` : serves;
 }
 
 function sum(title, sorted, words) {
@@ -56,7 +56,7 @@ function sum(title, sorted, words) {
 function lastFailover() {
   const e = state.events.all().find((event) => event.kind === 'failover');
   return h('div.sum.last',
-    h('p', h('span.figure', e ? span(now() - Date.parse(e.at)) : 'No'), h('span.dim', e ? 'since the last failover' : 'failover among the recent events')),
+    h('p', h('span.figure', e ? span(now() - Date.parse(e.at)) : 'No'), h('span.dim', e ? 'since the last failover' : 'recent failovers')),
     e && h('p.legend', h('span', link('group', e.group), `: ${e.what}`), h('a.replay', { href: address('replay', e.group, e.id) }, 'Replay')));
 }
 

@@ -11,7 +11,7 @@ import { topology } from './topology.js';
 
 export function groupView(name) {
   const g = state.groups.get(name);
-  if (!g) return [heading(name), empty('The fleet has no such group, or your token does not open it.')];
+  if (!g) return [heading(name), empty('This group does not exist, or your token has no access to it.')];
   const about = (e) => groupsOf(e).includes(name);
   const running = state.operations.all().filter((o) => underWay(o) && o.groups.includes(name));
   const failovers = failoversOf(name);
@@ -23,10 +23,10 @@ export function groupView(name) {
       h('div',
         section('Topology', h('span.dim', [g.topology, g.spec?.engine].filter(Boolean).join(' · ')), topology(g)),
         g.failed?.length > 0 && section('Failed checks', null, checks(g.failed)),
-        section('What each machine last said', null, paged('nodes', nodes, (some) => nodeTable(some, name), 'No machine has reported.', 20)),
+        section('Nodes', null, paged('nodes', nodes, (some) => nodeTable(some, name), 'No node has reported.', 20)),
         g.spec && section('Settings', null, facts(settings(g.spec).filter(([key]) => key !== 'name')))),
       h('div',
-        running.length > 0 && section('Under way', null, operationList(running)),
+        running.length > 0 && section('In progress', null, operationList(running)),
         g.backup && section('Backups', g.backup.late && status('bad', 'late'), facts(backups(g.backup))),
         failovers.length > 0 && section('Failovers', null, paged('failovers', failovers, (some) => eventList(some, name), '', 3)),
         recentEvents((e) => about(e) && e.kind !== 'failover', name))),
@@ -35,11 +35,11 @@ export function groupView(name) {
 
 function backups(b) {
   return [
-    ['last', ago(b.last?.at)],
-    ['last proven one', ago(b.proven?.at)],
-    ['log', b.log_followed ? 'is followed' : b.log_until && h('span', 'stopped ', ago(b.log_until))],
-    ['in the store', String(b.count)],
-    ['failing', b.error && status('bad', b.error)],
+    ['last backup', ago(b.last?.at)],
+    ['last verified backup', ago(b.proven?.at)],
+    ['backup log', b.log_followed ? 'recording' : b.log_until && h('span', 'stopped ', ago(b.log_until))],
+    ['stored backups', String(b.count)],
+    ['error', b.error && status('bad', b.error)],
   ];
 }
 

@@ -12,12 +12,12 @@ const labelsOf = (n) => Object.entries(n.labels ?? {}).map(([name, value]) => `$
 export function nodesView() {
   const nodes = filtered(sickFirst(state.nodes.all(), nodeTone),
     (n) => [n.name, n.address, n.zone, nodeHealth(n).word, n.problem, labelsOf(n), n.instances.map((i) => `${i.group} ${i.role ?? ''}`)]);
-  return [heading(count(state.nodes.size, 'node'), filter('nodes')), paged('nodes', nodes, nodeTable, 'No machine has reported. redfleet join adds one.')];
+  return [heading(count(state.nodes.size, 'node'), filter('nodes')), paged('nodes', nodes, nodeTable, 'No node has reported. Add one with redfleet join.')];
 }
 
 /** nodeTable tells of all that the machines run, or of one group's instances. */
 export function nodeTable(nodes, group) {
-  const columns = ['Node.lead', 'State.state', ...(group ? [] : ['Address', 'Zone']), 'Runs.wide', 'Said.tight', '.end'];
+  const columns = ['Node.lead', 'State.state', ...(group ? [] : ['Address', 'Zone']), 'Instances.wide', 'Last report.tight', '.end'];
   return table(columns, nodes.map((n) => {
     const { tone, word } = nodeHealth(n);
     const instances = n.instances.filter((i) => !group || i.group === group);
@@ -42,7 +42,7 @@ const runs = (i, named) => h('span.tag', { key: i.id, title: i.id, class: i.stat
 
 export function nodeView(name) {
   const n = state.nodes.get(name);
-  if (!n) return [heading(name), empty('The fleet has no such node, or your token does not open it.')];
+  if (!n) return [heading(name), empty('This node does not exist, or your token has no access to it.')];
   const { tone, word } = nodeHealth(n);
   const instances = (some) => table(['Instance.lead', 'Group', 'Role', 'State.state'], some.map((i) => ({
     key: i.id, cells: [h('span.name', i.id), link('group', i.group), roleOf(i),
@@ -53,8 +53,8 @@ export function nodeView(name) {
     n.problem && h('p.verdict', sentence(n.problem)),
     h('div.columns',
       h('div',
-        section('What it last said', h('span.dim', ago(n.said_at)), paged('instances', n.instances, instances, 'It runs nothing.')),
-        section('Machine', null, facts([
+        section('Last report', h('span.dim', ago(n.said_at)), paged('instances', n.instances, instances, 'No instances.')),
+        section('Details', null, facts([
           ['address', n.address], ['zone', n.zone], ['drained', n.drained && [`by ${n.drained.by}, `, ago(n.drained.at)]],
           ['engines', n.engines.map((e) => [e.name, e.version, e.problem].filter(Boolean).join(' ')).join(', ')],
           ...Object.entries(n.labels ?? {}).map(([label, value]) => [`labels.${label}`, value || '""']),

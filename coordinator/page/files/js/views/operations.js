@@ -10,8 +10,8 @@ export function operationsView() {
   const all = filtered(state.operations.all(), (o) => [o.id, o.kind, o.what, o.by, o.groups, o.outcome, operationHealth(o).word]);
   return [
     heading('Operations', filter('operations')),
-    section('Under way', null, paged('running', all.filter(underWay), operationList, 'Nothing is under way.', 20)),
-    section('Ended', null, paged('ended', all.filter((o) => !underWay(o)), ended, 'None has ended yet.')),
+    section('In progress', null, paged('running', all.filter(underWay), operationList, 'No operations in progress.', 20)),
+    section('Finished', null, paged('ended', all.filter((o) => !underWay(o)), ended, 'No finished operations yet.')),
   ];
 }
 
@@ -34,7 +34,7 @@ function running(o) {
     h('p.dim.fine', links('group', o.groups), o.groups.length > 0 && ' · ', `by ${o.by}, `, ago(o.at)));
 }
 
-const ended = (operations) => table(['Operation.lead', 'State.state', 'Groups', 'By', 'Asked.tight', 'Took.end'], operations.map((o) => ({
+const ended = (operations) => table(['Operation.lead', 'State.state', 'Groups', 'By', 'Requested.tight', 'Duration.end'], operations.map((o) => ({
   ...marked(o),
   cells: [[h('span.name', capital(o.what)), h('p.reason', o.outcome)], status(operationHealth(o).tone, operationHealth(o).word),
     o.groups.length > 0 && links('group', o.groups), o.by, time(o.at), span(Date.parse(o.since) - Date.parse(o.at))],

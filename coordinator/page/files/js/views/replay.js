@@ -21,11 +21,11 @@ export function replayView(group, event) {
   const stamp = e && now() - Date.parse(e.at) < lateNews ? state.events.all().find((other) => other.group === group)?.id ?? '' : '';
   const told = async () => (await get('replay', { group, ...(event && { event }), output: 'table' })).text();
   return [
-    heading(['A failover of ', link('group', group)]),
+    heading(['Failover of ', link('group', group)]),
     h('div.columns.replayed',
-      h('div', section('Replay', null, fetched('image', stamp, read, (src) => h('img.picture.panel', { src, alt: 'Its time line; the same follows in words' })))),
+      h('div', section('Replay', null, fetched('image', stamp, read, (src) => h('img.picture.panel', { src, alt: 'Failover timeline; a text version follows' })))),
       h('div',
-        section('Failovers', null, paged('failovers', failoversOf(group), (some) => eventList(some, group, event), 'None are kept.', 6)),
-        h('details', h('summary', 'The replay in words'), fetched('words', stamp, told, (text) => h('pre.spec.panel', text))))),
+        section('Failovers', null, paged('failovers', failoversOf(group), (some) => eventList(some, group, event), 'No recent failovers.', 6)),
+        h('details', h('summary', 'Text version'), fetched('words', stamp, told, (text) => h('pre.spec.panel', text))))),
   ];
 }

@@ -11,9 +11,9 @@ export function settingsView() {
     h('p.line', h('span.name', `Revision ${r.revision}`), h('span.dim', time(r.at))), h('p', r.summary), r.by && h('p.dim.fine', `${r.verb}, by ${r.by}`))));
   return [
     heading('Settings'),
-    h('p.verdict', 'To change them, edit the file and give it to ', h('code', 'redfleet apply'), '.'),
+    h('p.verdict', 'To change settings, edit the spec file and run ', h('code', 'redfleet apply'), '.'),
     h('div.columns',
       h('div', section('Spec', null, fetched('spec', newestEvent(), spec, (text) => h('pre.spec.panel', text)))),
-      h('div', section('History', null, fetched('history', newestEvent(), history, (all) => paged('history', all, revisions, 'No revision is kept.', 10))))),
+      h('div', section('History', null, fetched('history', newestEvent(), history, (all) => paged('history', all, revisions, 'No revisions.', 10))))),
   ];
 }

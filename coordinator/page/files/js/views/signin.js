@@ -8,7 +8,7 @@ function submit(e) {
   e.preventDefault();
   const secret = document.getElementById('token').value.trim();
   if (!/^[!-~]+$/.test(secret)) { // a header cannot carry it
-    state.view.mistake = { message: 'this is no token', advice: 'paste its secret alone, which is one word' };
+    state.view.mistake = { message: 'invalid token', advice: 'paste only the secret ID, without spaces' };
     changed();
     return;
   }
@@ -20,7 +20,7 @@ export function signInView() {
   const mistake = state.view.mistake ?? state.refused;
   return h('form.signin.panel', { onsubmit: submit },
     h('h1', { tabindex: -1 }, 'Sign in'),
-    h('p.dim', 'Your Consul token decides what you may see and do. It stays in this tab until you close it.'),
+    h('p.dim', 'Your Consul token determines your permissions. It is kept until you close this tab.'),
     mistake?.message && failure(mistake),
     h('label', { for: 'token' }, 'Consul token'),
     h('input', { id: 'token', type: 'password', autocomplete: 'off', required: true }),

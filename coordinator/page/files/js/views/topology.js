@@ -20,7 +20,7 @@ const band = (title, beside, cards) => h('div.band', { key: title }, h('div.capt
 const unheard = (g, node) => g.unheard?.includes(node);
 
 // While a group comes up, what is not there yet is no fault.
-const missing = (g, word) => (groupTone(g) === 'busy' ? ['busy', 'not yet'] : ['bad', word]);
+const missing = (g, word) => (groupTone(g) === 'busy' ? ['busy', 'pending'] : ['bad', word]);
 
 function tags(g, node) {
   const zone = state.nodes.get(node)?.zone;
@@ -38,7 +38,7 @@ function tree(g, shard) {
 
 function replica(g, shard, r) {
   const up = r.link === 'up';
-  const [tone, word] = up ? (r.lag_bytes ? ['warn', `${bytes(r.lag_bytes)} behind`] : ['good', 'in step']) : missing(g, unheard(g, r.node) ? 'not heard' : 'link down');
+  const [tone, word] = up ? (r.lag_bytes ? ['warn', `${bytes(r.lag_bytes)} behind`] : ['good', 'in sync']) : missing(g, unheard(g, r.node) ? 'not reporting' : 'link down');
   return h('li', { key: r.addr, class: !up && 'cut', 'data-replica': r.node, 'data-link': r.link },
     h('span.wire', { class: tone }, status(tone, word)),
     h('div.card', { class: !up && `absent ${tone}` },
@@ -47,7 +47,7 @@ function replica(g, shard, r) {
 }
 
 function sentinel(g, s) {
-  const [tone, word] = s.ok ? ['good', 'ok'] : missing(g, unheard(g, s.node) ? 'not heard' : 'down');
+  const [tone, word] = s.ok ? ['good', 'ok'] : missing(g, unheard(g, s.node) ? 'not reporting' : 'down');
   return h('li.card', { key: s.addr, class: !s.ok && `absent ${tone}`, 'data-sentinel': s.node }, h('p', link('node', s.node)), status(tone, word), h('p.addr', s.addr));
 }
 
@@ -70,7 +70,7 @@ function cluster(g) {
   const slots = (s) => ranges(s).reduce((all, r) => all + r.size, 0);
   const served = shards.filter((s) => s.master).reduce((all, s) => all + slots(s), 0);
   const one = (s) => h('div.band', { key: s.shard, 'data-shard': s.shard },
-    h('div.caption', h('h3', `Shard ${s.shard}`, s.leaves && h('span.tag', 'leaves')), h('span.dim.slots', { title: s.slots }, `${count(slots(s), 'slot')}${s.slots ? `: ${s.slots}` : ''}`)),
+    h('div.caption', h('h3', `Shard ${s.shard}`, s.leaves && h('span.tag', 'being removed')), h('span.dim.slots', { title: s.slots }, `${count(slots(s), 'slot')}${s.slots ? `: ${s.slots}` : ''}`)),
     tree(g, s));
   return [
     h('div.band',
@@ -78,7 +78,7 @@ function cluster(g) {
       h('div.slotmap', { 'aria-hidden': 'true' }, shards.flatMap((s) => ranges(s).filter((r) => r.size >= 16).map((r) => h('span', {
         class: shardTone(s), '--from': r.from / allSlots, '--size': r.size / allSlots,
       }, r.size > allSlots / 25 && s.shard)))),
-      g.would_not_survive?.length > 0 && h('p.dim', `It would not survive the loss of: ${g.would_not_survive.join(', ')}.`)),
-    paged('shards', sickFirst(shards, shardTone), (some) => some.map(one), 'It has no shards yet.', 12),
+      g.would_not_survive?.length > 0 && h('p.dim', `The cluster would not survive the loss of: ${g.would_not_survive.join(', ')}.`)),
+    paged('shards', sickFirst(shards, shardTone), (some) => some.map(one), 'No shards yet.', 12),
   ];
 }
