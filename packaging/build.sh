@@ -4,9 +4,9 @@
 #   packaging/build.sh deb    dist/redfleet_<version>-1_<arch>.deb
 #   packaging/build.sh rpm    dist/redfleet-<version>-1.<arch>.rpm
 #
-# GOARCH says for which machines. The same commit gives the same bytes, wherever
-# and whenever it is built: every date is the commit's (SOURCE_DATE_EPOCH), no path
-# of this machine gets in, and Go's own build id depends on the content alone.
+# GOARCH selects the architecture. The build is reproducible: all timestamps come from
+# the commit (SOURCE_DATE_EPOCH), no host paths are included, and Go's build ID
+# depends only on the content.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 umask 022
@@ -36,7 +36,7 @@ main() {
   keep
 }
 
-# keep puts the package in the place of an older one for the same machines.
+# keep moves the package to dist/, replacing older ones for the same architecture.
 keep() {
   local name
   name=$(basename "$STAGE"/out/*)
@@ -53,7 +53,7 @@ build() {
     go build -trimpath -buildvcs="$vcs" -ldflags "-s -w -X main.release=$VERSION" -o "$STAGE/redfleet" ./cmd/redfleet
 }
 
-# pages asks the commands themselves for their manual pages and completions.
+# pages generates the manual pages and shell completions.
 pages() {
   local redfleet=$STAGE/redfleet shell
   if [[ $ARCH != "$(go env GOHOSTARCH)" ]]; then
@@ -73,22 +73,21 @@ changelogs() {
   gzip -9nc >"$STAGE/changelog.Debian.gz" <<END
 redfleet ($VERSION-1) unstable; urgency=medium
 
-  * Built from the project's own tree; what changed for its users is in
+  * Built from the upstream source. User-visible changes are listed in
     /usr/share/doc/redfleet/changelog.gz.
 
  -- The redfleet maintainers <redfleet@users.noreply.github.com>  $(date --utc --date="@$SOURCE_DATE_EPOCH" -R)
 END
 }
 
-# copyright names everything that is linked into the binary, each with the notice
-# that its licence wants to see beside it.
+# copyright lists everything linked into the binary, with the required licence notices.
 copyright() {
   echo "redfleet: https://github.com/redfleet/redfleet"
   echo
   if [[ -e LICENSE ]]; then
     cat LICENSE
   else
-    echo "Copyright: the authors of redfleet. The project has not said yet under which licence it may be used."
+    echo "Copyright: the authors of redfleet. The project has not specified a licence yet."
   fi
   notice "Go's runtime and standard library" "$(go env GOROOT)"
   GOOS=linux GOARCH=$ARCH go list -deps -f \
@@ -108,19 +107,19 @@ notice() { # notice WHAT DIR
     fi
   done
   [[ $found == yes ]] || {
-    echo "$1 has no licence file in $2: say in packaging/build.sh where it is" >&2
+    echo "$1 has no licence file in $2: add its location to packaging/build.sh" >&2
     exit 1
   }
 }
 
-# text leaves out what every Debian has, as its policy (12.5) wants it.
+# text prints a licence, or refers to /usr/share/common-licenses (Debian Policy 12.5).
 text() {
   if grep -q 'TERMS AND CONDITIONS FOR USE, REPRODUCTION' "$1"; then
     echo "Apache License, Version 2.0: /usr/share/common-licenses/Apache-2.0, https://www.apache.org/licenses/LICENSE-2.0"
   elif grep -qi 'Mozilla Public License, \?version 2.0' "$1" && grep -q '^1\. Definitions' "$1"; then
     grep -i '^copyright' "$1" || true
     echo "Mozilla Public License, version 2.0: /usr/share/common-licenses/MPL-2.0, https://www.mozilla.org/MPL/2.0/"
-    echo "The source of this module is at the address that its name is, in the version that stands beside it."
+    echo "The source of this module is available at the module path and version shown above."
   else
     cat "$1"
   fi

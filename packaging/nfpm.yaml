@@ -1,6 +1,5 @@
-# What is in the packages; build.sh calls nfpm with it. ${STAGE} is the folder of
-# what was built for them, and every mode is written down, so that neither umask
-# nor checkout count.
+# Package contents for nfpm, which build.sh runs. ${STAGE} holds the build output.
+# All modes are explicit, so they do not depend on the umask or the checkout.
 name: redfleet
 arch: ${ARCH}
 platform: linux
@@ -12,25 +11,24 @@ priority: optional
 maintainer: The redfleet maintainers <redfleet@users.noreply.github.com>
 homepage: https://github.com/redfleet/redfleet
 description: |
-  highly available Redis and Valkey on plain machines
-  redfleet turns machines into highly available Redis (or Valkey) and keeps them
-  so: a master, its replicas, and the sentinels that watch them.
+  highly available Redis and Valkey on plain Linux hosts
+  redfleet deploys and manages highly available Redis or Valkey: a master, its
+  replicas, and the sentinels that monitor them.
   .
-  An agent on each machine writes the configuration, runs the servers as units
-  of systemd and reports what it sees; a coordinator elects the first master,
-  keeps one password the same everywhere and verifies what came up. They meet in
-  Consul.
+  An agent on each node writes the configuration, runs the servers as systemd
+  units and reports their state. A coordinator elects the first master, keeps
+  the password consistent across nodes and verifies the deployment. They share
+  state through Consul.
   .
-  Installing this package starts nothing: "redfleet join" does.
+  No service starts until you run "redfleet join".
 
-# The units need what systemd has since 247 (LoadCredential=), and the scripts its
-# sysusers and tmpfiles; the binary is static and needs nothing.
+# The units need systemd 247 for LoadCredential=, and the scripts use sysusers and
+# tmpfiles. The binary is static and has no dependencies.
 depends:
   - systemd (>= 247)
-# Not recommended: apt would install Debian's redis-server without being asked, and
-# that starts a server on 6379 at once (hazard E2). A machine that only runs a
-# coordinator or only looks needs no engine, and which one it is, the operator
-# says: "redfleet join" offers to install it.
+# Not Recommends: apt would install Debian's redis-server automatically, which starts
+# a server on 6379 (hazard E2). Hosts that run only a coordinator or the CLI need no
+# engine. Elsewhere the operator chooses one, and "redfleet join" offers to install it.
 suggests:
   - redis-server | valkey-server
   - consul
@@ -51,9 +49,8 @@ contents:
   - src: packaging/tmpfiles.conf
     dst: /usr/lib/tmpfiles.d/redfleet.conf
     file_info: {mode: 0644}
-  # Transparent hugepages have no sysctl; systemd-tmpfiles writes them at boot. A
-  # unit of our own would be one more thing that runs, and a line in a Redis unit
-  # would need write access to /sys there.
+  # Transparent hugepages have no sysctl, so systemd-tmpfiles configures them at boot.
+  # This avoids an extra unit, and write access to /sys in the Redis unit.
   - src: internal/kernel/redfleet-kernel.conf
     dst: /usr/lib/tmpfiles.d/redfleet-kernel.conf
     file_info: {mode: 0644}
@@ -123,8 +120,8 @@ contents:
     packager: deb
     file_info: {mode: 0644}
 
-# The .rpm has no scripts: systemd's own file triggers make the user and the folders
-# and read the units. An upgrade restarts nothing there.
+# The .rpm has no scripts: systemd's file triggers create the user and directories
+# and reload the units. An RPM upgrade restarts nothing.
 overrides:
   rpm:
     depends:

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Prints the package's version, without the packaging's revision.
+# Prints the package version, without the Debian revision.
 #
 #   v1.2.3 is the commit's tag:  1.2.3
 #   some commits after it:       1.2.3+git<commit's date>.<count>.<hash>
 #   no tag yet:                  0.1~git<commit's date>.<count>.<hash>
 #
-# dpkg sorts them in the order of the commits: the date counts to the second, and
-# the number of commits decides between those of one rebase. Uncommitted changes
-# add ".modified".
+# dpkg sorts these in commit order. The date has one-second resolution, and the
+# commit count breaks ties after a rebase. Uncommitted changes add ".modified".
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -16,7 +15,7 @@ if [[ -n ${VERSION:-} ]]; then
   exit
 fi
 if ! git rev-parse --verify --quiet HEAD >/dev/null 2>&1; then
-  echo "This is no git checkout: say the version with VERSION=… and the day with SOURCE_DATE_EPOCH=…" >&2
+  echo "Not a git checkout: set the version with VERSION=… and the date with SOURCE_DATE_EPOCH=…" >&2
   exit 1
 fi
 tag=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null || true)

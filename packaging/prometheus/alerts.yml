@@ -1,13 +1,13 @@
-# redfleet's alerts, for rule_files in prometheus.yml; see docs/reference/alerts.md. They are made for a scrape_interval
-# of 5s, and go with the jobs of scrape.yml. "do" is a command to paste, and "or" another one.
+# Alert rules for rule_files in prometheus.yml; see docs/reference/alerts.md. They assume a scrape_interval of 5s
+# and the jobs in scrape.yml. The "do" annotation is a command to paste, and "or" is an alternative.
 #
-# The coordinators find the cause, and leave out what an operation or a drain explains. So a rule has
-# little more to say than how long a trouble has to last.
+# The coordinators identify the cause and suppress conditions that an operation or drain explains, so most
+# rules only set how long a condition must last.
 groups:
   - name: redfleet
     interval: 5s
     rules:
-      # Each coordinator tells of the whole fleet. Of those that reach Consul, the one counts that was asked last.
+      # Every coordinator reports on the whole fleet. Use the most recently scraped one that can reach Consul.
       - record: redfleet:newest
         expr: topk by (fleet) (1, max by (fleet, coordinator) (timestamp(redfleet_consul_up) and redfleet_consul_up == 1))
       - record: redfleet:trouble
@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: '{{ $labels.fleet }}/{{ $labels.group }} has no master'
           description: >-
-            No server is known to take writes. The command says why, and what brings one back.
+            No server is known to accept writes. The suggested command shows the cause and how to recover.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetSlotsUnserved
@@ -30,8 +30,8 @@ groups:
         annotations:
           summary: '{{ $labels.fleet }}/{{ $labels.group }} does not serve all slots'
           description: >-
-            A shard has no master, or the masters do not reach each other. Bring its machines back if you can. The command mends
-            what can lose no data, and else shows the choices.
+            A shard has no master, or the masters cannot reach each other. Bring the nodes back if possible. The suggested command
+            makes the repairs that cannot lose data, and otherwise lists your options.
           do: 'redfleet cluster repair {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetQuorumLost
@@ -39,10 +39,10 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.fleet }}/{{ $labels.group }} cannot fail over, and misses its sentinel on {{ $labels.node }}'
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} cannot fail over: its sentinel on {{ $labels.node }} is unavailable'
           description: >-
-            The master serves, but too few sentinels run and reach each other to replace it. Where the machine is down or cut off,
-            mend that first.
+            The master is serving, but too few sentinels are running and connected to replace it. If the node is down or
+            partitioned, fix that first.
           do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetWritesRefused
@@ -52,9 +52,9 @@ groups:
         annotations:
           summary: 'the master of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} refuses writes'
           description: >-
-            {{ if $labels.by_hand }}Somebody changed min-replicas-to-write or maxclients on it. The command brings the values of
-            the spec back.{{ else }}It has too few replicas or too many clients, or its ACL was changed. The command says which,
-            and what to do.{{ end }}
+            {{ if $labels.by_hand }}min-replicas-to-write or maxclients was changed manually. The suggested command restores the
+            values from the spec.{{ else }}The master has too few replicas or too many clients, or its ACL was changed. The suggested
+            command shows the cause and the fix.{{ end }}
           do: '{{ if $labels.by_hand }}redfleet apply <(redfleet spec show --fleet {{ $labels.fleet }}) --settings {{ $labels.group }} --fleet {{ $labels.fleet }}{{ else }}redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}{{ end }}'
 
       - alert: RedfleetMemoryFull
@@ -67,10 +67,10 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: 'the memory of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is full, or nearly'
+          summary: 'the memory of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is full or nearly full'
           description: >-
-            The master refuses writes, or soon will, since it may remove no key. Remove keys, or raise maxmemory. The command
-            opens the spec for that and applies it; put the value into your own spec file too.
+            The master cannot evict keys, so it refuses writes or soon will. Delete keys or raise maxmemory. The suggested command
+            opens the stored spec in an editor and applies it; update your own spec file too.
           do: 'f=$(mktemp) && redfleet spec show --fleet {{ $labels.fleet }} >$f && ${EDITOR:-vi} $f && redfleet apply $f --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetPersistenceFailing
@@ -78,10 +78,10 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.fleet }}/{{ $labels.group }} cannot write its data on {{ $labels.node }}'
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} cannot persist data on {{ $labels.node }}'
           description: >-
-            Its disk is full or broken, or there is no memory for a fork. A master refuses writes meanwhile. Make room, and do not
-            stop the server before that.
+            The disk is full or faulty, or there is not enough memory to fork. A master in this state refuses writes. Free disk
+            space or memory, and do not stop the server until you have.
           do: 'ssh root@{{ $labels.node }} "df -h /var/lib/redfleet; free -h"'
 
       - alert: RedfleetNodeGone
@@ -89,10 +89,10 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.fleet }}/{{ $labels.group }} has lost {{ $labels.node }}, or its agent'
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has lost {{ $labels.node }} or its agent'
           description: >-
-            The group serves. Start the machine if it is down, and else its agent. The other command is for a machine that will
-            not come back; it asks first, and takes --replace-with.
+            The group is serving. Start the node if it is down; otherwise restart its agent. If the node is permanently lost, use
+            redfleet node remove, which prompts for confirmation and accepts --replace-with.
           do: 'ssh root@{{ $labels.node }} systemctl restart redfleet-agent'
           or: 'redfleet node remove {{ $labels.node }} --fleet {{ $labels.fleet }}'
 
@@ -101,10 +101,10 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: 'a server of {{ $labels.fleet }}/{{ $labels.group }} stays down on {{ $labels.node }}'
+          summary: 'a server of {{ $labels.fleet }}/{{ $labels.group }} is down on {{ $labels.node }}'
           description: >-
-            The group serves. The first command says whether the server hangs or is held, and by what; a held one starts by itself
-            once the reason is gone. The other command is for one that hangs.
+            The group is serving. redfleet status shows whether the server is unresponsive or blocked from starting, and why.
+            A blocked server starts automatically once the cause is fixed. Restart an unresponsive one.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
           or: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
@@ -113,23 +113,23 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: 'the sentinel of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is down or cut off'
+          summary: 'the sentinel of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is down or unreachable'
           description: >-
-            Enough are left for a failover, but the quorum is at risk. Where it runs, look at the network between the nodes.
+            Failover is still possible, but the quorum is at risk. If the sentinel is running, check the network between the nodes.
           do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetReplicaLinkDown
         expr: |
           redfleet:trouble{trouble="ReplicaLinkDown"}
-          # A server that has just come back is given time for its full sync.
+          # Give a recently restarted server time for its full sync.
           unless on (fleet, group, node) (redis_master_sync_in_progress == 1 and on (fleet, instance) redis_uptime_in_seconds < 1800)
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: 'the replica of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} does not follow the master'
+          summary: 'the replica of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is not connected to the master'
           description: >-
-            It could not take over without a loss. Its journal says why the link fails; let a full sync end. A restart gives it
-            the master and the password of the group again.
+            Promoting this replica would lose data. Check its journal for the cause, and let any full sync finish. A restart
+            reconfigures it with the group's master and password.
           do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetReplicaBehind
@@ -139,8 +139,8 @@ groups:
         annotations:
           summary: 'the replica of {{ $labels.fleet }}/{{ $labels.group }} on {{ $labels.node }} is more than 16 MiB behind'
           description: >-
-            A failover to it would lose that much. Look at its processor, its disk and its network, and at what is written. The
-            command says how far behind it is.
+            A failover to this replica would lose those writes. Check its CPU, disk and network, and the write load. The
+            suggested command shows the current lag.
           do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetSlotsOpen
@@ -148,10 +148,10 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.fleet }}/{{ $labels.group }} has slots that are open, or claimed twice'
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has slots that are open or claimed twice'
           description: >-
-            No operation moves them, and the coordinator has not mended them by itself. Where keys could be lost the command shows
-            the choices.
+            No operation is migrating these slots, and the coordinator has not repaired them automatically. If a repair could
+            lose keys, the suggested command lists your options.
           do: 'redfleet cluster repair {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetDrift
@@ -159,9 +159,9 @@ groups:
         for: 10s
         labels: {severity: warning}
         annotations:
-          summary: 'a setting of {{ $labels.fleet }}/{{ $labels.group }} was changed by hand on {{ $labels.node }}'
+          summary: 'a setting of {{ $labels.fleet }}/{{ $labels.group }} was changed manually on {{ $labels.node }}'
           description: >-
-            redfleet status names it. The command brings the values of the spec back; to keep the new one, put it into the spec.
+            redfleet status shows the setting. The suggested command reverts it. To keep the new value, add it to the spec.
           do: 'redfleet apply <(redfleet spec show --fleet {{ $labels.fleet }}) --settings {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetOperationHalted
@@ -171,7 +171,7 @@ groups:
         annotations:
           summary: 'an operation has halted in {{ $labels.fleet }}/{{ $labels.group }}'
           description: >-
-            It met a failure, which redfleet operations names. Mend that and resume it, or go back by redfleet spec revert.
+            redfleet operations shows what failed. Fix the cause and resume the operation, or roll back with redfleet spec revert.
           do: 'redfleet operations resume {{ $labels.operation }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetProxyGone
@@ -185,9 +185,9 @@ groups:
         for: 15s
         labels: {severity: warning}
         annotations:
-          summary: 'the proxy {{ $labels.proxy }} of {{ $labels.fleet }}/{{ $labels.group }} is gone'
+          summary: 'the proxy {{ $labels.proxy }} of {{ $labels.fleet }}/{{ $labels.group }} is offline'
           description: >-
-            It ended without being stopped, or cannot be reached. The other command is for one that will not come back.
+            The proxy exited unexpectedly or is unreachable. If it is permanently lost, use redfleet proxy forget.
           do: 'ssh root@{{ $labels.proxy }} systemctl restart redfleet-proxy'
           or: 'redfleet proxy forget {{ $labels.proxy }} --fleet {{ $labels.fleet }}'
 
@@ -196,10 +196,10 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: 'the proxy {{ $labels.proxy }} does not lead to the master of {{ $labels.fleet }}/{{ $labels.group }}'
+          summary: 'the proxy {{ $labels.proxy }} is not routing to the master of {{ $labels.fleet }}/{{ $labels.group }}'
           description: >-
-            The group has a master. The proxy cannot listen, does not reach the sentinels or the servers, or lacks the key
-            that it needs for named users; the command says which.
+            The group has a master, but the proxy cannot listen, cannot reach the sentinels or servers, or lacks the key
+            required for named users. The suggested command shows the cause.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetMastersTogether
@@ -209,8 +209,8 @@ groups:
         annotations:
           summary: '{{ $labels.node }} has half of the masters of {{ $labels.fleet }}/{{ $labels.group }}'
           description: >-
-            The cluster would not survive the loss of that machine, and the coordinator has not brought the masters apart. The
-            command moves them, or says what is in the way.
+            The cluster would not survive the loss of this node, and the coordinator has not redistributed the masters. The
+            suggested command moves them, or shows what prevents that.
           do: 'redfleet failover {{ $labels.group }} --from {{ $labels.node }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetCheckFails
@@ -218,9 +218,9 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'a check of {{ $labels.fleet }}/{{ $labels.group }} fails'
+          summary: 'a check of {{ $labels.fleet }}/{{ $labels.group }} is failing'
           description: >-
-            The group serves, and no other alert tells the cause. The command names the check and what it saw.
+            The group is serving, and no other alert covers the cause. The suggested command shows the check and its result.
           do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetBackupLate
@@ -228,9 +228,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'the last proven backup of {{ $labels.fleet }}/{{ $labels.group }} is older than its schedule allows'
+          summary: 'the last verified backup of {{ $labels.fleet }}/{{ $labels.group }} is older than its schedule allows'
           description: >-
-            The first command says how old it is, and what fails. The second makes a backup and proves it, with the fleet's key.
+            redfleet status shows the backup's age and any error. The alternative command takes and verifies a backup, which
+            requires the fleet key.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
           or: 'redfleet backup {{ $labels.group }} --fleet {{ $labels.fleet }} && redfleet backup verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
@@ -239,9 +240,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'the backups of {{ $labels.fleet }}/{{ $labels.group }} fail'
+          summary: 'the backups of {{ $labels.fleet }}/{{ $labels.group }} are failing'
           description: >-
-            The coordinator cannot make or prove a backup, follow the log, or remove old ones. The command says why, and what to do.
+            The coordinator cannot take or verify a backup, record the backup log, or delete old backups. The suggested command
+            shows the cause and the fix.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetCertificateEnds
@@ -249,9 +251,10 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'a certificate of {{ $labels.fleet }}/{{ $labels.group }} ends soon'
+          summary: 'a certificate of {{ $labels.fleet }}/{{ $labels.group }} expires soon'
           description: >-
-            The command says whose it is. An instance's is renewed by its agent, a client's by redfleet tls issue, your own CA by redfleet tls use-ca.
+            The suggested command identifies the certificate. Agents renew instance certificates. Renew a client certificate with
+            redfleet tls issue, and your own CA with redfleet tls use-ca.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetNotFormed
@@ -259,9 +262,9 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.fleet }}/{{ $labels.group }} has not come up'
+          summary: '{{ $labels.fleet }}/{{ $labels.group }} has not started serving'
           description: >-
-            The spec has the group, and it has never served. The command says what it waits for.
+            The group is in the spec but has never served. The suggested command shows what it is waiting for.
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetRecordsWrong
@@ -269,10 +272,10 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: 'the records of {{ $labels.fleet }} in Consul are lost, damaged, or not those of its nodes'
+          summary: 'the records of {{ $labels.fleet }} in Consul are missing, damaged, or from another fleet'
           description: >-
-            Groups go on and fail over, but nothing can be changed. The command says what was found, and whether redfleet recover
-            is the way.
+            Groups keep serving and can fail over, but no changes are possible. The suggested command shows the problem and
+            whether to run redfleet recover.
           do: 'redfleet verify --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetNoLeader
@@ -280,10 +283,10 @@ groups:
         for: 15s
         labels: {severity: warning}
         annotations:
-          summary: 'no coordinator of {{ $labels.fleet }} leads'
+          summary: 'no coordinator of {{ $labels.fleet }} is leader'
           description: >-
-            Groups go on and fail over, but no operation does. Coordinators run and can read Consul; their journal says why they
-            get no lease. Run the command on one of their machines.
+            Groups keep serving and can fail over, but operations cannot proceed. The coordinators are running and can read from
+            Consul. Run the suggested command on a coordinator host to see why they cannot acquire the lease.
           do: 'journalctl -u redfleet-coordinator -n 20'
 
       - alert: RedfleetConsulAway
@@ -291,10 +294,10 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: 'no coordinator of {{ $labels.fleet }} gets an answer from Consul'
+          summary: 'no coordinator of {{ $labels.fleet }} can reach Consul'
           description: >-
-            Groups go on and fail over, but no other alert can fire. Bring Consul back. The command says whether it has its
-            servers and a leader.
+            Groups keep serving and can fail over, but no other alert can fire. Bring Consul back online. The suggested command
+            lists its servers and leader.
           do: 'consul operator raft list-peers'
 
       - alert: RedfleetNoMetrics
@@ -304,8 +307,8 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: 'no coordinator{{ with $labels.fleet }} of {{ . }}{{ end }} answers Prometheus'
+          summary: 'Prometheus cannot scrape any coordinator{{ with $labels.fleet }} of {{ . }}{{ end }}'
           description: >-
-            No other alert can fire. Run the command on the machines of the coordinators. Where they run, look at metrics in
-            coordinator.toml, and at the targets of Prometheus.
+            No other alert can fire. Run the suggested command on the coordinator hosts. If the coordinators are already running,
+            check the metrics setting in coordinator.toml and the Prometheus targets.
           do: 'systemctl restart redfleet-coordinator'

@@ -1,15 +1,15 @@
-# The jobs of scrape.yml for a Prometheus that does not ask Consul. Put your machines' addresses in.
+# The jobs of scrape.yml without Consul service discovery. Fill in the addresses of your nodes.
 scrape_configs:
   - job_name: redfleet-agent
-    # An agent says itself which instance a series is of.
+    # The agent sets the instance label of each series.
     honor_labels: true
     static_configs:
-      # With these labels "up" names the node also while its agent does not answer.
+      # These labels identify the node in "up" even while its agent is down.
       - {targets: ["10.0.0.11:6480"], labels: {fleet: shop, node: n1}}
       - {targets: ["10.0.0.12:6480"], labels: {fleet: shop, node: n2}}
       - {targets: ["10.0.0.13:6480"], labels: {fleet: shop, node: n3}}
     metric_relabel_configs:
-      # Dashboards for redis_exporter choose by namespace first. Sentinels, which have few of their figures, get their own.
+      # redis_exporter dashboards filter by namespace. Sentinels have few of those metrics, so they get a separate one.
       - source_labels: [kind, fleet, group]
         regex: redis;(.+);(.+)
         target_label: namespace

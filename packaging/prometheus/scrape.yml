@@ -1,17 +1,17 @@
-# Has Prometheus find redfleet's agents and proxies in Consul. Copy the jobs into prometheus.yml, or, from
-# Prometheus 2.43 on, name a copy of this file under scrape_config_files. Put your coordinators' addresses in.
+# Discovers redfleet agents and proxies through Consul. Copy the jobs into prometheus.yml or, with Prometheus 2.43
+# or later, list a copy of this file under scrape_config_files. Fill in the addresses of your coordinators.
 scrape_configs:
   - job_name: redfleet-agent
-    # An agent says itself which instance a series is of.
+    # The agent sets the instance label of each series.
     honor_labels: true
-    # Where daemons have https = true, in each job: tls_config: {ca_file: /etc/prometheus/redfleet-ca.pem}
+    # If the daemons have https = true, add to each job: tls_config: {ca_file: /etc/prometheus/redfleet-ca.pem}
     consul_sd_configs: &consul
       - server: 127.0.0.1:8500
         # With ACLs, a token with the rule policy = "read" for service_prefix "", node_prefix "" and agent_prefix "":
         # authorization: {credentials_file: /etc/prometheus/consul.token}
     relabel_configs:
-      # All services of a node name the same agent, and targets that come out the same are scraped once.
-      # So take no label from a service that tells of a group.
+      # All services on a node point to the same agent, and identical targets are scraped once.
+      # Do not copy group-specific labels from a service, or the targets would differ.
       - source_labels: [__meta_consul_service_metadata_fleet, __meta_consul_service_metadata_node, __meta_consul_service_metadata_metrics]
         regex: .+;.+;https?://.+/metrics
         action: keep
@@ -24,7 +24,7 @@ scrape_configs:
       - regex: __meta_consul_service_metadata_(fleet|node)
         action: labelmap
     metric_relabel_configs:
-      # Dashboards for redis_exporter choose by namespace first. Sentinels, which have few of their figures, get their own.
+      # redis_exporter dashboards filter by namespace. Sentinels have few of those metrics, so they get a separate one.
       - source_labels: [kind, fleet, group]
         regex: redis;(.+);(.+)
         target_label: namespace

@@ -51,7 +51,7 @@ func main() {
 // makeBox returns the path of the box.
 func makeBox(ctx context.Context, log logrus.FieldLogger) (string, error) {
 	if os.Geteuid() != 0 {
-		return "", errors.New("debootstrap needs root: run this as root, for example by sudo")
+		return "", errors.New("debootstrap needs root: run this as root, for example with sudo")
 	}
 	name, err := boxName()
 	if err != nil {

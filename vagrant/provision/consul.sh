@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs Consul on a machine of the lab and starts it: a server on the first three
-# machines, a client on all others. It may run again at any time.
+# Installs and starts Consul: a server on the first three lab machines, and a client
+# on the others. Safe to rerun.
 #
 # NODE, ADDRESS: this machine. MACHINES: all of them, as name=address.
 set -euo pipefail
@@ -11,8 +11,8 @@ servers=3
 main() {
   name_machines
   install_consul
-  # A reload does not change what a server is. Nor do we wait: Consul says that it is
-  # ready when it has found another machine, and that one may come up after us.
+  # A reload cannot change server mode, so restart. Do not block: Consul is ready only
+  # after it finds another machine, which may start later.
   if configure || systemctl --quiet is-failed consul.service; then
     systemctl --no-block restart consul.service
   else
@@ -20,8 +20,8 @@ main() {
   fi
 }
 
-# name_machines lets each machine know the others by name, and itself by the address
-# that the others have for it: Vagrant gives it one on loopback.
+# name_machines adds all machines to /etc/hosts, replacing the loopback entry that
+# Vagrant creates for this one.
 name_machines() {
   local hosts machine
   hosts=$(sed -e '/# redfleet lab$/d' -e "/^127\.0\.[0-9]*\.[0-9]*[[:space:]].*\b$NODE\b/d" /etc/hosts)
@@ -47,12 +47,12 @@ install_consul() {
   fi
   install -d -m 0755 /etc/consul.d
   install -d -o consul -g consul -m 0750 /var/lib/consul
-  # The package's own settings would stand beside ours.
+  # Consul would merge the packaged configuration with ours.
   rm -f /etc/consul.d/consul.hcl
 }
 
-# from_repository takes HashiCorp's package. It brings a user and a unit of the same
-# names as ours; only the machine's settings and Consul's data folder are the lab's.
+# from_repository installs HashiCorp's package, whose user and unit have the same names
+# as ours. Only the configuration and the data directory are overridden.
 from_repository() {
   local keys=/usr/share/keyrings/hashicorp.asc
   export DEBIAN_FRONTEND=noninteractive
@@ -97,8 +97,8 @@ WantedBy=multi-user.target
 U
 }
 
-# configure writes the machine's settings, and tells whether they have changed. Only
-# the machine itself can reach Consul's HTTP interface.
+# configure writes the configuration and succeeds if it changed. Consul's HTTP API
+# listens only on loopback.
 configure() {
   local config=/etc/consul.d/lab.json join=() server="" machine
   for machine in $MACHINES; do

@@ -1,11 +1,10 @@
 #!/usr/bin/env bash
-# Makes a machine of the lab a member of the fleet, with a proxy, and with a coordinator
-# too on the first three. It may run again at any time.
+# Joins a lab machine to the fleet with a proxy. The first three also run a
+# coordinator. Safe to rerun.
 #
-# Joining needs a Consul that has a leader, and so two of the first three machines.
-# Where machines come up one after the other the first has to wait for the next, which
-# waits for the first one's provisioning: so whoever comes too early joins later, in a
-# unit of its own. The last machine waits, and says what is wrong.
+# Joining needs a Consul leader, and therefore two of the first three machines. With
+# sequential provisioning, waiting would deadlock, so early machines retry in a
+# background unit. The last machine waits and reports any error.
 #
 # NODE: this machine. MACHINES: all of them, as name=address.
 set -euo pipefail
@@ -42,12 +41,12 @@ main() {
   done
 }
 
-# later repeats the command until Consul is there.
+# later retries the command in the background until Consul is available.
 later() {
-  systemd-run --quiet --no-block --unit="$unit" --description="This machine joins the fleet" \
+  systemd-run --quiet --no-block --unit="$unit" --description="Join the redfleet lab" \
     --property=Type=oneshot --property=Restart=on-failure --property=RestartSec=1s \
     --property=RestartPreventExitStatus="1 3 5 64" --property=StartLimitIntervalSec=0 -- "$@"
-  echo "This machine joins as soon as there is a Consul; journalctl -fu $unit shows it."
+  echo "This machine will join when Consul is available. To watch: journalctl -fu $unit"
 }
 
 main

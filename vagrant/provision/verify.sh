@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
-# Runs on the lab's last machine: gives the fleet the spec that `redfleet init` wrote,
-# waits until the group serves, and ends with what `redfleet verify` says. It may run
-# again at any time.
+# Runs on the last lab machine. Applies the spec from `redfleet init`, waits until the
+# group is serving, and prints the result of `redfleet verify`. Safe to rerun.
 set -euo pipefail
 
 export REDFLEET_FLEET=lab
@@ -9,7 +8,7 @@ export REDFLEET_FLEET=lab
 limit=600
 
 main() {
-  # Three machines of one core each have to be told that they may run two instances of a cluster.
+  # Single-core machines run two cluster instances only if the spec says so.
   sed -i 's/^# instances = 2$/instances = 2/' /root/lab/fleet.toml
   until_good "6" "Consul has no leader; it needs two of the first three machines" redfleet apply /root/lab/fleet.toml
   until_good "3 6" "The group is not verified" redfleet verify
@@ -17,8 +16,8 @@ main() {
   redfleet verify
 }
 
-# until_good repeats a command until it ends well. Its exit code says whether waiting
-# can help; else, and at the limit, what it said last is shown.
+# until_good retries a command while its exit code is in CODES. On any other failure,
+# or at the time limit, it prints the last output.
 until_good() { # until_good CODES WHAT-IS-WRONG COMMAND…
   local codes=" $1 " wrong=$2 said code
   shift 2
@@ -29,9 +28,9 @@ until_good() { # until_good CODES WHAT-IS-WRONG COMMAND…
       return
     fi
     if ((SECONDS > limit)) || [[ $codes != *" $code "* ]]; then
-      printf '%s\n\n%s (after %d s). What is there:\n' "$said" "$wrong" "$SECONDS" >&2
+      printf '%s\n\n%s (after %d s). Current status:\n' "$said" "$wrong" "$SECONDS" >&2
       redfleet status >&2 || true
-      echo "A machine that is missing says why in: journalctl -u redfleet-lab-join -u redfleet-agent" >&2
+      echo "If a node is missing, check its logs: journalctl -u redfleet-lab-join -u redfleet-agent" >&2
       return 1
     fi
     sleep 0.5
