@@ -1,4 +1,4 @@
-# What `make check` lints with; .ci/lintmod pins golangci-lint's version.
+# Linter settings for `make check`; .ci/lintmod pins the golangci-lint version.
 version: "2"
 
 run:
@@ -32,15 +32,15 @@ linters:
           arguments: [disableStutteringCheck]
         - name: package-comments
     staticcheck:
-      # An error may begin with a name, as in "Consul is out" (ST1005), and a comment with
-      # what counts (ST1020 to ST1022). QF are matters of taste.
+      # Errors may begin with a proper noun such as "Consul" (ST1005), and comments need not
+      # begin with the identifier (ST1020 to ST1022). The QF checks are style preferences.
       checks: ["all", "-ST1000", "-ST1005", "-ST1016", "-ST1020", "-ST1021", "-ST1022", "-QF*"]
   exclusions:
-    # Close of what was only read, and Fprint to a terminal.
+    # Allow unchecked Close after reading, and Fprint to a terminal.
     presets: [std-error-handling]
     rules:
-      # A test or a clean-up at its end may drop an error that nobody could act on, and
-      # ends what it started by other means than a context.
+      # Tests and their cleanup may ignore errors that they cannot handle, and may stop
+      # what they started without a context.
       - path: (_test\.go$|^e2e/|^internal/(redistest|rdb/rdbtest|consul/consultest)/)
         linters: [bodyclose, errcheck, noctx]
       - text: comment on exported

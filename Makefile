@@ -1,4 +1,4 @@
-# What you can make here; `make` alone lists it.
+# Run `make` without arguments to list the main targets.
 
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
@@ -7,7 +7,7 @@ SHELL := bash
 MAKEFLAGS += --no-builtin-rules
 
 LAB_DIR ?= .lab
-# `redfleet version` says the commit where there is one: not in a source archive.
+# `redfleet version` shows the commit, unless built from a source archive.
 BUILD_VCS := $(if $(shell git rev-parse --verify --quiet HEAD 2>/dev/null),true,false)
 # With these, the binary, the tests and the linter share the build cache, also between clones.
 export CGO_ENABLED := 0
@@ -22,7 +22,7 @@ build: ## bin/redfleet, one static binary
 	go build -buildvcs=$(BUILD_VCS) -ldflags "-s -w $(if $(filter true,$(BUILD_VCS)),-X main.release=$$(packaging/version.sh))" -o bin/redfleet ./cmd/redfleet
 
 .PHONY: deps
-deps: # install through apt what is missing: the Redis server, Sentinel and client
+deps: # install the Redis server, Sentinel and client with apt, if missing
 	@.ci/install
 
 .PHONY: lab
@@ -92,7 +92,7 @@ deb: ## the reproducible Debian package, in dist/
 	@packaging/build.sh deb
 
 .PHONY: rpm
-rpm: # the same files as an .rpm; it is built, and tested nowhere
+rpm: # the same files as an .rpm; untested
 	@packaging/build.sh rpm
 
 FULL := REDFLEET_FULL=1 .ci/loopback -tag long -v -parallel 1 -timeout 180m
@@ -119,7 +119,7 @@ e2e-matrix:
 	@.ci/engines --fetch redis-8.8.0 valkey-9.1.0
 	@.ci/machines -v ./e2e/machines/matrix
 
-# A schedule comes from its seed; the usual 60 faults are of all kinds.
+# The seed determines the schedule. The default of 60 faults covers every kind.
 SEED ?= 1
 FAULTS ?= 60
 
@@ -136,8 +136,8 @@ vagrant-box: # the box for Vagrant's lxc provider; prints its path; needs root
 	@go run ./vagrant/box
 
 .PHONY: vagrant-test
-vagrant-test: # a real `vagrant up` to verified, halt of the master, return, destroy, on lxc; needs root
-	@[[ $$(id -u) == 0 ]] || { echo "make vagrant-test makes real machines (namespaces, mounts, cgroups): run it as root, for example sudo -E make vagrant-test" >&2; exit 1; }
+vagrant-test: # on lxc: `vagrant up`, verify, halt and restart the master, destroy; needs root
+	@[[ $$(id -u) == 0 ]] || { echo "make vagrant-test needs root for namespaces, mounts and cgroups. Run: sudo -E make vagrant-test" >&2; exit 1; }
 	@REDFLEET_BOX_FILE=$$($(MAKE) --no-print-directory vagrant-box) .ci/machines -v ./e2e/machines/vagrant
 
 SEEDS ?= 1000
@@ -161,57 +161,57 @@ sim-bugs: ## check that the simulation finds every planted bug
 bench: bench-bringup bench-crash bench-clients bench-footprint bench-fleet bench-masters bench-cluster bench-proxy bench-backup bench-tls ## all benchmarks; docs/reference/benchmarks.md lists the single bench-* targets
 
 .PHONY: bench-bringup
-bench-bringup: deps build # from nothing to verified, and a failover, each beside the same by hand
+bench-bringup: deps build # bring-up and failover times, compared with a manual setup
 	go run ./e2e/bench bringup
 
 .PHONY: bench-crash
-bench-crash: deps build # the master's process is killed: the gap at clients, beside plain Sentinel
+bench-crash: deps build # client outage after the master process is killed, compared with plain Sentinel
 	go run ./e2e/bench crash
 
 .PHONY: bench-clients
-bench-clients: deps build # the master moves, in each way that there is: what the clients of docs/guides/clients.md see of it
+bench-clients: deps build # how each kind of master change affects the clients of docs/guides/clients.md
 	@.ci/install clients
 	go run ./e2e/bench clients
 
 .PHONY: bench-footprint
-bench-footprint: deps build # what an agent at rest costs
+bench-footprint: deps build # resource usage of an idle agent
 	go run ./e2e/bench footprint
 
 .PHONY: bench-fleet
-bench-fleet: deps build # 10, 100 and 1,000 agents on one Consul, with Redis modelled: coming up, one change, and at rest
+bench-fleet: deps build # 10, 100 and 1,000 agents on one Consul, with Redis modelled: bring-up, one change, and idle load
 	go run ./e2e/bench fleet
 
 .PHONY: bench-page
-bench-page: deps consul # the page on 1,000 modelled nodes: its first picture, a change, and what the coordinator needs for it
+bench-page: deps consul # the web UI with 1,000 modelled nodes: first load, an update, and coordinator resource usage
 	@REDFLEET_PAGE_AGENTS=1000 $(FULL) -run '^TestPageLong$$' ./e2e/bench
 
 .PHONY: bench-cluster
-bench-cluster: deps build # a cluster is made, and 4,096 slots move, each beside redis-cli
+bench-cluster: deps build # creating a cluster and moving 4,096 slots, compared with redis-cli
 	go run ./e2e/bench cluster
 
 .PHONY: bench-proxy
-bench-proxy: deps build # the proxy beside HAProxy and no proxy; with 10,000 idle connections; beside clients that misbehave
+bench-proxy: deps build # the proxy compared with HAProxy and no proxy; with 10,000 idle connections; with misbehaving clients
 	@.ci/install clients
 	go run ./e2e/bench proxy
 
 .PHONY: bench-backup
-bench-backup: deps build # a backup of 2 GB (GB=0.2: less) under load, beside redis-cli --rdb; what clients feel of it
+bench-backup: deps build # a backup of 2 GB (or GB=0.2) under load and its impact on clients, compared with redis-cli --rdb
 	go run ./e2e/bench backup $(if $(GB),--gb $(GB))
 
 .PHONY: bench-tls
-bench-tls: deps build # TLS beside clear: GET and SET at a server and through a proxy, a bring-up, a failover
+bench-tls: deps build # TLS compared with plaintext: GET and SET directly and through a proxy, a bring-up, a failover
 	go run ./e2e/bench tls
 
 .PHONY: bench-masters
-bench-masters: deps build # the masters of 30 groups of real servers are killed at once
+bench-masters: deps build # kill the masters of 30 real groups simultaneously
 	go run ./e2e/bench masters
 
 .PHONY: fuzz
-fuzz: # fuzzes each reader of foreign text for 5 minutes (FUZZ_TIME=30s: shorter) and keeps what it found
+fuzz: # fuzz each parser of external input for 5 minutes (or FUZZ_TIME=30s) and save new inputs
 	@.ci/fuzz
 
 .PHONY: mutants
-mutants: # changes each guard, one at a time: a test must notice. SHARE=3/10 for a part of them
+mutants: # mutate each guard and check that a test fails; SHARE=3/10 runs a subset
 	@go -C .ci/tools build -o $(CURDIR)/bin/mutants ./mutants
 	bin/mutants -share $(or $(SHARE),1/1) -report dist/mutants.txt
 

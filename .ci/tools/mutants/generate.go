@@ -103,7 +103,7 @@ func writeOverlay(temp, root string, files map[string][]byte) (string, error) {
 func choose(all []*mutant, share, only string) ([]*mutant, error) {
 	var part, of int
 	if _, err := fmt.Sscanf(share, "%d/%d", &part, &of); err != nil || part < 1 || part > of {
-		return nil, fmt.Errorf("the share %q is no part of a whole, as 3/10", share)
+		return nil, fmt.Errorf("invalid share %q: use a fraction such as 3/10", share)
 	}
 	var out []*mutant
 	for i, m := range all {
@@ -125,7 +125,7 @@ func among(chosen, all []*mutant, file string) ([]*mutant, error) {
 	for line := range strings.Lines(string(text)) {
 		name := strings.TrimSpace(line)
 		if name != "" && !slices.ContainsFunc(all, func(m *mutant) bool { return m.name == name }) {
-			return nil, fmt.Errorf("%s names a mutant that does not exist (any more): %s", file, name)
+			return nil, fmt.Errorf("%s names a mutant that does not exist: %s", file, name)
 		}
 		listed[name] = true
 	}

@@ -30,11 +30,11 @@ import (
 
 func main() {
 	var o options
-	flag.StringVar(&o.root, "root", ".", "the module's `folder`")
-	flag.StringVar(&o.share, "share", "1/1", "which `part` of the mutants, as 3/10")
-	flag.StringVar(&o.only, "only", "", "only mutants whose name holds this `text`")
+	flag.StringVar(&o.root, "root", ".", "the module's root `directory`")
+	flag.StringVar(&o.share, "share", "1/1", "which `part` of the mutants to run, such as 3/10")
+	flag.StringVar(&o.only, "only", "", "only mutants whose name contains this `text`")
 	flag.StringVar(&o.among, "among", "", "only mutants whose names this `file` lists, as -list prints them")
-	flag.StringVar(&o.report, "report", "", "`file` for one line for each mutant: what caught it, at which depth")
+	flag.StringVar(&o.report, "report", "", "write the test and depth that caught each mutant to this `file`")
 	flag.StringVar(&o.depth, "depth", "", "only the tests of this `depth`: unit, near or sim")
 	flag.BoolVar(&o.list, "list", false, "print the mutants' names and run nothing")
 	flag.Parse()

@@ -117,12 +117,12 @@ func TestPlantedWeakTests(t *testing.T) {
 		{"a strong test, and nothing is listed", strong, "", options{}, []string{"missed: " + excluded + " (line 17)\n", "equivalent=0 missed=1\n"}, errMissed.Error()},
 		{"a timeout is no catch", endless, excluded + reason, options{only: "Starts: bound"}, []string{"timed out: " + moved0, "total=1 caught=0"}, errMissed.Error()},
 		{"only some", weak, excluded + reason, options{only: "State"}, []string{"equivalent=1 missed=0\n"}, ""},
-		{"a listed one that is gone", strong, "guard/guard.go: Gone: condition negated: x" + reason, options{}, nil, "does not exist (any more): guard/guard.go: Gone"},
+		{"a listed one that is gone", strong, "guard/guard.go: Gone: condition negated: x" + reason, options{}, nil, "does not exist: guard/guard.go: Gone"},
 		{"a listed one without a reason", strong, excluded + "\n", options{}, nil, "a mutant without a reason"},
 		{"a test that fails anyhow catches nothing", bad, "", options{}, nil, "without any mutant TestStarts fails"},
 		{"one depth alone tells and does not fail", weak, excluded + reason, options{depth: "unit"}, []string{"missed=2\n"}, ""},
 		{"a depth that nothing has", weak, excluded + reason, options{depth: "deep"}, nil, `no tests are of the depth "deep"`},
-		{"no part of a whole", weak, excluded + reason, options{share: "4/3"}, nil, `the share "4/3"`},
+		{"an invalid share", weak, excluded + reason, options{share: "4/3"}, nil, `invalid share "4/3"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -177,7 +177,7 @@ func TestAmong(t *testing.T) {
 	for text, want := range map[string]string{
 		moved0 + "\r\n\n": moved0 + "\n",
 		"":                "",
-		"guard/guard.go":  file + " names a mutant that does not exist (any more): guard/guard.go",
+		"guard/guard.go":  file + " names a mutant that does not exist: guard/guard.go",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

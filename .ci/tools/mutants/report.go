@@ -30,7 +30,7 @@ func readEquivalent(file string) (equivalents, error) {
 		}
 		name, reason, ok := strings.Cut(line, "\t")
 		if !ok || strings.TrimSpace(reason) == "" {
-			return nil, fmt.Errorf("%s:%d: a mutant without a reason: write its name, a tab, and why no test could notice it", file, n)
+			return nil, fmt.Errorf("%s:%d: a mutant without a reason: write its name, a tab, and why no test can detect it", file, n)
 		}
 		out[name] = reason
 	}
@@ -45,7 +45,7 @@ func (e equivalents) exist(all []*mutant) error {
 	}
 	for name := range e {
 		if !names[name] {
-			return fmt.Errorf("the list of equivalent mutants names one that does not exist (any more): %s", name)
+			return fmt.Errorf("the list of equivalent mutants names one that does not exist: %s", name)
 		}
 	}
 	return nil

@@ -102,7 +102,7 @@ func atDepth(all []target, name string) ([]target, error) {
 		left += len(all[i].depths)
 	}
 	if left == 0 {
-		return nil, fmt.Errorf("no tests are of the depth %q; the depths are unit, near and sim", name)
+		return nil, fmt.Errorf("no tests have depth %q; use unit, near or sim", name)
 	}
 	return all, nil
 }
