@@ -30,7 +30,8 @@ func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.Fie
 		for err := add(ctx, c, keys, fresh); ctx.Err() == nil; err = add(ctx, c, keys, fresh) {
 			if errors.Is(err, consul.ErrDenied) && !warned {
 				warned = true
-				log.WithError(err).Warn("the audit log is not kept, and has only what the newest events tell; `redfleet init --consul ADDRESS` prints how to renew the policies")
+				log.WithError(err).Warn("cannot write the audit log, so it only covers recent events; `redfleet init --consul ADDRESS` " +
+					"prints how to update the policies")
 			}
 			select {
 			case <-ctx.Done():

@@ -47,7 +47,7 @@ func (c *Client) CreatePolicy(ctx context.Context, p Policy) error {
 // FindToken looks up a token, including its secret, by description. It needs `acl write`; with only
 // `acl read`, Consul hides the secret.
 func (c *Client) FindToken(ctx context.Context, description string) (t Token, found bool, err error) {
-	err = c.call(ctx, "looking for the ACL token "+description, func(ctx context.Context) error {
+	err = c.call(ctx, "looking up the ACL token "+description, func(ctx context.Context) error {
 		list, _, err := c.api.ACL().TokenList(query(ctx))
 		if err != nil {
 			return err
@@ -86,7 +86,7 @@ func (c *Client) CreateToken(ctx context.Context, description, policy string) (t
 // OwnToken returns the client's token without its secret. It fails with ErrDenied for an unknown or
 // expired token, and ErrNoACL if ACLs are disabled.
 func (c *Client) OwnToken(ctx context.Context) (t Token, err error) {
-	err = c.call(ctx, "asking Consul whose token this is", func(ctx context.Context) error {
+	err = c.call(ctx, "looking up the token in Consul", func(ctx context.Context) error {
 		own, _, err := c.api.ACL().TokenReadSelf(query(ctx))
 		if err == nil {
 			t = tokenOf(own)

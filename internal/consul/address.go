@@ -24,35 +24,37 @@ func Address(text string) (string, error) {
 	case "", "http", "https":
 	case "unix":
 		if !strings.HasPrefix(rest, "/") {
-			return "", fmt.Errorf("%q names no socket; write it as in unix:///run/consul.sock", text)
+			return "", fmt.Errorf("%q has no absolute socket path; use the form unix:///run/consul.sock", text)
 		}
 		return scheme + "://" + rest, nil
 	default:
-		return "", fmt.Errorf("%q: Consul is not reached by %s; write host:port, or a URL that begins with http://, https:// or unix://", text, scheme)
+		return "", fmt.Errorf("%q: unsupported scheme %s for Consul; use host:port, or a URL that begins with http://, https:// or unix://", text, scheme)
 	}
 	if strings.Contains(rest, "@") { // do not echo a possible password
-		return "", errors.New("a user or password has no place in the address of Consul; put an ACL token into token_file, or --token-file of a command; user and password into auth_file, or CONSUL_HTTP_AUTH")
+		return "", errors.New("the Consul address must not contain a user or password; use token_file or --token-file for an ACL token, " +
+			"and auth_file or CONSUL_HTTP_AUTH for a user and password")
 	}
 	if strings.Contains(rest, "?") { // do not echo a possible token
-		return "", errors.New("a question mark has no place in the address of Consul; write host:port, and put an ACL token into token_file, or --token-file of a command")
+		return "", errors.New("the Consul address must not contain a question mark; use host:port, and token_file or --token-file for an ACL token")
 	}
 	if meant := withSlashes(text); !found && meant != "" {
-		return "", fmt.Errorf("%q lacks slashes after its scheme; write %s", text, meant)
+		return "", fmt.Errorf("%q is missing slashes after the scheme; use %s", text, meant)
 	}
 	u, err := url.Parse("http://" + rest)
 	switch {
 	case strings.Contains(rest, ","):
-		return "", fmt.Errorf("%q names several; redfleet speaks to one Consul agent, which knows the others: write one of them", text)
+		return "", fmt.Errorf("%q lists several addresses; specify one Consul agent, which discovers the others", text)
 	case err != nil && strings.Count(rest, ":") > 1 && !strings.Contains(rest, "["):
-		return "", fmt.Errorf("%q: an IPv6 address stands in brackets before its port, as in [::1]:8500", text)
+		return "", fmt.Errorf("%q: an IPv6 address must be in brackets, as in [::1]:8500", text)
 	case err == nil && !isPort(u.Port()):
-		return "", fmt.Errorf("%q: a port is from 1 to 65535; Consul's own is 8500", text)
+		return "", fmt.Errorf("%q: the port must be from 1 to 65535; Consul's default is 8500", text)
 	case err != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "":
-		return "", fmt.Errorf("%q is no address of Consul; write host:port, as in 127.0.0.1:8500, or a URL that begins with http://, https:// or unix://", text)
+		return "", fmt.Errorf("%q is not a valid Consul address; use host:port, as in 127.0.0.1:8500, or a URL that begins with "+
+			"http://, https:// or unix://", text)
 	}
 	path := strings.TrimRight(u.EscapedPath(), "/")
 	if first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/"); first == "ui" || first == "v1" {
-		return "", fmt.Errorf("%q is a page of Consul; its address is %q", text, schemed(scheme, hostPort(u)))
+		return "", fmt.Errorf("%q includes a Consul UI or API path; use %q", text, schemed(scheme, hostPort(u)))
 	}
 	if path != "" && scheme == "" {
 		scheme = "http" // or the path would be parsed as part of the port

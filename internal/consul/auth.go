@@ -15,7 +15,7 @@ func (o Options) basicAuth(cfg *api.Config) error {
 	if o.AuthFile != "" {
 		read, err := textfile.Read(o.AuthFile)
 		if err != nil {
-			return fmt.Errorf("the user and password for Consul: %w", err)
+			return fmt.Errorf("reading the user and password for Consul: %w", err)
 		}
 		text, source = strings.TrimRight(string(read), "\r\n"), o.AuthFile
 	}
@@ -24,7 +24,7 @@ func (o Options) basicAuth(cfg *api.Config) error {
 	}
 	user, password, found := strings.Cut(text, ":")
 	if !found || user == "" || strings.ContainsAny(text, "\r\n") {
-		return fmt.Errorf("%s: it should be one line, user:password", source)
+		return fmt.Errorf("%s: expected one line, user:password", source)
 	}
 	cfg.HttpAuth = &api.HttpBasicAuth{Username: user, Password: password}
 	return nil

@@ -75,7 +75,7 @@ func (l *Lease) take(ctx context.Context, held *Held) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			return errors.Join(fmt.Errorf("acquiring %s: the session's time ran out first", l.key), err)
+			return errors.Join(fmt.Errorf("acquiring %s: the session expired first", l.key), err)
 		}
 	}
 }

@@ -202,14 +202,14 @@ func (c *Client) OnWrite(fn func(context.Context, []Op)) { c.onWrite = fn }
 // Leader returns the address of Consul's leader, or ErrOut if there is none. It is the cheapest
 // check that Consul accepts writes.
 func (c *Client) Leader(ctx context.Context) (string, error) {
-	const what = "asking Consul for its leader"
+	const what = "looking up the Consul leader"
 	var leader string
 	err := c.call(ctx, what, func(ctx context.Context) error {
 		_, err := c.api.Raw().Query("/v1/status/leader", &leader, query(ctx))
 		return err
 	})
 	if err == nil && leader == "" {
-		return "", fmt.Errorf("%s: %w: it has none", what, ErrOut)
+		return "", fmt.Errorf("%s: %w: no cluster leader", what, ErrOut)
 	}
 	return leader, err
 }

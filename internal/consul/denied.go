@@ -50,7 +50,7 @@ func (e *DeniedError) Error() string {
 	if e.Accessor != "" {
 		token = " (accessor " + e.Accessor + ")"
 	}
-	return fmt.Sprintf("%v%s: missing right %s", ErrDenied, token, strings.Join(names, " or "))
+	return fmt.Sprintf("%v%s: missing permission %s", ErrDenied, token, strings.Join(names, " or "))
 }
 
 // Unwrap returns ErrDenied.
@@ -67,7 +67,7 @@ func deniedError(text string) error {
 		return &DeniedError{Accessor: m[1], Rights: []Right{{Resource: m[2], Access: m[3], Name: m[4]}}}
 	}
 	if strings.Contains(text, "ACL not found") {
-		return fmt.Errorf("%w: it does not know this token (deleted, expired, or of another Consul)", ErrDenied)
+		return fmt.Errorf("%w: unknown token (deleted, expired, or from another Consul cluster)", ErrDenied)
 	}
 	return fmt.Errorf("%w: %s", ErrDenied, text)
 }

@@ -15,22 +15,22 @@ import (
 var (
 	// ErrOut means that Consul is unreachable, has no leader or failed internally. A write may
 	// still have been applied. It must not cause any change on a node (promise fail-static).
-	ErrOut = errors.New("Consul is out")
+	ErrOut = errors.New("cannot reach Consul")
 	// ErrDenied means that Consul rejected the token; retrying does not help. If the missing
 	// permission is known, the error is a *DeniedError.
 	ErrDenied = errors.New("Consul refused the token")
 	// ErrNoACL means that ACLs are disabled.
-	ErrNoACL = errors.New("Consul has its ACLs switched off")
+	ErrNoACL = errors.New("ACLs are disabled in Consul")
 	// ErrConflict means that a failed condition rolled back a transaction. See ConflictError.
 	ErrConflict = errors.New("the transaction was rolled back")
 	// ErrSessionGone means that the session is invalid.
-	ErrSessionGone = errors.New("the session is gone")
+	ErrSessionGone = errors.New("the session is no longer valid")
 	// ErrLeaseLost means that this process has lost, or may have lost, the lease.
-	ErrLeaseLost = errors.New("the lease is lost")
+	ErrLeaseLost = errors.New("the lease was lost")
 	// ErrTooLarge means that a request exceeds Consul's limits (hazard K3).
 	ErrTooLarge = errors.New("too large for Consul")
 
-	errStranger = errors.New("what answers at this address is not Consul, or Consul is not below this path; look at its address, to which /ui and what follows do not belong")
+	errStranger = errors.New("the server at this address is not Consul, or the path is wrong; check the address, and omit /ui and anything after it")
 )
 
 // classify maps an api error to the classes above, prefixed with what. ctx is the caller's, without
@@ -62,7 +62,8 @@ func statusError(s api.StatusError) error {
 	case s.Code == http.StatusUnauthorized && strings.Contains(body, "ACL support disabled"):
 		return ErrNoACL
 	case s.Code == http.StatusUnauthorized && !strings.Contains(body, "ACL"):
-		return fmt.Errorf("%w: what stands before it wants a user and a password: auth_file under [consul] in the daemon's file, CONSUL_HTTP_AUTH for a command", errUnfit)
+		return fmt.Errorf("%w: a reverse proxy requires a user and password; set auth_file under [consul] in the daemon settings, or "+
+			"CONSUL_HTTP_AUTH for a command", errUnfit)
 	case s.Code == http.StatusForbidden || s.Code == http.StatusUnauthorized:
 		return deniedError(body)
 	case s.Code == http.StatusRequestEntityTooLarge:
@@ -74,11 +75,11 @@ func statusError(s api.StatusError) error {
 		// A 500 too, but it is the request that is wrong.
 		return errors.New(body)
 	case strings.Contains(body, "HTTP request to an HTTPS server"):
-		return errors.New("Consul wants HTTPS there: write https:// before its address")
+		return errors.New("Consul requires HTTPS; prefix the address with https://")
 	case s.Code >= 500 || s.Code == http.StatusTooManyRequests:
-		return fmt.Errorf("%w: it answered %d: %s", ErrOut, s.Code, body)
+		return fmt.Errorf("%w: HTTP %d: %s", ErrOut, s.Code, body)
 	default:
-		return fmt.Errorf("Consul answered %d: %s", s.Code, body)
+		return fmt.Errorf("Consul returned HTTP %d: %s", s.Code, body)
 	}
 }
 
@@ -87,7 +88,7 @@ func brief(body string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(body), "\n")
 	switch {
 	case strings.HasPrefix(line, "<"):
-		return "a web page, which is not Consul's"
+		return "a web page that is not from Consul"
 	case len(line) > longestAnswer:
 		return strings.ToValidUTF8(line[:longestAnswer], "") + "…"
 	}

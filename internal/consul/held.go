@@ -65,10 +65,10 @@ func (h *Held) Guard() (Op, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.ended {
-		return Op{}, fmt.Errorf("%w: it was given up", ErrLeaseLost)
+		return Op{}, fmt.Errorf("%w: it was released", ErrLeaseLost)
 	}
 	if late := time.Since(h.deadline); late >= 0 {
-		return Op{}, fmt.Errorf("%w: not renewed in time, %v ago", ErrLeaseLost, late.Round(time.Millisecond))
+		return Op{}, fmt.Errorf("%w: the renewal deadline passed %v ago", ErrLeaseLost, late.Round(time.Millisecond))
 	}
 	return CheckSession(h.key, h.session), nil
 }

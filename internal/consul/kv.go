@@ -77,7 +77,7 @@ func (c *Client) List(ctx context.Context, prefix string, need ...string) ([]Ent
 // ErrDenied, as in List.
 func (c *Client) Keys(ctx context.Context, prefix string) ([]string, error) {
 	var out []string
-	err := c.call(ctx, "listing the names under "+prefix, func(ctx context.Context) error {
+	err := c.call(ctx, "listing the keys under "+prefix, func(ctx context.Context) error {
 		keys, meta, err := c.api.KV().Keys(prefix, "", current(ctx))
 		if err != nil {
 			return err
@@ -96,7 +96,7 @@ func (c *Client) Keys(ctx context.Context, prefix string) ([]string, error) {
 
 // OpenKeys is Keys without those that are hidden from the token.
 func (c *Client) OpenKeys(ctx context.Context, prefix string) (keys []string, err error) {
-	err = c.call(ctx, "listing the names under "+prefix, func(ctx context.Context) (err error) {
+	err = c.call(ctx, "listing the keys under "+prefix, func(ctx context.Context) (err error) {
 		keys, _, err = c.api.KV().Keys(prefix, "", current(ctx))
 		return err
 	})
@@ -166,5 +166,5 @@ func (c *Client) unfiltered(ctx context.Context, prefix string, need []string, f
 }
 
 func sizeError(what string, have, limit int) error {
-	return fmt.Errorf("%w: %d %s, the most is %d", ErrTooLarge, have, what, limit)
+	return fmt.Errorf("%w: %d %s, the limit is %d", ErrTooLarge, have, what, limit)
 }

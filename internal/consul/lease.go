@@ -177,10 +177,10 @@ func (l *Lease) giveUp(ctx context.Context, session string, release bool) {
 	defer cancel()
 	if release {
 		if _, err := l.store.Release(limited, l.key, l.value, session); err != nil {
-			l.onError("giving up the lease "+l.key, err)
+			l.onError("releasing the lease "+l.key, err)
 		}
 	}
 	if err := l.store.DestroySession(limited, session); err != nil {
-		l.onError("giving up the lease "+l.key, err)
+		l.onError("releasing the lease "+l.key, err)
 	}
 }

@@ -32,7 +32,7 @@ func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
 	for _, r := range rights {
 		ask = append(ask, question{Resource: r.Resource, Segment: r.Name, Access: r.Access})
 	}
-	err := c.call(ctx, "asking Consul for the token's rights", func(ctx context.Context) error {
+	err := c.call(ctx, "checking the token's permissions in Consul", func(ctx context.Context) error {
 		return c.post(ctx, "/v1/internal/acl/authorize", ask, &answers)
 	})
 	switch {
@@ -41,7 +41,7 @@ func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
 	case err != nil:
 		return nil, err
 	case len(answers) != len(rights):
-		return nil, fmt.Errorf("asking Consul for the token's rights: %d answers for %d questions", len(answers), len(rights))
+		return nil, fmt.Errorf("checking the token's permissions in Consul: got %d results, expected %d", len(answers), len(rights))
 	}
 	var missing []Right
 	for i, a := range answers {
@@ -65,7 +65,7 @@ func (c *Client) post(ctx context.Context, path string, body, into any) error {
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, at.String(), bytes.NewReader(raw))
 	if err != nil {
-		return fmt.Errorf("making a request: %w", err)
+		return fmt.Errorf("creating a request: %w", err)
 	}
 	if c.settled.Token != "" {
 		req.Header.Set("X-Consul-Token", c.settled.Token)

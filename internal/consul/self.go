@@ -18,7 +18,7 @@ type Self struct {
 
 // Self queries the Consul agent's identity. It needs `agent "<node>" read`.
 func (c *Client) Self(ctx context.Context) (Self, error) {
-	const what = "asking the Consul agent for its address"
+	const what = "looking up the Consul agent's address"
 	var answer struct {
 		Config struct{ NodeName, Version string }
 		Member struct{ Addr string }
@@ -32,7 +32,7 @@ func (c *Client) Self(ctx context.Context) (Self, error) {
 	}
 	addr, err := netip.ParseAddr(answer.Member.Addr)
 	if err != nil {
-		return Self{}, fmt.Errorf("%s: it advertises %q, which is no IP address", what, answer.Member.Addr)
+		return Self{}, fmt.Errorf("%s: it advertises %q, which is not an IP address", what, answer.Member.Addr)
 	}
 	return Self{Node: answer.Config.NodeName, Address: addr, Version: answer.Config.Version}, nil
 }

@@ -31,7 +31,7 @@ func (c *Client) CreateSession(ctx context.Context, name string, ttl, lockDelay 
 		return err
 	})
 	if err == nil && created.ID == "" {
-		err = fmt.Errorf("creating the session %s: %w: it gave no id", name, ErrOut)
+		err = fmt.Errorf("creating the session %s: %w: the response has no session ID", name, ErrOut)
 	}
 	return created.ID, err
 }
@@ -85,7 +85,7 @@ func (c *Client) ReadSession(ctx context.Context, id string) (s Session, found b
 		}
 		ttl, err := time.ParseDuration(entry.TTL)
 		if err != nil && entry.TTL != "" {
-			return fmt.Errorf("its TTL %q is no length of time: %w", entry.TTL, err)
+			return fmt.Errorf("invalid TTL %q: %w", entry.TTL, err)
 		}
 		s = Session{ID: entry.ID, Name: entry.Name, TTL: ttl, LockDelay: entry.LockDelay}
 		s.Checks = append(append(s.Checks, entry.Checks...), entry.NodeChecks...)

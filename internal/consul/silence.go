@@ -36,9 +36,9 @@ func whySilent(c *api.HealthCheck) string {
 	case c.Status != api.HealthCritical:
 		return ""
 	case c.CheckID == serfHealth:
-		return "is lost to Consul"
+		return "is unreachable from Consul"
 	case c.ServiceID != "" && c.Output != "" && !strings.HasPrefix(c.Output, answered):
-		return "does not answer Consul's check"
+		return "is not responding to Consul's check"
 	}
 	return ""
 }

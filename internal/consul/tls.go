@@ -57,14 +57,14 @@ func httpClient(transport *http.Transport, c api.TLSConfig) (*http.Client, error
 func readPEM(path string) ([]byte, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, fmt.Errorf("a certificate for Consul: %w", err)
+		return nil, fmt.Errorf("reading a certificate for Consul: %w", err)
 	}
 	if block, _ := pem.Decode(text); block != nil {
 		return text, nil
 	}
 	certs, err := x509.ParseCertificates(text)
 	if err != nil || len(certs) == 0 {
-		return nil, fmt.Errorf("%s holds neither a certificate nor a key: such a file has a line -----BEGIN …-----", path)
+		return nil, fmt.Errorf("%s contains neither a certificate nor a key: expected a -----BEGIN …----- line", path)
 	}
 	var out []byte
 	for _, c := range certs {

@@ -29,10 +29,10 @@ func OwnSecret(file string) (string, error) {
 func readToken(path string) (string, error) {
 	text, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) && uuid.Validate(strings.TrimSpace(path)) == nil {
-		return "", errors.New("the Consul token: this is a token itself; name a file that holds it")
+		return "", errors.New("expected the path of a file that contains the Consul token, not the token itself")
 	}
 	if err != nil {
-		return "", fmt.Errorf("the Consul token: %w", err)
+		return "", fmt.Errorf("reading the Consul token: %w", err)
 	}
 	return checkToken(path, string(text))
 }
@@ -42,13 +42,13 @@ func checkToken(source, text string) (string, error) {
 	token := strings.TrimSpace(text)
 	switch {
 	case strings.Contains(token, "SecretID"):
-		return "", fmt.Errorf("%s holds more than a token (the output of consul acl token create?); keep the SecretID alone", source)
+		return "", fmt.Errorf("%s contains more than a token (the output of consul acl token create?); keep only the SecretID", source)
 	case strings.Contains(token, "CONSUL_HTTP_TOKEN"):
-		return "", fmt.Errorf("%s holds a setting of a shell, CONSUL_HTTP_TOKEN=…; keep what is behind the = alone", source)
+		return "", fmt.Errorf("%s contains a shell assignment, CONSUL_HTTP_TOKEN=…; keep only the value after the =", source)
 	case strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r >= 0x7f }):
-		return "", fmt.Errorf("%s holds more than a token, which is one word of letters, digits and hyphens; keep that alone", source)
+		return "", fmt.Errorf("%s contains more than a token; keep only the token, which is one word of letters, digits and hyphens", source)
 	case strings.ContainsAny(token, `"'`):
-		return "", fmt.Errorf("%s holds a token in quotes; take them out", source)
+		return "", fmt.Errorf("%s contains a token in quotes; remove the quotes", source)
 	}
 	return token, nil
 }

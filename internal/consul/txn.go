@@ -92,9 +92,9 @@ func describe(ops []Op) string {
 		first = ops[1]
 	}
 	if len(ops) == 1 {
-		return "the transaction of " + first.String()
+		return "transaction with " + first.String()
 	}
-	return fmt.Sprintf("the transaction of %d steps with %v", len(ops), first)
+	return fmt.Sprintf("transaction of %d steps, including %v", len(ops), first)
 }
 
 func txnBody(ops []Op) api.TxnOps {

@@ -22,7 +22,7 @@ var errUnfit error = unfitError{}
 
 type unfitError struct{}
 
-func (unfitError) Error() string { return "Consul cannot be asked in this way" }
+func (unfitError) Error() string { return "the Consul connection is misconfigured" }
 
 func (unfitError) Is(target error) bool { return target == ErrOut }
 
@@ -38,24 +38,25 @@ func unfit(err error) string {
 	var otherJSON *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &moved):
-		return "write " + moved.address + " as its address"
+		return "use " + moved.address + " as the Consul address"
 	case errors.As(err, &noJSON), errors.As(err, &otherJSON):
 		return errStranger.Error()
 	case errors.As(err, &unknown):
-		return "name the authority that signed Consul's certificate: ca_file under [consul] in the daemon's file, CONSUL_CACERT for a command"
+		return "specify the CA that signed Consul's certificate: ca_file under [consul] in the daemon settings, or CONSUL_CACERT for a command"
 	case errors.As(err, &name):
-		return "reach Consul by a name in its certificate, or say which it has: server_name under [consul] in the daemon's file, CONSUL_TLS_SERVER_NAME for a command"
+		return "connect to a name in Consul's certificate, or set the expected name: server_name under [consul] in the daemon settings, " +
+			"or CONSUL_TLS_SERVER_NAME for a command"
 	case errors.As(err, &invalid):
-		return "renew Consul's certificate, or set this machine's clock right"
+		return "renew Consul's certificate, or correct this host's clock"
 	case errors.Is(err, http.ErrSchemeMismatch) && wantsTLS():
-		return "CONSUL_HTTP_SSL asks for HTTPS, whatever its address begins with: unset it, and write http:// before the address"
+		return "CONSUL_HTTP_SSL forces HTTPS regardless of the address; unset it, and prefix the address with http://"
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return "write http:// before its address"
+		return "prefix the address with http://"
 	case errors.As(err, &noTLS):
-		return "what answers there is no HTTPS; look at the address and its port"
+		return "the server does not use HTTPS; check the address and port"
 	case errors.As(err, &remote) && remote.Op == "remote error" && strings.Contains(remote.Err.Error(), "certificate"):
-		return "Consul wants a certificate that its authority signed: cert_file and key_file under [consul] in the daemon's file, " +
-			"CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY for a command"
+		return "Consul requires a client certificate signed by its CA: set cert_file and key_file under [consul] in the daemon " +
+			"settings, or CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY for a command"
 	}
 	return ""
 }
@@ -63,7 +64,7 @@ func unfit(err error) string {
 // movedError is a redirect that would change a request's method.
 type movedError struct{ address string }
 
-func (e *movedError) Error() string { return "what answers there sends on to " + e.address }
+func (e *movedError) Error() string { return "the server redirects to " + e.address }
 
 // redirected follows redirects, except those that turn a write into a read, whose response would be
 // mistaken for the write's.
@@ -73,7 +74,7 @@ func redirected(next *http.Request, before []*http.Request) error {
 		return &movedError{next.URL.Scheme + "://" + next.URL.Host + path}
 	}
 	if len(before) >= mostRedirects {
-		return fmt.Errorf("it was sent on %d times", mostRedirects)
+		return fmt.Errorf("stopped after %d redirects", mostRedirects)
 	}
 	return nil
 }
@@ -101,5 +102,5 @@ func portHint(err error) string {
 	if u.Scheme == "https" {
 		port, own = "443", "8501"
 	}
-	return "; port " + port + " was asked, since its address names none: Consul's own is " + own
+	return "; port " + port + " was used because the address has no port; Consul's default is " + own
 }

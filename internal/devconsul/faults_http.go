@@ -25,7 +25,7 @@ func (s *Server) faultRoutes(mux *http.ServeMux) {
 		dec := json.NewDecoder(r.Body)
 		dec.DisallowUnknownFields()
 		if err := dec.Decode(&f); err != nil {
-			return textReply(http.StatusBadRequest, "no faults: %v", err)
+			return textReply(http.StatusBadRequest, "invalid faults: %v", err)
 		}
 		s.SetFaults(f)
 		return jsonReply(f)

@@ -36,7 +36,7 @@ func jsonReply(v any) reply { return jsonStatus(http.StatusOK, v) }
 func jsonStatus(status int, v any) reply {
 	body, err := json.Marshal(v)
 	if err != nil {
-		return textReply(http.StatusInternalServerError, "encoding the answer: %v", err)
+		return textReply(http.StatusInternalServerError, "encoding the response: %v", err)
 	}
 	return reply{status: status, contentType: "application/json", body: body}
 }

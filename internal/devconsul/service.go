@@ -111,19 +111,19 @@ func (s *Server) parseCheck(d *api.AgentServiceCheck) (checkDefinition, error) {
 		beforeCritical: d.FailuresBeforeCritical,
 	}
 	if d.HTTP == "" {
-		return def, fmt.Errorf("this stand-in knows HTTP checks only")
+		return def, fmt.Errorf("this stand-in supports only HTTP checks")
 	}
 	if def.beforeWarning == 0 {
 		def.beforeWarning = def.beforeCritical
 	}
 	var err error
 	if def.interval, err = time.ParseDuration(d.Interval); err != nil {
-		return def, fmt.Errorf("invalid interval of a check: %w", err)
+		return def, fmt.Errorf("invalid check interval: %w", err)
 	}
 	def.interval = max(def.interval, s.opts.MinInterval)
 	if d.Timeout != "" {
 		if def.timeout, err = time.ParseDuration(d.Timeout); err != nil {
-			return def, fmt.Errorf("invalid timeout of a check: %w", err)
+			return def, fmt.Errorf("invalid check timeout: %w", err)
 		}
 	}
 	return def, nil

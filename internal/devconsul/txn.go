@@ -27,7 +27,7 @@ func (s *Server) txn(r *http.Request) reply {
 	}
 	for _, op := range ops {
 		if op == nil || op.KV == nil {
-			return textReply(http.StatusBadRequest, "this stand-in knows KV operations only")
+			return textReply(http.StatusBadRequest, "this stand-in supports only KV operations")
 		}
 	}
 	results, errs := s.runTxn(ops)

@@ -34,5 +34,5 @@ func (a Audit) Command() string { return strings.Join(append([]string{a.Verb}, a
 // Event returns the event that delivers a to coordinators and notification receivers.
 func (a Audit) Event() Event {
 	return Event{At: a.At, Who: a.Who, Group: strings.Join(a.Groups, ","), What: "redfleet " + a.Command(),
-		Why: "by " + a.Via + ", from " + a.From, Kind: EventAudit, Audit: &a}
+		Why: "via " + a.Via + ", from " + a.From, Kind: EventAudit, Audit: &a}
 }

@@ -75,7 +75,7 @@ func (p *Period) UnmarshalText(b []byte) error {
 	if err := checkMonths(string(b)); err != nil {
 		return err
 	}
-	wrong := fmt.Errorf("%q is no length of time; write it as 30m, 6h or 7d (weeks, months and years in days)", b)
+	wrong := fmt.Errorf("%q is not a valid duration; use a value such as 30m, 6h or 7d (write weeks, months and years in days)", b)
 	text := strings.ToLower(strings.ReplaceAll(string(b), " ", ""))
 	var sum time.Duration
 	if days, rest, found := strings.Cut(text, "d"); found {
@@ -125,7 +125,7 @@ func (r *Rate) UnmarshalText(b []byte) error {
 	unit := map[string]float64{"b": 1, "kb": 1 << 10, "kib": 1 << 10, "mb": 1 << 20, "mib": 1 << 20, "gb": 1 << 30, "gib": 1 << 30}[text[len(number):]]
 	n, err := strconv.ParseFloat(number, 64)
 	if bytes := n * unit; err != nil || unit == 0 || math.IsNaN(bytes) || bytes < 0 || bytes > 1<<50 {
-		return fmt.Errorf("%q is no rate; write the bytes of a second as 500KB, 50MB or 1GB", b)
+		return fmt.Errorf("%q is not a valid rate; use bytes per second, such as 500KB, 50MB or 1GB", b)
 	}
 	*r = Rate(n * unit)
 	return nil

@@ -187,16 +187,17 @@ type Certify struct {
 
 // NoCertificates returns the message for a group that never had TLS.
 func NoCertificates(group string) string {
-	return "group " + group + ` has no certificates; it gets them with tls = "both" or "on" in its spec`
+	return "group " + group + ` has no certificates; set tls = "both" or "on" in its spec to create them`
 }
 
 func (v *validator) certificates(path string, c CertificatesSpec) {
 	if c.Life != 0 && (c.Life < LeastCertificateLife || c.Life > MostCertificateLife) {
-		v.errorf(path+".life", "a certificate lives from %s to %s, not %s", LeastCertificateLife, MostCertificateLife, c.Life)
+		v.errorf(path+".life", "the certificate lifetime must be from %s to %s, not %s", LeastCertificateLife, MostCertificateLife, c.Life)
 	}
 	for _, name := range c.Names {
 		if !CertifiableHost(name) {
-			v.errorf(path+".names", "%q is no address and no host name; write it as 10.0.0.50, redis.example.com or *.example.com, without a port", name)
+			v.errorf(path+".names", "%q is not an IP address or host name; use a value such as 10.0.0.50, redis.example.com or "+
+				"*.example.com, without a port", name)
 		}
 	}
 }

@@ -88,20 +88,20 @@ func (v *validator) durability(path string, g GroupSpec) {
 	set := g.durable()
 	switch {
 	case len(set) == 0 && g.MaxLag != 0:
-		v.errorf(path+".max_lag", "max_lag counts with durability = %q or %q alone; set one of them, or take max_lag out",
+		v.errorf(path+".max_lag", "max_lag only applies with durability = %q or %q; set one of them, or remove max_lag",
 			Bounded, Acknowledged)
 	case len(set) == 0:
 		return
 	case g.MaxLag < minMaxLag || g.MaxLag > maxMaxLag:
-		v.errorf(path+".max_lag", "%s is out of range: replicas answer once a second, so use %s to %s (%s is usual)",
+		v.errorf(path+".max_lag", "%s is out of range: replicas acknowledge once a second, so use %s to %s (default %s)",
 			g.MaxLag, minMaxLag, maxMaxLag, DefaultMaxLag)
 	case g.MaxLag%Duration(time.Second) != 0:
-		v.errorf(path+".max_lag", "%s is finer than the server counts; use whole seconds", g.MaxLag)
+		v.errorf(path+".max_lag", "%s is more precise than the server supports; use whole seconds", g.MaxLag)
 	}
 	for _, name := range g.Config.Names() {
 		canonical := strings.Replace(strings.ToLower(name), "min-slaves", "min-replicas", 1)
 		if value, sets := set[canonical]; sets {
-			v.errorf(path+".config."+name, "durability = %q sets %s to %s; take this line out, or set durability = %q",
+			v.errorf(path+".config."+name, "durability = %q sets %s to %s; remove this line, or set durability = %q",
 				g.Durability, canonical, value, Fast)
 		}
 	}
@@ -110,17 +110,17 @@ func (v *validator) durability(path string, g GroupSpec) {
 
 // durableNodes reports a group that is too small for its level (hazard D4).
 func (v *validator) durableNodes(path string, g GroupSpec) {
-	const text = "durability = %q wants a write on one replica at least, and "
+	const text = "durability = %q requires at least one replica, and "
 	switch copies := g.Copies(); {
 	case g.Topology == Cluster && copies == 1:
-		v.errorf(path, text+"these shards have none: they would never take a write; add replicas, or set durability = %q", g.Durability, Fast)
+		v.errorf(path, text+"these shards have none, so they would reject all writes; add replicas, or set durability = %q", g.Durability, Fast)
 	case g.Topology == Cluster && copies == 2:
-		v.warnf(path, text+"each shard has one: the loss or the restart of either copy stops its writes until it is back; use replicas = 2", g.Durability)
+		v.warnf(path, text+"each shard has only one: losing or restarting either server blocks its writes until that server is back; use replicas = 2", g.Durability)
 	case copies == 1:
-		v.errorf(path, text+"a group of one node has none: it would never take a write; add nodes, or set durability = %q",
+		v.errorf(path, text+"a group of one node has none, so it would reject all writes; add nodes, or set durability = %q",
 			g.Durability, Fast)
 	case copies == 2:
-		v.warnf(path, text+"a group of 2 nodes has one: the loss or the restart of either node stops all writes until it is back; use 3 nodes",
+		v.warnf(path, text+"a group of 2 nodes has only one: losing or restarting either node blocks all writes until it is back; use 3 nodes",
 			g.Durability)
 	}
 }

@@ -79,7 +79,7 @@ func (r *Report) Engine(e EngineSpec) (version, problem string) {
 // Lacks returns why the node cannot run e even after fetching it, or "" if it can.
 func (r *Report) Lacks(e EngineSpec) string {
 	if e.Version != "" && !r.TellsSettings() {
-		return "its agent is of the first release, which knows no versions of an engine; upgrade it"
+		return "its agent runs version 0.1.0, which does not support engine versions; upgrade it"
 	}
 	if _, problem := r.Engine(e); e.Install == "" {
 		return problem
@@ -130,7 +130,7 @@ func (w World) NoReturn(group, master string) string {
 	}
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
 		if runs, known := w.Runs(node, group); known && !old.Reads(runs) {
-			return fmt.Sprintf("a move of its master passes the point of no return of its upgrade, since %s cannot read the data of %s on %s", old, runs, node)
+			return fmt.Sprintf("moving the master passes the upgrade's point of no return, because %s cannot read the data of %s on %s", old, runs, node)
 		}
 	}
 	return ""
@@ -191,15 +191,15 @@ func (v *validator) engine(path string, e EngineSpec) {
 	_, _ = fmt.Sscanf(e.Version, "%d.%d", &major, &minor) // the syntax is checked below
 	switch {
 	case e.Version == "" && e.Install != "":
-		v.errorf(path+".install", `it does not say what to install; give the version too, as in version = "8.0"`)
+		v.errorf(path+".install", `install requires a version, as in version = "8.0"`)
 	case e.Version == "":
 	case !engineVersion.MatchString(e.Version):
-		v.errorf(path+".version", `%q is no version of two or three numbers, as "8.0" or "8.0.2"; the format of the data goes with the first two`, e.Version)
+		v.errorf(path+".version", `%q is not a version with two or three components, such as "8.0" or "8.0.2"; the first two determine the data format`, e.Version)
 	case 100*major+minor < 602:
-		v.errorf(path+".version", "%s is too old; 6.2 is the least", e.Version)
+		v.errorf(path+".version", "%s is too old; the minimum is 6.2", e.Version)
 	}
 	if e.Install != "" {
-		v.oneOf(path+".install", "way to install", e.Install, []string{InstallApt})
+		v.oneOf(path+".install", "install method", e.Install, []string{InstallApt})
 	}
 }
 

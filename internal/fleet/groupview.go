@@ -10,7 +10,7 @@ import (
 // is listed here. Values that belong to one group, such as its spec, record and instances, are copied whole.
 
 // withheld replaces a text that can mention other groups.
-const withheld = "(it is about other groups too)"
+const withheld = "(hidden because it involves other groups)"
 
 // visibleTo returns the spec record with only the given group, and without passwords.
 func (r SpecRecord) visibleTo(group string, specs []GroupSpec) SpecRecord {
@@ -59,7 +59,7 @@ func (r Request) visibleTo(group string, all map[string]Request) Request {
 	v.Rotation.User, v.Certify = r.Rotation.User, Certify{Add: r.Certify.Add, Revoke: r.Certify.Revoke}
 	for id, other := range all {
 		if len(other.Groups) > 1 && strings.Contains(r.Waits, id) {
-			v.Waits = "waits for " + id + " " + withheld
+			v.Waits = "waiting for " + id + " " + withheld
 		}
 	}
 	return v

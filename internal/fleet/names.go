@@ -92,7 +92,7 @@ func (a *Addr) UnmarshalText(b []byte) error {
 	}
 	host, port, err := net.SplitHostPort(string(b))
 	if err != nil {
-		return fmt.Errorf("address %q: want host:port: %w", b, err)
+		return fmt.Errorf("address %q: expected host:port: %w", b, err)
 	}
 	n, err := strconv.Atoi(port)
 	if err != nil || n < 1 || n > 65535 {

@@ -11,32 +11,32 @@ type ownedDirective struct {
 }
 
 // notOffered prefixes the advice for a directive that is unsupported rather than managed.
-const notOffered = "not offered: "
+const notOffered = "not supported: "
 
 const (
 	insteadPort      = "set port in the [[group]] instead"
 	insteadAddress   = "set address and bind in the node's agent.toml instead"
-	insteadPassword  = "set password in the [[group]] instead: one password is kept the same on every node"
-	insteadRole      = "who is master is the sentinels' to say; use prefer in the [[group]] for the first one"
+	insteadPassword  = "set password in the [[group]] instead, which applies to every node"
+	insteadRole      = "the sentinels choose the master; use prefer in the [[group]] to select the first one"
 	insteadAnnounce  = "set announce in [group.sentinel] and address in the node's agent.toml instead"
 	insteadDataDir   = "set data_dir in the node's agent.toml instead"
-	insteadDataNames = "no key changes it: redfleet looks for the data under the engine's own names"
-	insteadProtected = "no key changes it: it stays on, and stops nobody who has the group's password"
-	insteadProcess   = "no key changes it: redfleet starts and watches the process and has to know it"
-	insteadACL       = notOffered + "redfleet keeps the users, so that no node is locked out"
+	insteadDataNames = "it cannot be changed, because redfleet expects the engine's default file names"
+	insteadProtected = "it is always on, and does not affect clients that have the group password"
+	insteadProcess   = "it cannot be changed, because redfleet starts and supervises the process"
+	insteadACL       = notOffered + "redfleet manages the users, so that no node is locked out"
 	insteadUsers     = notOffered + "redfleet manages the users; define each one in a [[group.user]] table instead"
 	insteadCluster   = "set topology = \"cluster\" in the [[group]] instead"
 	insteadTimeout   = "set node_timeout in [group.cluster] instead"
 	insteadEndpoint  = "set announce in [group.cluster], and address or announce_hostname in the node's agent.toml instead"
-	insteadSeats     = "no key changes it: each replica stays in the shard for which it was placed"
-	insteadNoHeir    = notOffered + "each replica of a cluster has to be able to take over"
+	insteadSeats     = "it cannot be changed, because each replica must stay in its assigned shard"
+	insteadNoHeir    = notOffered + "every cluster replica must be eligible for promotion"
 	insteadTLS       = "set tls and tls_port in the [[group]] instead"
-	insteadSocket    = notOffered + "no key of agent.toml makes a socket; clients connect to the node's address and bind"
-	insteadLog       = "set instance_log = \"file\" in the node's agent.toml instead, for a file beside the journal's"
-	insteadInclude   = notOffered + "a file that redfleet does not see would escape its checks; write the directives themselves into [group.config]"
-	insteadRename    = notOffered + "redfleet, its checks and Sentinel use the commands by their names"
-	insteadAnnounced = notOffered + "clients ask the sentinels for the replicas, and would not be told of this one"
-	insteadReplica   = "no key changes it: replicas stay read-only, and a new one is not promoted before it has caught up"
+	insteadSocket    = notOffered + "agent.toml has no socket setting; clients connect to the node's address or bind addresses"
+	insteadLog       = "to log to a file, set instance_log = \"file\" in the node's agent.toml instead"
+	insteadInclude   = notOffered + "an included file would bypass validation; put the directives in [group.config]"
+	insteadRename    = notOffered + "redfleet, its checks and Sentinel call commands by their standard names"
+	insteadAnnounced = notOffered + "clients discover replicas through the sentinels, and would not find this one"
+	insteadReplica   = "it cannot be changed: replicas are read-only, and a new one is not promoted until it is in sync"
 	insteadSentinel  = "set the keys of [group.sentinel] instead"
 )
 
@@ -76,7 +76,7 @@ func ownedDirectives() []ownedDirective {
 		{"logfile", insteadLog},
 		{"daemonize", insteadProcess},
 		{"supervised", insteadProcess},
-		{"loadmodule", notOffered + "modules are not supported yet"},
+		{"loadmodule", notOffered + "redfleet cannot load modules yet"},
 		{"include", insteadInclude},
 		{"rename-command", insteadRename},
 		{"sentinel", insteadSentinel},

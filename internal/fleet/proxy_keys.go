@@ -20,5 +20,6 @@ func (w World) KeylessProxies(recipient string, such func(ProxyGroup) bool) stri
 	if len(names) > 1 {
 		more = fmt.Sprintf(" and %d more", len(names)-1)
 	}
-	return "proxy " + names[0] + more + " could not reach the group then, for lack of a key or of a newer release; first: redfleet key proxy FILE"
+	return "proxy " + names[0] + more + " would lose access to the group because of a missing key or an outdated version; first run: " +
+		"redfleet key proxy FILE"
 }

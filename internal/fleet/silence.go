@@ -3,7 +3,7 @@ package fleet
 // Silence records that Consul's checks of an instance get no response, because the agent is
 // unresponsive or Consul has lost the node. An error response is not silence.
 type Silence struct {
-	// Why completes a sentence about the agent: "does not answer Consul's check".
+	// Why completes a sentence about the agent: "is not responding to Consul's check".
 	Why string
 	// Index is the Consul index of the finding. A later report supersedes it.
 	Index uint64

@@ -97,7 +97,7 @@ func siteAddr(text string, port int) (a Addr, err error) {
 		text = "[" + strings.Trim(text, "[]") + "]:" + strconv.Itoa(port)
 	}
 	if err = a.UnmarshalText([]byte(text)); err == nil && (a.Host == "" || strings.ContainsAny(a.Host, " \t,/@\"'")) {
-		err = fmt.Errorf("%q is no host", a.Host)
+		err = fmt.Errorf("%q is not a valid host", a.Host)
 	}
 	return a, err
 }
@@ -223,7 +223,7 @@ func (w World) Dormant(group string) string {
 	if !s.Dormant() {
 		return ""
 	}
-	return fmt.Sprintf("group %s is not the active site (%s), so it has no master and no sentinel runs; see: redfleet site status %s", group, s.State, group)
+	return fmt.Sprintf("group %s is not the active site (%s), so it has no master and no running sentinels; see: redfleet site status %s", group, s.State, group)
 }
 
 // NeedsMaster returns the Dormant message that prevents r from starting, or "".
@@ -253,15 +253,17 @@ func (v *validator) site(path string, g GroupSpec) {
 	case g.Site == nil:
 		return
 	case g.Topology == Cluster:
-		v.errorf(path, "a cluster can have no second site: its servers follow only members of their own cluster; keep backups at the other site instead")
+		v.errorf(path, "a cluster cannot have a second site, because its servers only replicate within their own cluster; store backups "+
+			"at the other site instead")
 	case len(g.Site.Servers) == 0:
 		v.errorf(path+".servers", "the other site has no servers; list them all, as in servers = [\"10.2.0.11\", \"10.2.0.12\", \"10.2.0.13\"]")
 	case g.Site.Standby && g.Password.File == "":
-		v.errorf(path+".standby", "a standby needs the other site's password: set password.file, with what redfleet credentials show %s prints there", g.Name)
+		v.errorf(path+".standby", "a standby needs the other site's password: run redfleet credentials show %s there, save the password "+
+			"to a file, and set password.file", g.Name)
 	}
 	for i, text := range g.Site.Servers {
 		if _, err := siteAddr(text, DefaultPort); err != nil {
-			v.errorf(fmt.Sprintf("%s.servers[%d]", path, i), "%q is no server's address; write one host, or host:port, in each entry", text)
+			v.errorf(fmt.Sprintf("%s.servers[%d]", path, i), "%q is not a valid server address; use one host or host:port per entry", text)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func ParseSlots(text string) (Slots, error) {
 		first, errFirst := strconv.Atoi(from)
 		last, errLast := strconv.Atoi(to)
 		if errFirst != nil || errLast != nil || first > last || last >= SlotCount {
-			return nil, fmt.Errorf("%q is no slot and no range of slots; write them as in 0-99,4000, from 0 to %d", word, SlotCount-1)
+			return nil, fmt.Errorf("%q is not a slot or slot range; use the form 0-99,4000, with slots from 0 to %d", word, SlotCount-1)
 		}
 		ranges = append(ranges, SlotRange{first, last})
 	}

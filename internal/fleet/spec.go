@@ -126,7 +126,7 @@ type Duration time.Duration
 func (d *Duration) UnmarshalText(b []byte) error {
 	v, err := time.ParseDuration(string(b))
 	if err != nil {
-		return fmt.Errorf("%q is no length of time; write it as 500ms, 5s or 1m30s", b)
+		return fmt.Errorf("%q is not a valid duration; use a value such as 500ms, 5s or 1m30s", b)
 	}
 	*d = Duration(v)
 	return nil
@@ -197,7 +197,7 @@ func directiveValues(raw any) ([]string, error) {
 		}
 		return out, nil
 	default:
-		return nil, fmt.Errorf("want a string, a number, true or false, or a list of these, found %T", raw)
+		return nil, fmt.Errorf("expected a string, a number, true or false, or a list of these, found %T", raw)
 	}
 }
 

@@ -174,10 +174,10 @@ func (v *validator) tls(path string, g GroupSpec) {
 		return
 	}
 	if last := g.SecondPort() + g.PerNode() - 1; last > 65535 && g.TLSPort <= 65535 {
-		v.errorf(path+".tls_port", "the servers' second port, for TLS beside clear, would be %d; set a tls_port that is lower", last)
+		v.errorf(path+".tls_port", "the servers' second port, for TLS alongside plaintext, would be %d; set a lower tls_port", last)
 	}
 	if g.Site != nil {
-		v.errorf(path+".tls", "a group with two sites cannot have TLS: each site trusts its own certificates alone; take tls or [group.site] out")
+		v.errorf(path+".tls", "a group with two sites cannot have TLS, because each site trusts only its own certificates; remove tls or [group.site]")
 	}
 }
 
@@ -200,9 +200,9 @@ func (g Group) CannotJoin(spec GroupSpec, r Report) string {
 	}
 	switch version, _ := r.Engine(spec.EngineSpec()); {
 	case !r.KnowsTLS:
-		return "the group has " + has + ", and the agent on " + r.Node + " is of an older release: upgrade it first"
+		return "the group has " + has + ", and the agent on " + r.Node + " runs an older version: upgrade it first"
 	case !HasUsers(version):
-		return "the group has " + has + ", for which it needs Redis 7.0 or Valkey, and Redis 6 is on " + r.Node + ": upgrade it first"
+		return "the group has " + has + ", so it needs Redis 7.0 or Valkey, but Redis 6 is on " + r.Node + ": upgrade it first"
 	}
 	return ""
 }

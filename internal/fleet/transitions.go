@@ -32,14 +32,14 @@ type Transition struct {
 // reports an error and leaves the instance alone.
 func Transitions() []Transition {
 	return []Transition{
-		{Absent, Running, StepInstall, Prepared, "nothing of the instance is on this node"},
-		{Prepared, Running, StepStart, Running, "files are in place, the process was never started"},
-		{Running, Running, StepKeep, Running, "the process runs"},
-		{Held, Running, StepReturn, Running, "the process ran before and is down"},
+		{Absent, Running, StepInstall, Prepared, "the instance is not installed on this node"},
+		{Prepared, Running, StepStart, Running, "the instance is installed but has never started"},
+		{Running, Running, StepKeep, Running, "the process is running"},
+		{Held, Running, StepReturn, Running, "the process has run before and is now down"},
 		{Running, Held, StepRetire, Held, "the node left the group"},
-		{Held, Held, StepRetire, Held, "the node left the group: nothing may start the process again"},
+		{Held, Held, StepRetire, Held, "the node left the group, so the process must not restart"},
 		{Prepared, Held, StepKeep, Prepared, "the node left the group before the process was ever started"},
-		{Absent, Held, StepKeep, Absent, "the node left the group and has nothing of it"},
+		{Absent, Held, StepKeep, Absent, "the node left the group and the instance is not installed"},
 	}
 }
 
@@ -50,5 +50,5 @@ func TransitionFor(current, assigned State) (Transition, error) {
 			return t, nil
 		}
 	}
-	return Transition{}, fmt.Errorf("no way leads from state %q to the assigned state %q; the instance is left as it is", current, assigned)
+	return Transition{}, fmt.Errorf("no transition from state %q to the assigned state %q; the instance was not changed", current, assigned)
 }

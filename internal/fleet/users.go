@@ -48,7 +48,7 @@ func UserPassword(group, user string) string { return group + "/" + user }
 func (r *SpecRecord) Unsealed(g GroupSpec) string {
 	for _, u := range g.Users {
 		if u.Password.File != "" && r.Passwords[UserPassword(g.Name, u.Name)] == "" {
-			return "the password of user " + u.Name + " was not sealed with the spec; apply that again"
+			return "the password of user " + u.Name + " was not encrypted and stored with the spec; apply the spec again"
 		}
 	}
 	return ""
@@ -231,13 +231,13 @@ func (w World) CannotHaveUsers(g GroupSpec) string {
 	}
 	switch adopted := w.Groups[g.Name].Adopted; {
 	case len(older) > 0:
-		return "users are made by the agents, and that on " + strings.Join(older, ", ") + " is of an older release: upgrade it first"
+		return "agents create the users, and the agent on " + strings.Join(older, ", ") + " runs an older version: upgrade it first"
 	case len(old) > 0:
-		return "users need Redis 7.0 or Valkey, and Redis 6 is on " + strings.Join(old, ", ") + ": upgrade the engine first"
+		return "users need Redis 7.0 or Valkey, but Redis 6 is on " + strings.Join(old, ", ") + ": upgrade the engine first"
 	case adopted.Sharing() != nil:
-		return "sentinels that are not redfleet's watch it too, and would not get its users; first: redfleet adopt " + g.Name + " --leave-shared"
+		return "unmanaged sentinels also monitor the group and would not receive its users; first run: redfleet adopt " + g.Name + " --leave-shared"
 	case adopted != nil && slices.ContainsFunc(adopted.Instances, func(i AdoptedInstance) bool { return !i.From.Moved }):
-		return "it was adopted, and can have users once all its instances have moved to redfleet's units"
+		return "an adopted group cannot have users until all its instances have moved to redfleet's units"
 	}
 	return ""
 }

@@ -58,15 +58,14 @@ func (v *validator) group(path, fleet string, g GroupSpec) {
 }
 
 // nameRule describes the rule of ValidName.
-const nameRule = "1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end " +
-	"(it becomes a part of a DNS name)"
+const nameRule = "1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end (it becomes part of a DNS name)"
 
 func (v *validator) name(path, what, name string) {
 	switch {
 	case name == "":
-		v.errorf(path, "%s has no name; give it one of %s", what, nameRule)
+		v.errorf(path, "%s has no name; use %s", what, nameRule)
 	case !ValidName(name):
-		v.errorf(path, "%q cannot be a name; use %s", name, nameRule)
+		v.errorf(path, "%q is not a valid name; use %s", name, nameRule)
 	}
 }
 
@@ -78,22 +77,22 @@ func (v *validator) oneOf(path, what, word string, known []string) {
 	if near, ok := Nearest(word, known); ok {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
-	v.errorf(path, "unknown %s %q: it can be %s%s", what, word, quotedList(known, "or"), hint)
+	v.errorf(path, "unknown %s %q: expected %s%s", what, word, quotedList(known, "or"), hint)
 }
 
 func (v *validator) nodes(path, owner string, nodes []string) {
 	if len(nodes) == 0 {
-		v.errorf(path, "%s has no nodes; list the nodes' names, as in nodes = [\"n1\", \"n2\", \"n3\"]", owner)
+		v.errorf(path, "%s has no nodes; list the node names, as in nodes = [\"n1\", \"n2\", \"n3\"]", owner)
 	}
 	first := map[string]int{}
 	for i, n := range nodes {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		if !ValidName(n) {
-			v.errorf(at, "%q cannot be a node's name; use %s", n, nameRule)
+			v.errorf(at, "%q is not a valid node name; use %s", n, nameRule)
 			continue
 		}
 		if j, seen := first[n]; seen {
-			v.errorf(at, "node %q is listed twice (first as number %d); a node runs one instance of each kind", n, j+1)
+			v.errorf(at, "node %q is listed twice (first at position %d); a node runs one instance of each kind", n, j+1)
 			continue
 		}
 		first[n] = i
@@ -102,13 +101,13 @@ func (v *validator) nodes(path, owner string, nodes []string) {
 
 func (v *validator) port(path string, port int) {
 	if port < 1 || port > 65535 {
-		v.errorf(path, "%d is no port; use 1 to 65535", port)
+		v.errorf(path, "%d is not a valid port; use 1 to 65535", port)
 	}
 }
 
 func (v *validator) password(path string, p PasswordSpec) {
 	if p.Generate && p.File != "" {
-		v.errorf(path, "generate and file are both set; keep one: the password is either made by redfleet or yours")
+		v.errorf(path, "generate and file are both set; keep one: the password is either generated or read from a file")
 	}
 }
 
@@ -119,12 +118,12 @@ func (v *validator) service(path, fleet string, g GroupSpec) {
 	}
 	if g.Service == fleet+"-"+g.Name {
 		if ValidName(fleet) && ValidName(g.Name) { // otherwise already reported for the names
-			v.errorf(path, "the default %q is %d letters long and a DNS label has at most 63; set a shorter service",
+			v.errorf(path, "the default %q has %d characters and a DNS label allows at most 63; set a shorter service",
 				g.Service, len(g.Service))
 		}
 		return
 	}
-	v.errorf(path, "%q cannot be the name of a service in Consul; use %s", g.Service, nameRule)
+	v.errorf(path, "%q is not a valid Consul service name; use %s", g.Service, nameRule)
 }
 
 func (v *validator) prefer(path string, g GroupSpec) {
@@ -147,7 +146,7 @@ func quotedList(words []string, conjunction string) string {
 	for i, w := range words {
 		switch {
 		case i == most:
-			fmt.Fprintf(&b, " … (%d in all)", len(words))
+			fmt.Fprintf(&b, " … (%d in total)", len(words))
 			return b.String()
 		case i > 0 && i == len(words)-1:
 			b.WriteString(" " + conjunction + " ")

@@ -12,7 +12,7 @@ func (v *validator) cluster(path string, g GroupSpec) {
 		return
 	}
 	if g.Prefer != "" {
-		v.errorf(path+".prefer", "a cluster has a master for each shard, and they are spread over the nodes; take the line out")
+		v.errorf(path+".prefer", "a cluster has one master per shard, spread across the nodes; remove this line")
 	}
 	v.nodeTimeout(path+".cluster.node_timeout", g.Cluster.NodeTimeout)
 	v.oneOf(path+".cluster.announce", "announce", g.Cluster.Announce, []string{AnnounceAddress, AnnounceHostname})
@@ -22,11 +22,11 @@ func (v *validator) cluster(path string, g GroupSpec) {
 		return
 	}
 	if last := g.Port + g.PerNode() - 1; g.Port <= 65535 && last+BusOffset > 65535 {
-		v.errorf(path+".port", "the instances take the ports %d to %d, and the cluster bus each of these plus %d, which is above 65535; use %d or less",
+		v.errorf(path+".port", "the instances use ports %d to %d, and the cluster bus adds %d to each, which exceeds 65535; use %d or less",
 			g.Port, last, BusOffset, 65535-BusOffset-g.PerNode()+1)
 	}
 	if g.Copies() == 1 {
-		v.warnf(path+".replicas", "without replicas nothing can fail over: the loss of any one machine stops the cluster until it is back")
+		v.warnf(path+".replicas", "failover is impossible without replicas: losing any node stops the cluster until it is back")
 	}
 	if idle := len(g.Nodes) - g.Shards*g.Copies(); idle > 0 {
 		v.warnf(path+".nodes", "%s with %s each leave %s without an instance", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), count(idle, "node"))
@@ -39,26 +39,28 @@ func (g GroupSpec) Unplaceable() (key, why string) {
 	nodes := len(g.Nodes)
 	switch {
 	case g.Shards < LeastShards:
-		return "shards", fmt.Sprintf("%d is too few: a failover needs the votes of most masters, so a cluster has %d at least; for one master use topology = %q", g.Shards, LeastShards, Sentinel)
+		return "shards", fmt.Sprintf("%d is too few: a failover needs a majority of the masters, so a cluster needs at least %d; for "+
+			"one master use topology = %q", g.Shards, LeastShards, Sentinel)
 	case g.Copies() < 1:
-		return "replicas", fmt.Sprintf("%d is no number of replicas; use 1 or more for each shard, or 0 for none", g.Copies()-1)
+		return "replicas", fmt.Sprintf("%d is not a valid number of replicas; use 1 or more per shard, or 0 for none", g.Copies()-1)
 	case g.Instances < 0 || g.Instances > MostSeatsOnNode:
 		return "instances", fmt.Sprintf("%d is out of range: a node runs 1 to %d instances of a cluster", g.Instances, MostSeatsOnNode)
 	case g.Shards > MostSeats || g.Copies() > MostSeats || g.Shards*g.Copies() > MostSeats:
-		return "shards", fmt.Sprintf("%s with %s each are more than the %d instances that a cluster can have; use fewer, or two clusters", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), MostSeats)
+		return "shards", fmt.Sprintf("%s with %s each exceed the limit of %d instances per cluster; use fewer, or two clusters", count(g.Shards, "shard"), count(g.Copies()-1, "replica"), MostSeats)
 	case nodes == 0: // already reported for the group
 		return "", ""
 	case g.Copies() > nodes:
-		return "replicas", fmt.Sprintf("a master and %s need %d machines, since no two copies of a shard share one, and there are %d; add nodes, or use replicas = %d",
+		return "replicas", fmt.Sprintf("a master and %s need %d separate nodes, but the group has %d; add nodes, or use replicas = %d",
 			count(g.Copies()-1, "replica"), g.Copies(), nodes, nodes-1)
 	case nodes < LeastShards:
-		return "nodes", fmt.Sprintf("on %s one has half of the masters or more, and after its loss nothing could fail over; use %d nodes or more", count(nodes, "machine"), LeastShards)
+		return "nodes", fmt.Sprintf("with %s, one node has at least half of the masters, and losing it would prevent failover; use %d nodes or more", count(nodes, "node"), LeastShards)
 	case 2*((g.Shards+nodes-1)/nodes) >= g.Shards:
-		return "shards", fmt.Sprintf("of %d masters on %d machines one machine has half, and after its loss nothing could fail over; use %d shards, or add a node", g.Shards, nodes, g.Shards+1)
+		return "shards", fmt.Sprintf("with %d masters on %d nodes, one node has half of them, and losing it would prevent failover; use "+
+			"%d shards, or add a node", g.Shards, nodes, g.Shards+1)
 	case g.Instances > 0 && g.PerNode() > g.Instances:
 		return "instances", fmt.Sprintf("%d instances do not fit on %s with %d each; add nodes, or use instances = %d", g.Shards*g.Copies(), count(nodes, "node"), g.Instances, g.PerNode())
 	case g.PerNode() > MostSeatsOnNode:
-		return "nodes", fmt.Sprintf("%d instances do not fit on %s: a node runs %d of a cluster at most; add nodes", g.Shards*g.Copies(), count(nodes, "node"), MostSeatsOnNode)
+		return "nodes", fmt.Sprintf("%d instances do not fit on %s: a node runs at most %d per cluster; add nodes", g.Shards*g.Copies(), count(nodes, "node"), MostSeatsOnNode)
 	}
 	return "", ""
 }
@@ -69,12 +71,12 @@ func (v *validator) noCluster(path string, g GroupSpec) {
 		set  bool
 	}{{"shards", g.Shards != 0}, {"replicas", g.Replicas != nil}, {"instances", g.Instances != 0}, {"cluster", g.Cluster != ClusterSpec{}}} {
 		if key.set && (g.Topology == Sentinel || g.Topology == Replication) {
-			v.errorf(path+"."+key.name, "topology %q has one master, and a server on each of its nodes; take %s out, or set topology = %q", g.Topology, key.name, Cluster)
+			v.errorf(path+"."+key.name, "topology %q has a single master and one server per node; remove %s, or set topology = %q", g.Topology, key.name, Cluster)
 		}
 	}
 	for _, name := range g.Config.Names() {
 		if _, owned := OwnedDirective(name); !owned && strings.HasPrefix(strings.ToLower(name), "cluster-") {
-			v.errorf(path+".config."+name, "%s counts in a cluster only; take it out, or set topology = %q", name, Cluster)
+			v.errorf(path+".config."+name, "%s only applies to a cluster; remove it, or set topology = %q", name, Cluster)
 		}
 	}
 }
@@ -82,9 +84,9 @@ func (v *validator) noCluster(path string, g GroupSpec) {
 func (v *validator) nodeTimeout(path string, d Duration) {
 	switch {
 	case d < hastyDownAfter || d > maxDownAfter:
-		v.errorf(path, "%s is out of range: the instances ask each other once a second, so use %s to %s (%s is usual)", d, hastyDownAfter, maxDownAfter, DefaultNodeTimeout)
+		v.errorf(path, "%s is out of range: the instances ping each other once a second, so use %s to %s (default %s)", d, hastyDownAfter, maxDownAfter, DefaultNodeTimeout)
 	case fractional(d):
-		v.errorf(path, "%s is finer than the engine counts; use whole milliseconds", d)
+		v.errorf(path, "%s is more precise than the engine supports; use whole milliseconds", d)
 	}
 }
 
@@ -94,11 +96,11 @@ func (v *validator) clusterConfig(path string, config Directives) {
 		switch strings.Replace(strings.ToLower(name), "-slave-", "-replica-", 1) {
 		case "databases", "cluster-databases":
 			if value != "1" {
-				v.errorf(path+"."+name, "a cluster has one database, number 0; take the line out, and keep keys apart by a prefix or in another group")
+				v.errorf(path+"."+name, "a cluster has only database 0; remove this line, and separate keys by prefix or use another group")
 			}
 		case "cluster-replica-validity-factor":
 			if strings.Trim(value, "0") == "" {
-				v.errorf(path+"."+name, "with 0 a replica that has just started, and is empty, can be promoted and wipe its shard; use a large number instead")
+				v.errorf(path+"."+name, "0 allows an empty replica that has just started to be promoted and wipe its shard; use a large number instead")
 			}
 		}
 	}

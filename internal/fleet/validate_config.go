@@ -16,12 +16,12 @@ func (v *validator) config(path string, g GroupSpec) {
 	for _, name := range g.Config.Names() {
 		at := path + "." + name
 		if !directivePattern.MatchString(name) {
-			v.errorf(at, "%q cannot be a directive: a name has letters, digits, - and _ only", name)
+			v.errorf(at, "%q is not a valid directive name; use only letters, digits, - and _", name)
 			continue
 		}
 		lower := strings.ToLower(name)
 		if other, seen := first[lower]; seen {
-			v.errorf(at, "%s and %s are one directive to the engine; keep one of them", other, name)
+			v.errorf(at, "%s and %s are the same directive; keep one of them", other, name)
 		}
 		first[lower] = name
 		if instead, owned := OwnedDirective(name); owned {
@@ -35,12 +35,11 @@ func (v *validator) config(path string, g GroupSpec) {
 
 func (v *validator) configValues(at string, values []string) {
 	if len(values) == 0 {
-		v.errorf(at, "an empty list sets nothing; give a value, or leave the directive out")
+		v.errorf(at, "an empty list sets nothing; specify a value, or remove the directive")
 	}
 	for _, value := range values {
 		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			v.errorf(at, "the value has a line break or another control character in it; a value is one line of the "+
-				"file (use a list for several lines)")
+			v.errorf(at, "the value contains a line break or another control character; each value must be one line (use a list for several lines)")
 		}
 	}
 }
@@ -55,8 +54,7 @@ func (v *validator) minReplicas(path string, g GroupSpec) {
 		}
 		n, err := strconv.Atoi(g.Config.Value(name))
 		if err == nil && n > 0 && n == g.Copies()-1 {
-			v.warnf(path+"."+name, "with %s and %d replicas to write to, the loss or the restart of any one replica "+
-				"stops all writes", g.CopiesInWords(), n)
+			v.warnf(path+"."+name, "with %s and a required replica count of %d, losing or restarting any replica blocks all writes", g.CopiesInWords(), n)
 		}
 	}
 }

@@ -7,14 +7,14 @@ func (v *validator) uniqueAmongGroups(groups []GroupSpec) {
 	names, services := map[string]int{}, map[string]int{}
 	for i, g := range groups {
 		if j, seen := names[g.Name]; seen && g.Name != "" {
-			v.errorf(fmt.Sprintf("group[%d].name", i), "two groups are named %q (the first is group[%d]); give one another name",
+			v.errorf(fmt.Sprintf("group[%d].name", i), "two groups are named %q (the first is group[%d]); rename one of them",
 				g.Name, j)
 			continue // its service is the same by default
 		}
 		names[g.Name] = i
 		if j, seen := services[g.Service]; seen {
-			v.errorf(fmt.Sprintf("group[%d].service", i), "group %q has the service %q too: a client could not tell the "+
-				"two masters apart; give one another service", groups[j].Name, g.Service)
+			v.errorf(fmt.Sprintf("group[%d].service", i), "group %q also uses the service %q, so clients could not distinguish the two "+
+				"masters; use a different service", groups[j].Name, g.Service)
 			continue
 		}
 		services[g.Service] = i
@@ -34,7 +34,7 @@ const (
 // apply` rejects a real conflict.
 func (v *validator) agentsPort(path string, port int) {
 	if port == AgentPort {
-		v.warnf(path, "port %d is the agent's own on each node (http in agent.toml), and nothing else can listen there; use another port", port)
+		v.warnf(path, "port %d is used by the agent on each node (http in agent.toml); use another port", port)
 	}
 }
 
@@ -63,7 +63,7 @@ func (v *validator) portsOnNodes(groups []GroupSpec) {
 			}
 			if pair := [2]string{other.path, l.path}; !told[pair] {
 				told[pair] = true
-				v.errorf(l.path, "port %d is taken on node %q by %s (%s); give one of them another port",
+				v.errorf(l.path, "port %d is already used on node %q by %s (%s); change one of the ports",
 					port, node, other.what, other.path)
 			}
 		}
@@ -86,7 +86,7 @@ func (v *validator) portsOnNodes(groups []GroupSpec) {
 			}
 			if g.UsesTLS() {
 				v.agentsPort(path+".tls_port", g.SecondPort()+k)
-				claim(g.Nodes, g.SecondPort()+k, listener{path + ".tls_port", fmt.Sprintf("TLS beside clear in group %q", g.Name)})
+				claim(g.Nodes, g.SecondPort()+k, listener{path + ".tls_port", fmt.Sprintf("the TLS listeners of group %q", g.Name)})
 			}
 			if g.Topology == Cluster {
 				claim(g.Nodes, g.Port+k+BusOffset, listener{path + ".port", fmt.Sprintf("the cluster bus of group %q", g.Name)})

@@ -26,13 +26,12 @@ func (v *validator) sentinel(path string, g GroupSpec) {
 	switch g.Topology {
 	case Replication:
 		if !g.Sentinel.isZero() {
-			v.errorf(path, "topology %q has no sentinels and no automatic failover; take [group.sentinel] out, "+
-				"or set topology = %q", Replication, Sentinel)
+			v.errorf(path, "topology %q has no sentinels and no automatic failover; remove [group.sentinel], or set topology = %q", Replication, Sentinel)
 		}
 		return
 	case Cluster:
 		if !g.Sentinel.isZero() {
-			v.errorf(path, "a cluster has no sentinels: its masters vote; take [group.sentinel] out")
+			v.errorf(path, "a cluster has no sentinels, because its masters vote on failovers; remove [group.sentinel]")
 		}
 		return
 	case Sentinel:
@@ -46,33 +45,30 @@ func (v *validator) sentinel(path string, g GroupSpec) {
 	}
 	v.port(path+".port", s.Port)
 	if !masterNamePattern.MatchString(s.MasterName) && s.MasterName != g.Name {
-		v.errorf(path+".master_name", "%q cannot name a master; Sentinel takes letters, digits and the characters . - _",
+		v.errorf(path+".master_name", "%q is not a valid master name; Sentinel accepts letters, digits and the characters . - _",
 			s.MasterName)
 	}
 	v.downAfter(path+".down_after", s.DownAfter)
 	v.failoverTimeout(path+".failover_timeout", s.FailoverTimeout)
 	if s.ParallelSyncs < 1 {
-		v.errorf(path+".parallel_syncs", "%d is too few: after a failover at least one replica at a time has to follow "+
-			"the new master; use 1 or more", s.ParallelSyncs)
+		v.errorf(path+".parallel_syncs", "%d is too few: after a failover, at least one replica at a time must sync with the new master; use 1 or more", s.ParallelSyncs)
 	}
 	v.oneOf(path+".announce", "announce", s.Announce, []string{AnnounceAddress, AnnounceHostname})
 	if s.Open {
-		v.warnf(path+".open", "the sentinels ask for no password: whoever reaches port %d can tell them to fail over or to watch another server; "+
-			"it is meant for groups that were adopted, whose clients show sentinels none", s.Port)
+		v.warnf(path+".open", "the sentinels require no password, so anyone who can reach port %d can trigger a failover or make them "+
+			"monitor another server; this is intended for adopted groups whose clients send no sentinel password", s.Port)
 	}
 }
 
 func (v *validator) onCrash(path string, g GroupSpec) {
 	switch {
 	case g.Topology == Replication && g.OnCrash != "":
-		v.errorf(path, "topology %q has no automatic failover, and a master that crashed starts again as what it was; "+
-			"take the line out, or set topology = %q", Replication, Sentinel)
+		v.errorf(path, "topology %q has no automatic failover, and a crashed master restarts as master; remove this line, or set topology = %q", Replication, Sentinel)
 	case g.Topology == Cluster && g.OnCrash != "":
-		v.errorf(path, "in a cluster a replica takes over from a master that crashed; take the line out")
+		v.errorf(path, "in a cluster, a replica takes over from a crashed master; remove this line")
 	case g.Topology != Sentinel:
 	case g.OnCrash == OnCrashRestart && g.Sentinel.DownAfter < LeastRestart:
-		v.warnf(path, "with down_after = %q a master that crashed is hardly ever back in time, and Sentinel fails over; "+
-			"use down_after = %q or more, or on_crash = %q", g.Sentinel.DownAfter, LeastRestart, OnCrashFailover)
+		v.warnf(path, "with down_after = %q, a crashed master rarely restarts before Sentinel fails over; use down_after = %q or more, or on_crash = %q", g.Sentinel.DownAfter, LeastRestart, OnCrashFailover)
 	default:
 		v.oneOf(path, "on_crash", g.OnCrash, []string{OnCrashFailover, OnCrashRestart})
 	}
@@ -81,24 +77,23 @@ func (v *validator) onCrash(path string, g GroupSpec) {
 // sentinelNodes warns about sentinel counts with poor fault tolerance (S17).
 func (v *validator) sentinelNodes(path string, g GroupSpec) {
 	if len(g.Sentinel.Nodes) > 0 && !slices.Equal(g.Sentinel.Nodes, sentinelNodes(g.Nodes)) {
-		v.nodes(path, "the sentinel part", g.Sentinel.Nodes) // the default list is validated with the group's nodes
+		v.nodes(path, "[group.sentinel]", g.Sentinel.Nodes) // the default list is validated with the group's nodes
 	}
 	if len(g.Nodes) == 1 {
-		v.warnf(path, "the group has one node, so there is no replica and nothing can fail over")
+		v.warnf(path, "the group has one node, so there is no replica to fail over to")
 	}
 	n := len(g.Sentinel.Nodes)
 	switch {
 	case n == 0:
-		v.errorf(path, "the list is empty and topology %q needs sentinels; take the line out for the group's nodes, or set "+
-			"topology = %q", Sentinel, Replication)
+		v.errorf(path, "the list is empty and topology %q needs sentinels; remove this line to use the group's nodes, or set topology = %q", Sentinel, Replication)
 	case n < 3:
-		v.warnf(path, "with %s the loss of one leaves no majority, and then nothing fails over; use 3, 5 or 7",
+		v.warnf(path, "with %s, losing one leaves no majority and prevents failover; use 3, 5 or 7",
 			count(n, "sentinel"))
 	case n%2 == 0:
-		v.warnf(path, "%s survive no more losses than %d would, since a majority of them is %d; use 3, 5 or 7",
+		v.warnf(path, "%s tolerate no more failures than %d, because their majority is %d; use 3, 5 or 7",
 			count(n, "sentinel"), n-1, Majority(n))
 	case n > 7:
-		v.warnf(path, "%s are more than a failover needs; each one has to reach every other; use 3, 5 or 7",
+		v.warnf(path, "%s are more than a failover needs, and each must connect to all the others; use 3, 5 or 7",
 			count(n, "sentinel"))
 	}
 }
@@ -108,16 +103,14 @@ func (v *validator) quorum(path string, quorum, sentinels int) {
 	switch {
 	case sentinels == 0: // already reported
 	case quorum < 1:
-		v.errorf(path, "%d is too few: at least one sentinel has to find the master down; leave quorum out for the majority, %d",
+		v.errorf(path, "%d is too few: at least one sentinel must detect that the master is down; omit quorum to use the majority (%d)",
 			quorum, majority)
 	case quorum > sentinels:
-		v.errorf(path, "%d is more than the %s of the group, so the master could never be found down; "+
-			"leave quorum out for the majority, %d", quorum, count(sentinels, "sentinel"), majority)
+		v.errorf(path, "%d is more than the group's %s, so the master could never be marked down; omit quorum to use the majority (%d)", quorum, count(sentinels, "sentinel"), majority)
 	case quorum < majority:
-		v.warnf(path, "%d is below the majority of %s, %d: fewer sentinels than that can start a failover over a fault "+
-			"that only they see (it still has to be authorised by %d)", quorum, count(sentinels, "sentinel"), majority, majority)
+		v.warnf(path, "%d is below the majority of %s (%d): a minority can start a failover for a fault that only it sees (%d must still authorize it)", quorum, count(sentinels, "sentinel"), majority, majority)
 	case quorum > majority:
-		v.warnf(path, "%d is above the majority of %s, %d: with %d of them lost no failover happens any more",
+		v.warnf(path, "%d is above the majority of %s (%d): losing %d of them prevents failover",
 			quorum, count(sentinels, "sentinel"), majority, sentinels-quorum+1)
 	}
 }
@@ -125,27 +118,26 @@ func (v *validator) quorum(path string, quorum, sentinels int) {
 func (v *validator) downAfter(path string, d Duration) {
 	switch {
 	case d < minDownAfter:
-		v.errorf(path, "%s is too short: a sentinel looks at its master every 100 ms, so it would call a healthy one down; "+
-			"use %s or more (5s is usual)", d, minDownAfter)
+		v.errorf(path, "%s is too short: a sentinel checks its master every 100 ms, so it would mark a healthy master down; use %s or more (default 5s)", d, minDownAfter)
 	case d > maxDownAfter:
-		v.errorf(path, "%s is too long: nothing fails over before it has passed; use %s or less", d, maxDownAfter)
+		v.errorf(path, "%s is too long: a failover cannot start until this time has passed; use %s or less", d, maxDownAfter)
 	case fractional(d):
-		v.errorf(path, "%s is finer than Sentinel counts; use whole milliseconds", d)
+		v.errorf(path, "%s is more precise than Sentinel supports; use whole milliseconds", d)
 	case d < hastyDownAfter:
-		v.warnf(path, "%s: a pause of the master's machine that long, as a slow disk or a snapshot of the VM makes, starts a failover", d)
+		v.warnf(path, "a pause of %s on the master's node, as caused by a slow disk or a VM snapshot, starts a failover", d)
 	}
 }
 
 func (v *validator) failoverTimeout(path string, d Duration) {
 	switch {
 	case d < minFailoverTimeout:
-		v.errorf(path, "%s is too short to elect a sentinel and to promote a replica; use %s or more (60s is usual)",
+		v.errorf(path, "%s is too short to elect a sentinel and promote a replica; use %s or more (default 60s)",
 			d, minFailoverTimeout)
 	case d > maxFailoverTimeout:
-		v.errorf(path, "%s is too long: a failover that got stuck is tried again only after twice that time; use %s or less",
+		v.errorf(path, "%s is too long: a stuck failover is retried only after twice this time; use %s or less",
 			d, maxFailoverTimeout)
 	case fractional(d):
-		v.errorf(path, "%s is finer than Sentinel counts; use whole milliseconds", d)
+		v.errorf(path, "%s is more precise than Sentinel supports; use whole milliseconds", d)
 	}
 }
 

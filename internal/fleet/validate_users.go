@@ -28,24 +28,25 @@ func usersWithDefaults(users []UserSpec) []UserSpec {
 
 func (v *validator) users(path string, g GroupSpec) {
 	if len(g.Users) > MostUsers {
-		v.errorf(path+".user", "%d users are more than the %d that a group can have", len(g.Users), MostUsers)
+		v.errorf(path+".user", "%d users exceed the limit of %d per group", len(g.Users), MostUsers)
 	}
 	if g.Site != nil && g.OwnUsers != nil && *g.OwnUsers {
-		v.errorf(path+".own_users", "the agents of two sites log in at each other's servers with the group's password; take own_users or [group.site] out")
+		v.errorf(path+".own_users", "agents authenticate to the other site's servers with the group password; remove own_users or [group.site]")
 	}
 	for i, u := range g.Users[:min(len(g.Users), MostUsers)] {
 		at := fmt.Sprintf("%s.user[%d]", path, i)
 		switch {
 		case u.Name == "":
-			v.errorf(at+".name", "the user has no name; give it one, as in name = \"shop\"")
+			v.errorf(at+".name", "the user has no name; set one, as in name = \"shop\"")
 		case len(u.Name) > longestLabel || !userName.MatchString(u.Name):
-			v.errorf(at+".name", "%q cannot be a user's name; use 1 to 63 letters, digits, dots, hyphens and underscores, a letter or digit first", u.Name)
+			v.errorf(at+".name", "%q is not a valid user name; use 1 to 63 letters, digits, dots, hyphens and underscores, starting "+
+				"with a letter or digit", u.Name)
 		case strings.EqualFold(u.Name, "default"):
-			v.errorf(at+".name", "the user default has the group's password and each right, and stays so; choose another name")
+			v.errorf(at+".name", "the default user always has the group password and all permissions; choose another name")
 		case strings.HasPrefix(strings.ToLower(u.Name), OwnPrefix):
-			v.errorf(at+".name", "names that begin with %s are for redfleet's own users; choose another one", OwnPrefix)
+			v.errorf(at+".name", "names that begin with %s are reserved for redfleet's own users; choose another name", OwnPrefix)
 		case slices.Contains(UserNames(g.Users[:i]), u.Name):
-			v.errorf(at+".name", "the group has a user %q already; each is written once, with all its rules", u.Name)
+			v.errorf(at+".name", "the group already has a user %q; define each user once, with all its rules", u.Name)
 		}
 		v.userLogin(at, u, g)
 		v.userRules(at, u)
@@ -58,9 +59,9 @@ func (v *validator) userLogin(at string, u UserSpec, g GroupSpec) {
 	case u.Certificate && u.Password != PasswordSpec{}:
 		v.errorf(at+".certificate", "certificate and password are both set; keep one")
 	case u.Certificate && !g.UsesTLS():
-		v.errorf(at+".certificate", "a certificate is shown by TLS, and the group has none; set tls = \"both\" or \"on\", or give the user a password")
+		v.errorf(at+".certificate", "certificate authentication requires TLS; set tls = \"both\" or \"on\", or give the user a password")
 	case g.Site != nil && u.Password.Generate:
-		v.warnf(at+".password", "the other site generates another password for this user; to have one at both, name a file: password = { file = \"/path\" }")
+		v.warnf(at+".password", "the other site generates a different password for this user; to share one, use password = { file = \"/path\" }")
 	}
 }
 
@@ -71,7 +72,7 @@ func (v *validator) userRules(at string, u UserSpec) {
 		words, rules        []string
 	}{
 		{"commands", "+-", `"+get", "+@read" or "-keys"`, []string{"allcommands", "nocommands"}, u.Commands},
-		{"keys", "~%", `"~cart:*", or "%R~price:*" to read only`, []string{"allkeys"}, u.Keys},
+		{"keys", "~%", `"~cart:*", or "%R~price:*" for read-only access`, []string{"allkeys"}, u.Keys},
 		{"channels", "&", `"&news:*"`, []string{"allchannels"}, u.Channels},
 	} {
 		for n, entry := range list.rules {
@@ -79,11 +80,12 @@ func (v *validator) userRules(at string, u UserSpec) {
 			for rule := range strings.FieldsSeq(entry) {
 				switch {
 				case strings.ContainsAny(rule[:1], "><#!"): // do not quote a password
-					v.errorf(path, "this is a rule for a password, which must not be in a spec; write password = { file = \"/path\" }")
+					v.errorf(path, "password rules are not allowed in a spec; use password = { file = \"/path\" }")
 				case strings.ContainsFunc(rule, func(r rune) bool { return r == '"' || r == '\'' || !unicode.IsPrint(r) }):
-					v.errorf(path, "%q holds a quote or a character that nobody sees, with which the engine could not read its own redis.conf; ? stands for any character", rule)
+					v.errorf(path, "%q contains a quote or a non-printable character, which would make redis.conf unreadable; use ? to "+
+						"match any character", rule)
 				case !strings.ContainsAny(rule[:1], list.marks) && !slices.Contains(list.words, strings.ToLower(rule)):
-					v.errorf(path, "%q is no rule for %s; write it as Redis does: %s", rule, list.key, list.example)
+					v.errorf(path, "%q is not a valid rule for %s; use Redis ACL syntax: %s", rule, list.key, list.example)
 				}
 				if len(v.errs) > manyErrors { // one entry can hold a million rules
 					break
@@ -93,8 +95,8 @@ func (v *validator) userRules(at string, u UserSpec) {
 	}
 	switch {
 	case len(u.Commands) == 0:
-		v.errorf(at+".commands", "the user may run no command; name some, as in commands = [\"+@read\", \"+@write\", \"-@dangerous\"]")
+		v.errorf(at+".commands", "the user cannot run any commands; allow some, as in commands = [\"+@read\", \"+@write\", \"-@dangerous\"]")
 	case len(u.Keys)+len(u.Channels) == 0:
-		v.warnf(at, "user %q has neither keys nor channels, so each command that names one is refused; keys = [\"~*\"] is all of them", u.Name)
+		v.warnf(at, "user %q has neither keys nor channels, so every command that uses one is denied; keys = [\"~*\"] allows all keys", u.Name)
 	}
 }

@@ -62,7 +62,7 @@ func (m *maker) access() error {
 		}
 		content, err := textfile.Read(f.named)
 		if err != nil {
-			return fmt.Errorf("the certificates for Consul: %w", err)
+			return fmt.Errorf("reading the certificates for Consul: %w", err)
 		}
 		*f.live, *f.kept = f.named, m.copied(f.name, f.mode, content)
 	}

@@ -17,20 +17,20 @@ import (
 // address is announced to all peers (hazard S11).
 func (m *maker) address(ctx context.Context) error {
 	if m.o.Bind != "" && m.wantAddress() == "" {
-		return errors.New("--bind needs --address: the address at which the other machines reach this one through the NAT")
+		return errors.New("--bind needs --address: the address at which other nodes reach this one through the NAT")
 	}
 	if text := m.wantAddress(); text != "" {
 		addr, err := netip.ParseAddr(text)
 		if err != nil {
-			return fmt.Errorf("%q is no IP address; name the one at which the other machines reach this one with --address", text)
+			return fmt.Errorf("%q is not an IP address; set --address to the address at which other nodes reach this one", text)
 		}
 		if addr.IsLoopback() && !m.o.Loopback {
-			return fmt.Errorf("no other machine reaches this one at %s; name one of its other addresses with --address: %s", addr, choices(netport.Own()))
+			return fmt.Errorf("other nodes cannot reach this host at %s; set --address to one of its other addresses: %s", addr, choices(netport.Own()))
 		}
 		if err := m.chooseBind(addr); err != nil {
 			return err
 		}
-		m.addressIs(addr, "as it was named")
+		m.addressIs(addr, "as specified")
 		return nil
 	}
 	addr, from, err := chooseAddress(m.advertised(ctx), sourceTowards(ctx, m.plan.Agent.Consul.Address), netport.Own())
@@ -48,9 +48,9 @@ func (m *maker) chooseBind(addr netip.Addr) error {
 		bind, err := netip.ParseAddr(m.o.Bind)
 		switch bind = bind.Unmap(); {
 		case err != nil, bind.IsUnspecified(), bind.IsLoopback(), netport.Local(bind) != nil:
-			return fmt.Errorf("--bind %s is not a network address of this machine; it has %s", m.o.Bind, choices(netport.Own()))
+			return fmt.Errorf("--bind %s is not a network address of this host; it has %s", m.o.Bind, choices(netport.Own()))
 		case !m.behindNAT && bind != addr.Unmap():
-			return fmt.Errorf("this machine has the address %s itself, so it is not behind a NAT; leave out --bind", addr)
+			return fmt.Errorf("this host has the address %s itself, so it is not behind a NAT; omit --bind", addr)
 		case m.behindNAT && !slices.Contains(a.Bind, bind.String()):
 			a.Bind = []string{bind.String()}
 		}
@@ -59,7 +59,8 @@ func (m *maker) chooseBind(addr netip.Addr) error {
 		return nil
 	}
 	if local, err := netip.ParseAddr(specfile.ListenHost(addr.Unmap().String(), a.Bind)); err != nil || netport.Local(local) != nil {
-		return fmt.Errorf("this machine does not have the address %s (%w); it has %s. If a 1:1 NAT forwards %[1]s to one of these, add --bind with that one",
+		return fmt.Errorf("this host does not have the address %s (%w); it has %s. If a 1:1 NAT forwards %[1]s to one of these, add "+
+			"--bind with that address",
 			addr, notLocal, choices(netport.Own()))
 	}
 	return nil
@@ -78,21 +79,22 @@ func chooseAddress(advertised, source netip.Addr, own []netip.Addr) (netip.Addr,
 	}
 	switch {
 	case has(advertised):
-		return advertised, "which Consul's agent advertises", nil
+		return advertised, "advertised by the Consul agent", nil
 	case has(source):
-		return source, "from which Consul is reached", nil
+		return source, "used to connect to Consul", nil
 	case len(own) == 1:
-		return own[0], "the only one of this machine", nil
+		return own[0], "the only address of this host", nil
 	case len(own) == 0:
-		return netip.Addr{}, "", fmt.Errorf("this machine has no address but loopback ones, at which no other machine reaches it; give it one, and name it with --address")
+		return netip.Addr{}, "", fmt.Errorf("this host has only loopback addresses, which other nodes cannot reach; configure a network " +
+			"address and pass it with --address")
 	default:
-		return netip.Addr{}, "", fmt.Errorf("at which address the other machines reach this one is not known; name it with --address, one of %s", choices(own))
+		return netip.Addr{}, "", fmt.Errorf("cannot determine the address at which other nodes reach this one; set --address to one of %s", choices(own))
 	}
 }
 
 func choices(own []netip.Addr) string {
 	if len(own) == 0 {
-		return "none but loopback ones"
+		return "only loopback addresses"
 	}
 	texts := make([]string, len(own))
 	for i, a := range own {

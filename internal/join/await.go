@@ -55,7 +55,7 @@ func (p *Plan) Installed(ctx context.Context, u Units) error {
 			return err
 		}
 		if !d.Installed {
-			return fmt.Errorf("systemd has no %s: install the redfleet package first (dpkg -i redfleet_*.deb)", unit)
+			return fmt.Errorf("systemd unit %s not found: install the redfleet package first (dpkg -i redfleet_*.deb)", unit)
 		}
 	}
 	return nil
@@ -121,7 +121,7 @@ func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit strin
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s; gave up after %.0f s: %w; journalctl -u %s says more, and the same redfleet join can be run again",
+			return fmt.Errorf("%s; gave up after %.0f s: %w; see journalctl -u %s, then run the same redfleet join again",
 				waits, time.Since(began).Seconds(), context.Cause(ctx), unit)
 		case <-time.After(lookEvery):
 		}
@@ -136,7 +136,7 @@ func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 			return "", err
 		}
 		if d.Restarts >= givenUp || d.Active == "failed" {
-			return "", fmt.Errorf("%s does not stay up (%s, result %s, started again %d times): journalctl -u %s says why", unit, d.Active, d.Result, d.Restarts, unit)
+			return "", fmt.Errorf("%s keeps failing (%s, result %s, restarted %d times); see journalctl -u %s", unit, d.Active, d.Result, d.Restarts, unit)
 		}
 		if d.Active != "active" {
 			return fmt.Sprintf("waiting for %s, which is %s (%s)", unit, d.Active, d.Sub), nil

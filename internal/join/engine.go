@@ -17,7 +17,7 @@ const EngineUnit = "redfleet-engine-install.service"
 // tolerates a failed apt-get update. If apt has only unsupported versions, it installs nothing and
 // exits with tooOld.
 const installScript = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
+apt-get -q update || echo "redfleet: cannot update the package lists; continuing with the existing ones" >&2
 candidate=$(apt-cache policy "$1" | sed -n 's/^ *Candidate: \([0-9]*:\)*\([0-9]\)/\2/p')
 if [ -n "$candidate" ] && dpkg --compare-versions "$candidate" lt 6.2; then
 	echo "redfleet: apt's newest $1 is $candidate" >&2
@@ -44,12 +44,12 @@ func InstallEngine(ctx context.Context, j Jobs, name string, tell func(string)) 
 		return engine.Engine{}, err
 	}
 	if len(masked) > 0 {
-		tell(fmt.Sprintf("masked %v, so that the package starts no server of its own; redfleet has its own units", masked))
+		tell(fmt.Sprintf("masked %v so that the package does not start a server; redfleet uses its own units", masked))
 	}
 	pkg := engine.Package(name)
-	tell(fmt.Sprintf("installing %s through apt; journalctl -fu %s shows it", pkg, EngineUnit))
+	tell(fmt.Sprintf("installing %s with apt; follow it with journalctl -fu %s", pkg, EngineUnit))
 	job := systemd.Job{
-		Unit: EngineUnit, Description: "apt installs " + pkg + " for redfleet",
+		Unit: EngineUnit, Description: "Install " + pkg + " for redfleet",
 		Argv: []string{"/bin/sh", "-c", installScript, "redfleet-engine-install", pkg},
 	}
 	err = j.RunJob(ctx, job, func(took time.Duration) {
@@ -59,15 +59,16 @@ func InstallEngine(ctx context.Context, j Jobs, name string, tell func(string)) 
 	})
 	var failed *systemd.JobError
 	if errors.As(err, &failed) && failed.Status == tooOld {
-		return engine.Engine{}, fmt.Errorf("%w: apt has no %s of 6.2 or later here, so none was installed; let apt know a source that has one, such as "+
-			"Redis's own packages (https://redis.io/docs/latest/operate/oss_and_stack/install/install-stack/apt/), and join again", engine.ErrTooOld, pkg)
+		return engine.Engine{}, fmt.Errorf("%w: apt has no %s 6.2 or later, so it was not installed; add an apt source that provides "+
+			"it, such as the official Redis repository "+
+			"(https://redis.io/docs/latest/operate/oss_and_stack/install/install-stack/apt/), and run join again", engine.ErrTooOld, pkg)
 	}
 	if err != nil {
 		return engine.Engine{}, fmt.Errorf("installing %s: %w", pkg, err)
 	}
 	found, err := engine.Find(ctx, name, "")
 	if err != nil {
-		return engine.Engine{}, fmt.Errorf("apt installed %s, and yet: %w", pkg, err)
+		return engine.Engine{}, fmt.Errorf("apt installed %s, but it cannot be used: %w", pkg, err)
 	}
 	return found, nil
 }

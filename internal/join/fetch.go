@@ -20,7 +20,7 @@ const fetchScript = `set -eu
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 name=$1 want=$2 folder=$3
 umask 022
-apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
+apt-get -q update || echo "redfleet: cannot update the package lists; continuing with the existing ones" >&2
 version=
 for v in $(apt-cache madison "$name-server" | awk -F '|' '$3 ~ /Packages/ { print $2 }'); do
 	case ${v#*:} in "$want" | "$want"[.+~-]*) version=$v && break ;; esac
@@ -61,15 +61,15 @@ func FetchEngine(ctx context.Context, j Jobs, e fleet.EngineSpec, folder string)
 	for i := range argv {
 		argv[i] = strings.ReplaceAll(argv[i], "$", "$$") // escape systemd's variable expansion
 	}
-	err := j.RunJob(ctx, systemd.Job{Unit: FetchUnit(e), Description: "apt fetches " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
+	err := j.RunJob(ctx, systemd.Job{Unit: FetchUnit(e), Description: "Download " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
 	var failed *systemd.JobError
 	switch {
 	case !errors.As(err, &failed):
 		return err
 	case failed.Status == noSuchVersion:
-		return fmt.Errorf("apt knows no %s %s; give it a source that has one (apt-cache madison %[1]s lists what it knows)", engine.Package(e.Name), e.Version)
+		return fmt.Errorf("apt cannot find %s %s; add a source that provides it (apt-cache madison %[1]s lists the available versions)", engine.Package(e.Name), e.Version)
 	case failed.Status == touchesOwn:
-		return fmt.Errorf("the libraries of %s cannot be installed without a change of the machine's own engine; journalctl -u %s names the packages", e, failed.Unit)
+		return fmt.Errorf("installing the libraries for %s would change the node's system engine; journalctl -u %s lists the packages", e, failed.Unit)
 	}
 	return err
 }

@@ -35,7 +35,7 @@ type File struct {
 }
 
 // ErrDiffers is returned if an existing file has conflicting content.
-var ErrDiffers = errors.New("it says something else")
+var ErrDiffers = errors.New("its content differs")
 
 // files plans the files to write, skipping those with equivalent content.
 func (m *maker) files() error {
@@ -73,14 +73,14 @@ func (m *maker) accessFiles() error {
 		}
 		token, err := secret.ReadPrivate(t.from)
 		if err != nil {
-			return fmt.Errorf("the token: %w", err)
+			return fmt.Errorf("reading the token: %w", err)
 		}
-		if err := m.want(filepath.Join(m.o.Etc, t.to), token, 0o600, "it holds another token"); err != nil {
+		if err := m.want(filepath.Join(m.o.Etc, t.to), token, 0o600, "it contains another token"); err != nil {
 			return err
 		}
 	}
 	for _, f := range m.copies {
-		if err := m.want(f.Path, f.content, f.Mode, "it holds something else"); err != nil {
+		if err := m.want(f.Path, f.content, f.Mode, "it does not match the Consul settings in the environment"); err != nil {
 			return err
 		}
 	}
@@ -97,9 +97,9 @@ func (m *maker) keyFile(path string, content []byte) error {
 		return err
 	}
 	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would leave a backup of the fleet key
-		return fmt.Errorf("%s holds the fleet's key; to have the machine's own take its place: install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
+		return fmt.Errorf("%s contains the fleet key; to replace it with the machine key, run install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
 	}
-	return m.want(path, content, 0o600, "it holds another key, "+there.Recipient())
+	return m.want(path, content, 0o600, "it contains another key, "+there.Recipient())
 }
 
 // agentFile plans agent.toml, preserving the operator's other settings.
@@ -124,7 +124,7 @@ func (m *maker) coordinatorFile(key []byte) error {
 	want.HTTPS, want.HTTPSNames = had.HTTPS, had.HTTPSNames
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		if !m.o.Force {
-			return fmt.Errorf("the coordinator's file is there and cannot be read: %w", err)
+			return fmt.Errorf("cannot read the existing coordinator settings: %w", err)
 		}
 		any = true // back it up
 	}
@@ -179,7 +179,7 @@ func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) 
 		}
 		content, err := textfile.Read(*f.path)
 		if err != nil {
-			return fmt.Errorf("%s needs a copy of what its settings name: %w", daemon, err)
+			return fmt.Errorf("%s needs a copy of a file named in its settings: %w", daemon, err)
 		}
 		if err := m.want(at, content, 0o600, "it differs from "+*f.path); err != nil {
 			return err
@@ -211,7 +211,7 @@ func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) 
 	case bytes.Equal(bytes.TrimSpace(old), bytes.TrimSpace(content)):
 		return nil
 	case !m.o.Force && !onlyMore(why):
-		return fmt.Errorf("%s is there, and %w: %s; leave the flags out that say otherwise, or replace it with --force, which keeps it beside", path, ErrDiffers, why)
+		return fmt.Errorf("%s already exists and %w: %s; omit the conflicting flags, or replace it with --force, which keeps a backup", path, ErrDiffers, why)
 	default:
 		f.Backup = path + ".before-join-" + time.Now().UTC().Format("20060102T150405")
 	}
@@ -256,11 +256,11 @@ func compare(b *strings.Builder, prefix string, had, want reflect.Value) {
 func (p *Plan) Write(_ context.Context) error {
 	for _, f := range p.Files {
 		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
-			return fmt.Errorf("the folder of the daemons' files: %w", err)
+			return fmt.Errorf("creating the settings directory: %w", err)
 		}
 		if f.Backup != "" {
 			if err := os.Link(f.Path, f.Backup); err != nil && !errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("keeping %s: %w", f.Path, err)
+				return fmt.Errorf("backing up %s: %w", f.Path, err)
 			}
 		}
 		if err := renameio.WriteFile(f.Path, f.content, f.Mode); err != nil {

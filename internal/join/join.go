@@ -181,7 +181,7 @@ func (m *maker) existing() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("the agent's file is there and cannot be read: %w", err)
+		return fmt.Errorf("cannot read the existing agent settings: %w", err)
 	}
 	m.had, m.hadAny = c, any
 	return nil
@@ -190,16 +190,16 @@ func (m *maker) existing() error {
 func (m *maker) fleet() (string, error) {
 	inKey, given := m.key.Fleet(), m.o.Fleet
 	if inKey != "" && given != "" && inKey != given {
-		return "", fmt.Errorf("--fleet is %q, and %s is the key of fleet %q", given, m.o.KeyFile, inKey)
+		return "", fmt.Errorf("--fleet is %q, but %s is the key of fleet %q", given, m.o.KeyFile, inKey)
 	}
 	name := cmp.Or(given, inKey, m.had.Fleet)
 	switch {
 	case name == "" && m.plan.Alone:
-		return "", errors.New("which fleet the proxy is to serve is not known; name it with --fleet")
+		return "", errors.New("cannot determine the fleet for the proxy; specify it with --fleet")
 	case name == "":
-		return "", fmt.Errorf("which fleet is not known: %s does not say; name it with --fleet", m.o.KeyFile)
+		return "", fmt.Errorf("cannot determine the fleet from %s; specify it with --fleet", m.o.KeyFile)
 	case !fleet.ValidName(name):
-		return "", fmt.Errorf("%q cannot be the name of a fleet; names are lower-case letters, digits and hyphens", name)
+		return "", fmt.Errorf("%q is not a valid fleet name; use lower-case letters, digits and hyphens", name)
 	}
 	return name, nil
 }
@@ -207,19 +207,19 @@ func (m *maker) fleet() (string, error) {
 func (m *maker) node() (string, error) {
 	if name := cmp.Or(m.o.Node, m.had.Node, m.key.Machine()); name != "" {
 		if own := m.key.Machine(); own != "" && own != name {
-			return "", fmt.Errorf("%s is the key of another machine (%s), and this is %s; make its own: redfleet key machine %s", m.o.KeyFile, own, name, name)
+			return "", fmt.Errorf("%s is the key of another node (%s), not of %s; create one with: redfleet key machine %s", m.o.KeyFile, own, name, name)
 		}
 		if !fleet.ValidName(name) {
-			return "", fmt.Errorf("%q cannot be the name of a node; names are lower-case letters, digits and hyphens", name)
+			return "", fmt.Errorf("%q is not a valid node name; use lower-case letters, digits and hyphens", name)
 		}
 		return name, nil
 	}
 	host, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("the machine's own name: %w; name the node with --node", err)
+		return "", fmt.Errorf("reading the host name: %w; specify the node name with --node", err)
 	}
 	if !fleet.ValidName(host) {
-		return "", fmt.Errorf("the host name %q cannot be the name of a node (lower-case letters, digits and hyphens); name it with --node", host)
+		return "", fmt.Errorf("the host name %q is not a valid node name (lower-case letters, digits and hyphens); specify one with --node", host)
 	}
 	return host, nil
 }
@@ -232,12 +232,12 @@ func (m *maker) tokens() error {
 	}
 	if !m.o.Coordinator {
 		if m.o.CoordinatorToken != "" {
-			return errors.New("a coordinator's token is of use with --coordinator only")
+			return errors.New("a coordinator token requires --coordinator")
 		}
 		return nil
 	}
 	if m.key.Machine() != "" {
-		return fmt.Errorf("%s is a machine's own key, and a coordinator needs the fleet's; name that one, or leave --coordinator out", m.o.KeyFile)
+		return fmt.Errorf("%s is a machine key, but a coordinator needs the fleet key; pass the fleet key, or omit --coordinator", m.o.KeyFile)
 	}
 	c := &specfile.CoordinatorConfig{Fleet: a.Fleet, Name: a.Node, Consul: a.Consul, KeyFile: a.KeyFile}
 	if m.o.CoordinatorToken != "" {
@@ -256,7 +256,7 @@ func (m *maker) wantAddress() string { return cmp.Or(m.o.Address, m.had.Address)
 // reach checks that Consul is reachable and has a leader.
 func (m *maker) reach(ctx context.Context) error {
 	if _, err := m.client.Leader(ctx); err != nil {
-		return fmt.Errorf("Consul at %s: %w; start the Consul agent of this machine, or name another with --consul", m.plan.Agent.Consul.Address, err)
+		return fmt.Errorf("Consul at %s: %w; start the local Consul agent, or specify another with --consul", m.plan.Agent.Consul.Address, err)
 	}
 	return nil
 }

@@ -95,13 +95,13 @@ func names(conf string, address netip.Addr) bool {
 func deviceOf(virtual netip.Addr) (string, error) {
 	devices, err := net.Interfaces()
 	if err != nil {
-		return "", fmt.Errorf("this machine's interfaces: %w", err)
+		return "", fmt.Errorf("listing the network interfaces: %w", err)
 	}
 	var networks []string
 	for _, d := range devices {
 		addrs, err := d.Addrs()
 		if err != nil {
-			return "", fmt.Errorf("the addresses of %s: %w", d.Name, err)
+			return "", fmt.Errorf("listing the addresses of %s: %w", d.Name, err)
 		}
 		for _, a := range addrs {
 			network, err := netip.ParsePrefix(a.String())
@@ -116,20 +116,20 @@ func deviceOf(virtual netip.Addr) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("the virtual address %s lies in no network of this machine (%s), and it moves only within one; take a free address there",
+	return "", fmt.Errorf("the virtual address %s is not in any network of this host (%s), and can only move within one; choose an unused address there",
 		virtual, cmp.Or(strings.Join(networks, ", "), "it has none"))
 }
 
 // keepalivedScript is like installScript, without the version check.
 const keepalivedScript = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-apt-get -q update || echo "redfleet: the package lists could not be renewed; going on with those that are there" >&2
+apt-get -q update || echo "redfleet: cannot update the package lists; continuing with the existing ones" >&2
 exec apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends install keepalived`
 
 // InstallKeepalived installs keepalived with apt in a transient unit. The package's unit is not
 // masked, because it starts only if the operator has configured it.
 func InstallKeepalived(ctx context.Context, j Jobs, tell func(string)) error {
-	tell("installing keepalived through apt; journalctl -fu " + keepalivedUnit + " shows it")
-	job := systemd.Job{Unit: keepalivedUnit, Description: "apt installs keepalived for redfleet", Argv: []string{"/bin/sh", "-c", keepalivedScript}}
+	tell("installing keepalived with apt; journalctl -fu " + keepalivedUnit + " shows the progress")
+	job := systemd.Job{Unit: keepalivedUnit, Description: "Install keepalived for redfleet", Argv: []string{"/bin/sh", "-c", keepalivedScript}}
 	if err := j.RunJob(ctx, job, func(time.Duration) {}); err != nil {
 		return fmt.Errorf("installing keepalived: %w", err)
 	}

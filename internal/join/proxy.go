@@ -47,7 +47,7 @@ func (m *maker) existingProxy() error {
 	m.hadProxy, m.hadProxyAny, err = specfile.ProxySettings(filepath.Join(m.o.Etc, "proxy.toml"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		if !m.o.Force {
-			return fmt.Errorf("the proxy's file is there and cannot be read: %w", err)
+			return fmt.Errorf("cannot read the existing proxy settings: %w", err)
 		}
 		m.hadProxy, m.hadProxyAny = specfile.ProxyConfig{}, true // back it up
 	}
@@ -103,14 +103,15 @@ func (m *maker) proxyRights(ctx context.Context) error {
 }
 
 func (m *maker) proxyLacks(missing []consul.Right) error {
-	which, at := "no token was given for the proxy, and Consul asks for one", ""
+	which, at := "no token was given for the proxy, but Consul requires one", ""
 	if file := m.proxyTokenSource(); file != "" {
-		which = "the token in " + file + " is not enough"
+		which = "the token in " + file + " has insufficient permissions"
 	}
 	if node := m.plan.ConsulNode; node != "" && node != m.proxyName() {
 		at = " --consul-node " + node
 	}
-	return fmt.Errorf("%w; give the proxy's in --proxy-token-file: `redfleet proxy policy %s --fleet %s%s --create FILE` makes it, with a management token",
+	return fmt.Errorf("%w; pass the proxy token with --proxy-token-file: `redfleet proxy policy %s --fleet %s%s --create FILE` creates "+
+		"it, using a management token",
 		&TokenError{Which: which, DeniedError: &consul.DeniedError{Rights: missing}}, m.proxyName(), m.plan.Agent.Fleet, at)
 }
 
@@ -160,7 +161,7 @@ func (m *maker) proxyFree(ctx context.Context) error {
 	report, unread := records.Decode[fleet.ProxyReport](e.Key, e.Value)
 	own := func(address string) bool { return address != "" && fleet.Host(address) == report.Address }
 	if unread == nil && e.Session != "" && !own(c.Address) && !own(m.hadProxy.Address) {
-		return fmt.Errorf("%w: a proxy at %s reports as %q, and this one is at %s: give this one another name with --node, or stop that one",
+		return fmt.Errorf("%w: a proxy at %s is registered as %q, and this one is at %s; choose another name with --node, or stop the other proxy",
 			ErrTaken, report.Address, c.Name, c.Address)
 	}
 	m.plan.proxyStarted = report.Started
@@ -183,10 +184,10 @@ func (m *maker) proxyRoutes(ctx context.Context) error {
 	unknown := slices.DeleteFunc(slices.Clone(c.Groups), func(group string) bool { return slices.Contains(routed, group) })
 	switch {
 	case len(routed) == 0 && m.plan.Alone:
-		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("Consul has no route of fleet %s: no group of it has served yet, its coordinators are of a release "+
-			"without proxies, or the fleet has another name. The proxy serves each group once there is one", c.Fleet))
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("Consul has no routes for fleet %s: no group has served yet, the coordinators "+
+			"are too old to support proxies, or the fleet name is wrong. The proxy serves each group once it has a route", c.Fleet))
 	case len(routed) > 0 && len(unknown) > 0:
-		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("the proxy waits for %s; so far fleet %s has only %s", health.List(unknown), c.Fleet, health.List(routed)))
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("the proxy is waiting for %s; so far fleet %s has only %s", health.List(unknown), c.Fleet, health.List(routed)))
 	}
 	return nil
 }
@@ -231,7 +232,7 @@ func (p *Plan) proxyMissing(ctx context.Context, client *consul.Client) (string,
 	}
 	for _, group := range p.routed {
 		if !slices.ContainsFunc(report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == group && g.Port != 0 }) {
-			return "waiting for the proxy to take up group " + group, nil
+			return "waiting for the proxy to serve group " + group, nil
 		}
 	}
 	p.Served = report.Groups

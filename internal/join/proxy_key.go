@@ -95,5 +95,5 @@ func (m *maker) installProxyKey(path string, key secret.Key) error {
 	if installed, err := secret.LoadKey(path); err == nil && slices.Equal(installed.Recipients(), key.Recipients()) {
 		return nil
 	}
-	return m.want(path, key.FileContent(), 0o600, "it holds another key")
+	return m.want(path, key.FileContent(), 0o600, "it contains another key")
 }

@@ -60,10 +60,10 @@ func (m *maker) coordinatorRights(ctx context.Context, node policy.Node) error {
 		return err
 	}
 	keys := fleet.KeysOf(m.plan.Agent.Fleet)
-	for _, newer := range [][2]string{{keys.Audit(), "the audit log, and it keeps none"}, {keys.Spec(), "the roles, and it writes no settings for a group's admin"}} {
+	for _, newer := range [][2]string{{keys.Audit(), "the audit log, so the coordinator cannot write that log"}, {keys.Spec(), "roles, so the coordinator cannot apply settings for group admins"}} {
 		if i := slices.IndexFunc(missing, func(r consul.Right) bool { return r.Name == newer[0] }); i >= 0 {
 			missing = slices.Delete(missing, i, i+1)
-			m.plan.Notes = append(m.plan.Notes, "the coordinator's policy is older than "+newer[1]+"; `redfleet init --consul ADDRESS` prints how to renew it")
+			m.plan.Notes = append(m.plan.Notes, "the coordinator's policy predates "+newer[1]+"; `redfleet init --consul ADDRESS` prints how to update the policy")
 		}
 	}
 	if len(missing) > 0 {
@@ -79,15 +79,15 @@ func (m *maker) lacks(role, file string, missing []consul.Right) error {
 		title = policy.Agent(m.plan.Agent.Fleet, policy.Node{Name: m.plan.Agent.Node}).Title()
 	}
 	flag := map[string]string{policy.RoleAgent: "--token-file", policy.RoleCoordinator: "--coordinator-token-file"}[role]
-	which := "no token was given, and Consul asks for one"
+	which := "no token was given, but Consul requires one"
 	if file != "" {
-		which = "the token in " + file + " is not enough"
+		which = "the token in " + file + " has insufficient permissions"
 	}
 	where := ""
 	if m.plan.ConsulNode != "" {
 		where = fmt.Sprintf(" (its policy is for node %q at the Consul agent %q)", m.plan.Agent.Node, m.plan.ConsulNode)
 	}
-	return fmt.Errorf("%w; give the %s's in %s: `redfleet init --consul ADDRESS` makes it as tokens/%s.token%s",
+	return fmt.Errorf("%w; pass the %s token with %s: `redfleet init --consul ADDRESS` creates it as tokens/%s.token%s",
 		&TokenError{Which: which, DeniedError: &consul.DeniedError{Rights: missing}}, role, flag, title, where)
 }
 
@@ -114,16 +114,16 @@ func (m *maker) free(ctx context.Context) error {
 	report, err := records.Decode[fleet.Report](key, entry.Value)
 	switch {
 	case err != nil && entry.Session != "":
-		return fmt.Errorf("%w: the report of node %q is held by session %s and cannot be read: %w", ErrTaken, a.Node, entry.Session, err)
+		return fmt.Errorf("%w: the report of node %q is locked by session %s and cannot be read: %w", ErrTaken, a.Node, entry.Session, err)
 	case err != nil:
 		return nil // not locked, so the agent will overwrite it
 	case report.Address == a.Address:
 		m.plan.boot = report.Boot
 	case entry.Session != "":
-		return fmt.Errorf("%w: an agent at %s (machine %s) reports as node %q, and this machine is at %s: give this one another name with --node, or stop that one; "+
-			"the name of an agent that is gone is free again within 4 minutes", ErrTaken, report.Address, report.MachineID, a.Node, a.Address)
+		return fmt.Errorf("%w: an agent at %s (machine ID %s) is registered as node %q, and this host is at %s; choose another name "+
+			"with --node, or stop the other agent; the name of an offline agent is released within 4 minutes", ErrTaken, report.Address, report.MachineID, a.Node, a.Address)
 	default:
-		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("node %s reported from %s before, until its agent was gone; it is at %s now", a.Node, report.Address, a.Address))
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("node %s was at %s until its agent went offline; it is now at %s", a.Node, report.Address, a.Address))
 	}
 	return nil
 }
@@ -151,7 +151,8 @@ func (m *maker) keyFits(ctx context.Context) error {
 	}
 	for _, r := range recipients {
 		if r != "" && !slices.Contains(m.key.Origins(), r) {
-			return fmt.Errorf("%s is not the key of fleet %q: its public half is %s, the fleet's is %s; copy fleet.key from a machine of the fleet, or name the right fleet with --fleet",
+			return fmt.Errorf("%s is not the key of fleet %q: its public key is %s, but the fleet uses %s; copy fleet.key from a node "+
+				"of the fleet, or specify the correct fleet with --fleet",
 				m.o.KeyFile, m.plan.Agent.Fleet, m.key.Origins()[0], r)
 		}
 	}

@@ -23,7 +23,7 @@ const patience = 20 * time.Second
 func Fleet(ctx context.Context, path string) (secret.Key, error) {
 	key, err := load(ctx, path, fromVault)
 	if own := key.Machine(); own != "" {
-		return secret.Key{}, fmt.Errorf("%s is the own key of a machine (%s), and this needs the fleet's key", path, own)
+		return secret.Key{}, fmt.Errorf("%s is a machine key (%s), but the fleet key is required", path, own)
 	}
 	return key, err
 }
@@ -31,10 +31,11 @@ func Fleet(ctx context.Context, path string) (secret.Key, error) {
 // Node loads an agent's node key or the fleet key. It never contacts Vault (promise fail-static).
 func Node(ctx context.Context, path, node string) (secret.Key, error) {
 	key, err := load(ctx, path, func(context.Context, string) ([]byte, error) {
-		return nil, fmt.Errorf("%s names a place in Vault, and a machine has to start its servers while Vault is away; give it a key of its own: redfleet key machine NODE", path)
+		return nil, fmt.Errorf("%s refers to Vault, but a node must be able to start its servers while Vault is unreachable; create a "+
+			"machine key with: redfleet key machine NODE", path)
 	})
 	if own := key.Machine(); own != "" && (node != "" || key.Proxy()) && own != node {
-		return secret.Key{}, fmt.Errorf("%s is the key of another machine (%s), and this is %s; make its own: redfleet key machine %s", path, own, node, node)
+		return secret.Key{}, fmt.Errorf("%s is the key of another node (%s), not of %s; create one with: redfleet key machine %s", path, own, node, node)
 	}
 	return key, err
 }
@@ -50,7 +51,7 @@ func load(ctx context.Context, path string, vault func(ctx context.Context, path
 	case bytes.Contains(bytes.ToUpper(text), []byte("AGE-SECRET-KEY-")): // checked first: another parser could quote the key in an error
 	case regexp.MustCompile(`(?m)^\s*\[\s*vault\s*\]`).Match(text):
 		text, err = vault(ctx, path)
-		path = "in Vault, which " + path + " names,"
+		path = "in Vault (configured in " + path + ")"
 	case encrypted(text):
 		text, err = decrypt(ctx, path, text)
 	}
@@ -76,8 +77,8 @@ func decrypt(ctx context.Context, path string, text []byte) ([]byte, error) {
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &said
 	key, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s looks like a credential of systemd, and systemd-creds does not decrypt it (%w: %s); that takes root, "+
-			"the machine that encrypted it, and --name=%s then", path, err, strings.TrimSpace(said.String()), name)
+		return nil, fmt.Errorf("%s looks like a systemd credential, but systemd-creds cannot decrypt it (%w: %s); it must be encrypted "+
+			"on this host with --name=%s, and read as root", path, err, strings.TrimSpace(said.String()), name)
 	}
 	return key, nil
 }

@@ -27,7 +27,7 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 	}
 	token, err := secret.ReadPrivate(c.TokenFile)
 	if err != nil {
-		return nil, fmt.Errorf("the token for Vault: %w", err)
+		return nil, fmt.Errorf("reading the Vault token: %w", err)
 	}
 	client, err := vaultClient(c)
 	if err != nil {
@@ -48,11 +48,11 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 	}
 	answer, err := client.Do(ask)
 	if err != nil {
-		return nil, fmt.Errorf("Vault cannot be asked: %w; see address and ca_file in %s", err, path)
+		return nil, fmt.Errorf("cannot reach Vault: %w; check address and ca_file in %s", err, path)
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("Vault at %s answers %s: %s", c.Address, answer.Status, advice(answer.StatusCode, c))
+		return nil, fmt.Errorf("Vault at %s returned %s: %s", c.Address, answer.Status, advice(answer.StatusCode, c))
 	}
 	var body struct{ Data struct{ Data map[string]any } }
 	// Discard the error, which could quote the secret.
@@ -65,21 +65,21 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 }
 
 func putLine(c specfile.VaultConfig) string {
-	return fmt.Sprintf("put the key there: vault kv put -mount=%s %s %s=@fleet.key", c.Mount, c.Path, c.Field)
+	return fmt.Sprintf("store the key with: vault kv put -mount=%s %s %s=@fleet.key", c.Mount, c.Path, c.Field)
 }
 
 func advice(status int, c specfile.VaultConfig) string {
 	switch status {
 	case http.StatusForbidden:
-		return fmt.Sprintf("the token in %s has ended, or may not read %s/data/%s", c.TokenFile, c.Mount, c.Path)
+		return fmt.Sprintf("the token in %s has expired, or lacks permission to read %s/data/%s", c.TokenFile, c.Mount, c.Path)
 	case http.StatusNotFound:
-		return "it has no such secret in a key-value engine of version 2; " + putLine(c)
+		return "no such secret in a KV version 2 engine; " + putLine(c)
 	case http.StatusServiceUnavailable:
 		return "it is sealed, or has no leader"
 	case http.StatusTemporaryRedirect:
-		return "the token is sent to no other address; name the active server, or have the others forward requests"
+		return "redirects are not followed, to protect the token; use the active server's address, or enable request forwarding"
 	}
-	return "see its log"
+	return "see the Vault log"
 }
 
 func vaultClient(c specfile.VaultConfig) (*http.Client, error) {
@@ -87,10 +87,10 @@ func vaultClient(c specfile.VaultConfig) (*http.Client, error) {
 	if c.CAFile != "" {
 		pem, err := textfile.Read(c.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("the CA of Vault: %w", err)
+			return nil, fmt.Errorf("reading the Vault CA: %w", err)
 		}
 		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("the CA of Vault: %s holds no certificate in PEM", c.CAFile)
+			return nil, fmt.Errorf("reading the Vault CA: %s contains no PEM certificate", c.CAFile)
 		}
 	}
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: config},

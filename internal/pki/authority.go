@@ -48,7 +48,7 @@ func NewAuthority(seal secret.Key, name string, now time.Time) (*Authority, erro
 // Errors never contain key material.
 func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Authority, error) {
 	if strings.Contains(key, "ENCRYPTED") {
-		return nil, errors.New("the CA's key has a passphrase; give a copy without: openssl pkey -in FILE -out COPY")
+		return nil, errors.New("the CA key has a passphrase; use an unencrypted copy: openssl pkey -in FILE -out COPY")
 	}
 	a, err := authority(fleet.Authority{Format: fleet.Format, Fleet: name, Chain: chain}, key)
 	if err != nil {
@@ -56,7 +56,7 @@ func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Au
 	}
 	a.Record.Chain = PEM(a.chain...) // the file may hold the key too
 	if err := a.fit(now); err != nil {
-		return nil, fmt.Errorf("%q cannot be the fleet's CA: %w", a.chain[0].Subject, err)
+		return nil, fmt.Errorf("%q cannot be the fleet CA: %w", a.chain[0].Subject, err)
 	}
 	return a, a.Seal(seal)
 }
@@ -66,15 +66,15 @@ func (a *Authority) fit(now time.Time) error {
 	for i, c := range a.chain {
 		switch {
 		case !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
-			return fmt.Errorf("%q may sign no certificates; want basicConstraints CA:TRUE and keyUsage keyCertSign", c.Subject)
+			return fmt.Errorf("%q cannot sign certificates; it needs basicConstraints CA:TRUE and keyUsage keyCertSign", c.Subject)
 		case c.MaxPathLen >= 0 && c.MaxPathLen <= i:
-			return fmt.Errorf("%q has pathlen %d, and each group has a CA of its own below it; want pathlen %d or none", c.Subject, c.MaxPathLen, i+1)
+			return fmt.Errorf("%q has pathlen %d, but each group has an intermediate CA below it; it needs pathlen %d or none", c.Subject, c.MaxPathLen, i+1)
 		case now.After(c.NotAfter) || now.Before(c.NotBefore):
-			return fmt.Errorf("%q is valid from %s to %s only", c.Subject, stamp(c.NotBefore), stamp(c.NotAfter))
+			return fmt.Errorf("%q is only valid from %s to %s", c.Subject, stamp(c.NotBefore), stamp(c.NotAfter))
 		case len(c.ExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
-			return fmt.Errorf("%q is not for servers; want extendedKeyUsage serverAuth, or none", c.Subject)
+			return fmt.Errorf("%q is not valid for servers; it needs extendedKeyUsage serverAuth, or none", c.Subject)
 		case i > 0 && a.chain[i-1].CheckSignatureFrom(c) != nil:
-			return fmt.Errorf("%q has not signed %q, which stands before it; put each certificate before the one that signed it", c.Subject, a.chain[i-1].Subject)
+			return fmt.Errorf("%q did not sign the preceding certificate %q; put each certificate before its issuer", c.Subject, a.chain[i-1].Subject)
 		}
 	}
 	return nil
@@ -83,12 +83,12 @@ func (a *Authority) fit(now time.Time) error {
 func authority(record fleet.Authority, key string) (*Authority, error) {
 	chain, err := Parse(record.Chain)
 	if err != nil {
-		return nil, fmt.Errorf("the CA's certificate: %w", err)
+		return nil, fmt.Errorf("CA certificate: %w", err)
 	}
 	pair, err := tls.X509KeyPair([]byte(record.Chain), []byte(key))
 	signer, signs := pair.PrivateKey.(crypto.Signer)
 	if err != nil || !signs {
-		return nil, fmt.Errorf("the CA's key is no private key in PEM, or not that of %q, the first certificate given", chain[0].Subject)
+		return nil, fmt.Errorf("the CA key is not a PEM private key, or does not match the first certificate, %q", chain[0].Subject)
 	}
 	return &Authority{Record: record, chain: chain, key: signer}, nil
 }
@@ -96,15 +96,15 @@ func authority(record fleet.Authority, key string) (*Authority, error) {
 // OpenAuthority decrypts a CA record.
 func OpenAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
 	if !key.Holds(record.Recipient) {
-		return nil, fmt.Errorf("the fleet's CA: %w: it was sealed for %s, the key here is %s", secret.ErrWrongKey, record.Recipient, key.Recipient())
+		return nil, fmt.Errorf("fleet CA: %w: it was encrypted for %s, but the local key is %s", secret.ErrWrongKey, record.Recipient, key.Recipient())
 	}
 	opened, err := key.Opening(base64.NewDecoder(base64.StdEncoding, strings.NewReader(record.Key)))
 	if err != nil {
-		return nil, fmt.Errorf("the fleet's CA: %w", err)
+		return nil, fmt.Errorf("fleet CA: %w", err)
 	}
 	text, err := io.ReadAll(opened)
 	if err != nil {
-		return nil, fmt.Errorf("the fleet's CA: %w", secret.ErrDamaged)
+		return nil, fmt.Errorf("fleet CA: %w", secret.ErrDamaged)
 	}
 	return authority(record, string(text))
 }
@@ -122,7 +122,7 @@ func (a *Authority) Seal(key secret.Key) error {
 		err = errors.Join(err, w.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("seal the fleet's CA: %w", err)
+		return fmt.Errorf("encrypting the fleet CA: %w", err)
 	}
 	a.Record.Key, a.Record.Recipient = base64.StdEncoding.EncodeToString(sealed.Bytes()), key.Recipient()
 	return nil
@@ -196,7 +196,7 @@ func Reseal(key secret.Key, c *fleet.Certificates) (_ *fleet.Certificates, err e
 	}
 	for _, i := range c.Issuers() {
 		if i.Key, err = key.Reseal(i.Key); err != nil {
-			return nil, fmt.Errorf("its issuer: %w", err)
+			return nil, fmt.Errorf("re-encrypting the issuer: %w", err)
 		}
 	}
 	if c.Authority.Recipient == key.Recipient() {

@@ -135,7 +135,7 @@ func nameHash(c *x509.Certificate) (string, error) {
 		text := strings.ToLower(strings.Join(strings.Fields(fmt.Sprint(part.Value)), " "))
 		der, err := asn1.Marshal(pkix.RelativeDistinguishedNameSET{{Type: part.Type, Value: asn1.RawValue{Tag: asn1.TagUTF8String, Bytes: []byte(text)}}})
 		if err != nil {
-			return "", fmt.Errorf("the name of %q: %w", c.Subject, err)
+			return "", fmt.Errorf("encoding the subject %q: %w", c.Subject, err)
 		}
 		canonical = append(canonical, der...)
 	}

@@ -48,7 +48,7 @@ func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 	parsed, _ := x509.ParsePKCS8PrivateKey(der)
 	private, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok || !private.PublicKey.Equal(t.issuers[0].PublicKey) {
-		return nil, fmt.Errorf("the issuer of group %s: %w: it holds no key of its certificate", sec.Group, secret.ErrDamaged)
+		return nil, fmt.Errorf("the issuer of group %s: %w: its key does not match its certificate", sec.Group, secret.ErrDamaged)
 	}
 	i := &Issuer{}
 	i.now.Store(&opened{t, private, t})
@@ -125,7 +125,7 @@ func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
 func verify(judge func(*x509.Certificate) error) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
-			return errors.New("the peer showed no certificate")
+			return errors.New("the peer presented no certificate")
 		}
 		return judge(s.PeerCertificates[0])
 	}

@@ -38,7 +38,7 @@ const (
 func newKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the key of a certificate: %w", err)
+		return nil, fmt.Errorf("generating a certificate key: %w", err)
 	}
 	return key, nil
 }
@@ -50,7 +50,7 @@ func sign(template, parent *x509.Certificate, of crypto.PublicKey, by crypto.Sig
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, parent, of, by)
 	if err != nil {
-		return nil, fmt.Errorf("sign the certificate of %s: %w", template.Subject.CommonName, err)
+		return nil, fmt.Errorf("signing the certificate of %s: %w", template.Subject.CommonName, err)
 	}
 	return x509.ParseCertificate(der)
 }
@@ -94,7 +94,7 @@ func PEM(certificates ...*x509.Certificate) string {
 func keyPEM(key crypto.PrivateKey) (string, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return "", fmt.Errorf("write the key of a certificate: %w", err)
+		return "", fmt.Errorf("encoding a certificate key: %w", err)
 	}
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})), nil
 }
@@ -107,12 +107,12 @@ func Parse(text string) (found []*x509.Certificate, err error) {
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
-			return nil, fmt.Errorf("its certificate number %d is damaged: %w", len(found)+1, err)
+			return nil, fmt.Errorf("certificate number %d is damaged: %w", len(found)+1, err)
 		}
 		found = append(found, c)
 	}
 	if len(found) == 0 {
-		return nil, errors.New("it holds no certificate: want PEM, from -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----")
+		return nil, errors.New("no certificate found: expected PEM, from -----BEGIN CERTIFICATE----- to -----END CERTIFICATE-----")
 	}
 	return found, nil
 }

@@ -111,13 +111,13 @@ func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) 
 	case issuer < 0 && !slices.ContainsFunc(t.clients, c.Equal):
 		return t.stranger(c, now)
 	case now.After(c.NotAfter):
-		return refuse(Ended, "has ended, at %s", stamp(c.NotAfter))
+		return refuse(Ended, "expired at %s", stamp(c.NotAfter))
 	case now.Before(c.NotBefore):
-		return refuse(NotYet, "is valid only from %s; are the clocks right?", stamp(c.NotBefore))
+		return refuse(NotYet, "is not valid until %s; check the clocks", stamp(c.NotBefore))
 	case issuer >= 0 && now.After(t.issuers[issuer].NotAfter):
-		return refuse(Ended, "has ended with its issuer, at %s", stamp(t.issuers[issuer].NotAfter))
+		return refuse(Ended, "expired with its issuer at %s", stamp(t.issuers[issuer].NotAfter))
 	case !slices.Contains(c.ExtKeyUsage, use):
-		return refuse(WrongUse, "is of this group, and not for this end of a connection")
+		return refuse(WrongUse, "belongs to this group, but is not valid for this side of a connection")
 	}
 	return nil
 }
@@ -128,15 +128,15 @@ func (t *Trust) stranger(c *x509.Certificate, now time.Time) *Refusal {
 	case listed >= 0:
 		return refuse(Revoked, "was revoked at %s", stamp(t.record.Clients[listed].Revoked))
 	case of == "":
-		return refuse(Unknown, "was not made by redfleet: its issuer is %.100q", c.Issuer)
+		return refuse(Unknown, "was not issued by redfleet: its issuer is %.100q", c.Issuer)
 	case of != t.record.Authority.Fleet:
-		return refuse(OtherFleet, "is of another fleet: of %.80q, and this is %q", of, t.record.Authority.Fleet)
+		return refuse(OtherFleet, "belongs to another fleet: %.80q, not %q", of, t.record.Authority.Fleet)
 	case group != t.group:
-		return refuse(OtherGroup, "is of another group: of %.80q, and this is %q", group, t.group)
+		return refuse(OtherGroup, "belongs to another group: %.80q, not %q", group, t.group)
 	case now.After(c.NotAfter): // expired certificates are dropped from the list
-		return refuse(Ended, "has ended, at %s", stamp(c.NotAfter))
+		return refuse(Ended, "expired at %s", stamp(c.NotAfter))
 	case selfSigned(c):
-		return refuse(Unknown, "is not among those that were issued for the clients of group %s", t.group)
+		return refuse(Unknown, "is not among the client certificates issued for group %s", t.group)
 	}
-	return refuse(Revoked, "was revoked with its issuer: group %s has another one", t.group)
+	return refuse(Revoked, "was revoked with its issuer: group %s has a different issuer", t.group)
 }

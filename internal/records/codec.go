@@ -29,7 +29,7 @@ var (
 // one.
 func Encode(v any) ([]byte, error) {
 	if format, has := formatOf(reflect.ValueOf(v)); has && format != fleet.Format {
-		return nil, fmt.Errorf("encoding a %T: its format is %d, want %d", v, format, fleet.Format)
+		return nil, fmt.Errorf("encoding a %T: its format is %d, expected %d", v, format, fleet.Format)
 	}
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -74,10 +74,10 @@ func checkFormat(key string, value []byte) error {
 	}
 	switch {
 	case head.Format > fleet.Format:
-		return fmt.Errorf("%s: %w: its format is %d, this one reads up to %d; upgrade redfleet here",
+		return fmt.Errorf("%s: %w: its format is %d, but this version reads up to %d; upgrade redfleet on this host",
 			key, ErrNewer, head.Format, fleet.Format)
 	case head.Format < 1:
-		return fmt.Errorf("%s: %w: it says no format", key, ErrGarbage)
+		return fmt.Errorf("%s: %w: it has no format version", key, ErrGarbage)
 	}
 	return nil
 }

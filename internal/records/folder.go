@@ -21,10 +21,11 @@ type UnkeptError struct {
 
 func (e *UnkeptError) Error() string {
 	if e.Empty {
-		return fmt.Sprintf("the folder of group %q is empty: fleet %q has no group of that name, or no coordinator has filed it; one of the first "+
-			"release does not, nor one whose policy is from then", e.Group, e.Fleet)
+		return fmt.Sprintf("the key prefix of group %q is empty: fleet %q has no such group, or no coordinator has published it; that "+
+			"requires a coordinator and a coordinator policy newer than version 0.1.0", e.Group, e.Fleet)
 	}
-	return fmt.Sprintf("no coordinator keeps the folder of group %q, so how the group is now is not known; start one, or look with a token for the whole fleet", e.Group)
+	return fmt.Sprintf("no coordinator is updating the key prefix of group %q, so its current state is unknown; start one, or use a "+
+		"token for the whole fleet", e.Group)
 }
 
 // Is matches consul.ErrOut unless e.Empty is set.
@@ -52,7 +53,7 @@ func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now t
 		return Folder{}, err
 	}
 	if excerpt.TooLarge {
-		return Folder{}, fmt.Errorf("group %q has too many nodes for its folder; look with a token for the whole fleet", group)
+		return Folder{}, fmt.Errorf("group %q has too many nodes to publish under its key prefix; use a token for the whole fleet", group)
 	}
 	f := Folder{World: excerpt.World(now), Term: e.Session}
 	services, err := Services(ctx, c, f.World.Spec)

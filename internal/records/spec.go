@@ -53,8 +53,8 @@ func (k *Known) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entr
 		}
 		at, there := parts[name]
 		if !there {
-			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is missing, or hidden from this token; a policy from before "+
-				"`redfleet fleet migrate` hides it, and `redfleet init --consul ADDRESS` prints how to renew that", e.Key, ErrGarbage, keys.SpecPart(name))
+			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is missing, or hidden from this token; policies that "+
+				"predate `redfleet fleet migrate` hide it, and `redfleet init --consul ADDRESS` prints how to update them", e.Key, ErrGarbage, keys.SpecPart(name))
 		}
 		part, err := k.spec.read(at)
 		if err != nil || len(part.Spec.Groups) != 1 || part.Spec.Groups[0].Name != group {

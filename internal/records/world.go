@@ -169,9 +169,9 @@ func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 		key, sealed := keys.Group(g.Name), keys.Secret(g.Name)
 		_, there := w.Groups[g.Name]
 		if secrets[sealed] && !there && w.Problems[key] == "" {
-			w.Problems[key] = fmt.Sprintf("%s is missing, and %s, which was made with it, is there: restore Consul's data, "+
-				"or have the group made anew over its own: note its password (redfleet credentials show %s), delete that key too (consul kv delete), "+
-				"then redfleet group remove %s, then apply with that password", key, sealed, g.Name, g.Name)
+			w.Problems[key] = fmt.Sprintf("%s is missing, but %s, which was created with it, exists: restore Consul's data, or recreate "+
+				"the group on its existing data: note its password (redfleet credentials show %s), delete that key too (consul "+
+				"kv delete), run redfleet group remove %s, then apply with that password", key, sealed, g.Name, g.Name)
 		}
 	}
 }

@@ -26,17 +26,17 @@ func (read Files) Password(path string) (Password, error) {
 	}
 	b, err := read(path)
 	if errors.Is(err, fs.ErrNotExist) && !strings.Contains(path, "/") { // omit the path: it may be the password
-		return Password{}, errors.New("password file: there is none of this name here; name a file that holds the password, and not the password itself")
+		return Password{}, errors.New("password file not found; specify a file that contains the password, not the password itself")
 	}
 	if err != nil {
 		return Password{}, fmt.Errorf("password file: %w", err)
 	}
 	b = bytes.TrimRight(b, "\r\n")
 	if text := bytes.TrimRight(b, " \t\r\n"); len(text) > 0 && len(text) < len(b) {
-		return Password{}, fmt.Errorf("password file %s: the password ends with a blank, which no password can hold here; take it out", path)
+		return Password{}, fmt.Errorf("password file %s: the password ends with whitespace, which is not allowed; remove it", path)
 	}
 	if bytes.ContainsAny(b, "\r\n") {
-		return Password{}, fmt.Errorf("password file %s holds more than one line; keep the password alone", path)
+		return Password{}, fmt.Errorf("password file %s contains more than one line; keep only the password", path)
 	}
 	p, err := NewPassword(string(b))
 	if err != nil {

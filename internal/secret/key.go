@@ -30,7 +30,7 @@ type Key struct {
 func GenerateKey() (Key, error) {
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
-		return Key{}, fmt.Errorf("generate the fleet's key: %w", err)
+		return Key{}, fmt.Errorf("generating the fleet key: %w", err)
 	}
 	return Key{identity: id, all: []*age.X25519Identity{id}}, nil
 }
@@ -65,7 +65,7 @@ func (k Key) Format(f fmt.State, _ rune) { _, _ = fmt.Fprint(f, k.String()) }
 func (k Key) MarshalText() ([]byte, error) { return []byte(k.Recipient()), nil }
 
 // ErrNoKey indicates that the fleet key is missing.
-var ErrNoKey = errors.New("the fleet's key is missing")
+var ErrNoKey = errors.New("the fleet key is missing")
 
 // LoadKey reads an age key file with mode 0600. It returns ErrNoKey if the file does not exist.
 // Errors never include the file's content.
@@ -80,11 +80,11 @@ func LoadKey(path string) (Key, error) {
 // ReadKeyFile reads a key file without parsing it.
 func ReadKeyFile(path string) ([]byte, error) {
 	if strings.HasPrefix(strings.ToUpper(strings.TrimSpace(path)), "AGE-SECRET-KEY-") {
-		return nil, errors.New("this is the fleet's key itself; name the file that holds it, and take the key out of the shell's history")
+		return nil, errors.New("expected the path of a key file, not the fleet key itself; pass the file, and remove the key from your shell history")
 	}
 	b, err := ReadPrivate(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s; copy it from a machine of the fleet", ErrNoKey, path)
+		return nil, fmt.Errorf("%w: %s; copy it from a node of the fleet", ErrNoKey, path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("fleet key: %w", err)
@@ -114,15 +114,15 @@ func ParseKey(path string, b []byte) (Key, error) {
 		// Discard age's error, which may quote the line.
 		id, err := age.ParseX25519Identity(line)
 		if err != nil {
-			return Key{}, fmt.Errorf("fleet key %s is no age key: want one line AGE-SECRET-KEY-1… and comments", path)
+			return Key{}, fmt.Errorf("fleet key %s is not an age key: expected one AGE-SECRET-KEY-1… line and optional comments", path)
 		}
 		found = append(found, id)
 	}
 	if len(found) == 0 || len(found) > 2 && machine == "" {
-		return Key{}, fmt.Errorf("fleet key %s holds %d keys; want one line AGE-SECRET-KEY-1…, or two while the key is rotated", path, len(found))
+		return Key{}, fmt.Errorf("fleet key %s contains %d keys; expected one AGE-SECRET-KEY-1… line, or two during a key rotation", path, len(found))
 	}
 	if (machine != "" || len(madeFrom) > 0) && (machine == "" || len(madeFrom) != len(found)) {
-		return Key{}, fmt.Errorf("machine key %s has lost some of its comments, which say whose it is; make it again with redfleet key", path)
+		return Key{}, fmt.Errorf("machine key %s is missing comments that identify its owner; recreate it with redfleet key", path)
 	}
 	return Key{identity: found[0], all: found, fleet: fleet, machine: machine, madeFrom: madeFrom}, nil
 }
@@ -131,16 +131,16 @@ func ParseKey(path string, b []byte) (Key, error) {
 // than overwrite a file, which may be the only copy of a fleet key.
 func (k Key) WriteKey(path string) error {
 	if k.identity == nil {
-		return errors.New("write the fleet's key: there is none")
+		return errors.New("writing the fleet key: the key is empty")
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // the operator names the file
 	if err != nil {
-		return fmt.Errorf("write the fleet's key: %w", err)
+		return fmt.Errorf("writing the fleet key: %w", err)
 	}
 	_, err = f.Write(k.FileContent())
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		// A partial key file would make every later run fail.
-		return fmt.Errorf("write the fleet's key: %w", errors.Join(err, os.Remove(path)))
+		return fmt.Errorf("writing the fleet key: %w", errors.Join(err, os.Remove(path)))
 	}
 	return nil
 }

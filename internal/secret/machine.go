@@ -24,7 +24,7 @@ const machineComment, madeFromComment = "# redfleet machine: ", "# made from: "
 // During a rotation the result contains two keys.
 func (k Key) OfMachine(node string) (Key, error) {
 	if k.identity == nil || k.machine != "" {
-		return Key{}, errors.New("a machine's key is made from the fleet's key, and this is not that")
+		return Key{}, errors.New("a machine key can only be derived from the fleet key")
 	}
 	own := Key{fleet: k.fleet, machine: node, madeFrom: k.Recipients()}
 	for _, id := range k.all {
@@ -41,11 +41,11 @@ func (k Key) OfMachine(node string) (Key, error) {
 func derive(from *age.X25519Identity, node string) (*age.X25519Identity, error) {
 	scalar, err := hkdf.Key(sha256.New, []byte(from.String()), nil, "redfleet machine "+node, 32)
 	if err != nil {
-		return nil, fmt.Errorf("make the key of %s: %w", node, err)
+		return nil, fmt.Errorf("deriving the key of %s: %w", node, err)
 	}
 	id, err := age.ParseX25519Identity(identityText(scalar))
 	if err != nil {
-		return nil, fmt.Errorf("make the key of %s: age does not take it", node) // age's error may quote the key
+		return nil, fmt.Errorf("deriving the key of %s: age rejected the key", node) // age's error may quote the key
 	}
 	return id, nil
 }

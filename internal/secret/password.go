@@ -80,19 +80,19 @@ func (p Password) Validate() error {
 	case n == 0:
 		return fmt.Errorf("%w is empty", errPassword)
 	case n > MaxLength:
-		return fmt.Errorf("%w has %d bytes; the most is %d", errPassword, n, MaxLength)
+		return fmt.Errorf("%w has %d bytes; the limit is %d", errPassword, n, MaxLength)
 	}
 	for i := range len(text) {
 		switch c := text[i]; {
 		case c < 0x20 || c == 0x7f:
-			return fmt.Errorf("%w holds a control character at byte %d", errPassword, i+1)
+			return fmt.Errorf("%w contains a control character at byte %d", errPassword, i+1)
 		case c > 0x7f:
 			if r, _ := utf8.DecodeRuneInString(text[i:]); r != utf8.RuneError && !unicode.IsPrint(r) {
-				return fmt.Errorf("%w holds a character that nobody sees (%U) at byte %d, as comes along when a text is copied; take it out", errPassword, r, i+1)
+				return fmt.Errorf("%w contains an invisible character (%U) at byte %d, possibly from copy and paste; remove it", errPassword, r, i+1)
 			}
-			return fmt.Errorf("%w holds a byte that is not ASCII at byte %d", errPassword, i+1)
+			return fmt.Errorf("%w contains a non-ASCII character at byte %d", errPassword, i+1)
 		case c == ' ', c == '"', c == '\'', c == '\\':
-			return fmt.Errorf("%w holds a blank, a quote or a backslash at byte %d", errPassword, i+1)
+			return fmt.Errorf("%w contains a space, a quote or a backslash at byte %d", errPassword, i+1)
 		}
 	}
 	return nil

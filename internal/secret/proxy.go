@@ -37,7 +37,7 @@ func (k Key) Proxy() bool { return k.machine == allProxies || strings.HasPrefix(
 func (k Key) ForProxy(group string) (Key, error) {
 	if groups, some := strings.CutPrefix(k.machine, proxyOf); some {
 		if !slices.Contains(strings.Fields(groups), group) {
-			return Key{}, fmt.Errorf("its key is not for group %s, but for %s; make another with redfleet key proxy", group, groups)
+			return Key{}, fmt.Errorf("the proxy key is not for group %s, but for %s; create another with redfleet key proxy", group, groups)
 		}
 		return k, nil
 	}
@@ -46,7 +46,7 @@ func (k Key) ForProxy(group string) (Key, error) {
 		steps = []string{allProxies, group}
 	}
 	if k.identity == nil || k.machine != "" && k.machine != allProxies {
-		return Key{}, errors.New("its key is none of a proxy; make one with redfleet key proxy")
+		return Key{}, errors.New("the key is not a proxy key; create one with redfleet key proxy")
 	}
 	of := Key{machine: proxyOf + group, madeFrom: k.Origins()}
 	for _, from := range k.all {

@@ -53,7 +53,7 @@ func (k Key) Reseal(sealed string) (string, error) {
 	}
 	password, err := k.Open(sealed, "another key")
 	if err != nil {
-		return "", fmt.Errorf("seal it anew: %w", err)
+		return "", fmt.Errorf("re-encrypting: %w", err)
 	}
 	to, err := k.recipients()
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 )
 
 // ErrWrongKey indicates that the secret was encrypted for another key.
-var ErrWrongKey = errors.New("sealed with another fleet's key")
+var ErrWrongKey = errors.New("encrypted with another fleet key")
 
 // ErrDamaged indicates that the ciphertext is corrupt.
-var ErrDamaged = errors.New("the sealed secret is damaged")
+var ErrDamaged = errors.New("the encrypted secret is damaged")
 
 // Seal encrypts a password for recipient and returns a base64-encoded age file.
 func Seal(recipient string, password Password) (string, error) { return seal(recipient, "", password) }
@@ -42,25 +42,25 @@ func (k Key) SealAnew(sealed, recipient, group string) (string, error) {
 func seal(recipient, mark string, password Password) (string, error) {
 	to, err := age.ParseX25519Recipient(recipient)
 	if err != nil {
-		return "", fmt.Errorf("seal a password: recipient %q is no age public key", recipient)
+		return "", fmt.Errorf("encrypting a password: recipient %q is not an age public key", recipient)
 	}
 	return sealTo(mark, password, to)
 }
 
 func sealTo(mark string, password Password, to ...age.Recipient) (string, error) {
 	if err := password.Validate(); err != nil {
-		return "", fmt.Errorf("seal a password: %w", err)
+		return "", fmt.Errorf("encrypting a password: %w", err)
 	}
 	var out bytes.Buffer
 	w, err := age.Encrypt(&out, to...)
 	if err != nil {
-		return "", fmt.Errorf("seal a password: %w", err)
+		return "", fmt.Errorf("encrypting a password: %w", err)
 	}
 	if _, err := io.WriteString(w, mark+password.Reveal()); err != nil {
-		return "", fmt.Errorf("seal a password: %w", err)
+		return "", fmt.Errorf("encrypting a password: %w", err)
 	}
 	if err := w.Close(); err != nil {
-		return "", fmt.Errorf("seal a password: %w", err)
+		return "", fmt.Errorf("encrypting a password: %w", err)
 	}
 	return base64.StdEncoding.EncodeToString(out.Bytes()), nil
 }
@@ -71,11 +71,11 @@ func (k Key) Open(sealed, recipient string) (Password, error) { return k.open(se
 
 func (k Key) open(sealed, recipient, mark string) (Password, error) {
 	if k.identity == nil {
-		return Password{}, fmt.Errorf("open a secret: %w", ErrNoKey)
+		return Password{}, fmt.Errorf("decrypting a secret: %w", ErrNoKey)
 	}
 	file, err := base64.StdEncoding.DecodeString(sealed)
 	if err != nil {
-		return Password{}, fmt.Errorf("open a secret: %w: no base64", ErrDamaged)
+		return Password{}, fmt.Errorf("decrypting a secret: %w: invalid base64", ErrDamaged)
 	}
 	var identities []age.Identity
 	for _, id := range k.all {
@@ -83,24 +83,24 @@ func (k Key) open(sealed, recipient, mark string) (Password, error) {
 	}
 	r, err := age.Decrypt(bytes.NewReader(file), identities...)
 	if noMatch := (*age.NoIdentityMatchError)(nil); errors.As(err, &noMatch) {
-		return Password{}, fmt.Errorf("open a secret: %w: it was sealed for %s, the key here is %s",
+		return Password{}, fmt.Errorf("decrypting a secret: %w: it was encrypted for %s, but the local key is %s",
 			ErrWrongKey, recipient, strings.Join(k.Recipients(), " and "))
 	}
 	if err != nil {
 		// Discard age's error, which may quote the input.
-		return Password{}, fmt.Errorf("open a secret: %w: no age file, or not all of it", ErrDamaged)
+		return Password{}, fmt.Errorf("decrypting a secret: %w: not an age file, or truncated", ErrDamaged)
 	}
 	text, err := io.ReadAll(io.LimitReader(r, int64(len(mark))+MaxLength+1))
 	if err != nil {
-		return Password{}, fmt.Errorf("open a secret: %w: its content was changed or cut", ErrDamaged)
+		return Password{}, fmt.Errorf("decrypting a secret: %w: its content was modified or truncated", ErrDamaged)
 	}
 	word, marked := strings.CutPrefix(string(text), mark)
 	if !marked {
-		return Password{}, errors.New("open a secret: it was not sealed for this group")
+		return Password{}, errors.New("decrypting a secret: it was not encrypted for this group")
 	}
 	p, err := NewPassword(word)
 	if err != nil {
-		return Password{}, fmt.Errorf("open a secret: %w: %w", ErrDamaged, err)
+		return Password{}, fmt.Errorf("decrypting a secret: %w: %w", ErrDamaged, err)
 	}
 	return p, nil
 }

@@ -34,7 +34,7 @@ func (k Key) Opening(r io.Reader) (io.Reader, error) {
 	}
 	opened, err := age.Decrypt(r, identities...)
 	if err != nil {
-		return nil, fmt.Errorf("%w: no age file for this key", ErrDamaged) // age's error may quote the input
+		return nil, fmt.Errorf("%w: not an age file for this key", ErrDamaged) // age's error may quote the input
 	}
 	return opened, nil
 }

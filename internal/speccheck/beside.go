@@ -46,7 +46,7 @@ func (r *Result) runs(now fleet.Spec) {
 		if !ok || !runs || !from.same(was, is) {
 			return false
 		}
-		p.Message += "; the group was made with it, so it stays"
+		p.Message += "; allowed because the group already has this setting"
 		r.Warnings = append(r.Warnings, p)
 		return true
 	})
@@ -57,8 +57,8 @@ func (r *Result) others(g fleet.GroupSpec, asked string, reports map[string]flee
 	for _, node := range g.Nodes {
 		report := reports[node].Report
 		if has, _ := report.Engine(g.EngineSpec()); has != "" && has != asked {
-			r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of group %q with %s %s, which %s has: %s was asked here; "+
-				"name such a program with --%[2]s-server", g.Name, g.Engine, has, node, asked))
+			r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of group %q with %s %s, which is installed on %s: version %s "+
+				"was used here; specify a matching binary with --%[2]s-server", g.Name, g.Engine, has, node, asked))
 			return
 		}
 	}

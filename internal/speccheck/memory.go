@@ -19,8 +19,8 @@ func memoryWarnings(g fleet.GroupSpec) []fleet.Problem {
 		return nil
 	}
 	return []fleet.Problem{{Path: "config." + name, Message: fmt.Sprintf(
-		"the backlog counts against maxmemory (%d MB) and leaves %d MB of it for data: keys are evicted, and writes refused, to make room; "+
-			"leave it out, and it takes a sixteenth", limit>>20, max(0, limit-backlog)>>20)}}
+		"the backlog counts against maxmemory (%d MB) and leaves %d MB for data, which causes evictions and rejected writes; omit it to "+
+			"use one sixteenth of maxmemory", limit>>20, max(0, limit-backlog)>>20)}}
 }
 
 // Memory overhead of an empty server, in bytes. All except connectionSize are upper bounds, used to
@@ -56,8 +56,8 @@ func (e *Engines) room(ctx context.Context, g fleet.GroupSpec, v engine.Verdict)
 		return nil, err
 	}
 	return []finding{{directives: []string{"maxmemory", "databases", "maxclients", "repl-backlog-size"}, message: fmt.Sprintf(
-		"this is %d bytes, and without any data a server takes %d: %s uses %d while it is empty, and the replication backlog and the group's own connections "+
-			"%d; so it would evict every key and refuse every write; give more, and mind the unit, as in 512mb", limit, empty+own, eng, empty, own)}}, nil
+		"the limit is %d bytes, but an empty server needs %d: %s uses %d, and the replication backlog and internal connections use %d; "+
+			"it would evict every key and reject every write; raise the limit and check the unit, as in 512mb", limit, empty+own, eng, empty, own)}}, nil
 }
 
 // ownMemory returns the memory used by the group's own connections and a full backlog. A backlog

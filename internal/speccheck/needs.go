@@ -55,7 +55,7 @@ func writes(g fleet.GroupSpec) []finding {
 		return nil
 	}
 	return []finding{{directives: []string{"min-replicas-to-write"}, message: fmt.Sprintf(
-		"each write would need %d replicas and %s has %d, so it would never take one; leave it out, or use a smaller number", n, who, replicas)}}
+		"each write would need %d replicas but %s has %d, so all writes would be rejected; omit it, or use a smaller number", n, who, replicas)}}
 }
 
 func clients(g fleet.GroupSpec) []finding {
@@ -68,8 +68,8 @@ func clients(g fleet.GroupSpec) []finding {
 		return nil
 	}
 	return []finding{{directives: []string{"maxclients"}, message: fmt.Sprintf(
-		"%s, replicas and the agent have %d connections to the master, so that with %d clients no program could connect; "+
-			"give some thousands, or leave it out for the engine's own 10000", whose, own, n)}}
+		"%s, replicas and the agent use %d connections to the master, so no application could connect with a limit of %d; allow several "+
+			"thousand, or omit it for the engine default of 10000", whose, own, n)}}
 }
 
 // clientMemory detects a maxmemory-clients so low that the server would evict the group's own
@@ -82,8 +82,8 @@ func clientMemory(g fleet.GroupSpec) []finding {
 		return nil
 	}
 	return []finding{{directives: []string{"maxmemory-clients"}, harmless: limit >= own, message: fmt.Sprintf(
-		"this is %d KB, and the group's own connections alone take up to %d KB; above its limit the server ends connections, those of sentinels and the agent too; "+
-			"give some megabytes or more, a percentage as in 5%%, or 0 for no limit", limit>>10, own>>10)}}
+		"the limit is %d KB, and the group's internal connections alone use up to %d KB; above it, the server disconnects clients, "+
+			"including sentinels and the agent; use several megabytes or more, a percentage such as 5%%, or 0 for no limit", limit>>10, own>>10)}}
 }
 
 // outputBuffers detects limits so low that the server would keep disconnecting the agent or a
@@ -103,17 +103,17 @@ func outputBuffers(g fleet.GroupSpec) []finding {
 			}
 			hard, _ := redisconf.Size(class[1])
 			soft, _ := redisconf.Size(class[2])
-			limit, who := hard, "redfleet's agent, of which the group is then taken for dead"
+			limit, who := hard, "the agent, so the group appears to be down"
 			switch strings.ToLower(class[0]) {
 			case "normal":
 			case "replica", "slave":
-				limit, who = soft, "a replica, which then has no link for long"
+				limit, who = soft, "replicas, which keeps breaking replication"
 			default:
 				continue
 			}
 			if limit > 0 && limit < least {
 				return []finding{{directives: []string{"client-output-buffer-limit"}, message: fmt.Sprintf(
-					"%s is %d bytes, and above it the server ends the connection of %s; give some megabytes with their unit, as in 64mb, or 0 for no limit", class[0], limit, who)}}
+					"the %s limit is %d bytes, above which the server disconnects %s; use several megabytes with a unit, as in 64mb, or 0 for no limit", class[0], limit, who)}}
 			}
 		}
 	}
@@ -134,8 +134,8 @@ func links(g fleet.GroupSpec) []finding {
 		return nil
 	}
 	return []finding{{directives: []string{"repl-timeout", "repl-ping-replica-period"}, harmless: g.Topology == fleet.Sentinel, message: fmt.Sprintf(
-		"a replica gives its link up after %d s of silence, and a master that takes no writes sends a ping every %d s; "+
-			"make repl-timeout several times repl-ping-replica-period", timeout, ping)}}
+		"a replica disconnects after %d s without traffic, but an idle master only pings every %d s; set repl-timeout to several times "+
+			"repl-ping-replica-period", timeout, ping)}}
 }
 
 // syncs detects a full sync delay so long that the group would appear stuck.
@@ -146,7 +146,7 @@ func syncs(g fleet.GroupSpec) []finding {
 		return nil
 	}
 	return []finding{{directives: []string{"repl-diskless-sync-delay"}, harmless: true, message: fmt.Sprintf(
-		"a replica that needs all data waits %d s before the master begins to send it, so that the group is not whole for so long; leave it out, and it begins at once", delay)}}
+		"a replica waits %d s for a full sync to start, and the group is not healthy during that time; omit it to start immediately", delay)}}
 }
 
 // parallelSyncs rejects a value that would overflow in Sentinel.
@@ -156,7 +156,7 @@ func (r *Result) parallelSyncs(i int, g fleet.GroupSpec) {
 		return
 	}
 	p := specfile.InGroup(i, []fleet.Problem{{Path: "sentinel.parallel_syncs", Message: fmt.Sprintf(
-		"%d is too large a number for Sentinel, which would take it for another; use the number of replicas at most", n)}})[0]
+		"%d is too large and would overflow in Sentinel; use at most the number of replicas", n)}})[0]
 	r.Errors, r.sources[p] = append(r.Errors, p), source{g.Name, func(was, _ fleet.GroupSpec) bool { return was.Sentinel.ParallelSyncs == n }}
 }
 
@@ -166,7 +166,8 @@ func portWarnings(g fleet.GroupSpec) []fleet.Problem {
 	for path, port := range map[string]int{"port": g.Port, "sentinel.port": g.Sentinel.Port} {
 		if port > 0 && port < 1024 {
 			out = append(out, fleet.Problem{Path: path, Message: fmt.Sprintf(
-				"the user that runs Redis may not listen on a port below 1024, unless net.ipv4.ip_unprivileged_port_start is %d or less on each machine; use a higher one", port)})
+				"the user that runs Redis cannot listen on a port below 1024, unless net.ipv4.ip_unprivileged_port_start is %d or less "+
+					"on each node; use a higher port", port)})
 		}
 	}
 	return out

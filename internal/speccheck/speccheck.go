@@ -46,7 +46,7 @@ func (r Result) OK() bool { return len(r.Errors) == 0 }
 func File(ctx context.Context, file string, o Options) (Result, error) {
 	text, err := textfile.Read(file)
 	if err != nil {
-		return Result{}, fmt.Errorf("read the file: %w", err)
+		return Result{}, fmt.Errorf("reading the file: %w", err)
 	}
 	return Text(ctx, file, text, o)
 }

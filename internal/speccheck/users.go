@@ -27,7 +27,7 @@ func (r *Result) users(ctx context.Context, engines *Engines, files secret.Files
 		v, err = e.JudgeUsers(ctx, g.Users, g.Topology)
 	}
 	if err != nil {
-		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the users of group %q, which its nodes judge: %s", g.Name, err))
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the users of group %q, which its nodes will validate: %s", g.Name, err))
 	} else if asked := fmt.Sprintf("%s (%s)", e, e.Server); !slices.Contains(r.Asked, asked) {
 		r.Asked = append(r.Asked, asked)
 	}

@@ -136,7 +136,7 @@ func (c AgentConfig) problems() checks {
 	k.listen("http", c.HTTP)
 	k.hostname("announce_hostname", c.AnnounceHostname)
 	if c.Priority < 1 || c.Priority > maxPriority {
-		k.addf("priority", "%d is out of range; use 1 to %d, lower first", c.Priority, maxPriority)
+		k.addf("priority", "%d is out of range; use 1 to %d (lower values are preferred)", c.Priority, maxPriority)
 	}
 	k.consul("consul", c.Consul)
 	k.absolute("key_file", c.KeyFile)

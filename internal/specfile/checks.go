@@ -26,9 +26,9 @@ func (k *checks) name(path, what, name string) {
 	const rule = "1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end"
 	switch {
 	case name == "":
-		k.addf(path, "missing: the name of %s, of %s", what, rule)
+		k.addf(path, "missing: the name of %s; use %s", what, rule)
 	case !fleet.ValidName(name):
-		k.addf(path, "%q cannot be a name; use %s", name, rule)
+		k.addf(path, "%q is not a valid name; use %s", name, rule)
 	}
 }
 
@@ -41,10 +41,10 @@ func (k *checks) address(path, address string) {
 	ip, err := netip.ParseAddr(address)
 	switch {
 	case err != nil:
-		k.addf(path, "%q is no IP address; write the one at which other nodes reach this one, as in 10.0.0.11 "+
-			"(a host name goes into announce_hostname)", address)
+		k.addf(path, "%q is not an IP address; use the address at which other nodes reach this one, as in 10.0.0.11 (for a host name, "+
+			"use announce_hostname)", address)
 	case ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "":
-		k.addf(path, "%s is announced to other nodes, which cannot connect to it; write the node's own address, as in 10.0.0.11", address)
+		k.addf(path, "%s is announced to other nodes, which cannot connect to it; use the node's own address, as in 10.0.0.11", address)
 	}
 }
 
@@ -52,14 +52,14 @@ func (k *checks) address(path, address string) {
 // the announced address, which may be behind a tunnel or NAT.
 func (k *checks) binds(path string, addresses []string) {
 	if addresses != nil && len(addresses) == 0 {
-		k.addf(path, "the list is empty, so nothing could connect; list addresses, or take the line out to listen on address")
+		k.addf(path, "the list is empty, so nothing could connect; list addresses, or remove this line to listen on address")
 	}
 	for i, a := range addresses {
 		ip, err := netip.ParseAddr(a)
 		if err != nil {
-			k.addf(element(path, i), "%q is no IP address to listen on", a)
+			k.addf(element(path, i), "%q is not an IP address to listen on", a)
 		} else if all := everyAddress(ip); a != all && slices.Contains(addresses, all) {
-			k.addf(element(path, i), "%s stands for %s too, and no server starts that is to listen there twice; keep one of them", all, a)
+			k.addf(element(path, i), "%s already includes %s, and a server cannot listen on an address twice; keep one of them", all, a)
 		}
 	}
 }
@@ -92,7 +92,7 @@ var hostnamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9-]{0,61}[A-Za-z
 
 func (k *checks) hostname(path, name string) {
 	if name != "" && (len(name) > 253 || !hostnamePattern.MatchString(name)) {
-		k.addf(path, "%q is no host name", name)
+		k.addf(path, "%q is not a valid host name", name)
 	}
 }
 
@@ -101,7 +101,7 @@ func (k *checks) consul(path string, c ConsulConfig) {
 	case err != nil:
 		k.addf(path+".address", "%s", err)
 	case !strings.Contains(address, "://") && !isHostPort(address):
-		k.addf(path+".address", "%q is no address of Consul; write host:port, as in %s, or a URL that begins with http://, https:// or unix://",
+		k.addf(path+".address", "%q is not a valid Consul address; use host:port, as in %s, or a URL that begins with http://, https:// or unix://",
 			c.Address, defaultConsul)
 	}
 	k.secretFile(path+".token_file", c.TokenFile)
@@ -110,7 +110,7 @@ func (k *checks) consul(path string, c ConsulConfig) {
 		k.file(path+"."+f.key, f.file)
 	}
 	if (c.CertFile == "") != (c.KeyFile == "") {
-		k.addf(path+".cert_file", "a certificate of the daemon's own needs both cert_file and key_file")
+		k.addf(path+".cert_file", "a client certificate needs both cert_file and key_file")
 	}
 }
 
@@ -122,7 +122,7 @@ func (k *checks) file(path, file string) {
 	if info, err := os.Stat(file); err != nil {
 		k.addf(path, "the file cannot be used: %s", plain(err))
 	} else if !info.Mode().IsRegular() {
-		k.addf(path, "%s is not a plain file", file)
+		k.addf(path, "%s is not a regular file", file)
 	}
 }
 
@@ -132,7 +132,7 @@ func (k *checks) secretFile(path, file string) {
 		return
 	}
 	if !filepath.IsAbs(file) { // omit the value: it may be the secret itself
-		k.addf(path, "this names no file from / on; write the whole path of a file that holds the secret, and not the secret itself")
+		k.addf(path, "expected the absolute path of a file that contains the secret, not the secret itself")
 		return
 	}
 	info, err := os.Stat(file)
@@ -140,7 +140,7 @@ func (k *checks) secretFile(path, file string) {
 	case err != nil:
 		k.addf(path, "the file cannot be used: %s", plain(err))
 	case !info.Mode().IsRegular():
-		k.addf(path, "%s is not a plain file", file)
+		k.addf(path, "%s is not a regular file", file)
 	case info.Mode().Perm()&0o007 != 0:
 		k.addf(path, "%s can be read by every user (mode %04o); run: chmod o-rwx %s", file, info.Mode().Perm(), file)
 	}
@@ -151,9 +151,9 @@ func (k *checks) folder(path, dir string) {
 		return
 	}
 	if info, err := os.Stat(dir); err != nil {
-		k.addf(path, "the folder cannot be used: %s", plain(err))
+		k.addf(path, "the directory cannot be used: %s", plain(err))
 	} else if !info.IsDir() {
-		k.addf(path, "%s is not a folder", dir)
+		k.addf(path, "%s is not a directory", dir)
 	}
 }
 
@@ -162,9 +162,9 @@ func (k *checks) program(path, file string) {
 		return
 	}
 	if info, err := os.Stat(file); err != nil {
-		k.addf(path, "the program cannot be used: %s; take the line out to find it in PATH", plain(err))
+		k.addf(path, "the binary cannot be used: %s; remove this line to search PATH", plain(err))
 	} else if !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0 {
-		k.addf(path, "%s is not a program that can be run", file)
+		k.addf(path, "%s is not an executable file", file)
 	}
 }
 
@@ -177,7 +177,7 @@ func (k *checks) absolute(path, file string) bool {
 	if filepath.IsAbs(file) {
 		return true
 	}
-	k.addf(path, "%q is relative, so it would depend on where the process was started; write it from / on", file)
+	k.addf(path, "%q is relative, so it would depend on the working directory; use an absolute path", file)
 	return false
 }
 
@@ -187,9 +187,9 @@ var userPattern = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,30}$`)
 func (k *checks) user(path, name string) {
 	switch {
 	case !userPattern.MatchString(name):
-		k.addf(path, "%q is no name of a system user", name)
+		k.addf(path, "%q is not a valid system user name", name)
 	case name == "root":
-		k.addf(path, "an engine does not run as root; use a user of its own, as %s, which the package makes", defaultUser)
+		k.addf(path, "the engine must not run as root; use a dedicated user such as %s, which the package creates", defaultUser)
 	}
 }
 
@@ -206,5 +206,5 @@ func (k *checks) oneOf(path, word string, known []string) {
 	if near, ok := fleet.Nearest(word, known); ok {
 		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
-	k.addf(path, "unknown word %q; use %s%s", word, strings.Join(known, ", "), hint)
+	k.addf(path, "unknown value %q; use %s%s", word, strings.Join(known, ", "), hint)
 }

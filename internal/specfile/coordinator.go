@@ -76,7 +76,7 @@ func (c CoordinatorConfig) problems() checks {
 	k.consul("consul", c.Consul)
 	k.absolute("key_file", c.KeyFile)
 	if c.LeaseTTL < minLeaseTTL || c.LeaseTTL > maxLeaseTTL {
-		k.addf("lease_ttl", "%s is out of range; use %s (Consul takes no less) to %s (a lost coordinator is missed for up to twice as long)",
+		k.addf("lease_ttl", "%s is out of range; use %s (Consul's minimum) to %s (replacing a lost leader can take twice the TTL)",
 			c.LeaseTTL, minLeaseTTL, maxLeaseTTL)
 	}
 	for _, l := range []struct {
@@ -84,15 +84,15 @@ func (c CoordinatorConfig) problems() checks {
 		port         int
 	}{{"http", c.HTTP, fleet.PagePort}, {"metrics", c.Metrics, fleet.MetricsPort}} {
 		if l.address != Off && !isHostPort(l.address) {
-			k.addf(l.key, "%q is not host:port, as in 10.0.0.11:%d, nor %q", l.address, l.port, Off)
+			k.addf(l.key, "%q is neither host:port, as in 10.0.0.11:%d, nor %q", l.address, l.port, Off)
 		}
 	}
 	if c.HTTP == c.Metrics && c.HTTP != Off {
-		k.addf("metrics", "%s is the address of the page, which asks for a token; give the metrics another port", c.HTTP)
+		k.addf("metrics", "%s is the address of the web UI, which requires a token; use another port for metrics", c.HTTP)
 	}
 	for _, name := range c.HTTPSNames {
 		if !fleet.CertifiableHost(name) {
-			k.addf("https_names", "%q is no address and no host name; write it as redfleet.example.com, without a port", name)
+			k.addf("https_names", "%q is not an IP address or host name; use a value such as redfleet.example.com, without a port", name)
 		}
 	}
 	k.logging(c.LogLevel, c.LogFormat)

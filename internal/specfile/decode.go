@@ -92,7 +92,7 @@ func (d *decoder) text(path string, target encoding.TextUnmarshaler, v reflect.V
 
 // zeroMessage rejects an explicit zero, which means "unset" in the records and would silently
 // select the default.
-const zeroMessage = "0 is no useful value here; write a greater one, or take the line out to have the default"
+const zeroMessage = "0 is not allowed; use a larger value, or remove this line to use the default"
 
 func (d *decoder) table(path string, v reflect.Value, raw any) {
 	table, ok := raw.(map[string]any)
@@ -122,7 +122,7 @@ func (d *decoder) table(path string, v reflect.Value, raw any) {
 func (d *decoder) list(path string, v reflect.Value, raw any) {
 	tables := v.Type().Elem().Kind() == reflect.Struct
 	if _, single := raw.(map[string]any); single && tables {
-		d.problemf(path, "wants a list of tables, found one table; write [[%s]] with two brackets, since there can be several", path)
+		d.problemf(path, "expected a list of tables, found one table; use double brackets: [[%s]]", path)
 		raw = []any{raw}
 	}
 	in := reflect.ValueOf(raw)
@@ -144,13 +144,13 @@ func (d *decoder) list(path string, v reflect.Value, raw any) {
 func (d *decoder) tables(path string, v reflect.Value, raw any) {
 	all, ok := raw.(map[string]any)
 	if !ok {
-		d.problemf(path, "wants a table for each name, as in [%s.NAME], found %s", path, found(raw))
+		d.problemf(path, "expected named tables, as in [%s.NAME], found %s", path, found(raw))
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if _, ok := all[name].(map[string]any); !ok {
-			d.problemf(child(path, name), "wants to be in a table with a name, as in [%s.NAME]", path)
+			d.problemf(child(path, name), "must be in a named table, as in [%s.NAME]", path)
 			continue
 		}
 		one := reflect.New(v.Type().Elem()).Elem()
@@ -215,13 +215,13 @@ func header(path string) string {
 func (d *decoder) directives(path string, target *fleet.Directives, raw any) {
 	table, ok := raw.(map[string]any)
 	if !ok {
-		d.problemf(path, "wants a table of directives, as in [%s], found %s", header(path), found(raw))
+		d.problemf(path, "expected a table of directives, as in [%s], found %s", header(path), found(raw))
 		return
 	}
 	good := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(table)) {
 		if !isDirectiveValue(table[name]) {
-			d.problemf(child(path, name), "wants a string, a number, true or false, or a list of these (a line each), found %s",
+			d.problemf(child(path, name), "expected a string, a number, true or false, or a list of these (one per line), found %s",
 				found(table[name]))
 			continue
 		}

@@ -27,7 +27,7 @@ const (
 func tooDeep(name string, data []byte) error {
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return &Error{File: name, Problems: []fleet.Problem{{
-			Line: 1 + bytes.Count(data[:i], []byte("\n")), Message: "a zero byte: this is no text file, or one in UTF-16; save it as UTF-8",
+			Line: 1 + bytes.Count(data[:i], []byte("\n")), Message: "found a zero byte, so the file is binary or UTF-16; save it as UTF-8",
 		}}}
 	}
 	if bytes.Count(data, []byte("\n")) > maxLines {
@@ -54,7 +54,7 @@ func tooDeep(name string, data []byte) error {
 		}
 		if opened+dots > maxDepth {
 			return &Error{File: name, Problems: []fleet.Problem{{
-				Line: s.line, Message: "more than 16 tables or lists within each other, and no file of redfleet is that deep",
+				Line: s.line, Message: "tables or lists are nested more than 16 levels deep",
 			}}}
 		}
 		s.next()

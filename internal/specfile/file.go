@@ -30,7 +30,7 @@ type file struct {
 func read(name string, into any) (*file, error) {
 	data, err := textfile.Read(name)
 	if err != nil {
-		return nil, fmt.Errorf("read the file: %w", err)
+		return nil, fmt.Errorf("reading the file: %w", err)
 	}
 	return parse(name, data, into)
 }
@@ -79,7 +79,7 @@ func syntaxError(name string, data []byte, err error) error {
 		problem.Message = "this is not valid TOML: " + parse.Message
 	}
 	if !utf8.Valid(data) {
-		problem.Message += "; it was saved in another encoding: save it as UTF-8"
+		problem.Message += "; the file uses another encoding: save it as UTF-8"
 	}
 	return &Error{File: name, Problems: []fleet.Problem{problem}}
 }

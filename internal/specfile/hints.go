@@ -38,9 +38,9 @@ func (d *decoder) unknownKey(path, key string, table reflect.Type) (meant string
 		d.problemf(path, "unknown key; did you mean %s?", meant)
 		return meant, true
 	}
-	hint := "known are " + strings.Join(known, ", ")
+	hint := "valid keys are " + strings.Join(known, ", ")
 	if table == reflect.TypeFor[fleet.GroupSpec]() {
-		hint += "; a directive of the engine goes into [group.config]"
+		hint += "; engine directives belong in [group.config]"
 	}
 	d.problemf(path, "unknown key; %s", hint)
 	return "", false
@@ -51,9 +51,9 @@ func homeOf(key string, table reflect.Type, path string) string {
 	fields := fieldsOf(table)
 	if _, ok := fields[key]; ok {
 		if path == "" {
-			return "to the top of the file, before the first [table]"
+			return "at the top of the file, before the first [table]"
 		}
-		return "into " + path
+		return "in " + path
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		at := strings.Trim(path, "[]")
@@ -80,11 +80,11 @@ func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
 	if kind := reflect.ValueOf(raw).Kind(); want == reflect.TypeFor[fleet.PasswordSpec]() && (kind == reflect.Int64 || kind == reflect.Float64) {
 		is = "a number" // omit the value: it may be the password
 	}
-	message := fmt.Sprintf("wants %s, found %s", wanted(want), is)
+	message := fmt.Sprintf("expected %s, found %s", wanted(want), is)
 	if fix := fixOf(want, raw); fix != "" {
 		message += "; " + fix
 	} else if strings.HasSuffix(path, ".backup.keep") {
-		message += "; a length of time is for keep_for"
+		message += "; for a duration, use keep_for"
 	}
 	d.problemf(path, "%s", message)
 }
@@ -93,11 +93,11 @@ func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
 func wanted(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[fleet.Duration]():
-		return `a length of time as a string, as in "500ms", "5s" or "1m30s"`
+		return `a duration as a string, as in "500ms", "5s" or "1m30s"`
 	case reflect.TypeFor[fleet.Period]():
-		return `a length of time as a string, as in "6h" or "7d"`
+		return `a duration as a string, as in "6h" or "7d"`
 	case reflect.TypeFor[fleet.Rate]():
-		return `the bytes of a second as a string, as in "50MB"`
+		return `bytes per second as a string, as in "50MB"`
 	case reflect.TypeFor[fleet.PasswordSpec]():
 		return `a table: { generate = true } or { file = "/path" }`
 	}
@@ -105,7 +105,7 @@ func wanted(t reflect.Type) string {
 	case reflect.String:
 		return "a string"
 	case reflect.Int:
-		return "a whole number"
+		return "an integer"
 	case reflect.Bool:
 		return "true or false"
 	case reflect.Slice:
@@ -127,7 +127,7 @@ func found(raw any) string {
 	case string:
 		return "a string"
 	case int64:
-		return "the whole number " + strconv.FormatInt(v, 10)
+		return "the integer " + strconv.FormatInt(v, 10)
 	case float64:
 		return "the number " + strconv.FormatFloat(v, 'g', -1, 64)
 	case bool:

@@ -61,11 +61,11 @@ func WebhookURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	switch {
 	case strings.ContainsFunc(text, unicode.IsSpace):
-		return nil, errors.New("the URL has a blank or a second line in it; write one URL, with %20 for a blank")
+		return nil, errors.New("the URL contains a space or a line break; specify one URL, with %20 for a space")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
-		return nil, errors.New("this is no URL of a webhook; write one as in https://hooks.example.com/redfleet")
+		return nil, errors.New("invalid webhook URL; use the form https://hooks.example.com/redfleet")
 	case u.Port() != "" && !isHostPort(u.Host):
-		return nil, errors.New("the URL's port is not one of 1 to 65535")
+		return nil, errors.New("the URL's port must be from 1 to 65535")
 	}
 	return u, nil
 }
@@ -77,7 +77,7 @@ func (k *checks) receivers(path string, all []Receiver) {
 		at := element(path, i)
 		k.name(at+".name", "this receiver", r.Name)
 		if r.Name != "" && slices.ContainsFunc(all[:i], func(other Receiver) bool { return other.Name == r.Name }) {
-			k.addf(at+".name", "another receiver is called %q too; give each a name of its own", r.Name)
+			k.addf(at+".name", "another receiver is also named %q; use a unique name", r.Name)
 		}
 		k.target(at, r)
 		k.filters(at, r)
@@ -90,11 +90,11 @@ func (k *checks) receivers(path string, all []Receiver) {
 func (k *checks) target(at string, r Receiver) {
 	switch {
 	case r.URL == "" && r.URLFile == "" && r.Command == nil:
-		k.addf(at+".url", "missing: where the events go; write url, url_file or command")
+		k.addf(at+".url", "missing: the destination for events; set url, url_file or command")
 	case r.URL != "" && r.URLFile != "":
-		k.addf(at+".url_file", "url is there too; keep one of them")
+		k.addf(at+".url_file", "url is also set; keep one of them")
 	case r.Command != nil && r.URL+r.URLFile != "":
-		k.addf(at+".command", "a receiver is a webhook or a command; give each a [[notify]] of its own")
+		k.addf(at+".command", "a receiver is either a webhook or a command; use a separate [[notify]] for each")
 	case r.Command != nil:
 		k.command(at+".command", r.Command)
 	case r.URL != "":
@@ -108,18 +108,18 @@ func (k *checks) target(at string, r Receiver) {
 		case !filepath.IsAbs(file):
 			k.secretFile(at+"."+key, file)
 		case r.Command != nil && key != "url_file":
-			k.addf(at+"."+key, "this is for a webhook, and a command does not get it; take the line out")
+			k.addf(at+"."+key, "this only applies to a webhook, not to a command; remove this line")
 		}
 	}
 }
 
 func (k *checks) command(path string, argv []string) {
 	if len(argv) == 0 || argv[0] == "" {
-		k.addf(path, `no program is named; write it and its arguments, as in ["/usr/local/bin/page", "--team", "db"]`)
+		k.addf(path, `the command is empty; list the executable and its arguments, as in ["/usr/local/bin/page", "--team", "db"]`)
 		return
 	}
 	if _, err := os.Stat(argv[0]); err != nil && strings.ContainsFunc(argv[0], unicode.IsSpace) {
-		k.addf(path, `no shell reads this, so the program and each argument are strings of their own, as in ["/usr/local/bin/page", "--team", "db"]`)
+		k.addf(path, `no shell is used, so the executable and each argument must be separate strings, as in ["/usr/local/bin/page", "--team", "db"]`)
 	} else if strings.Contains(argv[0], "/") {
 		k.absolute(path, argv[0])
 	}
@@ -137,11 +137,11 @@ func (k *checks) filters(at string, r Receiver) {
 	}
 	for key, list := range map[string][]string{"groups": r.Groups, "kinds": r.Kinds} {
 		if list != nil && len(list) == 0 {
-			k.addf(at+"."+key, "the list is empty, so nothing would be sent; take the line out to have all")
+			k.addf(at+"."+key, "the list is empty, so nothing would be sent; remove this line to include all")
 		}
 	}
 	if len(r.Kinds) > 0 && len(r.ExceptKinds) > 0 {
-		k.addf(at+".except_kinds", "kinds is there too, which leaves out all others; keep one of them")
+		k.addf(at+".except_kinds", "kinds is also set, which already excludes all other kinds; keep one of them")
 	}
 }
 

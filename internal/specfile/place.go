@@ -22,14 +22,14 @@ func standIns(s *fleet.Spec) (errs []fleet.Problem) {
 		case g.Place == nil:
 			continue
 		case g.Nodes != nil:
-			wrong("place", "nodes and place are both set; keep one: the nodes are either named or chosen")
+			wrong("place", "nodes and place are both set; keep one: nodes are either listed or selected automatically")
 			continue
 		case g.Prefer != "":
-			wrong("prefer", "the nodes of this group are chosen by place, so none is known to be among them; take the line out")
+			wrong("prefer", "prefer cannot be used with place, which might not select this node; remove this line")
 			g.Prefer = ""
 		}
 		if n := g.Place.Count; n < 1 || n > mostPlaced {
-			wrong("place.count", fmt.Sprintf("say on how many nodes the group is to run, from 1 to %d, as in count = 3", mostPlaced))
+			wrong("place.count", fmt.Sprintf("specify the number of nodes, from 1 to %d, as in count = 3", mostPlaced))
 			g.Place.Count = 3
 		}
 		if placed += g.Place.Count; placed > maxEntries {

@@ -48,13 +48,13 @@ func (c ProxyConfig) problems() checks {
 	k.within("max_clients", c.MaxClients, mostClients)
 	fits := k.within("client_buffer_mb", c.ClientBufferMB, mostBufferMB)
 	if k.within("group_buffer_mb", c.GroupBufferMB, mostBufferMB) && fits && c.GroupBufferMB < c.ClientBufferMB {
-		k.addf("group_buffer_mb", "%d is less than client_buffer_mb, %d, which is one client's part of it; raise this one or lower that", c.GroupBufferMB, c.ClientBufferMB)
+		k.addf("group_buffer_mb", "%d is less than the per-client limit client_buffer_mb (%d); raise this value or lower that one", c.GroupBufferMB, c.ClientBufferMB)
 	}
 	if c.Wait < 0 || c.Wait > longestWait {
 		k.addf("wait", "%s is out of range; use up to %s", c.Wait, longestWait)
 	}
 	if c.Notice < 0 || c.Notice > LongestNotice {
-		k.addf("notice", "%s is out of range; use up to %s, for which systemd waits", c.Notice, LongestNotice)
+		k.addf("notice", "%s is out of range; use up to %s, which is how long systemd waits", c.Notice, LongestNotice)
 	}
 	k.absolute("state_dir", c.StateDir)
 	k.consul("consul", c.Consul)
@@ -64,13 +64,13 @@ func (c ProxyConfig) problems() checks {
 
 func (k *checks) clients(path string, tls fleet.Stage) {
 	if tls != "" && tls != fleet.TLSBoth && tls != fleet.TLSOn {
-		k.addf(path, `%q is not known; write "both" for clients with and without TLS, or "on" for those with it alone`, tls)
+		k.addf(path, `unknown value %q; use "both" to accept plaintext and TLS, or "on" to require TLS`, tls)
 	}
 }
 
 func (k *checks) inDoubt(path string, v InDoubt) {
 	if v != "" && v != InDoubtClose && v != InDoubtError {
-		k.addf(path, `%q is not known; write "close" to close the client's connection, or "error" to reply INDOUBT`, v)
+		k.addf(path, `unknown value %q; use "close" to close the client's connection, or "error" to reply INDOUBT`, v)
 	}
 }
 
@@ -86,17 +86,17 @@ func (k *checks) reach(c ProxyConfig) {
 	if c.Address == "" {
 		k.addf("address", "missing: the IP address at which clients reach this proxy")
 	}
-	k.forClients("address", c.Address, " (a host name goes into hostname)")
-	k.forClients("outside_address", c.OutsideAddress, " (a host name goes into outside_hostname)")
+	k.forClients("address", c.Address, " (for a host name, use hostname)")
+	k.forClients("outside_address", c.OutsideAddress, " (for a host name, use outside_hostname)")
 	k.forClients("virtual_address", c.VirtualAddress, ", without a prefix length")
 	k.hostname("hostname", c.Hostname)
 	k.hostname("outside_hostname", c.OutsideHostname)
 	switch {
 	case c.VirtualAddress == "":
 	case c.VirtualAddress == c.Address:
-		k.addf("virtual_address", "%s is this proxy's own address, and a virtual one moves between machines; use one that no machine has", c.Address)
+		k.addf("virtual_address", "%s is this proxy's own address, but a virtual address moves between hosts; choose an unused address", c.Address)
 	case c.Local:
-		k.addf("virtual_address", "with local = true it serves its own machine alone, and shares no address; take one of the two lines out")
+		k.addf("virtual_address", "with local = true, the proxy serves only its own host and cannot share an address; remove local or virtual_address")
 	}
 }
 
@@ -104,16 +104,16 @@ func (k *checks) forClients(path, address, hint string) {
 	switch ip, err := netip.ParseAddr(address); {
 	case address == "":
 	case err != nil:
-		k.addf(path, "%q is no IP address; write one as in 10.0.0.11%s", address, hint)
+		k.addf(path, "%q is not an IP address; use a value such as 10.0.0.11%s", address, hint)
 	case ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "":
-		k.addf(path, "clients are sent to %s, and cannot connect to it; write an address as in 10.0.0.11 (where it listens goes into bind)", address)
+		k.addf(path, "clients cannot connect to %s; use an address such as 10.0.0.11 (for listen addresses, use bind)", address)
 	}
 }
 
 // served validates the group settings. Ports and sockets must be unique.
 func (k *checks) served(c ProxyConfig) {
 	if c.Groups != nil && len(c.Groups) == 0 {
-		k.addf("groups", "the list is empty; name groups, or take the line out to serve all")
+		k.addf("groups", "the list is empty; list groups, or remove this line to serve all")
 	}
 	for i, name := range c.Groups {
 		k.name(element("groups", i), "a group", name)
@@ -124,7 +124,7 @@ func (k *checks) served(c ProxyConfig) {
 	}
 	once := func(path, what string) {
 		if other := taken[what]; other != "" {
-			k.addf(path, "%s is that of %s too; each needs one of its own", what, other)
+			k.addf(path, "%s is already used by %s; each must be unique", what, other)
 		}
 		taken[what] = path
 	}
@@ -135,7 +135,7 @@ func (k *checks) served(c ProxyConfig) {
 	}
 	socket := func(path, file string) {
 		if len(file) > longestSocket {
-			k.addf(path, "the path has %d bytes, and that of a unix socket at most %d", len(file), longestSocket)
+			k.addf(path, "the path has %d bytes, but the limit for a Unix socket is %d", len(file), longestSocket)
 		} else if file != "" && k.absolute(path, file) {
 			once(path, file)
 		}
@@ -143,7 +143,7 @@ func (k *checks) served(c ProxyConfig) {
 	for _, name := range slices.Sorted(maps.Keys(c.Group)) {
 		g, at := c.Group[name], child("group", name)
 		if k.name(at, "a group", name); fleet.ValidName(name) && len(c.Groups) > 0 && !slices.Contains(c.Groups, name) {
-			k.addf(at, "groups does not name it, so it is not served; add it there, or take this table out")
+			k.addf(at, "this group is not listed in groups, so it is not served; add it there, or remove this table")
 		}
 		port(child(at, "port"), g.Port)
 		port(child(at, "read_port"), g.ReadPort)

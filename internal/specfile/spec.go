@@ -12,7 +12,7 @@ import (
 func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return fleet.Spec{}, nil, fmt.Errorf("read the file: %w", err)
+		return fleet.Spec{}, nil, fmt.Errorf("reading the file: %w", err)
 	}
 	s, warnings, err := ParseSpec(path, text)
 	if err != nil {
@@ -63,8 +63,8 @@ func (f *file) refusedGenerate(s fleet.Spec) []fleet.Problem {
 	for i, g := range s.Groups {
 		path := element("group", i) + ".password.generate"
 		if f.has(path) && g.Password == (fleet.PasswordSpec{}) {
-			out = append(out, fleet.Problem{Path: path, Message: "false, and no file is named: a group always has a password; " +
-				"name a file, or take the line out to have one made"})
+			out = append(out, fleet.Problem{Path: path, Message: "generate is false and no file is set, but a group always has a " +
+				"password; set file, or remove this line to generate one"})
 		}
 	}
 	return out
@@ -76,8 +76,8 @@ func (f *file) unnamedPassword(s fleet.Spec) []fleet.Problem {
 	for i, g := range s.Groups {
 		password := element("group", i) + ".password"
 		if f.has(password+".file") && !f.has(password+".generate") && g.Password.File == "" {
-			out = append(out, fleet.Problem{Path: password + ".file", Message: "names no file, so redfleet makes the password; " +
-				"write the file's path, or generate = true where that is meant"})
+			out = append(out, fleet.Problem{Path: password + ".file", Message: "the path is empty, so redfleet generates the password; " +
+				"specify a path, or set generate = true if that is intended"})
 		}
 	}
 	return out

@@ -53,11 +53,11 @@ func ReadVault(path string) (VaultConfig, error) {
 func (k *checks) vaultAddress(path, address string) {
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http" {
-		k.addf(path, "this is no address of Vault; write it as https://vault.example.com:8200") // omit the address: it may contain a password
+		k.addf(path, "invalid Vault address; use the form https://vault.example.com:8200") // omit the address: it may contain a password
 		return
 	}
 	if ip, _ := netip.ParseAddr(u.Hostname()); u.Scheme == "http" && !ip.IsLoopback() && u.Hostname() != "localhost" {
-		k.addf(path, "token and key would cross the network in clear; write https://, or name a Vault agent on this machine")
+		k.addf(path, "the token and key would cross the network in plaintext; use https://, or a Vault agent on this host")
 	}
 }
 
