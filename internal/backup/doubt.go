@@ -35,17 +35,16 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 		recreated, shrunk := earlier.GroupID != newest.GroupID, 2*newest.Keys() < earlier.Keys()
 		other := fmt.Sprintf("the earlier backup %s has %d keys; to restore it, use --backup %[1]s", e.ID, earlier.Keys())
 		if otherKey {
-			other += ", and --old-key with the file of the key that it is encrypted with"
+			other += ", and pass its key file with --old-key"
 		}
 		switch {
 		case recreated && shrunk:
-			return nil, fmt.Errorf("the newest backup, %s, is of a group that was recreated, and has %d keys; %s; "+
-				"to restore the newest, use --backup %s", newest.ID, newest.Keys(), other, Latest)
+			return nil, fmt.Errorf("the newest backup, %s, is from a recreated group and has %d keys; %s; to restore the newest, use --backup %s", newest.ID, newest.Keys(), other, Latest)
 		case newest.Keys() == 0:
 			return nil, fmt.Errorf("the newest backup, %s, is empty; %s; to restore the empty one, use --backup %s",
 				newest.ID, other, Latest)
 		case recreated && otherKey:
-			return append(warnings, "this backup is of a group that was recreated; "+other), nil
+			return append(warnings, "this backup is from a recreated group; "+other), nil
 		case recreated:
 			return warnings, nil
 		case shrunk && !sawOwn:

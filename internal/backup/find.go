@@ -45,7 +45,7 @@ func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error)
 		backups = []Entry{e}
 	}
 	if len(backups) == 0 {
-		return Found{}, fmt.Errorf("%w of %s/%s is in %s", ErrNone, r.fleet, r.group, r.store)
+		return Found{}, fmt.Errorf("%w of %s/%s found in %s", ErrNone, r.fleet, r.group, r.store)
 	}
 	newest := backups[len(backups)-1]
 	good := slices.DeleteFunc(slices.Clone(backups), func(e Entry) bool { return !e.Good() })
@@ -68,7 +68,7 @@ func (e Entry) refusal() error {
 	if e.problem != nil {
 		return e.problem
 	}
-	return damaged("backup "+e.ID, "its proof failed: "+e.Proof.Problem)
+	return damaged("backup "+e.ID, "verification failed: "+e.Proof.Problem)
 }
 
 func (r *Repo) named(backups, unfinished []Entry, id string) (Entry, error) {
@@ -79,11 +79,11 @@ func (r *Repo) named(backups, unfinished []Entry, id string) (Entry, error) {
 	case len(backups) == 1:
 		return backups[0], nil
 	case len(backups) > 1:
-		return Entry{}, fmt.Errorf("%d backups begin with %q, from %s to %s; name one", len(backups), id, backups[0].ID, backups[len(backups)-1].ID)
+		return Entry{}, fmt.Errorf("%d backup IDs start with %q, from %s to %s; specify one", len(backups), id, backups[0].ID, backups[len(backups)-1].ID)
 	case len(unfinished) > 0:
-		return Entry{}, damaged(r.name(backupsFolder, unfinished[0].ID, manifestFile), "it is missing, so that backup was not finished, or a part of it was removed")
+		return Entry{}, damaged(r.name(backupsFolder, unfinished[0].ID, manifestFile), "it is missing, so the backup is unfinished or was partly deleted")
 	}
-	return Entry{}, fmt.Errorf("%w %q of %s/%s is in %s; see: redfleet backup list %s", ErrNone, id, r.fleet, r.group, r.store, r.group)
+	return Entry{}, fmt.Errorf("%w %q of %s/%s found in %s; see: redfleet backup list %s", ErrNone, id, r.fleet, r.group, r.store, r.group)
 }
 
 func (r *Repo) second(ctx context.Context, backups []Entry, to time.Time) (Found, error) {
@@ -111,10 +111,10 @@ func (r *Repo) second(ctx context.Context, backups []Entry, to time.Time) (Found
 	}
 	for _, problem := range []error{c.problem, passed} {
 		if problem != nil {
-			return Found{}, fmt.Errorf("%w leads to %s: %w; %s", ErrNone, to.Format(time.RFC3339), problem, nearest(backups, windows, to))
+			return Found{}, fmt.Errorf("%w covers %s: %w; %s", ErrNone, to.Format(time.RFC3339), problem, nearest(backups, windows, to))
 		}
 	}
-	return Found{}, fmt.Errorf("%w leads to %s: %s; %s", ErrNone, to.Format(time.RFC3339), c.lacks(backups, to), nearest(backups, windows, to))
+	return Found{}, fmt.Errorf("%w covers %s: %s; %s", ErrNone, to.Format(time.RFC3339), c.lacks(backups, to), nearest(backups, windows, to))
 }
 
 func (c *chain) second(ctx context.Context, m *Manifest, found reach, to time.Time) (Found, bool, error) {
@@ -142,13 +142,13 @@ func (c *chain) lacks(backups []Entry, to time.Time) string {
 	case !to.After(backups[0].At):
 		return "that is before backup " + backups[0].ID
 	case len(c.parts) == 0:
-		return "the store has no log of this group"
+		return "the store has no backup log for this group"
 	case c.parts[len(c.parts)-1].end < to.Unix():
 		return "the log ends before that"
 	case slices.ContainsFunc(c.parts, func(p *part) bool { return p.has(to.Unix()) }):
-		return "the log has a gap between the last backup and that second, or a part of it is missing"
+		return "the log has a gap or a missing part between the last backup and that time"
 	}
-	return "the log does not know where that second began: nobody followed the group then, or a master did not answer in time"
+	return "the log has no position for that second: it was not running then, or a master did not respond in time"
 }
 
 // nearest describes the closest recovery points on either side.
@@ -168,17 +168,17 @@ func nearest(backups []Entry, windows []Window, to time.Time) string {
 	}
 	for _, e := range backups {
 		if e.Good() {
-			note(e.At, "backup "+e.ID+" as it is")
+			note(e.At, "backup "+e.ID+" without the log")
 		}
 	}
 	var both []string
 	for i, at := range []time.Time{before, after} {
 		if !at.IsZero() {
-			both = append(both, []string{"the nearest before it is ", "the nearest after it is "}[i]+names[at])
+			both = append(both, []string{"the nearest earlier recovery point is ", "the nearest later recovery point is "}[i]+names[at])
 		}
 	}
 	if len(both) == 0 {
-		return "leave the time out"
+		return "omit --to"
 	}
 	return strings.Join(both, ", and ")
 }

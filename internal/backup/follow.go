@@ -171,7 +171,7 @@ func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
 func (f *follower) session(ctx context.Context, servers func(context.Context) (shards.Servers, error)) (err error) {
 	if f.starts == nil {
 		if f.starts, err = f.storedStarts(ctx); err != nil {
-			return fmt.Errorf("reading where the log ends: %w", err)
+			return fmt.Errorf("finding the end of the backup log: %w", err)
 		}
 	}
 	if f.outbox.full(f.o.Room) {
@@ -244,7 +244,7 @@ func (f *follower) start(ctx context.Context, g *live, thorough bool) (start, []
 			return s, chosen, nil
 		}
 	}
-	return start{}, nil, errors.New("no replica's backlog reaches back to where its master was a moment ago; raise repl-backlog-size")
+	return start{}, nil, errors.New("no replica's backlog is large enough to cover the latest writes; raise repl-backlog-size")
 }
 
 // continues reports whether c would accept a partial resync from p, as in

@@ -91,7 +91,7 @@ func (l *link) greet(servers shards.Servers, source redis.Info, from Position) e
 	case l.promoted(p):
 		return errPromoted
 	case l.streaming && !(candidate{Point: p}).continues(from):
-		return errors.New("its backlog does not reach back to what was written a moment ago; raise repl-backlog-size")
+		return errors.New("its backlog is too small to cover the latest writes; raise repl-backlog-size")
 	}
 	if _, err := l.conn.Write(psync); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (l *link) greet(servers shards.Servers, source redis.Info, from Position) e
 		want, into = "+FULLRESYNC %s %d", append(into, &l.offset)
 	}
 	if _, err := fmt.Sscanf(reply, want, into...); err != nil {
-		return fmt.Errorf("PSYNC was answered with %.80q", reply)
+		return fmt.Errorf("unexpected reply to PSYNC: %.80q", reply)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (l *link) reply() (string, error) {
 	}
 }
 
-var errPromoted = errors.New("it was made master meanwhile, and nothing is taken from a master")
+var errPromoted = errors.New("it was promoted, and backups are not taken from a master")
 
 func (l *link) promoted(p redis.Point) bool { return p.Role != fleet.RoleReplica && !l.bridge }
 
@@ -195,7 +195,7 @@ func (l *link) snapshot(to io.Writer) error {
 	} else if length, bad := strconv.ParseInt(strings.TrimPrefix(line, "$"), 10, 64); bad == nil {
 		_, err = io.CopyN(to, l.in, length)
 	} else {
-		err = fmt.Errorf("its snapshot begins with %.80q", line)
+		err = fmt.Errorf("unexpected snapshot header %.80q", line)
 	}
 	return err
 }
@@ -228,7 +228,7 @@ func (l *link) fail(err error) error {
 		return err
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("it ended the connection; its log says why")
+		err = errors.New("it closed the connection; see its log")
 		if p, failed := l.source.Point(l.ctx, 0); failed == nil && l.promoted(p) {
 			err = errPromoted
 		}

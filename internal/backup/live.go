@@ -17,9 +17,9 @@ import (
 
 var (
 	// ErrNoReplica means that a master has no replica in sync.
-	ErrNoReplica = errors.New("no replica is in step, and a master is never made to fork for a backup")
+	ErrNoReplica = errors.New("no replica is in sync, and backups never fork a master")
 	// ErrMoving means that slots are migrating, so keys could be duplicated or missed.
-	ErrMoving = errors.New("slots are moving between shards; try again when that is over")
+	ErrMoving = errors.New("slots are migrating between shards; try again when the migration completes")
 )
 
 // catchUp is how far a replica may lag and still count as in sync.
@@ -78,7 +78,7 @@ func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Po
 	points = make([]redis.Point, len(g.shards))
 	err = g.each(func(i int, s liveShard) (err error) {
 		if points[i], err = s.master.Point(ctx, pause); err == nil && points[i].Role != fleet.RoleMaster {
-			err = fmt.Errorf("%w: %s is none any more", shards.ErrUnsettled, s.master.Addr())
+			err = fmt.Errorf("%w: %s is no longer a master", shards.ErrUnsettled, s.master.Addr())
 		}
 		return err
 	})
@@ -89,7 +89,7 @@ func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Po
 	return points, answered, g.each(func(i int, s liveShard) error {
 		slots, moving, err := s.master.Owns(ctx, points[i])
 		if err == nil && (moving || !slices.Equal(slots, s.slots)) {
-			err = fmt.Errorf("at %s %w", s.master.Addr(), ErrMoving)
+			err = fmt.Errorf("%s: %w", s.master.Addr(), ErrMoving)
 		}
 		return err
 	})
@@ -118,7 +118,7 @@ func (g *live) instant(ctx context.Context) ([]redis.Point, time.Time, error) {
 			return nil, answered, err
 		}
 	}
-	return nil, time.Time{}, fmt.Errorf("the masters did not all answer within %s, so no moment of the whole cluster is known; try again", longestPause*3/4)
+	return nil, time.Time{}, fmt.Errorf("cannot take a consistent cluster backup: not all masters responded within %s; try again", longestPause*3/4)
 }
 
 // candidate is a replica in sync.
@@ -150,7 +150,7 @@ func (s liveShard) inStep(ctx context.Context, master redis.Point, each bool) ([
 		case len(idle)+len(busy) > 0 && (!each || over || len(reasons) == 0):
 			return append(idle, busy...), nil
 		case len(s.replicas) == 0:
-			return nil, fmt.Errorf("%w: the master at %s has none that answers", ErrNoReplica, s.master.Addr())
+			return nil, fmt.Errorf("%w: the master at %s has no reachable replica", ErrNoReplica, s.master.Addr())
 		case over:
 			return nil, fmt.Errorf("%w: %s", ErrNoReplica, strings.Join(reasons, "; "))
 		}
@@ -167,13 +167,13 @@ func outOfStep(p, master redis.Point) string {
 	case p.Ending:
 		return "is being stopped"
 	case p.Loading || p.SyncInProgress:
-		return "is still being synced"
+		return "is still syncing"
 	case !p.LinkUp:
 		return "has no link to its master"
 	case p.ReplID != master.ReplID:
-		return "follows another master"
+		return "replicates from another master"
 	case p.Offset < master.Offset:
-		return fmt.Sprintf("is %d bytes behind what its master had %s ago", master.Offset-p.Offset, catchUp)
+		return fmt.Sprintf("is %d bytes behind its master's offset of %s ago", master.Offset-p.Offset, catchUp)
 	}
 	return ""
 }

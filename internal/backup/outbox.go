@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-var errFull = errors.New("the log that waits for the store has filled its room on the local disk")
+var errFull = errors.New("the local spool is full of backup log data waiting for upload")
 
 // outbox queues log parts for upload, so that readers never wait for the store.
 type outbox struct {

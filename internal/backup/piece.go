@@ -95,7 +95,7 @@ func (p *packer) take() ([]Piece, error) {
 }
 
 // errLocal marks errors of the local disk.
-var errLocal = errors.New("the local disk")
+var errLocal = errors.New("local disk error")
 
 func local(err error) error {
 	if err == nil {
@@ -125,13 +125,13 @@ func (s *summing) check(name string, p Piece) error {
 	case s.size != p.Size:
 		return wrongSize(name, s.size, p.Size)
 	case s.String() != p.SHA256:
-		return damaged(name, "its checksum is another than when it was written")
+		return damaged(name, "its checksum does not match")
 	}
 	return nil
 }
 
 func wrongSize(name string, has, want int64) error {
-	return damaged(name, fmt.Sprintf("it has %d bytes, and had %d when it was written", has, want))
+	return damaged(name, fmt.Sprintf("it has %d bytes, expected %d", has, want))
 }
 
 // unpack passes a piece's plaintext to use. The checksum is verified afterwards, so on error the

@@ -86,7 +86,7 @@ func (h history) locate(sm *sample) (serverState, error) {
 	case replaced && !(current && sm.asked.Before(h.found)), !current && at.Offset > h.source.shares(at.ReplID):
 		return at, unsettled
 	case at.moving || len(at.Slots) > 0 && !slices.Equal(at.Slots, h.slots): // it has none if it was demoted just now
-		return at, fmt.Errorf("at %s %w", h.master, ErrMoving)
+		return at, fmt.Errorf("%s: %w", h.master, ErrMoving)
 	}
 	at.Slots = h.slots
 	return at, nil

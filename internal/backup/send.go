@@ -24,7 +24,7 @@ func (r *Repo) send(ctx context.Context, s *spool, m Manifest, stage Stage, o Ta
 		})
 	}
 	if err != nil {
-		return fmt.Errorf("backup %s is not whole in %s: %w; it waits in %s, and the next backup sends the rest", m.ID, r.store, err, s.dir)
+		return fmt.Errorf("backup %s was not fully uploaded to %s: %w; it is kept in %s, and the next backup resumes the upload", m.ID, r.store, err, s.dir)
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (r *Repo) sendPieces(ctx context.Context, s *spool, m Manifest, stage Stage
 			return nil
 		}
 	}
-	return errors.New("the store takes the pieces, and does not list them")
+	return errors.New("the store accepts the uploaded chunks but does not list them")
 }
 
 func (r *Repo) sendPiece(ctx context.Context, s *spool, id string, p Piece, rate int64, tell func(int64)) error {

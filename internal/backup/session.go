@@ -113,7 +113,7 @@ func (s *session) locate(sm *sample) (look, error) {
 			return l, err
 		}
 		if link := s.links[i]; at.Offset < link.offset {
-			return l, fmt.Errorf("%w: %s does not follow the one that answers", shards.ErrUnsettled, link.source.Addr())
+			return l, fmt.Errorf("%w: %s does not replicate from the master that responded", shards.ErrUnsettled, link.source.Addr())
 		}
 		l.Shards, l.slack = append(l.Shards, at.Position), max(l.slack, sm.slack(at.answered))
 	}

@@ -56,14 +56,14 @@ func (r *Repo) readSigned(name string, from *bufio.Reader, into any) error {
 	var s signed
 	switch {
 	case json.Unmarshal(line, &s) != nil || s.Format < 1:
-		return damaged(name, "it was cut short or changed")
+		return damaged(name, "it was truncated or modified")
 	case s.Format > format:
-		return fmt.Errorf("%s has format %d, and this is format %d: %w", name, s.Format, format, errNewer)
+		return fmt.Errorf("%s has format %d, but this version supports format %d: %w", name, s.Format, format, errNewer)
 	case !r.key.Holds(s.Key):
-		return fmt.Errorf("%s is %w, or with this one's before a rotation: it needs %q, and the key here is %s; name the file of that key with --old-key",
+		return fmt.Errorf("%s is %w, or with this fleet's key from before a rotation: it needs key %q, not %s; pass that key file with --old-key",
 			name, secret.ErrWrongKey, s.Key, strings.Join(r.key.Recipients(), " and "))
 	case !r.key.Signed(s.Key, name, s.Content, s.Signature) || json.Unmarshal(s.Content, into) != nil:
-		return damaged(name, "it was changed, or was written under another name")
+		return damaged(name, "it was modified or renamed")
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (r *Repo) putSigned(ctx context.Context, name string, content any) error {
 // Prove stores a verification result with its backup, replacing any earlier one.
 func (r *Repo) Prove(ctx context.Context, p Proof) error {
 	if _, ok := begun(p.Backup); !ok {
-		return fmt.Errorf("%w %q that a proof could be of", ErrNone, p.Backup)
+		return fmt.Errorf("cannot save the verification result: %w %q", ErrNone, p.Backup)
 	}
 	return r.Effects.Do(ctx, LabelProof, func(ctx context.Context) error {
 		return r.putSigned(ctx, r.name(backupsFolder, p.Backup, proofFile), p)

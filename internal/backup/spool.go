@@ -23,7 +23,7 @@ type spool struct {
 // openSpool locks the spool for this group, store and kind of run, waiting if needed.
 func (r *Repo) openSpool(ctx context.Context, top, kind string, waiting func()) (*spool, error) {
 	if top == "" {
-		return nil, errors.New("a backup needs a folder on the local disk")
+		return nil, errors.New("a backup needs a spool directory on the local disk")
 	}
 	where := sha256.Sum256([]byte(r.store.String()))
 	dir := filepath.Join(top, fmt.Sprintf("%s.%s.%x.%s", r.fleet, r.group, where[:4], kind))

@@ -9,7 +9,7 @@ import (
 	"strconv"
 )
 
-var errNoCommand = errors.New("the replication stream has something that is no command")
+var errNoCommand = errors.New("invalid command in the replication stream")
 
 // stream reads commands and tracks their replication offsets. A command need not fit in memory.
 //
@@ -147,7 +147,7 @@ func (v *sieve) sift(s *stream, until int64) error {
 		}
 	}
 	if s.offset > until {
-		return fmt.Errorf("%w: offset %d is within one", errNoCommand, until)
+		return fmt.Errorf("%w: offset %d is inside a command", errNoCommand, until)
 	}
 	return nil
 }

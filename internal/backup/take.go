@@ -50,11 +50,11 @@ type Stage string
 
 // The stages.
 const (
-	Waiting  Stage = "waiting for another backup of this group on this machine"
-	Resuming Stage = "sending the rest of an earlier backup"
+	Waiting  Stage = "waiting for another backup of this group on this host"
+	Resuming Stage = "resuming the upload of an earlier backup"
 	Reading  Stage = "reading from replicas"
-	Sending  Stage = "sending"
-	Retrying Stage = "the store fails; trying again"
+	Sending  Stage = "uploading"
+	Retrying Stage = "store request failed; retrying"
 )
 
 func (o TakeOptions) tell(stage Stage, done, total int64) {
@@ -193,7 +193,7 @@ func (c *capture) tail(ctx context.Context, l *link, i int, s *Shard) (err error
 		return ctx.Err()
 	}
 	if s.ReplID != l.replID || s.Offset < l.offset {
-		return fmt.Errorf("%w: %s does not follow the one that was asked for the moment", shards.ErrUnsettled, s.Source)
+		return fmt.Errorf("%w: %s does not replicate from the master that reported the backup offset", shards.ErrUnsettled, s.Source)
 	}
 	kept := sieve{out: c.packer(i, "tail")}
 	sifted := kept.sift(&l.stream, s.Offset)

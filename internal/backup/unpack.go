@@ -116,7 +116,7 @@ func (r *Repo) commands(ctx context.Context, f Found, shard int, to io.Writer) e
 		}
 	}
 	if a.open {
-		return damaged("backup "+f.Manifest.ID, "its moment is within a transaction")
+		return damaged("backup "+f.Manifest.ID, "its recovery point is inside a transaction")
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (r *Repo) appendPart(ctx context.Context, a *appender, p *part, fetched []b
 	}
 	begin, end := h.From.Shards[a.shard].Offset, min(until, h.To.Shards[a.shard].Offset)
 	if begin > a.offset {
-		return damaged(name, "it does not follow the part before it")
+		return damaged(name, "it does not continue the previous log part")
 	}
 	a.marks = append(a.marks[max(0, len(a.marks)-1):], h.Marks...)
 	piece := h.Pieces[a.shard]

@@ -77,7 +77,7 @@ func FindVersion(ctx context.Context, find Finder, want fleet.EngineSpec, folder
 	if e, found := Choose(want, []Engine{own}); found && err == nil {
 		return e, nil
 	}
-	return Engine{}, fmt.Errorf("%w: there is no %s; put it at %s", ErrMissing, want, Place(folder, want))
+	return Engine{}, fmt.Errorf("%w: %s was not found; install it at %s", ErrMissing, want, Place(folder, want))
 }
 
 // Place returns the path of e's binary in an engines directory.

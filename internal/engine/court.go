@@ -56,13 +56,13 @@ func (c *court) bring(name string, values []string) {
 		return
 	}
 	if len(values) == 0 {
-		t.problem = "an empty list sets nothing; give a value, or leave the directive out"
+		t.problem = "an empty list sets nothing; specify a value, or omit the directive"
 		return
 	}
 	for _, value := range values {
 		args, err := redisconf.Split(value)
 		if err != nil || strings.ContainsAny(name+value, "\n\r\x00") {
-			t.problem = "the value cannot be a line of redis.conf; check its quotes and line breaks"
+			t.problem = "the value is not valid redis.conf syntax; check its quotes and line breaks"
 			return
 		}
 		if len(args) == 0 {
@@ -80,14 +80,14 @@ func (c *court) bring(name string, values []string) {
 
 // clientsProblem rejects maxclients values that the engine accepts but cannot be probed with.
 func clientsProblem(number string) string {
-	const instead = "; give some thousands, or leave it out for the engine's own 10000"
+	const instead = "; use a few thousand, or omit it for the engine default of 10000"
 	switch n, _ := strconv.ParseUint(number, 10, 32); {
 	case n == 1:
-		return "with one client no sentinel, replica or program can connect beside redfleet's agent" + instead
+		return "the redfleet agent would use the only connection, leaving none for sentinels, replicas or applications" + instead
 	case n > math.MaxInt32:
 		// The engine spends minutes retrying smaller limits. For the largest values, adding its
 		// reserved file descriptors overflows and leaves a few hundred clients.
-		return "no machine can open so many files" + instead
+		return "no host can open that many files" + instead
 	}
 	return ""
 }
@@ -141,7 +141,7 @@ func (c *court) hold(ctx context.Context, session []*trial) error {
 				}
 				continue
 			}
-			complaint = "it does not run with it (" + why.Error() + ")"
+			complaint = "it fails to run with this setting (" + why.Error() + ")"
 		}
 		if err := c.refuse(ctx, session[at], line, complaint); err != nil {
 			return err

@@ -22,19 +22,19 @@ func (t *trial) decide(e Engine, value string, kept int) {
 	switch {
 	case t.own == "save" && slices.ContainsFunc(lines[1:], isEmpty):
 		t.harmless = true
-		t.problem = "the empty value takes back those before it; take out what you do not mean"
+		t.problem = "the empty value cancels the values before it; remove the ones you do not want"
 	case twice:
-		t.problem = fmt.Sprintf("%s has two limits for %s, of which only the last would count; keep one of them", t.name, class)
+		t.problem = fmt.Sprintf("%s has two limits for %s, and only the last would apply; keep one of them", t.name, class)
 	case len(lines) > 1 && kept < 2 && t.own != "save": // which Valkey 9 writes on one line
-		t.problem = fmt.Sprintf("%s stands once in redis.conf, so of this list only the last item would count; "+
-			"give one value, with several words in one string where it takes several", t.name)
+		t.problem = fmt.Sprintf("%s can be set only once in redis.conf, so only the last item of this list would apply; specify one "+
+			"value, with multiple arguments in a single string", t.name)
 	case len(lines) == 1 && isEmpty(lines[0]) && value != "":
-		t.problem = fmt.Sprintf("%s has no value, which %s takes for %s; write what you mean, or leave the directive out", t.name, e, value)
+		t.problem = fmt.Sprintf("%s has an empty value, which %s interprets as %s; specify a value, or omit the directive", t.name, e, value)
 	case strings.HasSuffix(t.own, "cpulist") && value != "" && !processors.MatchString(value):
-		t.problem = fmt.Sprintf("this is no list of processors, and %s would run on all of them without a word; write numbers and ranges, as in 0-7:2,9", e)
+		t.problem = fmt.Sprintf("invalid CPU list: %s would silently run on all CPUs; use numbers and ranges, as in 0-7:2,9", e)
 	default:
 		if number := t.overflow(value); number != "" {
-			t.problem = fmt.Sprintf("%s is too large a number for %s, which takes it for %s; write a smaller one", number, e, value)
+			t.problem = fmt.Sprintf("%s is too large for %s, which interprets it as %s; use a smaller number", number, e, value)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (e Engine) Directives(ctx context.Context, named ...string) (map[string]boo
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("ask %s (%s) for its directives: %w", e, e.Server, err)
+		return nil, fmt.Errorf("query %s (%s) for its directives: %w", e, e.Server, err)
 	}
 	for _, name := range unlisted() {
 		known[name] = true
@@ -77,7 +77,7 @@ func (e Engine) Defaults(ctx context.Context) (map[string]string, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("ask %s (%s) for its defaults: %w", e, e.Server, err)
+		return nil, fmt.Errorf("query %s (%s) for its defaults: %w", e, e.Server, err)
 	}
 	for _, line := range scratchLines() {
 		name, _, _ := strings.Cut(line, " ")

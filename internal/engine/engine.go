@@ -26,7 +26,7 @@ var (
 	// ErrTooOld means that the version is below 6.2 (hazard E1).
 	ErrTooOld = errors.New("the engine is too old")
 	// ErrOther means that the binary is not the requested engine.
-	ErrOther = errors.New("the program is not the engine asked for")
+	ErrOther = errors.New("the binary is not the requested engine")
 )
 
 // probeTimeout limits each run of the engine binary.
@@ -64,7 +64,7 @@ type Finder func(ctx context.Context, name, path string) (Engine, error)
 func Find(ctx context.Context, name, path string) (Engine, error) {
 	program := programOf(name)
 	if program == "" {
-		return Engine{}, fmt.Errorf("unknown engine %q: it can be %s", name, strings.Join(fleet.Engines(), " or "))
+		return Engine{}, fmt.Errorf("unknown engine %q: must be %s", name, strings.Join(fleet.Engines(), " or "))
 	}
 	server, err := locate(program, path)
 	if err != nil {
@@ -75,8 +75,7 @@ func Find(ctx context.Context, name, path string) (Engine, error) {
 		return Engine{}, err
 	}
 	if product != name {
-		return Engine{}, fmt.Errorf("%w: %s is %s %s and not %s; name the right program in agent.toml (%s_server), "+
-			"or set engine = %q in the spec", ErrOther, server, product, version, name, name, product)
+		return Engine{}, fmt.Errorf("%w: %s is %s %s, not %s; set the correct binary in agent.toml (%s_server), or set engine = %q in the spec", ErrOther, server, product, version, name, name, product)
 	}
 	e := Engine{Name: name, Version: version, Server: server}
 	return e, e.supported()
@@ -103,7 +102,7 @@ func locate(program, path string) (string, error) {
 	}
 	found, err := exec.LookPath(path)
 	if err != nil {
-		return "", fmt.Errorf("%w: no program %s %s; install it (apt-get install %s) or name it in agent.toml: %w",
+		return "", fmt.Errorf("%w: %s was not found %s; install it (apt-get install %s) or set its path in agent.toml: %w",
 			ErrMissing, program, where, program, err)
 	}
 	return filepath.Abs(found)
@@ -120,18 +119,18 @@ func askVersion(ctx context.Context, server string) (product string, version *se
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if ctx.Err() != nil {
-		return "", nil, fmt.Errorf("%s --version gave no answer in time: %w", server, ctx.Err())
+		return "", nil, fmt.Errorf("%s --version timed out: %w", server, ctx.Err())
 	}
 	if err != nil {
 		return "", nil, fmt.Errorf("%s --version failed: %w: %s", server, err, firstLine(out))
 	}
 	found := versionLine.FindSubmatch(out)
 	if found == nil {
-		return "", nil, fmt.Errorf("%w: %s is neither Redis nor Valkey; it says %q", ErrOther, server, firstLine(out))
+		return "", nil, fmt.Errorf("%w: %s is neither Redis nor Valkey; it reports %q", ErrOther, server, firstLine(out))
 	}
 	version, err = semver.NewVersion(string(found[2]))
 	if err != nil {
-		return "", nil, fmt.Errorf("%s has a version that cannot be read, %q: %w", server, found[2], err)
+		return "", nil, fmt.Errorf("%s reports an invalid version %q: %w", server, found[2], err)
 	}
 	return cmp.Or(strings.ToLower(string(found[1])), fleet.EngineValkey), version, nil
 }
@@ -142,9 +141,8 @@ func (e Engine) supported() error {
 	if v.Major() > 6 || v.Major() == 6 && v.Minor() >= 2 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is %s and 6.2 is the least, because an older Sentinel stops at the line sentinel-pass, "+
-		"so sentinels with a password could not reach each other, and an older server has no CLIENT PAUSE WRITE, "+
-		"so a planned switchover would lose writes; install a newer one", ErrTooOld, e.Server, e)
+	return fmt.Errorf("%w: %s is %s, but 6.2 or later is required: older versions lack sentinel-pass, so sentinels with a password "+
+		"could not reach each other, and CLIENT PAUSE WRITE, so a switchover would lose writes; install a newer version", ErrTooOld, e.Server, e)
 }
 
 // firstLine returns the first line of out, truncated for an error message.

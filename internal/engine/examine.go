@@ -57,8 +57,8 @@ func (t *trial) findHidden(ctx context.Context, client *redis.Client) error {
 	}
 	if len(values) > 0 && t.problem == "" {
 		t.harmless = true
-		t.problem = "this is for the tests of the engine's own developers: it counts from each server's next start on, redfleet does not watch it, " +
-			"and a server keeps it until it is changed there with CONFIG SET and CONFIG REWRITE; leave it out"
+		t.problem = "this directive is meant for the engine's own tests: it takes effect at each server's next start, redfleet does not " +
+			"monitor it, and a server keeps it until you change it with CONFIG SET and CONFIG REWRITE; remove it"
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func rewritten(ctx context.Context, client *redis.Client, file string, trials in
 		for line := range strings.Lines(rest) {
 			args, err := redisconf.Split(line)
 			if err != nil {
-				return nil, fmt.Errorf("what the engine wrote of its configuration: %w", err)
+				return nil, fmt.Errorf("parsing the configuration that the engine rewrote: %w", err)
 			}
 			if len(args) > 0 && !strings.HasPrefix(args[0], "#") {
 				kept[i] = append(kept[i], args)

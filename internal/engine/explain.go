@@ -27,12 +27,12 @@ func (t *trial) otherWays(complaint string) []way {
 	case len(t.lines) > 1:
 		value := redisconf.Join(slices.Concat(t.lines...)...)
 		first = []way{{values: []string{value}, advice: fmt.Sprintf(
-			"each item of a list is a line of redis.conf, and %s wants these on one; write %q", t.name, value)}}
+			"each list item becomes a line of redis.conf, but %s needs these on one line; write %q", t.name, value)}}
 	case len(t.lines[0]) > 1 && complaint == wrongNumber:
 		first, last = t.oneWord()
 	}
 	if values, cut := t.withoutComment(); cut {
-		first = append(first, way{values: values, advice: "redis.conf has comments on lines of their own alone; put the comment after the closing quote"})
+		first = append(first, way{values: values, advice: "redis.conf does not support inline comments; put the comment after the closing quote"})
 	}
 	return append(first, last...)
 }
@@ -41,12 +41,12 @@ func (t *trial) otherWays(complaint string) []way {
 // quotes, or removing stray spaces.
 func (t *trial) oneWord() (quotes, blank []way) {
 	words := t.lines[0]
-	why := fmt.Sprintf("%s takes one argument, and the value has blanks, which make %d of it; ", t.name, len(words))
+	why := fmt.Sprintf("%s takes one argument, but spaces split the value into %d; ", t.name, len(words))
 	quoted, together := redisconf.Quote(strings.Join(words, " ")), strings.Join(beforeComment(words), "")
 	if strings.HasSuffix(t.name, "cpulist") { // a quoted list would be accepted but match no CPU
 		together = cpuList(beforeComment(words))
 	} else {
-		quotes = []way{{values: []string{quoted}, advice: why + "put quotes inside: '" + quoted + "'", otherwise: why + "with quotes inside it is none either: "}}
+		quotes = []way{{values: []string{quoted}, advice: why + "add inner quotes: '" + quoted + "'", otherwise: why + "it is also invalid with inner quotes: "}}
 	}
 	return quotes, []way{{values: []string{together}, advice: why + "write " + together}}
 }

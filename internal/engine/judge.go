@@ -65,7 +65,7 @@ func (e Engine) JudgeUntil(ctx context.Context, maxRefusals int, configs ...flee
 	}
 	for len(c.open) > 0 && c.refusalsLeft > 0 {
 		if err := c.hold(ctx, c.next()); err != nil {
-			return nil, fmt.Errorf("%s could not be asked about these directives: %w", e, err)
+			return nil, fmt.Errorf("cannot validate these directives with %s: %w", e, err)
 		}
 		c.open = slices.DeleteFunc(c.open, func(t *trial) bool { return t.decided })
 	}
@@ -92,7 +92,7 @@ func (c *court) verdict(config fleet.Directives) Verdict {
 		if t.setting.Name != "" {
 			v.Settings[name] = t.setting
 			if twin, twice := first[t.setting.Name]; twice && (problem == "" || t.harmless) {
-				problem, into = fmt.Sprintf("%s and %s are one directive to %s; keep one of them", twin, name, c.engine), &v.Problems
+				problem, into = fmt.Sprintf("%s and %s are the same directive in %s; keep one of them", twin, name, c.engine), &v.Problems
 			}
 			first[t.setting.Name] = name
 		}

@@ -32,7 +32,7 @@ func (e Engine) Empty(ctx context.Context, config fleet.Directives, v Verdict) (
 		return err
 	})
 	if err != nil {
-		return 0, fmt.Errorf("%s could not be asked how much memory it uses with these directives: %w", e, err)
+		return 0, fmt.Errorf("cannot measure the memory use of %s with these directives: %w", e, err)
 	}
 	return used, nil
 }

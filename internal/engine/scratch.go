@@ -68,7 +68,7 @@ func (e Engine) try(ctx context.Context, lines []string, ask func(context.Contex
 	defer cancel()
 	dir, err := os.MkdirTemp("", "redfleet-engine-")
 	if err != nil {
-		return fmt.Errorf("make a folder to try the engine in: %w", err)
+		return fmt.Errorf("create a temporary directory for the engine: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	s, err := e.start(ctx, dir, lines)
@@ -92,12 +92,11 @@ func (e Engine) try(ctx context.Context, lines []string, ask func(context.Contex
 
 func (e Engine) start(ctx context.Context, dir string, lines []string) (*scratch, error) {
 	if n := len(filepath.Join(dir, socketName)); n > maxSocketPath {
-		return nil, fmt.Errorf("the folder for temporary files has too long a name for a socket (%d bytes, %d fit); "+
-			"set TMPDIR to a shorter one", n, maxSocketPath)
+		return nil, fmt.Errorf("the temporary directory path is too long for a socket (%d bytes, limit %d); set TMPDIR to a shorter path", n, maxSocketPath)
 	}
 	conf := strings.Join(append(scratchLines(), lines...), "\n") + "\n"
 	if err := os.WriteFile(filepath.Join(dir, confName), []byte(conf), 0o600); err != nil {
-		return nil, fmt.Errorf("write the configuration to try: %w", err)
+		return nil, fmt.Errorf("write the temporary configuration: %w", err)
 	}
 	ctx, kill := context.WithCancel(ctx)
 	s := &scratch{dir: dir, output: &tail{}, ended: make(chan struct{}), kill: kill}

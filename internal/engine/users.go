@@ -15,8 +15,8 @@ import (
 // error means that the engine could not be queried.
 func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology fleet.Topology) (v Verdict, err error) {
 	if !fleet.HasUsers(e.Version.String()) {
-		v.Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot keep an application from commanding a sentinel, " +
-			"nor a key for reading alone; users need Redis 7.0 or Valkey"}}
+		v.Problems = []fleet.Problem{{Path: "user[0]", Message: e.String() + " cannot block an application's commands to a sentinel or " +
+			"grant read-only access to keys; users need Redis 7.0 or Valkey"}}
 		return v, nil
 	}
 	if e.Model != nil {
@@ -28,14 +28,14 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 			at := fmt.Sprintf("user[%d]", i)
 			if u.Certificate && len(known) == 0 {
 				v.Problems = append(v.Problems, fleet.Problem{Path: at + ".certificate", Message: e.String() +
-					" logs nobody in by a certificate; that needs Redis 8.6 or Valkey 9.0, built with TLS; give the user a password"})
+					" does not support certificate login, which needs Redis 8.6 or Valkey 9.0 built with TLS; give the user a password"})
 			}
 			err = errors.Join(err, e.judgeUser(ctx, client, at, u, topology, &v))
 		}
 		return err
 	})
 	if err != nil {
-		return Verdict{}, fmt.Errorf("%s could not be asked about these users: %w", e, err)
+		return Verdict{}, fmt.Errorf("cannot validate these users with %s: %w", e, err)
 	}
 	return v, nil
 }
@@ -65,13 +65,13 @@ func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, 
 		v.Warnings = append(v.Warnings, fleet.Problem{Path: at + ".commands", Message: fmt.Sprintf("user %q %s", u.Name, text)})
 	}
 	if may("CONFIG", "GET", "requirepass") || may("CONFIG", "SET", "requirepass", "x") || may("ACL", "SETUSER", u.Name) {
-		warn(`may run CONFIG or ACL SETUSER, by which it gets each right; end its commands with "-@admin"`)
+		warn(`may run CONFIG or ACL SETUSER, which lets it gain any permission; add "-@admin" at the end of its commands`)
 	}
 	if topology == fleet.Sentinel && may("PUBLISH", "__sentinel__:hello", "x") {
-		warn(`may publish on __sentinel__:hello, by which it can name another master to the sentinels; give it the channels that it needs, such as "&app:*"`)
+		warn(`may publish on __sentinel__:hello, which lets it point the sentinels to another master; allow only the channels that it needs, such as "&app:*"`)
 	}
 	if topology == fleet.Cluster && !may("CLUSTER", "SLOTS") && !may("CLUSTER", "SHARDS") && !may("CLUSTER", "NODES") {
-		warn(`may not ask where the slots are, which a client of a cluster does first; add "+cluster|slots", "+cluster|shards" and "+cluster|nodes"`)
+		warn(`may not query the slot map, which cluster clients do first; add "+cluster|slots", "+cluster|shards" and "+cluster|nodes"`)
 	}
 	return nil
 }

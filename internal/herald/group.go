@@ -106,7 +106,7 @@ func Ask(ctx context.Context, m fleet.Member, c *redis.Server) switchover.Server
 	case err != nil:
 		return switchover.Server{Member: m, Error: err.Error(), Gone: errors.Is(err, syscall.ECONNREFUSED)}
 	case in.Loading:
-		return switchover.Server{Member: m, Error: "it loads its data"}
+		return switchover.Server{Member: m, Error: "it is loading its data"}
 	}
 	return switchover.Server{Member: m, Ending: in.Ending, Role: in.Role, Master: in.Master, LinkUp: in.LinkUp, ReplID: in.ReplID, ReplID2: in.ReplID2,
 		SecondOffset: in.SecondOffset, Offset: in.Offset, Priority: in.ReplicaPriority}

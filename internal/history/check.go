@@ -131,7 +131,7 @@ func (r Row) violations() (bad []string) {
 	if f := r.Fault; f != nil {
 		name = fmt.Sprintf("fault %d (%s, %s)", f.Number, f.Kind, f.Target)
 		if f.Whole == 0 && f.Why == "" {
-			bad = append(bad, name+": it was not whole again, and nobody said why")
+			bad = append(bad, name+": did not recover, and no reason was reported")
 		}
 		for _, b := range f.Broken {
 			bad = append(bad, name+": "+b)
@@ -143,7 +143,7 @@ func (r Row) violations() (bad []string) {
 		}
 	}
 	for _, u := range r.Restarts {
-		bad = append(bad, name+": "+u+" was restarted, and nobody asked for it")
+		bad = append(bad, name+": "+u+" was restarted unexpectedly")
 	}
 	return bad
 }
@@ -162,29 +162,29 @@ func (r Row) claims() (claims []Claim) {
 func (c Claim) broken(f Found) (bad []string) {
 	count := func(what string, found, most int) {
 		if most != Unclaimed && found > most {
-			bad = append(bad, fmt.Sprintf("%d %s, at most %d may be", found, what, most))
+			bad = append(bad, fmt.Sprintf("%d %s (limit %d)", found, what, most))
 		}
 	}
 	span := func(what string, found, most time.Duration) {
 		if most != Unclaimed && found > most {
-			bad = append(bad, fmt.Sprintf("%s for %d ms, at most %d ms may be", what, found.Milliseconds(), most.Milliseconds()))
+			bad = append(bad, fmt.Sprintf("%s for %d ms (limit %d ms)", what, found.Milliseconds(), most.Milliseconds()))
 		}
 	}
 	count("acknowledged writes were lost", f.Lost, c.Lost)
-	count("writes were lost that every replica had (WAIT)", f.LostWaited, c.LostWaited)
-	count("numbers are there twice", f.Twice, 0)
-	count("times a password was refused", f.Credentials, 0)
-	span("two servers took writes at once", f.Dual, c.Dual)
-	span("a server that its peers do not reach took writes", f.Isolated, c.Isolated)
+	count("writes confirmed by every replica (WAIT) were lost", f.LostWaited, c.LostWaited)
+	count("writes were duplicated", f.Twice, 0)
+	count("logins were refused", f.Credentials, 0)
+	span("two servers accepted writes simultaneously", f.Dual, c.Dual)
+	span("a partitioned server accepted writes", f.Isolated, c.Isolated)
 	span("clients had no master", f.Gap, c.Gap)
 	p := f.Proxied
 	count("writes through a proxy were lost", p.Lost, c.Lost)
-	count("writes through a proxy were lost that every replica had (WAIT)", p.LostWaited, c.LostWaited)
-	count("numbers through a proxy are there twice", p.Twice, 0)
-	count("writes are there that a proxy said it had not sent", p.Unsent, 0)
+	count("writes through a proxy and confirmed by every replica (WAIT) were lost", p.LostWaited, c.LostWaited)
+	count("writes through a proxy were duplicated", p.Twice, 0)
+	count("writes were applied that a proxy reported as not sent", p.Unsent, 0)
 	if c.Unnoticed {
 		count("writes through a proxy failed", p.Noticed, 0)
 	}
-	span("the proxy of a machine that its peers do not reach acknowledged writes", p.Isolated, c.Fenced)
+	span("the proxy on a partitioned node acknowledged writes", p.Isolated, c.Fenced)
 	return bad
 }

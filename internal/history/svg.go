@@ -105,14 +105,15 @@ func violated(r Result) map[int]bool {
 func (d *drawing) head(r Result) {
 	d.text(12, 26, 17, colourText, "start", d.h.Title)
 	t := r.Total
-	d.text(12, 47, 12, colourText, "start", fmt.Sprintf("faults: %d in %.0f s · %d writes acknowledged, %d lost (%d of those that all replicas had) · "+
-		"longest without a master %.1f s · two masters at once for %d ms at most · %d violations (a fault with one has its name in red)",
+	d.text(12, 47, 12, colourText, "start", fmt.Sprintf("faults: %d in %.0f s · %d writes acknowledged, %d lost (%d confirmed by all "+
+		"replicas) · longest without a master %.1f s · two masters for at most %d ms · %d violations (faults with "+
+		"violations are labeled in red)",
 		len(d.h.Faults), d.h.Length.Seconds(), t.Acknowledged, t.Lost, t.LostWaited, t.Gap.Seconds(), t.Dual.Milliseconds(), len(r.Violations)))
 	x := 12
 	for _, entry := range [][2]string{{colourMaster, "master"}, {colourReplica, "replica"}, {colourUnlinked, "replica without a link"},
-		{colourLoading, "loads"}, {colourSilent, "does not answer"}, {colourWritten, "clients write"},
-		{colourGap, "no write acknowledged for 250 ms; above a lane: two masters take writes"}, {colourError, "error at a client"},
-		{colourFault, "fault"}, {colourRecovery, "until all is whole"}} {
+		{colourLoading, "loading"}, {colourSilent, "not responding"}, {colourWritten, "clients write"},
+		{colourGap, "no write acknowledged for 250 ms; above a lane: two writable masters"}, {colourError, "client error"},
+		{colourFault, "fault"}, {colourRecovery, "recovery"}} {
 		d.put(`<rect x="%d" y="62" width="14" height="11" fill="%s" stroke="#999999" stroke-width="0.5"/>`, x, entry[0])
 		d.text(x+19, 72, 11, colourText, "start", entry[1])
 		x += 19 + 6*len([]rune(entry[1])) + 18

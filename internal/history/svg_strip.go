@@ -47,7 +47,7 @@ func (d *drawing) faultBands(s strip, top int) {
 			continue
 		}
 		name := fmt.Sprintf("%d %s", f.Number, f.Kind)
-		meaning := fmt.Sprintf("%s, %s: %.1f s, whole after %.1f s", name, f.Target, (f.Healed - f.Start).Seconds(), (end - f.Start).Seconds())
+		meaning := fmt.Sprintf("%s, %s: %.1f s, recovered after %.1f s", name, f.Target, (f.Healed - f.Start).Seconds(), (end - f.Start).Seconds())
 		d.bar(s, f.Healed, end, top, height, colourRecovery, meaning)
 		d.bar(s, f.Start, max(f.Healed, f.Start+50*time.Millisecond), top, height, colourFault, meaning)
 		next := s.to
@@ -100,7 +100,7 @@ func (d *drawing) group(s strip, g Group, top int) {
 		}
 		for _, dual := range duals {
 			if dual.Node == node {
-				d.bar(s, dual.From, dual.To, y-1, 4, colourDual, fmt.Sprintf("takes writes while another does, for %d ms", (dual.To-dual.From).Milliseconds()))
+				d.bar(s, dual.From, dual.To, y-1, 4, colourDual, fmt.Sprintf("one of two writable masters for %d ms", (dual.To-dual.From).Milliseconds()))
 			}
 		}
 	}

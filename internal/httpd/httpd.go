@@ -50,7 +50,7 @@ func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config,
 				log.Infof("serving %s at %s://%s/", what, scheme, want)
 			case err.Error() != failed && ctx.Err() == nil:
 				failed = err.Error()
-				log.WithError(err).Warnf("%s cannot be served, which is tried again; name another address in coordinator.toml, or \"off\"", what)
+				log.WithError(err).Warnf("cannot serve %s, retrying; set another address or \"off\" in coordinator.toml", what)
 			}
 		}
 		wait := lookEvery
@@ -83,7 +83,7 @@ func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.
 	go func() {
 		defer close(done)
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			logger.WithError(fmt.Errorf("serving at %s: %w", l.Addr(), err)).Error("nothing is served there any more")
+			logger.WithError(fmt.Errorf("serving at %s: %w", l.Addr(), err)).Error("the HTTP server has stopped")
 		}
 	}()
 	return func() {

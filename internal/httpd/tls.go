@@ -88,7 +88,7 @@ func Secure(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if at, both := r.Context().Value(http.LocalAddrContextKey).(local); both {
 			if _, secure := at.of.decided().(*tls.Conn); !secure {
-				http.Error(w, "this is served by TLS alone; write https:// before the address", http.StatusBadRequest)
+				http.Error(w, "this endpoint requires TLS; use https://", http.StatusBadRequest)
 				return
 			}
 		}

@@ -13,9 +13,9 @@ import (
 )
 
 // errRefused means that the source still accepts writes and the import can continue.
-var errRefused = errors.New("not cut over")
+var errRefused = errors.New("cutover refused")
 
-const stopWriters = "stop its writers yourself, and cut over with --writers-stopped"
+const stopWriters = "stop the source's writers, and cut over with --writers-stopped"
 
 const (
 	// mostRounds limits the catch-up rounds before writes are paused.
@@ -40,7 +40,7 @@ func (p *pass) cutOver(ctx context.Context, how CutOver) (err error) {
 	// From here on, no error may restart the import.
 	p.result.Warnings = append(p.result.Warnings, p.leftBehind(context.WithoutCancel(ctx))...)
 	if err := p.to.Mark(context.WithoutCancel(ctx), ""); err != nil {
-		p.result.Warnings = append(p.result.Warnings, "the group keeps the key redfleet:copy:unfinished, which you can delete: "+err.Error())
+		p.result.Warnings = append(p.result.Warnings, "could not delete the key redfleet:copy:unfinished from the group; delete it manually: "+err.Error())
 	}
 	return nil
 }
@@ -78,7 +78,7 @@ func (p *pass) near(ctx context.Context, short time.Duration) error {
 	if !slices.EqualFunc(found, p.sources, func(now shards.Shard, s *source) bool {
 		return now.Master == s.Master && slices.Equal(now.Slots, s.Slots) && len(now.Moving) == 0
 	}) {
-		return fmt.Errorf("%w: the source has other masters or slots now", errAnew)
+		return fmt.Errorf("%w: the source's masters or slots have changed", errAnew)
 	}
 	for range mostRounds {
 		began := time.Now()
@@ -98,7 +98,7 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 	err := p.effects.Do(ctx, LabelPause, func(ctx context.Context) error {
 		for _, s := range p.sources {
 			if err := s.server.PauseWrites(ctx, pause); err != nil && !passes(err) {
-				return fmt.Errorf("%w: the source's writes cannot be held (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
+				return fmt.Errorf("%w: cannot pause writes on the source (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 			} else if err != nil {
 				return err
 			}
@@ -108,7 +108,7 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 	if err == nil {
 		err = p.effects.Do(ctx, LabelLast, p.last)
 	}
-	late := fmt.Errorf("%w: the last changes took more than the %s for which writes were held; try it at a quieter time, or with a longer --pause", errRefused, pause)
+	late := fmt.Errorf("%w: copying the last changes took longer than the write pause of %s; try again at a quieter time, or with a longer --pause", errRefused, pause)
 	if time.Now().After(end) && (err == nil || errors.Is(err, errCounts)) {
 		return late
 	}
@@ -129,7 +129,7 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 			}
 			for name, value := range was[i] {
 				if stays := s.server.ConfigSet(context.WithoutCancel(ctx), name, value); stays != nil {
-					p.Progress(fmt.Sprintf("warning: %s may refuse writes until it gets CONFIG SET %s %s: %v", s.Master, name, value, stays))
+					p.Progress(fmt.Sprintf("warning: %s may refuse writes until you run CONFIG SET %s %s: %v", s.Master, name, value, stays))
 				}
 			}
 		}
@@ -151,7 +151,7 @@ func (p *pass) fenceReplicas(ctx context.Context) {
 			replica := p.known.Network.Source(addr, p.known.Password)
 			if err := refuseWrites(ctx, replica); err != nil {
 				p.result.Warnings = append(p.result.Warnings,
-					fmt.Sprintf("%s would take writes if it became master: %v", addr, describe(err)))
+					fmt.Sprintf("%s would accept writes if it became master: %v", addr, describe(err)))
 			} else {
 				p.result.Fenced = append(p.result.Fenced, addr.String())
 			}
@@ -165,7 +165,7 @@ func (p *pass) afterWriters(ctx context.Context) error {
 	err := p.withoutWrites(ctx, func() error { return p.effects.Do(ctx, LabelLast, p.last) })
 	if err == nil {
 		p.result.Warnings = append(p.result.Warnings,
-			"the source still takes writes, and none of them is carried over any more")
+			"the source still accepts writes, but they are no longer imported")
 	}
 	return err
 }
@@ -183,7 +183,7 @@ func (p *pass) withoutWrites(ctx context.Context, do func() error) error {
 	if after, err := p.writes(ctx); err != nil {
 		return err
 	} else if !slices.Equal(before, after) && !errors.Is(result, errUntrackedWrites) {
-		return fmt.Errorf("%w: the source is still written to; stop all its writers first", errRefused)
+		return fmt.Errorf("%w: the source is still receiving writes; stop all its writers first", errRefused)
 	}
 	return result
 }
@@ -220,7 +220,7 @@ func (p *pass) writes(ctx context.Context) (all []string, _ error) {
 }
 
 // errCounts means that the key counts differ although the source is idle.
-var errCounts = errors.New("somebody else has written to the group")
+var errCounts = errors.New("another client has written to the group")
 
 // last copies the final changes from an idle source and waits for the group's replicas.
 func (p *pass) last(ctx context.Context) error {
@@ -246,7 +246,7 @@ func (p *pass) last(ctx context.Context) error {
 	here.Keys-- // the marker key
 	// A key that has expired is counted until its server removes it.
 	if want, has := there.Keys-there.Expiring, here.Keys-here.Expiring; err == nil && want != has {
-		return fmt.Errorf("%w: it has %d keys without an expiry, and the source %d; keep clients away from it until the cut-over", errCounts, has, want)
+		return fmt.Errorf("%w: it has %d keys without an expiry, but the source has %d; keep clients off the group until the cutover", errCounts, has, want)
 	}
 	p.result.Keys = here.Keys
 	return err

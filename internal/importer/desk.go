@@ -60,14 +60,14 @@ func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*de
 		switch {
 		case json.Unmarshal([]byte(text), &a) != nil:
 		case !d.inStep.Load():
-			d.answer(ctx, a, Result{}, errors.New("the import still copies keys; ask again when it says that it is in step"))
+			d.answer(ctx, a, Result{}, errors.New("the import is still copying keys; try again when it reports that it is in sync"))
 		case a.Pause <= 0:
 			_, _ = d.publish(ctx, answers, answer{ID: a.ID})
 		default:
 			select {
 			case d.asked <- a:
 			default:
-				d.answer(ctx, a, Result{}, errors.New("somebody else has asked for the cut-over"))
+				d.answer(ctx, a, Result{}, errors.New("a cutover has already been requested"))
 			}
 		}
 	})
@@ -81,7 +81,7 @@ func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*de
 		}
 	}
 	d.close()
-	return nil, fmt.Errorf("%w: %s takes no subscriber", redis.ErrUnreachable, master)
+	return nil, fmt.Errorf("%w: cannot subscribe on %s", redis.ErrUnreachable, master)
 }
 
 func (d *desk) close() {
@@ -127,9 +127,9 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 		case err != nil:
 			return Result{}, err
 		case listeners == 0 && !sent:
-			return Result{}, errors.New("no import into this group runs; begin one with --from")
+			return Result{}, errors.New("no import into this group is running; start one with --from")
 		case gone && len(heard) == 0:
-			return Result{}, errors.New("the import has ended without an answer; its own output says whether it has cut over")
+			return Result{}, errors.New("the import exited without responding; check its output to see whether the cutover completed")
 		}
 		next, gone = hello, listeners == 0
 		if a, ok := await(ctx, heard, hello.ID, cut.ID, sent); ctx.Err() != nil {

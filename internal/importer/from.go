@@ -41,10 +41,10 @@ func ParseFrom(text string) (From, error) {
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || u.RawQuery != "" || u.Fragment != "" {
-		return From{}, errors.New("this is no address of a Redis; " + form)
+		return From{}, errors.New("invalid Redis address; " + form)
 	}
 	if _, has := u.User.Password(); has {
-		return From{}, errors.New("the address holds a password, which every user of this machine can see; put it into a file, and name that with --password-file")
+		return From{}, errors.New("the address contains a password, which every user of this host can see; put it in a file and use --password-file")
 	}
 	f := From{User: u.User.Username(), MasterName: strings.Trim(u.Path, "/")}
 	switch u.Scheme {
@@ -52,7 +52,7 @@ func ParseFrom(text string) (From, error) {
 	case "rediss", "valkeys":
 		f.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	default:
-		return From{}, fmt.Errorf("%s:// is not known; %s", u.Scheme, form)
+		return From{}, fmt.Errorf("unknown scheme %s://; %s", u.Scheme, form)
 	}
 	if err := f.Addr.UnmarshalText([]byte(net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379")))); err != nil {
 		return From{}, err
@@ -88,7 +88,7 @@ func (f From) servers(ctx context.Context) (shards.Servers, error) {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return s, fmt.Errorf("%w; %s", err, f.closedHint())
 	case errors.Is(err, redis.ErrAuth):
-		return s, fmt.Errorf("%w; name the file with its password by --password-file, and a user as in redis://USER@%s", err, f.Addr)
+		return s, fmt.Errorf("%w; pass the source password with --password-file, and any user name as redis://USER@%s", err, f.Addr)
 	case err != nil:
 		return s, err
 	case mode(info) == "sentinel":
@@ -99,11 +99,11 @@ func (f From) servers(ctx context.Context) (shards.Servers, error) {
 		}
 		return s, err
 	case f.MasterName != "" && f.MasterName != "0":
-		return s, fmt.Errorf("%s is no sentinel, so leave /%s out: all databases are carried over", f.Addr, f.MasterName)
+		return s, fmt.Errorf("%s is not a sentinel, so omit /%s: all databases are imported", f.Addr, f.MasterName)
 	case mode(info) == "cluster":
 		s.Cluster = true
 	case info["role"] != "master":
-		return s, fmt.Errorf("%s is a replica, whose writes cannot be held; name its master %s", f.Addr, net.JoinHostPort(info["master_host"], info["master_port"]))
+		return s, fmt.Errorf("%s is a replica, so writes cannot be paused there; use its master %s", f.Addr, net.JoinHostPort(info["master_host"], info["master_port"]))
 	default:
 		s.Addrs = append(s.Addrs, replicasIn(info)...)
 	}

@@ -78,7 +78,7 @@ type Result struct {
 var ErrNotEmpty = errors.New("the group is not empty")
 
 // errAnew means that changes may have been missed, so the import must restart.
-var errAnew = errors.New("not all changes are known")
+var errAnew = errors.New("changes may have been missed")
 
 const (
 	// patience is how long to retry while the source or group has no master.
@@ -90,7 +90,7 @@ const (
 // group may hold some of the keys.
 func Run(ctx context.Context, o Options) (Result, error) {
 	i := &importer{Options: o, id: rand.Text(), effects: effect.New(o.Hook), result: Result{From: o.From.String(), Fenced: []string{}, Warnings: []string{}}}
-	i.mark = fmt.Sprintf("an import from %s, begun at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
+	i.mark = fmt.Sprintf("an import from %s, started at %s", o.From, time.Now().UTC().Format(time.RFC3339Nano))
 	for wellAt, told := time.Now(), ""; ; {
 		p, err := i.open(ctx)
 		if err == nil {
@@ -108,7 +108,7 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		}
 		if err.Error() != told {
 			told = err.Error()
-			i.Progress("beginning anew: " + told)
+			i.Progress("restarting the import: " + told)
 		}
 		if err := sleep(ctx, retry); err != nil {
 			return i.result, err

@@ -37,14 +37,14 @@ func (i *importer) open(ctx context.Context) (_ *pass, err error) {
 	}()
 	found, err := i.find(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the source: %w", err)
+		return nil, fmt.Errorf("source: %w", err)
 	}
 	if p.targets, err = i.To.Find(ctx); err != nil {
-		return nil, fmt.Errorf("the group: %w", err)
+		return nil, fmt.Errorf("target group: %w", err)
 	}
 	for _, sh := range slices.Concat(found, p.targets) {
 		if len(sh.Moving) > 0 {
-			return nil, fmt.Errorf("%w: the slots %s of %s are being moved; import when that is done", errAnew, sh.Moving.Brief(), sh.Master)
+			return nil, fmt.Errorf("%w: slots %s of %s are migrating; import when the migration completes", errAnew, sh.Moving.Brief(), sh.Master)
 		}
 	}
 	for _, sh := range found {
@@ -101,7 +101,7 @@ func (p *pass) check(ctx context.Context) error {
 			return err
 		}
 		if slices.ContainsFunc(p.sources, func(s *source) bool { return s.history == info["master_replid"] }) {
-			return fmt.Errorf("%s is this group itself", p.From)
+			return fmt.Errorf("the source %s is the target group itself", p.From)
 		}
 	}
 	for _, s := range p.sources {
@@ -114,8 +114,7 @@ func (p *pass) check(ctx context.Context) error {
 		}
 	}
 	if mark, _ := p.from.Marked(ctx); mark != "" { // the user need not be allowed to GET
-		return fmt.Errorf("the source holds only a part of its data, from %s; finish that first, "+
-			"or delete its key redfleet:copy:unfinished", mark)
+		return fmt.Errorf("the source has only partial data from %s; finish that first, or delete its key redfleet:copy:unfinished", mark)
 	}
 	return nil
 }
@@ -206,7 +205,7 @@ func (p *pass) mayClear(ctx context.Context) error {
 	case err != nil:
 		return err
 	case held > 0 && p.begun:
-		return errors.New("the group has keys that are not of this import any more, and is left as it is")
+		return errors.New("the group now has keys that are not from this import, so it was left unchanged")
 	case held > 0 && !p.Overwrite:
 		return fmt.Errorf("%w (keys: %d)", ErrNotEmpty, held)
 	}
@@ -219,7 +218,7 @@ func (p *pass) warnEarly(ctx context.Context) {
 		p.Progress("warning: " + warning)
 	}
 	if _, err := p.sources[0].fence(ctx); errors.Is(err, errRefused) {
-		p.Progress("warning: a cut-over would be refused" + strings.TrimPrefix(err.Error(), errRefused.Error()))
+		p.Progress("warning: a cutover would be refused" + strings.TrimPrefix(err.Error(), errRefused.Error()))
 	}
 }
 
@@ -342,13 +341,13 @@ func (p *pass) follow(ctx context.Context) error {
 		}
 		if time.Since(toldAt) >= followEvery {
 			toldAt = time.Now()
-			p.Progress(fmt.Sprintf("in step: the last %d changed keys took %s; waiting for the cut-over", changed, time.Since(began).Round(time.Millisecond)))
+			p.Progress(fmt.Sprintf("in sync: the last %d changed keys took %s; waiting for the cutover", changed, time.Since(began).Round(time.Millisecond)))
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-p.desk.ended:
-			return fmt.Errorf("%w: the connection to %s has ended", redis.ErrUnreachable, p.targets[0].Master)
+			return fmt.Errorf("%w: the connection to %s was closed", redis.ErrUnreachable, p.targets[0].Master)
 		case asked := <-p.desk.asked:
 			err := p.cutOver(ctx, asked.CutOver)
 			p.desk.answer(ctx, asked, p.result, describe(err))

@@ -108,7 +108,7 @@ func (s *source) unchanged(ctx context.Context) error {
 	case err != nil:
 		return err
 	case role["role"] != "master" || role["master_replid"] != s.history:
-		return fmt.Errorf("%w: %s may not have been master all the time", errAnew, s.Master)
+		return fmt.Errorf("%w: %s may have restarted or lost the master role", errAnew, s.Master)
 	case redis.FieldsOf(calls["cmdstat_swapdb"])["calls"] != s.swaps:
 		return fmt.Errorf("%w: databases were swapped on %s", errAnew, s.Master)
 	}
@@ -125,7 +125,7 @@ const (
 // fence checks that the server can be fenced and returns the settings that fencing would replace.
 func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
 	if strings.HasPrefix(s.version, "6.") {
-		return nil, fmt.Errorf("%w: Redis %s lets scripts write also where it refuses writes; %s", errRefused, s.version, stopWriters)
+		return nil, fmt.Errorf("%w: Redis %s lets scripts write even while it refuses other writes; %s", errRefused, s.version, stopWriters)
 	}
 	if err := s.access.checkCutOver(ctx); passes(err) {
 		return nil, err
@@ -136,7 +136,7 @@ func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
 		err = s.server.ConfigSet(ctx, wantsReplicas, was[wantsReplicas])
 	}
 	if err != nil && !passes(err) {
-		err = fmt.Errorf("%w: the source cannot be made to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
+		err = fmt.Errorf("%w: cannot configure the source to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 	}
 	return was, err
 }
@@ -144,7 +144,7 @@ func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
 // open rejects a source that was already cut over, because its data is outdated.
 func (s *source) open(ctx context.Context) error {
 	if now, _ := s.server.ConfigGet(ctx, wantsReplicas); now[wantsReplicas] == tooMany { // managed services block CONFIG GET
-		return fmt.Errorf("%s was cut over already, so its keys may be old; to import them all the same, first send it: CONFIG SET %s 0", s.Master, wantsReplicas)
+		return fmt.Errorf("%s was already cut over, so its keys may be outdated; to import them anyway, first run on it: CONFIG SET %s 0", s.Master, wantsReplicas)
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (s *source) leftBehind(ctx context.Context) (warnings []string) {
 	if n := info["number_of_libraries"]; n != "" && n != "0" {
 		if refusals, err := s.server.Try(ctx, []any{"FUNCTION", "LIST"}); err == nil && isUnknown(refusals[0]) {
 			warnings = append(warnings, "the source has disabled FUNCTION, so its function libraries ("+n+
-				") are not imported: load them into the group after the cut-over")
+				") are not imported: load them into the group after the cutover")
 		}
 	}
 	return warnings

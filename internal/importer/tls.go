@@ -37,7 +37,7 @@ func (d tlsDialer) DialContext(ctx context.Context, network, addr string) (net.C
 	conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
 	if errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(tls.RecordHeaderError)) {
 		// Not wrapped: go-redis would unwrap it, and drop the advice.
-		err = errors.New("no TLS connection (" + err.Error() + "); if this port does not use TLS, write redis://")
+		err = errors.New("TLS connection failed (" + err.Error() + "); if this port does not use TLS, use redis://")
 	}
 	return conn, err
 }
@@ -90,7 +90,7 @@ func tlsHint(text string) string {
 // closedHint names the usual reason why a server closes a new connection without a reply.
 func (f From) closedHint() string {
 	if f.TLS == nil {
-		return "if this port uses TLS, write rediss://"
+		return "if this port uses TLS, use rediss://"
 	}
 	return "if the source requires it, " + needsCertificate + ", issued by a CA that it trusts"
 }

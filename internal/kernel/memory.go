@@ -18,7 +18,7 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 	}
 	kib, found := number(string(text), "MemAvailable:")
 	if !found {
-		return 0, errors.New("/proc/meminfo says no MemAvailable")
+		return 0, errors.New("/proc/meminfo has no MemAvailable field")
 	}
 	free := kib << 10
 	read := func(name string) string {

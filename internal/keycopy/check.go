@@ -139,12 +139,12 @@ func CheckRoom(rooms []Room, needs []int64) error {
 		if need <= room.Bytes {
 			continue
 		}
-		limit, advice := "machine's memory", "use larger machines, or more shards"
+		limit, advice := "host memory", "use larger nodes or more shards"
 		if room.Limited {
 			limit = "maxmemory"
-			advice = "raise it in the spec, also for a cache, which can have it lowered again afterwards"
+			advice = "raise it in the spec, even for a cache, where you can lower it again afterwards"
 		}
-		return fmt.Errorf("%s would get about %d MiB, and its %s leaves room for %d MiB: %s",
+		return fmt.Errorf("%s would need about %d MiB, but its %s leaves only %d MiB: %s",
 			room.Master, need>>20+1, limit, max(room.Bytes, 0)>>20, advice)
 	}
 	return nil
@@ -206,8 +206,8 @@ func (s *Side) shorterThan(ctx context.Context, longest int64) error {
 		values, err := b.read(ctx)
 		for i, v := range values {
 			if n := int64(len(v.payload)); n > longest {
-				return fmt.Errorf("the value of %s has %d bytes, and the target takes %d in one command: raise proto-max-bulk-len and "+
-					"client-query-buffer-limit in its config", Key{b.db, b.names[i]}, n, longest)
+				return fmt.Errorf("the value of %s has %d bytes, but the target accepts at most %d per command: raise "+
+					"proto-max-bulk-len and client-query-buffer-limit in its config", Key{b.db, b.names[i]}, n, longest)
 			}
 		}
 		return err

@@ -64,7 +64,7 @@ func (s *Side) write(ctx context.Context, b batch, values []value) error {
 	for i, name := range b.names {
 		sh := s.of(name)
 		if sh == nil {
-			return fmt.Errorf("%w: no master of the target has the slot of %s", ErrChanged, Key{b.db, name})
+			return fmt.Errorf("%w: no target master owns the slot of %s", ErrChanged, Key{b.db, name})
 		}
 		c := command{"UNLINK", name}
 		if v := values[i]; v.payload != "" {

@@ -73,7 +73,7 @@ func checkFunctions(ctx context.Context, from, to *Side) error {
 			switch _, err := sh.do(ctx, "FUNCTION", "LOAD", probe); {
 			case err == nil, full(err), strings.Contains(err.Error(), lastLine):
 			case unknown(err):
-				return fmt.Errorf("%w: it has functions, and %s runs %s, which has none",
+				return fmt.Errorf("%w: it contains functions, and %s runs %s, which does not support them",
 					ErrNewer, sh.server, sh.began.engine())
 			case isReply(err):
 				return fmt.Errorf("%s cannot load the function library %q: %w", sh.began.engine(), name, err)

@@ -64,7 +64,7 @@ func (s *Side) listed(keys []Key) walk {
 		for _, k := range keys {
 			p := place{s.of(k.Name), k.DB}
 			if p.sh == nil {
-				return fmt.Errorf("%w: no server of the source has the slot of %s", ErrChanged, k)
+				return fmt.Errorf("%w: no source server owns the slot of %s", ErrChanged, k)
 			}
 			if !own(k.Name) {
 				names[p] = append(names[p], k.Name)
@@ -199,7 +199,7 @@ func (b batch) read(ctx context.Context) ([]value, error) {
 		default:
 			now, err := of[2].Int64Slice()
 			if err != nil || len(now) != 2 {
-				return nil, fmt.Errorf("TIME on %s: the reply is %v", b.from.server, of[2].Val())
+				return nil, fmt.Errorf("TIME on %s: unexpected reply %v", b.from.server, of[2].Val())
 			}
 			values[i] = value{payload, now[0]*1000 + now[1]/1000 + when}
 		}

@@ -40,11 +40,11 @@ func (sh *shard) unchanged(ctx context.Context) (info, error) {
 		return nil, err
 	}
 	if now["role"] != "master" || now["master_replid"] != sh.began["master_replid"] {
-		return nil, fmt.Errorf("%w: %s has not been master all the time", ErrChanged, sh.server)
+		return nil, fmt.Errorf("%w: %s restarted or lost the master role", ErrChanged, sh.server)
 	}
 	// Evictions before the copy started cannot affect copied keys.
 	if evicted := now.number("evicted_keys") - sh.evicted.Load(); evicted > 0 && sh.pace.bytes.Load() > 0 {
-		return nil, fmt.Errorf("%s has evicted %d keys meanwhile: its maxmemory of %s is too small for the data", sh.server, evicted, now["maxmemory_human"])
+		return nil, fmt.Errorf("%s has evicted %d keys during the copy: its maxmemory of %s is too small for the data", sh.server, evicted, now["maxmemory_human"])
 	}
 	return now, nil
 }
@@ -67,7 +67,7 @@ func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {
 			reached, since = at, time.Now()
 		}
 		if time.Since(since) > stalled {
-			return fmt.Errorf("%w: the replica %s has not followed %s for %s", ErrChanged, replica.server, sh.server, stalled)
+			return fmt.Errorf("%w: the replica %s has made no progress replicating from %s for %s", ErrChanged, replica.server, sh.server, stalled)
 		}
 		if _, err := sh.unchanged(ctx); err != nil {
 			return err

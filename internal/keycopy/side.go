@@ -29,9 +29,9 @@ var (
 	// Copied keys may be lost: rediscover the servers and copy everything again.
 	ErrChanged = errors.New("a master or its slots changed")
 	// ErrNewer means that the target's engine cannot read the source's format.
-	ErrNewer = errors.New("the data is of a newer engine")
+	ErrNewer = errors.New("the data is from a newer engine")
 	// ErrClaimed is returned by Claim.
-	ErrClaimed = errors.New("another run of redfleet is filling this group")
+	ErrClaimed = errors.New("another restore or import into this group is in progress")
 )
 
 // Server holds a server's address and credentials.

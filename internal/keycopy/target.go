@@ -84,7 +84,7 @@ func (s *Side) Claim(ctx context.Context, owner string) error {
 			of[name] = value
 		}
 		if other, claims := strings.CutPrefix(of["name"], ownPrefix); claims && other != owner {
-			return fmt.Errorf("%w, from %s, for %s s now", ErrClaimed, of["addr"], of["age"])
+			return fmt.Errorf("%w (from %s, started %s s ago)", ErrClaimed, of["addr"], of["age"])
 		}
 	}
 	return nil

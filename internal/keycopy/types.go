@@ -167,6 +167,6 @@ func (r *rejection) advice() string {
 	case strings.HasPrefix(r.to.began.engine(), sourceName):
 		return "Upgrade the group to " + source + " or later"
 	}
-	return "Redis 7.4+ and Valkey have different formats: use a group that runs " + source + " or later, " +
-		"or remove those keys at the source (of a hash, only the expiries of its fields)"
+	return "Redis 7.4+ and Valkey have different formats: use a group that runs " + source + " or later, or remove those keys at the source (for a hash, " +
+		"only its field expiries)"
 }

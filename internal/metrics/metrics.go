@@ -32,7 +32,7 @@ func Handler(collect func(context.Context, Samples)) http.Handler {
 		case places <- struct{}{}:
 			defer func() { <-places }()
 		default:
-			http.Error(w, "too many scrapes are under way at once; try again, or scrape less often", http.StatusServiceUnavailable)
+			http.Error(w, "too many concurrent scrapes; try again, or scrape less often", http.StatusServiceUnavailable)
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), patience)

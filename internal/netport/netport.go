@@ -28,7 +28,7 @@ type Process struct {
 // String describes the process.
 func (p Process) String() string {
 	if p.PID == 0 {
-		return "a process of another user (as root, ss -ltnp shows which)"
+		return "another user's process (run ss -ltnp as root to identify it)"
 	}
 	return fmt.Sprintf("%s (pid %d)", p.Name, p.PID)
 }

@@ -89,7 +89,7 @@ func (v View) Map() string {
 func ParseFile(text string) (View, error) {
 	v, err := Parse(text)
 	if err == nil && !strings.Contains(text, "\nvars ") {
-		return View{}, errors.New("its end is missing")
+		return View{}, errors.New("the file is truncated")
 	}
 	return v, err
 }
@@ -112,7 +112,7 @@ func Parse(text string) (View, error) {
 		}
 	}
 	if v.Myself == "" {
-		return View{}, errors.New("no line is the instance's own")
+		return View{}, errors.New("no line has the myself flag")
 	}
 	return v, nil
 }
@@ -150,7 +150,7 @@ const (
 
 func (v *View) takeNode(words []string) (err error) {
 	if len(words) < atSlots || !ValidID(words[atID]) || words[atMaster] != "-" && !ValidID(words[atMaster]) {
-		return errors.New("it is no instance of a cluster")
+		return errors.New("invalid cluster node entry")
 	}
 	flags := strings.Split(words[atFlags], ",")
 	has := func(flag string) bool { return slices.Contains(flags, flag) }
@@ -158,7 +158,7 @@ func (v *View) takeNode(words []string) (err error) {
 		Failing: has("fail?") || has("fail"), Failed: has("fail"), Handshake: has("handshake"), NoAddr: has("noaddr"),
 		Reached: has("myself") || words[atLink] == "connected" && words[atPong] != "0", Answered: words[atPong] != "0"}
 	if _, twice := v.Node(n.ID); twice || has("myself") && v.Myself != "" {
-		return errors.New("an instance is there twice")
+		return errors.New("duplicate cluster node entry")
 	}
 	if has("myself") {
 		v.Myself = n.ID
@@ -188,7 +188,7 @@ func (v *View) takeOpen(word string) error {
 			return nil
 		}
 	}
-	return errors.New("an open slot cannot be read")
+	return errors.New("invalid open slot entry")
 }
 
 // address parses 10.0.0.1:6379@16379,name,more. IPv6 addresses have no brackets.

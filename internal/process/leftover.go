@@ -50,7 +50,7 @@ func endUseless(pid int, lock string) error {
 		return err
 	}
 	if err := w.signal(unix.SIGKILL); err != nil {
-		return fmt.Errorf("end process %d, left over from the unit's former one: %w", pid, err)
+		return fmt.Errorf("kill process %d, left over from the unit's previous run: %w", pid, err)
 	}
 	return nil
 }

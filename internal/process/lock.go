@@ -39,14 +39,14 @@ func tryLock(path string) (*os.File, error) {
 func isFile(f *os.File, path string) (bool, error) {
 	mine, err := f.Stat()
 	if err != nil {
-		return false, fmt.Errorf("look at the unit's lock: %w", err)
+		return false, fmt.Errorf("stat the unit's lock: %w", err)
 	}
 	now, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look at the unit's lock: %w", err)
+		return false, fmt.Errorf("stat the unit's lock: %w", err)
 	}
 	return os.SameFile(mine, now), nil
 }
@@ -77,11 +77,11 @@ func findHolders(path string) (holders, error) {
 		return holders{}, nil
 	}
 	if err != nil {
-		return holders{}, fmt.Errorf("look at the unit's lock: %w", err)
+		return holders{}, fmt.Errorf("stat the unit's lock: %w", err)
 	}
 	procs, err := os.ReadDir("/proc")
 	if err != nil {
-		return holders{}, fmt.Errorf("look for the holder of %s: %w", path, err)
+		return holders{}, fmt.Errorf("find the holder of %s: %w", path, err)
 	}
 	var h holders
 	for _, p := range procs {

@@ -32,9 +32,9 @@ import (
 // Errors for use with errors.Is.
 var (
 	// ErrStillRunning means that the process did not exit in time. It was not killed (hazard D2).
-	ErrStillRunning = errors.New("process still runs")
+	ErrStillRunning = errors.New("process is still running")
 	// ErrNoProgram means that the unit's binary is missing or not executable.
-	ErrNoProgram = errors.New("program cannot be run")
+	ErrNoProgram = errors.New("binary cannot be run")
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("supervisor is closed")
 )
@@ -76,7 +76,7 @@ func New(dir string, log logrus.FieldLogger) *Supervisor {
 		units: map[fleet.InstanceID]*unit{},
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		log.WithError(err).Error("cannot make the folder of the process records")
+		log.WithError(err).Error("cannot create the directory for process records")
 		return s
 	}
 	names, err := s.List()
@@ -86,7 +86,7 @@ func New(dir string, log logrus.FieldLogger) *Supervisor {
 	}
 	for _, name := range names {
 		if _, err := s.find(name); err != nil {
-			log.WithError(err).WithField("unit", name).Error("cannot tell whether the unit runs")
+			log.WithError(err).WithField("unit", name).Error("cannot determine whether the unit is running")
 		}
 	}
 	return s
@@ -205,7 +205,7 @@ func (s *Supervisor) Close() error {
 // unit returns the entry for name, creating it if needed.
 func (s *Supervisor) unit(name fleet.InstanceID) (*unit, error) {
 	if !validName(name) {
-		return nil, fmt.Errorf("unit name %q: want letters, digits, dots, underscores and dashes, and no dot first", name)
+		return nil, fmt.Errorf("invalid unit name %q: use letters, digits, dots, underscores and dashes, and no leading dot", name)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

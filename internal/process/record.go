@@ -62,7 +62,7 @@ func readRecord(path string) (rec record, found bool, err error) {
 		return record{}, false, fmt.Errorf("read process record: %w", err)
 	}
 	if err := json.Unmarshal(b, &rec); err != nil {
-		return record{}, false, fmt.Errorf("process record %s is damaged (%w); remove it once no process of the unit runs", path, err)
+		return record{}, false, fmt.Errorf("process record %s is damaged (%w); remove it once all processes of the unit have exited", path, err)
 	}
 	return rec, true, nil
 }

@@ -27,7 +27,7 @@ func (s *Supervisor) Start(ctx context.Context, u fleet.Unit) error {
 		return fmt.Errorf("start %s: %w", u.Name, err)
 	}
 	if u.Log == "" {
-		return fmt.Errorf("start %s: the unit names no log file", u.Name)
+		return fmt.Errorf("start %s: the unit has no log file", u.Name)
 	}
 	entry, err := s.unit(u.Name)
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *Supervisor) Start(ctx context.Context, u fleet.Unit) error {
 // binary.
 func Check(u fleet.Unit) error {
 	if len(u.Argv) == 0 || !filepath.IsAbs(u.Argv[0]) {
-		return fmt.Errorf("%w: %q is no absolute path", ErrNoProgram, u.Argv)
+		return fmt.Errorf("%w: %q is not an absolute path", ErrNoProgram, u.Argv)
 	}
 	program := u.Argv[0]
 	info, err := os.Stat(program)
@@ -66,7 +66,7 @@ func Check(u fleet.Unit) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrNoProgram, err)
 	case info.IsDir():
-		return fmt.Errorf("%w: %s is a folder", ErrNoProgram, program)
+		return fmt.Errorf("%w: %s is a directory", ErrNoProgram, program)
 	}
 	if err := unix.Access(program, unix.X_OK); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrNoProgram, program, err)
@@ -81,7 +81,7 @@ func errNotFolder(info os.FileInfo) error {
 	if info == nil || info.IsDir() {
 		return nil
 	}
-	return errors.New("is no folder")
+	return errors.New("not a directory")
 }
 
 // claim acquires the unit's lock. It returns nil, nil if the unit is running.
@@ -114,7 +114,7 @@ func (s *Supervisor) claim(ctx context.Context, name fleet.InstanceID) (*os.File
 func (s *Supervisor) stillHeld(name fleet.InstanceID, cause error) error {
 	h, err := findHolders(s.lockPath(name))
 	if err == nil && len(h.others) > 0 {
-		return fmt.Errorf("processes %v, left over from its former process, have not ended: %w", h.others, cause)
+		return fmt.Errorf("processes %v, left over from its previous run, have not exited: %w", h.others, cause)
 	}
 	return fmt.Errorf("another supervisor holds %s: %w", s.lockPath(name), cause)
 }

@@ -45,7 +45,7 @@ func (s *Supervisor) end(ctx context.Context, name fleet.InstanceID, sig unix.Si
 	case <-s.done:
 		return ErrClosed
 	case <-ctx.Done():
-		return fmt.Errorf("%s (pid %d) has not ended after %s: %w; nothing was killed (%w); its log says what it waits for",
+		return fmt.Errorf("%s (pid %d) has not exited after %s: %w; nothing was killed (%w); see its log for the reason",
 			name, proc.id.PID, unix.SignalName(sig), ErrStillRunning, ctx.Err())
 	}
 }

@@ -166,7 +166,7 @@ func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watched, erro
 		w.release()
 		return nil, err
 	}
-	s.log.WithField("unit", name).WithField("pid", id.PID).Info("found the unit's process again by its lock")
+	s.log.WithField("unit", name).WithField("pid", id.PID).Info("rediscovered the unit's process from its lock")
 	return w, s.watchLocked(name, u, w)
 }
 
@@ -188,7 +188,7 @@ func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watched) err
 func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	if err := w.wait(); err != nil {
 		if w.ignoreClosed(err) != nil {
-			s.log.WithError(err).WithField("unit", name).Error("cannot watch the process any more; its end will go unseen")
+			s.log.WithError(err).WithField("unit", name).Error("cannot watch the process any more; its exit will not be detected")
 		}
 		return
 	}
@@ -196,13 +196,13 @@ func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	u.mu.Lock()
 	w.deafen() // the next process has the same address
 	if err := s.recordEnd(name, w.id, e); err != nil {
-		s.log.WithError(err).WithField("unit", name).Error("cannot put the end of the process on record")
+		s.log.WithError(err).WithField("unit", name).Error("cannot record the process exit")
 	}
 	u.proc = nil
 	u.mu.Unlock()
 	close(w.ended)
 	w.release()
-	s.log.WithField("unit", name).WithField("pid", w.id.PID).WithField("exit", e.text).Info("process ended")
+	s.log.WithField("unit", name).WithField("pid", w.id.PID).WithField("exit", e.text).Info("process exited")
 	select {
 	case s.exits <- name:
 	case <-s.done:

@@ -101,7 +101,7 @@ func (p *proxy) bequeath(keepTLS bool) (*os.File, error) {
 	err := gob.NewEncoder(&note).Encode(e.will)
 	packed, failed := parcel.Pack(note.Bytes(), e.sockets)
 	if err := errors.Join(err, failed); err != nil {
-		return nil, fmt.Errorf("the clients' connections could not be kept, and are closed: %w", err)
+		return nil, fmt.Errorf("could not hand over the client connections, so they were closed: %w", err)
 	}
 	return packed, nil
 }
@@ -118,7 +118,7 @@ func inherit(packed *os.File, log logrus.FieldLogger) *estate {
 		err = gob.NewDecoder(bytes.NewReader(note)).Decode(&e.will)
 	}
 	if err != nil {
-		log.WithError(err).Error("the connections of the proxy's last run cannot be taken over, and are closed")
+		log.WithError(err).Error("cannot take over the connections of the previous proxy run; closing them")
 		e.close()
 	}
 	return e
@@ -159,9 +159,9 @@ func (e *estate) listener(name string) net.Listener {
 // taken summarizes the handover for the startup event.
 func (e *estate) taken() string {
 	if len(e.Listeners) == 0 {
-		return "it was started"
+		return "no connections to take over"
 	}
-	return fmt.Sprintf("it has taken over the connections of its last run: %d", e.claimed)
+	return fmt.Sprintf("connections taken over from the previous run: %d", e.claimed)
 }
 
 // close closes all unclaimed sockets.

@@ -53,6 +53,6 @@ func (g *group) tellOfMove() {
 	m := fleet.Mark{At: c.moved, Word: fleet.MarkWaited, Of: g.p.Config.Name, Count: f.Waited, Errors: f.Errors, For: fleet.Duration(f.Longest.Round(time.Millisecond))}
 	c.left, c.moved = time.Time{}, time.Time{}
 	if f != (relay.Felt{}) || g.relay.Used() {
-		g.p.publisher.trace(fleet.Event{At: m.At, Group: g.name, Kind: fleet.EventTrace, What: "proxy " + m.Of + " leads to a new master", Why: replay.Waits(m), Marks: []fleet.Mark{m}})
+		g.p.publisher.trace(fleet.Event{At: m.At, Group: g.name, Kind: fleet.EventTrace, What: "proxy " + m.Of + " routes to a new master", Why: replay.Waits(m), Marks: []fleet.Mark{m}})
 	}
 }

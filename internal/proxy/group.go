@@ -64,11 +64,11 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	g := &group{p: p, Log: p.Log.WithField("group", route.Group), name: route.Group, route: route}
 	poller, err := poll.NewEpoll()
 	if err != nil {
-		g.Log.WithError(err).Error("the group cannot be served")
+		g.Log.WithError(err).Error("cannot serve the group")
 		return nil
 	}
 	if route.Service == fleet.ProxyService(c.Fleet) {
-		g.Log.Warnf("the group has the proxies' own name in Consul, %s, which so leads to both; give it another `service` in the spec", route.Service)
+		g.Log.Warnf("the group and the proxies share the Consul service name %s, so it resolves to both; set another `service` in the spec", route.Service)
 	}
 	g.shown = fleet.ProxyGroup{Group: g.name, Keys: p.origins(g.name), Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
 	g.doors = append(p.doors(g.shown.Port, own.Socket, false), p.doors(g.shown.ReadPort, own.ReadSocket, true)...)
@@ -79,7 +79,7 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 		Dial:   new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log, CloseInDoubt: c.ClosesInDoubt(g.name), Timeout: p.Timeout})
 	if own.PasswordFile != "" {
 		if password, err := secret.ReadPasswordFile(own.PasswordFile); err != nil {
-			g.Log.WithError(err).Warn("password_file is passed over; the proxy learns the password from a client that logs in with it")
+			g.Log.WithError(err).Warn("ignoring password_file; the proxy will learn the password when a client logs in with it")
 		} else {
 			g.watcher.Learn(password.Reveal())
 			g.shown.PasswordFile = true
@@ -131,7 +131,7 @@ func (g *group) arrange(route fleet.Route) {
 		status, deaf = watch.Status{State: fleet.Astray, Why: why}, true
 	}
 	if err := g.listen(); err != nil {
-		status, deaf = watch.Status{State: fleet.Astray, Why: fmt.Sprintf("%v; give it another port under [group.%s] in proxy.toml", err, g.name)}, true
+		status, deaf = watch.Status{State: fleet.Astray, Why: fmt.Sprintf("%v; set another port under [group.%s] in proxy.toml", err, g.name)}, true
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -186,8 +186,8 @@ func (g *group) tellOfErrors() {
 		return
 	}
 	g.told, g.toldAt = now, time.Now()
-	g.p.publisher.tell(g.name, fmt.Sprintf("clients of proxy %s got errors", g.p.Config.Name),
-		fmt.Sprintf("commands in doubt: %d, commands that found no server: %d, clients closed for their memory: %d", doubted, unsent, evicted))
+	g.p.publisher.tell(g.name, fmt.Sprintf("clients of proxy %s received errors", g.p.Config.Name),
+		fmt.Sprintf("commands in doubt: %d, commands with no server available: %d, clients disconnected for memory use: %d", doubted, unsent, evicted))
 }
 
 func (g *group) end() {

@@ -99,7 +99,7 @@ func (l *listener) accept(log logrus.FieldLogger, take func(net.Conn)) {
 				return
 			case time.Since(told) > time.Minute:
 				told = time.Now()
-				log.WithError(err).Warnf("clients wait at %s; raise the proxy's limit of open files, or lower max_clients", l.Addr())
+				log.WithError(err).Warnf("cannot accept clients at %s; raise the proxy's open file limit, or lower max_clients", l.Addr())
 			}
 			time.Sleep(acceptAgain)
 		}

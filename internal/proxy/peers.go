@@ -40,7 +40,7 @@ func (p *proxy) report() fleet.ProxyReport {
 		if _, known := p.known[name]; !known {
 			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.Astray,
 				Keys: p.origins(name), PasswordFile: p.Config.Group[name].PasswordFile != "",
-				Why: "it has no route for this group: the group has not served yet, or no coordinator that knows proxies has led since"})
+				Why: "no route for this group: the group has not served yet, or no coordinator with proxy support has been leader since"})
 		}
 	}
 	return r

@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	}
 	p.known, p.publisher = p.readRoutes(), newPublisher(p)
 	p.arrange(serving)
-	p.publisher.tell("", "proxy "+o.Config.Name+" runs, as "+o.Version, p.estate.taken())
+	p.publisher.tell("", "proxy "+o.Config.Name+" started, version "+o.Version, p.estate.taken())
 	p.estate.close()
 	go p.publisher.run(serving)
 	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.takeRoutes, p.keys.Routes()) }() // returns only when canceled
@@ -155,11 +155,11 @@ func (p *proxy) tellOfConsul(what string, err error) {
 	case err == nil:
 		p.Log.Infof("%s works again", what)
 	case errors.Is(err, consul.ErrDenied):
-		p.Log.WithError(err).Errorf("the proxy's token lacks a right; redfleet proxy policy %s prints what it needs", p.Config.Name)
+		p.Log.WithError(err).Errorf("the proxy's Consul token lacks a permission; run redfleet proxy policy %s to see the required rules", p.Config.Name)
 	case errors.Is(err, errTaken):
-		p.Log.WithError(err).Error("the proxy serves, and is in none of Consul's names")
+		p.Log.WithError(err).Error("the proxy is serving, but is not registered in Consul")
 	default:
-		p.Log.WithError(err).Warn("Consul is out; the proxy goes on with the groups that it knows")
+		p.Log.WithError(err).Warn("cannot reach Consul; the proxy keeps serving its known groups")
 	}
 }
 
@@ -175,6 +175,6 @@ func (p *proxy) leave(ctx context.Context) {
 	}
 	all.Wait()
 	p.state = fleet.ProxyStopped
-	p.publisher.tell("", "proxy "+p.Config.Name+" stops", "it was told to")
+	p.publisher.tell("", "proxy "+p.Config.Name+" stopped", "shutdown requested")
 	p.publisher.show(p.report())
 }

@@ -103,7 +103,7 @@ func (u *publisher) run(ctx context.Context) {
 			last = true
 		}
 		if err := u.round(ctx); ctx.Err() == nil {
-			u.fault("telling Consul of the proxy", err)
+			u.fault("registering the proxy in Consul", err)
 		}
 	}
 }
@@ -171,13 +171,13 @@ func (u *publisher) begin(ctx context.Context, report fleet.ProxyReport) (err er
 		return err
 	}
 	if other, err := records.Decode[fleet.ProxyReport](e.Key, e.Value); err != nil || other.Address != report.Address || other.Machine != report.Machine {
-		return fmt.Errorf("%w: a proxy at %s on %s is called %s too; give one of them another name in proxy.toml", errTaken, other.Address, other.Machine, report.Name)
+		return fmt.Errorf("%w: the proxy at %s on %s is also named %s; rename one of them in proxy.toml", errTaken, other.Address, other.Machine, report.Name)
 	}
 	u.session, u.renewed = e.Session, time.Time{}
 	return nil
 }
 
-var errTaken = errors.New("the name is taken")
+var errTaken = errors.New("the name is already in use")
 
 func (u *publisher) record(ctx context.Context) error {
 	u.mu.Lock()

@@ -39,7 +39,7 @@ func (p *proxy) readRoutes() map[string]fleet.Route {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		p.Log.WithError(err).Warn("the groups that the proxy knew cannot be read; it waits for Consul")
+		p.Log.WithError(err).Warn("cannot read the saved routes; waiting for Consul")
 	}
 	for _, g := range p.estate.Groups {
 		routes[g.Route.Group] = g.Route
@@ -53,7 +53,7 @@ func (p *proxy) saveRoutes() {
 		err = errors.Join(os.MkdirAll(p.Config.StateDir, 0o700), renameio.WriteFile(p.routesFile(), data, 0o600))
 	}
 	if err != nil {
-		p.Log.WithError(err).Warn("the groups cannot be written down, so the proxy's next start needs Consul; look at state_dir")
+		p.Log.WithError(err).Warn("cannot save the routes, so the proxy will need Consul at its next start; check state_dir")
 	}
 }
 
@@ -62,7 +62,7 @@ func (p *proxy) takeRoutes(entries []consul.Entry) {
 	for _, e := range entries {
 		route, err := records.Decode[fleet.Route](e.Key, e.Value)
 		if err != nil {
-			p.Log.WithError(err).Warn("a group's route is passed over")
+			p.Log.WithError(err).Warn("ignoring an unreadable route")
 		} else if route.Group == fleet.Base(e.Key) {
 			filed[route.Group] = route
 		}
@@ -128,7 +128,7 @@ func (p *proxy) arrange(ctx context.Context) {
 		if route, ok := p.known[g.route.Group]; ok && route.GroupID == g.route.GroupID && (route.Topology == fleet.Cluster) == g.relay.Cluster {
 			running[route.Group] = g
 		} else {
-			g.Log.Info("the group is no more; its clients are closed")
+			g.Log.Info("the group was removed; disconnecting its clients")
 			g.end()
 		}
 	}

@@ -21,7 +21,7 @@ func (g *group) certify(route fleet.Route) {
 	if route.Certificates != nil && (g.issuer == nil || !reflect.DeepEqual(route.Certificates, g.route.Certificates)) {
 		issuer, err := g.p.issuerOf(route)
 		if g.uncertified = err; err != nil && route.TLS.Certified() {
-			g.Log.WithError(err).Error("the group's certificates cannot be made here")
+			g.Log.WithError(err).Error("cannot issue certificates for the group")
 		} else if err == nil {
 			g.issuer = g.issuer.Follow(issuer)
 			g.p.signer.Store(g.issuer)
@@ -47,16 +47,16 @@ func (p *proxy) issuerOf(route fleet.Route) (*pki.Issuer, error) {
 	}
 	issuer, err := pki.Open(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
 	if errors.Is(err, secret.ErrWrongKey) {
-		err = fmt.Errorf("its key is of another fleet, or from before a new fleet key; %s", makeKey)
+		err = fmt.Errorf("the proxy key belongs to another fleet or predates a fleet key rotation; %s", makeKey)
 	}
 	return issuer, err
 }
 
-const makeKey = "make one with redfleet key proxy, and restart the proxy"
+const makeKey = "create one with redfleet key proxy, and restart the proxy"
 
 func (p *proxy) keyOf(group string) (secret.Key, error) {
 	if p.keyErr != nil {
-		return secret.Key{}, fmt.Errorf("it has no key (%w); %s", p.keyErr, makeKey)
+		return secret.Key{}, fmt.Errorf("no proxy key (%w); %s", p.keyErr, makeKey)
 	}
 	return p.key.ForProxy(group)
 }
@@ -72,7 +72,7 @@ func (p *proxy) origins(group string) []string {
 func loadKey(path string) (secret.Key, error) {
 	key, err := secret.LoadKey(path)
 	if errors.Is(err, secret.ErrNoKey) {
-		err = fmt.Errorf("%s is not there", path)
+		err = fmt.Errorf("%s does not exist", path)
 	}
 	return key, err
 }
@@ -82,14 +82,14 @@ func (g *group) lacks() string {
 	unopened := g.uncertified != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn)
 	switch {
 	case unopened && g.issuer != nil:
-		return "the proxy cannot open the group's issuer, and goes on with the one from before: " + g.uncertified.Error()
+		return "the proxy cannot decrypt the group's issuer, and keeps using the previous one: " + g.uncertified.Error()
 	case g.issuer != nil:
 	case unopened:
-		return "the group has TLS, and the proxy no certificate: " + g.uncertified.Error()
+		return "the group uses TLS, but the proxy has no certificate: " + g.uncertified.Error()
 	case g.route.TLS.Secure():
-		return "the group has TLS, and its route no certificates; see the log of the coordinator that leads"
+		return "the group uses TLS, but its route has no certificates; see the leader coordinator's log"
 	case g.p.Config.TLSOf(g.name) == fleet.TLSOn:
-		return `proxy.toml says tls = "on", and the group has no certificates; give it tls in the spec`
+		return `proxy.toml sets tls = "on", but the group has no certificates; enable tls for the group in the spec`
 	}
 	return ""
 }
@@ -113,6 +113,6 @@ func (p *proxy) https() *tls.Config {
 		if issuer := p.signer.Load(); issuer != nil {
 			return issuer, nil
 		}
-		return nil, errors.New("no group of this proxy has TLS")
+		return nil, errors.New("none of this proxy's groups uses TLS")
 	}, p.names()...)
 }

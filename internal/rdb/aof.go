@@ -95,7 +95,7 @@ func (f *Files) inspectListed(dir string, names Names, listed []entry) error {
 			named = 0
 		} else if errors.Is(err, fs.ErrNotExist) {
 			f.AOF, f.missing = true, true
-			f.problem(fmt.Errorf("%s: the manifest of the AOF names it and it is gone", e.name))
+			f.problem(fmt.Errorf("%s: listed in the AOF manifest but missing", e.name))
 		} else if err != nil {
 			return err
 		}
@@ -225,7 +225,7 @@ func readManifest(path string) ([]entry, error) {
 	}
 	corrupt := func(why string) error { return fmt.Errorf("%s: %w: %s", path, errManifest, why) }
 	if len(text) == 0 {
-		return nil, corrupt("it names no file")
+		return nil, corrupt("it lists no files")
 	}
 	var listed []entry
 	based, last := false, int64(0)
@@ -234,11 +234,11 @@ func readManifest(path string) ([]entry, error) {
 			continue
 		}
 		if !strings.HasSuffix(line, "\n") || len(line) > longestLine {
-			return nil, corrupt("a line has no end, or is too long")
+			return nil, corrupt("a line is unterminated or too long")
 		}
 		e, ok := readEntry(strings.Trim(line, " \t\r\n"))
 		if !ok || e.kind == "b" && based || e.kind == "i" && e.seq <= last {
-			return nil, corrupt("wrong line " + strings.TrimSpace(line))
+			return nil, corrupt("invalid line " + strings.TrimSpace(line))
 		}
 		based = based || e.kind == "b"
 		if e.kind == "i" {
@@ -247,7 +247,7 @@ func readManifest(path string) ([]entry, error) {
 		listed = append(listed, e)
 	}
 	if len(listed) == 0 {
-		return nil, corrupt("it names no file")
+		return nil, corrupt("it lists no files")
 	}
 	return listed, nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrTorn means the snapshot is incomplete. Diagnosis is left to the engine.
-var ErrTorn = errors.New("the RDB file has no head or no end mark")
+var ErrTorn = errors.New("the RDB file has no header or no end marker")
 
 // Begin makes the next start with AOF on load the newest data if the engine would otherwise ignore
 // it. The snapshot becomes the base of the AOF, as after the engine's first rewrite. The data is in

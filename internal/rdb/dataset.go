@@ -102,7 +102,7 @@ func Inspect(dir string, names Names) (Files, error) {
 	var f Files
 	if err := errors.Join(f.inspectRDB(filepath.Join(dir, names.RDB)), f.inspectAOF(dir, names)); err != nil {
 		return Files{RDB: true, AOF: true, AOFExists: true},
-			fmt.Errorf("look for data files; until they can be read the node counts as one with data: %w", err)
+			fmt.Errorf("cannot read the data files, so the node is assumed to have data: %w", err)
 	}
 	return f, nil
 }
@@ -123,7 +123,7 @@ func (f *Files) inspectRDB(path string) error {
 	case err != nil:
 		return err
 	case !aux.Complete:
-		f.problem(fmt.Errorf("%s: %w: it has no end mark", path, ErrCorrupt))
+		f.problem(fmt.Errorf("%s: %w: the end marker is missing", path, ErrCorrupt))
 	default:
 		f.Aux, f.RDB, f.whole = aux, !aux.Empty, true
 	}

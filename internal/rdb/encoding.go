@@ -35,7 +35,7 @@ func readString(r *bufio.Reader) ([]byte, error) {
 	case encLZF:
 		return readLZF(r)
 	}
-	return nil, fmt.Errorf("%w: unknown encoding %d of a string", ErrCorrupt, n)
+	return nil, fmt.Errorf("%w: unknown string encoding %d", ErrCorrupt, n)
 }
 
 // readLength returns a length, or the number of a special encoding.
@@ -70,7 +70,7 @@ func readLength(r *bufio.Reader) (n uint64, encoded bool, err error) {
 
 func readBytes(r io.Reader, n uint64) ([]byte, error) {
 	if n > maxString {
-		return nil, fmt.Errorf("%w: a field of its head would have %d bytes", ErrCorrupt, n)
+		return nil, fmt.Errorf("%w: a header field is too long (%d bytes)", ErrCorrupt, n)
 	}
 	b := make([]byte, n)
 	_, err := io.ReadFull(r, b)
@@ -107,7 +107,7 @@ func readLZF(r *bufio.Reader) ([]byte, error) {
 		return nil, err
 	}
 	if e1 || e2 || fullLen > maxString {
-		return nil, fmt.Errorf("%w: a compressed field has no sensible length", ErrCorrupt)
+		return nil, fmt.Errorf("%w: a compressed field has an invalid length", ErrCorrupt)
 	}
 	packed, err := readBytes(r, packedLen)
 	if err != nil {
@@ -115,7 +115,7 @@ func readLZF(r *bufio.Reader) ([]byte, error) {
 	}
 	full, ok := unpackLZF(packed, int(fullLen))
 	if !ok {
-		return nil, fmt.Errorf("%w: a compressed field does not unpack", ErrCorrupt)
+		return nil, fmt.Errorf("%w: a field cannot be decompressed", ErrCorrupt)
 	}
 	return full, nil
 }

@@ -38,7 +38,7 @@ type Aux struct {
 }
 
 // ErrCorrupt means a file is not in RDB format or has a truncated header.
-var ErrCorrupt = errors.New("not a whole RDB file")
+var ErrCorrupt = errors.New("invalid or incomplete RDB file")
 
 // The opcodes that matter here (rdb.h in the engine's sources).
 const (
@@ -117,13 +117,13 @@ func (a *Aux) readMagic(r io.Reader) error {
 	digits, ok := bytes.CutPrefix(magic[:], []byte("REDIS"))
 	if !ok {
 		if digits, ok = bytes.CutPrefix(magic[:], []byte("VALKEY")); !ok {
-			return fmt.Errorf("%w: it does not begin as one", ErrCorrupt)
+			return fmt.Errorf("%w: wrong file signature", ErrCorrupt)
 		}
 		a.Valkey = true
 	}
 	n, err := strconv.ParseUint(string(digits), 10, 16)
 	if err != nil || n == 0 {
-		return fmt.Errorf("%w: its version is no number", ErrCorrupt)
+		return fmt.Errorf("%w: invalid version number", ErrCorrupt)
 	}
 	a.Version = int(n)
 	return nil
@@ -169,7 +169,7 @@ func isReplID(s string) bool {
 // cut converts EOF in the header to ErrCorrupt.
 func cut(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it ends within its head", ErrCorrupt)
+		return fmt.Errorf("%w: the header is truncated", ErrCorrupt)
 	}
 	return err
 }

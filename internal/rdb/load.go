@@ -132,6 +132,6 @@ func (f Files) Lost() string {
 	if !f.Loose || f.PassedOver() {
 		return ""
 	}
-	return "there are append-only files without their manifest, so that a start would pass over them and be empty: " +
-		"bring the manifest back, or move the files out of the folder"
+	return "the append-only files have no manifest, so the server would ignore them and start empty: restore the manifest, or move the " +
+		"files out of the directory"
 }

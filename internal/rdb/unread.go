@@ -17,15 +17,15 @@ func (f Files) Unread(by Reader) string {
 	manifest := newest == Successor || newest == AOF && f.AOF && !f.aof.single
 	switch {
 	case !by.Valkey && (newest == Snapshot && f.Aux.Foreign() || newest == AOF && f.aof.foreign):
-		return "its data was written by Valkey 9 or later, in a format that this engine does not know: install that again, " +
-			`or give the group engine = "valkey" again (redfleet group remove keeps the data, then apply)`
+		return "its data was written by Valkey 9 or later, in a format that this engine cannot read: reinstall that version, " +
+			`or set engine = "valkey" for the group again (run redfleet group remove, which keeps the data, then apply)`
 	case by.Synced:
 	case by.OneFile && manifest:
-		return "its append-only files are those of Redis 7.0 or later, and this older engine would pass over them: " +
-			"install the engine that wrote them; or, to do without them, move the folder appendonlydir away"
+		return "its append-only files are from Redis 7.0 or later, and this older engine would ignore them: install the engine that " +
+			"wrote them, or move appendonlydir elsewhere to start without them"
 	case !by.OneFile && newest == AOF && f.aof.older:
-		return "appendonly.aof, which an engine before Redis 7.0 wrote, is newer than the files in the folder appendonlydir, " +
-			"and this engine would load those and pass over it: move away what you do not want (in a copy of a folder the times may be wrong)"
+		return "appendonly.aof, written by an engine before Redis 7.0, is newer than the files in appendonlydir, which this engine " +
+			"would load instead: move the unwanted files elsewhere (timestamps may be wrong in a copied directory)"
 	}
 	return ""
 }

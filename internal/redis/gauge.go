@@ -27,7 +27,7 @@ type Gauge struct {
 }
 
 // ErrNotCounted means the per-slot statistic is unsupported or disabled.
-var ErrNotCounted = errors.New("the engine does not count that by slot")
+var ErrNotCounted = errors.New("the engine does not report this statistic per slot")
 
 const (
 	gaugeTimeout = 10 * time.Second
@@ -144,7 +144,7 @@ func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	in := bufio.NewReader(c)
 	for range 2 {
 		if line, err := lineStart(in); err != nil || line != "+OK" {
-			return nil, fmt.Errorf("MONITOR on %s was not begun: %s", g.Addr, cmp.Or(line, fmt.Sprint(err)))
+			return nil, fmt.Errorf("cannot start MONITOR on %s: %s", g.Addr, cmp.Or(line, fmt.Sprint(err)))
 		}
 	}
 	began, out := time.Now(), map[int]float64{}

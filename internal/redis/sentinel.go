@@ -118,7 +118,7 @@ func (s *SentinelClient) SetMonitor(ctx context.Context, m fleet.Monitor) error 
 	}
 	is, err := s.Master(ctx, m.MasterName)
 	if err == nil && (is.Quorum != m.Quorum || is.DownAfter != m.DownAfter.Std() || is.FailoverTimeout != m.FailoverTimeout.Std() || is.ParallelSyncs != m.ParallelSyncs) {
-		err = fmt.Errorf("SENTINEL SET on %s: it said OK, and has quorum %d, down-after %s, failover-timeout %s and parallel-syncs %d",
+		err = fmt.Errorf("SENTINEL SET on %s: it replied OK, but has quorum %d, down-after %s, failover-timeout %s and parallel-syncs %d",
 			s.addr, is.Quorum, is.DownAfter, is.FailoverTimeout, is.ParallelSyncs)
 	}
 	return err
@@ -169,7 +169,7 @@ func (h Hello) payload() string {
 func (s *SentinelClient) Hello(ctx context.Context, h Hello) error {
 	payload := h.payload()
 	if strings.Count(payload, ",") != 7 {
-		return fmt.Errorf("hello of sentinel %s to %s: a comma in a name or address", h.Addr, s.addr)
+		return fmt.Errorf("hello from sentinel %s to %s: a name or address contains a comma", h.Addr, s.addr)
 	}
 	_, err := s.do(ctx, "PUBLISH", helloChannel, payload)
 	return err

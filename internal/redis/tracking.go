@@ -33,7 +33,7 @@ func (n Network) Track(ctx context.Context, addr fleet.Addr, password string, ch
 	t := &Tracker{conn: conn, answers: make(chan []byte, 1), ended: make(chan struct{})}
 	go func() {
 		defer close(t.ended)
-		t.err = fmt.Errorf("the changes on %s: %w", addr, t.hear(changed))
+		t.err = fmt.Errorf("tracking changes on %s: %w", addr, t.hear(changed))
 	}()
 	hello := []string{"HELLO", "3"}
 	if password != "" {

@@ -69,7 +69,7 @@ func closed(err error) bool {
 
 func (s secured) handshake(ctx context.Context, network string, to fleet.Addr) (net.Conn, error) {
 	if s.config == nil {
-		return nil, errors.New("the group speaks TLS, and there is no certificate for it here")
+		return nil, errors.New("the group uses TLS, but no certificate is available for it")
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeIn)
 	defer cancel()

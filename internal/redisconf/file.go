@@ -24,7 +24,7 @@ type line struct {
 // number but never the content, which may be a password.
 func Parse(data []byte) (*File, error) {
 	if i := bytes.IndexByte(data, 0); i >= 0 {
-		return nil, fmt.Errorf("line %d holds a NUL byte: the file is damaged, as after a power loss; restore it or remove it",
+		return nil, fmt.Errorf("line %d contains a NUL byte: the file is damaged, possibly by a power loss; restore it or remove it",
 			1+bytes.Count(data[:i], []byte("\n")))
 	}
 	f := &File{}

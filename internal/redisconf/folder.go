@@ -13,5 +13,5 @@ func CheckFolder(dir string) error {
 	if itself, err := path.Match(dir, dir); itself || err != nil || !strings.ContainsAny(dir, "*?[") {
 		return nil
 	}
-	return fmt.Errorf("Redis takes %q for a pattern, finds no redis.conf by it, and would start without one; choose a folder without [ ] and \\ in its path", dir)
+	return fmt.Errorf("Redis would treat %q as a glob pattern and start without its redis.conf; choose a directory without [ ] and \\ in its path", dir)
 }

@@ -71,10 +71,10 @@ func cutSentinel(name string) (string, bool) { return strings.CutPrefix(name, "s
 
 func (s *SentinelState) monitor(args []string) error {
 	if len(args) != 4 {
-		return fmt.Errorf("want a name, a host, a port and a quorum, found %d arguments", len(args))
+		return fmt.Errorf("expected a name, a host, a port and a quorum, found %d arguments", len(args))
 	}
 	if _, twice := s.Master(args[0]); twice {
-		return fmt.Errorf("master %q is there twice; Sentinel refuses to start with that", args[0])
+		return fmt.Errorf("master %q is listed twice, so Sentinel would refuse to start", args[0])
 	}
 	addr, err := address(args[1], args[2])
 	if err != nil {
@@ -82,7 +82,7 @@ func (s *SentinelState) monitor(args []string) error {
 	}
 	quorum, err := strconv.Atoi(args[3])
 	if err != nil || quorum < 1 {
-		return fmt.Errorf("quorum %q of master %q must be a number from 1 on", args[3], args[0])
+		return fmt.Errorf("quorum %q of master %q must be a positive number", args[3], args[0])
 	}
 	s.Masters = append(s.Masters, MonitoredMaster{Name: args[0], Addr: addr, Quorum: quorum})
 	return nil
@@ -93,7 +93,7 @@ func (s *SentinelState) read(sub string, args []string) error {
 	switch sub {
 	case "myid":
 		if len(args) != 1 || len(args[0]) != 40 {
-			return fmt.Errorf("want an id of 40 characters")
+			return fmt.Errorf("expected an ID of 40 characters")
 		}
 		s.MyID = args[0]
 		return nil
@@ -104,7 +104,7 @@ func (s *SentinelState) read(sub string, args []string) error {
 		return nil
 	}
 	if len(args) == 0 {
-		return fmt.Errorf("no master is named")
+		return fmt.Errorf("missing master name")
 	}
 	for i := range s.Masters {
 		if s.Masters[i].Name == args[0] {
@@ -122,7 +122,7 @@ func (m *MonitoredMaster) read(sub string, args []string) error {
 		return epoch(&m.LeaderEpoch, args)
 	}
 	if len(args) < 2 || len(args) > 3 {
-		return fmt.Errorf("want a host and a port, found %d arguments after the master's name", len(args))
+		return fmt.Errorf("expected a host and a port, found %d arguments after the master name", len(args))
 	}
 	addr, err := address(args[0], args[1])
 	if err != nil {
@@ -142,11 +142,11 @@ func (m *MonitoredMaster) read(sub string, args []string) error {
 
 func epoch(into *uint64, args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("want one epoch, found %d arguments", len(args))
+		return fmt.Errorf("expected one epoch, found %d arguments", len(args))
 	}
 	n, err := strconv.ParseUint(args[0], 10, 64)
 	if err != nil {
-		return fmt.Errorf("epoch %q is no number", args[0])
+		return fmt.Errorf("epoch %q is not a number", args[0])
 	}
 	*into = n
 	return nil
@@ -155,7 +155,7 @@ func epoch(into *uint64, args []string) error {
 func address(host, port string) (fleet.Addr, error) {
 	n, err := strconv.Atoi(port)
 	if err != nil || n < 1 || n > 65535 || host == "" {
-		return fleet.Addr{}, fmt.Errorf("%q port %q is no address", host, port)
+		return fleet.Addr{}, fmt.Errorf("%q port %q is not a valid address", host, port)
 	}
 	return fleet.Addr{Host: fleet.Host(host), Port: n}, nil
 }

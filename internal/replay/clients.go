@@ -122,15 +122,15 @@ func (s *scene) summary(r Replay) []Fact {
 		facts = append(facts, Fact{about, fmt.Sprintf(format, args...)})
 	}
 	if s.asked.known() && (r.Decided == nil || r.Decided.Asked) { // the new master's agent may have learned the cause too late
-		add("why", "the process of %s had ended or was ending, and its agent asked for a failover", r.From)
+		add("why", "the server on %s had exited or was stopping, and its agent requested a failover", r.From)
 	} else {
 		add("why", "%s", cmp.Or(s.planned.Text, r.Why))
 	}
 	switch d := r.Decided; {
 	case d != nil && d.Asked:
-		add("decided", "the sentinel on %s in epoch %d; it was asked to, and needed no votes", d.Sentinel, d.Epoch)
+		add("decided", "the sentinel on %s in epoch %d, on request and without a vote", d.Sentinel, d.Epoch)
 	case d != nil:
-		add("decided", "the sentinel on %s in epoch %d, with the votes of %s", d.Sentinel, d.Epoch, strings.Join(d.Votes, ", "))
+		add("decided", "the sentinel on %s in epoch %d, with votes from %s", d.Sentinel, d.Epoch, strings.Join(d.Votes, ", "))
 	case s.asked.known() && r.Shard > 0:
 		add("decided", "the cluster in epoch %d, after the agent on %s asked %s to take over", s.promoted.Epoch, s.asked.lane, s.asked.To)
 	case s.promoted.Epoch > 0:
@@ -139,28 +139,28 @@ func (s *scene) summary(r Replay) []Fact {
 	c := r.Clients
 	switch g := c.Gap; {
 	case g != nil && g.LeastMS > 0:
-		add("writes", "no master took any for %s to %s", ms(g.LeastMS), ms(g.MostMS))
+		add("writes", "unavailable for %s to %s", ms(g.LeastMS), ms(g.MostMS))
 	case g != nil:
-		add("writes", "no master took any for %s at most", ms(g.MostMS))
+		add("writes", "unavailable for at most %s", ms(g.MostMS))
 	}
 	if s.held.known() {
-		add("held", "writes to %s waited for %s", r.From, length(s.held.For.Std()))
+		add("held", "writes to %s were paused for %s", r.From, length(s.held.For.Std()))
 	} else if c.HeldMS != nil {
-		add("held", "writes to %s waited for %s at most", r.From, ms(*c.HeldMS))
+		add("held", "writes to %s were paused for at most %s", r.From, ms(*c.HeldMS))
 	}
 	if last := s.lastOffset(); s.held.Text != "" {
 		add("warning", "%s", s.held.Text)
 	} else if !s.held.known() && !s.planned.known() && last.Word == fleet.MarkLastSeen && last.At.After(s.moved) {
-		add("warning", "%s was seen as a master %s after the promotion; what clients wrote there meanwhile is lost", r.From, length(last.At.Sub(s.moved)))
+		add("warning", "%s was still a master %s after the promotion; writes that it accepted in that time are lost", r.From, length(last.At.Sub(s.moved)))
 	}
 	switch l := c.Lost; {
 	case l == nil:
 	case l.Exact:
-		add("lost", "nothing: %s has all that %s acknowledged", r.To, r.From)
+		add("lost", "nothing: %s has every write that %s acknowledged", r.To, r.From)
 	case l.Bytes > 0:
-		add("lost", "%d bytes or more of the replication stream of %s, which holds writes and the servers' own messages", l.Bytes, r.From)
+		add("lost", "at least %d bytes of the replication stream of %s, which contains both writes and internal messages", l.Bytes, r.From)
 	default:
-		add("lost", "nothing that %s had at its agent's last look", r.From)
+		add("lost", "nothing that %s had when its agent last checked", r.From)
 	}
 	for _, m := range s.waited() {
 		add("proxy", "%s: %s", m.Of, Waits(m.Mark))
@@ -175,15 +175,15 @@ func (s *scene) unknown(r Replay) (out []string) {
 		}
 	}
 	c, old := r.Clients, cmp.Or(r.From, "the old master")
-	add(len(s.marks) == 0, "No machine's account of it is in the history: it is too long ago, or the agents are of an older release.")
-	add(r.Decided == nil && r.Shard == 0, "Which sentinel decided: its agent has not told.")
-	add(r.Shard > 0, "Which masters voted: a cluster does not tell.")
-	add(c.Gap == nil && c.HeldMS == nil && s.gone.known(), "For how long no master took writes: one end of that time was not seen.")
-	add(c.Gap == nil && c.HeldMS == nil && !s.gone.known(), "Whether there was a time without a master: nobody saw %s fail.", old)
-	add(c.Lost == nil, "Whether writes were lost: not both servers' places in the replication stream were seen.")
-	add(c.Lost != nil && !c.Lost.Exact, "What %s took after its agent's last look, and whether that reached %s.", old, r.To)
-	add(len(c.Proxies) == 0, "What clients themselves saw: no proxy has told. They also need time to find the new master.")
-	add(!s.returned().known(), "Whether %s is back: it was not seen to follow %s.", old, r.To)
-	add(slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Word == fleet.MarkDropped }), "Some marks: a machine had too many to tell.")
-	return append(out, "How far the clocks differ: each time is by the clock of the machine that saw it.")
+	add(len(s.marks) == 0, "No node's trace of this failover is in the event history: it is too old, or the agents run an older version.")
+	add(r.Decided == nil && r.Shard == 0, "Which sentinel decided: its agent has not reported it.")
+	add(r.Shard > 0, "Which masters voted: a cluster does not report votes.")
+	add(c.Gap == nil && c.HeldMS == nil && s.gone.known(), "How long writes were unavailable: the start or end of the outage was not observed.")
+	add(c.Gap == nil && c.HeldMS == nil && !s.gone.known(), "Whether there was a time without a master: no node saw %s fail.", old)
+	add(c.Lost == nil, "Whether writes were lost: the replication offset of at least one of the two servers was not observed.")
+	add(c.Lost != nil && !c.Lost.Exact, "Which writes %s accepted after its agent last checked, and whether they reached %s.", old, r.To)
+	add(len(c.Proxies) == 0, "The impact on clients: no proxy has reported it. Clients also need time to find the new master.")
+	add(!s.returned().known(), "Whether %s is back: it was not seen replicating from %s.", old, r.To)
+	add(slices.ContainsFunc(r.Steps, func(s Step) bool { return s.Word == fleet.MarkDropped }), "Some trace events: a node had too many to report.")
+	return append(out, "The clock skew between nodes: each timestamp comes from the node that observed the event.")
 }

@@ -124,7 +124,7 @@ func Build(fleetName, group string, events map[string]fleet.Event, f Failover, n
 	r.Lanes = lanes(r)
 	r.Summary, r.Unknown = s.summary(r), s.unknown(r)
 	if now.Sub(f.At) < toldIn {
-		r.Unknown = slices.Insert(r.Unknown, 0, "It was a moment ago, and some machines may not have told their part yet.")
+		r.Unknown = slices.Insert(r.Unknown, 0, "The failover has just happened, so some nodes may not have reported yet.")
 	}
 	return r
 }

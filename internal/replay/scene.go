@@ -229,7 +229,7 @@ func (s *scene) steps() []Step {
 		switch {
 		case !s.shown(m, returned):
 		case m.Word == fleet.MarkServes && n > 0 && steps[n-1].Word == fleet.MarkPromoted && steps[n-1].At.Equal(m.At):
-			steps[n-1].Text += ", and takes writes"
+			steps[n-1].Text += " and accepts writes"
 		case m.BySentinel():
 			add(m, "sentinel "+m.lane+" "+text)
 		default:

@@ -77,7 +77,7 @@ func SVG(w io.Writer, r Replay, zone *time.Location) error {
 	d.timeLine()
 	d.legend(d.laneColours())
 	d.y += line / 2
-	d.paragraph(margin, dim(), bold, "Not known")
+	d.paragraph(margin, dim(), bold, "Unknown")
 	for _, words := range r.Unknown {
 		d.text(margin, d.y+line, dim(), "", "•")
 		d.paragraph(margin+12, dim(), "", words)

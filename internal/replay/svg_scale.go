@@ -28,9 +28,9 @@ func (d *drawing) phases() []phase {
 		}
 		return at
 	}
-	first := phase{"noticing", bad(), last("+try-failover")}
+	first := phase{"detection", bad(), last("+try-failover")}
 	if d.Clients.HeldMS != nil {
-		first.name, first.paint = "catching up", wait()
+		first.name, first.paint = "catch-up", wait()
 	}
 	sent := last("+failover-state-wait-promotion")
 	if d.Shard > 0 {
@@ -40,9 +40,9 @@ func (d *drawing) phases() []phase {
 	case first.until.IsZero():
 		return nil
 	case sent.Before(first.until):
-		return []phase{first, {"taking over", good(), g.Until}}
+		return []phase{first, {"promotion", good(), g.Until}}
 	}
-	return []phase{first, {"deciding", vote(), sent}, {"taking over", good(), g.Until}}
+	return []phase{first, {"election", vote(), sent}, {"promotion", good(), g.Until}}
 }
 
 // scale draws the outage to scale, unlike the steps.
@@ -85,12 +85,12 @@ func (d *drawing) legend(entries []entry) {
 
 // laneColours returns the legend for the colors in use.
 func (d *drawing) laneColours() []entry {
-	all := []entry{{good(), "takes writes"}, {bad(), "does not"}}
+	all := []entry{{good(), "accepts writes"}, {bad(), "unavailable"}}
 	if slices.ContainsFunc(d.Steps, func(s Step) bool { return s.Word == fleet.MarkHeld }) {
-		all = append(all, entry{wait(), "held"})
+		all = append(all, entry{wait(), "paused"})
 	}
 	if d.Clients.Gap != nil {
-		all = append(all, entry{band(), "without a master"})
+		all = append(all, entry{band(), "no master"})
 	}
 	return all
 }

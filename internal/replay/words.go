@@ -12,7 +12,7 @@ import (
 // Told returns a readable event for a node's marks. Its kind is EventSentinel if any came from a
 // sentinel.
 func Told(group, node string, marks []fleet.Mark) fleet.Event {
-	e := fleet.Event{Group: group, Kind: fleet.EventTrace, What: "seen on " + node, Marks: marks}
+	e := fleet.Event{Group: group, Kind: fleet.EventTrace, What: "observed on " + node, Marks: marks}
 	var words, said []string
 	for _, m := range marks {
 		if m.BySentinel() && !slices.Contains(words, m.Word) {
@@ -25,7 +25,7 @@ func Told(group, node string, marks []fleet.Mark) fleet.Event {
 		}
 	}
 	if e.Why = strings.Join(said, "; "); len(words) > 0 {
-		e.Kind, e.What = fleet.EventSentinel, "the sentinel on "+node+" says "+strings.Join(words, " ")
+		e.Kind, e.What = fleet.EventSentinel, "the sentinel on "+node+" reports "+strings.Join(words, " ")
 	}
 	return e
 }
@@ -37,7 +37,7 @@ func say(m fleet.Mark) string {
 	}
 	switch m.Word {
 	case fleet.MarkEnded:
-		return "the process of " + m.Of + " has ended" + aside(m.Text)
+		return "the server on " + m.Of + " exited" + aside(m.Text)
 	case fleet.MarkPromoted:
 		if m.Epoch > 0 {
 			return fmt.Sprintf("%s is master in epoch %d", m.Of, m.Epoch)
@@ -49,29 +49,29 @@ func say(m fleet.Mark) string {
 		}
 		return "the agent asks sentinel " + m.To + " for a failover"
 	case fleet.MarkPlanned:
-		return "a planned failover is asked for: " + m.Text
+		return "switchover requested: " + m.Text
 	case fleet.MarkHeld:
-		return "the writes of " + m.Of + " are held, for " + length(m.For.Std())
+		return "writes to " + m.Of + " are paused for " + length(m.For.Std())
 	case fleet.MarkWaited:
-		return "proxy " + m.Of + " leads to the new master: " + Waits(m)
+		return "proxy " + m.Of + " routes to the new master: " + Waits(m)
 	case fleet.MarkDropped:
-		return count(m.Count, "earlier mark") + " left out"
+		return count(m.Count, "earlier trace event") + " omitted"
 	}
 	return fill(m, map[string]string{
-		fleet.MarkServes:     "OF takes writes",
-		fleet.MarkLastSeen:   "last look at OF as a master that takes writes",
-		fleet.MarkEnding:     "OF was told to end, and takes no more writes",
-		fleet.MarkSilent:     "OF does not answer its agent",
+		fleet.MarkServes:     "OF accepts writes",
+		fleet.MarkLastSeen:   "OF is last seen as a writable master",
+		fleet.MarkEnding:     "OF is stopping and no longer accepts writes",
+		fleet.MarkSilent:     "OF is not responding to its agent",
 		fleet.MarkRefuses:    "OF refuses writes",
-		fleet.MarkLastAnswer: "last answer of OF to this sentinel",
-		fleet.MarkUnanswered: "first PING that OF does not answer",
-		fleet.MarkLastStream: "TO still gets the stream of OF",
+		fleet.MarkLastAnswer: "last reply from OF to this sentinel",
+		fleet.MarkUnanswered: "first unanswered PING to OF",
+		fleet.MarkLastStream: "TO still receives the replication stream from OF",
 		fleet.MarkLinkLost:   "OF has lost its link to TO",
-		fleet.MarkFollows:    "OF follows TO, link up",
-		fleet.MarkDemoted:    "OF is a replica of TO now",
+		fleet.MarkFollows:    "OF replicates from TO, link up",
+		fleet.MarkDemoted:    "OF is now a replica of TO",
 		fleet.MarkSuspected:  "TO suspects OF (fail?)",
-		fleet.MarkFailed:     "TO counts OF as failed (fail)",
-		fleet.MarkCleared:    "TO counts OF as well again",
+		fleet.MarkFailed:     "TO marks OF as failed (fail)",
+		fleet.MarkCleared:    "TO marks OF as healthy again",
 	})
 }
 
@@ -82,34 +82,34 @@ func sentinelSays(m fleet.Mark) string {
 	switch m.Word {
 	case "+odown":
 		if have, need, ok := strings.Cut(m.Text, "/"); ok {
-			return fmt.Sprintf("finds that %s count %s as down, and %s are enough", have, m.Of, need)
+			return fmt.Sprintf("reaches quorum: %s report %s as down, %s required", have, m.Of, need)
 		}
 	case "+try-failover":
-		return fmt.Sprintf("begins a failover in epoch %d", m.Epoch)
+		return fmt.Sprintf("starts a failover in epoch %d", m.Epoch)
 	case "+vote-for-leader":
 		return fmt.Sprintf("votes for %s in epoch %d", m.Of, m.Epoch)
 	case "+elected-leader":
-		return fmt.Sprintf("leads the failover in epoch %d", m.Epoch)
+		return fmt.Sprintf("is elected failover leader in epoch %d", m.Epoch)
 	}
 	return fill(m, map[string]string{
-		"+sdown":                         "counts OF as down",
-		"-sdown":                         "hears OF again",
-		"+odown":                         "finds that enough count OF as down",
-		"-odown":                         "no longer finds that enough count OF as down",
-		"+selected-slave":                "chooses OF",
-		"+failover-state-wait-promotion": "tells OF to be master",
+		"+sdown":                         "marks OF as down",
+		"-sdown":                         "can reach OF again",
+		"+odown":                         "reaches quorum that OF is down",
+		"-odown":                         "no longer has a quorum that OF is down",
+		"+selected-slave":                "selects OF for promotion",
+		"+failover-state-wait-promotion": "promotes OF",
 		"+promoted-slave":                "sees OF as master",
-		"+slave-reconf-done":             "sees OF follow the new master",
-		"+switch-master":                 "names TO as master",
-		"+failover-end":                  "ends the failover",
-		"+failover-end-for-timeout":      "waits no longer for the replicas",
-		"-failover-abort-not-elected":    "gives up: it was not elected",
-		"-failover-abort-no-good-slave":  "gives up: no replica is fit",
-		"-failover-abort-slave-timeout":  "gives up: the replica was not promoted in time",
-		"+convert-to-slave":              "makes OF a replica",
-		"+fix-slave-config":              "has OF follow the master",
-		"+tilt":                          "stops judging, after a stall or a jump of its clock",
-		"-tilt":                          "judges again",
+		"+slave-reconf-done":             "sees OF replicating from the new master",
+		"+switch-master":                 "announces TO as master",
+		"+failover-end":                  "completes the failover",
+		"+failover-end-for-timeout":      "times out waiting for the replicas",
+		"-failover-abort-not-elected":    "aborts the failover: not elected",
+		"-failover-abort-no-good-slave":  "aborts the failover: no eligible replica",
+		"-failover-abort-slave-timeout":  "aborts the failover: the promotion timed out",
+		"+convert-to-slave":              "converts OF to a replica",
+		"+fix-slave-config":              "points OF to the current master",
+		"+tilt":                          "enters TILT mode after a stall or clock jump",
+		"-tilt":                          "exits TILT mode",
 	})
 }
 
@@ -124,9 +124,9 @@ func fill(m fleet.Mark, sentences map[string]string) string {
 
 // Waits describes the impact on a proxy's clients.
 func Waits(m fleet.Mark) string {
-	waited, failed := "no command waited", "no error"
+	waited, failed := "no command waited", "no errors"
 	if m.Count > 0 {
-		waited = fmt.Sprintf("%s waited, %s at most", count(m.Count, "command"), length(m.For.Std()))
+		waited = fmt.Sprintf("%s waited up to %s", count(m.Count, "command"), length(m.For.Std()))
 	}
 	if m.Errors > 0 {
 		failed = count(m.Errors, "error")

@@ -30,7 +30,7 @@ func parseCalendarTime(text string, now time.Time) (time.Time, error) {
 	m := clockTime.FindStringSubmatch(text)
 	if m == nil {
 		if day, err := parseDate(strings.ReplaceAll(text, ",", ""), now); err == nil && text != "" {
-			return now, fmt.Errorf("is no time but a whole day; add the time of day, as in \"%s 00:00\"",
+			return now, fmt.Errorf("is a date without a time; add the time of day, as in \"%s 00:00\"",
 				day.Format(time.DateOnly))
 		}
 		return now, errNoTime
@@ -176,7 +176,7 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 func resolveWallClock(day, wall time.Time, zone *time.Location) (time.Time, error) {
 	t := time.Date(day.Year(), day.Month(), day.Day(), wall.Hour(), wall.Minute(), wall.Second(), 0, zone)
 	if t.Format(time.TimeOnly) != wall.Format(time.TimeOnly) {
-		return t, errors.New("did not occur, because the clocks were set forward; give an offset or UTC after it")
+		return t, errors.New("did not occur, because the clocks were set forward; append an offset or UTC")
 	}
 	for _, shift := range []time.Duration{-time.Hour, time.Hour, -time.Hour / 2, time.Hour / 2} {
 		if other := t.Add(shift); other.Format(time.DateTime) == t.Format(time.DateTime) {

@@ -43,7 +43,7 @@ func Export(ctx context.Context, repo *backup.Repo, found backup.Found, dir stri
 	}
 	// Even files of other names are refused: a restore would take them for more shards.
 	if there, _ := fs.Glob(os.DirFS(dir), "*.rdb"); len(there) > 0 {
-		return Exported{}, fmt.Errorf("%s already exists; name a directory without RDB files", filepath.Join(dir, there[0]))
+		return Exported{}, fmt.Errorf("%s already exists; specify a directory without RDB files", filepath.Join(dir, there[0]))
 	}
 	var written []string
 	defer func() {
@@ -119,7 +119,7 @@ func (s Source) loadShard(ctx context.Context, i int, shard backup.Shard, o Opti
 	}
 	l, err := s.load(ctx, i, engines, o, func(*loaded) error { return nil })
 	if errors.Is(err, keycopy.ErrNewer) {
-		err = fmt.Errorf("%w; install %s on this machine", err, writer)
+		err = fmt.Errorf("%w; install %s on this host", err, writer)
 	}
 	return l, err
 }

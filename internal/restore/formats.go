@@ -25,6 +25,5 @@ func (e *formatError) advise(group []string) error {
 			return fmt.Errorf("%s. The group runs %s; %s", cause, reader, advice)
 		}
 	}
-	return fmt.Errorf("%w. Install %s, which the group runs, on this machine, or name its binary with --redis-server "+
-		"or --valkey-server", e, group[0])
+	return fmt.Errorf("%w. Install the group's engine, %s, on this host, or pass its binary with --redis-server or --valkey-server", e, group[0])
 }

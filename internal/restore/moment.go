@@ -13,7 +13,7 @@ import (
 const Shown = "2006-01-02 15:04:05 -07:00"
 
 // errNoTime reports an unknown format. Like all parser errors, it is printed after the input.
-var errNoTime = errors.New(`is no time that redfleet recognizes; write it as 12:03:17, "2026-12-26 12:03:17", ` +
+var errNoTime = errors.New(`is not a recognized time format; write it as 12:03:17, "2026-12-26 12:03:17", ` +
 	`2026-12-26T12:03:17Z or "10m ago", followed by UTC, +01:00 or Europe/Berlin for another zone`)
 
 var (
@@ -32,7 +32,7 @@ func ParseMoment(text string, now time.Time) (time.Time, error) {
 		return t, fmt.Errorf("%q %w", text, err)
 	}
 	if t = t.Truncate(time.Second); t.After(now) {
-		return t, fmt.Errorf("%q is understood as %s, which is still to come; give the date, or the zone",
+		return t, fmt.Errorf("%q means %s, which is in the future; specify the date or time zone",
 			text, t.Format(Shown))
 	}
 	return t, nil
@@ -43,7 +43,7 @@ func parseSpelling(text string, now time.Time) (time.Time, error) {
 		return now, nil
 	}
 	if backupID.MatchString(text) {
-		return now, errors.New("is the ID of a backup; pass it as --backup")
+		return now, errors.New("is a backup ID; pass it with --backup")
 	}
 	if m := unixTime.FindStringSubmatch(text); m != nil {
 		seconds, err := strconv.ParseInt(m[1], 10, 64)

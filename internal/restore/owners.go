@@ -44,16 +44,16 @@ func (o *owners) add(ctx context.Context, i int, side *keycopy.Side, libraries m
 	}
 	for name, code := range libraries {
 		if first, seen := o.libraries[name]; seen && first.code != code {
-			return fmt.Errorf("%s and %s have different code for the function library %q; use files of the same time, "+
-				"or load the same version on every shard and save them again", o.parts[first.part].name, o.parts[i].name, name)
+			return fmt.Errorf("%s and %s have different code for the function library %q; use files saved at the same time, or load the "+
+				"same version on every shard and save them again", o.parts[first.part].name, o.parts[i].name, name)
 		}
 		o.libraries[name] = library{code, i}
 	}
 	return side.EachKey(ctx, func(k keycopy.Key) error {
 		hash := o.hash(k)
 		if first, seen := o.keys[hash]; seen && int(first) != i {
-			return fmt.Errorf("the key %s is in both %s and %s, so they are not different shards (a master and its replica, "+
-				"or dumps of different times?); name one file for each shard with --from", k, o.parts[first].name, o.parts[i].name)
+			return fmt.Errorf("the key %s is in both %s and %s, so they are not different shards (a master and its replica, or dumps "+
+				"from different times?); pass one file per shard with --from", k, o.parts[first].name, o.parts[i].name)
 		}
 		o.keys[hash] = int32(i)
 		return nil

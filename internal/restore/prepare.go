@@ -141,7 +141,7 @@ func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context)
 				r.parts[i] = nil
 			}
 		}
-		r.o.tell(fmt.Sprintf("beginning again once the group has its masters (%v)", err), 0)
+		r.o.tell(fmt.Sprintf("waiting for the group's masters, then starting again (%v)", err), 0)
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -158,7 +158,7 @@ func (r *Restore) open(ctx context.Context) (err error) {
 		}
 		for _, sh := range found {
 			if len(sh.Moving) > 0 {
-				return fmt.Errorf("slots %s are being moved; wait for the end of that (redfleet operations), or mend it: redfleet cluster repair", sh.Moving.Brief())
+				return fmt.Errorf("slots %s are migrating; wait for the migration to complete (redfleet operations), or run: redfleet cluster repair", sh.Moving.Brief())
 			}
 		}
 		if r.target, err = keycopy.OpenGroup(ctx, r.servers); err != nil {
@@ -216,7 +216,7 @@ func (r *Restore) check(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		r.o.tell("holding"+cmp.Or(r.source.of(i), " it")+" against the group", 0)
+		r.o.tell("checking"+cmp.Or(r.source.of(i), " the data")+" against the group", 0)
 		partial, err := l.Marked(ctx)
 		if err != nil {
 			return err

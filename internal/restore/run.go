@@ -25,7 +25,7 @@ var (
 	// ErrNotNamed means data would be lost, so nothing was changed.
 	ErrNotNamed = errors.New("the group has data that the restore would remove")
 	// ErrCut means the restore was interrupted after changing the group.
-	ErrCut = errors.New("the restore is not finished, and the group holds only a part of the data")
+	ErrCut = errors.New("the restore is incomplete, and the group has only part of the data")
 )
 
 // Result describes the group after a restore.
@@ -41,7 +41,7 @@ type Result struct {
 // data would be lost. An interrupted run leaves a marker in the group; run it again to finish.
 func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
 	began := false
-	mark := fmt.Sprintf("a restore of %s, begun at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
+	mark := fmt.Sprintf("a restore of %s, started at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
 	err = r.despiteFailovers(ctx, func(ctx context.Context) error {
 		if !began && !overwrite {
 			now, err := r.target.Held(ctx)

@@ -58,8 +58,8 @@ func (o Options) engines(ctx context.Context, like string) ([]engine.Engine, err
 		all = Installed(ctx)
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: the data is loaded by a server on this machine, and there is neither redis-server nor valkey-server "+
-			"in PATH or in %s; install one like %s", engine.ErrMissing, engine.UsualFolder, like)
+		return nil, fmt.Errorf("%w: loading the data requires redis-server or valkey-server on this host, in PATH or in %s; install a "+
+			"version close to %s", engine.ErrMissing, engine.UsualFolder, like)
 	}
 	slices.SortStableFunc(all, func(a, b engine.Engine) int {
 		return cmp.Or(cmp.Compare(distance(a, like), distance(b, like)), b.Version.Compare(a.Version))
@@ -165,7 +165,7 @@ func (s Source) of(part int) string {
 }
 
 // errCount means the key counts differ from the manifest.
-var errCount = errors.New("its keys are not those that were counted when it was taken")
+var errCount = errors.New("the key counts do not match the backup manifest")
 
 // loaded is a part in a scratch server.
 type loaded struct {
@@ -236,7 +236,7 @@ func (l *loaded) start(ctx context.Context, e engine.Engine, p part, progress fu
 func counted(c keycopy.Count, want backup.Shard) error {
 	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
 	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
-		return fmt.Errorf("%w: slots %s have %d keys, %d of them with an expiry, and its manifest says %d and %d",
+		return fmt.Errorf("%w: slots %s have %d keys, %d of them with an expiry; expected %d and %d",
 			errCount, want.Slots.Brief(), c.Keys, c.Expiring, want.Keys, want.Expiring)
 	}
 	return nil

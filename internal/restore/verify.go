@@ -39,10 +39,10 @@ func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backu
 		}
 		l, err := source.load(ctx, i, engines, o, func(*loaded) error { return nil })
 		if errors.Is(err, keycopy.ErrNewer) {
-			err = fmt.Errorf("%w; install %s on this machine", err, writer)
+			err = fmt.Errorf("%w; install %s on this host", err, writer)
 		}
 		if err != nil && !blames(err, writer) {
-			return backup.Proof{}, fmt.Errorf("%s could not be tried: %w", source.Name, err)
+			return backup.Proof{}, fmt.Errorf("%s could not be verified: %w", source.Name, err)
 		}
 		if err != nil {
 			proof.OK, proof.Problem = false, err.Error()
@@ -53,7 +53,7 @@ func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backu
 	}
 	proof.At = time.Now().UTC()
 	if err := repo.Prove(ctx, proof); err != nil {
-		return proof, fmt.Errorf("the proof of %s cannot be filed: %w", source.Name, err)
+		return proof, fmt.Errorf("cannot save the verification result of %s: %w", source.Name, err)
 	}
 	return proof, nil
 }

@@ -28,15 +28,15 @@ func Folder(path string, mode fs.FileMode) error {
 		}
 		return dir.Close()
 	} else if err != nil {
-		return &fs.PathError{Op: "make the folder", Path: path, Err: err}
+		return &fs.PathError{Op: "create directory", Path: path, Err: err}
 	}
 	var owner unix.Stat_t
 	if err := unix.Fstat(at, &owner); err != nil {
-		return &fs.PathError{Op: "look at the folder", Path: filepath.Dir(path), Err: err}
+		return &fs.PathError{Op: "stat directory", Path: filepath.Dir(path), Err: err}
 	}
 	if int(owner.Uid) != os.Geteuid() || int(owner.Gid) != os.Getegid() {
 		if err := unix.Fchownat(at, name, int(owner.Uid), int(owner.Gid), unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return &fs.PathError{Op: "give away the folder", Path: path, Err: err}
+			return &fs.PathError{Op: "chown directory", Path: path, Err: err}
 		}
 	}
 	return parent.Sync()

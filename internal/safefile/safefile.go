@@ -20,10 +20,11 @@ import (
 const maxSize = 16 << 20
 
 // ErrNotRegular means the path is not a regular file.
-var ErrNotRegular = errors.New("it is no regular file")
+var ErrNotRegular = errors.New("not a regular file")
 
 // ErrLink rejects a symlinked directory, which the parent's owner could point anywhere.
-var ErrLink = errors.New("is a symbolic link, which is not followed here: mount the disk there (mount --bind will do), or set data_dir in agent.toml")
+var ErrLink = errors.New("is a symbolic link, which redfleet does not follow: mount the disk there (for example with mount --bind), or " +
+	"set data_dir in agent.toml")
 
 // Open opens a file for reading. A symbolic link, a pipe and a device are refused
 // with ErrNotRegular; a file that is missing is fs.ErrNotExist.
@@ -78,7 +79,7 @@ func Read(path string) ([]byte, error) {
 			b = b[:len(b)+n]
 		}
 	}
-	return nil, fmt.Errorf("%s has more than %d bytes, which no configuration file has", path, maxSize)
+	return nil, fmt.Errorf("%s is larger than %d bytes, the limit for a configuration file", path, maxSize)
 }
 
 // Write replaces a file atomically and durably, with the directory's owner and group. The directory
@@ -108,7 +109,7 @@ func openFolder(path string) (*os.File, error) {
 		return nil, fmt.Errorf("%s %w", path, ErrLink)
 	}
 	if err != nil {
-		return nil, &fs.PathError{Op: "open the folder", Path: path, Err: err}
+		return nil, &fs.PathError{Op: "open directory", Path: path, Err: err}
 	}
 	return os.NewFile(uintptr(fd), path), nil
 }
@@ -117,7 +118,7 @@ func openFolder(path string) (*os.File, error) {
 func writeTemp(dir *os.File, content []byte, mode fs.FileMode) (string, error) {
 	var owner unix.Stat_t
 	if err := unix.Fstat(int(dir.Fd()), &owner); err != nil {
-		return "", &fs.PathError{Op: "look at the folder", Path: dir.Name(), Err: err}
+		return "", &fs.PathError{Op: "stat directory", Path: dir.Name(), Err: err}
 	}
 	name := ".redfleet-" + rand.Text()
 	path := filepath.Join(dir.Name(), name)

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNoData means a path holds no RDB or AOF files. It may be a backup store.
-var ErrNoData = errors.New("no RDB file and no append-only files")
+var ErrNoData = errors.New("no RDB or AOF files")
 
 // Files are the data files of one server. They are only read.
 type Files struct {
@@ -30,11 +30,11 @@ func listedBy(manifest string) (f Files, err error) {
 		return f, err
 	}
 	if len(f.all()) == 0 {
-		return f, fmt.Errorf("%s names no file to load", manifest)
+		return f, fmt.Errorf("%s lists no files to load", manifest)
 	}
 	for _, path := range f.all() {
 		if _, err := os.Stat(path); err != nil {
-			return f, fmt.Errorf("%s names a file that cannot be read: %w; copy the folder again while its server rewrites nothing", manifest, err)
+			return f, fmt.Errorf("%s lists a file that cannot be read: %w; copy the directory again while no AOF rewrite is running", manifest, err)
 		}
 	}
 	if strings.HasSuffix(f.Base, ".rdb") {

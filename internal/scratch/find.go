@@ -99,7 +99,7 @@ func (in *Input) findGiven(ctx context.Context, given string) ([]Files, error) {
 func (in *Input) warnOfNewerAOF(snapshot Files) {
 	names, dir := rdb.DefaultNames(), filepath.Dir(snapshot.Base)
 	if aofPart.MatchString(snapshot.Base) {
-		in.warn("%s is only the base of an AOF; name its directory to include the writes since", snapshot.Name)
+		in.warn("%s is only the base of an AOF; pass its directory to include later writes", snapshot.Name)
 		return
 	}
 	if filepath.Base(snapshot.Base) != names.RDB {
@@ -125,9 +125,9 @@ func (in *Input) warnUnused(unused, used Files) {
 
 func (in *Input) howToName(path string) string {
 	if in.isUnpacked(path) {
-		return "unpack it and name it with --from"
+		return "unpack it and pass it with --from"
 	}
-	return "name it with --from"
+	return "pass it with --from"
 }
 
 func (f Files) describe() string {
@@ -140,11 +140,11 @@ func (in *Input) find(ctx context.Context, at place) ([]Files, error) {
 	case err != nil:
 		return nil, err
 	case at.depth > maxDepth:
-		return nil, fmt.Errorf("%s is nested too deeply; unpack it and name the data files", at.name)
+		return nil, fmt.Errorf("%s is nested too deeply; unpack it and pass the data files", at.name)
 	case stat.IsDir():
 		return in.findInDirectory(ctx, at)
 	case strings.HasSuffix(plainName(at.path), ".incr.aof"):
-		return nil, fmt.Errorf("%s holds only the writes since a snapshot, and not the data: name its directory", at.name)
+		return nil, fmt.Errorf("%s contains only the writes since a snapshot; pass its directory instead", at.name)
 	case !stat.Mode().IsRegular() || isDescriptor(at.path):
 		return in.findPacked(ctx, at)
 	}
@@ -204,16 +204,16 @@ func (in *Input) findInDirectory(ctx context.Context, dir place) (shards []Files
 		return nil, err
 	}
 	if len(found.parts) > 0 {
-		return nil, fmt.Errorf("%s has files of an AOF directory (%s) and no manifest that can be read, which lists the "+
-			"files to load and their order: copy the directory again with its *.manifest, decompress its files, or name "+
-			"the base file to get the data without the writes since", dir.name, strings.Join(found.parts, ", "))
+		return nil, fmt.Errorf("%s has files of an AOF directory (%s) but no readable manifest, which lists the files to load and their "+
+			"order: copy the directory again with its *.manifest, decompress its files, or pass the base file to restore "+
+			"without the later writes", dir.name, strings.Join(found.parts, ", "))
 	}
 	if found.ofOneServer() {
 		in.warnSkipped(dir, slices.Concat(found.copies, found.nested))
 		return in.findNewest(ctx, dir, found)
 	}
 	if len(found.aofs) > 0 && len(found.snapshots) > 0 {
-		return nil, fmt.Errorf("%s has several RDB and AOF files (%s): name one for each shard with --from",
+		return nil, fmt.Errorf("%s has several RDB and AOF files (%s): pass one per shard with --from",
 			dir.name, strings.Join(slices.Concat(found.aofs, found.snapshots), ", "))
 	}
 	in.warnSkipped(dir, found.copies)
@@ -254,9 +254,9 @@ func (in *Input) findNewest(ctx context.Context, dir place, found listing) ([]Fi
 		files, err := in.find(ctx, dir.child(name))
 		switch {
 		case err == nil && len(files) > 1:
-			return nil, fmt.Errorf("%s has the data of several servers: name it with --from", dir.child(name).name)
+			return nil, fmt.Errorf("%s has the data of several servers: pass it with --from", dir.child(name).name)
 		case err != nil && i == 0 && len(names) > 1:
-			return nil, fmt.Errorf("%w; or name %s with --from", err, dir.child(names[len(names)-1]).name)
+			return nil, fmt.Errorf("%w; or pass %s with --from", err, dir.child(names[len(names)-1]).name)
 		case err != nil && i == 0:
 			return nil, err
 		case err != nil:

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrNoRoom means the host lacks memory or disk space.
-var ErrNoRoom = errors.New("this machine has no room for the data")
+var ErrNoRoom = errors.New("the data does not fit on this host")
 
 const (
 	prefix = "redfleet-scratch-"
@@ -50,7 +50,7 @@ func NewFolder(parent string) (*Folder, error) {
 	for attempt := 0; ; attempt++ {
 		path, err := os.MkdirTemp(parent, prefix)
 		if err != nil {
-			return nil, fmt.Errorf("make a folder for a scratch server: %w; set TMPDIR to a folder that can be written", err)
+			return nil, fmt.Errorf("cannot create a directory for the scratch server: %w; set TMPDIR to a writable directory", err)
 		}
 		// Until it is locked, another process may remove it as a leftover.
 		if f, err := hold(path); err == nil || attempt == 3 {
@@ -88,7 +88,7 @@ func (f *Folder) Fits(bytes int64) error {
 		return err
 	}
 	if free := int64(disk.Bavail) * disk.Frsize; bytes > free-reserve {
-		return fmt.Errorf("%w: its files take %s, and %s has %s free, of which %s are to stay so; set TMPDIR to a folder on a larger disk",
+		return fmt.Errorf("%w: the files need %s, and %s has %s free, of which %s is reserved; set TMPDIR to a directory on a larger disk",
 			ErrNoRoom, mib(bytes), filepath.Dir(f.Path), mib(free), mib(reserve))
 	}
 	return nil

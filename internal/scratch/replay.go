@@ -50,7 +50,7 @@ func (s *Server) replay(ctx context.Context, files []string, progress func(read 
 	err = s.poll(ctx, func(info map[string]string) (bool, error) {
 		progress(out.read.Load())
 		if info["master_link_status"] != "up" {
-			return false, fmt.Errorf("%w: %s closed the connection over which it received them: %s", ErrRefused, s.Engine, s.reason())
+			return false, fmt.Errorf("%w: %s closed the connection while replaying them: %s", ErrRefused, s.Engine, s.reason())
 		}
 		select {
 		case err := <-sent:

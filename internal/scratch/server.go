@@ -75,7 +75,7 @@ func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share 
 	}
 	head := headOf(base) // a base can be commands too
 	if free := freeMemory(); head.UsedMem > free {
-		return nil, fmt.Errorf("%w: it took %s of memory where it was written, and here %s can be spared; use a machine with more",
+		return nil, fmt.Errorf("%w: it used %s of memory on the source server, and %s is available here; use a host with more memory",
 			ErrNoRoom, mib(head.UsedMem), mib(free))
 	}
 	if base != "" && !isSnapshot(base) {
@@ -205,7 +205,7 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 		case <-time.After(lookEvery):
 		}
 		if freeMemory() < 0 {
-			return fmt.Errorf("%w: the memory ran short while it was loaded; use a machine with more", ErrNoRoom)
+			return fmt.Errorf("%w: memory ran low while loading it; use a host with more memory", ErrNoRoom)
 		}
 		info := s.info(ctx)
 		if info["loading"] == "" {
@@ -262,15 +262,15 @@ func (s *Server) refusal(head rdb.Aux) error {
 		return fmt.Errorf("%w: %s %s wrote it in format %d, which %s cannot read", keycopy.ErrNewer, writer, head.Server, head.Version, s.Engine)
 	}
 	if strings.Contains(reason, "Out Of Memory") {
-		return fmt.Errorf("%w: %s says: %s", ErrNoRoom, s.Engine, reason)
+		return fmt.Errorf("%w: %s reported: %s", ErrNoRoom, s.Engine, reason)
 	}
 	if reason == "" {
-		return fmt.Errorf("%s ended while it loaded the files: %w", s.Engine, s.exit)
+		return fmt.Errorf("%s exited while loading the files: %w", s.Engine, s.exit)
 	}
 	if head.Version != 0 && !head.Complete && strings.Contains(reason, "RDB") {
-		return fmt.Errorf("%w: the snapshot is torn, its end is missing; %s says: %s", ErrRefused, s.Engine, reason)
+		return fmt.Errorf("%w: the snapshot is truncated; %s reported: %s", ErrRefused, s.Engine, reason)
 	}
-	return fmt.Errorf("%w: %s says: %s", ErrRefused, s.Engine, reason)
+	return fmt.Errorf("%w: %s reported: %s", ErrRefused, s.Engine, reason)
 }
 
 // valkeyFormat is the first RDB version with the VALKEY magic.

@@ -19,10 +19,10 @@ const stampMark = "#TS:"
 func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 	head := headOf(f.Base)
 	if len(f.Increments) == 0 || f.Base != "" && head.Created.IsZero() {
-		return 0, 0, errors.New("only an append-only folder whose base is a snapshot can be cut at a time: leave --to out")
+		return 0, 0, errors.New("point-in-time recovery requires an AOF directory with an RDB base file; omit --to")
 	}
 	if head.Created.Unix() >= to.Unix() {
-		return 0, 0, fmt.Errorf("the files were last rewritten at %s, and lead only to seconds after that",
+		return 0, 0, fmt.Errorf("the files were last rewritten at %s, so only later times can be restored",
 			head.Created.In(to.Location()).Format(time.DateTime+" MST"))
 	}
 	for i, path := range f.Increments {
@@ -37,7 +37,8 @@ func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 	return len(f.Increments) - 1, -1, nil
 }
 
-var errUnstamped = errors.New("it has writes without time stamps, so it cannot be cut at that time: its server had no `aof-timestamp-enabled yes`; leave --to out")
+var errUnstamped = errors.New("it has writes without timestamps, so it cannot be restored to that time: the server ran without " +
+	"`aof-timestamp-enabled yes`; omit --to")
 
 // firstSince returns the offset of the first write at or after second, or -1. For a transaction
 // that spans the boundary, it returns the start.

@@ -159,10 +159,10 @@ func (x extractor) extractZip(content io.Reader) error {
 }
 
 func (x extractor) extractEntry(name string, info fs.FileInfo, link bool, content io.Reader) error {
-	const advice = "unpack the archive yourself and name the directory"
+	const advice = "unpack the archive manually and pass the directory"
 	switch {
 	case !filepath.IsLocal(name):
-		return fmt.Errorf("it contains the path %q, which leads outside the archive; %s", name, advice)
+		return fmt.Errorf("it contains the path %q, which points outside the archive; %s", name, advice)
 	case link || info.Mode()&fs.ModeSymlink != 0:
 		return fmt.Errorf("it contains the link %q; %s", name, advice)
 	case !info.Mode().IsRegular():

@@ -41,18 +41,18 @@ func (f *folder) check(context.Context) error {
 	info, err := os.Stat(f.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("there is no folder %s; mount its disk, or make it for a new store", f.root)
+		return fmt.Errorf("directory %s does not exist; mount its disk, or create it for a new store", f.root)
 	case err != nil:
 		return advise(err)
 	case !info.IsDir():
-		return fmt.Errorf("%s is a file; name a folder", f.root)
+		return fmt.Errorf("%s is a file; specify a directory", f.root)
 	}
 	if point := unmounted(f.fstab, f.root); point != "" {
-		return fmt.Errorf("%s has a disk for %s, and none is mounted there; run `mount %s`", f.fstab, point, point)
+		return fmt.Errorf("%s lists %s, but it is not mounted; run `mount %s`", f.fstab, point, point)
 	}
 	point := mountPoint(f.root, info)
 	if f.once.Do(func() { f.point = point }); len(point) < len(f.point) {
-		return fmt.Errorf("nothing is mounted at %s any more; mount its disk again", f.point)
+		return fmt.Errorf("%s is no longer mounted; mount it again", f.point)
 	}
 	return nil
 }
@@ -100,9 +100,9 @@ func unmounted(fstab, dir string) string {
 func advise(err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return fmt.Errorf("%w; make room there, or keep fewer backups", err)
+		return fmt.Errorf("%w; free up disk space, or keep fewer backups", err)
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
-		return fmt.Errorf("%w; let this user read and write the folder (for a coordinator see docs/guides/backup.md)", err)
+		return fmt.Errorf("%w; give this user read and write access to the directory (for a coordinator, see docs/guides/backup.md)", err)
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func Open(ctx context.Context, where string, access Access) (Store, error) {
 		s.place, err = newRemote(address, access)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the store %s: %w", s.name, err)
+		return nil, fmt.Errorf("store %s: %w", s.name, err)
 	}
 	if err := s.run(ctx, "open", func(ctx context.Context, _ *pulse) error { return s.place.check(ctx) }); err != nil {
 		_ = s.Close()

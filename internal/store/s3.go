@@ -63,18 +63,18 @@ func s3Credentials(file string) (_ *credentials.Credentials, from string, _ erro
 		profile = cmp.Or(os.Getenv("AWS_PROFILE"), profile)
 		file = cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join("/", os.Getenv("HOME"), ".aws", "credentials"))
 		if _, err := os.Stat(file); err != nil { //nolint:gosec // the user's own
-			return nil, "", fmt.Errorf("there are no credentials for S3; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or write %s, "+
-				"or for a coordinator name s3_credentials_file under [backup] in its file", file)
+			return nil, "", fmt.Errorf("no S3 credentials found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or create %s; for a "+
+				"coordinator, set s3_credentials_file under [backup] in coordinator.toml", file)
 		}
 	}
 	text, err := textfile.Read(file)
 	if err != nil {
-		return nil, "", fmt.Errorf("the credentials for S3: %w", err)
+		return nil, "", fmt.Errorf("reading the S3 credentials: %w", err)
 	}
 	keys := section(string(text), profile)
 	id, key := keys["aws_access_key_id"], keys["aws_secret_access_key"]
 	if id == "" || key == "" {
-		return nil, "", fmt.Errorf("%s has no keys under [%s]; write the lines aws_access_key_id = … and aws_secret_access_key = … there", file, profile)
+		return nil, "", fmt.Errorf("%s has no keys under [%s]; add the lines aws_access_key_id = … and aws_secret_access_key = …", file, profile)
 	}
 	return credentials.NewStaticV4(id, key, keys["aws_session_token"]), file, nil
 }
@@ -106,9 +106,9 @@ func (b *bucket) advise(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &certificate):
-		return fmt.Errorf("%w; add the store's CA to this machine's certificates, or name it in SSL_CERT_FILE", err)
+		return fmt.Errorf("%w; add the store's CA to this host's trusted certificates, or set SSL_CERT_FILE", err)
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return fmt.Errorf("%w; write http:// before the endpoint", err)
+		return fmt.Errorf("%w; use http:// in the endpoint", err)
 	case request != nil, unreachable(err):
 		return fmt.Errorf("%w; %s", err, seeMachine)
 	case !errors.As(err, &said):
@@ -120,18 +120,18 @@ func (b *bucket) advise(err error) error {
 	case "InvalidObjectState":
 		return ErrArchived
 	case "NoSuchBucket":
-		return fmt.Errorf("there is no bucket %s; correct its name, or make it for a new store", b.name)
+		return fmt.Errorf("bucket %s does not exist; check the name, or create it for a new store", b.name)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
-		return fmt.Errorf("the credentials are refused (%s); correct those in %s", said.Code, b.login)
+		return fmt.Errorf("the credentials were rejected (%s); check %s", said.Code, b.login)
 	case "AccessDenied":
-		return fmt.Errorf("access is denied; see that the credentials in %s are right, and may list, read, write and delete in the bucket", b.login)
+		return fmt.Errorf("access denied; check that the credentials in %s are correct and have list, read, write and delete permissions on the bucket", b.login)
 	case "RequestTimeTooSkewed":
-		return errors.New("this machine's clock and the store's are too far apart; set them")
+		return errors.New("the clocks of this host and the store are too far apart; synchronize them")
 	}
 	if said.StatusCode >= http.StatusInternalServerError || strings.Contains(said.Code, "Quota") {
-		return fmt.Errorf("the server fails (%s: %w); see whether it has room, and its log", said.Code, err)
+		return fmt.Errorf("server error (%s: %w); check the server's free space and log", said.Code, err)
 	}
-	return fmt.Errorf("the server refuses (%s: %w); see that endpoint and region are right", said.Code, err)
+	return fmt.Errorf("the server rejected the request (%s: %w); check the endpoint and region", said.Code, err)
 }
 
 // check lists the prefix. Unlike HEAD, this works with credentials restricted to a prefix and

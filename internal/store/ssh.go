@@ -54,7 +54,7 @@ func (r *remote) connect(ctx context.Context) (*link, error) {
 	client, err := sftp.NewClient(conn)
 	if err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("%w; see that the host's sshd has the subsystem sftp", err)
+		return nil, fmt.Errorf("%w; check that sshd on the host has the sftp subsystem enabled", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,19 +94,19 @@ func (r *remote) with(ctx context.Context, f func(*link) error) error {
 	info, err := l.Stat(r.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && !info.IsDir():
-		return fmt.Errorf("the host has no folder %s; mount its disk, or make it for a new store", r.root)
+		return fmt.Errorf("directory %s does not exist on the host; mount its disk, or create it for a new store", r.root)
 	case err == nil:
 		err = f(l)
 	}
 	var status *sftp.StatusError
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("%w; let the user %s read and write the folder", err, r.login.user)
+		return fmt.Errorf("%w; give user %s read and write access to the directory", err, r.login.user)
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost), unreachable(err):
 		r.drop(l)
 		return fmt.Errorf("the connection was lost (%v); %s", err, seeMachine) //nolint:errorlint // this EOF is no end of an object
 	case errors.As(err, &status): // SFTP has no status code for a full disk
-		return fmt.Errorf("%w; the host's disk may be full: make room there, or keep fewer backups", err)
+		return fmt.Errorf("%w; the host's disk may be full: free up disk space, or keep fewer backups", err)
 	}
 	return err
 }

@@ -43,8 +43,8 @@ func newLogin(user, host string, access Access) (login, error) {
 		}
 	}
 	if l.agent = os.Getenv("SSH_AUTH_SOCK"); l.agent == "" && len(l.keys) == 0 {
-		return l, fmt.Errorf("there is no ssh agent, and no key without a passphrase in %s; run ssh-add or ssh-keygen, "+
-			"or for a coordinator name ssh_key_file under [backup] in its file", home)
+		return l, fmt.Errorf("found no SSH agent and no key without a passphrase in %s; run ssh-add or ssh-keygen; for a coordinator, "+
+			"set ssh_key_file under [backup] in coordinator.toml", home)
 	}
 	return l, nil
 }
@@ -52,11 +52,11 @@ func newLogin(user, host string, access Access) (login, error) {
 func readKey(file string) (ssh.Signer, error) {
 	text, err := os.ReadFile(file) //nolint:gosec // the user's own
 	if err != nil {
-		return nil, fmt.Errorf("the key for ssh: %w", err)
+		return nil, fmt.Errorf("reading the SSH key: %w", err)
 	}
 	key, err := ssh.ParsePrivateKey(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no private key without a passphrase; make one with: ssh-keygen -t ed25519 -N '' -f FILE", file)
+		return nil, fmt.Errorf("%s is not a private key, or has a passphrase; generate a key with: ssh-keygen -t ed25519 -N '' -f FILE", file)
 	}
 	return key, nil
 }
@@ -67,7 +67,7 @@ func (l login) dial(ctx context.Context) (*ssh.Client, error) {
 		return errors.Is(err, os.ErrNotExist)
 	})...)
 	if err != nil {
-		return nil, fmt.Errorf("the known hosts: %w", err)
+		return nil, fmt.Errorf("reading known hosts: %w", err)
 	}
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", l.host)
@@ -117,12 +117,12 @@ func (l login) advise(err error) error {
 	host, port, _ := net.SplitHostPort(l.host)
 	switch {
 	case errors.As(err, &refusal) && len(refusal.Want) == 0:
-		return fmt.Errorf("the host's key is not known; add it, and compare its fingerprint: ssh-keyscan -p %s %s >>%s", port, host, l.knownHosts[0])
+		return fmt.Errorf("unknown host key; add it and verify its fingerprint: ssh-keyscan -p %s %s >>%s", port, host, l.knownHosts[0])
 	case errors.As(err, &refusal):
-		return fmt.Errorf("the host's key is not the one in line %d of %s, so this may be another machine; where it was set up anew, replace that line",
+		return fmt.Errorf("the host key does not match line %d of %s, so this may be a different host; if the host was reinstalled, replace that line",
 			refusal.Want[0].Line, refusal.Want[0].Filename)
 	case strings.Contains(err.Error(), "unable to authenticate"):
-		return fmt.Errorf("the host refuses the key; add its public half to authorized_keys of the user %s there", l.user)
+		return fmt.Errorf("the host rejected the SSH key; add the public key to authorized_keys of user %s on that host", l.user)
 	case unreachable(err):
 		return fmt.Errorf("%w; %s", err, seeMachine)
 	}

@@ -33,9 +33,9 @@ type watched struct {
 	patience time.Duration
 }
 
-var errSilent = errors.New("no answer")
+var errSilent = errors.New("no response")
 
-const seeMachine = "see whether the store's machine runs and can be reached"
+const seeMachine = "check that the store's host is running and reachable"
 
 // pulse is the inactivity timer of one call.
 type pulse struct {
@@ -71,7 +71,7 @@ func (s *watched) await(ctx context.Context, what string, f func() error) error 
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return fmt.Errorf("the store %s: %s: %w", s.name, what, err)
+	return fmt.Errorf("store %s: %s: %w", s.name, what, err)
 }
 
 func (s *watched) run(ctx context.Context, what string, f func(context.Context, *pulse) error) error {
@@ -82,7 +82,7 @@ func (s *watched) run(ctx context.Context, what string, f func(context.Context, 
 
 func (s *watched) valid(name string) error {
 	if !fs.ValidPath(name) || name == "." || strings.Contains("/"+name, "/"+tempPrefix) {
-		return fmt.Errorf("the store %s: %q is no name for an object", s.name, name)
+		return fmt.Errorf("store %s: invalid object name %q", s.name, name)
 	}
 	return nil
 }
@@ -130,13 +130,13 @@ func (r *source) Read(b []byte) (int, error) {
 	}
 	switch {
 	case r.left < 0:
-		return 0, errors.New("there is more to write than was announced")
+		return 0, errors.New("the content is longer than its declared size")
 	case err == nil:
 		return n, nil
 	case !errors.Is(err, io.EOF):
 		return 0, err
 	case r.left > 0:
-		return 0, fmt.Errorf("what is to be written ends %d bytes too soon", r.left)
+		return 0, fmt.Errorf("the content is %d bytes shorter than its declared size", r.left)
 	}
 	return n, io.EOF
 }

@@ -37,7 +37,7 @@ func ReadRegular(path string, max int64, allowed func(fs.FileInfo) error) ([]byt
 	// Without O_NONBLOCK, opening a pipe with no writer blocks forever.
 	b, err := readAll(path, os.O_RDONLY|syscall.O_NONBLOCK, max, func(info fs.FileInfo) error {
 		if !info.Mode().IsRegular() {
-			return fmt.Errorf("%s is no regular file", path)
+			return fmt.Errorf("%s is not a regular file", path)
 		}
 		return allowed(info)
 	})
@@ -66,7 +66,7 @@ func readAll(path string, flag int, max int64, allowed func(fs.FileInfo) error) 
 		return nil, err
 	}
 	if info.IsDir() {
-		return nil, fmt.Errorf("%s is a folder; name a file", path)
+		return nil, fmt.Errorf("%s is a directory; specify a file", path)
 	}
 	if allowed != nil {
 		if err := allowed(info); err != nil {
@@ -78,7 +78,7 @@ func readAll(path string, flag int, max int64, allowed func(fs.FileInfo) error) 
 		return nil, err
 	}
 	if int64(len(b)) > max {
-		return nil, fmt.Errorf("%s is larger than %d bytes, the most that is read of such a file", path, max)
+		return nil, fmt.Errorf("%s is larger than %d bytes, the limit for this kind of file", path, max)
 	}
 	return b, nil
 }

@@ -17,9 +17,9 @@ var (
 )
 
 var (
-	errUTF32  = errors.New("is written in UTF-32; save it as UTF-8")
-	errNoMark = errors.New("looks like UTF-16 without its byte-order mark, so what it says cannot be known; save it as UTF-8")
-	errCut    = errors.New("begins as UTF-16 and goes on as something else; save it as UTF-8")
+	errUTF32  = errors.New("is encoded in UTF-32; save it as UTF-8")
+	errNoMark = errors.New("looks like UTF-16 without a byte-order mark, and cannot be decoded reliably; save it as UTF-8")
+	errCut    = errors.New("starts as UTF-16 but is not valid UTF-16 throughout; save it as UTF-8")
 )
 
 // Text converts b to UTF-8 without a byte-order mark, since Notepad and PowerShell add a mark or

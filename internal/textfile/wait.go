@@ -8,7 +8,7 @@ import (
 )
 
 // ErrInterrupted indicates that a signal arrived while waiting for input.
-var ErrInterrupted = errors.New("interrupted while it waited for input")
+var ErrInterrupted = errors.New("interrupted while waiting for input")
 
 // Waiting runs a blocking read, and abandons it with ErrInterrupted on a termination signal. This
 // is needed because reads from terminals and pipes ignore contexts, and redfleet catches these

@@ -18,19 +18,19 @@ func adopted(a fleet.AdoptedStatus, s Style) string {
 	if len(a.Shared) == 0 {
 		return moved(a, s)
 	}
-	return moved(a, s) + "\n  " + s.warn(health.Count(len(a.Shared), "shared sentinel")+" still voting") + s.dim("; once no client asks them: redfleet adopt --leave-shared")
+	return moved(a, s) + "\n  " + s.warn(health.Count(len(a.Shared), "shared sentinel")+" still voting") + s.dim("; once no client uses them, run: redfleet adopt --leave-shared")
 }
 
 func moved(a fleet.AdoptedStatus, s Style) string {
 	if len(a.Waiting) == 0 {
-		return s.dim(fmt.Sprintf("adopted: all %d instances have moved to redfleet's units", a.Of))
+		return s.dim(fmt.Sprintf("adopted: all %d instances have moved to redfleet units", a.Of))
 	}
 	var still []string
 	for _, w := range a.Waiting {
 		still = append(still, w.Unit+" on "+w.Node)
 	}
 	return s.warn(fmt.Sprintf("adopted: %d of %d have moved", a.Moved, a.Of)) +
-		s.dim("; at their next restart: "+strings.Join(still, ", "))
+		s.dim("; moving at their next restart: "+strings.Join(still, ", "))
 }
 
 // Adoption writes the instances of an unmanaged group and the effects of adopting it.
@@ -50,10 +50,10 @@ func Survey(w io.Writer, all adopt.Survey, s Style) error {
 		fmt.Fprintln(w)
 	}
 	for _, text := range all.Others {
-		fmt.Fprintln(w, s.warn("left as it is:"), text)
+		fmt.Fprintln(w, s.warn("skipped:"), text)
 	}
 	if len(all.Adopted) > 0 {
-		fmt.Fprintln(w, "adopted already:", strings.Join(all.Adopted, ", "))
+		fmt.Fprintln(w, "already adopted:", strings.Join(all.Adopted, ", "))
 	}
 	return adopting(w, all.Groups)
 }
@@ -70,7 +70,7 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 		}
 		t.AppendRow(table.Row{string(i.Kind), role, i.Node, i.Addr.String(), i.Unit, i.Conf, i.Dir, i.Engine + " " + i.Version})
 	}
-	what := fmt.Sprintf("which its sentinels watch as %q", f.MasterName)
+	what := fmt.Sprintf("monitored by its sentinels as %q", f.MasterName)
 	if f.Spec.Topology == fleet.Cluster {
 		what = "a cluster"
 	}
@@ -87,7 +87,7 @@ func finding(w io.Writer, f adopt.Finding, s Style) error {
 		}
 	}
 	if f.Adoption.Shared != nil && len(f.Refused) == 0 {
-		fmt.Fprintf(&lines, "it gets sentinels of its own on port %d, which all its machines and clients have to reach\n", f.Spec.Sentinel.Port)
+		fmt.Fprintf(&lines, "the group gets dedicated sentinels on port %d, which all its nodes and clients must be able to reach\n", f.Spec.Sentinel.Port)
 	}
 	for _, text := range f.Warnings {
 		fmt.Fprintln(&lines, s.warn("warning:"), text)
@@ -109,8 +109,8 @@ func adopting(w io.Writer, found []adopt.Finding) error {
 		}
 		if groups = append(groups, GroupTOML(f.Spec)); f.Adoption.Shared != nil {
 			shared = `
-The shared sentinels stay yours, and go on answering clients and voting together with a group's own, until you say
-that no client needs them: redfleet adopt --leave-shared.
+The shared sentinels remain unmanaged. They keep serving clients and vote together with each group's own sentinels.
+Once no client needs them, run: redfleet adopt --leave-shared.
 `
 		}
 	}
@@ -118,9 +118,9 @@ that no client needs them: redfleet adopt --leave-shared.
 		return nil
 	}
 	_, err := fmt.Fprintf(w, `
-Adopting restarts nothing, changes none of these files, and sends the servers no command that changes anything.
-On each machine it writes a drop-in for these units: at its next start, whoever asks for it, an instance moves to
-redfleet's own unit. Its data is renamed into redfleet's folder, its configuration copied there.
+Adoption restarts nothing, changes none of these files, and sends the servers only read-only commands.
+It writes a drop-in for these units on each node. The next time an instance starts, for any reason, it moves to a
+redfleet unit: its data is moved to the redfleet directory, and its configuration is copied there.
 %s
 For your spec file:
 

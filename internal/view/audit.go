@@ -15,10 +15,10 @@ import (
 // Audit writes the audit log, oldest first. It marks entries that no coordinator witnessed.
 func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) error {
 	if len(entries) == 0 {
-		_, err := fmt.Fprintln(w, "the audit log has no such entry")
+		_, err := fmt.Fprintln(w, "no matching audit log entries")
 		return err
 	}
-	t, told := newTable(s, "when", "who", "from", "by", "what"), false
+	t, told := newTable(s, "when", "who", "from", "via", "what"), false
 	for _, a := range entries {
 		what, via := s.bold(plainText(a.Command())), plainText(a.Via)
 		if a.Plan != "" {
@@ -38,7 +38,7 @@ func Audit(w io.Writer, entries []fleet.Audit, zone *time.Location, s Style) err
 	if err := write(w, "", t); err != nil || !told {
 		return err
 	}
-	_, err := fmt.Fprintln(w, s.dim("* as the command has told it; no coordinator has seen it"))
+	_, err := fmt.Fprintln(w, s.dim("* reported by the command itself; not verified by a coordinator"))
 	return err
 }
 

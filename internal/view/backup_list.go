@@ -18,7 +18,7 @@ func Backup(w io.Writer, m backup.Manifest, store string, took time.Duration) er
 		sources = append(sources, s.Source.String())
 	}
 	stored, plain := m.Size()
-	_, err := fmt.Fprintf(w, "backup %s of %s/%s is in %s, after %s\n  %s as of %s, %s (%s unpacked), from %s\n", m.ID, m.Fleet, m.Group, store, Age(took),
+	_, err := fmt.Fprintf(w, "backup %s of %s/%s saved to %s in %s\n  %s as of %s, %s (%s uncompressed), from %s\n", m.ID, m.Fleet, m.Group, store, Age(took),
 		counted(int(m.Keys()), "key"), m.At.Format(time.RFC3339), Bytes(stored), Bytes(plain), strings.Join(sources, ", "))
 	return err
 }
@@ -29,10 +29,10 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 		_, err := fmt.Fprintf(w, "%s has no backup of %s\n", store, group)
 		return err
 	}
-	t := newTable(s, "backup", "moment", "age", "keys", "shards", "size", "engine", "state")
+	t := newTable(s, "backup", "time", "age", "keys", "shards", "size", "engine", "state")
 	var problems []string
 	for _, e := range l.Backups {
-		row := table.Row{e.ID, e.At.Format(time.RFC3339), Age(now.Sub(e.At)), "", "", Bytes(e.Size), "", "not proven"}
+		row := table.Row{e.ID, e.At.Format(time.RFC3339), Age(now.Sub(e.At)), "", "", Bytes(e.Size), "", "not verified"}
 		if m := e.Manifest; m != nil {
 			row[3], row[4], row[6] = fmt.Sprint(m.Keys()), fmt.Sprint(len(m.Shards)), m.Shards[0].Engine+" "+m.Shards[0].Version
 		}
@@ -40,11 +40,11 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 		case e.Problem != "":
 			row[7], problems = s.bad("unusable"), append(problems, e.Problem)
 		case e.ProofProblem != "":
-			row[7], problems = s.warn("proof unreadable"), append(problems, e.ProofProblem)
+			row[7], problems = s.warn("verification unreadable"), append(problems, e.ProofProblem)
 		case e.Proven():
-			row[7] = s.good("proven " + Age(now.Sub(e.Proof.At)) + " ago")
+			row[7] = s.good("verified " + Age(now.Sub(e.Proof.At)) + " ago")
 		case e.Proof != nil:
-			row[7], problems = s.bad("proof failed"), append(problems, e.ID+": "+e.Proof.Problem)
+			row[7], problems = s.bad("verification failed"), append(problems, e.ID+": "+e.Proof.Problem)
 		}
 		t.AppendRow(row)
 	}
@@ -53,7 +53,7 @@ func Backups(w io.Writer, group, store string, l backup.Listing, now time.Time, 
 	}
 	lines := append([]string{fmt.Sprintf("%s in %s", s.bold(group), store), t.Render()}, problems...)
 	if len(l.Windows) == 0 {
-		return writeLines(w, "", strings.Join(append(lines, "", "no log goes on from these: each restores its own moment only"), "\n"))
+		return writeLines(w, "", strings.Join(append(lines, "", "no backup log follows these backups, so point-in-time recovery is not available"), "\n"))
 	}
 	heading := "the log (" + Bytes(l.LogSize) + ") restores each second of this range"
 	if len(l.Gaps) > 0 {

@@ -15,20 +15,20 @@ func backupStatus(b fleet.BackupStatus, s Style) string {
 	var said []string
 	switch {
 	case b.Since.IsZero():
-		said = append(said, "no coordinator has looked into the store yet")
+		said = append(said, "no coordinator has checked the store yet")
 	case b.Last == nil:
 		said = append(said, "none known")
 	case b.Proven == nil:
-		said = append(said, "last "+ago(b.Last.At), "none proven")
+		said = append(said, "last "+ago(b.Last.At), "none verified")
 	case b.Proven.ID == b.Last.ID:
-		said = append(said, "last "+ago(b.Last.At), "proven")
+		said = append(said, "last "+ago(b.Last.At), "verified")
 	default:
-		said = append(said, "last "+ago(b.Last.At), "last proven one "+ago(b.Proven.At))
+		said = append(said, "last "+ago(b.Last.At), "last verified backup "+ago(b.Proven.At))
 	}
 	if b.Followed {
-		said = append(said, "the log is followed")
+		said = append(said, "log streaming")
 	} else if !b.LogUntil.IsZero() {
-		said = append(said, s.warn("the log stopped "+ago(b.LogUntil)))
+		said = append(said, s.warn("log stopped "+ago(b.LogUntil)))
 	}
 	schedule := "no schedule"
 	if b.Every > 0 {

@@ -16,11 +16,11 @@ func certificates(all []fleet.CertificateStatus, s Style) string {
 	var lines []string
 	for _, c := range all {
 		if c.Soon {
-			lines = append(lines, s.warn("a certificate ends soon")+": that of "+certificateOf(c)+", at "+utc(c.Ends))
+			lines = append(lines, s.warn("certificate expires soon")+": "+certificateOf(c)+", at "+utc(c.Ends))
 		}
 	}
 	if len(lines) == 0 {
-		return s.dim("certificates: the first to end is that of " + certificateOf(all[0]) + ", at " + utc(all[0].Ends))
+		return s.dim("certificates: next to expire is " + certificateOf(all[0]) + ", at " + utc(all[0].Ends))
 	}
 	return strings.Join(lines, "\n  ")
 }
@@ -28,9 +28,9 @@ func certificates(all []fleet.CertificateStatus, s Style) string {
 func certificateOf(c fleet.CertificateStatus) string {
 	switch c.Of {
 	case fleet.OfAuthority:
-		return "the fleet's CA, or of the group's issuer"
+		return "the fleet CA or the group issuer"
 	case fleet.OfClient:
-		return "the client " + c.Name
+		return "client " + c.Name
 	}
 	return c.Name
 }
@@ -40,16 +40,16 @@ func utc(t time.Time) string { return t.UTC().Format("2006-01-02 15:04") + " UTC
 // Clients writes the certificates that were issued for a group's clients.
 func Clients(w io.Writer, group string, all []fleet.ClientCertificate, now time.Time, s Style) error {
 	if len(all) == 0 {
-		_, err := fmt.Fprintf(w, "group %s has no certificate of a client; make one: redfleet tls issue %s NAME\n", group, group)
+		_, err := fmt.Fprintf(w, "group %s has no client certificates; to create one, run: redfleet tls issue %s NAME\n", group, group)
 		return err
 	}
-	t := newTable(s, "name", "id", "ends", "state")
+	t := newTable(s, "name", "id", "expires", "state")
 	for _, c := range all {
 		state := s.good("valid")
 		if !c.Revoked.IsZero() {
 			state = s.bad("revoked") + " at " + utc(c.Revoked)
 		} else if now.After(c.Ends) {
-			state = s.bad("ended")
+			state = s.bad("expired")
 		}
 		t.AppendRow(table.Row{c.Name, c.ID, utc(c.Ends), state})
 	}

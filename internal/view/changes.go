@@ -25,9 +25,9 @@ func Changes(w io.Writer, p change.Saved, s Style) error {
 
 func changeLines(w io.Writer, p change.Saved, s Style) error {
 	if len(p.Lines) == 0 {
-		said := "has this spec already; nothing to change"
+		said := "already has this spec; nothing to change"
 		if p.Changes {
-			said = "gets this spec; no group changes"
+			said = "will use this spec; no group changes"
 		}
 		_, err := fmt.Fprintf(w, "fleet %s %s\n", s.bold(p.Fleet), said)
 		return err
@@ -74,7 +74,7 @@ func Diff(w io.Writer, lines []change.Line, s Style) error {
 
 // Revisions writes the spec revisions and their changes, oldest first.
 func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s Style) error {
-	t := newTable(s, "revision", "when", "who", "by", "what")
+	t := newTable(s, "revision", "when", "who", "command", "what")
 	wrap(t, reasonWidth, 5)
 	for _, r := range list {
 		when := ""

@@ -21,14 +21,14 @@ func Verdict(w io.Writer, v verdict.Verdict, s Style) error {
 	for _, c := range v.Checks {
 		t.AppendRow(table.Row{c.Name, orDash(c.Group), result(c, s), Age(seconds(c.AgeS)), c.Seen})
 		if !c.OK {
-			t.AppendRow(table.Row{"", "", "", "", s.dim("wanted: " + c.Want)})
+			t.AppendRow(table.Row{"", "", "", "", s.dim("expected: " + c.Want)})
 		}
 	}
 	if err := write(w, "", t); err != nil {
 		return err
 	}
 	failed := v.Failed()
-	sum := s.good(fmt.Sprintf("all %d checks hold", len(v.Checks)))
+	sum := s.good(fmt.Sprintf("all %d checks passed", len(v.Checks)))
 	if len(failed) > 0 {
 		sum = s.bad(fmt.Sprintf("%d of %d checks failed", len(failed), len(v.Checks)))
 	}

@@ -14,12 +14,12 @@ func byHand(w io.Writer, all []change.ByHand, s Style) error {
 	if len(all) == 0 {
 		return nil
 	}
-	t := newTable(s, "group", "node", "of", "setting", "is", "should be", "then")
+	t := newTable(s, "group", "node", "kind", "setting", "actual", "expected", "action")
 	wrap(t, reasonWidth, 7)
 	for _, h := range all {
 		t.AppendRow(table.Row{h.Group, h.Node, h.Kind, h.Name, orDash(h.Is), orDash(h.Want), h.Then})
 	}
-	if _, err := fmt.Fprintln(w, s.warn("changed by hand")); err != nil {
+	if _, err := fmt.Fprintln(w, s.warn("changed manually")); err != nil {
 		return err
 	}
 	return write(w, "  ", t)

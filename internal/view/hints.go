@@ -17,7 +17,7 @@ func Hints(list []Hint, s Style) string {
 		words = max(words, utf8.RuneCountInString(h.What))
 	}
 	var b strings.Builder
-	b.WriteString(s.dim("try next"))
+	b.WriteString(s.dim("next steps"))
 	for _, h := range list {
 		if beside := width + words + len("     # "); s.Width > 0 && beside > s.Width {
 			b.WriteString("\n  " + s.dim("# "+h.What) + "\n  " + h.Command)

@@ -17,7 +17,7 @@ const besideTarget = 110
 
 // History writes a table of each fault's impact on clients, followed by any violations.
 func History(w io.Writer, r history.Result, s Style) error {
-	t := newTable(s, "no.", "fault", "target", "took", "no master", "acked", "failed", "lost", "two masters", "after cut", "stale", "refused", "restarts", "remark")
+	t := newTable(s, "no.", "fault", "target", "took", "no master", "acked", "failed", "lost", "two masters", "isolated", "stale", "refused", "restarts", "remark")
 	wrap(t, s.room(besideTarget), 14)
 	for _, row := range r.Rows {
 		t.AppendRow(historyRow(row, s))
@@ -46,7 +46,7 @@ func historyRow(row history.Row, s Style) table.Row {
 		if f.Whole > 0 {
 			took = f.Whole - f.Start
 		} else if remark == "" {
-			remark = "not whole"
+			remark = "not recovered"
 		}
 		if remark != "" {
 			remarks = append(remarks, remark)

@@ -24,8 +24,8 @@ func HistoryKinds(w io.Writer, r history.Result, s Style) error {
 		}
 	}
 	groups := slices.Sorted(maps.Keys(names))
-	header := []string{"fault", "n", "whole after", "waited lost"}
-	for _, what := range []string{"lost", "two masters ms", "after cut ms"} {
+	header := []string{"fault", "n", "recovery time", "lost with WAIT"}
+	for _, what := range []string{"lost", "two masters ms", "isolated ms"} {
 		for _, g := range groups {
 			header = append(header, what+", "+g)
 		}

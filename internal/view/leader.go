@@ -10,14 +10,14 @@ import (
 // Leader writes a warning if there is no leading coordinator or the coordinators are halted.
 func Leader(w io.Writer, st verdict.Status, s Style) error {
 	if st.Halted != "" {
-		if _, err := fmt.Fprintln(w, "\n"+s.warn("the coordinators write nothing")+": "+st.Halted); err != nil {
+		if _, err := fmt.Fprintln(w, "\n"+s.warn("the coordinators are halted")+": "+st.Halted); err != nil {
 			return err
 		}
 	}
 	if st.Leader == nil || *st.Leader != "" {
 		return nil
 	}
-	_, err := fmt.Fprintln(w, "\n"+s.warn("no coordinator leads")+": what runs goes on and fails over; nothing new is formed, and no "+
-		"operation goes on, until one does")
+	_, err := fmt.Fprintln(w, "\n"+s.warn("no coordinator is leader")+": running groups still serve and fail over, but new groups and "+
+		"operations wait for a leader")
 	return err
 }

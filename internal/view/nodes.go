@@ -14,10 +14,10 @@ import (
 // Nodes writes a table of the nodes and their instances.
 func Nodes(w io.Writer, doc verdict.Nodes, s Style) error {
 	if len(doc.Nodes) == 0 {
-		_, err := fmt.Fprintf(w, "fleet %s has no node yet; a machine is added with: redfleet join --key FILE\n", s.bold(doc.Fleet))
+		_, err := fmt.Fprintf(w, "fleet %s has no nodes yet; add one with: redfleet join --key FILE\n", s.bold(doc.Fleet))
 		return err
 	}
-	t := newTable(s, "node", "address", "zone", "engine", "agent", "runs")
+	t := newTable(s, "node", "address", "zone", "engine", "agent", "instances")
 	for _, n := range doc.Nodes {
 		agent := s.either(n.OK, "ok")
 		if !n.OK {

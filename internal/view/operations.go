@@ -27,12 +27,12 @@ func Operations(w io.Writer, l operation.List, zone *time.Location, s Style) err
 		if err := writeLines(w, "", said); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintln(w, s.dim(fmt.Sprintf("  %s  asked for by %s at %s", o.ID, orDash(o.By), o.At.In(zone).Format("2006-01-02 15:04:05")))); err != nil {
+		if _, err := fmt.Fprintln(w, s.dim(fmt.Sprintf("  %s  requested by %s at %s", o.ID, orDash(o.By), o.At.In(zone).Format("2006-01-02 15:04:05")))); err != nil {
 			return err
 		}
 	}
 	if open && l.Leader != nil && *l.Leader == "" {
-		_, err := fmt.Fprintln(w, s.bad("no coordinator leads")+", and nothing goes on until one does: start one")
+		_, err := fmt.Fprintln(w, s.bad("no coordinator is leader")+", so operations cannot continue; start a coordinator")
 		return err
 	}
 	return nil

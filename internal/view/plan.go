@@ -14,16 +14,16 @@ import (
 
 // Plan writes the changes that applying a spec would make.
 func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]string, s Style) error {
-	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", "begins with")
+	t := newTable(s, "group", "topology", "nodes", "sentinels", "password", "initial master")
 	for _, g := range p.Make {
 		begin := "elected"
 		if g.Site != nil && g.Site.Standby {
-			begin = "no master: a standby"
+			begin = "none (standby)"
 		}
 		if n := initial[g.Name]; n != "" {
 			begin = n
 		} else if g.Prefer != "" {
-			begin = g.Prefer + ", unless data decides"
+			begin = g.Prefer + ", unless existing data decides"
 		}
 		password := "generated"
 		if g.Password.File != "" {
@@ -32,7 +32,7 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 		t.AppendRow(table.Row{s.good("+ ") + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), password, begin})
 	}
 	for _, g := range p.Remake {
-		t.AppendRow(table.Row{s.warn("~ ") + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "", "made anew: it never served"})
+		t.AppendRow(table.Row{s.warn("~ ") + g.Name, string(g.Topology), at(g.Nodes, g.Port), sentinels(g), "", "recreated (never served)"})
 	}
 	for _, g := range p.Set {
 		changes := reshaped(p, g.Group.Name)
@@ -43,12 +43,12 @@ func Plan(w io.Writer, fleetName string, p change.Plan, initial map[string]strin
 			changes = append(changes, g.Upgrade.String())
 		}
 		if g.Rolls {
-			changes = append(changes, "by a rollout")
+			changes = append(changes, "with a rolling restart")
 		}
 		t.AppendRow(table.Row{s.warn("~ ") + g.Group.Name, string(g.Group.Topology), at(g.Group.Nodes, g.Group.Port), sentinels(g.Group), "unchanged", strings.Join(changes, "; ")})
 	}
 	for _, name := range p.Drop {
-		t.AppendRow(table.Row{s.bad("- ") + name, "", "", "", "", "taken down: it never served"})
+		t.AppendRow(table.Row{s.bad("- ") + name, "", "", "", "", "removed (never served)"})
 	}
 	for _, g := range p.Keep {
 		begin := ""
@@ -95,7 +95,7 @@ func waitingFor(w io.Writer, nodes []string, s Style) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintf(w, "%s %s: no agent has reported from there yet; their groups form when one does\n",
+	_, err := fmt.Fprintf(w, "%s %s: no agent report yet; the affected groups start once the agents report\n",
 		s.warn("waiting for"), strings.Join(nodes, ", "))
 	return err
 }

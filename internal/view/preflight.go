@@ -25,7 +25,7 @@ func Preflight(w io.Writer, d preflight.Document, s Style) error {
 		}
 		t.AppendRow(table.Row{"", "", s.dim("why: " + c.Why)})
 		if c.Do != "" {
-			t.AppendRow(table.Row{"", "", "do: " + c.Do})
+			t.AppendRow(table.Row{"", "", "fix: " + c.Do})
 		}
 	}
 	if err := write(w, "", t); err != nil {
@@ -53,12 +53,12 @@ func ending(c preflight.Result, s Style) string {
 func preflightSum(d preflight.Document, s Style) string {
 	who := strings.Trim(d.Fleet+"/"+d.Node, "/")
 	if d.Spec != "" {
-		who += ", by " + d.Spec
+		who += ", based on " + d.Spec
 	}
 	text := fmt.Sprintf("%s: %s, %s in %d checks", who, counted(d.Errors, "error"), counted(d.Warnings, "warning"), len(d.Checks))
 	switch {
 	case d.Errors > 0:
-		return s.bad(text) + "; nothing new can be installed here"
+		return s.bad(text) + "; no new instances can be installed on this node"
 	case d.Warnings > 0:
 		return s.warn(text)
 	}

@@ -22,13 +22,13 @@ func proxies(all []fleet.ProxyStatus, s Style) table.Writer {
 			words[0] += ": " + p.Why
 		}
 		if p.Local {
-			words = append(words, s.dim("for its own machine"))
+			words = append(words, s.dim("local clients only"))
 		}
 		if p.Virtual != "" {
-			words = append(words, s.dim("shares "+p.Virtual))
+			words = append(words, s.dim("virtual address "+p.Virtual))
 		}
 		if p.Outside != "" {
-			words = append(words, s.dim("from outside "+p.Outside))
+			words = append(words, s.dim("outside address "+p.Outside))
 		}
 		reads := ""
 		if p.ReadAddress.Port != 0 {

@@ -17,15 +17,15 @@ func Recovery(w io.Writer, d recovery.Document, s Style) error {
 	if _, err := fmt.Fprintf(w, "fleet %s (%s), epoch %d\n", s.bold(d.Fleet), orDash(d.FleetID), d.Committed); err != nil {
 		return err
 	}
-	t := newTable(s, "node", "agent", "keeps", "epoch", "instances", "sealed passwords")
+	t := newTable(s, "node", "agent", "saved state", "epoch", "instances", "encrypted passwords")
 	for _, n := range d.Nodes {
-		keeps := s.bad("offers nothing")
+		keeps := s.bad("none")
 		if n.Offers {
-			keeps = s.good("its goal")
+			keeps = s.good("goal")
 		}
-		alive := s.warn("gone")
+		alive := s.warn("offline")
 		if n.Alive {
-			alive = "reports"
+			alive = "online"
 		}
 		t.AppendRow(table.Row{n.Node, alive, keeps, n.Epoch, orDash(join(n.Instances)), orDash(strings.Join(n.Secrets, " "))})
 	}
@@ -42,7 +42,7 @@ func recoveredGroups(w io.Writer, d recovery.Document, s Style) error {
 	if len(d.Groups) == 0 {
 		return nil
 	}
-	t := newTable(s, "group", "topology", "phase", "nodes", "sentinels", "master now", "password", "identity")
+	t := newTable(s, "group", "topology", "phase", "nodes", "sentinels", "current master", "password", "identity")
 	for _, g := range d.Groups {
 		master := s.warn("not seen")
 		if g.Master != nil {
@@ -73,11 +73,11 @@ func recoveryEnd(w io.Writer, d recovery.Document, s Style) error {
 		return nil
 	}
 	if len(d.Found) > 0 {
-		if _, err := fmt.Fprintf(w, "already there, from a run that was cut: %s\n", strings.Join(d.Found, ", ")); err != nil {
+		if _, err := fmt.Fprintf(w, "already written by an interrupted run: %s\n", strings.Join(d.Found, ", ")); err != nil {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "to write, each only if it is missing: %s\n", strings.Join(d.Writes, ", "))
+	_, err := fmt.Fprintf(w, "to be written if missing: %s\n", strings.Join(d.Writes, ", "))
 	return err
 }
 

@@ -12,7 +12,7 @@ import (
 // Removal writes the plan for removing a group.
 func Removal(w io.Writer, p removal.Removal, s Style) error {
 	if len(p.Instances) > 0 {
-		t := newTable(s, "is stopped", "node", "address", "role", "data stays in the folder")
+		t := newTable(s, "instance to stop", "node", "address", "role", "data kept in")
 		for _, i := range p.Instances {
 			t.AppendRow(table.Row{string(i.ID), i.Node, i.Addr.String(), i.Role, i.Folder})
 		}

@@ -26,7 +26,7 @@ func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
 	for _, f := range r.Summary {
 		hang(fmt.Sprintf("  %-9s", f.About), f.Text)
 	}
-	t := newTable(s, "after", "where", "what", "word")
+	t := newTable(s, "after", "where", "what", "event")
 	t.SetColumnConfigs([]table.ColumnConfig{{Number: 1, Align: text.AlignRight, AlignHeader: text.AlignRight}, {Number: 3, WidthMax: s.room(56), WidthMaxEnforcer: text.WrapSoft}})
 	for _, step := range r.Steps {
 		t.AppendRow(table.Row{step.Offset(), strings.Trim(step.Lane, "()"), step.Text, s.dim(step.Word)})
@@ -35,7 +35,7 @@ func Replay(w io.Writer, r replay.Replay, zone *time.Location, s Style) error {
 	for line := range strings.Lines(t.Render()) {
 		fmt.Fprintln(&b, "  "+strings.TrimRight(line, " \n"))
 	}
-	b.WriteString("\nNot known:\n")
+	b.WriteString("\nUnknown:\n")
 	for _, words := range r.Unknown {
 		hang("  - ", words)
 	}

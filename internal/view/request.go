@@ -12,7 +12,7 @@ import (
 
 // Replacement writes the plan for removing or replacing a node.
 func Replacement(w io.Writer, p replace.Plan, s Style) error {
-	t := newTable(s, "group", "", "nodes", "sentinels", "forgotten by the sentinels")
+	t := newTable(s, "group", "", "nodes", "sentinels", "sentinels will forget")
 	for _, c := range p.Groups {
 		var ghosts []string
 		for _, a := range c.Ghosts {

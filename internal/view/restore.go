@@ -18,48 +18,48 @@ func RestorePlan(w io.Writer, group string, p restore.Plan, now time.Time) {
 		}
 	}
 	if p.Keys == 0 {
-		fmt.Fprintln(w, "  warning: it has no keys, so the group will be empty")
+		fmt.Fprintln(w, "  warning: the source has no keys, so the group will be empty")
 	}
 	for _, warning := range p.Warnings {
 		fmt.Fprintf(w, "  warning: %s\n", warning)
 	}
 	if p.Partial != "" {
-		fmt.Fprintf(w, "  warning: it was written during %s, and holds only a part of that\n", p.Partial)
+		fmt.Fprintf(w, "  warning: the source has only partial data, because it was saved during %s\n", p.Partial)
 	}
 	if p.Unfinished != "" {
 		fmt.Fprintf(w, "group %s is in the middle of %s\n", group, p.Unfinished)
 	}
 	switch lost := p.Lost; {
 	case lost.Any():
-		fmt.Fprintf(w, "group %s has %s; what it got since that moment would be lost:\n", group, keys(p.Held))
+		fmt.Fprintf(w, "group %s has %s; changes made since that time would be lost:\n", group, keys(p.Held))
 		if lost.Absent+lost.Changed > 0 {
 			var some []string
 			for _, k := range lost.Examples {
 				some = append(some, k.String())
 			}
-			fmt.Fprintf(w, "  %s would be removed and %d set back, such as %s\n", keys(lost.Absent), lost.Changed, strings.Join(some, ", "))
+			fmt.Fprintf(w, "  %s would be removed and %d reverted, such as %s\n", keys(lost.Absent), lost.Changed, strings.Join(some, ", "))
 		}
 		if len(lost.Functions) > 0 {
-			fmt.Fprintf(w, "  these libraries of functions would be removed or set back: %q\n", lost.Functions)
+			fmt.Fprintf(w, "  these function libraries would be removed or reverted: %q\n", lost.Functions)
 		}
 	case p.Held > 0:
-		fmt.Fprintf(w, "group %s has %s, and nothing that would be lost\n", group, keys(p.Held))
+		fmt.Fprintf(w, "group %s has %s; nothing would be lost\n", group, keys(p.Held))
 	default:
 		fmt.Fprintf(w, "group %s is empty\n", group)
 	}
 	if p.Writes > 0 {
-		fmt.Fprintf(w, "  warning: clients are writing to it (%d changes just now); what they write during the restore can be overwritten\n", p.Writes)
+		fmt.Fprintf(w, "  warning: clients are writing to the group (%d changes just now); writes during the restore may be overwritten\n", p.Writes)
 	}
 }
 
 // Restored writes the result of a restore.
 func Restored(w io.Writer, group string, r restore.Result, took time.Duration) {
-	fmt.Fprintf(w, "restored in %s: group %s has %s, and so have its replicas\n  compared: %s\n", Age(took), group, keys(r.Keys), r.Compared)
+	fmt.Fprintf(w, "restored in %s: group %s has %s, and its replicas are in sync\n  compared: %s\n", Age(took), group, keys(r.Keys), r.Compared)
 	if r.Compared.Uncompared > 0 {
 		fmt.Fprintln(w, "  the keys that were not compared were copied, and exist with the same type and expiry")
 	}
 	if r.Expired > 0 {
-		fmt.Fprintf(w, "  %s had expired since\n", keys(r.Expired))
+		fmt.Fprintf(w, "  %s had already expired\n", keys(r.Expired))
 	}
 }
 

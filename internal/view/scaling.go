@@ -50,9 +50,9 @@ func fate(s scaling.ShardPlan, shares func(int) string) string {
 	case shares != nil:
 		return shares(s.Shard)
 	case s.Leaves:
-		return "leaves"
+		return "to be removed"
 	case s.Failover:
-		return "its master hands over by a planned failover"
+		return "its master moves with a switchover"
 	case len(s.Stay)+len(s.Go) == 0:
 		return "new"
 	}

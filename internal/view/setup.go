@@ -21,9 +21,9 @@ func SetupFiles(w io.Writer, outcomes []setup.Outcome) error {
 	for _, o := range outcomes {
 		switch {
 		case o.Beside != "":
-			fmt.Fprintf(&b, "kept   %s  (it was there; what it should say now is in %s)\n", o.Path, o.Beside)
+			fmt.Fprintf(&b, "kept   %s  (already exists; the new version is in %s)\n", o.Path, o.Beside)
 		case o.Differs:
-			fmt.Fprintf(&b, "kept   %s  (it was there and says something else than init would write)\n", o.Path)
+			fmt.Fprintf(&b, "kept   %s  (already exists and differs from what init would write)\n", o.Path)
 		case o.New:
 			fmt.Fprintf(&b, "made   %s\n", o.Path)
 		default:
@@ -41,12 +41,12 @@ func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
 	for _, g := range grants {
 		switch {
 		case g.Differs:
-			fmt.Fprintf(&b, "kept   Consul's policy %s  (it has other rules than redfleet's; to take these:\n"+
+			fmt.Fprintf(&b, "kept   Consul policy %s  (its rules differ from redfleet's; to update them, run:\n"+
 				"       consul acl policy update -name %s -rules @%s)\n", g.Policy.Name(), g.Policy.Name(), plan.RulesFile(g.Policy.Title()))
 		case g.NewPolicy:
-			fmt.Fprintf(&b, "made   Consul's policy %s\n", g.Policy.Name())
+			fmt.Fprintf(&b, "made   Consul policy %s\n", g.Policy.Name())
 		default:
-			fmt.Fprintf(&b, "there  Consul's policy %s\n", g.Policy.Name())
+			fmt.Fprintf(&b, "there  Consul policy %s\n", g.Policy.Name())
 		}
 		state := "there"
 		if g.NewToken {
@@ -62,8 +62,8 @@ func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
 // no token with acl:write.
 func TokenCommands(w io.Writer, plan setup.Plan, policies []policy.Policy) error {
 	var b strings.Builder
-	b.WriteString("\nWhere Consul has its ACLs on, run this with a token that has the right `acl write`; or run redfleet init\n" +
-		"again with --consul and such a token in --token-file, which does the same:\n\n")
+	b.WriteString("\nIf Consul has ACLs enabled, run these commands with a token that has the `acl write` permission, or run\n" +
+		"redfleet init again with --consul and such a token in --token-file:\n\n")
 	fmt.Fprintf(&b, "  mkdir -p -m 700 %s\n", filepath.Dir(plan.TokenFile("x")))
 	for _, p := range policies {
 		fmt.Fprintf(&b, "  consul acl policy create -name %s -rules @%s\n", p.Name(), plan.RulesFile(p.Title()))
@@ -91,8 +91,8 @@ type Next struct {
 func AfterInit(w io.Writer, n Next) error {
 	var b strings.Builder
 	plan := n.Plan
-	fmt.Fprintf(&b, "\nKeep a copy of %s in a safe place: nothing else opens the fleet's passwords.\n", plan.KeyFile())
-	b.WriteString("\nNext, copy to each machine what it needs:\n\n")
+	fmt.Fprintf(&b, "\nKeep a copy of %s in a safe place: the fleet's passwords cannot be decrypted without it.\n", plan.KeyFile())
+	b.WriteString("\nNext, copy the files to each node:\n\n")
 	for i, node := range plan.Nodes {
 		host := node.Address.String()
 		if node.Address.Is6() {
@@ -100,7 +100,7 @@ func AfterInit(w io.Writer, n Next) error {
 		}
 		fmt.Fprintf(&b, "  scp %s root@%s:\n", strings.Join(n.files(i), " "), host)
 	}
-	b.WriteString("\nand then, as root on each machine, in the folder where these files are now:\n\n")
+	b.WriteString("\nThen run as root on each node, in the directory that contains the files:\n\n")
 	b.WriteString(n.variables())
 	for i, node := range plan.Nodes {
 		b.WriteString("  " + n.join(i, node) + "\n")
@@ -112,7 +112,7 @@ func AfterInit(w io.Writer, n Next) error {
 	if n.Tokens {
 		access += " --token-file " + plan.TokenFile(policy.RoleOperator)
 	}
-	fmt.Fprintf(&b, "\nand then here:\n\n  redfleet apply %s --key %s%s --wait\n  redfleet status --fleet %s%s\n",
+	fmt.Fprintf(&b, "\nFinally, run on this host:\n\n  redfleet apply %s --key %s%s --wait\n  redfleet status --fleet %s%s\n",
 		filepath.Join(plan.Dir, "fleet.toml"), plan.KeyFile(), access, plan.Fleet, access)
 	_, err := io.WriteString(w, b.String())
 	return err

@@ -34,7 +34,7 @@ func owns(shard fleet.ShardStatus) string {
 		text = fmt.Sprintf("%d slots: %s", n, shard.Slots.Brief())
 	}
 	if shard.Leaves {
-		text += "; it leaves"
+		text += "; being removed"
 	}
 	return text
 }

@@ -42,15 +42,15 @@ type SiteServer struct {
 
 // SiteStatus writes d as text.
 func SiteStatus(w io.Writer, d Sites, s Style) error {
-	head := fmt.Sprintf("%s/%s  %s under epoch %d\n%s", d.Fleet, s.bold(d.Group), s.either(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
+	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.either(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
 		d.Epoch, text.WrapSoft(d.Reason, s.room(0)))
 	if err := writeLines(w, "", head); err != nil {
 		return err
 	}
-	t := newTable(s, "site", "address", "says", "role", "offset", "keys")
+	t := newTable(s, "site", "address", "state", "role", "offset", "keys")
 	var notes []string
 	for _, v := range d.Servers {
-		where, says := "other", "nothing"
+		where, says := "other", "none"
 		if v.Here {
 			where = "here, " + v.Node
 		}
@@ -58,7 +58,7 @@ func SiteStatus(w io.Writer, d Sites, s Style) error {
 			says = fmt.Sprintf("%s %d", v.State, v.Epoch)
 		}
 		if v.Error != "" {
-			t.AppendRow(table.Row{where, v.Addr.String(), s.bad("no answer"), "", "", ""})
+			t.AppendRow(table.Row{where, v.Addr.String(), s.bad("not responding"), "", "", ""})
 			notes = append(notes, v.Error)
 			continue
 		}
@@ -86,9 +86,9 @@ func siteRole(v SiteServer, s Style) string {
 	case v.Role == string(fleet.RoleMaster):
 		return v.Role
 	case v.Follows == fleet.Addr{}:
-		return s.warn("follows nobody")
+		return s.warn("replica without a master")
 	case !v.Link:
 		return s.bad("no link to " + v.Follows.String())
 	}
-	return "follows " + v.Follows.String()
+	return "replica of " + v.Follows.String()
 }

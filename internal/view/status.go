@@ -17,7 +17,7 @@ import (
 // Status writes each group's state, the reason for it, and its members.
 func Status(w io.Writer, st verdict.Status, s Style) error {
 	if len(st.Groups) == 0 {
-		_, err := fmt.Fprintf(w, "fleet %s has no group yet; make one with: redfleet apply FILE\n", s.bold(st.Fleet))
+		_, err := fmt.Fprintf(w, "fleet %s has no groups yet; create one with: redfleet apply FILE\n", s.bold(st.Fleet))
 		return err
 	}
 	for i, g := range st.Groups {
@@ -75,13 +75,13 @@ func group(w io.Writer, fleetName string, g fleet.Assessment, s Style) error {
 	}
 	lines := "  " + footer(g, s)
 	for _, node := range g.Drained {
-		lines += "\n  " + s.warn(node+" is drained") + s.dim(": nothing is promoted there until redfleet undrain "+node)
+		lines += "\n  " + s.warn(node+" is drained") + s.dim(": its servers are not promoted until you run redfleet undrain "+node)
 	}
 	if len(g.Users) > 0 {
 		lines += "\n  " + s.dim("users: "+strings.Join(g.Users, ", "))
 	}
 	if g.Site != nil {
-		lines += "\n  " + s.dim(fmt.Sprintf("site: %s under epoch %d; %d of the other site's %d servers answer", g.Site.State, g.Site.Epoch, g.Site.Reached, g.Site.Servers))
+		lines += "\n  " + s.dim(fmt.Sprintf("site: %s in epoch %d; %d of the other site's %d servers are reachable", g.Site.State, g.Site.Epoch, g.Site.Reached, g.Site.Servers))
 	}
 	if g.Adopted != nil {
 		lines += "\n  " + adopted(*g.Adopted, s)
@@ -118,7 +118,7 @@ func members(g fleet.Assessment, s Style) table.Writer {
 func link(g fleet.Assessment, r fleet.ReplicaStatus, s Style) string {
 	words := s.either(r.Link == "up", "link "+r.Link)
 	if r.Link != "up" && slices.Contains(g.Unheard, r.Node) {
-		words = s.warn("not heard of")
+		words = s.warn("not reporting")
 	}
 	if r.LagBytes > 0 {
 		words += s.warn(fmt.Sprintf(", %s behind", Bytes(r.LagBytes)))
@@ -131,7 +131,7 @@ func sentinelWord(g fleet.Assessment, n fleet.SentinelStatus) string {
 	case n.OK:
 		return "ok"
 	case slices.Contains(g.Unheard, n.Node):
-		return "not heard of"
+		return "not reporting"
 	}
 	return "not ok"
 }
@@ -163,7 +163,7 @@ func footer(g fleet.Assessment, s Style) string {
 		credentials = fmt.Sprintf("credentials version %d", g.CredentialsVersion)
 	}
 	if g.TLS != nil {
-		credentials += fmt.Sprintf("; tls %s, at port %d", g.TLS.Stage, g.TLS.Port)
+		credentials += fmt.Sprintf("; tls %s, port %d", g.TLS.Stage, g.TLS.Port)
 	}
 	if g.Topology == fleet.Cluster {
 		return clusterQuorum(g.Shards, s) + s.dim(credentials)

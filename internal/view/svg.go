@@ -45,7 +45,7 @@ func SVG(w io.Writer, st verdict.Status) error {
 		d.group(st.Fleet, g)
 	}
 	if len(st.Groups) == 0 {
-		d.line("", "fleet "+st.Fleet+" has no group yet")
+		d.line("", "fleet "+st.Fleet+" has no groups yet")
 	}
 	_, err := fmt.Fprintf(w, svgHead+"%[4]s</svg>\n", d.width, d.y+svgMargin, html.EscapeString("fleet "+st.Fleet), d.String())
 	return err

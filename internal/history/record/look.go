@@ -43,7 +43,7 @@ func (r *Recorder) keptOf(ctx context.Context, writers []history.Writer, now tim
 		for _, w := range writers {
 			kept, err := r.kept(ctx, node, w.Name)
 			if err != nil {
-				return nil, fmt.Errorf("what %s has of %s: %w", node, w.Name, err)
+				return nil, fmt.Errorf("reading from %s the writes of %s: %w", node, w.Name, err)
 			}
 			kept.Time = now
 			all = append(all, kept)
@@ -83,7 +83,7 @@ func (r *Recorder) barrier(ctx context.Context) error {
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("a write on %s: %w", master, err)
+			return fmt.Errorf("writing to %s: %w", master, err)
 		}
 		have, err := wait.Int()
 		if err != nil || have >= want {
@@ -91,7 +91,7 @@ func (r *Recorder) barrier(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d replicas have what %s has: %w", have, want, master, ctx.Err())
+			return fmt.Errorf("%d of %d replicas are in sync with %s: %w", have, want, master, ctx.Err())
 		case <-time.After(r.o.ProbePause):
 		}
 	}
@@ -104,7 +104,7 @@ func (r *Recorder) master(ctx context.Context) (string, error) {
 	case silent != nil:
 		return "", silent
 	case len(masters) != 1:
-		return "", fmt.Errorf("%d servers say that they are master: %v", len(masters), masters)
+		return "", fmt.Errorf("%d servers claim to be master: %v", len(masters), masters)
 	}
 	return masters[0], nil
 }
@@ -115,7 +115,7 @@ func (r *Recorder) masters(ctx context.Context) (masters []string, silent error)
 		role := r.servers[node].Do(ctx, "ROLE")
 		switch {
 		case role.Err() != nil:
-			silent = errors.Join(silent, fmt.Errorf("the role of %s: %w", node, role.Err()))
+			silent = errors.Join(silent, fmt.Errorf("querying the role of %s: %w", node, role.Err()))
 		case roleOf(role) == history.RoleMaster:
 			masters = append(masters, node)
 		}
@@ -129,7 +129,7 @@ func (r *Recorder) Clean(ctx context.Context) error {
 	masters, silent := r.masters(ctx)
 	var err error
 	if len(masters) == 0 {
-		err = errors.Join(errors.New("no server says that it is master"), silent)
+		err = errors.Join(errors.New("no server claims to be master"), silent)
 	}
 	keys := []string{r.probeKey()}
 	for _, w := range slices.Concat(r.writers, r.proxiedWriters()) {

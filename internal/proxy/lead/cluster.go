@@ -38,7 +38,7 @@ type Map struct {
 func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	answered := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !v.ok() })
 	if len(answered) == 0 {
-		out := Map{Why: "no server of the cluster answers"}
+		out := Map{Why: "no cluster server is responding"}
 		if i := slices.IndexFunc(views, func(v View) bool { return v.Error != "" }); i >= 0 {
 			out.Why += ": " + views[i].Error
 		}
@@ -68,7 +68,7 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	}
 	slices.SortFunc(out.Shards, func(a, b Shard) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
 	if len(out.Shards) == 0 {
-		out.Why = "no master of the cluster has a slot"
+		out.Why = "no cluster master owns any slots"
 	}
 	if m.Lineage == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(m.ReplIDs)), func(a fleet.Addr) bool { return m.ReplIDs[a] != "" && m.ReplIDs[a] != replIDs[a] }) {
 		m.Lineage++

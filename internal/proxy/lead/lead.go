@@ -150,7 +150,7 @@ func name(f Facts) (master fleet.Addr, asked time.Time, v Verdict) {
 		slices.SortFunc(times, time.Time.Compare)
 		return master, times[len(times)-most], v
 	}
-	v.Why, v.Locked = fmt.Sprintf("%d of %d sentinels answer, and it takes %d that name one master", answered, len(f.Sentinels), most), locked > 0 && answered+locked >= most
+	v.Why, v.Locked = fmt.Sprintf("%d of %d sentinels are responding, and %d must agree on the master", answered, len(f.Sentinels), most), locked > 0 && answered+locked >= most
 	if why != "" {
 		v.Why += ": " + why
 	}
@@ -168,7 +168,7 @@ func claim(f Facts) (master fleet.Addr, asked time.Time, v Verdict) {
 	if len(masters) == 1 && !slices.ContainsFunc(f.Servers, func(s Server) bool { return s.Asked.IsZero() }) {
 		return masters[0].Addr, masters[0].Asked, v
 	}
-	v.Why = fmt.Sprintf("%d servers say that they are master", all)
+	v.Why = fmt.Sprintf("%d servers claim to be master", all)
 	v.Locked = all == 0 && slices.ContainsFunc(f.Servers, func(s Server) bool { return s.Locked })
 	return master, asked, v
 }
@@ -192,11 +192,11 @@ func open(m Memory, f Facts, s Server, asked time.Time) (Memory, Verdict) {
 	v := Verdict{Soon: s.Addr != m.Master, Locked: s.Locked}
 	switch {
 	case !s.ok():
-		v.Why = fmt.Sprintf("the master does not answer: %s", cmp.Or(s.Error, s.Addr.String()))
+		v.Why = fmt.Sprintf("the master is not responding: %s", cmp.Or(s.Error, s.Addr.String()))
 	case s.Role != fleet.RoleMaster:
-		v.Why = fmt.Sprintf("%s is named as the master, and says that it is a replica", s.Addr)
+		v.Why = fmt.Sprintf("%s is announced as the master, but reports that it is a replica", s.Addr)
 	case s.Loading:
-		v.Why = fmt.Sprintf("the master %s loads its data", s.Addr)
+		v.Why = fmt.Sprintf("the master %s is loading its data", s.Addr)
 	case !known:
 		v.Why, v.Soon = fenced(m, f, s), true
 	}
@@ -226,11 +226,11 @@ func fenced(m Memory, f Facts, master Server) string {
 		s := f.server(addr)
 		harmless := (s.Gone || s.ok() && s.Role == fleet.RoleReplica) && !s.Asked.Before(m.Since)
 		if addr != master.Addr && !harmless && waited < Fence {
-			return fmt.Sprintf("%s is the new master, and another proxy may still write to %s", master.Addr, addr)
+			return fmt.Sprintf("%s is the new master, but another proxy may still write to %s", master.Addr, addr)
 		}
 	}
 	if master.Short && waited < replicasIn {
-		return fmt.Sprintf("%s is the new master, and has too few replicas yet to take writes", master.Addr)
+		return fmt.Sprintf("%s is the new master, but still has too few replicas to accept writes", master.Addr)
 	}
 	return ""
 }

@@ -54,7 +54,7 @@ func Open(parcel *os.File) (note []byte, sockets []int, err error) {
 	for {
 		n, size, flags, _, err := unix.Recvmsg(int(parcel.Fd()), []byte{0}, control, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
 		if err != nil {
-			return nil, sockets, fmt.Errorf("opening what the last run handed over: %w", err)
+			return nil, sockets, fmt.Errorf("receiving the sockets of the previous run: %w", err)
 		}
 		if n == 0 {
 			break
@@ -65,7 +65,7 @@ func Open(parcel *os.File) (note []byte, sockets []int, err error) {
 			sockets = append(sockets, fds...)
 		}
 		if flags&unix.MSG_CTRUNC != 0 {
-			return nil, sockets, errors.New("the last run handed over more sockets than this one may have open")
+			return nil, sockets, errors.New("the previous run handed over more sockets than the open file limit allows")
 		}
 	}
 	if len(sockets) == 0 {

@@ -23,7 +23,7 @@ type Wire struct {
 // later signals that a read would block. A *tls.Conn survives only temporary errors.
 type later struct{}
 
-func (later) Error() string   { return "nothing has come yet" }
+func (later) Error() string   { return "no data available yet" }
 func (later) Timeout() bool   { return true }
 func (later) Temporary() bool { return true }
 
@@ -101,7 +101,7 @@ func Resume(state *tls.Conn, socket net.Conn) net.Conn {
 func (p *Epoll) attachSecured(conn *tls.Conn, h Handler) (Socket, error) {
 	wire, ok := conn.NetConn().(*Wire)
 	if !ok {
-		return nil, errors.Join(errors.New("TLS was not begun on a Wire"), conn.Close())
+		return nil, errors.Join(errors.New("the TLS connection does not wrap a Wire"), conn.Close())
 	}
 	raw, err := p.attach(wire.Conn, h)
 	if err != nil {
@@ -142,7 +142,7 @@ func (s *secured) Read(b []byte) (n int, _ error) {
 		s.err = err
 	}
 	if len(s.wire.out) > s.unsent+mostRecord { // the peer requests key updates without reading the replies
-		s.err = errors.New("the peer does not read")
+		s.err = errors.New("the peer is not reading")
 	}
 	if s.setMore(n == len(b) || n > 0 && s.err != nil); n > 0 || s.err == nil {
 		return n, nil

@@ -33,9 +33,9 @@ func (r *Relay) keepBudget() {
 func (s *session) evict(limit string) {
 	s.relay.stats.Evicted++
 	s.relay.Log.WithField("client", s.Name).WithField("bytes", s.charged).
-		Warnf("a client was closed, since more was kept for it than %s allows: it reads no replies, or sends too much at once", limit)
+		Warnf("disconnected a client whose buffers exceeded %s: it is not reading replies, or is sending too much at a time", limit)
 	if s.socket != nil && s.out.size == 0 && s.open == 0 {
-		_, _ = s.socket.Write(resp.Error("ERR redfleet proxy: more is kept for this client than " + limit + " allows; the connection is closed"))
+		_, _ = s.socket.Write(resp.Error("ERR redfleet proxy: this client's buffers exceed " + limit + "; the connection is closed"))
 	}
 	s.close()
 }

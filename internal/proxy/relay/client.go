@@ -140,7 +140,7 @@ func (s *session) setMode(c call) {
 		how = broadcast
 	}
 	if how == elsewhere && s.relay.Cluster {
-		s.refuse("ERR redfleet proxy: in a cluster tracking cannot be redirected, since an id is of one server; use RESP3")
+		s.refuse("ERR redfleet proxy: tracking cannot be redirected in a cluster, because client IDs are per server; use RESP3")
 		return
 	}
 	r := s.forward(command, anySlot, own|alone|harmless)

@@ -221,7 +221,7 @@ func (s *session) dismiss(call) bool {
 }
 
 func (s *session) replicate(c call) bool {
-	return s.refuse(fmt.Sprintf("ERR redfleet proxy: %s is for a server's own port; redfleet status names it", strings.ToUpper(c.name)))
+	return s.refuse(fmt.Sprintf("ERR redfleet proxy: %s must be sent directly to a server; see redfleet status for the addresses", strings.ToUpper(c.name)))
 }
 
 func (s *session) publish(c call) bool {

@@ -196,14 +196,14 @@ func (l *link) take(reply []byte) {
 			l.close()
 			return
 		}
-		reply = resp.Error(fmt.Sprintf("ERR redfleet proxy: the command was carried out, and its reply is larger than client_buffer_mb (%d)", l.relay.Limits.ClientBuffer>>20))
+		reply = resp.Error(fmt.Sprintf("ERR redfleet proxy: the command was executed, but its reply is larger than client_buffer_mb (%d)", l.relay.Limits.ClientBuffer>>20))
 	}
 	if l.owner == nil && reply[0] == '>' || l.owner != nil && l.overhear(reply) { // a client can have its pushes redirected to any link
 		return
 	}
 	r := l.head
 	if r == nil {
-		l.breaks(fmt.Errorf("it sent %.40q, and was asked nothing", reply))
+		l.breaks(fmt.Errorf("unsolicited reply %.40q", reply))
 		return
 	}
 	// Dequeue first, because the session may recycle the request.
@@ -244,7 +244,7 @@ func (l *link) breaks(err error) {
 		l.server.rests, l.server.why = r.now.Add(retryEvery), err.Error()
 	}
 	r.look = true
-	r.Log.WithError(err).Debugf("a connection to %s has ended", l.server.addr)
+	r.Log.WithError(err).Debugf("lost a connection to %s", l.server.addr)
 	l.close()
 }
 

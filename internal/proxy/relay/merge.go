@@ -107,7 +107,7 @@ func inOrder(replies [][]byte, partOf []int) []byte {
 	out := resp.AppendHead(nil, '*', len(partOf))
 	for _, i := range partOf {
 		if len(values[i]) == 0 {
-			return resp.Error("ERR redfleet proxy: a server has answered MGET with too few values")
+			return resp.Error("ERR redfleet proxy: a server returned too few values for MGET")
 		}
 		out, values[i] = append(out, values[i][0]...), values[i][1:]
 	}

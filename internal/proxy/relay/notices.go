@@ -31,7 +31,7 @@ func (s *session) hearNotifications(c call) bool {
 	case slices.Equal(words, []string{"off"}):
 		s.Endpoint = ""
 	case s.Login.Protocol != resp.V3:
-		return s.refuse("ERR notifications are pushes, and need RESP3: say HELLO 3 first")
+		return s.refuse("ERR notifications require RESP3: send HELLO 3 first")
 	case slices.Equal(words, []string{"on"}) && s.Outside:
 		s.Endpoint = "external-ip"
 	case slices.Equal(words, []string{"on"}):

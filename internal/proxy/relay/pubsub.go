@@ -79,7 +79,7 @@ func (s *session) subscribe(c call) bool {
 	for _, name := range c.args[1:] {
 		sub := subscription{kindOf(c.name), string(name)}
 		if s.relay.Cluster && strings.HasPrefix(sub.Name, "__key") {
-			return s.refuse("ERR redfleet proxy: in a cluster each master tells of its own keys alone; subscribe at each master's own port")
+			return s.refuse("ERR redfleet proxy: in a cluster, each master publishes events only for its own keys; subscribe directly on each master")
 		}
 		if _, has := s.subscriptions[sub]; !has && !seen[sub] {
 			words, seen[sub] = append(words, sub.Name), true

@@ -165,7 +165,7 @@ func (s *session) reconsider() {
 			r.state = answered
 			continue
 		case r.state == refused && r.refusal == redirected && r.ask == nil && r.overtaken():
-			s.fail(r, resp.Error("TRYAGAIN redfleet proxy: the command was not carried out, since its slot has moved and a later one has passed it"))
+			s.fail(r, resp.Error("TRYAGAIN redfleet proxy: the command was not executed, because its slot moved and a later command overtook it"))
 			continue
 		case r.state == refused:
 		case r.state == answered && replica != nil && r.link == replica && !r.is(publishes):

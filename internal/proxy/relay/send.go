@@ -111,7 +111,7 @@ func (s *session) forestalled(r *request, to *server) bool {
 	case r.node != nil && !s.relay.routes(to):
 		s.fail(r, nil)
 	case r.is(unchecked) && to.master:
-		s.fail(r, resp.Error("READONLY redfleet proxy: this port reads from replicas, and there is none now that could tell whether this command writes"))
+		s.fail(r, resp.Error("READONLY redfleet proxy: this is the read port, and no replica is available to check whether this command writes"))
 	default:
 		return false
 	}
@@ -152,7 +152,7 @@ func (s *session) giveUp(r *request, to *server) bool {
 	}
 	why := s.relay.route.Why
 	if to != nil {
-		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.why, "it is too busy"))
+		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.why, "the server is too busy"))
 	}
 	s.relay.stats.Unsent++
 	r.failed = true
@@ -178,7 +178,7 @@ func (r *Relay) logClosed(reply []byte) {
 	if r.now.Sub(r.loggedClosed) >= time.Minute {
 		r.loggedClosed = r.now
 		r.Log.WithField("error", resp.Text(reply[bytes.LastIndex(reply, []byte("\n-"))+1:])).
-			Warn("closed a client whose command no server could take")
+			Warn("disconnected a client because no server was available for its command")
 	}
 }
 
@@ -203,12 +203,12 @@ func (s *session) wait() {
 
 // unsent returns the error for a command that was never sent. Clients retry on its code.
 func (r *Relay) unsent(why string) []byte {
-	return resp.Error(fmt.Sprintf("MASTERDOWN redfleet proxy: the command was not sent, since no server could take it in time (%s)",
-		cmp.Or(r.lockout.Why, why, "most sentinels have not answered lately")))
+	return resp.Error(fmt.Sprintf("MASTERDOWN redfleet proxy: the command was not sent, because no server was available in time (%s)",
+		cmp.Or(r.lockout.Why, why, "no recent reply from a majority of sentinels")))
 }
 
 // inDoubt is the error for a lost reply. No client knows its code, so none retries automatically.
-const inDoubt = "-INDOUBT redfleet proxy: the command was sent and the server has not answered; it may or may not have been carried out\r\n"
+const inDoubt = "-INDOUBT redfleet proxy: the command was sent but the server did not reply; it may or may not have been executed\r\n"
 
 // fail answers a request locally.
 func (s *session) fail(r *request, reply []byte) {

@@ -105,7 +105,7 @@ func (r *Relay) admit(conn net.Conn, st state) *session {
 	var err error
 	if s.socket, err = r.Poller.Attach(conn, s); err != nil {
 		r.stats.Rejected++
-		r.Log.WithError(err).Warn("a client could not be taken; raise the proxy's limit of open files, or lower max_clients")
+		r.Log.WithError(err).Warn("cannot accept a client; raise the proxy's open file limit, or lower max_clients")
 		return nil
 	}
 	s.place = r.sessions.PushBack(s)

@@ -29,7 +29,7 @@ func (r *Relay) tidy() {
 		case l.outdated():
 			l.close()
 		case !l.ready && idle >= cmp.Or(r.Timeout, greetIn):
-			l.breaks(errors.New("it does not answer"))
+			l.breaks(errors.New("the server is not responding"))
 		case l.ready && l.connected.Before(r.route.Replaced[l.server.addr]):
 			l.breaks(errors.New("the server has restarted"))
 		case !l.retired.IsZero() && r.now.Sub(l.retired) >= answerIn:

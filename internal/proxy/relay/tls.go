@@ -84,10 +84,10 @@ func (s *session) begins(first []byte) bool {
 	case encrypted:
 		s.push([]byte(tlsRefusal))
 		s.closing = true
-		r.shutOut(nil, errors.New("it began with TLS, and the proxy has no certificate for this group"))
+		r.shutOut(nil, errors.New("the client used TLS, but the proxy has no certificate for this group"))
 	case r.tls.Only && !s.Socket:
-		s.quit(resp.Error("ERR redfleet proxy: this port takes TLS alone"))
-		r.shutOut(nil, errors.New("it spoke clear"))
+		s.quit(resp.Error("ERR redfleet proxy: this port requires TLS"))
+		r.shutOut(nil, errors.New("the client used plaintext"))
 	default:
 		return true
 	}

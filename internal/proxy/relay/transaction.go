@@ -85,7 +85,7 @@ func (s *session) transact(c call) bool {
 		}
 	}
 	if s.relay.Cluster && s.relay.needsAllShards(c) {
-		fault = "ERR redfleet proxy: this command is about all masters of the cluster, and a transaction is one master's"
+		fault = "ERR redfleet proxy: this command runs on all masters of the cluster, so it cannot be used in a transaction"
 	}
 	if s.Reads && s.relay.writes(c) {
 		fault = readOnly

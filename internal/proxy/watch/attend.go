@@ -107,7 +107,7 @@ func (w *Watcher) present(ctx context.Context) {
 	defer cancel()
 	p, err := w.network().Attend(trying, w.at, w.password)
 	if w.presence, w.tried = p, time.Now(); err != nil {
-		w.Log.WithError(err).Debug("planned failovers cannot tell this proxy")
+		w.Log.WithError(err).Debug("cannot subscribe to switchover notifications")
 		return
 	}
 	w.tasks.Go(func() {

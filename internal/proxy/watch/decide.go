@@ -189,7 +189,7 @@ func (w *Watcher) report(idle bool) {
 	}
 	if s.State == fleet.Leads && !slices.Equal(s.Masters, w.told) {
 		w.told = s.Masters
-		w.Log.WithField("masters", s.Masters).Info("leads to")
+		w.Log.WithField("masters", s.Masters).Info("routing updated")
 	}
 	w.Changed()
 }

@@ -91,7 +91,7 @@ type Watcher struct {
 func New(o Options, group fleet.Route) *Watcher {
 	return &Watcher{Options: o, given: group, keys: keyring{passwords: o.Knew.Passwords}, memory: o.Knew.Memory,
 		looks: make(chan struct{}, 1), sights: make(chan sight, 64), news: make(chan func()),
-		status: Status{State: fleet.Astray, Why: "it has only just begun"}}
+		status: Status{State: fleet.Astray, Why: "the proxy is starting"}}
 }
 
 // SetGroup replaces the group's record.
