@@ -52,8 +52,8 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		a.tellSite(g, s.Site)
 	}
 	if err == nil && s.Kind == converge.MaskOrigin {
-		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s has moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
-			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is out of service"})
+		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
+			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is disabled"})
 	}
 	switch s.Kind {
 	case converge.TryRewrite:
@@ -73,10 +73,10 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 // tellMembers records an event for a successful membership, renumbering or restart step.
 func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
-		converge.Renumber: "has the new addresses in its file, and starts with them", converge.Repoint: "goes by the new addresses",
-		converge.Retire: "is stopped and stays down; its files are kept", converge.Release: released(g, s), converge.Forget: "was told to forget and to learn anew",
-		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was told whom to follow", converge.ResetReplica: "was made an empty master",
-		converge.EndStranded: "is ended, to be started anew", converge.Restart: "is ended, to be started anew",
+		converge.Renumber: "was configured with the new addresses and starts with them", converge.Repoint: "uses the new addresses",
+		converge.Retire: "was stopped and stays down; its files are kept", converge.Release: released(g, s), converge.Forget: "was reset to rediscover its peers",
+		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was assigned to a master", converge.ResetReplica: "was reset to an empty master",
+		converge.EndStranded: "was stopped for a restart", converge.Restart: "was stopped for a restart",
 	}[s.Kind]
 	if what != "" && err == nil && !s.Again {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})
@@ -86,12 +86,12 @@ func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 // released returns the event text for a released instance directory.
 func released(g fleet.InstanceGoal, s converge.Step) string {
 	if g.Cluster != nil && g.Cluster.Left {
-		return "belongs to no group any more; its directory is set aside with all its files"
+		return "no longer belongs to a group; its directory was set aside with all its files"
 	}
 	if s.HasData {
-		return "belongs to no group any more; its data is kept in its folder"
+		return "no longer belongs to a group; its data is kept in its directory"
 	}
-	return "belongs to no group any more; it held no data, and its folder is out of the way"
+	return "no longer belongs to a group; it had no data, and its directory was released"
 }
 
 func (a *agent) instance(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
@@ -107,13 +107,13 @@ func (a *agent) instance(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
 func started(g fleet.InstanceGoal, s converge.Step) string {
 	switch {
 	case g.Kind == fleet.KindSentinel:
-		return string(g.ID) + " started again"
+		return string(g.ID) + " restarted"
 	case s.Site.Memory.Detached:
-		return string(g.ID) + " started again, and follows nobody yet"
+		return string(g.ID) + " restarted and is not replicating yet"
 	case s.Follow != (fleet.Addr{}):
-		return string(g.ID) + " started again as a replica of " + s.Follow.String()
+		return string(g.ID) + " restarted as a replica of " + s.Follow.String()
 	default:
-		return string(g.ID) + " started again as the master"
+		return string(g.ID) + " restarted as the master"
 	}
 }
 
@@ -134,7 +134,7 @@ func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Ou
 			continue
 		}
 		if a.applier.UnitsFence && s.Facts.Unit.State == fleet.UnitActive {
-			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " runs again", Why: "systemd started it; the boot fence let it"})
+			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "systemd started it, and the boot fence allowed the start"})
 		}
 		a.held[g.ID] = why
 		if why != "" {
@@ -150,10 +150,10 @@ func (a *agent) tellSeries(g fleet.InstanceGoal, s observe.Seen, out converge.Ou
 	case a.series[g.ID] && s.Facts.Memory.Tries == converge.Tries{}:
 		delete(a.series, g.ID)
 		delete(a.held, g.ID)
-		a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " runs again", Why: "it does not end at its start any more"})
+		a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "it no longer exits at startup"})
 	case !a.series[g.ID] && out.Rules[g.ID] == converge.RuleEndsAtStart:
 		a.series[g.ID] = true
-		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s ends at each start%s", g.ID, a.cfg.Node, exitOf(s)), Why: out.Reasons[g.ID]})
+		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s keeps exiting at startup%s", g.ID, a.cfg.Node, exitOf(s)), Why: out.Reasons[g.ID]})
 	}
 	return a.series[g.ID]
 }
@@ -166,8 +166,8 @@ func cameShort(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event
 	if s.Info.Role != fleet.RoleMaster || was.Keys-has <= was.Keys/100 {
 		return e, false
 	}
-	return fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s came back as the master with %d keys, and its replica %s had %d", g.ID, node, has, was.Addr, was.Keys),
-		Why: "its disk had no more; what only replicas had is lost by their sync, but for keys that had expired"}, true
+	return fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s restarted as the master with %d keys, but its replica %s had %d", g.ID, node, has, was.Addr, was.Keys),
+		Why: "the other keys were not on its disk; those that had not expired are lost when the replicas sync"}, true
 }
 
 func exitOf(s observe.Seen) string {

@@ -228,12 +228,12 @@ func (a *agent) hearConsul(what string, err error) {
 		a.exported.hearsConsul.Store(err == nil)
 	}
 	if err == nil {
-		a.log.Infof("%s works again", what)
+		a.log.Infof("%s is working again", what)
 		a.pub.Recheck()
 		return
 	}
 	a.pub.Out()
-	a.log.WithError(err).Warnf("%s failed and is tried again; the node goes on as it is", what)
+	a.log.WithError(err).Warnf("%s failed; retrying, and the node keeps running unchanged", what)
 }
 
 func (a *agent) close() {

@@ -88,7 +88,7 @@ func (a *agent) fetchEngines(ctx context.Context) {
 	}
 	want, done := lacking[i], make(chan error, 1)
 	b.fetching, b.fetched = want, done
-	a.log.Infof("apt fetches %s; journalctl -fu %s shows it", want, join.FetchUnit(want))
+	a.log.Infof("downloading %s with apt; see journalctl -fu %s", want, join.FetchUnit(want))
 	go func() {
 		done <- a.effects.Do(ctx, LabelFetch, func(ctx context.Context) error { return a.fetch(ctx, want) })
 		a.offers.wakeUp()
@@ -112,10 +112,10 @@ func (a *agent) lacking() (engines []fleet.EngineSpec) {
 
 func (a *agent) fetch(ctx context.Context, e fleet.EngineSpec) error {
 	if !e.Valid() { // e is used in paths that root writes to
-		return errors.New("this is no engine with a version")
+		return errors.New("invalid engine name or version")
 	}
 	if a.cfg.Supervisor != specfile.SupervisorSystemd {
-		return errors.New("apt runs in a unit of systemd, which this node does not use; put the engine at " + engine.Place(a.cfg.EnginesDir, e))
+		return errors.New("installing with apt requires systemd, which this node does not use; put the engine at " + engine.Place(a.cfg.EnginesDir, e))
 	}
 	units, err := systemd.Dial(ctx)
 	if err != nil {
@@ -131,16 +131,16 @@ func (a *agent) afterFetch(ctx context.Context, err error) {
 	b.fetched, b.at = nil, time.Time{}
 	a.lookBeside(ctx)
 	if err == nil && !slices.Contains(a.lacking(), b.fetching) {
-		a.pub.Tell(fleet.Event{What: a.cfg.Node + " has " + b.fetching.String() + " now", Why: "apt has fetched it, as the spec asks"})
+		a.pub.Tell(fleet.Event{What: a.cfg.Node + " installed " + b.fetching.String(), Why: "downloaded with apt, as requested by the spec"})
 		return
 	}
-	why := "apt has fetched a program that cannot be used"
+	why := "apt downloaded an unusable binary"
 	if err != nil {
 		why = strings.TrimPrefix(err.Error(), string(LabelFetch)+": ")
 	}
 	was := b.failed[b.fetching]
 	if was.why != why {
-		a.pub.Tell(fleet.Event{What: a.cfg.Node + " could not fetch " + b.fetching.String(), Why: why})
+		a.pub.Tell(fleet.Event{What: a.cfg.Node + " could not download " + b.fetching.String(), Why: why})
 	}
 	if b.failed == nil {
 		b.failed = map[fleet.EngineSpec]failedFetch{}

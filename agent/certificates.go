@@ -79,7 +79,7 @@ func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was c
 	}
 	if err != nil {
 		if c.failure = err.Error(); c.failure != was.failure {
-			a.log.WithError(err).WithField("instance", t.Goal.ID).Warn("its certificate is not renewed; that is tried again")
+			a.log.WithError(err).WithField("instance", t.Goal.ID).Warn("cannot renew the certificate; retrying")
 		}
 	}
 	if shown == nil {
@@ -92,7 +92,7 @@ func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was c
 	case !filed.Equal(c.unloaded):
 		c.unloaded, c.unloadedBy = filed, s.Facts.Unit.Invocation
 	case c.unloadedBy != s.Facts.Unit.Invocation:
-		c.report.Problem = "it was restarted, and does not show the certificate in its folder; see its tls-cert-file"
+		c.report.Problem = "it was restarted but does not present the certificate in its directory; check its tls-cert-file"
 	}
 	return c
 }

@@ -147,7 +147,7 @@ func (a *agent) heed(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
 	n := a.succeeded[g.ID]
 	if n.claim != claim.ID {
 		n = succeeded{claim: claim.ID, alert: a.now().Add(alertFor), master: claim.Master}
-		a.log.WithField("instance", g.ID).Infof("the agent of %s asks for a failover from %s", claim.Node, claim.Master)
+		a.log.WithField("instance", g.ID).Infof("the agent on %s is requesting a failover from %s", claim.Node, claim.Master)
 	}
 	if s.Info != nil && s.Info.Role == fleet.RoleMaster && a.followed[g.ID] == claim.Master && n.old == (fleet.Addr{}) {
 		n.old, n.vouched = claim.Master, a.now().Add(vouchFor)
@@ -179,7 +179,7 @@ func (a *agent) release(ctx context.Context, g fleet.InstanceGoal, e consul.Entr
 	}
 	a.releaseAt = a.now().Add(retryFailed)
 	if err := a.pub.Release(ctx, g.Group, e.Value); err != nil && ctx.Err() == nil {
-		a.log.WithError(err).Warn("the claim on the group could not be given up; it is tried again")
+		a.log.WithError(err).Warn("cannot release the claim on the group; retrying")
 	}
 }
 

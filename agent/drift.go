@@ -70,7 +70,7 @@ func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.D
 		}
 		if h.left[one.Name] = one.Left; told[one.Name] != one.Left {
 			a.pub.Tell(fleet.Event{Group: g.Group, Why: one.Left,
-				What: fmt.Sprintf("%s on %s keeps %s %q, and is not set back to %q", g.ID, a.cfg.Node, one.Name, one.Is, one.Want)})
+				What: fmt.Sprintf("%s on %s keeps %s %q, which is not reverted to %q", g.ID, a.cfg.Node, one.Name, one.Is, one.Want)})
 		}
 	}
 	a.byHand[g.ID] = h
@@ -137,11 +137,11 @@ func (a *agent) setBack(ctx context.Context, s converge.Step, t apply.Target) er
 		try := setBack{name: d.Name, at: a.now()}
 		switch {
 		case done:
-			what := fmt.Sprintf("%s on %s: %s is set back from %q to %q", s.Instance, a.cfg.Node, d.Name, d.Is, d.Want)
+			what := fmt.Sprintf("%s on %s: reverted %s from %q to %q", s.Instance, a.cfg.Node, d.Name, d.Is, d.Want)
 			a.log.Warn(what)
 			a.pub.Tell(fleet.Event{Group: t.Goal.Group, What: what, Why: s.Reason})
 		case redis.Refused(err):
-			try.refused, err = "it refuses that while it runs", nil
+			try.refused, err = "it rejects the change at runtime", nil
 		default:
 			return err
 		}

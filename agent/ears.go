@@ -85,7 +85,7 @@ func (a *agent) listen(ctx context.Context, g fleet.InstanceGoal, password secre
 			defer a.ears.mu.Unlock()
 			a.ears.tape.Hear(&e.goal, now, word, text)
 		})
-		a.log.WithField("instance", g.ID).WithError(err).Debug("its events are not heard any more")
+		a.log.WithField("instance", g.ID).WithError(err).Debug("the subscription to Sentinel events was closed")
 		a.ears.mu.Lock()
 		defer a.ears.mu.Unlock()
 		e.stop = nil

@@ -67,9 +67,9 @@ func (a *agent) succeed(ctx context.Context, g fleet.InstanceGoal, r reign, s ob
 	switch {
 	case err == nil, ctx.Err() != nil:
 	case errors.As(err, &left):
-		a.log.WithField("instance", g.ID).Infof("asks nobody for a failover (%s): %s", left.rule, left.reason)
+		a.log.WithField("instance", g.ID).Infof("not requesting a failover (%s): %s", left.rule, left.reason)
 	default:
-		a.log.WithField("instance", g.ID).WithError(err).Warn("asks nobody for a failover")
+		a.log.WithField("instance", g.ID).WithError(err).Warn("not requesting a failover")
 	}
 }
 
@@ -161,7 +161,7 @@ func (x *succession) mark(ctx context.Context, label effect.Label, was, now conv
 		case err != nil:
 			return err
 		case !swapped:
-			return &leftError{"started-again", "it was let start again meanwhile"}
+			return &leftError{"started-again", "the server was allowed to restart in the meantime"}
 		}
 		return x.a.store.SyncInstances()
 	})
@@ -200,7 +200,7 @@ func (x *succession) secure(ctx context.Context) (evidence.Decision, error) {
 			return d, err
 		case x.r.ending != ending: // the master exited meanwhile
 		case ending && x.held != nil:
-			return d, &leftError{"not-held", "it could take writes again while another one is promoted: " + x.held.Error()}
+			return d, &leftError{"not-held", "the server could accept writes again while another is promoted: " + x.held.Error()}
 		default:
 			return d, nil
 		}
@@ -230,7 +230,7 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 		// Check as late as possible: if the node froze since the last poll, the sentinels may have
 		// begun their own failover (hazard S18).
 		if since := x.a.now().Sub(x.r.ended); since > evidence.Patience(*x.g.Monitor) {
-			return &leftError{"too-late", fmt.Sprintf("the process ended %s ago", since.Round(time.Millisecond))}
+			return &leftError{"too-late", fmt.Sprintf("the process exited %s ago", since.Round(time.Millisecond))}
 		}
 		ctx, cancel := context.WithTimeout(ctx, askPatience)
 		defer cancel()
@@ -246,9 +246,9 @@ func (x *succession) request(ctx context.Context, d evidence.Decision) error {
 	x.a.mark(x.g, asked)
 	why := d.Reason
 	if err != nil {
-		why += "; its answer was lost: " + err.Error()
+		why += "; its reply was lost: " + err.Error()
 	}
-	x.a.log.WithField("instance", x.g.ID).Infof("asked the sentinel on %s for a failover, %s after the process was seen to end", d.Sentinel, x.a.now().Sub(x.r.ended).Round(time.Millisecond))
+	x.a.log.WithField("instance", x.g.ID).Infof("asked the sentinel on %s for a failover, %s after detecting the process exit", d.Sentinel, x.a.now().Sub(x.r.ended).Round(time.Millisecond))
 	x.a.pub.Tell(fleet.Event{Group: x.g.Group, What: "the sentinel on " + d.Sentinel + " was asked for a failover", Why: why})
 	return nil
 }

@@ -97,7 +97,7 @@ func (a *agent) survey(ctx context.Context) error {
 		if said := errorText(err); said != complained && ctx.Err() == nil {
 			complained = said
 			if err != nil {
-				a.log.WithError(err).Warn("what runs under the distribution's units is not known")
+				a.log.WithError(err).Warn("cannot inspect the distribution's units")
 			}
 		}
 		if err == nil && a.foreign.set(found) {

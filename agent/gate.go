@@ -69,10 +69,10 @@ func (a *agent) preflight(ctx context.Context, goal fleet.Goal) preflight.Docume
 func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
 	err := distro.Clear(ctx, a.effects, adoptedUnits(&goal), func(what string) {
 		a.log.Warn(what)
-		a.pub.Tell(fleet.Event{What: "on " + a.cfg.Node + " " + what, Why: "it would take a port of redfleet's instances at its next start"})
+		a.pub.Tell(fleet.Event{What: "on " + a.cfg.Node + " " + what, Why: "at its next start it would take a port that a redfleet instance needs"})
 	})
 	if err != nil {
-		a.log.WithError(err).Warn("the distribution's own Redis could not be looked after")
+		a.log.WithError(err).Warn("cannot check or disable the distribution's Redis")
 	}
 }
 
@@ -98,7 +98,7 @@ func (g *gate) hold(ctx context.Context, goal fleet.Goal, facts converge.Facts, 
 	g.start(ctx, goal)
 	reason = g.reason
 	if reason == "" {
-		reason = "the machine is being checked (preflight)"
+		reason = "preflight checks are in progress"
 	}
 	out.Steps = slices.DeleteFunc(out.Steps, func(s converge.Step) bool { return fresh[s.Instance] })
 	for id := range fresh {

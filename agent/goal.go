@@ -103,22 +103,25 @@ func (a *agent) consider(ctx context.Context) {
 	}
 	switch {
 	case o.goal.err != nil:
-		a.refuse(fmt.Sprintf("the goal in Consul is refused, the last one goes on: %v", o.goal.err))
+		a.refuse(fmt.Sprintf("rejected the goal in Consul and kept the previous one: %v", o.goal.err))
 		return
 	case o.control.err != nil:
-		a.refuse(fmt.Sprintf("the control record in Consul is refused: %v", o.control.err))
+		a.refuse(fmt.Sprintf("rejected the control record in Consul: %v", o.control.err))
 		return
 	}
 	goal := o.goal.record
 	verdict, reason := state.Judge(a.cfg.Node, a.node, o.control.record, goal)
 	if verdict == state.Take && a.losesSite(goal) {
-		verdict, reason = state.Refuse, "the goal says nothing of a group's two sites: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
+		verdict, reason = state.Refuse, "the goal lacks a group's site settings because the leading coordinator runs an older release; "+
+			"upgrade it; nothing was changed on this node"
 	}
 	if verdict == state.Take && a.losesTLS(goal) {
-		verdict, reason = state.Refuse, "the goal says nothing of a group's TLS: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
+		verdict, reason = state.Refuse, "the goal lacks a group's TLS settings because the leading coordinator runs an older release; "+
+			"upgrade it; nothing was changed on this node"
 	}
 	if verdict == state.Take && a.skipsTLS(goal) {
-		verdict, reason = state.Refuse, "the goal has a group's TLS as it was before it was moved back, as after a restore of Consul; apply the spec that moved it again; nothing is changed here"
+		verdict, reason = state.Refuse, "the goal has a group's TLS settings from before they were rolled back, as after a Consul "+
+			"restore; reapply the spec that rolled them back; nothing was changed on this node"
 	}
 	switch verdict {
 	case state.Refuse:
@@ -133,7 +136,7 @@ func (a *agent) consider(ctx context.Context) {
 			return
 		}
 		if err := a.take(ctx, goal); err != nil {
-			a.refuse(fmt.Sprintf("goal %d could not be kept on disk: %v", goal.Epoch, err))
+			a.refuse(fmt.Sprintf("cannot save goal %d to disk: %v", goal.Epoch, err))
 		}
 	}
 }
@@ -161,7 +164,7 @@ func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 	}
 	a.forgetRoles(goal)
 	a.goal, a.expected = &goal, map[fleet.InstanceID]expectation{}
-	a.log.WithField("epoch", goal.Epoch).Info("follows a new goal")
+	a.log.WithField("epoch", goal.Epoch).Info("accepted a new goal")
 	return nil
 }
 

@@ -17,7 +17,7 @@ func (a *agent) https() *tls.Config {
 		if issuer := a.exported.issuer.Load(); issuer != nil {
 			return issuer, nil
 		}
-		return nil, errors.New("no group on this machine has TLS")
+		return nil, errors.New("no group on this node uses TLS")
 	}, a.cfg.Address, a.cfg.AnnounceHostname)
 }
 

@@ -51,7 +51,7 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 		if !slices.Contains(l.hosts, host) {
 			l.hosts = append(l.hosts, host)
 			a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("a login from %s to %s on %s failed", host, g.ID, a.cfg.Node),
-				Why: "a password of the group was rotated, and a client there may have the old one"})
+				Why: "a password of the group was rotated, and a client on that host may still use the old one"})
 		}
 	}
 	a.logins[g.ID] = logins{hosts: l.hosts, asked: now}

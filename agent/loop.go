@@ -151,7 +151,7 @@ func (a *agent) checkMachine(ctx context.Context, facts converge.Facts, out *con
 	reason, told := a.gate.hold(ctx, *a.goal, facts, out)
 	if told {
 		a.log.Error(reason)
-		a.pub.Tell(fleet.Event{What: a.cfg.Node + " installs nothing new", Why: reason})
+		a.pub.Tell(fleet.Event{What: a.cfg.Node + " is blocked from installing new instances", Why: reason})
 	}
 }
 
@@ -268,7 +268,7 @@ func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen,
 			return nil
 		}
 		if err != nil {
-			a.log.WithError(err).Warnf("what the spec's settings of %s should be is not known", g.ID)
+			a.log.WithError(err).Warnf("cannot determine the expected settings of %s from the spec", g.ID)
 		}
 		e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectAgain, 2*e.wait)}
 		a.expected[g.ID] = e
@@ -350,7 +350,7 @@ func (a *agent) note(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen,
 		return err
 	})
 	if err != nil {
-		a.log.WithError(err).Warn("the agent could not keep what it saw")
+		a.log.WithError(err).Warn("cannot save the instance's state")
 		return
 	}
 	s.Facts.Memory = m

@@ -55,10 +55,10 @@ func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 func (a *agent) collect(ctx context.Context, out metrics.Samples) {
 	e := &a.exported
 	out = out.With("fleet", a.cfg.Fleet, "node", a.cfg.Node)
-	out.With("version", e.version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels say which program runs.", 1)
+	out.With("version", e.version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
 	out.Flag("redfleet_agent_consul_up", "1 while the agent can read its goal in Consul.", e.hearsConsul.Load())
 	if looked := e.looked.Load(); looked != 0 {
-		out.Gauge("redfleet_agent_last_look_timestamp_seconds", "When it last looked at its instances, in Unix time; at rest it does each second.", float64(looked)/1e3)
+		out.Gauge("redfleet_agent_last_look_timestamp_seconds", "Unix time of the agent's last poll of its instances. An idle agent polls every second.", float64(looked)/1e3)
 	}
 	e.instances.Collect(ctx, out)
 }

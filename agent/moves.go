@@ -34,14 +34,14 @@ func (a *agent) tellRoles(ctx context.Context, seen map[fleet.InstanceID]observe
 		}
 		before := a.lastRole[g.ID]
 		a.lastRole[g.ID] = info.Role
-		why := cmp.Or(a.gaveWay[g.ID], "the server's ROLE changed; redfleet does not choose roles of a group that serves")
+		why := cmp.Or(a.gaveWay[g.ID], "the server's ROLE changed; redfleet does not assign roles in a serving group")
 		delete(a.gaveWay, g.ID)
 		from, known := serverAt(g, a.followed[g.ID])
 		switch {
 		case before == "":
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:
 			seat, shard := g.Cluster.Own()
-			e := fleet.Move{From: a.followedBy(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group, "it was a replica, and has taken over")
+			e := fleet.Move{From: a.followedBy(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group, "it was a replica and took over")
 			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
 				e.Kind, e.Move = "", nil
 			}
@@ -76,7 +76,7 @@ func (a *agent) tellMove(ctx context.Context, g fleet.InstanceGoal, from fleet.M
 	e := fleet.Move{From: from.Node, To: a.cfg.Node}.Event(g.Group, "")
 	claim, _, held := a.claims.inForce(g)
 	if held && claim.Master == from.Addr {
-		e.Why = fmt.Sprintf("%s on %s had ended, and its agent asked the sentinel on %s", g.ID, from.Node, claim.Sentinel)
+		e.Why = fmt.Sprintf("%s on %s exited, and its agent requested a failover from the sentinel on %s", g.ID, from.Node, claim.Sentinel)
 		a.pub.Tell(e)
 		return
 	}
@@ -115,9 +115,9 @@ func wasDown(ctx context.Context, via redis.Network, old fleet.Addr, password se
 // master is down, but a brief freeze may have gone unnoticed on this node.
 func sentinelsWhy(from fleet.Member, down bool) string {
 	if down {
-		return fmt.Sprintf("the sentinels' own decision: %s (%s) was down", from.Node, from.Addr)
+		return fmt.Sprintf("automatic Sentinel failover: %s (%s) was down", from.Node, from.Addr)
 	}
-	return fmt.Sprintf("SENTINEL FAILOVER, by hand, or %s (%s) stood still for a moment: it answers, and no verb of redfleet asked for a failover", from.Node, from.Addr)
+	return fmt.Sprintf("a manual SENTINEL FAILOVER, or %s (%s) stalled briefly: it is responding, and no redfleet command requested a failover", from.Node, from.Addr)
 }
 
 // planned returns the command that recently requested a switchover from a node. It returns "" if

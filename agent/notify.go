@@ -18,9 +18,9 @@ func statusLine(r fleet.Report, assigned int) string {
 		}
 		down = append(down, fmt.Sprintf("%s is %s: %s", i.ID, i.State, i.Reason))
 	}
-	line := fmt.Sprintf("node %s, plan %d, %d of %d instances run", r.Node, r.Epoch, running, assigned)
+	line := fmt.Sprintf("node %s, plan %d, %d of %d instances running", r.Node, r.Epoch, running, assigned)
 	if assigned == 0 {
-		line = fmt.Sprintf("node %s, nothing is assigned to it", r.Node)
+		line = fmt.Sprintf("node %s, no instances assigned", r.Node)
 	}
 	if r.Problem != "" {
 		down = append(down, r.Problem)

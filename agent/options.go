@@ -50,7 +50,7 @@ type Options struct {
 var ErrNameTaken = publish.ErrNameTaken
 
 // ErrAddressTaken is returned if the agent's HTTP address is in use, most likely by a second agent.
-var ErrAddressTaken = errors.New("the agent's own address is taken")
+var ErrAddressTaken = errors.New("cannot listen on the agent's address")
 
 // The labels of the agent's own effects.
 const (

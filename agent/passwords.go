@@ -35,8 +35,9 @@ type opened struct {
 }
 
 var (
-	errStripped = errors.New("the secret in Consul has lost its certificates or users, as when a coordinator of an older release writes it; upgrade redfleet on all coordinators")
-	errNoMore   = errors.New("the secret in Consul lacks what the one here does")
+	errStripped = errors.New("the secret in Consul has lost its certificates or users, probably because a coordinator of an older " +
+		"release wrote it; upgrade redfleet on all coordinators")
+	errNoMore = errors.New("the secret in Consul is no more complete than the local copy")
 )
 
 // password returns the group's password at the goal's version, or the previous password until that
@@ -83,7 +84,7 @@ func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) ope
 		return opened{Passwords: next}
 	}
 	if err.Error() != p.why {
-		a.log.WithError(err).Warnf("group %s goes on with version %d of its secret", g.Group, p.Version)
+		a.log.WithError(err).Warnf("group %s keeps using version %d of its secret", g.Group, p.Version)
 	}
 	p.failed, p.why, p.stripped = a.now(), err.Error(), p.stripped || errors.Is(err, errStripped)
 	return p
@@ -95,17 +96,17 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal, had fleet
 	key := a.keys.Secret(g.Group)
 	e, found, err := a.client.Get(ctx, key)
 	if err != nil {
-		return none, fmt.Errorf("the secret of group %s cannot be read: %w", g.Group, err)
+		return none, fmt.Errorf("cannot read the secret of group %s: %w", g.Group, err)
 	}
 	if !found {
-		return none, fmt.Errorf("Consul holds no secret for group %s", g.Group)
+		return none, fmt.Errorf("Consul has no secret for group %s", g.Group)
 	}
 	sec, err := records.Decode[fleet.Secret](key, e.Value)
 	if err != nil {
 		return none, err
 	}
 	if sec.GroupID != g.GroupID || sec.Version < g.SecretVersion {
-		return none, fmt.Errorf("the secret in Consul is version %d of group %s, the goal wants version %d of %s",
+		return none, fmt.Errorf("the secret in Consul is version %d of group %s, but the goal requires version %d of %s",
 			sec.Version, sec.GroupID, g.SecretVersion, g.GroupID)
 	}
 	if sec.Lacks(had) {

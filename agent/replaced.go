@@ -49,13 +49,13 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 				continue
 			}
 			log := a.log.WithField("instance", g.ID)
-			log.Warnf("demoting the server on %s: most sentinels have replaced this master by the server on %s", old.Node, by.Node)
+			log.Warnf("demoting the server on %s: most sentinels have replaced this master with the server on %s", old.Node, by.Node)
 			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Depose(ctx, old.Addr, by.Addr) }); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
-				a.gaveWay[g.ID] = "most sentinels had replaced it by the server on " + by.Node + ", and its agent had it follow that one"
+				a.gaveWay[g.ID] = "most sentinels had replaced it with the server on " + by.Node + ", so its agent made it a replica of that server"
 			} else {
-				a.pub.Tell(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it by the server on " + by.Node})
+				a.pub.Tell(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it with the server on " + by.Node})
 			}
 		}
 		group.Close()

@@ -98,10 +98,10 @@ func listenSoon(ctx context.Context, via Network, addr string) (net.Listener, er
 func refusedAddress(addr string, err error) error {
 	at, bad := net.ResolveTCPAddr("tcp", addr)
 	if bad != nil || !errors.Is(err, syscall.EADDRINUSE) {
-		return fmt.Errorf("the role checks cannot be served on %s: %w; set http in agent.toml to an address of this machine", addr, err)
+		return fmt.Errorf("cannot serve the role checks on %s: %w; set http in agent.toml to an address of this host", addr, err)
 	}
 	who, _ := netport.Owner(at.AddrPort())
-	return fmt.Errorf("%w: %s is in use by %s; stop it if it is another agent, or give this one another http address in agent.toml",
+	return fmt.Errorf("%w: %s is in use by %s; stop it if it is another agent, or set a different http address in agent.toml",
 		ErrAddressTaken, addr, who)
 }
 

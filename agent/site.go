@@ -44,10 +44,10 @@ func (a *agent) tellSite(g fleet.InstanceGoal, s site.Step) {
 	a.observer.DriftAnew(g.ID)
 	a.log.WithField("instance", g.ID).Infof("site: %s: %s", s.Do, s.Reason)
 	what := map[site.Action]string{
-		site.Yield:  "takes no more writes",
-		site.Keep:   "has kept its data as kept-N.rdb in " + apply.Dir(a.cfg.DataDir, g.ID),
-		site.Stop:   "follows the other site no more, so that it is not wiped",
-		site.Depose: "has stopped the master of the other site",
+		site.Yield:  "no longer accepts writes",
+		site.Keep:   "saved its data as kept-N.rdb in " + apply.Dir(a.cfg.DataDir, g.ID),
+		site.Stop:   "stopped replicating from the other site to protect its data",
+		site.Depose: "stopped the master of the other site",
 	}[s.Do]
 	if what != "" {
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, what), Why: s.Reason})

@@ -47,7 +47,7 @@ func (x *succession) spread(ctx context.Context) {
 		g := openGroup(x.via, x.g, x.password)
 		defer g.Close()
 		why := x.tellAll(ctx, g, asked)
-		x.a.log.WithField("instance", x.g.ID).Infof("leaves the rest of the failover to the sentinels: %s", why)
+		x.a.log.WithField("instance", x.g.ID).Infof("leaving the rest of the failover to the sentinels: %s", why)
 	})
 }
 

@@ -41,9 +41,9 @@ func syncLoopReason(log []byte, pid int, password string) string {
 	}
 	found := warnings(own, password)
 	if len(found) == 0 {
-		return "its log has no error; see the master's log, and client-output-buffer-limit"
+		return "its log shows no error; check the master's log and client-output-buffer-limit"
 	}
 	found = found[max(0, len(found)-mostWarnings):]
 	slices.Sort(found) // so that the text does not depend on when the log was read
-	return "its log says: " + strings.Join(slices.Compact(found), "; ")
+	return "its log shows: " + strings.Join(slices.Compact(found), "; ")
 }

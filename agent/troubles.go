@@ -17,26 +17,26 @@ func troublesOf(s observe.Seen) map[string]trouble {
 	out := map[string]trouble{"rewrite": {}, "replicas": {}, "memory": {}, "disk": {}, "stop": {}}
 	if s.RewriteError != "" {
 		out["rewrite"] = trouble{"cannot rewrite its redis.conf (" + s.RewriteError + ")",
-			"Sentinel discards that error: a change of role would be lost with the next start (S15)",
+			"Sentinel ignores this error, so a role change would be lost at the next start (S15)",
 			"can rewrite its redis.conf again"}
 	}
 	if i := s.Info; i != nil && i.RefusesWrites() {
 		out["replicas"] = trouble{"refuses writes (NOREPLICAS)",
-			fmt.Sprintf("%d of its replicas answered in time and it wants %d before it takes a write", i.GoodReplicas, i.MinReplicas),
-			"takes writes again"}
+			fmt.Sprintf("%d of its replicas responded in time, but it needs %d to accept writes", i.GoodReplicas, i.MinReplicas),
+			"accepts writes again"}
 	}
 	if s.Full != nil {
-		out["memory"] = trouble{"refuses writes (OOM)", "its memory is full and nothing in it may be evicted", "has memory for writes again"}
+		out["memory"] = trouble{"refuses writes (OOM)", "its memory is full and no keys can be evicted", "has memory for writes again"}
 	}
 	if i := s.Info; i != nil && (i.AOF && !i.AOFOK || !i.SaveOK) {
-		why := "as the master it refuses writes (MISCONF) until it can, and it refuses to end (D2)"
+		why := "until it can, it refuses writes as the master (MISCONF) and refuses to shut down (D2)"
 		if !(i.AOF && !i.AOFOK) && !i.SaveStops {
-			why = "its last snapshot failed; by its settings (save, stop-writes-on-bgsave-error) it takes writes all the same"
+			why = "its last snapshot failed; its settings (save, stop-writes-on-bgsave-error) still allow writes"
 		}
-		out["disk"] = trouble{"cannot write its data to its disk", why, "can write its data again"}
+		out["disk"] = trouble{"cannot write its data to disk", why, "can write its data again"}
 	}
 	if s.Lingers && !yields(s) {
-		out["stop"] = trouble{"was told to stop and has not ended", "a Redis that cannot write its data refuses to (D2); nothing is killed", ""}
+		out["stop"] = trouble{"was asked to stop but has not exited", "Redis refuses to exit if it cannot write its data (D2); the process was not killed", ""}
 	}
 	return out
 }
@@ -65,7 +65,7 @@ func (a *agent) tellTroubles(seen map[fleet.InstanceID]observe.Seen) {
 			a.troubles[key] = now
 			e := fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, now.what), Why: now.why}
 			if now == (trouble{}) {
-				e.What, e.Why = fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, before.over), "the agent has looked again"
+				e.What, e.Why = fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, before.over), "the agent's latest check passed"
 			}
 			if now.what != "" || before.over != "" {
 				a.pub.Tell(e)

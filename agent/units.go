@@ -48,7 +48,8 @@ func (a *agent) supervise(configFile string) error {
 // unwritable adds advice to err if the agent's unit makes dir read-only.
 func unwritable(err error, dir string) error {
 	if errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("%w; the agent's unit does not let it write there: systemctl edit redfleet-agent, and under [Service] add the line ReadWritePaths=%s", err, dir)
+		return fmt.Errorf("%w; the path is read-only in the agent's unit: run systemctl edit redfleet-agent, and under [Service] add "+
+			"the line ReadWritePaths=%s", err, dir)
 	}
 	return err
 }

@@ -40,7 +40,7 @@ func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 			u.Judged, u.Refused = all.Proposal, refused
 		} else {
 			u.asked = a.now()
-			a.log.WithError(err).Warnf("the users that group %s is to get are not judged yet", g.Group)
+			a.log.WithError(err).Warnf("cannot validate the proposed users of group %s yet", g.Group)
 		}
 	}
 	of := fmt.Sprint(m.Passwords, m.PasswordsOf)
@@ -79,7 +79,7 @@ func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.
 	case !found:
 		return "", fmt.Errorf("%s is not installed", g.EngineSpec())
 	case s.Info != nil && fleet.Series(s.Info.Version) != fleet.Series(e.Version.String()):
-		return fmt.Sprintf("it runs %s, and only %s is installed to judge them; first: redfleet restart %s", s.Info.Version, e, g.Group), nil
+		return fmt.Sprintf("it runs %s, but only %s is installed to validate the users; first run: redfleet restart %s", s.Info.Version, e, g.Group), nil
 	}
 	v, err := e.JudgeUsers(ctx, proposed, g.Topology)
 	if err != nil || len(v.Problems) == 0 {
@@ -99,7 +99,7 @@ func (a *agent) usersReport(id fleet.InstanceID) *fleet.UsersReport {
 // tellUsers records that users were reverted, and forces a new comparison.
 func (a *agent) tellUsers(g fleet.InstanceGoal, why string) {
 	u := a.users[g.ID]
-	a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s has its group's users again: %s", g.ID, a.cfg.Node, strings.Join(u.ByHand, "; ")), Why: why})
+	a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s had its users reverted: %s", g.ID, a.cfg.Node, strings.Join(u.ByHand, "; ")), Why: why})
 	u.of = ""
 	a.users[g.ID] = u
 }

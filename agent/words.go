@@ -34,7 +34,7 @@ func (a *agent) addLastWords(ctx context.Context, facts converge.Facts, out conv
 			a.said[g.ID] = last
 		}
 		if last.text != "" {
-			out.Reasons[g.ID] += "; its last words: " + last.text
+			out.Reasons[g.ID] += "; last log output: " + last.text
 		}
 	}
 }
@@ -70,7 +70,7 @@ var chatter = regexp.MustCompile(`^(WARNING|Server initialized|Configuration loa
 func lastWords(log []byte, password string) string {
 	directive, complaint, after := engine.LastRefusal(string(log))
 	if directive != "" && !warning.MatchString(after) && (password == "" || !strings.Contains(complaint, password)) {
-		return fmt.Sprintf("it refuses %s in its configuration: %s", directive, complaint)
+		return fmt.Sprintf("it rejects %s in its configuration: %s", directive, complaint)
 	}
 	found := warnings(log, password)
 	return strings.Join(found[max(0, len(found)-mostWarnings):], "; ")

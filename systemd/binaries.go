@@ -31,7 +31,7 @@ func (s *Supervisor) DaemonsWithDeletedBinary(ctx context.Context) ([]string, er
 	for _, u := range running {
 		property, err := conn.GetServicePropertyContext(ctx, u.Name, "MainPID")
 		if err != nil {
-			return nil, fmt.Errorf("asking systemd about %s: %w", u.Name, err)
+			return nil, fmt.Errorf("querying systemd for %s: %w", u.Name, err)
 		}
 		if pid, _ := property.Value.Value().(uint32); RunsDeletedBinary(int(pid)) {
 			units = append(units, strings.TrimSuffix(u.Name, ".service"))

@@ -39,7 +39,7 @@ func (s *Supervisor) connected() (*dbus.Conn, error) {
 	}
 	if err != nil {
 		hangUp()
-		return nil, fmt.Errorf("systemd cannot be reached over D-Bus: %w", err)
+		return nil, fmt.Errorf("cannot reach systemd over D-Bus: %w", err)
 	}
 	s.conn, s.hangUp = conn, hangUp
 	return conn, nil

@@ -32,7 +32,7 @@ func (s *Supervisor) write(unit string, u fleet.Unit) (changed bool, err error) 
 	}
 	dir := filepath.Join(folder, unit+".d")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return false, fmt.Errorf("the unit's folder: %w", err)
+		return false, fmt.Errorf("creating the unit's drop-in directory: %w", err)
 	}
 	changed, err = replace(filepath.Join(dir, dropInName), []byte(text))
 	if err != nil {
@@ -70,7 +70,7 @@ func replace(path string, text []byte) (changed bool, err error) {
 // files are world-readable (promise secrets-stay-secret).
 func (s *Supervisor) dropIn(u fleet.Unit) (string, error) {
 	var b unitText
-	b.WriteString("# Written by redfleet, again at each start of the unit. Your own settings go into\n# a file of another name beside it, as 50-local.conf: systemctl edit does so.\n[Service]\n")
+	b.WriteString("# Written by redfleet whenever it starts the unit. Put your own settings in another\n# file in this directory, such as 50-local.conf, or use systemctl edit.\n[Service]\n")
 	if s.options.User != "" {
 		b.line("User", s.options.User)
 		b.line("Group", s.options.User)
@@ -102,7 +102,7 @@ type unitText struct {
 func (b *unitText) line(key string, words ...string) {
 	for i, w := range words {
 		if strings.ContainsFunc(w, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-			b.err = fmt.Errorf("%q cannot stand in a unit file: it has a control character", w)
+			b.err = fmt.Errorf("%q cannot be used in a unit file: it contains a control character", w)
 		}
 		words[i] = strings.ReplaceAll(w, "%", "%%")
 	}

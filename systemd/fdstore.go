@@ -27,7 +27,7 @@ func Keep(f *os.File) error {
 		err = unix.Sendmsg(fd, []byte("FDSTORE=1\nFDPOLL=0\n"+keptName), unix.UnixRights(int(f.Fd())), &unix.SockaddrUnix{Name: socket}, 0)
 	}
 	if err != nil {
-		return fmt.Errorf("having systemd keep the connections: %w", err)
+		return fmt.Errorf("storing the connections in systemd: %w", err)
 	}
 	return nil
 }

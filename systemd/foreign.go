@@ -40,7 +40,7 @@ func (s *Supervisor) Foreign(ctx context.Context, unit string) (Foreign, error) 
 	defer cancel()
 	p, err := conn.GetAllPropertiesContext(ctx, unit)
 	if err != nil {
-		return Foreign{}, fmt.Errorf("asking systemd about %s: %w", unit, err)
+		return Foreign{}, fmt.Errorf("querying systemd for %s: %w", unit, err)
 	}
 	st := stateOf(p)
 	return Foreign{
@@ -78,7 +78,7 @@ func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf strin
 	}
 	path := giveWayPath(unit)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("the folder of %s: %w", unit, err)
+		return fmt.Errorf("creating the drop-in directory of %s: %w", unit, err)
 	}
 	if _, err := replace(path, s.giveWay(g)); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (s *Supervisor) GiveWay(_ context.Context, g fleet.InstanceGoal, conf strin
 	ctx, cancel := bounded(s.ctx, reloadTimeout)
 	defer cancel()
 	if err := conn.ReloadContext(ctx); err != nil {
-		return fmt.Errorf("systemd could not read its unit files again (daemon-reload): %w", err)
+		return fmt.Errorf("systemd daemon-reload failed: %w", err)
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func Dial(ctx context.Context) (*Manager, error) {
 	}
 	if err != nil {
 		hangUp()
-		return nil, fmt.Errorf("systemd cannot be reached over D-Bus: %w", err)
+		return nil, fmt.Errorf("cannot reach systemd over D-Bus: %w", err)
 	}
 	return &Manager{conn: conn, hangUp: hangUp}, nil
 }
@@ -55,7 +55,7 @@ func (m *Manager) Daemon(ctx context.Context, unit string) (Daemon, error) {
 	defer cancel()
 	p, err := m.conn.GetAllPropertiesContext(ctx, unit)
 	if err != nil {
-		return Daemon{}, fmt.Errorf("asking systemd about %s: %w", unit, err)
+		return Daemon{}, fmt.Errorf("querying systemd for %s: %w", unit, err)
 	}
 	st := stateOf(p)
 	return Daemon{
@@ -79,7 +79,7 @@ func (m *Manager) run(ctx context.Context, unit string, start func(context.Conte
 	call, cancel := bounded(ctx, reloadTimeout)
 	defer cancel()
 	if err := m.conn.ReloadContext(call); err != nil {
-		return fmt.Errorf("systemd could not read its unit files again (daemon-reload): %w", err)
+		return fmt.Errorf("systemd daemon-reload failed: %w", err)
 	}
 	if _, _, err := m.conn.EnableUnitFilesContext(call, []string{unit}, false, false); err != nil {
 		return fmt.Errorf("systemd cannot enable %s: %w", unit, masked(unit, err))
@@ -112,7 +112,7 @@ func (m *Manager) MaskMissing(ctx context.Context, units ...string) ([]string, e
 		return nil, fmt.Errorf("masking %v: %w", missing, err)
 	}
 	if err := m.conn.ReloadContext(call); err != nil {
-		return nil, fmt.Errorf("systemd could not read its unit files again (daemon-reload): %w", err)
+		return nil, fmt.Errorf("systemd daemon-reload failed: %w", err)
 	}
 	return missing, nil
 }

@@ -33,20 +33,20 @@ func Units(ctx context.Context, patterns ...string) ([]Unit, error) {
 	defer cancel()
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("systemd cannot be reached over D-Bus: %w", err)
+		return nil, fmt.Errorf("cannot reach systemd over D-Bus: %w", err)
 	}
 	defer conn.Close()
 	names := map[string]bool{}
 	unitFiles, err := conn.ListUnitFilesByPatternsContext(ctx, nil, patterns)
 	if err != nil {
-		return nil, fmt.Errorf("asking systemd for its unit files: %w", err)
+		return nil, fmt.Errorf("listing systemd unit files: %w", err)
 	}
 	for _, f := range unitFiles {
 		names[path.Base(f.Path)] = true
 	}
 	loaded, err := conn.ListUnitsByPatternsContext(ctx, nil, patterns)
 	if err != nil {
-		return nil, fmt.Errorf("asking systemd for its units: %w", err)
+		return nil, fmt.Errorf("listing systemd units: %w", err)
 	}
 	for _, u := range loaded {
 		names[u.Name] = true
@@ -58,7 +58,7 @@ func Units(ctx context.Context, patterns ...string) ([]Unit, error) {
 		}
 		p, err := conn.GetAllPropertiesContext(ctx, name)
 		if err != nil {
-			return nil, fmt.Errorf("asking systemd about %s: %w", name, err)
+			return nil, fmt.Errorf("querying systemd for %s: %w", name, err)
 		}
 		if get[string](p, "LoadState") != "not-found" && get[string](p, "Id") == name { // skip aliases
 			units = append(units, unitOf(name, p))
@@ -130,7 +130,7 @@ func onUnit(ctx context.Context, unit string, do func(context.Context, *dbus.Con
 	defer cancel()
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return fmt.Errorf("systemd cannot be reached over D-Bus: %w", err)
+		return fmt.Errorf("cannot reach systemd over D-Bus: %w", err)
 	}
 	defer conn.Close()
 	if err := do(ctx, conn); err != nil {
@@ -148,10 +148,10 @@ func job(ctx context.Context, unit string, run func(context.Context, string, str
 	select {
 	case result := <-ended:
 		if result != "done" {
-			return fmt.Errorf("systemd's job ended as %q; journalctl -u %s says more", result, unit)
+			return fmt.Errorf("the systemd job finished with result %q; see journalctl -u %s", result, unit)
 		}
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%w; systemctl status %s says what it waits for", context.Cause(ctx), unit)
+		return fmt.Errorf("%w; systemctl status %s shows what it is waiting for", context.Cause(ctx), unit)
 	}
 }

@@ -76,7 +76,7 @@ func (s *Supervisor) submit(unit string, u fleet.Unit, done chan<- string) error
 // masked adds a hint to the error for a masked unit.
 func masked(unit string, err error) error {
 	if strings.Contains(err.Error(), "masked") {
-		return fmt.Errorf("%w; somebody masked it on purpose; if it may run again: systemctl unmask %s", err, unit)
+		return fmt.Errorf("%w; it was masked deliberately; to allow it to run: systemctl unmask %s", err, unit)
 	}
 	return err
 }
@@ -96,11 +96,11 @@ func (s *Supervisor) load(conn *dbus.Conn, name fleet.InstanceID, changed bool) 
 		err = conn.ReloadContext(ctx)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("systemd could not read its unit files again (daemon-reload): %w", err)
+			return fmt.Errorf("systemd daemon-reload failed: %w", err)
 		}
 		changed = false
 	}
-	return errors.New("systemd says after three reloads that the unit's files have changed: something else keeps writing them")
+	return errors.New("systemd still reports changed unit files after three reloads: another process keeps writing them")
 }
 
 // attempt is a requested start and the unit's state before it.
@@ -160,7 +160,7 @@ func (s *Supervisor) judge(a attempt, st state, result string) (over bool, err e
 		s.endedSince(a.name, a.ends)
 		return true, nil
 	}
-	return true, fmt.Errorf("systemd's job for %s ended as %q: the unit is %s (%s), result %s%s; journalctl -u %s says more",
+	return true, fmt.Errorf("the systemd job for %s finished as %q: the unit is %s (%s), result %s%s; see journalctl -u %s",
 		a.unit, result, st.active, st.sub, st.result, comma(st.exit()), a.unit)
 }
 

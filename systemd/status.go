@@ -62,7 +62,7 @@ func (s *Supervisor) lastChange(ctx context.Context, name fleet.InstanceID) (uin
 	defer cancel()
 	p, err := conn.GetUnitPropertyContext(ctx, unit, changedAt)
 	if err != nil {
-		return 0, fmt.Errorf("asking systemd about %s: %w", unit, cmp.Or(context.Cause(ctx), err))
+		return 0, fmt.Errorf("querying systemd for %s: %w", unit, cmp.Or(context.Cause(ctx), err))
 	}
 	at, _ := p.Value.Value().(uint64)
 	return at, nil
@@ -119,7 +119,7 @@ func (s *Supervisor) read(ctx context.Context, name fleet.InstanceID) (state, er
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return state{}, fmt.Errorf("asking systemd about %s: %w", unit, err)
+		return state{}, fmt.Errorf("querying systemd for %s: %w", unit, err)
 	}
 	st := stateOf(p)
 	s.noticeLocked(name, st)

@@ -95,7 +95,7 @@ func (s *Supervisor) awaitStop(ctx context.Context, name fleet.InstanceID, unit 
 			if last.pid == 0 {
 				return fmt.Errorf("stop %s: %s is %s (%s): %w", name, unit, last.active, last.sub, ctx.Err())
 			}
-			return fmt.Errorf("%s (%s, pid %d) has not ended after SIGTERM: %w; nothing was killed (%w); journalctl -u %s says what it waits for",
+			return fmt.Errorf("%s (%s, pid %d) has not exited after SIGTERM: %w; nothing was killed (%w); journalctl -u %s shows what it is waiting for",
 				name, unit, last.pid, ErrStillRunning, ctx.Err(), unit)
 		}
 	}

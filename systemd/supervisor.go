@@ -20,7 +20,7 @@ var (
 	ErrClosed       = process.ErrClosed
 	// ErrUnderWay means that there is no process yet but systemd is continuing the start, which is
 	// waiting for the boot fence or RestartSec.
-	ErrUnderWay = errors.New("systemd is still at it and goes on by itself")
+	ErrUnderWay = errors.New("the start is in progress, and systemd continues it automatically")
 )
 
 const (
@@ -104,4 +104,4 @@ func bounded(ctx context.Context, d time.Duration) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, d, errSlow)
 }
 
-var errSlow = errors.New("systemd did not answer in time")
+var errSlow = errors.New("systemd did not respond in time")

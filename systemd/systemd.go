@@ -38,7 +38,7 @@ func UnitName(id fleet.InstanceID) (string, error) {
 	switch {
 	case kind != string(fleet.KindRedis) && kind != string(fleet.KindSentinel),
 		rest == "", path.Base(rest) != rest, strings.Trim(rest, letters) != "":
-		return "", fmt.Errorf("%q is no instance that could be a unit: want redis-GROUP-PORT or sentinel-GROUP-PORT", id)
+		return "", fmt.Errorf("%q is not a valid instance name for a unit: expected redis-GROUP-PORT or sentinel-GROUP-PORT", id)
 	}
 	return fmt.Sprintf("redfleet-%s@%s.service", kind, rest), nil
 }

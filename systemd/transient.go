@@ -57,7 +57,7 @@ func (m *Manager) RunJob(ctx context.Context, j Job, tick func(time.Duration)) e
 	for {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s goes on by itself (journalctl -fu %s shows it): %w", j.Unit, j.Unit, ctx.Err())
+			return fmt.Errorf("%s keeps running in the background (see journalctl -fu %s): %w", j.Unit, j.Unit, ctx.Err())
 		case <-beat.C:
 			tick(time.Since(began))
 		case <-look.C:
@@ -77,7 +77,7 @@ func (m *Manager) submitJob(ctx context.Context, j Job, failedBefore bool) error
 	defer cancel()
 	if failedBefore {
 		if err := m.conn.ResetFailedUnitContext(call, j.Unit); err != nil {
-			return fmt.Errorf("systemd keeps the failure of an earlier %s: %w", j.Unit, err)
+			return fmt.Errorf("cannot reset the failed state of %s: %w", j.Unit, err)
 		}
 	}
 	_, err := m.conn.StartTransientUnitContext(call, j.Unit, "fail", []dbus.Property{
@@ -98,7 +98,7 @@ func (m *Manager) jobEnded(ctx context.Context, unit string) (bool, error) {
 	defer cancel()
 	p, err := m.conn.GetAllPropertiesContext(call, unit)
 	if err != nil {
-		return false, fmt.Errorf("asking systemd about %s: %w", unit, err)
+		return false, fmt.Errorf("querying systemd for %s: %w", unit, err)
 	}
 	st := stateOf(p)
 	switch {

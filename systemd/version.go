@@ -15,12 +15,12 @@ func Version(ctx context.Context) (string, error) {
 	defer cancel() // also closes the connection
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {
-		return "", fmt.Errorf("systemd cannot be reached over D-Bus: %w", err)
+		return "", fmt.Errorf("cannot reach systemd over D-Bus: %w", err)
 	}
 	defer conn.Close()
 	text, err := conn.GetManagerProperty("Version")
 	if err != nil {
-		return "", fmt.Errorf("asking systemd for its version: %w", err)
+		return "", fmt.Errorf("querying the systemd version: %w", err)
 	}
 	return strings.Trim(text, `"`), nil
 }

@@ -85,11 +85,11 @@ func (s *Supervisor) watch() {
 			return
 		case err != nil:
 			if !complained {
-				s.log.WithError(err).Warn("systemd does not answer; it is asked again")
+				s.log.WithError(err).Warn("systemd is not responding; retrying")
 			}
 			timer.Reset(reconnect)
 		case complained:
-			s.log.Info("systemd answers again")
+			s.log.Info("systemd is responding again")
 		}
 		complained = err != nil
 	}

@@ -29,7 +29,7 @@ func verify(file *redisconf.File, wants []want, owned func(string) bool) error {
 	}
 	for _, name := range file.Names() {
 		if owned(name) && !known[name] {
-			return fmt.Errorf("it sets %q, which redfleet owns and does not use here; take that line out", name)
+			return fmt.Errorf("it sets %q, which redfleet owns and does not use here; remove that line", name)
 		}
 	}
 	return nil
@@ -41,12 +41,12 @@ func (w want) verify(found [][]string) error {
 	}
 	switch {
 	case len(found) == 0:
-		return fmt.Errorf("the line %q is missing, which redfleet owns; put it back as in the built-in template", w.name)
+		return fmt.Errorf("the line %q is missing; redfleet owns it, so restore it from the built-in template", w.name)
 	case len(found) != len(w.lines):
-		return fmt.Errorf("%q is there %d times instead of %d; redfleet owns it, write it as in the built-in template",
+		return fmt.Errorf("%q appears %d times instead of %d; redfleet owns it, so write it as in the built-in template",
 			w.name, len(found), len(w.lines))
 	default:
-		return fmt.Errorf("%q has another value than redfleet gives it; write it as in the built-in template", w.name)
+		return fmt.Errorf("%q differs from the value that redfleet sets; write it as in the built-in template", w.name)
 	}
 }
 

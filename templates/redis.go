@@ -86,10 +86,10 @@ func since(engine string, have *semver.Version, version string) bool {
 
 func (d RedisData) check() error {
 	if !slices.Contains(fleet.Topologies(), string(d.Topology)) {
-		return fmt.Errorf("topology %q is not known", d.Topology)
+		return fmt.Errorf("unknown topology %q", d.Topology)
 	}
 	if d.MasterAuth == "" {
-		return errors.New("there is no masterauth: every server of a group needs it (hazard S9)")
+		return errors.New("no masterauth is set: every server of a group needs it (hazard S9)")
 	}
 	if err := checkCommon(d.Addr, d.Node); err != nil {
 		return err
@@ -102,13 +102,13 @@ func (d RedisData) check() error {
 func checkCommon(addr fleet.Addr, n Node) error {
 	switch {
 	case n.Password == "":
-		return errors.New("there is no password: redfleet runs no instance without one (hazards S9, E4)")
+		return errors.New("no password is set: every instance needs one (hazards S9, E4)")
 	case addr.Host == "" || addr.Port < 1 || addr.Port > 65535:
-		return fmt.Errorf("the address to announce, %q, is not whole (hazard S11)", addr)
+		return fmt.Errorf("the address to announce, %q, needs a host and a valid port (hazard S11)", addr)
 	case len(n.Bind) == 0:
-		return errors.New("there is no address to bind to: an instance without one listens on all (hazard E4)")
+		return errors.New("no address to bind to is set: the instance would listen on all addresses (hazard E4)")
 	case n.Dir == "" || n.Dir[0] != '/':
-		return fmt.Errorf("the instance's folder %q is no absolute path", n.Dir)
+		return fmt.Errorf("the instance directory %q is not an absolute path", n.Dir)
 	}
 	return nil
 }

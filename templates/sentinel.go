@@ -95,7 +95,7 @@ func (d SentinelData) check() error {
 	case !hexID(d.MyID):
 		return fmt.Errorf("the sentinel's id %q must be 40 hex digits", d.MyID)
 	case d.AuthPass == "" || d.SentinelPass == "":
-		return errors.New("auth-pass and sentinel-pass must both be there (hazards S9, S10)")
+		return errors.New("auth-pass and sentinel-pass must both be set (hazards S9, S10)")
 	case m.MasterName == "" || m.Quorum < 1 || m.ParallelSyncs < 1:
 		return errors.New("master name, quorum and parallel-syncs must be set")
 	case d.DownAfterMS() < 1 || d.FailoverTimeoutMS() < 1:
@@ -105,13 +105,13 @@ func (d SentinelData) check() error {
 	}
 	for _, word := range []string{d.AuthPass, d.SentinelPass, m.MasterName} {
 		if !redisconf.SafeUnquoted(word) {
-			return errors.New("the password or the master's name holds a space, a quote or a line end: Sentinel rewrites " +
-				"them without quotes and would not start again; choose one without these characters")
+			return errors.New("the password or master name contains a space, quote or line break: Sentinel rewrites them without quotes " +
+				"and would fail to restart; choose one without these characters")
 		}
 	}
 	for _, peer := range d.KnownSentinels {
 		if !hexID(peer.ID) || peer.ID == d.MyID {
-			return fmt.Errorf("the id of the known sentinel at %s must be 40 hex digits and not this one's (hazard S4)", peer.Addr)
+			return fmt.Errorf("the id of the known sentinel at %s must be 40 hex digits and differ from this sentinel's (hazard S4)", peer.Addr)
 		}
 	}
 	return checkCommon(d.Addr, d.Node)

@@ -42,7 +42,7 @@ func (d RedisData) settings() ([]setting, error) {
 		}
 		lower := strings.ToLower(name)
 		if twin, twice := seen[lower]; twice {
-			return nil, fmt.Errorf("config: %q and %q are one directive; keep one of them", twin, name)
+			return nil, fmt.Errorf("config: %q and %q are the same directive; keep one of them", twin, name)
 		}
 		seen[lower] = name
 		if _, one := counts[name]; one {
@@ -55,7 +55,7 @@ func (d RedisData) settings() ([]setting, error) {
 func parseSetting(name string, values []string) (setting, error) {
 	s := setting{name: redisconf.Canonical(name)}
 	if !directiveName.MatchString(s.name) {
-		return s, fmt.Errorf("config: %q is no name of a directive", name)
+		return s, fmt.Errorf("config: %q is not a valid directive name", name)
 	}
 	if instead, owned := fleet.OwnedDirective(s.name); owned {
 		return s, fmt.Errorf("config: %s", fleet.OwnedMessage(name, instead))

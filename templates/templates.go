@@ -46,9 +46,9 @@ type source struct {
 func New(overrideDir string) (*Set, error) {
 	if overrideDir != "" {
 		if info, err := os.Stat(overrideDir); err != nil {
-			return nil, fmt.Errorf("folder of template overrides: %w", err)
+			return nil, fmt.Errorf("template override directory: %w", err)
 		} else if !info.IsDir() {
-			return nil, fmt.Errorf("folder of template overrides: %s is no folder", overrideDir)
+			return nil, fmt.Errorf("template override directory: %s is not a directory", overrideDir)
 		}
 	}
 	redis, err := load(overrideDir, RedisTemplate)

@@ -173,7 +173,7 @@ func passable(dir string) error {
 			return err
 		}
 		if info.Mode().Perm()&0o001 == 0 {
-			return fmt.Errorf("the user that runs the instances cannot pass through %s (mode %04o): chmod o+x %s", dir, info.Mode().Perm(), dir)
+			return fmt.Errorf("the user that runs the instances cannot traverse %s (mode %04o): chmod o+x %s", dir, info.Mode().Perm(), dir)
 		}
 	}
 	return nil

@@ -37,7 +37,7 @@ func (m Made) ByHand(live map[string]string) (found []string, mends bool) {
 		name := pair[0]
 		switch rules, there := live[name]; {
 		case !there:
-			found = append(found, "user "+name+" was taken away")
+			found = append(found, "user "+name+" was deleted")
 		case digest(rules) != pair[len(pair)-1]:
 			found = append(found, "user "+name+" was changed to "+shown(rules))
 		}

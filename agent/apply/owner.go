@@ -28,7 +28,8 @@ func (a *Applier) UnderUnits(user string, logFiles bool) error {
 func ownerOf(name string) (*Owner, error) {
 	u, err := user.Lookup(name)
 	if err != nil {
-		return nil, fmt.Errorf("the user %q that runs the instances cannot be found (%w); the package makes it: systemd-sysusers redfleet.conf, or name another one in agent.toml (user)", name, err)
+		return nil, fmt.Errorf("cannot find the user %q that runs the instances (%w); create it as the package does, with "+
+			"systemd-sysusers redfleet.conf, or set another user in agent.toml", name, err)
 	}
 	uid, bad := strconv.Atoi(u.Uid)
 	gid, worse := strconv.Atoi(u.Gid)

@@ -137,7 +137,7 @@ func (a *Applier) inherit(g fleet.InstanceGoal) error {
 			continue
 		}
 		if from != "" {
-			return fmt.Errorf("%s and %s hold data of a group %s that was removed, and which of it counts is not for redfleet to say; move one of them away", from, path, g.Group)
+			return fmt.Errorf("%s and %s both contain data of the removed group %s, and redfleet cannot choose between them; move one of them away", from, path, g.Group)
 		}
 		from = path
 	}
@@ -145,7 +145,7 @@ func (a *Applier) inherit(g fleet.InstanceGoal) error {
 		return nil
 	}
 	if err := os.Rename(from, dir); errors.Is(err, syscall.EBUSY) {
-		return fmt.Errorf("%s holds the data of the group's last time and is a disk of its own: mount it at %s", from, dir)
+		return fmt.Errorf("%s contains the group's previous data and is a mount point: mount it at %s", from, dir)
 	} else if err != nil {
 		return err
 	}

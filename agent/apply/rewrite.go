@@ -35,7 +35,7 @@ func (a *Applier) rewrite(ctx context.Context, t Target, names ...string) error 
 	return safefile.Write(path, kept.Bytes(), 0o600)
 }
 
-var errNoConf = errors.New("redis.conf is gone right after CONFIG REWRITE said OK")
+var errNoConf = errors.New("redis.conf is missing right after a successful CONFIG REWRITE")
 
 // engineWrites reports whether the engine's change to a directive is always kept: the role assigned
 // by Sentinel, and lines that the engine adds automatically.

@@ -42,7 +42,7 @@ func SiteLabels() []effect.Label {
 
 // ErrLater defers a step without failing it: a snapshot is in progress, or another server has
 // changed since planning.
-var ErrLater = errors.New("the next look decides anew")
+var ErrLater = errors.New("deferred until the next poll")
 
 const (
 	// yieldPause covers an entire yield. yieldWait is the part allowed for replicating the last
@@ -188,7 +188,7 @@ func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
 			return err
 		}
 		if !info.SaveOK {
-			return errors.New("its last snapshot could not be written, and it follows nobody before its data is kept: look at its disk")
+			return errors.New("its last snapshot failed, and it will not replicate until its data is saved: check its disk")
 		}
 		return ErrLater
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-var errWriteTaken = errors.New("the replica took a write instead of refusing it with READONLY")
+var errWriteTaken = errors.New("the replica accepted a write instead of refusing it with READONLY")
 
 // small executes the steps that need a running instance.
 func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
@@ -55,7 +55,7 @@ func (a *Applier) small(ctx context.Context, s converge.Step, t Target) error {
 	case converge.Forget:
 		return a.forget(ctx, s, t)
 	}
-	return fmt.Errorf("step %q is not known", s.Kind)
+	return fmt.Errorf("unknown step %q", s.Kind)
 }
 
 func tryWrite(ctx context.Context, t Target, key string) error {

@@ -133,14 +133,14 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 
 // ErrOutdated aborts a start as master if the agent gave up the role after the start was planned
 // (hazard S20).
-var ErrOutdated = errors.New("its agent gave the master's role up meanwhile; it is decided anew")
+var ErrOutdated = errors.New("its agent gave up the master role in the meantime; the start will be reevaluated")
 
 // ErrStale aborts a prepared start as master whose decision is too old (converge.Step.Stale).
-var ErrStale = errors.New("the machine or its disk stood still since it was decided that it starts as the master; it is decided anew")
+var ErrStale = errors.New("the node or its disk stalled after the decision to start as the master; the start will be reevaluated")
 
 // ErrFilled aborts a first start if data appeared in a directory that was empty at planning. A sync
 // would erase it (promise data-wins).
-var ErrFilled = errors.New("data came into its folder since it was decided how it starts; it is decided anew")
+var ErrFilled = errors.New("data appeared in its directory after the start was planned; the start will be reevaluated")
 
 // Filled reports whether s assumes an empty directory that now has data.
 func Filled(dataDir string, s converge.Step) bool {
@@ -173,7 +173,8 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	conf := filepath.Join(node.Dir, "sentinel.conf")
 	if s.Fenced {
 		if err := watches(conf, t.Goal.Monitor.MasterName); err != nil {
-			return fmt.Errorf("the sentinel ran here before and its file is gone or empty (%w); it is not started without its state: remove the folder %s to make it new", err, node.Dir)
+			return fmt.Errorf("the sentinel ran here before, but its file is missing or empty (%w); it is not started without its "+
+				"state: remove the directory %s to recreate it", err, node.Dir)
 		}
 	}
 	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
@@ -219,7 +220,7 @@ func watches(conf, master string) error {
 func (a *Applier) node(t Target) (templates.Node, error) {
 	eng, ok := a.Engine(t.Goal)
 	if !ok {
-		return templates.Node{}, fmt.Errorf("the goal asks for %s, which is not installed here", t.Goal.EngineSpec())
+		return templates.Node{}, fmt.Errorf("the goal requires %s, which is not installed here", t.Goal.EngineSpec())
 	}
 	return templates.Node{Bind: a.bind(&t.Goal), Dir: Dir(a.DataDir, t.Goal.ID), Password: t.Password.Reveal(), Version: eng.Version}, nil
 }
@@ -260,7 +261,7 @@ func ReadConf(path string) (*redisconf.File, error) {
 	}
 	f, err := redisconf.Parse(b)
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged and is kept as it is (%w); move it away to have it made anew", path, err)
+		return nil, fmt.Errorf("%s is damaged and was left unchanged (%w); move it away to have it regenerated", path, err)
 	}
 	return f, nil
 }

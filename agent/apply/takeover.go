@@ -27,7 +27,7 @@ type Adopter interface {
 	MaskOrigin(ctx context.Context, unit string) error
 }
 
-var errNoAdopter = errors.New("the instance was adopted from a unit of systemd, which this agent does not use")
+var errNoAdopter = errors.New("the instance was adopted from a systemd unit, but this agent does not use systemd")
 
 // adopt executes an adoption step. No such step affects a running process.
 func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
@@ -111,7 +111,7 @@ func SameData(conf, dir string) error {
 		}
 		is := lines[len(lines)-1][0]
 		if is != want && (name != "dir" || otherData(is, want)) {
-			return fmt.Errorf("%s says %s %s by now, and it was adopted with %s: its data is to be moved back there first, and the line with it", conf, name, is, want)
+			return fmt.Errorf("%s now sets %s %s, but the instance was adopted with %s: move its data back and restore that line first", conf, name, is, want)
 		}
 	}
 	return nil
@@ -142,7 +142,7 @@ func (a *Applier) movable(from, to string) error {
 			return err
 		}
 		if info.Mode()&fs.ModeSymlink != 0 {
-			return fmt.Errorf("%s is a symbolic link, and would lead to where the instances' user may not write: put what it names in its place", is)
+			return fmt.Errorf("%s is a symbolic link to a location where the instance user may not write: replace it with its target", is)
 		}
 		if _, err := os.Lstat(will); err == nil {
 			return bothSides(is, will)
@@ -165,12 +165,12 @@ func device(info fs.FileInfo) uint64 {
 }
 
 func otherDisk(from, to string) error {
-	return fmt.Errorf("%s and %s are on different file systems, and data is not copied: "+
-		"move it there by hand, or set data_dir in agent.toml to a folder on the same one", from, to)
+	return fmt.Errorf("%s and %s are on different file systems, and redfleet does not copy data: move it manually, or set data_dir in "+
+		"agent.toml to a directory on the same file system", from, to)
 }
 
 func bothSides(from, to string) error {
-	return fmt.Errorf("there is data in %s and in %s: which of it counts is not for redfleet to say; move one of them away", from, to)
+	return fmt.Errorf("there is data in both %s and %s, and redfleet cannot choose between them; move one of them away", from, to)
 }
 
 // moveData renames the data files and chowns them to the instance user.
@@ -253,13 +253,13 @@ func (a *Applier) each(path string, do func(string) error) error {
 			return nil
 		}
 		if e.Type().IsRegular() && st.Nlink > 1 {
-			return fmt.Errorf("%s %w, so it is not given to the user of the instances; remove the other one", p, errSecondName)
+			return fmt.Errorf("%s %w, so its owner is not changed to the instance user; remove the other link", p, errSecondName)
 		}
 		return do(p)
 	})
 }
 
-var errSecondName = errors.New("has a second name (hard link)")
+var errSecondName = errors.New("has another hard link")
 
 // giveData chowns a backup that root placed in dir, which the engine would load and then fail to
 // write to. Hard-linked files are left unchanged.
@@ -294,7 +294,7 @@ func (a *Applier) copyConf(ctx context.Context, from, to string) error {
 		if there, err := ReadConf(to); err == nil && there != nil && !there.Empty() {
 			return nil
 		}
-		return fmt.Errorf("the configuration %s of the adopted instance is gone; put it back, or write %s by hand", from, to)
+		return fmt.Errorf("the configuration %s of the adopted instance is missing; restore it, or write %s manually", from, to)
 	}
 	return a.Effects.Do(ctx, LabelConf, func(context.Context) error { return safefile.Write(to, old.Bytes(), 0o600) })
 }

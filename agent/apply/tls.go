@@ -31,7 +31,7 @@ func Certificates(dataDir string, id fleet.InstanceID) templates.Certificates {
 // certified is like Certify, but fails if the group needs TLS and has no issuer.
 func (a *Applier) certified(ctx context.Context, t Target) error {
 	if t.Goal.TLS.Certified() && t.Issuer == nil {
-		return fmt.Errorf("group %s has TLS, and its secret on this disk has no issuer yet; the agent fetches it from Consul", t.Goal.Group)
+		return fmt.Errorf("group %s uses TLS, but its secret on disk has no issuer yet; the agent will fetch it from Consul", t.Goal.Group)
 	}
 	return a.Certify(ctx, t)
 }

@@ -70,8 +70,8 @@ func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (conve
 		return s, nil
 	}
 	if s.Follow == (fleet.Addr{}) || s.Lineage == "" {
-		return s, fmt.Errorf("its data was written by a newer engine than %s, and no master answers from which it could get it anew; "+
-			"it waits for one, or apply the spec with the newer engine again", eng)
+		return s, fmt.Errorf("its data was written by a newer engine than %s, and no master is available to resync from; wait for one, "+
+			"or apply the spec with the newer engine again", eng)
 	}
 	s.Priority, s.SnapshotFirst, s.AOFFirst = 0, false, false
 	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {

@@ -78,7 +78,7 @@ func (s Start) String() string {
 		role = "as a replica of " + s.Follow.String()
 	}
 	if s.Follow == site.Nowhere() {
-		role = "as a replica of nobody"
+		role = "as a detached replica"
 	}
 	return fmt.Sprintf("starts %s, by the rule %s: %s", role, s.Rule, s.Reason)
 }
@@ -122,8 +122,8 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 			if !step.Stale(time.Now()) {
 				return Start{Follow: step.Follow, Rule: step.rule, Reason: step.Reason}, nil
 			}
-			held = &Held{Instance: o.Instance, Rule: ruleStale, Reason: "it was to start as the master, and what that rests on is seconds old by now, " +
-				"since this machine or its disk stood still: it is asked again"}
+			held = &Held{Instance: o.Instance, Rule: ruleStale, Reason: "the decision to start as the master is several seconds old " +
+				"because this node or its disk stalled; checking again"}
 		} else {
 			ready = nil
 		}
@@ -185,7 +185,7 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 	}
 	held := &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
 	if slices.ContainsFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Install }) { // left to the agent, which knows the owner
-		held.Reason = fmt.Sprintf("its folder %s is gone or was never made; the agent makes it: systemctl start redfleet-agent",
+		held.Reason = fmt.Sprintf("its directory %s is missing; the agent creates it: systemctl start redfleet-agent",
 			apply.Dir(m.config.DataDir, id))
 	}
 	if held.Rule == "" {

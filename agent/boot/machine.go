@@ -43,7 +43,7 @@ func read(ctx context.Context, o Options) (machine, error) {
 		return m, err
 	}
 	if m.instance.Kind != fleet.KindRedis {
-		return m, fmt.Errorf("%s is a %s; the fence is for redis instances: a sentinel starts from its own file and waits for nobody",
+		return m, fmt.Errorf("%s is a %s; the fence applies only to redis instances: a sentinel starts from its own file without waiting",
 			m.instance.ID, m.instance.Kind)
 	}
 	return m, m.refuseUnmoved()
@@ -88,7 +88,7 @@ func readAny(ctx context.Context, o Options) (machine, error) {
 	return m, errors.Join(err, ctx.Err())
 }
 
-var errNoGoal = errors.New("this node has no goal on its disk, so nothing says who its peers are; the agent takes it from Consul: systemctl restart redfleet-agent")
+var errNoGoal = errors.New("this node has no goal on disk, so its peers are unknown; the agent fetches it from Consul: systemctl restart redfleet-agent")
 
 func (m *machine) readGoal(id fleet.InstanceID) error {
 	node, err := m.store.Node()
@@ -98,14 +98,16 @@ func (m *machine) readGoal(id fleet.InstanceID) error {
 	goal, found, err := m.store.Goal()
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w; the agent then takes the goal from Consul again: systemctl restart redfleet-agent", err)
+		return fmt.Errorf("%w; the agent then fetches the goal from Consul again: systemctl restart redfleet-agent", err)
 	case !found:
 		return errNoGoal
 	case goal.Node != m.config.Node:
-		return fmt.Errorf("the goal on this disk is node %q's and this is node %q: the disk or the state folder %s comes from another machine; move the folder away and start redfleet-agent",
+		return fmt.Errorf("the goal on disk belongs to node %q, but this is node %q: the disk or the state directory %s comes from "+
+			"another host; move the directory away and start redfleet-agent",
 			goal.Node, m.config.Node, m.config.StateDir)
 	case node.FleetID != "" && goal.FleetID != node.FleetID:
-		return fmt.Errorf("the goal on this disk is of fleet %s and the node of fleet %s: the state folder %s was put together from two; bring back the right one, or move it away and start redfleet-agent",
+		return fmt.Errorf("the goal on disk belongs to fleet %s, but the node to fleet %s: the state directory %s mixes files of both; "+
+			"restore the correct directory, or move it away and start redfleet-agent",
 			goal.FleetID, node.FleetID, m.config.StateDir)
 	}
 	var ids []string
@@ -120,7 +122,7 @@ func (m *machine) readGoal(id fleet.InstanceID) error {
 	case m.instance.ID == "" && slices.Contains(ids, ofUnit):
 		return fmt.Errorf("%s is the name of the unit; the instance is %s", id, ofUnit)
 	case m.instance.ID == "":
-		return fmt.Errorf("no %s in goal %d of node %s, which has: %s; a unit left over from an earlier plan is removed by systemctl disable",
+		return fmt.Errorf("no %s in goal %d of node %s, which has: %s; if the unit is left over from an earlier plan, remove it with systemctl disable",
 			id, goal.Epoch, goal.Node, strings.Join(ids, " "))
 	}
 	m.goal = goal

@@ -87,7 +87,7 @@ func (o Override) Apply(ctx context.Context) (err error) {
 			return context.Cause(ctx)
 		case <-expired:
 			return &Held{Instance: id, Rule: notReady, Reason: fmt.Sprintf("it has not started within %s, and the override has expired; "+
-				"check that redfleet-agent runs and is of this release, and see the instance's journal for the rule that holds it", converge.OverrideFor)}
+				"check that redfleet-agent is running this release, and see the instance's journal for the rule that blocks it", converge.OverrideFor)}
 		case <-time.After(askAgain):
 		}
 	}

@@ -77,7 +77,7 @@ func (m machine) move(ctx context.Context, a *apply.Applier, t apply.Target) err
 	d := net.Dialer{Timeout: time.Second}
 	if conn, err := d.DialContext(ctx, "tcp", t.Goal.Addr.String()); err == nil {
 		_ = conn.Close()
-		return fmt.Errorf("something still listens on %s, so the files of %s are left where they are; stop it", t.Goal.Addr, t.Goal.ID)
+		return fmt.Errorf("a process is still listening on %s, so the files of %s were not moved; stop it", t.Goal.Addr, t.Goal.ID)
 	}
 	return a.TakeOver(ctx, t)
 }

@@ -42,7 +42,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		return "", err
 	}
 	if m.instance.Assigned != fleet.Running || m.instance.Monitor == nil && m.instance.Cluster == nil {
-		return "nobody takes over here", nil
+		return "no server can take over from it", nil
 	}
 	server := redis.Network{}.Over(m.instance.TLS, m.issuer.ClientConfig()).For(fleet.ForRedfleet, m.rotated.Own).Server(m.instance.Addr, m.password.Reveal())
 	defer func() { _ = server.Close() }()
@@ -64,25 +64,25 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		}
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
-			return "it has ended already", nil
+			return "it has already exited", nil
 		case err != nil && ctx.Err() == nil && (!reports || errors.Is(err, redis.ErrAuth)): // otherwise retry: the server may be busy
-			return "it does not answer: " + err.Error(), nil
+			return "it is not responding: " + err.Error(), nil
 		case err == nil && in.Role != fleet.RoleMaster:
 			if waited {
 				time.Sleep(yieldRest)
 			}
-			return fmt.Sprintf("it follows %s", in.Master), nil
+			return fmt.Sprintf("it is a replica of %s", in.Master), nil
 		case err == nil && !followed && (m.instance.Cluster == nil || time.Now().After(hears)):
-			return "", fmt.Errorf("%w, and no replica follows it", ErrNotYielded)
+			return "", fmt.Errorf("%w and has no connected replica", ErrNotYielded)
 		case err == nil && !reports:
-			return "", fmt.Errorf("%w, and no agent runs here that could tell a coordinator", ErrNotYielded)
+			return "", fmt.Errorf("%w, and no agent is running here to notify a coordinator", ErrNotYielded)
 		}
 		select {
 		case <-ctx.Done():
 			if asked.Err() != nil {
-				return "", fmt.Errorf("%w, and it is not waited for any longer", ErrNotYielded)
+				return "", fmt.Errorf("%w, and the wait was canceled", ErrNotYielded)
 			}
-			return "", fmt.Errorf("%w after %s: no coordinator moved it", ErrNotYielded, o.Wait)
+			return "", fmt.Errorf("%w after %s: no coordinator completed a switchover", ErrNotYielded, o.Wait)
 		case <-time.After(yieldLook):
 		}
 	}

@@ -21,26 +21,26 @@ func adopted(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 		return []Step{{Kind: k, Instance: g.ID, Reason: reason}}, why{reason: reason}
 	}
 	if g.Assigned != fleet.Running {
-		return nil, why{reason: "it was adopted and runs under " + g.Adopted.Unit + " still; restart that unit first, so that the instance moves to redfleet's"}
+		return nil, why{reason: "it was adopted and still runs under " + g.Adopted.Unit + "; restart that unit first to move the instance to redfleet's unit"}
 	}
 	runs := in.Unit.State == fleet.UnitActive
 	switch {
 	case in.Origin == nil:
-		return nil, why{reason: "it was adopted from " + g.Adopted.Unit + ", and there is no systemd to ask about that unit"}
+		return nil, why{reason: "it was adopted from " + g.Adopted.Unit + ", but systemd is not available to query that unit"}
 	case runs && !answers(g.Kind, in):
-		return nil, why{reason: g.Adopted.Unit + " runs and does not answer with the group's password yet; it is left alone"}
+		return nil, why{reason: g.Adopted.Unit + " is running but not yet responding with the group password; it is left unchanged"}
 	case in.Origin.Missing && !runs:
-		return nil, why{reason: "it was adopted from " + g.Adopted.Unit + ", which this machine no longer has; what it left in " + g.Adopted.Dir +
-			" is moved by: redfleet takeover " + string(g.ID)}
+		return nil, why{reason: "it was adopted from " + g.Adopted.Unit + ", which no longer exists on this node; to move its files from " + g.Adopted.Dir +
+			", run: redfleet takeover " + string(g.ID)}
 	case in.Origin.Missing:
 		return nil, why{} // systemd lists no drop-ins for a missing unit
 	case !in.Origin.GivesWay && in.Unit.State != fleet.UnitActivating:
-		steps, _ := step(GiveWay, "it is to move to redfleet's unit at its next restart")
+		steps, _ := step(GiveWay, "it will move to redfleet's unit at its next restart")
 		return steps, why{}
 	case runs:
 		return nil, why{}
 	case in.Unit.State == fleet.UnitActivating:
-		return nil, why{reason: "systemd is at " + g.Adopted.Unit + ", from which the instance moves"}
+		return nil, why{reason: "systemd is starting " + g.Adopted.Unit + ", which moves the instance"}
 	}
 	return step(Move, g.Adopted.Unit+" is down: the instance moves to redfleet's unit")
 }

@@ -60,5 +60,5 @@ func unlessPausing(in Instance, now time.Time, steps []Step, because why) ([]Ste
 	if len(steps) == 0 || steps[0].Kind == Promote || !in.Memory.Tries.pausing(now) {
 		return steps, because
 	}
-	return nil, why{RuleEndsAtStart, fleet.EndsAtStart + ", and is started again at growing intervals, of a minute at most"}
+	return nil, why{RuleEndsAtStart, fleet.EndsAtStart + " and is restarted with a backoff of up to one minute"}
 }

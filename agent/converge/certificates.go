@@ -13,7 +13,7 @@ func recertify(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
 	case c.Refused != "":
 		return []Step{{Kind: Restart, Instance: g.ID, Reason: "its certificate " + c.Refused}}
 	case g.Recertify && spare(g, in.Sentinel) && !in.Passwords.FailsOver:
-		return []Step{{Kind: Restart, Instance: g.ID, Reason: "a sentinel takes another certificate, and forgets one that was revoked, only at its start"}}
+		return []Step{{Kind: Restart, Instance: g.ID, Reason: "a sentinel loads a new certificate, and drops a revoked one, only at startup"}}
 	}
 	return steps
 }

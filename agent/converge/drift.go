@@ -50,7 +50,7 @@ func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
 func left(in Instance, d fleet.Drifted) string {
 	switch d.Name {
 	case "bind", "port", "dir":
-		return "it comes with the next start"
+		return "the change requires a restart"
 	case "maxmemory", "maxmemory-policy", "repl-backlog-size", "replica-ignore-maxmemory":
 		if evicts(in.Drift, d) {
 			return "keys could be evicted, or writes refused"
@@ -61,7 +61,7 @@ func left(in Instance, d fleet.Drifted) string {
 		}
 	}
 	if in.Drift.Times[d.Name] >= MostSetBack {
-		return fmt.Sprintf("it was set back %d times within an hour, and something sets it again", MostSetBack)
+		return fmt.Sprintf("it was reverted %d times within an hour, and something keeps changing it", MostSetBack)
 	}
 	return in.Drift.Refused[d.Name]
 }
@@ -95,5 +95,5 @@ func setBack(g *fleet.InstanceGoal, in Instance) []Step {
 	if g.OnDrift != fleet.OnDriftRevert || len(drift) == 0 {
 		return nil
 	}
-	return []Step{{Kind: SetBack, Instance: g.ID, Drift: drift, Reason: "it was changed by hand, and the spec says on_drift = \"revert\""}}
+	return []Step{{Kind: SetBack, Instance: g.ID, Drift: drift, Reason: "it was changed manually, and the spec sets on_drift = \"revert\""}}
 }

@@ -16,7 +16,7 @@ func joins(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decis
 		return held
 	}
 	if g.Joining.Await {
-		return fence.Hold("await-servers", "it is new, and the agents of the servers do not all know of it yet")
+		return fence.Hold("await-servers", "it is new, and not all of the servers' agents know about it yet")
 	}
 	named := map[fleet.Addr]bool{}
 	for _, s := range c.Servers {
@@ -32,8 +32,8 @@ func joins(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decis
 	delete(named, fleet.Addr{}) // from members that did not respond
 	for _, m := range g.Servers {
 		if len(g.Servers) == 1 || len(named) == 1 && named[m.Addr] {
-			return fence.Start("joins", m.Addr, "it is new, and all that answer name "+m.Addr.String()+" as the master")
+			return fence.Start("joins", m.Addr, "it is new, and all responding members report "+m.Addr.String()+" as the master")
 		}
 	}
-	return fence.Hold("no-master", "it is new, and those that answer do not name one server of the group as the master")
+	return fence.Hold("no-master", "it is new, and the responding members do not agree on a server of the group as the master")
 }

@@ -34,26 +34,26 @@ func keep(g *fleet.InstanceGoal, in Instance, f Facts) []Step {
 	}
 	switch wants := g.Config.Persistent(); {
 	case wants && !r.AOF && (in.Memory.LoadedRDB || in.Disk.PassedOver) && (r.Role == fleet.RoleMaster || r.LinkUp): // a sync re-enables AOF automatically
-		add(EnableAOF, "it was off for a start from the snapshot, or to be begun anew")
+		add(EnableAOF, "AOF was disabled to start from the snapshot, or to recreate its files")
 	case !wants && in.Memory.LoadedAOF:
-		add(DisableAOF, "its data is loaded, and the spec wants no append-only file")
+		add(DisableAOF, "its data is loaded, and the spec disables the append-only file")
 	}
 	if r.AOFIsGone {
-		add(RenewAOF, "its append-only files are gone from its folder")
+		add(RenewAOF, "its append-only files are missing from its directory")
 	} else if r.AOFErrorIsStale {
 		add(RenewAOF, "its disk works again, but the server still reports an AOF write error")
 	}
 	if r.SharedBase {
-		add(RewriteAOF, "it began with the snapshot, and a copy over dump.rdb would change both")
+		add(RewriteAOF, "the AOF base is linked to the snapshot, so overwriting dump.rdb would change both")
 	}
 	switch {
 	case r.BranchedOff:
-		add(LowerPriority, "it waits for a full sync out of another history, and Sentinel would go by its offset (S19)")
+		add(LowerPriority, "it has diverged and is waiting for a full sync, but Sentinel would rank it by its offset (S19)")
 	case g.Drained && r.Priority != 0:
 		add(LowerPriority, "its node is drained")
 	case g.Drained, !in.Memory.RaisePriority:
 	case r.Role == fleet.RoleMaster:
-		add(RaisePriority, "it is the master now, and has nothing to catch up with")
+		add(RaisePriority, "it is now the master and does not need to catch up")
 	case r.LinkUp && r.CaughtUp && !replaced(g, f):
 		add(RaisePriority, "the replica has caught up")
 	}
@@ -69,7 +69,7 @@ func settings(g *fleet.InstanceGoal, in Instance) []Step {
 		if in.Redis.Role == fleet.RoleMaster || !in.Redis.LinkUp && !in.Memory.RaisePriority && !in.Redis.CutOff {
 			return nil
 		}
-		return []Step{{Kind: Restart, Instance: g.ID, Reason: "its turn in a rollout has come"}}
+		return []Step{{Kind: Restart, Instance: g.ID, Reason: "it is next in a rolling restart"}}
 	}
 	if g.Settings > in.Memory.Settings {
 		return []Step{{Kind: SetConfig, Instance: g.ID, Reason: "an operator changed the group's settings"}}
@@ -90,15 +90,15 @@ func probe(g *fleet.InstanceGoal, r *Redis) []Step {
 	step := func(k Kind, reason string) []Step { return []Step{{Kind: k, Instance: g.ID, Reason: reason}} }
 	switch {
 	case g.Seed == nil && r.Role == fleet.RoleMaster && r.ProbeSeen != "" && !r.RefusesWrites:
-		return step(ClearProbe, "the group serves")
+		return step(ClearProbe, "the group is serving")
 	case g.Seed == nil:
 		return nil
 	case r.Role == fleet.RoleMaster && r.RefusesWrites:
 		return nil // wait for a replica; see fleet.Bounded
 	case r.Role == fleet.RoleMaster && r.ProbeSeen != g.Seed.Probe:
-		return step(WriteProbe, "the group forms")
+		return step(WriteProbe, "the group is forming")
 	case r.Role == fleet.RoleReplica && r.LinkUp && !r.WriteTried:
-		return step(TryWrite, "the group forms")
+		return step(TryWrite, "the group is forming")
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func introduce(g *fleet.InstanceGoal, in Instance) []Step {
 	var steps []Step
 	for _, m := range g.Sentinels {
 		if m.Addr != g.Addr && !in.Sentinel.Peers[m.ID] && in.Listening[m.Addr] {
-			steps = append(steps, Step{Kind: Introduce, Instance: g.ID, Peer: m, Master: master, Reason: m.Node + " listens"})
+			steps = append(steps, Step{Kind: Introduce, Instance: g.ID, Peer: m, Master: master, Reason: m.Node + " is listening"})
 		}
 	}
 	return steps

@@ -29,7 +29,7 @@ func stopped(in Instance) bool {
 // release plans stopping a removed group's instance and then freeing its directory. Data stays in
 // place for a later group of the same name.
 func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
-	left, reason := g.Cluster != nil && g.Cluster.Left, "the group is removed"
+	left, reason := g.Cluster != nil && g.Cluster.Left, "the group was removed"
 	if left {
 		reason = "it has left its cluster"
 	}
@@ -37,7 +37,7 @@ func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	case in.Problem != "":
 		return nil, why{reason: in.Problem}
 	case in.Identity != "" && in.Identity != g.GroupID:
-		return nil, why{reason: "its folder belongs to another group by now"}
+		return nil, why{reason: "its directory now belongs to another group"}
 	case Retired(g, in):
 		return nil, why{}
 	case !stopped(in):
@@ -58,7 +58,7 @@ func changes(g *fleet.InstanceGoal, in Instance) []Step {
 	}
 	if g.Forget != "" && g.Forget != in.Memory.Forgot {
 		steps = append(steps, Step{Kind: Forget, Instance: g.ID, Peers: reachedPeers(g, in), Master: in.Sentinel.Master,
-			Reason: "it knows instances that left the group (S5)"})
+			Reason: "it still lists instances that left the group (S5)"})
 	}
 	return steps
 }

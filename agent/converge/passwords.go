@@ -37,7 +37,7 @@ func passwords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
 	}
 	s := Step{Kind: SetPasswords, Instance: g.ID, Invocation: invocation(in), Reason: "the group's passwords or users were changed"}
 	if s.Again = in.Passwords.SetBack; s.Again {
-		s.Reason = "they were changed by hand, and the spec says on_drift = \"revert\""
+		s.Reason = "the users were changed manually, and the spec sets on_drift = \"revert\""
 	}
 	return []Step{s}
 }

@@ -82,7 +82,7 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 		return steps, why{}
 	}
 	if g.Assigned == fleet.Running && in.Unit.State == fleet.UnitActive && !answers(g.Kind, in) {
-		return nil, why{reason: "the process runs and does not answer yet"}
+		return nil, why{reason: "the process is running but not responding yet"}
 	}
 	row, err := fleet.TransitionFor(StateOf(g.Kind, in), g.Assigned)
 	if err != nil {
@@ -122,8 +122,8 @@ func refuse(g *fleet.InstanceGoal, in Instance) string {
 	case in.Problem != "":
 		return in.Problem
 	case in.Identity != "" && in.Identity != g.GroupID:
-		return fmt.Sprintf("the folder of %s belongs to group %s, the goal to group %s (%s): "+
-			"this disk comes from another group, or Consul from another fleet; move the folder away or bring the right Consul back",
+		return fmt.Sprintf("the directory of %s belongs to group %s, but the goal to group %s (%s): this disk comes from another group, "+
+			"or Consul from another fleet; move the directory away or restore the correct Consul data",
 			g.ID, in.Identity, g.GroupID, g.Group)
 	}
 	return ""
@@ -131,7 +131,7 @@ func refuse(g *fleet.InstanceGoal, in Instance) string {
 
 func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition) ([]Step, why) {
 	if g.Drained && row.Step == fleet.StepStart {
-		return nil, why{"drained", "nothing new starts on a drained node; redfleet undrain takes that back"}
+		return nil, why{"drained", "new instances do not start on a drained node; run redfleet undrain to allow them"}
 	}
 	if in.WrongAddress != "" {
 		return nil, why{"wrong-address", in.WrongAddress}

@@ -10,10 +10,10 @@ func prefer(g *fleet.InstanceGoal, in Instance) []Step {
 		if r.Priority <= fleet.PreferredPriority {
 			return nil
 		}
-		return []Step{{Kind: Prefer, Instance: g.ID, Priority: r.Priority, Reason: "a planned failover is to lead here"}}
+		return []Step{{Kind: Prefer, Instance: g.ID, Priority: r.Priority, Reason: "it is the target of a switchover"}}
 	}
 	if in.Memory.PriorityBefore != 0 {
-		return []Step{{Kind: Unprefer, Instance: g.ID, Priority: in.Memory.PriorityBefore, Reason: "no planned failover is to lead here any more"}}
+		return []Step{{Kind: Unprefer, Instance: g.ID, Priority: in.Memory.PriorityBefore, Reason: "it is no longer the target of a switchover"}}
 	}
 	return nil
 }

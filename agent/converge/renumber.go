@@ -90,13 +90,13 @@ func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, b
 	}
 	s := Step{Kind: Renumber, Instance: g.ID, Master: r.Master, Follow: target(g, in), Reason: "members of its group have new addresses"}
 	if s.Follow != s.Master {
-		s.Reason = fmt.Sprintf("its master on %s is at %s now, and was at %s", r.Node, s.Follow, s.Master)
+		s.Reason = fmt.Sprintf("its master on %s is now at %s, was at %s", r.Node, s.Follow, s.Master)
 	}
 	switch {
 	case r.At != g.Addr && runs && in.Elsewhere != "":
 		return nil, why{}, false // the goal is for another host with this node name
 	case r.At != g.Addr:
-		s.Reason = fmt.Sprintf("it is at %s now, and was at %s", g.Addr, r.At)
+		s.Reason = fmt.Sprintf("it is now at %s, was at %s", g.Addr, r.At)
 	case !runs, followsOldAddress(g, in):
 	case g.Kind != fleet.KindSentinel:
 		s.Kind = Repoint
@@ -121,11 +121,12 @@ func restartsNow(g *fleet.InstanceGoal, in Instance, s Step, now time.Time) bool
 func notThere(g *fleet.InstanceGoal, in Instance) string {
 	switch {
 	case in.Elsewhere != "":
-		return fmt.Sprintf("this machine is at %s, and its goal is for %s. A coordinator follows it once nothing of the group answers there, "+
-			"and no other member is known at %[1]s: where it ran on at the old address, stop its units; where this is a clone, give it another name", in.Elsewhere, g.Addr.Host)
+		return fmt.Sprintf("this node is at %s, but its goal is for %s. A coordinator accepts the new address once no instance of the "+
+			"group responds at the old one and no other member is known at %[1]s. If its units still run at the old "+
+			"address, stop them; if this is a clone, give it another name", in.Elsewhere, g.Addr.Host)
 	case !g.Arrived.IsZero():
-		return "it has a new address, and starts when the other members have taken that up: that needs the agents of most sentinels, " +
-			"and that no other node is known at this address. Where the group has no master, machines that are off are waited for 90 s"
+		return "it has a new address and starts once the other members have applied it. This requires the agents of most sentinels, and " +
+			"that no other node is known at this address. A group without a master waits 90 s for offline nodes"
 	}
 	return ""
 }

@@ -31,7 +31,7 @@ func parting(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	switch beside, _ := g.Beside(); {
 	case in.Shared == nil || in.Shared.Master == (fleet.Addr{}):
 	case slices.Contains(g.Shared.Left, beside.Node):
-		steps = append(steps, Step{Kind: LeaveShared, Instance: g.ID, Peer: beside, Reason: "an operator said that no client needs it for this group"})
+		steps = append(steps, Step{Kind: LeaveShared, Instance: g.ID, Peer: beside, Reason: "an operator confirmed that no client needs it for this group"})
 	default:
 		forget(beside, func(id string) bool {
 			return slices.ContainsFunc(in.Shared.Peers, func(p fleet.SeenInstance) bool { return p.ID == id })

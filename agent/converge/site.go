@@ -29,7 +29,7 @@ func dismissed(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bool) {
 		return nil, false
 	}
 	if in.Unit.State == fleet.UnitActive || in.Unit.State == fleet.UnitActivating || !in.Disk.NoRole {
-		reason := fmt.Sprintf("its site is %s under epoch %d", in.Site.Memory.State, in.Site.Memory.Epoch)
+		reason := fmt.Sprintf("its site is %s in epoch %d", in.Site.Memory.State, in.Site.Memory.Epoch)
 		return []Step{{Kind: ForSite, Instance: g.ID, Reason: reason, Site: site.Step{Do: site.Dismiss}}}, true
 	}
 	return nil, in.Asleep()
@@ -55,7 +55,7 @@ func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, 
 // blocks nothing (promise fail-static).
 func fenced(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transition) fence.Decision {
 	if in.Detached() {
-		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s under epoch %d: it takes no writes, and its agent finds whom it follows", in.Site.Memory.State, in.Site.Memory.Epoch))
+		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s in epoch %d: it accepts no writes, and its agent selects its upstream", in.Site.Memory.State, in.Site.Memory.Epoch))
 	}
 	decide := fence.Return
 	if row.Step == fleet.StepStart {
@@ -63,7 +63,7 @@ func fenced(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transiti
 	}
 	d := decide(topology.Of(g.Topology), c)
 	if d.Start && d.Follow == (fleet.Addr{}) && in.Site != nil && !in.Site.Others.Asked() {
-		return fence.Hold(ruleSite, "the other site is being asked whether it was promoted")
+		return fence.Hold(ruleSite, "checking whether the other site was promoted")
 	}
 	return d
 }

@@ -27,7 +27,7 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 		return promote(g, in, d, f.Now), why{d.Rule, d.Reason}
 	}
 	if d.Follow != (fleet.Addr{}) && g.Seed != nil && !in.Detached() && waitFor(in, f, d.Follow) {
-		return nil, why{"await-master", "waiting until the master " + d.Follow.String() + " listens"}
+		return nil, why{"await-master", "waiting for the master " + d.Follow.String() + " to listen"}
 	}
 	s := Step{Kind: StartRedis, Instance: g.ID, Reason: d.Reason, Follow: d.Follow, Asked: in.Asked, Nodes: d.Nodes,
 		Fenced: row.Step == fleet.StepReturn, Quick: d.Rule == fence.RuleQuickRestart, GaveUp: in.Memory.GaveUp, Priority: defaultPriority,
@@ -189,14 +189,14 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 	}
 	if master, starting := firstMaster(in); starting {
 		if s.Follow = master; master == (fleet.Addr{}) {
-			return nil, why{ruleSite, "its site is being promoted, and has no master yet"}
+			return nil, why{ruleSite, "its site is being promoted and has no master yet"}
 		}
 		return []Step{s}, why{reason: row.Reason}
 	}
 	if g.Seed != nil {
 		for _, m := range g.Servers {
 			if waitFor(in, f, m.Addr) {
-				return nil, why{reason: "waiting until " + m.Addr.String() + " listens"}
+				return nil, why{reason: "waiting for " + m.Addr.String() + " to listen"}
 			}
 		}
 		s.Follow = g.Seed.Master
@@ -209,7 +209,7 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 		d = joins(g, c, d)
 	}
 	if !d.Start || d.Follow == (fleet.Addr{}) {
-		return nil, why{d.Rule, "the sentinel does not know whom to watch: " + d.Reason}
+		return nil, why{d.Rule, "the sentinel does not know which master to monitor: " + d.Reason}
 	}
 	s.Follow, s.Reason = d.Follow, d.Reason
 	return []Step{s}, why{d.Rule, d.Reason}

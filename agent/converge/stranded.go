@@ -46,8 +46,8 @@ func endStranded(g *fleet.InstanceGoal, r *Redis) []Step {
 	if !r.Stranded {
 		return nil
 	}
-	return []Step{{Kind: EndStranded, Instance: g.ID, Reason: "it follows " + r.Master.String() +
-		", which is not the master, and no sentinel knows of it (S1): it is started anew as the sentinels say"}}
+	return []Step{{Kind: EndStranded, Instance: g.ID, Reason: "it replicates from " + r.Master.String() +
+		", which is not the master, and no sentinel knows about it (S1): it restarts under the master that the sentinels report"}}
 }
 
 // endWaiting plans restarting a sentinel whose promoted server went down during the failover. It
@@ -57,6 +57,6 @@ func endWaiting(g *fleet.InstanceGoal, s *Sentinel) []Step {
 	if s.WaitsFor == (fleet.Addr{}) {
 		return nil
 	}
-	return []Step{{Kind: EndStranded, Instance: g.ID, Reason: "it made " + s.WaitsFor.String() +
-		" the master, which is down, and waits for it instead of voting for another (S22): it is started anew"}}
+	return []Step{{Kind: EndStranded, Instance: g.ID, Reason: "it promoted " + s.WaitsFor.String() +
+		", which is down, and is waiting for it instead of voting for another master (S22), so it needs a restart"}}
 }

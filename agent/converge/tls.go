@@ -46,7 +46,7 @@ func (c Clear) Has(id int64) bool { return id > c.After && (c.Upto == 0 || id <=
 // wait even if its agent is offline, because sentinels that cannot reach it would fail over. They
 // do not wait for a master that is down.
 func tls(g *fleet.InstanceGoal, in Instance) []Step {
-	s := Step{Kind: SetTLS, Instance: g.ID, Invocation: in.Unit.Invocation, Switches: in.TLS.Switches, Reason: "the group's TLS is at the stage " + string(g.TLS.Stage)}
+	s := Step{Kind: SetTLS, Instance: g.ID, Invocation: in.Unit.Invocation, Switches: in.TLS.Switches, Reason: "the group's TLS stage is " + string(g.TLS.Stage)}
 	switch {
 	case in.TLS.MasterBehind, AtStage(g, in):
 		return nil

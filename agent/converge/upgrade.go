@@ -13,12 +13,12 @@ func upgrade(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
 	}
 	if g.Upgrade > in.Memory.Upgraded {
 		// Do this in any state, since systemd restarts an exited instance with the unit's binary.
-		set := Step{Kind: SetEngine, Instance: g.ID, Reason: "its next start is to be one of " + g.EngineSpec().String()}
+		set := Step{Kind: SetEngine, Instance: g.ID, Reason: "its next start will use " + g.EngineSpec().String()}
 		return slices.DeleteFunc(append([]Step{set}, steps...), func(s Step) bool { return s.Kind == Restart })
 	}
 	// Stop a crash-looping sentinel too, so that the agent restarts it with a compatible file.
 	if g.Kind == fleet.KindSentinel && g.Restart > in.Memory.Restarted && (in.Unit.State == fleet.UnitActivating || spare(g, in.Sentinel)) {
-		return []Step{{Kind: Restart, Instance: g.ID, Reason: "its turn in an upgrade has come"}}
+		return []Step{{Kind: Restart, Instance: g.ID, Reason: "it is next in an upgrade"}}
 	}
 	return steps
 }

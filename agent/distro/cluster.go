@@ -33,7 +33,8 @@ func inCluster(f *fleet.Foreign, v nodesconf.View, serves bool, live map[string]
 	delete(f.Redis.Config, "databases") // always 1 in a cluster
 	f.Refused = slices.Concat(f.Refused, refusedInCluster(live, f.Addr), linked(c.File))
 	if name := live["cluster-announce-hostname"]; name != "" {
-		f.Warned = append(f.Warned, "it tells clients the name "+name+" beside its address (cluster-announce-hostname), and after its move it will not")
+		f.Warned = append(f.Warned, "it announces the host name "+name+" in addition to its address (cluster-announce-hostname), but "+
+			"will not after its move")
 	}
 }
 
@@ -43,7 +44,8 @@ func refusedInCluster(live map[string]string, at fleet.Addr) (why []string) {
 		return live[name] != "" && !slices.Contains(usual, live[name])
 	}
 	if other("cluster-port", "0", bus) {
-		why = append(why, fmt.Sprintf("its cluster bus is on port %s (cluster-port), and redfleet's is on the port plus %d: take the line out of its file, and restart it", live["cluster-port"], fleet.BusOffset))
+		why = append(why, fmt.Sprintf("its cluster bus is on port %s (cluster-port), but redfleet uses the server port plus %d: remove "+
+			"the line from its file and restart it", live["cluster-port"], fleet.BusOffset))
 	}
 	for _, d := range []struct {
 		name, to string
@@ -58,7 +60,7 @@ func refusedInCluster(live map[string]string, at fleet.Addr) (why []string) {
 		{"cluster-replica-no-failover", "no", []string{"no"}},
 	} {
 		if other(d.name, d.usual...) {
-			why = append(why, fmt.Sprintf("its %s is %s, which it would not keep; if it can do without: CONFIG SET %[1]s %[3]s, CONFIG REWRITE", d.name, live[d.name], d.to))
+			why = append(why, fmt.Sprintf("its %s is %s, which cannot be kept; if it is not needed: CONFIG SET %[1]s %[3]s, CONFIG REWRITE", d.name, live[d.name], d.to))
 		}
 	}
 	return why

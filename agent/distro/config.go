@@ -66,7 +66,7 @@ func readSettings(argv []string, sentinel bool) (settings, error) {
 
 func readFile(path string, depth int) ([]redisconf.Directive, error) {
 	if depth > maxIncludes {
-		return nil, fmt.Errorf("%s: files include each other more than %d deep", path, maxIncludes)
+		return nil, fmt.Errorf("%s: includes are nested more than %d deep", path, maxIncludes)
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -122,7 +122,7 @@ func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) 
 		case "requirepass":
 			var bad error
 			if s.password, bad = secret.NewPassword(first); bad != nil { // keep parsing the rest
-				err = fmt.Errorf("its requirepass cannot be used to ask it: %w", bad)
+				err = fmt.Errorf("its requirepass cannot be used to log in: %w", bad)
 			}
 		case "dir":
 			s.dir = filepath.Join("/", first) // systemd's default working directory
@@ -146,9 +146,9 @@ func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) 
 func (s *settings) watch(d redisconf.Directive) {
 	switch {
 	case d.Name == "sentinel monitor" && len(d.Args) > 2 && d.Args[1] != "127.0.0.1":
-		s.watches = append(s.watches, fmt.Sprintf("it watches %s at %s:%s", d.Args[0], d.Args[1], d.Args[2]))
+		s.watches = append(s.watches, fmt.Sprintf("it monitors %s at %s:%s", d.Args[0], d.Args[1], d.Args[2]))
 	case slices.Contains([]string{"sentinel known-replica", "sentinel known-sentinel"}, d.Name) && len(d.Args) > 2:
-		s.watches = append(s.watches, fmt.Sprintf("it knows %s:%s", d.Args[1], d.Args[2]))
+		s.watches = append(s.watches, fmt.Sprintf("it lists the peer %s:%s", d.Args[1], d.Args[2]))
 	}
 }
 

@@ -112,17 +112,17 @@ func Clear(ctx context.Context, effects effect.Runner, keep []string, tell func(
 func takeOut(ctx context.Context, f Finding, effects effect.Runner, tell func(string)) error {
 	err := effects.Do(ctx, LabelTakeOut, func(ctx context.Context) error { return systemd.TakeOut(ctx, f.Unit) })
 	if err != nil {
-		return fmt.Errorf("the distribution's unit could not be taken out of service: %w", err)
+		return fmt.Errorf("cannot stop and mask the distribution's unit: %w", err)
 	}
 	if held := dataIn(f.dir, f.names); held != "" {
 		err := effects.Do(ctx, LabelTakeOut, func(ctx context.Context) error { return systemd.PutBack(ctx, f.unit) })
 		if err != nil {
-			return fmt.Errorf("the distribution's %s was stopped, %s now, and it could not be started again: %w; systemctl unmask %s, and start it",
+			return fmt.Errorf("the distribution's %s was stopped, but %s now, and restarting it failed: %w; run systemctl unmask %s and start it",
 				f.Unit, held, err, f.Unit)
 		}
 		return nil // the next inspection reports it as in use
 	}
-	tell(fmt.Sprintf("the distribution's %s was stopped and masked: %s, and redfleet runs instances of its own; to have it back: systemctl unmask %s",
+	tell(fmt.Sprintf("the distribution's %s was stopped and masked: %s, and redfleet runs its own instances; to restore it: systemctl unmask %s",
 		f.Unit, f.Found, f.Unit))
 	return nil
 }
@@ -131,9 +131,10 @@ func takeOut(ctx context.Context, f Finding, effects effect.Runner, tell func(st
 func (f Finding) refuse(found string) Finding {
 	f.Verdict, f.Found = Refuse, found
 	name := strings.TrimSuffix(f.Unit, ".service")
-	f.Do = fmt.Sprintf("redfleet leaves it as it is: save what is needed of it and free the port (systemctl disable --now %s), or give the group another port", name)
+	f.Do = fmt.Sprintf("redfleet leaves it unchanged: save what you need and free the port (systemctl disable --now %s), or give the group another port", name)
 	if f.dir != "" {
-		f.Do = fmt.Sprintf("redfleet leaves it as it is: save its data, which is in %s, and free the port (systemctl disable --now %s), or give the group another port", f.dir, name)
+		f.Do = fmt.Sprintf("redfleet leaves it unchanged: save its data from %s and free the port (systemctl disable --now %s), or give "+
+			"the group another port", f.dir, name)
 	}
 	return f
 }

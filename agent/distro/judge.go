@@ -66,14 +66,14 @@ func dataIn(dir string, names rdb.Names) string {
 	files, err := rdb.Inspect(dir, names)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("its folder %s cannot be read (%v)", dir, err)
+		return fmt.Sprintf("its directory %s cannot be read (%v)", dir, err)
 	case files.Dataset().Present:
 		return "there is data in " + dir
 	}
 	return ""
 }
 
-var errNoPort = errors.New("it listens on no port without TLS")
+var errNoPort = errors.New("it has no plaintext port")
 
 func ask(ctx context.Context, f fact, unused []string) (use, error) {
 	if f.settings.ask.Port == 0 {
@@ -113,23 +113,23 @@ func judge(f fact) Finding {
 		out.dir, out.names = f.settings.dir, f.settings.names
 	}
 	if !f.unit.Running && (f.unit.Masked || !f.unit.Enabled) {
-		out.Found = "it neither runs nor starts at the next boot"
+		out.Found = "it is not running and does not start at boot"
 		return out
 	}
 	if f.unreadable != nil {
 		out.Ports = standardPorts(f.sentinel)
 		out.dir = ""
-		return out.refuse(fmt.Sprintf("its configuration cannot be read (%v), so nobody knows what it holds", f.unreadable))
+		return out.refuse(fmt.Sprintf("its configuration cannot be read (%v), so it may have data", f.unreadable))
 	}
 	if why := f.reasons(); len(why) > 0 {
 		return out.refuse(strings.Join(why, ", "))
 	}
-	out.Verdict, out.Found = TakeOut, "it is unused (no key, no client, no data on disk)"
+	out.Verdict, out.Found = TakeOut, "it is unused (no keys, no clients, no data on disk)"
 	if f.sentinel {
 		if len(f.settings.myID) >= idInName {
 			out.clients = "sentinel-" + f.settings.myID[:idInName] + "-"
 		}
-		out.Found = "it is unused (it watches nothing but its package's example, and has no client)"
+		out.Found = "it is unused (it monitors only the package's example master and has no clients)"
 	}
 	return out
 }
@@ -141,9 +141,9 @@ func (f fact) reasons() (why []string) {
 			why = append(why, fmt.Sprintf(format, args...))
 		}
 	}
-	add(!shipped(f.unit.Fragment), "its unit %s is no package's", f.unit.Fragment)
+	add(!shipped(f.unit.Fragment), "its unit %s does not belong to a package", f.unit.Fragment)
 	add(f.data != "", "%s", f.data)
-	add(f.askErr != nil, "it runs and cannot be asked whether it is empty (%v)", f.askErr)
+	add(f.askErr != nil, "it is running but cannot be checked for data (%v)", f.askErr)
 	add(f.use.keys > 0, "it holds %s", count(f.use.keys, "key"))
 	add(f.use.clients > 0, "it has %s", count(int64(f.use.clients), "client"))
 	add(f.use.replicas > 0, "it has %s", count(int64(f.use.replicas), "replica"))

@@ -17,22 +17,22 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 			why = append(why, reason)
 		}
 	}
-	refuse(live["requirepass"] == "", "it asks for no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)")
+	refuse(live["requirepass"] == "", "it has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)")
 	announce := live["replica-announce-ip"]
-	refuse(announce != "" && fleet.Host(announce) != fleet.Host(host), "it announces "+announce+" (replica-announce-ip), the node's agent "+host)
+	refuse(announce != "" && fleet.Host(announce) != fleet.Host(host), "it announces "+announce+" (replica-announce-ip), but the node's agent announces "+host)
 	port := live["replica-announce-port"]
-	refuse(port != "" && port != "0" && port != live["port"], "it announces another port ("+port+") than it listens on")
-	refuse(live["replica-read-only"] == "no", "its replicas take writes (replica-read-only no)")
+	refuse(port != "" && port != "0" && port != live["port"], "it announces a different port ("+port+") than it listens on")
+	refuse(live["replica-read-only"] == "no", "its replicas accept writes (replica-read-only no)")
 	refuse(live["aclfile"] != "", "aclfile is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption")
 	refuse(live["masteruser"] != "", "masteruser is set: ACL users cannot be adopted; define them in [[group.user]] after the adoption")
 	refuse(live["tls-port"] != "" && live["tls-port"] != "0", "it uses TLS, which cannot be adopted; set tls in the spec after the adoption")
-	refuse(live["replica-announced"] == "no", "it hides from clients that ask the sentinels for replicas (replica-announced no), which redfleet's do not")
+	refuse(live["replica-announced"] == "no", "it is hidden from the sentinels' replica lists (replica-announced no), which redfleet does not support")
 	priority := live["replica-priority"]
-	refuse(priority == "0", "it is never to become the master (replica-priority 0), and redfleet's servers all may; "+
-		"CONFIG SET replica-priority 100 and CONFIG REWRITE if it may too")
+	refuse(priority == "0", "it can never be promoted (replica-priority 0), but redfleet requires that all servers can; to allow it, "+
+		"run CONFIG SET replica-priority 100 and CONFIG REWRITE")
 	why = append(why, refusedBind(live["bind"], host, bind)...)
 	_, err := strconv.Atoi(live["port"])
-	refuse(err != nil, "it does not tell its port")
+	refuse(err != nil, "it does not report its port")
 	return why
 }
 
@@ -42,7 +42,7 @@ func refusedBind(live, host string, bind []string) []string {
 	if len(missing) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("it listens on %s too (bind), and after its move it would not: %stake it out of its own bind",
+	return []string{fmt.Sprintf("it also listens on %s (bind), but would not after its move: %sremove that from the instance's bind",
 		strings.Join(missing, " and "), bindAdvice(append(addresses(host, bind), missing...)))}
 }
 
@@ -50,15 +50,16 @@ func warnedBind(live, host string, bind []string) []string {
 	if _, everywhere := unheard(live, host, bind); !everywhere {
 		return nil
 	}
-	return []string{fmt.Sprintf("it listens on all addresses of the machine, and after its move on %s alone; "+
-		"list others that clients use in bind in the node's agent.toml", strings.Join(addresses(host, bind), " and "))}
+	return []string{fmt.Sprintf("it listens on all addresses of the host, but only on %s after its move; add any others that clients "+
+		"use to bind in the node's agent.toml", strings.Join(addresses(host, bind), " and "))}
 }
 
 // warnedLive describes the live settings that the move drops, but that are not known to be needed.
 func warnedLive(live map[string]string, host string, bind []string) (why []string) {
 	why = warnedBind(live["bind"], host, bind)
 	if p := live["replica-priority"]; p != "" && p != "0" && p != strconv.Itoa(usualPriority) {
-		why = append(why, fmt.Sprintf("its replica-priority is %s, and after its move %d as on all servers, so the sentinels choose by the data alone", p, usualPriority))
+		why = append(why, fmt.Sprintf("its replica-priority is %s, but will be %d after its move as on all servers, so the sentinels "+
+			"will choose by replication offset only", p, usualPriority))
 	}
 	return why
 }
@@ -71,7 +72,7 @@ const usualPriority = 100
 func lost(own fleet.Directives, live map[string]string, verdict engine.Verdict) (why []string) {
 	for _, name := range own.Names() {
 		if s, takes := verdict.Settings[name]; !takes || s.Value != live[name] {
-			why = append(why, fmt.Sprintf("its %s cannot be carried over as it is (%s); give it another value with CONFIG SET, and CONFIG REWRITE", name, live[name]))
+			why = append(why, fmt.Sprintf("its %s cannot be carried over unchanged (%s); set another value with CONFIG SET and CONFIG REWRITE", name, live[name]))
 		}
 	}
 	return why

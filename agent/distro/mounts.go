@@ -14,11 +14,11 @@ import (
 func otherFilesystem(from, to string) string {
 	var a, b syscall.Stat_t
 	if err := errors.Join(syscall.Stat(from, &a), syscall.Stat(to, &b)); err != nil {
-		return fmt.Sprintf("whether its data can be moved is not known (%v)", err)
+		return fmt.Sprintf("cannot determine whether its data can be moved (%v)", err)
 	}
 	if a.Dev != b.Dev {
-		return fmt.Sprintf("its data in %s is on another file system than %s, so it cannot move there by a rename; "+
-			"set data_dir in the node's agent.toml to a folder on the same one", from, to)
+		return fmt.Sprintf("its data in %s is on a different file system than %s, so it cannot be moved by renaming; set data_dir in "+
+			"the node's agent.toml to a directory on the same file system", from, to)
 	}
 	// The move uses the host's mount namespace, not the agent's.
 	table, err := os.ReadFile("/proc/1/mountinfo")
@@ -35,8 +35,8 @@ func otherMount(table, from, to string) string {
 	if a == b {
 		return ""
 	}
-	return fmt.Sprintf("its data in %s is under the mount %s, and %s under %s, so it cannot move there by a rename; "+
-		"set data_dir in the node's agent.toml to a folder under the same mount", from, a, to, b)
+	return fmt.Sprintf("its data in %s is under the mount %s, but %s is under %s, so it cannot be moved by renaming; set data_dir in "+
+		"the node's agent.toml to a directory under the same mount", from, a, to, b)
 }
 
 // mountOf returns the mount point of path in a proc_pid_mountinfo(5) table.

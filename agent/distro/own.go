@@ -58,12 +58,12 @@ func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
 		return fleet.Socket{}, nil
 	}
 	if !plainPath.MatchString(file) {
-		return fleet.Socket{}, []string{fmt.Sprintf("its socket %q (unixsocket) cannot be kept; give it a full path of letters, digits and . _ -", file)}
+		return fleet.Socket{}, []string{fmt.Sprintf("its socket %q (unixsocket) cannot be kept; use an absolute path of letters, digits and . _ -", file)}
 	}
 	var st syscall.Stat_t
 	if err := syscall.Lstat(file, &st); err != nil || st.Mode&syscall.S_IFMT != syscall.S_IFSOCK {
-		return fleet.Socket{}, []string{"its socket " + file + " (unixsocket) cannot be seen by the agent, which sees nothing under /tmp and /home; " +
-			"give it a path under /run, or take the line out if no client uses it"}
+		return fleet.Socket{}, []string{"its socket " + file + " (unixsocket) is not visible to the agent, which has no access to /tmp " +
+			"and /home; use a path under /run, or remove the line if no client uses it"}
 	}
 	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: st.Mode & uint32(os.ModePerm)}, nil
 }
@@ -82,9 +82,10 @@ func refuseOverlaps(found []fleet.Foreign) {
 			switch {
 			case i == j:
 			case f.Redis != nil && other.Kind == fleet.KindRedis && f.Dir == other.Dir:
-				f.Refused = append(f.Refused, fmt.Sprintf("%s has its data in %s too, and would lose it by a move; give each a folder of its own", other.Unit, f.Dir))
+				f.Refused = append(f.Refused, fmt.Sprintf("%s also stores its data in %s and would lose it in a move; give each "+
+					"instance its own directory", other.Unit, f.Dir))
 			case f.Conf != "" && f.Conf == other.Conf:
-				f.Refused = append(f.Refused, fmt.Sprintf("%s runs from %s too; give each a file of its own", other.Unit, f.Conf))
+				f.Refused = append(f.Refused, fmt.Sprintf("%s also uses %s; give each instance its own file", other.Unit, f.Conf))
 			}
 		}
 	}
@@ -96,11 +97,12 @@ func dataElsewhere(conf string, live map[string]string) []string {
 	names := defaultNames()
 	for _, d := range [][2]string{{"dbfilename", names.RDB}, {"appendfilename", names.AOF}, {"appenddirname", names.AOFDir}} {
 		if is := live[d[0]]; is != "" && is != d[1] {
-			return []string{fmt.Sprintf("it runs with %s %s; redfleet uses the engine's name, %s", d[0], is, d[1])}
+			return []string{fmt.Sprintf("it runs with %s %s; redfleet uses the engine's default name, %s", d[0], is, d[1])}
 		}
 	}
 	if conf != "" && apply.SameData(conf, live["dir"]) != nil {
-		return []string{fmt.Sprintf("it has its data in %s, and %s names other data or cannot be read; have it write down what it runs with: CONFIG REWRITE", live["dir"], conf)}
+		return []string{fmt.Sprintf("its data is in %s, but %s points to other data or cannot be read; save its running configuration "+
+			"with CONFIG REWRITE", live["dir"], conf)}
 	}
 	return nil
 }

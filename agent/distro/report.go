@@ -47,7 +47,7 @@ func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
 	}
 	slices.SortStableFunc(out, func(a, b fleet.Foreign) int { return place(a) - place(b) })
 	more := fleet.Foreign{Unit: fmt.Sprintf("%d more units", len(out)-mostListed), Kind: fleet.KindRedis,
-		Refused: []string{"the agent's report has no room for them; adopt the other groups first"}}
+		Refused: []string{"they do not fit in the agent's report; adopt the other groups first"}}
 	return append(out[:mostListed], more)
 }
 

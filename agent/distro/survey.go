@@ -86,7 +86,7 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 		err = s.server(ctx, set, &f)
 	}
 	if err != nil {
-		refuse("it runs and does not answer at %s with the password of its own file (%v)", f.Addr, err)
+		refuse("it is running but not responding at %s with the password from its file (%v)", f.Addr, err)
 	}
 	if f.Sentinel != nil && f.Sentinel.Watches > 1 {
 		return f // a shared sentinel is never moved
@@ -96,10 +96,11 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 	}
 	f.Refused = append(f.Refused, linked(f.Conf)...)
 	if u.Untracked {
-		refuse("systemd knows no process of its unit (Type=oneshot, or RemainAfterExit), and so could not move it; make it Type=forking with a PIDFile, and restart it")
+		refuse("systemd tracks no process for its unit (Type=oneshot, or RemainAfterExit), so it cannot be moved; use Type=forking with " +
+			"a PIDFile, and restart it")
 	}
 	if f.Conf == "" {
-		refuse("its command names no configuration file")
+		refuse("its command line specifies no configuration file")
 	}
 	return f
 }
@@ -180,7 +181,7 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) 
 	f.Version, f.Sentinel.MyID, f.Sentinel.Watches = v.Report.Version, v.Report.MyID, len(v.Report.Monitored)
 	if f.Sentinel.Watches > 1 || s.Shared(f.Addr) {
 		if f.Sentinel.Clients, err = c.Askers(ctx); err != nil {
-			f.Sentinel.Clients = []string{"nobody knows where"}
+			f.Sentinel.Clients = []string{"unknown addresses"}
 		}
 	} else {
 		listens := thisMachine(ctx).listens(bindOf(set.lines))
@@ -235,7 +236,7 @@ func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive
 func linked(paths ...string) (why []string) {
 	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 {
-			why = append(why, path+" is a symbolic link: put what it names in its place")
+			why = append(why, path+" is a symbolic link: replace it with its target")
 		}
 	}
 	return why
@@ -248,7 +249,7 @@ func secondNames(dir string, names rdb.Names) []string {
 	for _, path := range append(files, filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOF)) {
 		var st syscall.Stat_t
 		if err := syscall.Lstat(path, &st); err == nil && st.Mode&syscall.S_IFMT == syscall.S_IFREG && st.Nlink > 1 {
-			return []string{path + " has a second name (hard link), as from a backup: remove the other one before the server's next restart, which waits for that"}
+			return []string{path + " has another hard link, possibly from a backup: remove that link, or it will block the server's next restart"}
 		}
 	}
 	return nil
@@ -262,7 +263,7 @@ func refusedLines(set settings, kind fleet.Kind) (why []string) {
 		}
 	}
 	if set.names != defaultNames() {
-		why = append(why, fmt.Sprintf("its data files have names of their own (%s, %s); redfleet uses the engine's", set.names.RDB, set.names.AOF))
+		why = append(why, fmt.Sprintf("its data files have custom names (%s, %s); redfleet uses the engine's defaults", set.names.RDB, set.names.AOF))
 	}
 	return why
 }
@@ -283,7 +284,7 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 			return "it has ACL users or several passwords (a \"user\" line): redfleet keeps one password for the default user"
 		}
 	case "rename-command", "sentinel rename-command":
-		return "commands are renamed (rename-command): redfleet and its checks use them by their names"
+		return "commands are renamed (rename-command): redfleet and its checks need the original names"
 	case "loadmodule":
 		return "it loads a module, which redfleet does not support yet"
 	case "include":
@@ -292,8 +293,8 @@ func refusedLine(d redisconf.Directive, kind fleet.Kind) string {
 		return d.Name + " is set: redfleet's sandbox runs no scripts; follow `redfleet events` or Consul instead"
 	case "sentinel announce-hostnames":
 		if set {
-			return "it tells clients host names (announce-hostnames), and redfleet adopts groups whose sentinels tell addresses: " +
-				"SENTINEL CONFIG SET announce-hostnames no on each sentinel"
+			return "it announces host names (announce-hostnames), but only groups whose sentinels announce addresses can be adopted: " +
+				"run SENTINEL CONFIG SET announce-hostnames no on each sentinel"
 		}
 	default:
 		if kind == fleet.KindRedis && (d.Name == "tls-port" || d.Name == "tls-replication") && set && first != "0" {

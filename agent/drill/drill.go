@@ -51,7 +51,7 @@ func Instance(cfg specfile.AgentConfig, group string, shard int) (fleet.Instance
 		var own fleet.Shard
 		if g.Cluster != nil {
 			if _, own = g.Cluster.Own(); shard == 0 {
-				return fleet.InstanceGoal{}, fmt.Errorf("group %q is a cluster: say which server, with --shard N; nothing was done", group)
+				return fleet.InstanceGoal{}, fmt.Errorf("group %q is a cluster: select a server with --shard N; nothing was changed", group)
 			}
 		}
 		if own.Number == shard && (g.Cluster == nil || !g.Cluster.Left) {
@@ -59,9 +59,9 @@ func Instance(cfg specfile.AgentConfig, group string, shard int) (fleet.Instance
 		}
 	}
 	if shard != 0 {
-		return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of shard %d of %q; nothing was done", cfg.Node, shard, group)
+		return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of shard %d of %q; nothing was changed", cfg.Node, shard, group)
 	}
-	return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of group %q; nothing was done", cfg.Node, group)
+	return fleet.InstanceGoal{}, fmt.Errorf("the agent on %s has no server of group %q; nothing was changed", cfg.Node, group)
 }
 
 // Kill sends SIGKILL to the server. It returns an error if the server is not running.
@@ -91,7 +91,7 @@ func Kill(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, e
 	defer func() { _ = unix.Close(fd) }()
 	// Recheck the unit, in case the PID was reused before the pidfd was opened.
 	if again, err := running(g, status); err != nil || again.PID != st.PID {
-		return 0, errors.Join(err, fmt.Errorf("%s was restarted just now; nothing was done", g.ID))
+		return 0, errors.Join(err, fmt.Errorf("%s has just restarted; nothing was changed", g.ID))
 	}
 	return st.PID, effects.Do(ctx, LabelKill, func(context.Context) error {
 		return unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
@@ -111,7 +111,7 @@ func killPlain(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGo
 func running(g fleet.InstanceGoal, status func() (fleet.UnitStatus, error)) (fleet.UnitStatus, error) {
 	st, err := status()
 	if err == nil && (st.State != fleet.UnitActive || st.PID <= 1) {
-		err = fmt.Errorf("%s does not run here; nothing was done", g.ID)
+		err = fmt.Errorf("%s is not running on this node; nothing was changed", g.ID)
 	}
 	return st, err
 }
@@ -140,7 +140,7 @@ func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal
 		}
 		ips, err := net.DefaultResolver.LookupIP(ctx, "ip", m.Addr.Host)
 		if err != nil {
-			return nil, nil, fmt.Errorf("the address of %s: %w; nothing was done", m.Node, err)
+			return nil, nil, fmt.Errorf("resolving the address of %s: %w; nothing was changed", m.Node, err)
 		}
 		for _, ip := range ips {
 			if !slices.ContainsFunc(peers, ip.Equal) {
@@ -149,7 +149,7 @@ func peersOf(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal
 		}
 	}
 	if len(peers) == 0 {
-		err = fmt.Errorf("group %q has no machine but this one; nothing was done", g.Group)
+		err = fmt.Errorf("group %q has no other nodes; nothing was changed", g.Group)
 	}
 	return peers, ports, err
 }

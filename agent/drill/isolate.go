@@ -29,7 +29,7 @@ const (
 // systemd timer, set in advance, deletes the table. A reboot also ends it.
 func Isolate(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, cut time.Duration, effects effect.Runner) error {
 	if cfg.Supervisor == specfile.SupervisorProcess {
-		return errors.New("a machine can be isolated only where systemd runs the instances: its timer ends the cut; nothing was done")
+		return errors.New("isolating a node requires that systemd runs the instances, because a systemd timer ends the isolation; nothing was changed")
 	}
 	peers, ports, err := peersOf(ctx, cfg, g)
 	if err != nil {
@@ -37,14 +37,14 @@ func Isolate(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal
 	}
 	nft, err := exec.LookPath("nft")
 	if err != nil {
-		return fmt.Errorf("%w; install nftables; nothing was done", err)
+		return fmt.Errorf("%w; install nftables; nothing was changed", err)
 	}
 	err = effects.Do(ctx, LabelDeadMan, func(ctx context.Context) error {
 		return runTool(ctx, "", "systemd-run", "--quiet", "--collect", "--unit="+timer, "--on-active="+seconds(cut),
 			"--timer-property=AccuracySec=100ms", nft, "delete", "table", "inet", table)
 	})
 	if err != nil {
-		return fmt.Errorf("%w; nothing was cut (where an earlier cut is not over: systemctl status %s.timer)", err, timer)
+		return fmt.Errorf("%w; no traffic was blocked (to see whether an earlier isolation is still active: systemctl status %s.timer)", err, timer)
 	}
 	err = effects.Do(ctx, LabelCut, func(ctx context.Context) error { return runTool(ctx, rules(peers, ports, cut), nft, "-f", "-") })
 	if err != nil {

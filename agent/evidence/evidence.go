@@ -103,10 +103,11 @@ func Decide(c Case) Decision {
 		case why != "":
 			unable = append(unable, "the sentinel on "+v.Node+" "+why)
 		case c.SinceEnd > Patience(c.Monitor):
-			return leave("too-late", "the process ended %s ago", c.SinceEnd.Round(time.Millisecond))
+			return leave("too-late", "the process exited %s ago", c.SinceEnd.Round(time.Millisecond))
 		default:
 			return Decision{Verdict: Ask, Sentinel: v.Node, Rule: "ask", Reason: fmt.Sprintf(
-				"the master's process ended, a majority of the sentinels names it and counts nobody as down, and the sentinel on %s chooses a replica that has all that the others have", v.Node)}
+				"the master process exited, a majority of the sentinels still reports it as the master and up, and the sentinel on %s "+
+					"will choose a replica with the highest offset", v.Node)}
 		}
 	}
 	return c.wait("no-sentinel", "%s", strings.Join(unable, ", "))
@@ -117,13 +118,13 @@ func standing(c Case) (Decision, bool) {
 	need := fleet.Majority(len(c.Sentinels))
 	switch {
 	case c.Monitor.OnCrash == fleet.OnCrashRestart:
-		return leave("restart", "the group's spec says on_crash = restart"), true
+		return leave("restart", "the group's spec sets on_crash = restart"), true
 	case c.Monitor.DownAfter < fleet.LeastEvidence:
-		return leave("short-down-after", "down-after is %s, too short to be sure of being first", c.Monitor.DownAfter), true
+		return leave("short-down-after", "down-after is %s, too short to act safely before the sentinels do", c.Monitor.DownAfter), true
 	case c.Monitor.Quorum < need:
-		return leave("low-quorum", "with quorum %d of %d a sentinel that cannot be seen from here could begin a failover too", c.Monitor.Quorum, len(c.Sentinels)), true
+		return leave("low-quorum", "with quorum %d of %d, a sentinel that is unreachable from here could also start a failover", c.Monitor.Quorum, len(c.Sentinels)), true
 	case c.Listening:
-		return leave("started-again", "somebody listens on its port again"), true
+		return leave("started-again", "a process is listening on its port again"), true
 	case len(c.Last.Replicas) == 0:
 		return leave("no-replica", "no replica was in sync with it"), true
 	}
@@ -139,18 +140,18 @@ func sentinels(c Case) (Decision, bool) {
 		case !v.Answered:
 			continue
 		case v.Names != c.Self:
-			return leave("named-other", "the sentinel on %s names %s as the master", v.Node, v.Names), true
+			return leave("named-other", "the sentinel on %s reports %s as the master", v.Node, v.Names), true
 		case fence.FailsOver(v):
-			return leave("failover-under-way", "the sentinel on %s is failing over already", v.Node), true
+			return leave("failover-under-way", "the sentinel on %s is already failing over", v.Node), true
 		case strings.Contains(v.Flags, "down"), v.Silence+leastLeft > c.Monitor.DownAfter.Std():
-			return leave("counted-down", "the sentinel on %s has had no answer of the master for %s and is about to act itself", v.Node, v.Silence), true
+			return leave("counted-down", "the sentinel on %s has had no reply from the master for %s and is about to start its own failover", v.Node, v.Silence), true
 		case answered && v.Epoch != epoch:
-			return c.wait("epochs-differ", "the sentinels name it under different epochs"), true
+			return c.wait("epochs-differ", "the sentinels report different epochs for the master"), true
 		}
 		votes, epoch, answered = votes+1, v.Epoch, true
 	}
 	if need := fleet.Majority(len(c.Sentinels)); votes < need {
-		return c.wait("no-majority", "%d of %d sentinels answer, and a majority is %d", votes, len(c.Sentinels), need), true
+		return c.wait("no-majority", "%d of %d sentinels respond, but a majority is %d", votes, len(c.Sentinels), need), true
 	}
 	return Decision{}, false
 }
@@ -161,13 +162,13 @@ func replicas(c Case) (synced []fence.ServerView, d Decision, over bool) {
 	for _, s := range c.Servers {
 		switch {
 		case s.Answered && s.Role == fleet.RoleMaster:
-			return nil, leave("other-master", "%s answers as a master", s.Addr), true
+			return nil, leave("other-master", "%s reports that it is a master", s.Addr), true
 		case inSync(c, s):
 			synced = append(synced, s)
 		}
 	}
 	if len(synced) == 0 {
-		return nil, c.wait("no-synced-replica", "no replica answers that has what the master had when it was last seen"), true
+		return nil, c.wait("no-synced-replica", "no responding replica has reached the master's last known offset"), true
 	}
 	return synced, Decision{}, false
 }
@@ -183,13 +184,13 @@ func lacks(c Case, v fence.SentinelView, synced []fence.ServerView) string {
 	need := fleet.Majority(len(c.Sentinels))
 	switch {
 	case !v.Answered:
-		return "does not answer"
+		return "is not responding"
 	case v.Tilt:
 		return "is in TILT"
 	case v.Usable < need:
-		return fmt.Sprintf("reaches %d of %d sentinels, and a majority is %d", v.Usable, len(c.Sentinels), need)
+		return fmt.Sprintf("reaches %d of %d sentinels, but a majority is %d", v.Usable, len(c.Sentinels), need)
 	case len(v.Promotable) == 0:
-		return "can promote no replica"
+		return "has no replica to promote"
 	}
 	var could []fence.ServerView
 	for _, a := range v.Promotable {
@@ -211,16 +212,16 @@ func misled(v fence.SentinelView, could, synced []fence.ServerView) string {
 	}
 	best := most(could)
 	if all := most(synced); all.Offset > best.Offset {
-		return fmt.Sprintf("cannot promote %s, which has more than those that it can", all.Addr)
+		return fmt.Sprintf("cannot promote %s, which is ahead of the replicas that it can promote", all.Addr)
 	}
 	for _, s := range could {
 		first, known := v.Knows[s.Addr], v.Knows[best.Addr]
 		switch {
 		case s.Offset == best.Offset:
 		case first.Priority < known.Priority:
-			return fmt.Sprintf("prefers %s, which has less than %s, by its priority", s.Addr, best.Addr)
+			return fmt.Sprintf("prefers %s by priority, although it is behind %s", s.Addr, best.Addr)
 		case known.Offset < best.Offset && known.InfoAge <= infoPeriod:
-			return fmt.Sprintf("has read too lately what %s has, which is more than %s has, to ask again before it chooses", best.Addr, s.Addr)
+			return fmt.Sprintf("has an outdated offset for %s, which is ahead of %s, and would not refresh it before choosing", best.Addr, s.Addr)
 		}
 	}
 	return ""
@@ -231,13 +232,13 @@ func unsynced(c Case, a fleet.Addr) string {
 	i := slices.IndexFunc(c.Servers, func(s fence.ServerView) bool { return s.Addr == a })
 	switch {
 	case i < 0:
-		return "which is no member"
+		return "which is not a member"
 	case !c.Servers[i].Answered:
-		return "which does not answer"
+		return "which is not responding"
 	case !slices.Contains(c.Last.Replicas, a):
 		return "which was not in sync when the master was last seen"
 	}
-	return "which has less than the master had when that was last seen, or is not its replica any more"
+	return "which is behind the master's last known offset or is no longer its replica"
 }
 
 // preferOthers returns the candidate sentinels in order of preference. The local one is last, since

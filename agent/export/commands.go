@@ -17,16 +17,16 @@ func sayCommands(out metrics.Samples, s redis.Stats) {
 		}
 		c, out := redis.FieldsOf(value), out.With("cmd", name)
 		spent[name] = amount(c["usec"])
-		out.Counter("redis_commands_total", "Calls of a command.", amount(c["calls"]))
-		out.Counter("redis_commands_duration_seconds_total", "How long they took together.", spent[name]/1e6)
-		out.Counter("redis_commands_rejected_calls_total", "Calls that were refused before they ran.", amount(c["rejected_calls"]))
-		out.Counter("redis_commands_failed_calls_total", "Calls that ran and failed.", amount(c["failed_calls"]))
+		out.Counter("redis_commands_total", "Number of calls per command.", amount(c["calls"]))
+		out.Counter("redis_commands_duration_seconds_total", "Total execution time per command.", spent[name]/1e6)
+		out.Counter("redis_commands_rejected_calls_total", "Calls rejected before execution.", amount(c["rejected_calls"]))
+		out.Counter("redis_commands_failed_calls_total", "Calls that failed during execution.", amount(c["failed_calls"]))
 		percentiles := map[float64]float64{}
 		for p, usec := range redis.FieldsOf(s.Info["latency_percentiles_usec_"+name]) {
 			percentiles[amount(strings.TrimPrefix(p, "p"))] = amount(usec)
 		}
 		if len(percentiles) > 0 {
-			out.Summary("redis_latency_percentiles_usec", "How long a command took since the start, by percentile.", uint64(amount(c["calls"])), spent[name], percentiles)
+			out.Summary("redis_latency_percentiles_usec", "Command latency percentiles since the server started.", uint64(amount(c["calls"])), spent[name], percentiles)
 		}
 	}
 	for name, buckets := range s.Latencies {
@@ -34,19 +34,19 @@ func sayCommands(out metrics.Samples, s redis.Stats) {
 		for _, count := range buckets {
 			calls = max(calls, count)
 		}
-		out.With("cmd", name).Histogram("redis_commands_latencies_usec", "How long the calls of a command took.", calls, spent[name], buckets)
+		out.With("cmd", name).Histogram("redis_commands_latencies_usec", "Histogram of command latencies.", calls, spent[name], buckets)
 	}
 }
 
 func saySlow(out metrics.Samples, s redis.Stats) {
 	if s.Slow != nil {
-		out.Gauge("redis_slowlog_length", "Entries of the slow log.", float64(s.Slow.Length))
-		out.Gauge("redis_slowlog_last_id", "The number of its newest entry.", float64(s.Slow.LastID))
-		out.Gauge("redis_last_slow_execution_duration_seconds", "How long that command took.", s.Slow.LastTook.Seconds())
+		out.Gauge("redis_slowlog_length", "Number of slow log entries.", float64(s.Slow.Length))
+		out.Gauge("redis_slowlog_last_id", "ID of the newest slow log entry.", float64(s.Slow.LastID))
+		out.Gauge("redis_last_slow_execution_duration_seconds", "Duration of the newest command in the slow log.", s.Slow.LastTook.Seconds())
 	}
 	for _, spike := range s.Spikes {
 		out := out.With("event_name", spike.Event)
-		out.Gauge("redis_latency_spike_last", "When the latency monitor saw an event last, in Unix time.", float64(spike.At.Unix()))
-		out.Gauge("redis_latency_spike_duration_seconds", "How long it took then.", spike.Took.Seconds())
+		out.Gauge("redis_latency_spike_last", "Unix time of the last latency spike per event.", float64(spike.At.Unix()))
+		out.Gauge("redis_latency_spike_duration_seconds", "Duration of the last latency spike per event.", spike.Took.Seconds())
 	}
 }

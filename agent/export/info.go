@@ -12,9 +12,9 @@ import (
 
 // say emits an instance's metrics, or only the scrape status if the query failed.
 func (a answer) say(out metrics.Samples) {
-	out.Flag("redis_up", "1 where the instance answered this scrape.", a.err == nil)
-	out.With("err", why(a.err)).Flag("redis_exporter_last_scrape_error", "1 where it did not, with the reason.", a.err != nil)
-	out.Gauge("redis_exporter_last_scrape_duration_seconds", "How long its answers took.", a.took.Seconds())
+	out.Flag("redis_up", "1 if the instance responded to this scrape.", a.err == nil)
+	out.With("err", why(a.err)).Flag("redis_exporter_last_scrape_error", "1 if the scrape of the instance failed; the err label has the reason.", a.err != nil)
+	out.Gauge("redis_exporter_last_scrape_duration_seconds", "Duration of the scrape of the instance.", a.took.Seconds())
 	if a.err != nil {
 		return
 	}
@@ -23,11 +23,11 @@ func (a answer) say(out metrics.Samples) {
 		sayField(out, field, value)
 	}
 	for _, r := range renamed() {
-		gauge(out, "redis_"+r[1], "INFO's "+r[0]+".", info[r[0]])
+		gauge(out, "redis_"+r[1], "INFO field "+r[0]+".", info[r[0]])
 	}
-	out.Gauge("redis_start_time_seconds", "When the process started, in Unix time.", float64(a.at.Unix())-amount(info["uptime_in_seconds"]))
+	out.Gauge("redis_start_time_seconds", "Unix time at which the process started.", float64(a.at.Unix())-amount(info["uptime_in_seconds"]))
 	if fork, ok := numberOf(info["latest_fork_usec"]); ok {
-		out.Gauge("redis_latest_fork_seconds", "How long the last fork took.", fork/1e6)
+		out.Gauge("redis_latest_fork_seconds", "Duration of the last fork.", fork/1e6)
 	}
 	sayIdentity(out, info)
 	sayLink(out, info)
@@ -58,18 +58,18 @@ func why(err error) string {
 // sayField emits the metrics derived from a single INFO field.
 func sayField(out metrics.Samples, field, value string) {
 	if name := gaugeOf(field); name != "" {
-		gauge(out, "redis_"+name, "INFO's "+field+".", value)
+		gauge(out, "redis_"+name, "INFO field "+field+".", value)
 	} else if name := counterOf(field); name != "" {
-		out.Counter("redis_"+name, "INFO's "+field+".", amount(value))
+		out.Counter("redis_"+name, "INFO field "+field+".", amount(value))
 	} else if numbered(field, "slave") && !strings.Contains(value, redis.BackupHost) { // backups acknowledge no offset
 		r := redis.FieldsOf(value)
 		out := out.With("slave_ip", r["ip"], "slave_port", r["port"], "slave_state", r["state"])
-		gauge(out, "redis_connected_slave_offset_bytes", "How far a replica has confirmed the stream.", r["offset"])
-		gauge(out, "redis_connected_slave_lag_seconds", "How long ago a replica confirmed last.", r["lag"])
+		gauge(out, "redis_connected_slave_offset_bytes", "Replication offset acknowledged by the replica.", r["offset"])
+		gauge(out, "redis_connected_slave_lag_seconds", "Time since the replica's last acknowledgement.", r["lag"])
 	} else if numbered(field, "master") {
 		sayMaster(out, redis.FieldsOf(value))
 	} else if thread, ok := strings.CutPrefix(field, "used_active_time_io_thread_"); ok {
-		out.With("thread", thread).Counter("redis_active_time_io_thread_seconds_total", "How long an I/O thread has worked.", amount(value))
+		out.With("thread", thread).Counter("redis_active_time_io_thread_seconds_total", "Active time per I/O thread.", amount(value))
 	}
 }
 
@@ -81,7 +81,7 @@ func sayIdentity(out metrics.Samples, info redis.Fields) {
 			labels = append(labels, field, info[field])
 		}
 	}
-	out.With(labels...).Gauge("redis_instance_info", "Always 1; the labels say what the instance is.", 1)
+	out.With(labels...).Gauge("redis_instance_info", "Always 1; the labels describe the instance.", 1)
 }
 
 // sayLink emits a replica's link metrics.
@@ -90,10 +90,10 @@ func sayLink(out metrics.Samples, info redis.Fields) {
 		return
 	}
 	out = out.With("master_host", info["master_host"], "master_port", info["master_port"])
-	out.With("read_only", info["slave_read_only"]).Gauge("redis_slave_info", "Always 1; the labels say whom a replica follows.", 1)
+	out.With("read_only", info["slave_read_only"]).Gauge("redis_slave_info", "Always 1; the labels identify the replica's master.", 1)
 	out.Flag("redis_master_link_up", "1 while a replica's link to its master is up.", info["master_link_status"] == "up")
 	for _, field := range []string{"master_last_io_seconds_ago", "master_sync_in_progress", "slave_repl_offset"} {
-		gauge(out, "redis_"+field, "INFO's "+field+".", info[field])
+		gauge(out, "redis_"+field, "INFO field "+field+".", info[field])
 	}
 }
 
@@ -110,7 +110,7 @@ func sayErrors(out metrics.Samples, info redis.Fields) {
 		}
 	}
 	for code, count := range counts {
-		out.With("err", code).Counter("redis_errors_total", "Replies that were errors.", count)
+		out.With("err", code).Counter("redis_errors_total", "Number of error replies.", count)
 	}
 }
 
@@ -132,10 +132,10 @@ func sayDatabases(out metrics.Samples, s redis.Stats) {
 	}
 	for name, db := range all {
 		out := out.With("db", name)
-		out.Gauge("redis_db_keys", "Keys of a database.", amount(db["keys"]))
-		out.Gauge("redis_db_keys_expiring", "Keys of a database that have a time to live.", amount(db["expires"]))
+		out.Gauge("redis_db_keys", "Number of keys per database.", amount(db["keys"]))
+		out.Gauge("redis_db_keys_expiring", "Number of keys with a TTL per database.", amount(db["expires"]))
 		if db != nil {
-			out.Gauge("redis_db_avg_ttl_seconds", "Their mean time to live, as the server estimates it.", amount(db["avg_ttl"])/1e3)
+			out.Gauge("redis_db_avg_ttl_seconds", "Average TTL of expiring keys, as estimated by the server.", amount(db["avg_ttl"])/1e3)
 		}
 	}
 }

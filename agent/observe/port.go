@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-const cloneAdvice = "If this machine is a clone, give it its own node name and address"
+const cloneAdvice = "If this host is a clone, give it its own node name and address"
 
 // inspectPort returns the process using a stopped instance's port, or the reason why this host
 // cannot serve at its address. Both are empty if the instance can start.
@@ -24,7 +24,7 @@ func (o *Observer) inspectPort(ctx context.Context, a fleet.Addr, dir string) (o
 		return "", err.Error()
 	}
 	if owner = o.listener(ctx, local, dir); owner == "" && behindNAT && o.servedElsewhere(ctx, a) {
-		return "", fmt.Sprintf("this machine does not have the address %s, and another machine answers there. %s", a, cloneAdvice)
+		return "", fmt.Sprintf("this host does not have the address %s, and another host responds there. %s", a, cloneAdvice)
 	}
 	return owner, ""
 }
@@ -65,8 +65,8 @@ func cannotListen(host string, err error) error {
 	if !errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return fmt.Errorf("cannot listen on %s: %w", host, err)
 	}
-	return fmt.Errorf("this machine does not have the address %s. %s. If its address changed, update agent.toml. "+
-		"Behind a NAT, set bind in agent.toml to a local address", host, cloneAdvice)
+	return fmt.Errorf("this host does not have the address %s. %s. If its address changed, update agent.toml. Behind a NAT, set bind in "+
+		"agent.toml to a local address", host, cloneAdvice)
 }
 
 // listener names the process that listens on one of the addresses. It does not try to listen itself: systemd may be
@@ -83,7 +83,7 @@ func (o *Observer) listener(ctx context.Context, local []netip.AddrPort, dir str
 		}
 		switch p, found := o.Network.Owner(at); {
 		case found && p.RunsIn(dir):
-			return p.String() + ", an earlier process of this very instance that the supervisor has no record of"
+			return p.String() + ", an earlier process of this instance that the supervisor has no record of"
 		case found:
 			return p.String()
 		}

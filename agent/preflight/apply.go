@@ -42,9 +42,9 @@ func (f Fix) Apply(ctx context.Context, in *Input, effects effect.Runner) (told 
 			return safefile.Write(path, []byte(file.Content), 0o644)
 		})
 		if err != nil {
-			tell(false, "%s could not be written, so the next boot takes it back: %v", file.Path, err)
+			tell(false, "cannot write %s, so the setting will not survive a reboot: %v", file.Path, err)
 		} else {
-			tell(true, "%s is written", file.Path)
+			tell(true, "wrote %s", file.Path)
 		}
 	}
 	for i, argv := range f.Commands {
@@ -68,7 +68,7 @@ func (f Fix) Apply(ctx context.Context, in *Input, effects effect.Runner) (told 
 		}
 		tell(true, "%s is %s", s.name, s.want)
 		if other := in.overridden(s.name, s.want); other != "" {
-			tell(false, "%s sets %s to something else and comes later: it wins at the next boot", other, s.name)
+			tell(false, "%s sets %s to a different value and takes precedence at the next boot", other, s.name)
 		}
 	}
 	return told, ok
@@ -78,7 +78,7 @@ func (f Fix) Apply(ctx context.Context, in *Input, effects effect.Runner) (told 
 func (in *Input) value(s setting) string {
 	text, err := in.read(s.path)
 	if err != nil {
-		return "not known"
+		return "unknown"
 	}
 	if s.path == kernel.HugepagesPath {
 		text, _ = chosen(text)
@@ -92,7 +92,7 @@ func reason(argv []string, out []byte, err error) string {
 		said = strings.TrimSpace(said + " (" + strings.TrimPrefix(err.Error(), string(LabelApply)+": ") + ")")
 	}
 	if said == "" {
-		said = "it said nothing, as in a container that may not set this"
+		said = "no output; a container may lack permission to change this setting"
 	}
 	return strings.Join(argv, " ") + ": " + said
 }

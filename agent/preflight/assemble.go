@@ -63,7 +63,7 @@ func Assemble(ctx context.Context, o Options) (in *Input, close func(), err erro
 			in.Config.Fleet = spec.Fleet.Name
 		}
 		if in.Config.Fleet != spec.Fleet.Name {
-			return nil, nil, fmt.Errorf("%s is the spec of fleet %q, this machine is of fleet %q", o.SpecFile, spec.Fleet.Name, in.Config.Fleet)
+			return nil, nil, fmt.Errorf("%s is the spec of fleet %q, but this node belongs to fleet %q", o.SpecFile, spec.Fleet.Name, in.Config.Fleet)
 		}
 	}
 	reader, closeOwn := in.connect(o)
@@ -141,7 +141,7 @@ func (in *Input) load(ctx context.Context, reader *consul.Client) {
 	switch {
 	case in.WorldErr != nil:
 	case in.Config.Fleet == "":
-		in.WorldErr = errors.New("which fleet is not known; name it with --fleet")
+		in.WorldErr = errors.New("the fleet is unknown; specify it with --fleet")
 	case reader == nil:
 		in.WorldErr = in.ConsulErr
 	default:
@@ -171,9 +171,9 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 	case found:
 		in.Plan = OfGoal(goal)
 	case in.WorldErr != nil:
-		in.PlanErr = fmt.Errorf("none can be read from Consul (%w), and this node has followed no goal yet", in.WorldErr)
+		in.PlanErr = fmt.Errorf("cannot read a spec from Consul (%w), and this node has no goal yet", in.WorldErr)
 	default:
-		in.PlanErr = errors.New("Consul holds none for this fleet yet")
+		in.PlanErr = errors.New("Consul has no spec for this fleet yet")
 	}
 }
 

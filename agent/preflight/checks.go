@@ -4,55 +4,57 @@ package preflight
 // installations. Each why explains in full sentences what the check prevents.
 func checks() []check {
 	return []check{
-		{"config", "The agent does not start without a valid file and the fleet's key.",
+		{"config", "The agent does not start without a valid settings file and the fleet key.",
 			by(gatherConfig, judgeConfig)},
-		{"spec", "Without it nothing is known of ports, memory, disk and other nodes, and that is most of what can go wrong.",
+		{"spec", "The checks of ports, memory, disk and other nodes need the spec, and they find most problems.",
 			by(gatherSpec, judgeSpec)},
-		{"systemd", "Daemons and instances are its units. An older one passes over directives that it does not know, with no more than a line " +
-			"in the journal, and the coordinator then has no key of the fleet.",
+		{"systemd", "Daemons and instances run as systemd units. An older systemd ignores unknown directives with only a journal " +
+			"message, which leaves the coordinator without the fleet key.",
 			by(gatherSystemd, judgeSystemd)},
-		{"engine", "Below 6.2 sentinels with a password cannot reach each other; a group of mixed versions cannot go back.",
+		{"engine", "Before 6.2, sentinels with a password cannot reach each other. A group with mixed versions cannot be downgraded.",
 			by(gatherEngines, judgeEngines)},
-		{"ports", "A port that somebody else has keeps the instance from starting.",
+		{"ports", "An instance cannot start if another process uses its port.",
 			by(gatherPorts, judgePorts)},
-		{"overcommit", "Redis forks for a save and for a full sync. The kernel can refuse that although the copy shares nearly all memory, " +
-			"and then no replica can join.",
+		{"overcommit", "Redis forks for saves and full syncs. The kernel can refuse the fork although it shares nearly all memory, and " +
+			"then no replica can join.",
 			by(gatherOvercommit, judgeOvercommit)},
-		{"hugepages", "With huge pages everywhere a fork copies 2 MiB for each small write: latency and memory.",
+		{"hugepages", "With huge pages always enabled, each small write after a fork copies 2 MiB, which increases latency and memory use.",
 			by(gatherHugepages, judgeHugepages)},
-		{"somaxconn", "The kernel cuts Redis's queue of waiting connections to this, silently: a burst of clients is refused.",
+		{"somaxconn", "The kernel silently limits Redis's connection backlog to this value, so a burst of clients is refused.",
 			by(gatherSomaxconn, judgeSomaxconn)},
-		{"nofile", "Redis lowers maxclients when it gets fewer files than maxclients + 32, and tells only its log.",
+		{"nofile", "Redis lowers maxclients if its open file limit is below maxclients + 32, and reports this only in its log.",
 			by(gatherNofile, judgeNofile)},
-		{"memory", "The kernel kills a server that outgrows the memory, and that is the master as a rule.",
+		{"memory", "The kernel kills a server that exceeds the available memory, usually the master.",
 			by(gatherMemory, judgeMemory)},
-		{"disk", "A full or read-only disk stops writes on the master, keeps Redis from ending when asked to, and keeps Sentinel from " +
-			"writing down whom it follows.",
+		{"disk", "A full or read-only disk stops writes on the master, prevents Redis from shutting down, and prevents Sentinel from " +
+			"recording the current master.",
 			by(gatherDisk, judgeDisk)},
-		{"consul", "Without Consul a machine gets no goal. What runs goes on.",
+		{"consul", "Without Consul, a node receives no goal. Running instances are unaffected.",
 			by(gatherConsul, judgeConsul)},
-		{"rights", "A right that is missing shows only when it is needed, which can be in a failover.",
+		{"rights", "A missing permission goes unnoticed until it is needed, possibly during a failover.",
 			by(gatherRights, judgeRights)},
-		{"reachable", "Between the nodes each server and sentinel must reach each other, in a cluster also on the bus, at the port plus 10000. A firewall that drops shows in the first failover.",
+		{"reachable", "All servers and sentinels must reach each other, in a cluster also on the bus port (the server port plus 10000). " +
+			"A firewall that drops packets goes unnoticed until the first failover.",
 			by(gatherReachable, judgeReachable)},
-		{"clock", "Keys expire by each server's own clock: after a failover those of a node that is ahead are gone too early. " +
-			"Times in events and reports do not fit together.",
+		{"clock", "Each server expires keys by its own clock, so they expire too early after a failover to a node that is ahead. " +
+			"Timestamps in events and reports are also inconsistent.",
 			by(gatherClocks, judgeClocks)},
-		{"machine-id", "Machines that were cloned with their machine-id pass for one.",
+		{"machine-id", "Hosts that were cloned with their machine-id cannot be told apart.",
 			by(gatherIdentity, judgeMachineID)},
-		{"node-name", "Two agents under one name overwrite each other's reports; the second one is refused.",
+		{"node-name", "Two agents with the same name would overwrite each other's reports, so the second is refused.",
 			by(gatherIdentity, judgeNodeName)},
-		{"names", "A name that resolves to another address on one node splits the sentinels' views; slow name resolution stalls Sentinel (TILT).",
+		{"names", "If a name resolves differently on one node, the sentinels disagree. Slow name resolution stalls Sentinel (TILT).",
 			by(gatherNames, judgeNames)},
 		{"fleet-id", "Data of another fleet on this disk is never taken over: its groups stay down.",
 			by(gatherFleetID, judgeFleetID)},
-		{"distribution", "The distribution's own Redis starts at its installation and with each upgrade, on the port that an instance is to have.",
+		{"distribution", "The distribution's own Redis starts when it is installed or upgraded, on a port that an instance needs.",
 			by(gatherDistro, judgeDistro)},
-		{"other-redis", "A Redis or Sentinel that redfleet does not know can hold a port, fill the memory, or fail over a group that it once watched.",
+		{"other-redis", "An unmanaged Redis or Sentinel can occupy a port, exhaust memory, or fail over a group that it once monitored.",
 			by(gatherOthers, judgeOthers)},
-		{"other-config", "A configuration of a group that was built by hand comes back with its unit, and with it the old master.",
+		{"other-config", "The leftover configuration of a manually built group brings back the old master when its unit starts.",
 			by(gatherConfigs, judgeConfigs)},
-		{"needrestart", "After an upgrade of a library needrestart restarts the services that use it: all Redis of a machine at once.",
+		{"needrestart", "After a library upgrade, needrestart restarts the services that use the library, including all Redis instances " +
+			"of a node at the same time.",
 			by(gatherNeedrestart, judgeNeedrestart)},
 	}
 }

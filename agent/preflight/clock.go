@@ -115,7 +115,7 @@ func (in *Input) ask(ctx context.Context, client *http.Client, at string) (clock
 	}
 	theirs, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
-		return clockFact{}, fmt.Errorf("%s tells no time: it is not a redfleet agent", at)
+		return clockFact{}, fmt.Errorf("%s did not report its time: it is not a redfleet agent", at)
 	}
 	// Date is truncated to seconds, so assume the middle of that second.
 	return clockFact{ahead: theirs.Add(dateResolution / 2).Sub(began.Add(half)), bound: half + dateResolution/2}, nil
@@ -123,7 +123,7 @@ func (in *Input) ask(ctx context.Context, client *http.Client, at string) (clock
 
 func judgeClocks(in *Input, facts []clockFact) Finding {
 	if len(facts) == 0 {
-		return none("no other node's clock is within reach: none is known")
+		return none("no other nodes are known to compare clocks with")
 	}
 	var bad, seen, unread []string
 	worst := time.Duration(0)
@@ -139,17 +139,17 @@ func judgeClocks(in *Input, facts []clockFact) Finding {
 		}
 		worst = max(worst, proved)
 	}
-	const do = "let one time service run on all nodes (apt-get install systemd-timesyncd, or chrony); see timedatectl on each"
+	const do = "run the same time service on all nodes (apt-get install systemd-timesyncd, or chrony); check timedatectl on each"
 	switch {
 	case worst > clockFail:
 		return fail(do, "%s", strings.Join(bad, "; "))
 	case len(bad) > 0:
 		return warn(do, "%s", strings.Join(bad, "; "))
 	case len(seen) == 0:
-		return none("the agents of %s do not answer here, and no report proves a difference (of more than %v)",
+		return none("the agents of %s are not responding, and no report shows a difference (of more than %v)",
 			strings.Join(unread, ", "), reportEvery)
 	case len(unread) > 0:
-		return ok("%s; not read: %s", strings.Join(seen, "; "), strings.Join(unread, ", "))
+		return ok("%s; not checked: %s", strings.Join(seen, "; "), strings.Join(unread, ", "))
 	}
 	return ok("%s", strings.Join(seen, "; "))
 }

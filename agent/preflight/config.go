@@ -25,16 +25,16 @@ func gatherConfig(ctx context.Context, in *Input) (configFacts, error) {
 func judgeConfig(in *Input, f configFacts) Finding {
 	switch {
 	case errors.Is(f.fileErr, fs.ErrNotExist):
-		return warn("redfleet join makes it; until then name with --node, --address, --fleet and --spec what is to be looked at",
-			"%s is not there or sets nothing: the machine has not joined a fleet, and the checks go by flags and defaults", in.ConfigFile)
+		return warn("redfleet join creates it; until then, specify what to check with --node, --address, --fleet and --spec",
+			"%s is missing or sets nothing: this host has not joined a fleet, so the checks use flags and defaults", in.ConfigFile)
 	case f.fileErr != nil:
-		return fail("mend the lines named here", "%s cannot be used: %v", in.ConfigFile, f.fileErr)
+		return fail("fix the listed lines", "%s cannot be used: %v", in.ConfigFile, f.fileErr)
 	case f.ignoreErr != nil:
-		return fail("mend preflight_ignore in "+in.ConfigFile, "preflight_ignore: %v", f.ignoreErr)
+		return fail("fix preflight_ignore in "+in.ConfigFile, "preflight_ignore: %v", f.ignoreErr)
 	case f.keyErr != nil:
-		return fail("copy the fleet's key there from another node, or this machine's own, with mode 0600: "+in.Config.KeyFile, "%v", f.keyErr)
+		return fail("copy the fleet key from another node, or this node's machine key, with mode 0600 to "+in.Config.KeyFile, "%v", f.keyErr)
 	}
-	return ok("%s and %s can be used", in.ConfigFile, in.Config.KeyFile)
+	return ok("%s and %s are valid", in.ConfigFile, in.Config.KeyFile)
 }
 
 func gatherSpec(_ context.Context, in *Input) (error, error) { return in.PlanErr, nil }
@@ -42,13 +42,13 @@ func gatherSpec(_ context.Context, in *Input) (error, error) { return in.PlanErr
 func judgeSpec(in *Input, planErr error) Finding {
 	switch {
 	case planErr != nil:
-		return warn("name a spec with --spec FILE", "what is to run here is not known: %v", planErr)
+		return warn("pass a spec with --spec FILE", "cannot determine this node's instances: %v", planErr)
 	case len(in.Plan.Instances) == 0:
-		return warn("see whether the name is right: --node, or node in agent.toml", "%s puts nothing on %s", in.Plan.Source, in.Config.Node)
+		return warn("check the node name: --node, or node in agent.toml", "%s assigns nothing to %s", in.Plan.Source, in.Config.Node)
 	}
 	names := make([]string, len(in.Plan.Instances))
 	for i, instance := range in.Plan.Instances {
 		names[i] = string(instance.ID)
 	}
-	return ok("%s puts %s on %s", in.Plan.Source, strings.Join(names, ", "), in.Config.Node)
+	return ok("%s assigns %s to %s", in.Plan.Source, strings.Join(names, ", "), in.Config.Node)
 }

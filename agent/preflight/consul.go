@@ -32,23 +32,23 @@ func gatherConsul(ctx context.Context, in *Input) (consulFact, error) {
 
 func judgeConsul(in *Input, f consulFact) Finding {
 	if f.err != nil {
-		return fail("start the Consul agent of this machine, or name another with address under [consul] in agent.toml",
+		return fail("start the Consul agent on this node, or set another address under [consul] in agent.toml",
 			"%s: %v", in.Config.Consul.Address, f.err)
 	}
-	const upgrade = "upgrade Consul on its servers first, then on this machine"
+	const upgrade = "upgrade Consul on its servers first, then on this node"
 	switch {
 	case f.tooOld != nil && in.Unattended: // a node that has joined already must still be able to get instances
 		return warn(upgrade, "%v", f.tooOld)
 	case f.tooOld != nil:
 		return fail(upgrade, "%v", f.tooOld)
 	case in.World != nil:
-		return ok("%s answers; its leader is %s", in.Config.Consul.Address, f.leader)
+		return ok("%s is reachable; its leader is %s", in.Config.Consul.Address, f.leader)
 	case errors.Is(in.WorldErr, consul.ErrDenied):
 		// This is expected: an agent's token may not read other nodes' reports.
-		return ok("%s answers; its leader is %s. Other nodes' reports are not for this token: with --token-file and a viewer's, more is compared",
+		return ok("%s is reachable; its leader is %s. This token cannot read other nodes' reports: pass a viewer token with --token-file to check more",
 			in.Config.Consul.Address, f.leader)
 	}
-	return warn("see the error", "%s answers, and the fleet's records cannot be read: %v", in.Config.Consul.Address, in.WorldErr)
+	return warn("see the error", "%s is reachable, but the fleet's records cannot be read: %v", in.Config.Consul.Address, in.WorldErr)
 }
 
 // rightsFact lists the permissions that the agent's token lacks.
@@ -65,9 +65,9 @@ type rightsFact struct {
 func gatherRights(ctx context.Context, in *Input) (rightsFact, error) {
 	switch {
 	case in.Consul == nil:
-		return rightsFact{skipped: "Consul cannot be asked"}, nil
+		return rightsFact{skipped: "cannot reach Consul"}, nil
 	case in.ConfigErr != nil || in.Config.Fleet == "" || in.Config.Node == "":
-		return rightsFact{skipped: "the agent's token is named in agent.toml, which there is not yet"}, nil
+		return rightsFact{skipped: "the agent's token is set in agent.toml, which is not available yet"}, nil
 	}
 	self, err := in.Consul.Self(ctx)
 	var denied *consul.DeniedError
@@ -75,7 +75,7 @@ func gatherRights(ctx context.Context, in *Input) (rightsFact, error) {
 	case errors.As(err, &denied):
 		return rightsFact{asked: len(denied.Rights), missing: denied.Rights}, nil
 	case errors.Is(err, consul.ErrOut):
-		return rightsFact{skipped: "Consul cannot be asked"}, nil
+		return rightsFact{skipped: "cannot reach Consul"}, nil
 	case err != nil:
 		return rightsFact{}, err
 	}
@@ -89,7 +89,7 @@ func judgeRights(in *Input, f rightsFact) Finding {
 		return none("%s", f.skipped)
 	}
 	if len(f.missing) == 0 {
-		return ok("the agent's token has all %d rights that it needs, or the ACLs are off", f.asked)
+		return ok("the agent's token has all %d required permissions, or ACLs are disabled", f.asked)
 	}
 	names := make([]string, len(f.missing))
 	for i, r := range f.missing {

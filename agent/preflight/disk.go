@@ -50,7 +50,7 @@ func (in *Input) diskOf(dir string) (diskFact, error) {
 	f := diskFact{dir: dir, at: nearest(in.path(dir))}
 	var st unix.Statfs_t
 	if err := unix.Statfs(f.at, &st); err != nil {
-		return f, fmt.Errorf("looking at the file system of %s: %w", f.at, err)
+		return f, fmt.Errorf("checking the file system of %s: %w", f.at, err)
 	}
 	f.free, f.files = int64(st.Bavail)*st.Bsize, int64(st.Ffree)
 	if st.Files == 0 {
@@ -127,26 +127,27 @@ func judgeDisk(in *Input, facts []diskFact) Finding {
 	for _, f := range facts {
 		switch {
 		case f.readOnly:
-			return fail("mount it for writing, or name another data_dir in agent.toml", "%s is on a file system that is mounted read-only (%s)", f.dir, f.at)
+			return fail("mount it read-write, or set another data_dir in agent.toml", "%s is on a file system that is mounted read-only (%s)", f.dir, f.at)
 		case f.denied != nil:
-			return fail("run it as root; else see the folder's owner and mode", "%s cannot be written: %v", f.at, f.denied)
+			return fail("run as root, or check the directory's owner and mode", "%s is not writable: %v", f.at, f.denied)
 		case f.free < leastFree:
-			return fail("free some space, or name another data_dir in agent.toml", "%s has %s free, %s is the least", f.dir, mib(f.free), mib(leastFree))
+			return fail("free some space, or set another data_dir in agent.toml", "%s has %s free; the minimum is %s", f.dir, mib(f.free), mib(leastFree))
 		case 0 <= f.files && f.files < leastFiles:
-			return fail("remove files from it; df -i counts them", "the file system of %s takes only %d more files", f.dir, f.files)
+			return fail("delete some files; df -i shows inode usage", "the file system of %s has only %d free inodes", f.dir, f.files)
 		case f.memory:
-			return warn("name a data_dir on a disk in agent.toml", "%s is in memory (tmpfs): a reboot takes all data, and all that the agent must not forget", f.dir)
+			return warn("set data_dir in agent.toml to a directory on disk", "%s is in memory (tmpfs): a reboot loses all data and the agent's state", f.dir)
 		}
 	}
 	data := facts[0]
 	if len(data.split) > 0 {
-		return fail("let the whole folder of an instance be on one file system", "%s is a file system of its own: the engine cannot rename its new files over the old ones",
+		return fail("keep each instance's entire directory on one file system", "%s is a separate file system: the engine cannot rename its "+
+			"new files over the old ones",
 			strings.Join(data.split, ", "))
 	}
 	if need, asked := in.diskNeed(); need > data.free {
 		return warn("give data_dir more space, or lower maxmemory", "%s has %s free; %s", data.dir, mib(data.free), asked)
 	}
-	return ok("%s: %s free on %s, can be written", data.dir, mib(data.free), data.at)
+	return ok("%s: %s free on %s, writable", data.dir, mib(data.free), data.at)
 }
 
 // diskNeed estimates peak disk usage: an old and a new snapshot per server, plus an old and a
@@ -163,7 +164,7 @@ func (in *Input) diskNeed() (need int64, asked string) {
 			times = 4
 		}
 		need += times * n
-		parts = append(parts, fmt.Sprintf("%s with maxmemory %s can take %s while it saves", i.ID, mib(n), mib(times*n)))
+		parts = append(parts, fmt.Sprintf("%s with maxmemory %s can use %s while saving", i.ID, mib(n), mib(times*n)))
 	}
 	return need, strings.Join(parts, ", ")
 }

@@ -56,18 +56,18 @@ func judgeDistro(in *Input, f distroFact) Finding {
 	}
 	switch {
 	case !in.booted():
-		return none("systemd does not run here, so no unit does")
+		return none("systemd is not running, so there are no units to check")
 	case len(wanted) > 0:
 		return fail(do, "%s", strings.Join(append(wanted, used...), "; "))
 	case len(used) > 0:
-		return warn(do, "%s; not on a port of the plan", strings.Join(used, "; "))
+		return warn(do, "%s; not on a port that redfleet needs", strings.Join(used, "; "))
 	case len(unused) > 0:
 		return ok("%s: unused; the agent stops and masks it before it installs an instance", strings.Join(unused, ", "))
 	}
 	if len(f.findings) == 0 {
-		return ok("there is none")
+		return ok("no units found")
 	}
-	return ok("%d, none of which runs or starts at the next boot", len(f.findings))
+	return ok("%d found, none running or enabled at boot", len(f.findings))
 }
 
 // wants reports whether a planned instance uses any of the ports.

@@ -56,9 +56,9 @@ func judgeEngines(in *Input, facts []engineFact) Finding {
 			missing++
 		}
 		bad = append(bad, f.err.Error())
-		do = "install a " + f.name + " of 6.2 or later: apt-get install " + f.name + "-server"
+		do = "install " + f.name + " 6.2 or later: apt-get install " + f.name + "-server"
 		if f.version != "" {
-			do = fmt.Sprintf("put %s %s there, or write install = %q into the group's engine and wait for apt", f.name, f.version, fleet.InstallApt)
+			do = fmt.Sprintf("install %s %s at that path, or set install = %q in the group's engine and wait for apt", f.name, f.version, fleet.InstallApt)
 		}
 	}
 	anyWillDo := len(in.Plan.Instances) == 0
@@ -71,7 +71,7 @@ func judgeEngines(in *Input, facts []engineFact) Finding {
 		return fail(do, "%s", strings.Join(bad, "; "))
 	}
 	if other := in.otherVersions(facts); other != "" {
-		return warn("bring all nodes of a group to one version, replicas first: what a newer master writes an older one cannot load",
+		return warn("upgrade all nodes of a group to the same version, replicas first: an older engine cannot load a newer master's data",
 			"%s here; %s", strings.Join(good, ", "), other)
 	}
 	return ok("%s", strings.Join(good, ", "))

@@ -17,7 +17,7 @@ const (
 	fixTmpfiles = "/etc/tmpfiles.d/redfleet-preflight.conf"
 )
 
-const fixHead = "# Written by redfleet preflight --fix; remove it to take that back.\n\n"
+const fixHead = "# Written by redfleet preflight --fix; remove this file to revert.\n\n"
 
 // Fix corrects the kernel settings of failed checks. Commands apply the settings now and Files
 // persist them across reboots. Running servers must be restarted manually to pick them up.
@@ -107,7 +107,7 @@ func sysctlLines(name, value string) string {
 	if lines, ok := kernel.Lines(name); ok && value == kernel.Value(name) {
 		return lines
 	}
-	return fmt.Sprintf("# The spec asks for more than redfleet's own value.\n%s = %s\n", name, value)
+	return fmt.Sprintf("# The spec requires more than redfleet's default.\n%s = %s\n", name, value)
 }
 
 // overridden returns the file that sets a sysctl to a value other than want at the next boot, or

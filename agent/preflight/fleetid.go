@@ -56,15 +56,15 @@ func gatherFleetID(_ context.Context, in *Input) (fleetFacts, error) {
 // and warns of unknown groups.
 func judgeFleetID(in *Input, f fleetFacts) Finding {
 	if f.fleetID == "" && len(f.folders) == 0 {
-		return ok("nothing of a redfleet is on this disk")
+		return ok("no redfleet state on this disk")
 	}
 	if in.World == nil {
 		return in.unread()
 	}
 	if c := in.World.Control; c != nil && f.fleetID != "" && c.FleetID != f.fleetID {
-		return fail(fmt.Sprintf("bring the right Consul back; or, to let this machine join %s anew and keep its data, move %s away",
+		return fail(fmt.Sprintf("restore the correct Consul data; or, to join this node to %s again and keep its data, move %s away",
 			in.Config.Fleet, in.Config.StateDir),
-			"this disk belongs to fleet %s, Consul holds fleet %s under the name %s", f.fleetID, c.FleetID, in.Config.Fleet)
+			"this disk belongs to fleet %s, but Consul has fleet %s under the name %s", f.fleetID, c.FleetID, in.Config.Fleet)
 	}
 	var foreign, unknown []string
 	for _, d := range f.folders {
@@ -72,7 +72,7 @@ func judgeFleetID(in *Input, f fleetFacts) Finding {
 		path := filepath.Join(in.Config.DataDir, string(d.id))
 		switch {
 		case known && d.groupID != "" && g.ID != d.groupID:
-			foreign = append(foreign, fmt.Sprintf("%s is of group %s, Consul's %s is %s", path, d.groupID, d.group, g.ID))
+			foreign = append(foreign, fmt.Sprintf("%s belongs to group %s, but %s in Consul is %s", path, d.groupID, d.group, g.ID))
 		case !known:
 			unknown = append(unknown, path)
 		}
@@ -80,10 +80,10 @@ func judgeFleetID(in *Input, f fleetFacts) Finding {
 	slices.Sort(unknown)
 	switch {
 	case len(foreign) > 0:
-		return fail("move the folders away; redfleet removes no data", "%s", strings.Join(foreign, "; "))
+		return fail("move the directories away; redfleet does not delete them", "%s", strings.Join(foreign, "; "))
 	case len(unknown) > 0:
-		return warn("where they are not needed, move them away; where a group of that name is made, its election counts their data",
-			"%s: no group of this fleet has them", strings.Join(unknown, ", "))
+		return warn("move them away if they are not needed; a new group of the same name would consider their data when it elects a master",
+			"%s: not used by any group of this fleet", strings.Join(unknown, ", "))
 	}
-	return ok("%d folders of this fleet's groups", len(f.folders))
+	return ok("%d directories of this fleet's groups", len(f.folders))
 }

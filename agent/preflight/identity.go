@@ -32,7 +32,7 @@ func gatherIdentity(_ context.Context, in *Input) (identityFacts, error) {
 // judgeMachineID looks for another node with the same machine-id (hazard M4).
 func judgeMachineID(in *Input, f identityFacts) Finding {
 	if f.machineID == "" || f.machineID == "uninitialized" {
-		return fail("systemd-machine-id-setup makes one", "/etc/machine-id is empty")
+		return fail("generate one with systemd-machine-id-setup", "/etc/machine-id is empty")
 	}
 	if in.World == nil {
 		return in.unread()
@@ -45,10 +45,10 @@ func judgeMachineID(in *Input, f identityFacts) Finding {
 	}
 	if len(same) > 0 {
 		slices.Sort(same)
-		return fail("on the machine that is the copy: rm /etc/machine-id /var/lib/dbus/machine-id; systemd-machine-id-setup; reboot",
+		return fail("on the clone, run: rm /etc/machine-id /var/lib/dbus/machine-id; systemd-machine-id-setup; reboot",
 			"%s (%s) has the machine-id of %s, %s: one was cloned from the other", in.Config.Node, in.Config.Address, strings.Join(same, ", "), f.machineID)
 	}
-	return ok("%s is that of no other of %d nodes", f.machineID, len(in.others()))
+	return ok("%s is not used by any of the %d other nodes", f.machineID, len(in.others()))
 }
 
 // judgeNodeName looks for another host with this node's name or address (hazard M4).
@@ -58,26 +58,26 @@ func judgeNodeName(in *Input, f identityFacts) Finding {
 	}
 	for node, r := range in.others() {
 		if r.Alive && r.Report.Address == in.Config.Address && in.Config.Address != "" {
-			return fail("give one of the two another address in agent.toml", "%s and %s both say that they are at %s", in.Config.Node, node, in.Config.Address)
+			return fail("give one of the two another address in agent.toml", "%s and %s both report the address %s", in.Config.Node, node, in.Config.Address)
 		}
 	}
 	r, found := in.World.Reports[in.Config.Node]
 	theirs := r.Report
 	switch {
 	case !found || theirs.Node == "":
-		return ok("%s is the name of no node that has reported", in.Config.Node)
+		return ok("no node has reported as %s", in.Config.Node)
 	case f.agent != "" && theirs.Agent == f.agent && theirs.Address == in.Config.Address:
-		return ok("%s is this machine's, which has reported from %s", in.Config.Node, theirs.Address)
+		return ok("%s belongs to this host, which has reported from %s", in.Config.Node, theirs.Address)
 	case !r.Alive && theirs.MachineID == f.machineID:
-		return ok("%s is this machine's; it reported from %s before", in.Config.Node, theirs.Address)
+		return ok("%s belongs to this host, which previously reported from %s", in.Config.Node, theirs.Address)
 	case !r.Alive:
-		return warn("nothing, where this machine takes its place; else set another node in agent.toml",
-			"%s was the name of another machine, at %s, whose agent is gone; this one is at %s", in.Config.Node, theirs.Address, in.Config.Address)
+		return warn("nothing, if this host replaces it; otherwise set another node name in agent.toml",
+			"%s was the name of another host, at %s, whose agent is offline; this one is at %s", in.Config.Node, theirs.Address, in.Config.Address)
 	case theirs.MachineID == f.machineID && theirs.Address == in.Config.Address:
-		return ok("%s is this machine's, which reports from %s", in.Config.Node, theirs.Address)
+		return ok("%s belongs to this host, which reports from %s", in.Config.Node, theirs.Address)
 	}
-	return fail("give one of them another name in its agent.toml; where this machine only changed its address, wait 4 minutes for the old name to be free",
-		"another agent lives under the name %s at %s; this one is at %s", in.Config.Node, theirs.Address, in.Config.Address)
+	return fail("give one of them another name in its agent.toml; if this host only changed its address, wait 4 minutes for the name to be released",
+		"another agent is running as %s at %s; this one is at %s", in.Config.Node, theirs.Address, in.Config.Address)
 }
 
 // others returns the reports of all other nodes.

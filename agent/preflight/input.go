@@ -100,7 +100,7 @@ func (in *Input) now() time.Time {
 // unplanned returns the finding for a check skipped for lack of a plan.
 func (in *Input) unplanned() Finding {
 	if in.Plan.Source != "" {
-		return none("%s puts nothing on %s", in.Plan.Source, in.Config.Node)
+		return none("%s assigns nothing to %s", in.Plan.Source, in.Config.Node)
 	}
 	return none("needs the spec")
 }

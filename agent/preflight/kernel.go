@@ -12,7 +12,7 @@ import (
 )
 
 // fixDo is the advice for a wrong kernel setting.
-const fixDo = "redfleet preflight --fix sets it, and keeps it over a reboot"
+const fixDo = "redfleet preflight --fix sets it and persists it across reboots"
 
 func gatherOvercommit(_ context.Context, in *Input) (string, error) {
 	return in.read(kernel.SysctlPathOf(kernel.Overcommit))
@@ -24,9 +24,9 @@ func judgeOvercommit(_ *Input, mode string) Finding {
 	case "1":
 		return ok("%s is 1", kernel.Overcommit)
 	case "2":
-		return warn(fixDo, "%s is 2, strict accounting: a fork needs as much free memory as the server has, and fails otherwise", kernel.Overcommit)
+		return warn(fixDo, "%s is 2, strict accounting: a fork fails without as much free memory as the server uses", kernel.Overcommit)
 	default:
-		return warn(fixDo, "%s is %s: the kernel guesses, and can refuse the fork of a large server", kernel.Overcommit, mode)
+		return warn(fixDo, "%s is %s: the kernel's heuristic can refuse the fork of a large server", kernel.Overcommit, mode)
 	}
 }
 
@@ -41,7 +41,7 @@ func gatherHugepages(_ context.Context, in *Input) (string, error) {
 	}
 	mode, found := chosen(text)
 	if !found {
-		return "", fmt.Errorf("%s cannot be understood: %q", kernel.HugepagesPath, text)
+		return "", fmt.Errorf("cannot parse %s: %q", kernel.HugepagesPath, text)
 	}
 	return mode, nil
 }
@@ -61,11 +61,11 @@ func judgeHugepages(in *Input, mode string) Finding {
 	case "always":
 		for _, i := range in.Plan.servers() {
 			if strings.EqualFold(i.Config.Value("disable-thp"), "no") {
-				return warn(fixDo, "transparent huge pages are on for every program, and %s says disable-thp no", i.ID)
+				return warn(fixDo, "transparent huge pages are enabled for all processes, and %s sets disable-thp no", i.ID)
 			}
 		}
-		return warn(fixDo, "transparent huge pages are on for every program; Redis asks for an exception for itself (disable-thp), "+
-			"which a template or a module can undo")
+		return warn(fixDo, "transparent huge pages are enabled for all processes; Redis opts out (disable-thp), but a template or "+
+			"module can override that")
 	}
 	return ok("transparent huge pages: %s", mode)
 }
@@ -82,7 +82,7 @@ func gatherSomaxconn(_ context.Context, in *Input) (int, error) {
 const defaultBacklog = 511
 
 func judgeSomaxconn(in *Input, have int) Finding {
-	want, whose := defaultBacklog, "Redis's own tcp-backlog"
+	want, whose := defaultBacklog, "Redis's default tcp-backlog"
 	for _, i := range in.Plan.servers() {
 		if n := number(i.Config, "tcp-backlog"); n > want {
 			want, whose = n, "tcp-backlog of "+string(i.ID)

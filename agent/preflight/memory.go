@@ -19,7 +19,7 @@ func gatherMemory(_ context.Context, in *Input) (int64, error) {
 			return kib << 10, err
 		}
 	}
-	return 0, fmt.Errorf("/proc/meminfo says no MemTotal")
+	return 0, fmt.Errorf("/proc/meminfo has no MemTotal")
 }
 
 // judgeMemory compares maxmemory with total rather than free memory, because the sum includes
@@ -40,18 +40,17 @@ func judgeMemory(in *Input, total int64) Finding {
 		sum += n
 		parts = append(parts, fmt.Sprintf("%s %s", i.ID, mib(n)))
 	}
-	have := fmt.Sprintf("the machine has %s", mib(total))
-	asked := fmt.Sprintf("maxmemory is %s together (%s)", mib(sum), strings.Join(parts, ", "))
-	const lower = "lower maxmemory in [group.config], or give the machine more memory"
+	have := fmt.Sprintf("the node has %s", mib(total))
+	asked := fmt.Sprintf("maxmemory totals %s (%s)", mib(sum), strings.Join(parts, ", "))
+	const lower = "lower maxmemory in [group.config], or add memory to the node"
 	switch {
 	case sum > total:
 		return fail(lower, "%s, %s", asked, have)
 	case len(unbound) > 0:
-		return warn("set maxmemory in [group.config], to less than half of the machine's memory",
+		return warn("set maxmemory in [group.config] to less than half of the node's memory",
 			"%s may grow without bound: no maxmemory; %s", strings.Join(unbound, " and "), have)
 	case 2*sum > total:
-		return warn(lower, "%s, %s: while a server saves or feeds a new replica, it can need as much again for what is written meanwhile "+
-			"(copy on write)", asked, have)
+		return warn(lower, "%s, %s: writes during a save or full sync can double a server's memory use (copy on write)", asked, have)
 	}
 	return ok("%s, %s", asked, have)
 }

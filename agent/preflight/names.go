@@ -69,7 +69,7 @@ func judgeNames(in *Input, facts []nameFact) Finding {
 	case !in.Plan.Names:
 		return none("the groups of this node announce addresses, so no name has to be resolved")
 	case len(facts) == 0:
-		return fail("set announce_hostname in agent.toml", "a group of this node announces host names, and %s has none", in.Config.Node)
+		return fail("set announce_hostname in agent.toml", "a group of this node announces host names, but %s has none", in.Config.Node)
 	}
 	var bad, slow, good []string
 	for _, f := range facts {
@@ -77,19 +77,19 @@ func judgeNames(in *Input, facts []nameFact) Finding {
 		case f.err != nil:
 			bad = append(bad, fmt.Sprintf("%s (of %s): %v", f.name, f.node, f.err))
 		case !onlyAddress(f.found, f.want):
-			bad = append(bad, fmt.Sprintf("%s is %s here, and %s is at %s", f.name, strings.Join(f.found, " and "), f.node, f.want))
+			bad = append(bad, fmt.Sprintf("%s resolves to %s here, but %s is at %s", f.name, strings.Join(f.found, " and "), f.node, f.want))
 		case f.took > slowName:
 			slow = append(slow, fmt.Sprintf("%s took %v", f.name, f.took.Round(time.Millisecond)))
 		default:
-			good = append(good, f.name+" is "+f.want)
+			good = append(good, f.name+" resolves to "+f.want)
 		}
 	}
 	switch {
 	case len(bad) > 0:
-		return fail("put the names with their addresses into DNS, or into /etc/hosts of every node (Debian's line with 127.0.1.1 has to go)",
+		return fail("add the names and their addresses to DNS, or to /etc/hosts on every node (remove Debian's 127.0.1.1 line)",
 			"%s", strings.Join(bad, "; "))
 	case len(slow) > 0:
-		return warn("put the names into /etc/hosts, or a caching resolver onto each node", "%s", strings.Join(slow, ", "))
+		return warn("add the names to /etc/hosts, or run a caching resolver on each node", "%s", strings.Join(slow, ", "))
 	}
 	return ok("%s", strings.Join(good, ", "))
 }

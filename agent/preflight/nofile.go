@@ -86,21 +86,21 @@ const (
 )
 
 func judgeNofile(in *Input, f nofileFacts) Finding {
-	need, whose := defaultMaxclients+reservedFiles, "maxclients 10000, the default,"
+	need, whose := defaultMaxclients+reservedFiles, "the default maxclients 10000"
 	for _, i := range in.Plan.servers() {
 		if n := number(i.Config, "maxclients"); n+reservedFiles > need {
 			need, whose = n+reservedFiles, fmt.Sprintf("maxclients %d of %s", n, i.ID)
 		}
 	}
-	wants := fmt.Sprintf("%s and %d of its own are %d", whose, reservedFiles, need)
+	wants := fmt.Sprintf("%s plus %d reserved files requires %d", whose, reservedFiles, need)
 	bounds := slices.DeleteFunc([]int{f.unit, f.hard, f.most}, func(n int) bool { return n == 0 })
 	switch {
 	case f.unit != 0 && f.unit < need:
 		return warn(fmt.Sprintf("systemctl edit %s, with LimitNOFILE=%d under [Service]", redisUnit, need),
 			"LimitNOFILE of %s is %d; %s", redisUnit, f.unit, wants)
 	case len(bounds) > 0 && slices.Min(bounds) < need:
-		return warn("raise fs.nr_open, or the limit of the container that this machine is; or set a lower maxclients",
-			"processes get %d files at most (the hard limit of process 1 is %s, fs.nr_open %s); %s",
+		return warn("raise fs.nr_open, or the container's limit if this node is a container; or lower maxclients",
+			"processes can open at most %d files (the hard limit of process 1 is %s, fs.nr_open %s); %s",
 			slices.Min(bounds), files(f.hard), files(f.most), wants)
 	}
 	unit := "the unit is not installed yet; "
@@ -113,7 +113,7 @@ func judgeNofile(in *Input, f nofileFacts) Finding {
 func files(n int) string {
 	switch n {
 	case 0:
-		return "not known"
+		return "unknown"
 	case noLimit:
 		return "unlimited"
 	}

@@ -42,18 +42,18 @@ func byHand(f *redisconf.File) []string {
 		for _, args := range f.Get(name) {
 			switch {
 			case name == "replicaof":
-				says = append(says, "follows "+strings.Join(args, ":"))
+				says = append(says, "replicates from "+strings.Join(args, ":"))
 			case name != "cluster-enabled":
 				says = append(says, "has "+name)
 			case len(args) == 1 && args[0] == "yes":
-				says = append(says, "is of a cluster")
+				says = append(says, "enables cluster mode")
 			}
 		}
 	}
 	for _, args := range f.Get("sentinel monitor") {
 		// Debian's own example is "mymaster 127.0.0.1 6379 2".
 		if len(args) >= 3 && (args[0] != "mymaster" || args[1] != "127.0.0.1") {
-			says = append(says, fmt.Sprintf("watches %s at %s:%s", args[0], args[1], args[2]))
+			says = append(says, fmt.Sprintf("monitors %s at %s:%s", args[0], args[1], args[2]))
 		}
 	}
 	return says
@@ -68,10 +68,10 @@ func judgeConfigs(_ *Input, facts []configFact) Finding {
 	}
 	switch {
 	case len(said) > 0:
-		return warn("where that group is not needed any more, disable its unit and move the file away; redfleet does not use it",
+		return warn("if that group is no longer needed, disable its unit and move the file away; redfleet does not use it",
 			"%s", strings.Join(said, "; "))
 	case len(facts) > 0:
-		return ok("%d files below /etc/redis and /etc/valkey, as the packages bring them; redfleet does not use them", len(facts))
+		return ok("%d files in /etc/redis and /etc/valkey, as shipped by the packages; redfleet does not use them", len(facts))
 	}
-	return ok("nothing below /etc/redis and /etc/valkey")
+	return ok("no files in /etc/redis or /etc/valkey")
 }

@@ -59,18 +59,18 @@ func judgeOthers(in *Input, facts []otherFact) Finding {
 			own++
 			continue
 		}
-		where := "of another user"
+		where := "owned by another user"
 		if f.dir != "" {
 			where = "in " + f.dir
 		}
 		others = append(others, fmt.Sprintf("%s (pid %s, %s)", f.name, f.pid, where))
 	}
 	if len(others) > 0 {
-		return warn("see whose it is (systemctl status PID); stop and disable what is not needed, after its data is saved",
+		return warn("identify it with systemctl status PID; if it is not needed, save its data, then stop and disable it",
 			"%s", strings.Join(others, ", "))
 	}
 	if own > 0 {
-		return ok("%d run, all of redfleet's", own)
+		return ok("%d running, all managed by redfleet", own)
 	}
-	return ok("none runs")
+	return ok("none running")
 }

@@ -120,7 +120,7 @@ func judgePorts(in *Input, f portFacts) Finding {
 		case p.taken && in.owns(p):
 			own = append(own, p.at.String())
 		case p.taken && p.goes != "" && p.of != "":
-			going = append(going, fmt.Sprintf("%s has %s", p.goes, p.at))
+			going = append(going, fmt.Sprintf("%s listens on %s", p.goes, p.at))
 		case p.taken:
 			taken = append(taken, fmt.Sprintf("%s (for %s) is in use by %s", p.at, what(p), p.owner))
 		case p.of != "" && f.loose(int(p.at.Port())):
@@ -129,18 +129,18 @@ func judgePorts(in *Input, f portFacts) Finding {
 	}
 	switch {
 	case len(away) > 0:
-		return fail("set address, bind and http in agent.toml to addresses of this machine (ip address shows them); behind a NAT, only bind and http",
-			"this machine does not have the address %s", strings.Join(slices.Compact(away), ", "))
+		return fail("set address, bind and http in agent.toml to addresses of this host (ip address shows them); behind a NAT, only bind and http",
+			"this host does not have the address %s", strings.Join(slices.Compact(away), ", "))
 	case len(taken) > 0:
-		return fail("stop what listens there, where it is not needed; else give the group another port", "%s", strings.Join(taken, "; "))
+		return fail("stop that process if it is not needed, or give the group another port", "%s", strings.Join(taken, "; "))
 	case len(loose) > 0:
-		return warn(fmt.Sprintf("take a port outside of net.ipv4.ip_local_port_range (%d to %d), or list it in net.ipv4.ip_local_reserved_ports",
+		return warn(fmt.Sprintf("use a port outside net.ipv4.ip_local_port_range (%d to %d), or list it in net.ipv4.ip_local_reserved_ports",
 			f.ephemeral[0], f.ephemeral[1]),
-			"%s: the kernel may give this port to an outgoing connection, and the instance then does not start", strings.Join(loose, ", "))
+			"%s: the kernel may assign this port to an outgoing connection, which would prevent the instance from starting", strings.Join(loose, ", "))
 	case len(going) > 0:
-		return ok("%s, and is unused: the agent stops and masks it; all others are free", strings.Join(going, ", "))
+		return ok("%s but is unused: the agent stops and masks it; all other ports are free", strings.Join(going, ", "))
 	case len(own) > 0:
-		return ok("%d are free, %s are held by redfleet's own", len(f.ports)-len(own), strings.Join(own, ", "))
+		return ok("%d free; in use by redfleet: %s", len(f.ports)-len(own), strings.Join(own, ", "))
 	}
 	return ok("%s", freePorts(f.ports))
 }

@@ -81,10 +81,10 @@ func by[F any](gather func(context.Context, *Input) (F, error), judge func(*Inpu
 		facts, err := gather(ctx, in)
 		switch {
 		case ctx.Err() != nil:
-			return Finding{Status: Warning, Found: fmt.Sprintf("not found out within %v", checkTimeout),
-				Do: "run redfleet preflight again; where that happens again, see what keeps the machine waiting"}
+			return Finding{Status: Warning, Found: fmt.Sprintf("the check did not complete within %v", checkTimeout),
+				Do: "run redfleet preflight again; if this recurs, find out what is slowing the node down"}
 		case err != nil:
-			return Finding{Status: Warning, Found: "not found out: " + err.Error(), Do: "run it as root, on the machine itself"}
+			return Finding{Status: Warning, Found: "cannot check: " + err.Error(), Do: "run as root on the node itself"}
 		}
 		return judge(in, facts)
 	}
@@ -110,7 +110,7 @@ func CheckNames(names []string) error {
 		if near, ok := fleet.Nearest(name, Names()); ok {
 			hint = fmt.Sprintf("; did you mean %q?", near)
 		}
-		return fmt.Errorf("unknown check %q%s; known are %s", name, hint, strings.Join(Names(), ", "))
+		return fmt.Errorf("unknown check %q%s; valid checks are %s", name, hint, strings.Join(Names(), ", "))
 	}
 	return nil
 }

@@ -139,17 +139,17 @@ func judgeReachable(in *Input, ways []wayFact) Finding {
 		if len(in.Plan.Instances) == 0 {
 			return in.unplanned()
 		}
-		return none("nothing on other nodes belongs to the groups of this one")
+		return none("this node's groups have no instances on other nodes")
 	}
 	v := newWayVerdict(in, ways)
 	switch {
 	case len(v.bad) > 0:
 		return fail(v.do, "%s", strings.Join(v.bad, "; "))
 	case len(v.gone) > 0:
-		return warn("look whether the machine is off; run this again when it is back", "%s", strings.Join(v.gone, "; "))
+		return warn("check whether the node is down; run this again when it is back", "%s", strings.Join(v.gone, "; "))
 	case len(unknown) > 0:
-		return warn("name them with --peer NODE=ADDRESS, or run this again when their agents report",
-			"the addresses of %s are not known; %s", strings.Join(unknown, ", "), v.sum())
+		return warn("specify them with --peer NODE=ADDRESS, or run this again when their agents report",
+			"the addresses of %s are unknown; %s", strings.Join(unknown, ", "), v.sum())
 	}
 	return ok("%s", v.sum())
 }

@@ -35,17 +35,17 @@ func gatherSystemd(ctx context.Context, in *Input) (systemdFacts, error) {
 func judgeSystemd(in *Input, f systemdFacts) Finding {
 	if !f.booted {
 		if in.Config.Supervisor == specfile.SupervisorSystemd {
-			return fail(`boot the machine with systemd; or set supervisor = "process" in agent.toml, as in a container`,
-				"systemd does not run here, and the instances are to be its units")
+			return fail(`boot the node with systemd; or set supervisor = "process" in agent.toml, as in a container`,
+				"systemd is not running, but the instances are configured to run as its units")
 		}
-		return none("systemd does not run here, and supervisor is %q", in.Config.Supervisor)
+		return none("systemd is not running, and supervisor is %q", in.Config.Supervisor)
 	}
 	major, err := majorOf(f.version)
 	switch {
 	case err != nil:
 		return warn("see systemctl --version", "%v", err)
 	case major < leastSystemd:
-		return fail("upgrade the distribution: Debian has it from 11 on, Ubuntu from 22.04 on", "systemd is %s, %d is the least", f.version, leastSystemd)
+		return fail("upgrade the distribution to Debian 11, Ubuntu 22.04 or later", "systemd is version %s; the minimum is %d", f.version, leastSystemd)
 	}
 	return ok("systemd %s", f.version)
 }
@@ -58,7 +58,7 @@ func majorOf(version string) (int, error) {
 	}
 	n, err := strconv.Atoi(digits)
 	if err != nil {
-		return 0, fmt.Errorf("systemd's version %q cannot be understood", version)
+		return 0, fmt.Errorf("cannot parse the systemd version %q", version)
 	}
 	return n, nil
 }

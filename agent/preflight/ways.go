@@ -42,7 +42,7 @@ func (v *wayVerdict) node(in *Input, node string, ways []wayFact) {
 		case refused:
 			closed = append(closed, port)
 		case stranger:
-			v.fault("see why two machines have one address, or which name is wrong: redfleet preflight on both",
+			v.fault("check for two hosts with the same address, or a wrong name: run redfleet preflight on both",
 				"%s (for %s) is answered by %s", w.at, node, w.said)
 		case failed:
 			v.fault("see the error", "%s: %s", node, w.said)
@@ -52,25 +52,25 @@ func (v *wayVerdict) node(in *Input, node string, ways []wayFact) {
 		v.silence(in, node, quiet, len(quiet) == len(ways))
 	}
 	if len(closed) > 0 && in.Listen > 0 {
-		v.fault("run redfleet preflight --listen on all nodes at the same time; where it does run there, a firewall refuses these ports",
-			"%s refuses TCP %s, and no preflight greeted there within %v", node, strings.Join(closed, ", "), in.Listen)
+		v.fault("run redfleet preflight --listen on all nodes at the same time; if it is already running there, a firewall rejects these ports",
+			"%s refuses TCP %s, and no preflight responded there within %v", node, strings.Join(closed, ", "), in.Listen)
 	}
 }
 
 func (v *wayVerdict) silence(in *Input, node string, ports []string, all bool) {
-	text := fmt.Sprintf("%s (%s) gives no answer on TCP %s within %v", node, in.hostOf(node), strings.Join(ports, ", "), dialTimeout)
+	text := fmt.Sprintf("%s (%s) did not respond on TCP %s within %v", node, in.hostOf(node), strings.Join(ports, ", "), dialTimeout)
 	open := fmt.Sprintf("open these ports between the nodes, in both directions (nft list ruleset shows the rules of %s)", node)
 	switch {
 	case !all:
-		v.fault(open, "%s, and on others it does: a firewall drops the packets", text)
+		v.fault(open, "%s, but did on other ports: a firewall drops the packets", text)
 	case in.reported(node) == present:
-		v.fault(open, "%s, and its agent reports to Consul: a firewall or the network drops the packets", text)
+		v.fault(open, "%s, but its agent reports to Consul: a firewall or the network drops the packets", text)
 	case in.reported(node) == gone:
-		v.gone = append(v.gone, text+", and its agent is gone too")
+		v.gone = append(v.gone, text+", and its agent is offline")
 	case in.Unattended:
-		v.gone = append(v.gone, text+"; the machine is off, or a firewall drops the packets")
+		v.gone = append(v.gone, text+"; the node is down, or a firewall drops the packets")
 	default:
-		v.fault(open+"; or start the machine, where it is off", "%s: a firewall drops the packets, or the machine is off", text)
+		v.fault(open+"; or start the node if it is down", "%s: a firewall drops the packets, or the node is down", text)
 	}
 }
 
@@ -85,10 +85,10 @@ func (v wayVerdict) sum() string {
 		answer         answer
 		one, more, all string
 	}{
-		{greeted, "1 port greeted back", "%d ports greeted back", ": the way is open"},
-		{answered, "1 port answers", "%d ports answer", ""},
+		{greeted, "preflight responded on 1 port", "preflight responded on %d ports", ": the network path is open"},
+		{answered, "1 port responds", "%d ports respond", ""},
 		{refused, "1 port refuses", "%d ports refuse",
-			", since nothing listens yet: nothing drops packets on the way (a firewall that refuses looks the same: --listen tells)"},
+			" connections because nothing is listening yet: no packets are dropped (use --listen to rule out a firewall that rejects them)"},
 	} {
 		switch n := v.counts[p.answer]; n {
 		case 0:
@@ -99,7 +99,7 @@ func (v wayVerdict) sum() string {
 		}
 	}
 	if len(parts) == 0 {
-		return "nobody could be asked"
+		return "no node could be checked"
 	}
 	return strings.Join(parts, "; ")
 }
@@ -133,5 +133,5 @@ func (in *Input) hostOf(node string) string {
 			return p.Host
 		}
 	}
-	return "address not known"
+	return "address unknown"
 }

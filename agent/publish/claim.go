@@ -12,7 +12,7 @@ import (
 
 // ErrNoClaim means the group's claim was not acquired, so the agent must not request a failover
 // (hazard S18).
-var ErrNoClaim = errors.New("the claim on the group was not to be had")
+var ErrNoClaim = errors.New("cannot acquire the claim on the group")
 
 // Claim acquires a group's claim for this node's session, atomically checking that the session
 // still holds the node's name. It returns ErrNoClaim if another session holds the claim or Consul

@@ -282,10 +282,10 @@ func taken[T any](ch <-chan T) bool {
 // hear logs when publishing starts to fail and when it recovers.
 func (p *Publisher) hear(what string, err error) {
 	if err == nil {
-		p.Log.Infof("%s works again", what)
+		p.Log.Infof("%s is working again", what)
 		return
 	}
-	p.Log.WithError(err).Warnf("%s failed and is tried again; the node goes on as it is", what)
+	p.Log.WithError(err).Warnf("%s failed; retrying, and the node keeps running unchanged", what)
 }
 
 func pause(ctx context.Context, d time.Duration) {
@@ -310,7 +310,7 @@ func (p *Publisher) renew(ctx context.Context) bool {
 	case err != nil:
 		p.Out()
 		p.Client.LookAgain() // the watches may be blocked on a partitioned server
-		p.Log.WithError(err).Warn("the node's session was not renewed; Consul is out")
+		p.Log.WithError(err).Warn("the node's session was not renewed: cannot reach Consul")
 		return false
 	}
 	return true
@@ -375,8 +375,8 @@ func sameReport(a, b fleet.Report) bool {
 }
 
 func (p *Publisher) taken(holder fleet.Report) error {
-	return fmt.Errorf("%w: an agent at %s (machine %s) already reports as node %q, and this one is at %s: "+
-		"give one of them another name in its agent.toml, or stop it; where this machine only changed its address, wait: "+
-		"the name of an agent that is gone is free again within 4 minutes",
+	return fmt.Errorf("%w: an agent at %s (machine ID %s) already reports as node %q, and this one is at %s: give one of them another "+
+		"name in its agent.toml, or stop it; if this host only changed its address, wait: the name of an offline agent "+
+		"is released within 4 minutes",
 		ErrNameTaken, holder.Address, holder.MachineID, p.Node, p.Address)
 }

@@ -25,7 +25,8 @@ func (p *Publisher) writeReport(ctx context.Context, r fleet.Report) error {
 	if errors.Is(err, consul.ErrDenied) && !p.muted() {
 		p.mute = p.Now()
 		if p.put(ctx, r, sign) == nil {
-			p.Log.WithError(err).Warn("coordinators have to read all reports of the fleet after each change; `redfleet init --consul …` prints the policies as they are now")
+			p.Log.WithError(err).Warn("coordinators have to read all reports of the fleet after each change; `redfleet init --consul …` " +
+				"prints the current policies")
 			return nil
 		}
 		p.mute = time.Time{} // a different permission is missing
@@ -90,7 +91,7 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 	}
 	if !found || e.Session != p.session {
 		p.forgetSession()
-		return errors.New("the node's session was lost; a new one is made")
+		return errors.New("the node's session was lost; creating a new one")
 	}
 	other, err := records.Decode[fleet.Report](key, e.Value)
 	// This agent holds the port at its address, so a report from there must be its own: an earlier
@@ -103,7 +104,7 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 		p.Client.LookAgain()
 	}
 	p.index, p.renewed = e.Index, p.Now() // a restored Consul has outdated tags in its catalog too
-	return errors.New("the report was written with an answer that got lost, or by hand; it is written again")
+	return errors.New("the report was changed manually, or the response to a write was lost; writing it again")
 }
 
 // acquire locks the report key with this agent's session. It checks the holder before renewing a
@@ -144,7 +145,7 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 		return nil
 	})
 	if errors.Is(err, consul.ErrConflict) {
-		return fmt.Errorf("the report's key is held or in its lock-delay: %w", err)
+		return fmt.Errorf("the report key is locked or in its lock-delay: %w", err)
 	}
 	return err
 }
@@ -164,7 +165,7 @@ func (p *Publisher) checkOwn(key string, holder consul.Entry) error {
 func (p *Publisher) takeOver(ctx context.Context, key string, holder consul.Entry) error {
 	other, err := records.Decode[fleet.Report](key, holder.Value)
 	if err != nil {
-		return fmt.Errorf("%w: its report is held by session %s and cannot be read: %w", ErrNameTaken, holder.Session, err)
+		return fmt.Errorf("%w: its report is locked by session %s and cannot be read: %w", ErrNameTaken, holder.Session, err)
 	}
 	if other.Address != p.Address {
 		return p.taken(other)

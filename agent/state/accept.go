@@ -26,19 +26,22 @@ const (
 func Judge(node string, n Node, control fleet.Control, g fleet.Goal) (Verdict, string) {
 	switch {
 	case g.Node != node:
-		return Refuse, fmt.Sprintf("the goal is for node %q, this is %q", g.Node, node)
+		return Refuse, fmt.Sprintf("the goal is for node %q, but this is %q", g.Node, node)
 	case control.FleetID == "":
 		return Wait, "no plan is committed yet"
 	case n.FleetID != "" && control.FleetID != n.FleetID:
-		return Refuse, fmt.Sprintf("Consul holds fleet %s, this node belongs to fleet %s: another fleet uses this prefix, or Consul was rebuilt; nothing is changed here", control.FleetID, n.FleetID)
+		return Refuse, fmt.Sprintf("Consul has fleet %s, but this node belongs to fleet %s: another fleet uses this key prefix, or "+
+			"Consul was rebuilt; nothing was changed on this node", control.FleetID, n.FleetID)
 	case g.FleetID != control.FleetID:
-		return Refuse, fmt.Sprintf("the goal is of fleet %s, the control record of fleet %s", g.FleetID, control.FleetID)
+		return Refuse, fmt.Sprintf("the goal belongs to fleet %s, but the control record to fleet %s", g.FleetID, control.FleetID)
 	case g.Epoch > control.Committed:
-		return Wait, fmt.Sprintf("goal %d waits for its plan to be committed (%d is)", g.Epoch, control.Committed)
+		return Wait, fmt.Sprintf("goal %d is waiting for its plan to be committed (last committed: %d)", g.Epoch, control.Committed)
 	case g.Epoch < n.Epoch:
-		return Refuse, fmt.Sprintf("goal %d is older than goal %d, which this node follows: Consul was restored from an older snapshot; nothing is changed here", g.Epoch, n.Epoch)
+		return Refuse, fmt.Sprintf("goal %d is older than goal %d, which this node follows: Consul was restored from an older snapshot; "+
+			"nothing was changed on this node", g.Epoch, n.Epoch)
 	case slices.ContainsFunc(g.Instances, func(i fleet.InstanceGoal) bool { return i.Topology == fleet.Cluster && i.Cluster == nil && !i.Removed }):
-		return Refuse, "the goal has a cluster without its layout: the coordinator that leads is of an older release; upgrade it; nothing is changed here"
+		return Refuse, "the goal lacks a cluster's layout because the leading coordinator runs an older release; upgrade it; nothing " +
+			"was changed on this node"
 	}
 	return Take, ""
 }

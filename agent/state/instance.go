@@ -20,7 +20,7 @@ func UpdateInstance[T comparable](s *Store, id fleet.InstanceID, edit func(*T)) 
 	var v T
 	lock, err := os.OpenFile(filepath.Join(s.dir, instanceFile(id)+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return v, fmt.Errorf("cannot keep the agent's state: %w", err)
+		return v, fmt.Errorf("cannot save the agent's state: %w", err)
 	}
 	defer lock.Close() // releases the lock
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
@@ -119,7 +119,7 @@ func (s *Store) bootID() (string, error) {
 	}
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return "", fmt.Errorf("cannot tell one boot of the machine from another: %w", err)
+		return "", fmt.Errorf("cannot read the boot ID: %w", err)
 	}
 	id := strings.TrimSpace(string(b))
 	s.boot.Store(&id)

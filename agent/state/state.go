@@ -42,7 +42,7 @@ type Node struct {
 // Open returns the Store in dir, creating dir with mode 0700 if needed.
 func Open(dir string) (*Store, error) {
 	if err := os.MkdirAll(filepath.Join(dir, "instances"), 0o700); err != nil {
-		return nil, fmt.Errorf("cannot make the agent's state folder: %w", err)
+		return nil, fmt.Errorf("cannot create the agent's state directory: %w", err)
 	}
 	return &Store{dir: dir}, nil
 }
@@ -51,10 +51,10 @@ func Open(dir string) (*Store, error) {
 func OpenExisting(dir string) (*Store, error) {
 	info, err := os.Stat(dir)
 	if err != nil {
-		return nil, fmt.Errorf("the agent's state folder cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot read the agent's state directory: %w", err)
 	}
 	if !info.IsDir() {
-		return nil, fmt.Errorf("the agent's state folder %s is no folder", dir)
+		return nil, fmt.Errorf("the agent's state directory %s is not a directory", dir)
 	}
 	return &Store{dir: dir}, nil
 }
@@ -123,7 +123,7 @@ func (s *Store) read(name string, v any) (bool, error) {
 		return false, fmt.Errorf("cannot read the agent's state: %w", err)
 	}
 	if err := json.Unmarshal(b, v); err != nil {
-		return false, fmt.Errorf("the agent's state file %s is damaged (%w); it is kept as it is: move it away to go on without it", path, err)
+		return false, fmt.Errorf("the agent's state file %s is damaged (%w) and was left unchanged: move it away to continue without it", path, err)
 	}
 	return true, nil
 }
@@ -135,7 +135,7 @@ func (s *Store) write(name string, v any) error {
 	}
 	path := filepath.Join(s.dir, name)
 	if err := renameio.WriteFile(path, append(b, '\n'), 0o600, renameio.WithTempDir(filepath.Dir(path))); err != nil {
-		return fmt.Errorf("cannot keep the agent's state: %w", err)
+		return fmt.Errorf("cannot save the agent's state: %w", err)
 	}
 	return nil
 }

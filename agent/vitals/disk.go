@@ -68,7 +68,7 @@ func (p *prober) sample(ctx context.Context, m *Meter) (took time.Duration, know
 func freeDisk(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("looking at the file system of %s: %w", dir, err)
+		return 0, fmt.Errorf("checking the file system of %s: %w", dir, err)
 	}
 	return int64(st.Bavail) * st.Bsize, nil
 }
