@@ -88,7 +88,7 @@ func (t *term) firstAuthority(entries []consul.Entry, w fleet.World) (*pki.Autho
 	}
 	for node, r := range w.Reports {
 		if r.Alive && r.Report.Newer != nil && r.Report.Newer.TLS != nil {
-			return nil, fmt.Errorf("%s has a secret with the fleet's CA, which Consul has lost", node)
+			return nil, fmt.Errorf("%s has a secret with the fleet CA, which Consul has lost", node)
 		}
 	}
 	if why := t.staleKey(w); why != "" {
@@ -113,7 +113,7 @@ func (t *term) writeAuthority(ctx context.Context) (bool, error) {
 // Authority implements operation.Certifier.
 func (v *vault) Authority() (fingerprint string, err error) {
 	if v.t.ca.Authority == nil {
-		return "", fmt.Errorf("coordinator %s cannot sign with the fleet's CA: %w", v.t.name, v.t.ca.err)
+		return "", fmt.Errorf("coordinator %s cannot sign with the fleet CA: %w", v.t.name, v.t.ca.err)
 	}
 	return v.t.ca.Fingerprint(), nil
 }
@@ -148,7 +148,7 @@ func (v *vault) Sign(s fleet.Secret, another bool) (_ fleet.Secret, err error) {
 	ca := v.t.ca.Authority
 	switch s.TLS = s.TLS.Clone(); {
 	case s.TLS != nil && v.Later(s.TLS.Authority):
-		return s, fmt.Errorf("waits for the CA that group %s has, and Consul has lost", s.Group)
+		return s, fmt.Errorf("waiting to recover the CA of group %s, which Consul has lost", s.Group)
 	case s.TLS == nil:
 		s.TLS = &fleet.Certificates{}
 		s.TLS.Issuer, err = ca.NewIssuer(s.Group, s.Recipient, v.t.now())

@@ -65,11 +65,11 @@ func Run(ctx context.Context, o Options) error {
 			o.Log.Infof("%s works again", what)
 			return
 		}
-		meanwhile := "nothing is written meanwhile"
+		meanwhile := "nothing is written until it succeeds"
 		if what == consul.WatchingSilent {
-			meanwhile = "this coordinator's verdicts rest on the agents' reports alone meanwhile"
+			meanwhile = "until it succeeds, health is based only on the agents' reports"
 		}
-		o.Log.WithError(err).Warnf("%s failed and is tried again; %s", what, meanwhile)
+		o.Log.WithError(err).Warnf("%s failed and will be retried; %s", what, meanwhile)
 	})
 	client, err := consul.New(access)
 	if err != nil {
@@ -93,8 +93,8 @@ func Run(ctx context.Context, o Options) error {
 			if err := d.effects.Reached(ctx, LabelLease); err != nil {
 				return err
 			}
-			d.log.Info("this coordinator holds the lease")
-			defer d.log.Info("this coordinator no longer holds the lease")
+			d.log.Info("this coordinator is now the leader")
+			defer d.log.Info("this coordinator is no longer the leader")
 			d.leads.Store(true)
 			defer d.leads.Store(false)
 			return d.lead(ctx, held)

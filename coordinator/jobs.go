@@ -81,7 +81,7 @@ func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job opera
 		o.Network = t.network.Over(w.Way(group), issuer.ClientConfig()).For(fleet.ForRedfleet, sealed.OwnUsers())
 	}
 	if o.Layout == nil {
-		err = errors.New("no goal says where the cluster's instances are")
+		err = errors.New("no goal contains the addresses of the cluster's instances")
 	}
 	t.jobs.begin(group)
 	t.mover.running.Go(func() {
@@ -92,7 +92,7 @@ func (t *term) job(ctx context.Context, w fleet.World, secrets *vault, job opera
 			result, err = k.Do(ctx, job)
 		}
 		if err != nil {
-			t.log.WithField("group", group).WithError(err).Warnf("the job %s did not end well", job.Task)
+			t.log.WithField("group", group).WithError(err).Warnf("job %s failed", job.Task)
 		}
 		t.jobs.end(job, result, err)
 		t.mover.wake()

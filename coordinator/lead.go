@@ -151,7 +151,7 @@ func (d *daemon) lead(ctx context.Context, held *consul.Held) error {
 	}()
 	err := t.loop(ctx, silent)
 	if cause := context.Cause(ctx); errors.Is(cause, clerk.ErrShutOut) {
-		return fmt.Errorf("%w: it is given up: %w", consul.ErrLeaseLost, cause) // the next term runs without per-group records
+		return fmt.Errorf("%w: stepping down: %w", consul.ErrLeaseLost, cause) // the next term runs without per-group records
 	}
 	return err
 }
@@ -197,7 +197,7 @@ func (t *term) loop(ctx context.Context, silent <-chan map[string]fleet.Silence)
 		case errors.Is(err, consul.ErrLeaseLost), ctx.Err() != nil:
 			return err
 		case err != nil:
-			t.log.WithError(err).Warn("a write to Consul failed; it is tried again")
+			t.log.WithError(err).Warn("a write to Consul failed and will be retried")
 			t.doubt, wait = true, retryGap
 		case newest(entries) < t.written && t.mirror == nil:
 			wait = mirror.CatchUp
@@ -244,7 +244,7 @@ func (t *term) pass(ctx context.Context, entries []consul.Entry) (settled bool, 
 		t.mirror.Sign(w)
 	}
 	if t.horizon.look(w.Control, newest(entries)) {
-		t.log.Warn("Consul's committed epoch is lower than this coordinator saw it, or gone: Consul was restored from an older snapshot, or emptied")
+		t.log.Warn("Consul's committed epoch has decreased or is missing: Consul was restored from an older snapshot, or emptied")
 	}
 	t.horizon.lookAtRequests(w, newest(entries))
 	t.readAuthority(entries, w)
@@ -329,7 +329,7 @@ func allServing(w fleet.World) bool {
 
 func (t *term) tellHalt(reason string) {
 	if reason != "" && reason != t.halted {
-		t.log.Error("nothing is written: " + reason)
+		t.log.Error("writes to Consul are suspended: " + reason)
 	}
 	t.halted = reason
 }

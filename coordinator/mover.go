@@ -87,7 +87,7 @@ func (m *mover) forget(open []fleet.Request) {
 func (t *term) move(ctx context.Context, m operation.Move) {
 	say := func(now operation.Moved) { t.mover.say(m.For.ID, now) }
 	t.mover.take(m.For.ID)
-	say(operation.Moved{Says: "looks whether the group is fit for it"})
+	say(operation.Moved{Says: "checking that the group is ready for a switchover"})
 	within := m.For.Within.Std()
 	if within <= 0 {
 		within = wholeIn
@@ -112,7 +112,7 @@ func (t *term) move(ctx context.Context, m operation.Move) {
 		}
 		if err != nil {
 			r.Error, now.Says = err.Error(), err.Error()
-			log.WithError(err).Warn("the master was not moved as it should be")
+			log.WithError(err).Warn("the switchover did not complete as planned")
 		}
 		now.Result, _ = json.Marshal(r) // only strings and numbers
 		say(now)

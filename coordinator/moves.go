@@ -48,11 +48,11 @@ func (m *moves) see(key, group, node string, move fleet.Move, now time.Time) {
 	if move.From == "" || move.From == move.To {
 		return
 	}
-	who := "the servers and sentinels"
+	who := "reported by the servers and sentinels"
 	if move.Shard > 0 {
-		who = "the servers"
+		who = "reported by the servers"
 	}
-	e := move.Event(group, who+" say so; the agent of "+node+" did not tell why")
+	e := move.Event(group, who+"; the agent on "+node+" gave no cause")
 	e.At, e.Node = now, node
 	m.untold[key] = e
 }

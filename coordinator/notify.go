@@ -24,7 +24,7 @@ func (d *daemon) feedWhileWaiting(ctx context.Context) (stop func()) {
 		for {
 			if !d.leads.Load() {
 				d.notify.Alive()
-				d.notify.Status("fleet " + d.fleet + ": waits for the lease, another coordinator leads or Consul is out")
+				d.notify.Status("fleet " + d.fleet + ": waiting for the lease; another coordinator is leader, or Consul is unreachable")
 			}
 			select {
 			case <-ctx.Done():
@@ -44,9 +44,9 @@ func (t *term) statusLine() string {
 			serving++
 		}
 	}
-	line := fmt.Sprintf("fleet %s: leads, %d of %d groups serve", t.fleet, serving, len(t.seen))
+	line := fmt.Sprintf("fleet %s: leader, %d of %d groups serving", t.fleet, serving, len(t.seen))
 	if t.halted != "" {
-		line += "; nothing is written: " + t.halted
+		line += "; writes to Consul are suspended: " + t.halted
 	}
 	return line
 }

@@ -19,7 +19,7 @@ func (t *term) latest(ctx context.Context, entries []consul.Entry) []consul.Entr
 		if err == nil {
 			return entries
 		}
-		t.log.WithError(err).Debug("all records are read anew")
+		t.log.WithError(err).Debug("rereading all records")
 	}
 	t.watchAll(ctx)
 	return nil
@@ -102,7 +102,7 @@ func (t *term) readAnew(ctx context.Context) ([]consul.Entry, error) {
 		return nil, err
 	}
 	if newest(entries) < t.written {
-		t.log.Warn("Consul no longer holds this coordinator's last write: it was restored from an older snapshot")
+		t.log.Warn("Consul no longer has this coordinator's last write: it was restored from an older snapshot")
 		t.horizon.restored, t.horizon.untold = newest(entries), true
 	}
 	t.doubt, t.written, t.wroteAt = false, newest(entries), t.now()

@@ -25,8 +25,7 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 			continue
 		}
 		if _, err := t.key.Open(given, "another key"); err != nil {
-			refused[group] = fmt.Sprintf("the password that was applied for it cannot be used: %v; "+
-				"start the coordinators with the key that sealed it", err)
+			refused[group] = fmt.Sprintf("the password applied for the group cannot be used: %v; start the coordinators with the key that encrypted it", err)
 		}
 	}
 	for _, g := range w.Spec.Spec.Groups {
@@ -53,12 +52,12 @@ func (t *term) formable(w fleet.World) (fleet.World, []fleet.Event) {
 	}
 	for _, g := range w.Spec.Spec.Groups {
 		if _, formed := w.Groups[g.Name]; !formed && g.UsesTLS() && t.ca.err != nil && refused[g.Name] == "" {
-			refused[g.Name] = "the fleet's CA cannot sign its issuer: " + t.ca.err.Error()
+			refused[g.Name] = "the fleet CA cannot sign the group's issuer: " + t.ca.err.Error()
 		}
 	}
 	for group, why := range refused {
 		if t.refused[group] != why {
-			events = append(events, fleet.Event{At: w.Now, Group: group, What: "the group is not formed", Why: why})
+			events = append(events, fleet.Event{At: w.Now, Group: group, What: "group " + group + " cannot be created yet", Why: why})
 		}
 	}
 	t.refused = refused

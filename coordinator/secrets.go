@@ -65,7 +65,7 @@ func (v *vault) Holds(recipient string) error {
 	if v.t.key.Holds(recipient) {
 		return nil
 	}
-	return fmt.Errorf("coordinator %s does not hold the key %s; copy the key file to its machine, and restart it", v.t.name, recipient)
+	return fmt.Errorf("coordinator %s does not have the key %s; copy the key file to its host and restart it", v.t.name, recipient)
 }
 
 // Generate implements operation.Secrets.

@@ -134,10 +134,11 @@ func foreigners(w fleet.World) (out []placed) {
 // taken refuses a group name that is in use or invalid.
 func (s *search) taken(w fleet.World) {
 	if has(w, s.ask.Group) {
-		s.refuse("the fleet has a group %q already; adopt it under another name, or, if that one never served, take it out first: redfleet group remove %s", s.ask.Group, s.ask.Group)
+		s.refuse("the fleet already has a group %q; adopt under another name or, if that group has never served, remove it first: "+
+			"redfleet group remove %s", s.ask.Group, s.ask.Group)
 	}
 	if !fleet.ValidName(s.ask.Group) {
-		s.refuse("%q cannot be the name of a group; names are lower-case letters, digits and hyphens", s.ask.Group)
+		s.refuse("%q is not a valid group name; use lower-case letters, digits and hyphens", s.ask.Group)
 	}
 }
 
@@ -170,10 +171,10 @@ func (s *search) findSentinels() {
 			if s.tellUnread(fleet.Addr{}, fleet.KindSentinel) {
 				return
 			}
-			s.refuse("no agent reports a sentinel that runs and answers, or an instance of a cluster; redfleet must be installed and joined on every machine of the group")
+			s.refuse("no agent reports a responding sentinel or a cluster instance; install redfleet on every node of the group and join them")
 			return
 		default:
-			s.refuse("the sentinels watch several masters (%s); say which one with --master-name, or take each with --all", strings.Join(known, ", "))
+			s.refuse("the sentinels monitor several masters (%s); choose one with --master-name, or adopt them all with --all", strings.Join(known, ", "))
 			return
 		}
 	}
@@ -189,7 +190,7 @@ func (s *search) findSentinels() {
 		}
 	}
 	if len(s.sentinels) == 0 {
-		s.refuse("no sentinel watches a master %q; they watch: %s", s.ask.MasterName, cmp.Or(strings.Join(known, ", "), "none"))
+		s.refuse("no sentinel monitors a master named %q; monitored masters: %s", s.ask.MasterName, cmp.Or(strings.Join(known, ", "), "none"))
 	}
 }
 
@@ -206,8 +207,8 @@ func (s *search) findServers() {
 			if s.tellUnread(addr, fleet.KindRedis) {
 				continue
 			}
-			s.refuse("the sentinels list a server at %s, and no agent reports one there: join that machine, give its agent that address, "+
-				"or have the sentinels forget a server that is gone (SENTINEL RESET %s, one sentinel after the other)", addr, s.ask.MasterName)
+			s.refuse("the sentinels list a server at %s that no agent reports: join that node, or set its agent to that address; if the "+
+				"server no longer exists, send SENTINEL RESET %s to one sentinel at a time", addr, s.ask.MasterName)
 			continue
 		}
 		s.servers = append(s.servers, s.all[i])
@@ -265,7 +266,7 @@ func (s *search) instances(w fleet.World) {
 			s.warn("%s on %s: %s", p.Unit, p.node, why)
 		}
 		if !p.alive {
-			s.refuse("the agent on %s is gone, so nobody knows what runs there now: systemctl start redfleet-agent", p.node)
+			s.refuse("the agent on %s is offline, so the node's current state is unknown; on that node, run systemctl start redfleet-agent", p.node)
 		}
 	}
 	for _, p := range s.servers {

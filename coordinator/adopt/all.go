@@ -51,7 +51,7 @@ func All(w fleet.World, ask Ask) Survey {
 	}
 	for _, p := range all {
 		if !placed[p.Addr] && p.Sentinel == nil {
-			out.Others = append(out.Others, p.Unit+" on "+p.node+": "+cmp.Or(strings.Join(p.Refused, "; "), "no sentinel is reported to watch it"))
+			out.Others = append(out.Others, p.Unit+" on "+p.node+": "+cmp.Or(strings.Join(p.Refused, "; "), "no known sentinel monitors it"))
 		}
 	}
 	return out

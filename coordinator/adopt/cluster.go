@@ -31,7 +31,7 @@ func (s *search) nobodyThere() bool {
 		return false
 	}
 	if !s.tellUnread(at, fleet.KindRedis) {
-		s.refuse("no agent reports a server at %s: join that machine, and name the server by the address of its agent", at)
+		s.refuse("no agent reports a server at %s: join that node, and specify the server by its agent's address", at)
 	}
 	return true
 }
@@ -41,7 +41,7 @@ func (s *search) cluster(w fleet.World, first placed) {
 	s.out.Spec.Topology = fleet.Cluster
 	s.findMembers(first)
 	if s.ask.Server == (fleet.Addr{}) && len(s.servers) < len(members(s.all)) {
-		s.refuse("the machines run instances of more than one cluster; name one of those that are meant, as in --server %s, or take each with --all", first.Addr)
+		s.refuse("the nodes run more than one cluster; choose one by any of its servers, as in --server %s, or adopt them all with --all", first.Addr)
 	}
 	s.instances(w)
 	s.judgePasswords()
@@ -81,20 +81,21 @@ func (s *search) judgeMember(p, first placed) {
 	master, _ := s.member(c.Follows)
 	switch {
 	case strings.HasPrefix(p.Version, "6."):
-		s.refuse("%s runs %s %s, and a cluster of redfleet's needs 7.0 or later: upgrade it first", who, p.Engine, p.Version)
+		s.refuse("%s runs %s %s, but redfleet needs 7.0 or later for clusters: upgrade it first", who, p.Engine, p.Version)
 	case p.Engine != first.Engine || fleet.Series(p.Version) != fleet.Series(first.Version):
-		s.refuse("%s runs %s %s, and %s on %s %s %s; an older engine cannot read the keys of a newer one: bring all to the same first", who, p.Engine, p.Version, first.Unit, first.node, first.Engine, first.Version)
+		s.refuse("%s runs %s %s, but %s on %s runs %s %s; an older engine cannot read a newer one's keys: upgrade all to the same version first", who, p.Engine, p.Version, first.Unit, first.node, first.Engine, first.Version)
 	case c.NodeTimeout != first.Redis.Cluster.NodeTimeout:
 		s.refuse("cluster-node-timeout differs between the instances; make it the same with CONFIG SET and CONFIG REWRITE")
 	case len(c.Open) > 0:
-		s.refuse("%s has open slots (%s): let the move end, or close them: redis-cli --cluster fix %s", who, c.Open.Brief(), p.Addr)
+		s.refuse("%s has open slots (%s): wait for the move to complete, or close them with redis-cli --cluster fix %s", who, c.Open.Brief(), p.Addr)
 	case !c.OK:
-		s.refuse("%s refuses commands (CLUSTERDOWN); adopt a cluster that is whole", who)
+		s.refuse("%s refuses commands (CLUSTERDOWN); only a healthy cluster can be adopted", who)
 	case p.Redis.Role == fleet.RoleMaster && len(c.Slots) == 0:
-		s.refuse("%s is a master without slots: give it some (redis-cli --cluster rebalance --cluster-use-empty-masters), make it a replica (CLUSTER REPLICATE), or take it out (redis-cli --cluster del-node)", who)
+		s.refuse("%s is a master without slots: assign it slots (redis-cli --cluster rebalance --cluster-use-empty-masters), make it a "+
+			"replica (CLUSTER REPLICATE), or remove it (redis-cli --cluster del-node)", who)
 	case p.Redis.Role == fleet.RoleMaster:
 	case !p.Redis.LinkUp || master.Redis == nil || master.Redis.Role != fleet.RoleMaster:
-		s.refuse("%s has no link to a master of the cluster; adopt a cluster that is whole", who)
+		s.refuse("%s has no link to a master of the cluster; only a healthy cluster can be adopted", who)
 	}
 }
 
@@ -105,20 +106,21 @@ func (s *search) judgeView(p, first placed) {
 		switch other, found := s.member(peer.ID); {
 		case !found && s.tellUnread(peer.Addr, fleet.KindRedis):
 		case !found:
-			s.refuse("the cluster has an instance at %s, and no agent reports one there: join that machine, upgrade its agent, or have all others forget one that is gone: CLUSTER FORGET %s", peer.Addr, peer.ID)
+			s.refuse("the cluster has an instance at %s that no agent reports: join that node, or upgrade its agent; if the instance no "+
+				"longer exists, send CLUSTER FORGET %s to all others", peer.Addr, peer.ID)
 		case other.Addr != peer.Addr:
-			s.refuse("the cluster knows %s on %s as %s, and its agent as %s: give the agent that address", other.Unit, other.node, peer.Addr, other.Addr)
+			s.refuse("the cluster knows %s on %s as %s, but its agent reports %s: set the agent to the address that the cluster uses", other.Unit, other.node, peer.Addr, other.Addr)
 		case peer.Silent:
-			s.refuse("%s on %s does not answer all others on the cluster bus, at port %d; adopt a cluster that is whole", other.Unit, other.node, other.Addr.Port+fleet.BusOffset)
+			s.refuse("some instances cannot reach %s on %s on cluster bus port %d; only a healthy cluster can be adopted", other.Unit, other.node, other.Addr.Port+fleet.BusOffset)
 		}
 	}
 	for _, other := range s.servers {
 		if other.Addr != p.Addr && !knows(p, other) {
-			s.refuse("%s on %s does not know the instance at %s; there: CLUSTER MEET %s %d", p.Unit, p.node, other.Addr, other.Addr.Host, other.Addr.Port)
+			s.refuse("%s on %s does not know the instance at %s; introduce it with CLUSTER MEET %s %d", p.Unit, p.node, other.Addr, other.Addr.Host, other.Addr.Port)
 		}
 	}
 	if p.Redis.Cluster.Map != first.Redis.Cluster.Map {
-		s.refuse("the instances do not agree on who owns which slots; wait until they do: redis-cli --cluster check %s", first.Addr)
+		s.refuse("the instances disagree on slot ownership; wait until they agree, and check with redis-cli --cluster check %s", first.Addr)
 	}
 }
 
@@ -134,15 +136,15 @@ func (s *search) lay() {
 				continue
 			}
 			if slices.ContainsFunc(shard.Seats, func(seat fleet.Seat) bool { return seat.Node == p.node }) {
-				s.refuse("%s has two copies of the slots %s, and its loss would take both: have the replica at %s follow a master on another machine, "+
-					"and a replica there this one (CLUSTER REPLICATE)", p.node, shard.Begins.Brief(), p.Addr)
+				s.refuse("%s has two copies of slots %s, and both would be lost with it: use CLUSTER REPLICATE to point the replica at "+
+					"%s to a master on another node, and a replica on that node to this shard's master", p.node, shard.Begins.Brief(), p.Addr)
 			}
 			shard.Seats = append(shard.Seats, seatOf(p))
 		}
 		l.Shards, rest = append(l.Shards, shard), rest.Without(shard.Begins)
 	}
 	if len(rest) > 0 && len(s.out.Refused) == 0 {
-		s.refuse("nobody owns the slots %s: redis-cli --cluster fix %s", rest.Brief(), s.servers[0].Addr)
+		s.refuse("slots %s have no owner: run redis-cli --cluster fix %s", rest.Brief(), s.servers[0].Addr)
 	}
 	for i, p := range s.servers {
 		_, shard, _ := l.Seat(p.Redis.Cluster.ID)
@@ -163,7 +165,7 @@ func (s *search) clusterSpec(w fleet.World, first placed) {
 	l.Port = slices.MinFunc(l.Seats(), func(a, b fleet.Seat) int { return a.Port - b.Port }).Port
 	l.Cluster = fleet.ClusterSpec{NodeTimeout: first.Redis.Cluster.NodeTimeout, Announce: fleet.AnnounceAddress}
 	if most := len(slices.MaxFunc(l.Shards, bySize).Seats) - 1; most > l.Replicas {
-		s.warn("the shards have %d to %d replicas, and the spec says %[1]d: those beyond it stay until the cluster is scaled", l.Replicas, most)
+		s.warn("the shards have %d to %d replicas, and the spec will have %[1]d: extra replicas are kept until the cluster is scaled", l.Replicas, most)
 	}
 	if l.Replicas == 0 {
 		s.warn("not every shard has a replica, so not every master can fail over")
@@ -171,7 +173,7 @@ func (s *search) clusterSpec(w fleet.World, first placed) {
 	for _, node := range l.Nodes {
 		here := slices.DeleteFunc(slices.Clone(l.Shards), func(shard fleet.Shard) bool { return shard.Seats[0].Node != node })
 		if 2*len(here) >= len(l.Shards) {
-			s.warn("%s has %d of the %d masters, and after its loss nothing could fail over; redfleet brings them apart by planned failovers", node, len(here), len(l.Shards))
+			s.warn("%s has %d of the %d masters, so no failover would be possible after its loss; redfleet will spread them with switchovers", node, len(here), len(l.Shards))
 		}
 	}
 	s.out.Spec = l.Into(fleet.GroupSpec{Name: s.ask.Group, Engine: first.Engine, Config: s.config()})

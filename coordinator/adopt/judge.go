@@ -17,22 +17,22 @@ func (s *search) judgeSentinels() {
 	for _, w := range s.sentinels {
 		addrs = append(addrs, w.placed.Addr)
 		if w.ForeignMaster.Addr != first.ForeignMaster.Addr {
-			s.refuse("the sentinel on %s names %s as the master, that on %s %s; wait until they agree", w.node, w.ForeignMaster.Addr, first.node, first.ForeignMaster.Addr)
+			s.refuse("the sentinel on %s names %s as the master, but the sentinel on %s names %s; wait until they agree", w.node, w.ForeignMaster.Addr, first.node, first.ForeignMaster.Addr)
 		}
 		if strings.Contains(w.Flags, "down") || strings.Contains(w.Flags, "failover") {
-			s.refuse("the sentinel on %s says %q of the master; adopt a group that is whole", w.node, w.Flags)
+			s.refuse("the sentinel on %s flags the master as %q; only a healthy group can be adopted", w.node, w.Flags)
 		}
 		if a, b := settingsOf(first), settingsOf(w); a != b {
-			s.refuse("the sentinels' settings differ: on %s %s, on %s %s; make them the same with SENTINEL SET %s", first.node, a, w.node, b, s.ask.MasterName)
+			s.refuse("the sentinels' settings differ: %s has %s, but %s has %s; make them the same with SENTINEL SET %s", first.node, a, w.node, b, s.ask.MasterName)
 		}
 	}
 	s.judgePeers(addrs)
 	s.onePort("sentinels", addrs)
 	switch n := len(s.sentinels); {
 	case n < 3:
-		s.warn("%d sentinels: the loss of one leaves no majority, and then nothing fails over; use 3, 5 or 7", n)
+		s.warn("%d sentinels: losing one leaves no majority for a failover; use 3, 5 or 7", n)
 	case n%2 == 0:
-		s.warn("%d sentinels survive no more losses than %d would; use 3, 5 or 7", n, n-1)
+		s.warn("%d sentinels tolerate no more failures than %d; use 3, 5 or 7", n, n-1)
 	}
 }
 
@@ -41,12 +41,13 @@ func (s *search) judgePeers(addrs []fleet.Addr) {
 	for _, w := range s.sentinels {
 		for _, p := range w.Peers {
 			if !slices.Contains(addrs, p) && !s.tellUnread(p, fleet.KindSentinel) {
-				s.refuse("the sentinel on %s lists a peer at %s, and no agent reports one there: join that machine, give its agent that address, or have it forgotten", w.node, p)
+				s.refuse("the sentinel on %s lists a peer at %s that no agent reports: join that node, set its agent to that address, "+
+					"or make the sentinels forget the peer", w.node, p)
 			}
 		}
 		for _, a := range addrs {
 			if a != w.placed.Addr && !slices.Contains(w.Peers, a) {
-				s.refuse("the sentinel on %s does not know the one at %s", w.node, a)
+				s.refuse("the sentinel on %s does not know the sentinel at %s", w.node, a)
 			}
 		}
 	}
@@ -66,7 +67,7 @@ func (s *search) onePort(what string, addrs []fleet.Addr) {
 		ports[strconv.Itoa(a.Port)] = true
 	}
 	if len(ports) > 1 {
-		s.refuse("the %s listen on different ports (%s); a group's listen on one", what, strings.Join(sortedKeys(ports), ", "))
+		s.refuse("the %s listen on different ports (%s); they must all use the same port", what, strings.Join(sortedKeys(ports), ", "))
 	}
 }
 
@@ -87,23 +88,23 @@ func (s *search) judgeServers() {
 		case r.Cluster != nil:
 			s.refuse("%s on %s is part of a Redis Cluster, which needs no sentinels: stop them, and adopt the cluster", p.Unit, p.node)
 		case p.Addr == master && r.Role != fleet.RoleMaster:
-			s.refuse("the sentinels name %s as the master, and the server there says that it is a %s", master, r.Role)
+			s.refuse("the sentinels name %s as the master, but that server is a %s", master, r.Role)
 		case p.Addr != master && r.Role == fleet.RoleMaster:
-			s.refuse("%s on %s says that it is a master beside %s: which of them has the data is to be settled first", p.Unit, p.node, master)
+			s.refuse("%s on %s is a second master alongside %s: first decide which has the data to keep", p.Unit, p.node, master)
 		case r.Role == fleet.RoleReplica && r.Master != master:
-			s.refuse("%s on %s follows %s, not the master %s", p.Unit, p.node, r.Master, master)
+			s.refuse("%s on %s replicates from %s instead of the master %s", p.Unit, p.node, r.Master, master)
 		case r.Role == fleet.RoleReplica && !r.LinkUp:
-			s.refuse("the link of %s on %s to its master is down; adopt a group that is whole", p.Unit, p.node)
+			s.refuse("the replication link of %s on %s is down; only a healthy group can be adopted", p.Unit, p.node)
 		}
 	}
 	if len(lineages) > 1 {
-		s.refuse("the servers hold different replication histories (%s)", strings.Join(sortedKeys(lineages), ", "))
+		s.refuse("the servers have different replication histories (%s)", strings.Join(sortedKeys(lineages), ", "))
 	}
 	if len(versions) > 1 {
-		s.warn("the servers have different versions (%s): what a newer one writes an older one may not read", strings.Join(sortedKeys(versions), ", "))
+		s.warn("the servers have different versions (%s): an older version may be unable to read a newer one's data", strings.Join(sortedKeys(versions), ", "))
 	}
 	if len(s.servers) < 2 {
-		s.warn("the group has no replica, so nothing can fail over")
+		s.warn("the group has no replica, so it cannot fail over")
 	}
 	s.onePort("servers", addrs)
 }
@@ -120,15 +121,17 @@ func (s *search) judgePasswords() {
 		}
 		switch {
 		case p.Password == "":
-			s.refuse("%s on %s asks for no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", p.Unit, p.node)
+			s.refuse("%s on %s has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", p.Unit, p.node)
 		case p.ownKey:
-			s.refuse("%s has a key of its own, so the password of %s cannot be compared with the others; give it the fleet's key until the group is adopted", p.node, p.Unit)
+			s.refuse("%s uses a machine key, so the password of %s cannot be compared with the others; give the node the fleet key "+
+				"until the group is adopted", p.node, p.Unit)
 		case p.Password != want && len(s.ask.Passwords) > 0:
-			s.refuse("the password of %s on %s is not the one that was given", p.Unit, p.node)
+			s.refuse("the password of %s on %s does not match the given password", p.Unit, p.node)
 		case p.Password != want:
-			s.refuse("the password of %s on %s is not that of the other servers; make it one (CONFIG SET requirepass and masterauth, CONFIG REWRITE)", p.Unit, p.node)
+			s.refuse("the password of %s on %s differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)", p.Unit, p.node)
 		case p.Redis.MasterAuth != p.Password:
-			s.refuse("masterauth of %s on %s is not the password of the group, so it could not follow another master: CONFIG SET masterauth, CONFIG REWRITE", p.Unit, p.node)
+			s.refuse("masterauth of %s on %s does not match the group's password, so it could not replicate from a new master: run "+
+				"CONFIG SET masterauth and CONFIG REWRITE", p.Unit, p.node)
 		}
 	}
 	s.out.Password = want
@@ -142,16 +145,16 @@ func (s *search) judgeSentinelPasswords() {
 	for _, w := range s.sentinels {
 		switch {
 		case (w.Password == "") != open:
-			s.refuse("some sentinels ask for a password and some do not; make them the same")
+			s.refuse("some sentinels require a password and some do not; make them the same")
 		case !open && w.Password != want:
-			s.refuse("the sentinel on %s asks for another password than the servers; redfleet keeps one for both", w.node)
+			s.refuse("the sentinel on %s has a different password from the servers; redfleet uses one password for both", w.node)
 		}
 		if w.AuthPass != want {
-			s.refuse("the sentinel on %s has another auth-pass for %s in its file than the servers ask for: SENTINEL SET %s auth-pass …", w.node, s.ask.MasterName, s.ask.MasterName)
+			s.refuse("the sentinel on %s has an auth-pass for %s in its file that does not match the servers' password: run SENTINEL SET %s auth-pass …", w.node, s.ask.MasterName, s.ask.MasterName)
 		}
 	}
 	if open {
-		s.warn("the sentinels ask for no password, and stay so: whoever reaches them can tell them to fail over")
+		s.warn("the sentinels have no password, and adoption does not set one: anyone who can reach them can trigger a failover")
 	}
 }
 
@@ -188,7 +191,7 @@ func (s *search) spec(w fleet.World) {
 	slices.Sort(g.Nodes)
 	slices.Sort(g.Sentinel.Nodes)
 	if twice(g.Nodes) || twice(g.Sentinel.Nodes) {
-		s.refuse("two servers, or two sentinels, of the group run on one machine; redfleet runs one of each on a machine")
+		s.refuse("two servers or two sentinels of the group run on one node; redfleet supports one of each per node")
 	}
 	g.Config = s.config()
 	s.out.Spec = g
@@ -204,7 +207,7 @@ func (s *search) validate(w fleet.World) {
 	spec.Groups = append(slices.DeleteFunc(spec.Groups, func(g fleet.GroupSpec) bool { return g.Name == s.out.Spec.Name }), s.out.Spec)
 	_, errs := spec.Validate()
 	for _, e := range errs {
-		s.refuse("as a spec of redfleet: %s", e)
+		s.refuse("the resulting spec is invalid: %s", e)
 	}
 }
 
@@ -237,7 +240,7 @@ func (s *search) config() fleet.Directives {
 		case name == "appendonly":
 			s.refuse("appendonly differs between the servers; make it the same with CONFIG SET and CONFIG REWRITE")
 		default:
-			s.warn("%s differs between the servers: each keeps its own, and the spec says nothing of it", name)
+			s.warn("%s differs between the servers: each keeps its own value, and the spec omits it", name)
 		}
 	}
 	return out

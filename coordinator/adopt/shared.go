@@ -23,7 +23,7 @@ func (s *search) share(w watcher) {
 	marks := s.out.Adoption.Shared
 	marks.Sentinels = append(marks.Sentinels, fleet.Member{Node: w.node, Addr: w.placed.Addr, ID: w.Sentinel.MyID})
 	if w.Sentinel.Watches == 0 {
-		s.refuse("the sentinels watch several masters, and the agent on %s is too old to take a group from them: upgrade it", w.node)
+		s.refuse("the sentinels monitor several masters, and the agent on %s is too old to adopt a group from shared sentinels: upgrade it", w.node)
 	}
 }
 
@@ -52,7 +52,7 @@ func (s *search) alias() (name string) {
 			continue
 		}
 		if name != "" && name != p.Redis.Alias {
-			s.refuse("the replicas know their master by two names, %s and %s; give them one with REPLICAOF", name, p.Redis.Alias)
+			s.refuse("the replicas know their master by two names, %s and %s; set the same name on all with REPLICAOF", name, p.Redis.Alias)
 		}
 		name = p.Redis.Alias
 	}
@@ -66,10 +66,10 @@ func (s *search) judgeProgram(p placed, engines []fleet.EngineReport) {
 	}
 	i := slices.IndexFunc(engines, func(e fleet.EngineReport) bool { return e.Name == p.Engine && e.Problem == "" })
 	if i < 0 || slices.Compare(release(engines[i].Version), release(p.Version)) < 0 {
-		s.refuse("%s on %s runs %s %s, and the agent there has none as new to run it with: set %s_server = %q in its agent.toml",
+		s.refuse("%s on %s runs %s %s, but the agent has no engine of that version or newer: set %s_server = %q in its agent.toml",
 			p.Unit, p.node, p.Engine, p.Version, p.Engine, p.Program)
 	} else if engines[i].Version != p.Version {
-		s.warn("%s on %s runs %s %s, and after its move %s; to keep it, set %s_server = %q in the node's agent.toml",
+		s.warn("%s on %s runs %s %s, but will run %s under redfleet's unit; to keep the current version, set %s_server = %q in the node's agent.toml",
 			p.Unit, p.node, p.Engine, p.Version, engines[i].Version, p.Engine, p.Program)
 	}
 }

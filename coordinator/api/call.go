@@ -71,7 +71,7 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request, c caller, v Verb) 
 	}
 	watches := g.says("watch")
 	if watches && !followed {
-		return problemf(http.StatusBadRequest, "send Accept: "+typeLines+", or use /v1/stream", "an answer with watch has no end")
+		return problemf(http.StatusBadRequest, "send Accept: "+typeLines+", or use /v1/stream", "watch requires a streaming response")
 	}
 	call.From, _, _ = net.SplitHostPort(r.RemoteAddr)
 	if via := r.Header.Get(ViaHeader); via == "page" || via == "command line" {
@@ -118,11 +118,11 @@ func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
 	if c.May(v.Verb, groups...) {
 		return nil
 	}
-	where, do := "the whole fleet", fmt.Sprintf("use a token that has it: redfleet role policy %s --create FILE", v.Needs)
+	where, do := "the whole fleet", fmt.Sprintf("use a token with that role: redfleet role policy %s --create FILE", v.Needs)
 	if v.OfGroup && len(groups) > 0 {
 		where = "group " + strings.Join(groups, " and ")
 	} else if v.OfGroup && names && len(c.Groups) > 0 {
-		do = "name a group in which this token has it, or " + do
+		do = "specify a group in which this token has the role, or " + do
 	}
 	if !v.Reads {
 		s.o.Log.WithFields(logrus.Fields{"who": c.Name, "accessor": c.Accessor, "from": r.RemoteAddr}).Warnf("refused %s: it needs the role %s", v.Name, v.Needs)
@@ -137,13 +137,13 @@ func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
 func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(), *Problem) {
 	switch {
 	case !c.Fleet.Covers(v.Needs) && (v.Needs != role.Viewer || waits):
-		return s.ofGroups.enter(ctx, "verbs of single groups")
+		return s.ofGroups.enter(ctx, "group-scoped commands")
 	case v.Needs != role.Viewer:
-		return s.acts.enter(ctx, "verbs that act")
+		return s.acts.enter(ctx, "write commands")
 	case waits:
-		return s.watches.enter(ctx, "verbs that watch")
+		return s.watches.enter(ctx, "watch commands")
 	}
-	return s.looks.enter(ctx, "verbs that look")
+	return s.looks.enter(ctx, "read commands")
 }
 
 // transcript buffers the output of a non-interactive command. Prompts read EOF.
@@ -215,19 +215,19 @@ type Text struct {
 }
 
 func (t *transcript) problem(end End) *Problem {
-	p := &Problem{Error: end.Error, Exit: end.Exit, Question: t.question, Text: t.all.String(), status: http.StatusConflict, Do: "mend what the error names, and send it again"}
+	p := &Problem{Error: end.Error, Exit: end.Exit, Question: t.question, Text: t.all.String(), status: http.StatusConflict, Do: "fix the error and retry the request"}
 	if !t.text && json.Valid(t.out.Bytes()) {
 		p.Result = json.RawMessage(t.out.Bytes())
 	}
 	switch {
 	case t.question != "":
-		p.status, p.Text, p.Do = http.StatusPreconditionRequired, "", `send it again with "yes": true or what else the error names; or follow it with Accept: `+typeLines+", and answer"
+		p.status, p.Text, p.Do = http.StatusPreconditionRequired, "", `retry with "yes": true or the parameter named in the error; or stream the command with Accept: `+typeLines+" and answer the prompt"
 	case end.Denied:
 		p.status = http.StatusForbidden
 	case end.Exit == exitUsage:
-		p.status, p.Do = http.StatusBadRequest, "GET /v1/openapi.json has its parameters, which are named as its flags"
+		p.status, p.Do = http.StatusBadRequest, "see GET /v1/openapi.json for the parameters, which are named after the command's flags"
 	case end.Exit == exitUnreachable:
-		p.status, p.Do = http.StatusServiceUnavailable, "GET /v1/operations says whether anything goes on; else send it again"
+		p.status, p.Do = http.StatusServiceUnavailable, "check GET /v1/operations for an operation in progress; if there is none, retry the request"
 	}
 	p.Do = cmp.Or(end.Do, p.Do)
 	return p

@@ -30,7 +30,7 @@ type caller struct {
 
 func (c caller) anonymous() bool { return c.token == consul.Anonymous || c.Accessor == "" }
 
-const nameToken = "send a Consul token as Authorization: Bearer TOKEN; `redfleet role policy ROLE --create FILE` makes one"
+const nameToken = "send a Consul token as Authorization: Bearer TOKEN; create one with `redfleet role policy ROLE --create FILE`"
 
 func tokenOf(r *http.Request) string {
 	token := r.Header.Get("X-Consul-Token")
@@ -48,13 +48,13 @@ func (s *Server) caller(r *http.Request) (caller, *Problem) {
 	}
 	switch {
 	case errors.Is(err, consul.ErrDenied):
-		return c, problemf(http.StatusUnauthorized, nameToken, "Consul does not know this token, or it has ended")
+		return c, problemf(http.StatusUnauthorized, nameToken, "the token is unknown to Consul or has expired")
 	case errors.Is(err, errNoToken):
 		return c, problemf(http.StatusUnauthorized, nameToken, "%v", err)
 	case err != nil:
-		return c, problemf(http.StatusServiceUnavailable, "try again when Consul is back; Redis and Sentinel go on without it", "whose token this is cannot be found out: %v", err)
+		return c, problemf(http.StatusServiceUnavailable, "try again when Consul is back; Redis and Sentinel keep running without it", "cannot verify the token: %v", err)
 	case c.Stranger() && c.anonymous():
-		return c, problemf(http.StatusUnauthorized, nameToken, "the call has no token, and without one nothing of fleet %q is shown", s.o.Fleet)
+		return c, problemf(http.StatusUnauthorized, nameToken, "a token is required to access fleet %q", s.o.Fleet)
 	case c.Stranger():
 		return c, problemf(http.StatusForbidden, nameToken, "this token has no role in fleet %q", s.o.Fleet)
 	case c.anonymous() && acts(c.Holder):
@@ -77,14 +77,16 @@ func acts(h role.Holder) bool {
 // anonymous changes. It also checks the Host header to prevent DNS rebinding.
 func fromThisMachine(r *http.Request) *Problem {
 	if from, err := netip.ParseAddrPort(r.RemoteAddr); err != nil || !from.Addr().IsLoopback() {
-		return problemf(http.StatusForbidden, "call it on the coordinator's machine, or through ssh -L", "Consul's ACL lets anybody change this fleet, so the API serves this machine alone")
+		return problemf(http.StatusForbidden, "connect from the coordinator's host, or through ssh -L", "Consul's ACLs allow anonymous changes to this fleet, so the "+
+			"API accepts only local requests")
 	}
 	host, _, err := net.SplitHostPort(r.Host)
 	if err != nil {
 		host = strings.Trim(r.Host, "[]")
 	}
 	if _, err := netip.ParseAddr(host); err != nil && !strings.EqualFold(host, "localhost") {
-		return problemf(http.StatusForbidden, "call it by its IP address, or as localhost", "Consul's ACL lets anybody change this fleet, so the API does not answer to the name %q", host)
+		return problemf(http.StatusForbidden, "connect by IP address or as localhost", "Consul's ACLs allow anonymous changes to this fleet, so the "+
+			"API rejects the host name %q", host)
 	}
 	return nil
 }
@@ -114,7 +116,7 @@ const (
 	mostTokens = 2 * mostStreams
 )
 
-var errNoToken = errors.New("what the call has as its token cannot be one: a token is one word of letters, digits and hyphens")
+var errNoToken = errors.New("malformed token: a token contains only letters, digits and hyphens")
 
 // tokens caches token lookups.
 type tokens struct {
@@ -158,7 +160,7 @@ func (t *tokens) ask(ctx context.Context, token string) (c caller, err error) {
 	if c.client, err = t.client.As(token); err != nil {
 		return c, errNoToken
 	}
-	leave, full := t.room.enter(ctx, "questions to Consul")
+	leave, full := t.room.enter(ctx, "Consul token lookups")
 	if full != nil {
 		return c, errors.Join(consul.ErrOut, errors.New(full.Error))
 	}

@@ -36,13 +36,13 @@ func NewClient(address, token string, roots *x509.CertPool) (*Client, error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("this is no address of a coordinator, as 10.0.0.11:%d or https://redfleet.example.com", fleet.PagePort)
+		return nil, fmt.Errorf("invalid coordinator address; use a form such as 10.0.0.11:%d or https://redfleet.example.com", fleet.PagePort)
 	}
 	switch {
 	case roots != nil && bare:
 		u.Scheme = "https"
 	case roots != nil && u.Scheme == "http":
-		return nil, errors.New("REDFLEET_API_CA asks for TLS, and this address for none; write https:// before it")
+		return nil, errors.New("REDFLEET_API_CA requires TLS, but the address uses http://; use https://")
 	}
 	if bare && u.Port() == "" {
 		u.Host = fmt.Sprintf("%s:%d", u.Host, fleet.PagePort)
@@ -67,7 +67,7 @@ func (c *Client) Self(ctx context.Context) (self Self, end End) {
 	}
 	defer func() { _ = body.Close() }()
 	if json.NewDecoder(body).Decode(&self) != nil || self.Fleet == "" {
-		return self, c.stranger("something else")
+		return self, c.stranger("an unexpected response")
 	}
 	return self, End{}
 }
@@ -97,7 +97,7 @@ func (c *Client) Follow(ctx context.Context, v Verb, g Given, stdout, stderr io.
 		case err != nil && ctx.Err() != nil && g.says("watch"):
 			return End{}
 		case err != nil:
-			return End{Exit: exitUnreachable, Error: "the verb was not followed to its end; what the coordinator has begun goes on", Do: "redfleet operations"}
+			return End{Exit: exitUnreachable, Error: "the connection closed before the command completed; operations that have started continue", Do: "redfleet operations"}
 		case l.Exit != nil:
 			return End{Exit: *l.Exit, Error: l.Error, Do: l.Do}
 		}
@@ -137,12 +137,12 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 	req.Header = http.Header{"Content-Type": {typeJSON}, "Accept": {typeLines}, ViaHeader: {"command line"}, "X-Consul-Token": {cmp.Or(c.token, consul.Anonymous)}}
 	resp, err := c.http.Do(req)
 	if unverified := (*tls.CertificateVerificationError)(nil); errors.As(err, &unverified) {
-		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s is not trusted, and was sent nothing: %v", req.URL.Host, unverified.Err),
-			Do: "set REDFLEET_API_CA to a file with what redfleet tls ca prints; a host name has to be in the coordinator's https_names"}
+		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s is not trusted, so nothing was sent: %v", req.URL.Host, unverified.Err),
+			Do: "set REDFLEET_API_CA to a file with the output of redfleet tls ca; a host name must be listed in the coordinator's https_names"}
 	}
 	if err != nil {
-		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("the coordinator at %s cannot be reached: %v", req.URL.Host, errors.Unwrap(err)),
-			Do: "name another one; without Consul's ACL a coordinator serves its own machine alone"}
+		return nil, End{Exit: exitUnreachable, Error: fmt.Sprintf("cannot reach the coordinator at %s: %v", req.URL.Host, errors.Unwrap(err)),
+			Do: "try another coordinator; without Consul ACLs, a coordinator accepts only local requests"}
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp.Body, End{}
@@ -151,7 +151,7 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 	var p Problem
 	if json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&p) != nil || p.Exit == 0 {
 		if resp.StatusCode == http.StatusBadRequest && resp.ProtoMinor == 0 && resp.TLS == nil { // net/http's response to plaintext on a TLS port
-			return nil, End{Exit: exitUnreachable, Error: "what is at this address speaks TLS", Do: "set REDFLEET_API_CA to a file with what redfleet tls ca prints"}
+			return nil, End{Exit: exitUnreachable, Error: "the server at this address requires TLS", Do: "set REDFLEET_API_CA to a file with the output of redfleet tls ca"}
 		}
 		return nil, c.stranger(resp.Status)
 	}
@@ -159,5 +159,5 @@ func (c *Client) send(ctx context.Context, method, path string, doc any) (io.Rea
 }
 
 func (c *Client) stranger(answer string) End {
-	return End{Exit: exitUnreachable, Error: "what is at this address is no coordinator of redfleet: it answers " + answer, Do: fmt.Sprintf("name a coordinator, which listens at port %d", fleet.PagePort)}
+	return End{Exit: exitUnreachable, Error: "the server at this address is not a redfleet coordinator: it returned " + answer, Do: fmt.Sprintf("use the address of a coordinator (default port %d)", fleet.PagePort)}
 }

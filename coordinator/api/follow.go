@@ -55,7 +55,7 @@ func (o *outbox) put(l Line) bool {
 		return false
 	}
 	if len(o.text) > mostUnsent {
-		l = Line{Exit: new(exitUnreachable), Error: "the output was read too slowly, and is not whole; the verb was interrupted", Do: "redfleet operations says whether anything goes on"}
+		l = Line{Exit: new(exitUnreachable), Error: "the output was read too slowly and is incomplete; the command was interrupted", Do: "check redfleet operations for operations still in progress"}
 	}
 	o.text, o.ended = append(append(o.text, mustJSON(l)...), '\n'), l.Exit != nil
 	select {
@@ -92,7 +92,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, c caller, call C
 		defer cancel()
 		s.pass(w, r, box)
 	}()
-	last := Line{Exit: new(exitOther), Error: "the verb broke off"}
+	last := Line{Exit: new(exitOther), Error: "the command ended unexpectedly"}
 	defer func() { say(last); <-sent }()
 	end := s.o.Run(ctx, call)
 	last = Line{Exit: &end.Exit, Error: end.Error, Do: end.Do}
@@ -161,7 +161,7 @@ func (q *questions) ask(ctx context.Context, token string, say func(Line)) (stri
 
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, c caller) *Problem {
 	key := question{path.Base(r.URL.Path), c.token}
-	none := problemf(http.StatusNotFound, "give the verb again, and answer at the same coordinator within "+answeredIn.String(), "no question of this id waits for this token")
+	none := problemf(http.StatusNotFound, "run the command again, and answer at the same coordinator within "+answeredIn.String(), "no prompt with this ID is pending for this token")
 	if _, waits := s.questions.open.Load(key); !waits {
 		return none
 	}

@@ -30,12 +30,12 @@ func (s *Server) Serve(ctx context.Context, address string) {
 				return address, true
 			case !told:
 				told = true
-				s.o.Log.Infof("the page and the API are at %s and not at %s, since Consul's ACL does not keep strangers from changing the fleet", loopback, address)
+				s.o.Log.Infof("the web UI and API listen on %s instead of %s, because Consul's ACLs allow anonymous changes to the fleet", loopback, address)
 			}
 			return loopback, true
 		}
 	}
-	httpd.Serve(ctx, "the page and the API", s.Handler(), s.o.TLS, where, s.o.Log)
+	httpd.Serve(ctx, "the web UI and API", s.Handler(), s.o.TLS, where, s.o.Log)
 }
 
 // ServeMetrics serves /metrics without authentication until ctx is done.

@@ -22,10 +22,11 @@ func describe(version string, verbs []Verb) ([]byte, error) {
 		return d.operation(id, summary, description, object{typeEvents: object{"schema": d.schema(data)}})
 	}
 	paths := object{
-		"/v1/self":          object{"get": d.operation("self", "Say who the caller is, and what its role allows", "", d.content(Self{}))},
-		"/v1/stream":        object{"get": events("stream", "The fleet, and each change", "Server-sent events named picture; the schema is that of their data.", Picture{})},
-		"/v1/events/stream": object{"get": events("events-stream", "Each event", "Server-sent events named event; Last-Event-ID goes on after one.", fleet.Event{})},
-		answersPath + "{id}": object{"post": with(with(d.operation("answer", "Answer the question of a verb that is followed", "", d.content(struct{}{})),
+		"/v1/self":   object{"get": d.operation("self", "Show the caller's identity and permissions", "", d.content(Self{}))},
+		"/v1/stream": object{"get": events("stream", "Stream the fleet's state and its changes", "Server-sent events named picture. The schema describes their data.", Picture{})},
+		"/v1/events/stream": object{"get": events("events-stream", "Stream events", "Server-sent events named event. Send Last-Event-ID to "+
+			"resume after an event.", fleet.Event{})},
+		answersPath + "{id}": object{"post": with(with(d.operation("answer", "Answer a prompt from a streamed command", "", d.content(struct{}{})),
 			"parameters", []object{{"name": "id", "in": "path", "required": true, "schema": object{"type": "string"}}}),
 			"requestBody", object{"required": true, "content": d.content(Answer{})})},
 	}
@@ -34,8 +35,9 @@ func describe(version string, verbs []Verb) ([]byte, error) {
 	}
 	doc, err := json.MarshalIndent(object{
 		"openapi": "3.1.0",
-		"info":    object{"title": "redfleet", "version": version, "description": "The verbs of the command line, run with the caller's own Consul token. New fields may come."},
-		"paths":   paths, "security": []object{{"token": []string{}}, {}},
+		"info": object{"title": "redfleet", "version": version, "description": "Runs redfleet commands with the caller's Consul token. " +
+			"Later versions may add fields."},
+		"paths": paths, "security": []object{{"token": []string{}}, {}},
 		"components": object{"schemas": d.schemas, "securitySchemes": object{"token": object{"type": "http", "scheme": "bearer", "description": "A Consul token."}}},
 	}, "", "  ")
 	return doc, errors.Join(d.err, err)
@@ -55,7 +57,7 @@ type describer struct {
 func (d *describer) operation(id, summary, description string, content object) object {
 	return object{"operationId": id, "summary": summary, "description": description, "responses": object{
 		"200":     object{"description": "Done.", "content": content},
-		"default": object{"description": "What was found, and what to do.", "content": d.content(Problem{})},
+		"default": object{"description": "The error and a suggested action.", "content": d.content(Problem{})},
 	}}
 }
 
@@ -64,7 +66,7 @@ func (d *describer) verb(v Verb) object {
 	content[typeLines] = object{"schema": d.schema(Line{})}
 	needs := fmt.Sprintf("Needs the role %s in the fleet", v.Needs)
 	if v.OfGroup {
-		needs += ", or in the group that it is about"
+		needs += " or in the target group"
 	}
 	op := d.operation(strings.ReplaceAll(v.Name, " ", "-"), v.Summary, needs+".\n\n"+v.Description, content)
 	query, fields, required := []object{}, object{}, []string{}
@@ -81,7 +83,8 @@ func (d *describer) verb(v Verb) object {
 	if v.Method() == http.MethodGet {
 		return with(op, "parameters", query)
 	}
-	fields["files"] = object{"type": "object", "additionalProperties": object{"type": "string"}, "description": "the text of each file that the call or its spec names, by that name"}
+	fields["files"] = object{"type": "object", "additionalProperties": object{"type": "string"}, "description": "the contents of each file that the request or its spec " +
+		"refers to, keyed by file name"}
 	return with(op, "requestBody", object{"content": object{typeJSON: object{"schema": object{"type": "object", "properties": fields, "required": required, "additionalProperties": false}}}})
 }
 

@@ -114,6 +114,6 @@ func (r room) enter(ctx context.Context, what string) (leave func(), _ *Problem)
 	case r <- struct{}{}:
 		return sync.OnceFunc(func() { <-r }), nil
 	case <-ctx.Done():
-		return nil, problemf(http.StatusTooManyRequests, "try again in a moment, or ask another coordinator", "this coordinator has %d %s at once, and takes no more", cap(r), what)
+		return nil, problemf(http.StatusTooManyRequests, "try again shortly, or use another coordinator", "this coordinator has reached its limit of %d concurrent %s", cap(r), what)
 	}
 }

@@ -119,9 +119,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, routes map[string
 		return notFound(path, routes)
 	case r.Method != to.method:
 		w.Header().Set("Allow", to.method)
-		return problemf(http.StatusMethodNotAllowed, "send it as a "+to.method, "%s takes no %s", path, r.Method)
+		return problemf(http.StatusMethodNotAllowed, "use "+to.method, "%s does not support %s", path, r.Method)
 	case s.foreign.Check(r) != nil:
-		return problemf(http.StatusForbidden, "use the coordinator's own page", "the call comes from a page of another site")
+		return problemf(http.StatusForbidden, "use the coordinator's own web UI", "cross-origin requests are not allowed")
 	}
 	c, p := s.caller(r)
 	if p != nil {
@@ -135,17 +135,17 @@ func notFound(path string, routes map[string]route) *Problem {
 	for known := range routes {
 		paths = append(paths, known)
 	}
-	do := "GET /v1/openapi.json lists what there is"
+	do := "GET /v1/openapi.json lists the endpoints"
 	if near, ok := fleet.Nearest(path, paths); ok {
 		do = "did you mean " + near + "? " + do
 	}
-	return problemf(http.StatusNotFound, do, "there is no %s", path)
+	return problemf(http.StatusNotFound, do, "unknown endpoint %s", path)
 }
 
 func (s *Server) describe(w http.ResponseWriter) *Problem {
 	doc, err := s.openAPI()
 	if err != nil {
-		return problemf(http.StatusInternalServerError, "report this", "describing the API: %v", err)
+		return problemf(http.StatusInternalServerError, "report this as a bug", "describing the API: %v", err)
 	}
 	send(w, http.StatusOK, typeJSON, doc)
 	return nil

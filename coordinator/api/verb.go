@@ -108,7 +108,7 @@ func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
 		return g, nil
 	}
 	if len(g.Values) > 0 {
-		return g, problemf(http.StatusBadRequest, "send the parameters as one JSON object", "a POST takes no query")
+		return g, problemf(http.StatusBadRequest, "send the parameters as one JSON object", "POST requests do not accept query parameters")
 	}
 	var fields map[string]json.RawMessage
 	if p := readBody(w, r, &fields); p != nil {
@@ -122,7 +122,7 @@ func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
 			g.Values[name], err = valuesOf(raw)
 		}
 		if err != nil {
-			return g, problemf(http.StatusBadRequest, `a parameter is a text, a number, true, false or a list of them; "files" has a text for each name`, "%q cannot be read", name)
+			return g, problemf(http.StatusBadRequest, `a parameter must be a string, number, boolean or a list of these; "files" maps names to strings`, "invalid value for %q", name)
 		}
 	}
 	return g, nil
@@ -132,27 +132,27 @@ func givenIn(w http.ResponseWriter, r *http.Request) (Given, *Problem) {
 // preflight.
 func readBody(w http.ResponseWriter, r *http.Request, into any) *Problem {
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != typeJSON {
-		return problemf(http.StatusUnsupportedMediaType, "send it with Content-Type: "+typeJSON, "the body is not said to be JSON")
+		return problemf(http.StatusUnsupportedMediaType, "send it with Content-Type: "+typeJSON, "the request's content type is not JSON")
 	}
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(slowest))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, largestCall))
 	if large := new(http.MaxBytesError); errors.As(err, &large) {
-		return problemf(http.StatusRequestEntityTooLarge, "give so large a file to the command line, straight to Consul", "the call has more than %d MiB", largestCall>>20)
+		return problemf(http.StatusRequestEntityTooLarge, "for files this large, use the command line with direct access to Consul", "the request exceeds %d MiB", largestCall>>20)
 	}
 	if err != nil {
-		return problemf(http.StatusBadRequest, "send it again", "the call did not come whole within %s", slowest)
+		return problemf(http.StatusBadRequest, "retry the request", "the request body was not fully received within %s", slowest)
 	}
 	_ = control.SetReadDeadline(time.Time{}) // the deadline would cancel the command
 	body, err = textfile.Text(body)
 	if textfile.CountJSONValues(body) > maxValues {
-		return problemf(http.StatusRequestEntityTooLarge, "split it into several calls", "the call has more than %d JSON values", maxValues)
+		return problemf(http.StatusRequestEntityTooLarge, "split it into several requests", "the request has more than %d JSON values", maxValues)
 	}
 	if err == nil && len(bytes.TrimSpace(body)) > 0 {
 		err = json.Unmarshal(body, into)
 	}
 	if err != nil {
-		return problemf(http.StatusBadRequest, `send one JSON object, as in {"group": "sessions"}`, "the body cannot be read: %v", err)
+		return problemf(http.StatusBadRequest, `send one JSON object, as in {"group": "sessions"}`, "invalid request body: %v", err)
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func valuesOf(raw json.RawMessage) (values []string, _ error) {
 // words converts g to command-line arguments in which no value can be parsed as a flag.
 func (v Verb) words(g Given) ([]string, *Problem) {
 	if g.parameterBytes() > maxParameterBytes {
-		return nil, problemf(http.StatusRequestEntityTooLarge, `send the text of a file in "files", or split the call`, "the parameters have more than %d KiB", maxParameterBytes>>10)
+		return nil, problemf(http.StatusRequestEntityTooLarge, `send file contents in "files", or split the request`, "the parameters exceed %d KiB", maxParameterBytes>>10)
 	}
 	words := strings.Fields(v.Name)
 	for _, name := range slices.Sorted(maps.Keys(g.Values)) {
@@ -190,7 +190,7 @@ func (v Verb) words(g Given) ([]string, *Problem) {
 		case !known:
 			return nil, v.unknown(name)
 		case len(values) > 1 && !p.List:
-			return nil, problemf(http.StatusBadRequest, "give it once", "%q has %d values", name, len(values))
+			return nil, problemf(http.StatusBadRequest, "specify it once", "%q has %d values", name, len(values))
 		case !p.Arg:
 			for _, value := range values {
 				if p.Type == "boolean" {
@@ -208,7 +208,7 @@ func (v Verb) words(g Given) ([]string, *Problem) {
 		case len(values) == 0:
 			before = p.Name
 		case before != "":
-			return nil, problemf(http.StatusBadRequest, fmt.Sprintf("give %q too", before), "%q comes after %q, which is missing", p.Name, before)
+			return nil, problemf(http.StatusBadRequest, fmt.Sprintf("also specify %q", before), "%q requires %q, which is missing", p.Name, before)
 		default:
 			words = append(words, values...)
 		}
@@ -221,9 +221,9 @@ func (v Verb) unknown(name string) *Problem {
 	for _, p := range v.Params {
 		names = append(names, p.Name)
 	}
-	do := "it takes " + strings.Join(names, ", ")
+	do := "valid parameters: " + strings.Join(names, ", ")
 	if near, ok := fleet.Nearest(name, names); ok {
 		do = fmt.Sprintf("did you mean %q? %s", near, do)
 	}
-	return problemf(http.StatusBadRequest, do, "%s takes no %q through the API", v.Name, name)
+	return problemf(http.StatusBadRequest, do, "%s does not accept %q through the API", v.Name, name)
 }

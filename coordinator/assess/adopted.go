@@ -76,12 +76,12 @@ func (v *view) joining() bool {
 // adopting returns the state of a group whose adoption was requested but has not started.
 func (v *view) adopting(marks fleet.Adoption) (fleet.GroupState, string) {
 	if _, ok := adopt.Still(v.w, v.g, marks); ok {
-		return fleet.GroupForming, "it is about to be adopted as it runs."
+		return fleet.GroupForming, "adoption of the running instances is about to start."
 	}
 	f := adopt.Again(v.w, v.g, marks)
 	if len(f.Refused) == 0 {
-		return fleet.GroupForming, fmt.Sprintf("it is not adopted, since %s run now and %d were shown when it was asked for; nothing was changed.",
+		return fleet.GroupForming, fmt.Sprintf("adoption is blocked: found %s running, but %d were listed when it was requested; nothing was changed.",
 			health.Count(len(f.Instances), "instance"), len(marks.Instances)+len(marks.Shared.Watching()))
 	}
-	return fleet.GroupForming, "it is not adopted while it is not as it was shown: " + strings.Join(f.Refused, "; ") + "."
+	return fleet.GroupForming, "adoption is blocked because the deployment has changed since it was requested: " + strings.Join(f.Refused, "; ") + "."
 }

@@ -13,7 +13,7 @@ func valuesOf(drift []fleet.Drifted) string {
 	for _, d := range drift {
 		words = append(words, fmt.Sprintf("%s is %q, not %q", d.Name, d.Is, d.Want))
 		if d.Left != "" {
-			words = append(words, "it is left: "+d.Left)
+			words = append(words, "not reverted: "+d.Left)
 		}
 	}
 	if len(words) == 0 {

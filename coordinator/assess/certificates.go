@@ -40,19 +40,19 @@ func (v *view) withCertificates(checks []health.Check) []health.Check {
 
 func (v *view) checkCertificates(f *health.Finding) {
 	showing := v.showing()
-	f.Want, f.Seen = "on each instance one that the group takes", "the group's on "+health.Count(len(showing), "instance")
+	f.Want, f.Seen = "every instance has a certificate that the group accepts", "valid on "+health.Count(len(showing), "instance")
 	for _, m := range showing {
 		switch c, of := m.inst.Certificate, fmt.Sprintf("the certificate of %s on %s ", m.id, m.node); {
 		case c.Refused != "":
 			f.Bad = append(f.Bad, of+c.Refused)
 		case v.w.Now.After(c.Ends):
-			f.Bad = append(f.Bad, of+"has ended, at "+c.Ends.UTC().Format(time.DateTime)+" UTC; start the agent there, which renews it")
+			f.Bad = append(f.Bad, of+"expired at "+c.Ends.UTC().Format(time.DateTime)+" UTC; start the agent on that node to renew it")
 		case c.Problem != "":
-			f.Bad = append(f.Bad, of+"is not renewed: "+c.Problem)
+			f.Bad = append(f.Bad, of+"cannot be renewed: "+c.Problem)
 		}
 	}
 	if ends := v.rec.Certified.Ends; v.w.Now.After(ends) {
-		f.Bad = append(f.Bad, "the fleet's CA or the group's issuer has ended, at "+ends.UTC().Format(time.DateTime)+" UTC; see: redfleet tls --help")
+		f.Bad = append(f.Bad, "the fleet CA or the group's issuer expired at "+ends.UTC().Format(time.DateTime)+" UTC; see: redfleet tls --help")
 	}
 }
 

@@ -118,9 +118,9 @@ func (v *view) lookedAtNothing(needs fleet.Kind, f *finding) {
 	switch {
 	case len(f.bad) > 0:
 	case needs == fleet.KindRedis && len(live(v.servers)) == 0:
-		f.fail("no server runs")
+		f.fail("no server is running")
 	case needs == fleet.KindSentinel && len(live(v.sentinels)) == 0:
-		f.fail("no sentinel runs")
+		f.fail("no sentinel is running")
 	}
 }
 
@@ -140,7 +140,7 @@ func (f *finding) rest(members ...*member) {
 	for _, m := range members {
 		if m.found && m.rec.Problem == "" {
 			f.oldest = max(f.oldest, f.now.Sub(m.at))
-			if was := fmt.Sprintf("%s as it was %s ago", m.node, span(f.now.Sub(m.at))); !m.heard() && !slices.Contains(f.past, was) {
+			if was := fmt.Sprintf("%s last reported %s ago", m.node, span(f.now.Sub(m.at))); !m.heard() && !slices.Contains(f.past, was) {
 				f.past = append(f.past, was)
 			}
 		}

@@ -11,11 +11,11 @@ import (
 // checkSpread checks that the master and its promotable, in-sync replicas span several zones if the
 // group's nodes do. A failover can undo the spread that the spec intended.
 func (v *view) checkSpread(f *finding) {
-	f.want = "copies that can go on in more than one zone, where the nodes are"
+	f.want = "usable copies in more than one zone, if the nodes span zones"
 	all := v.zonesOf(v.servers)
 	switch {
 	case len(all) < 2:
-		f.seen = "the nodes name no two zones"
+		f.seen = "the nodes do not span zones"
 		return
 	case v.master == nil:
 		f.fail("no server is master")
@@ -29,7 +29,7 @@ func (v *view) checkSpread(f *finding) {
 		return
 	}
 	elsewhere := filter(v.servers, func(m *member) bool { return !slices.Contains(zones, m.rec.Report.Zone) })
-	f.fail(fmt.Sprintf("every copy that can go on is in zone %s (%s), whose loss would take them all; look at %s",
+	f.fail(fmt.Sprintf("all usable copies are in zone %s (%s) and would be lost with it; check %s",
 		health.List(zones), health.List(nodesOf(copies)), health.List(nodesOf(elsewhere))))
 }
 

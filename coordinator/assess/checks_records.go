@@ -12,10 +12,10 @@ import (
 // checkReports checks that every node is reporting, belongs to this fleet and is not ahead of
 // Consul's records.
 func (v *view) checkReports(f *finding) {
-	f.want = "a live report of this fleet from each of " + strings.Join(v.nodes(), ", ")
+	f.want = "a live report for this fleet from each of " + strings.Join(v.nodes(), ", ")
 	f.seen = health.Count(len(v.nodes()), "node") + " reporting"
 	if v.rec != nil && v.w.Control == nil {
-		f.fail("Consul has no control record of the fleet")
+		f.fail("Consul has no control record for the fleet")
 	}
 	for _, node := range v.nodes() {
 		here := v.on(node)
@@ -26,7 +26,7 @@ func (v *view) checkReports(f *finding) {
 		}
 		for _, m := range here {
 			if m.inst != nil && v.rec != nil && m.inst.GroupID != "" && m.inst.GroupID != v.rec.ID {
-				f.fail(fmt.Sprintf("%s: %s carries the identity of group %s, Consul's record has %s",
+				f.fail(fmt.Sprintf("%s: %s has group ID %s, but Consul's record has %s",
 					node, m.id, m.inst.GroupID, v.rec.ID))
 			}
 		}
@@ -43,15 +43,15 @@ func (v *view) reportTrouble(m *member) string {
 	case m.rec.Problem != "":
 		return "its report cannot be read: " + m.rec.Problem
 	case !m.rec.Alive:
-		return "its agent is gone, the last report is " + ago(age)
+		return "its agent is offline; the last report is " + ago(age)
 	case m.silence != "":
-		return m.agentGone() + ", the last report is " + ago(age)
+		return m.agentGone() + "; the last report is " + ago(age)
 	case r.Problem != "":
 		return r.Problem
 	case age > fleet.OldestReport:
-		return "its agent is connected, but its report is " + ago(age) + ": look at the agent, or at the clocks"
+		return "its agent is connected, but its report is " + ago(age) + "; check the agent and the clocks"
 	case -age > fleet.ClockAhead:
-		return "its clock is " + span(-age) + " ahead of this machine's"
+		return "its clock is " + span(-age) + " ahead of this host's"
 	}
 	return v.fleetTrouble(r)
 }
@@ -62,12 +62,11 @@ func (v *view) fleetTrouble(r fleet.Report) string {
 	case control == nil:
 		return ""
 	case r.FleetID == "" && v.rec != nil:
-		return "it has not taken a goal of this fleet yet"
+		return "its agent has not accepted a goal from this fleet yet"
 	case r.FleetID != "" && r.FleetID != control.FleetID:
-		return fmt.Sprintf("it belongs to fleet %s, Consul's records to fleet %s", r.FleetID, control.FleetID)
+		return fmt.Sprintf("it belongs to fleet %s, but Consul's records belong to fleet %s", r.FleetID, control.FleetID)
 	case r.Epoch > control.Committed:
-		return fmt.Sprintf("it has followed goals up to epoch %d, Consul's records end at %d: "+
-			"Consul was restored from an older snapshot", r.Epoch, control.Committed)
+		return fmt.Sprintf("its goal is at epoch %d, but Consul's records end at epoch %d: Consul was restored from an older snapshot", r.Epoch, control.Committed)
 	}
 	return ""
 }
@@ -75,21 +74,21 @@ func (v *view) fleetTrouble(r fleet.Report) string {
 // checkInstances checks that every server and sentinel is running.
 func (v *view) checkInstances(f *finding) {
 	all := slices.Concat(v.servers, v.sentinels)
-	f.want = "each server and sentinel running"
+	f.want = "every server and sentinel is running"
 	f.seen = fmt.Sprintf("%s running", health.Count(len(all), "instance"))
 	for _, m := range all {
 		f.rest(m)
 		switch {
 		case v.lostWhole(m):
 			if here := v.on(m.node); m == here[0] {
-				f.fail(fmt.Sprintf("%s with its %d instances %s", m.node, len(here), m.whyDown()))
+				f.fail(fmt.Sprintf("%s (%d instances) %s", m.node, len(here), m.whyDown()))
 			}
 		case !m.up:
 			f.fail(fmt.Sprintf("%s on %s %s", m.id, m.node, m.whyDown()))
 		case m.inst.Unit.Stopping:
-			f.fail(fmt.Sprintf("%s on %s was told to stop and has not ended%s", m.id, m.node, because(m.whyNotEnded())))
+			f.fail(fmt.Sprintf("%s on %s is stopping but has not exited%s", m.id, m.node, because(m.whyNotEnded())))
 		case m.inst.Reason != "":
-			f.fail(fmt.Sprintf("%s on %s runs, but its agent leaves it alone%s", m.id, m.node, because(m.inst.Reason)))
+			f.fail(fmt.Sprintf("%s on %s is running, but its agent is not managing it%s", m.id, m.node, because(m.inst.Reason)))
 		}
 	}
 }
@@ -100,9 +99,9 @@ func (m *member) whyNotEnded() string {
 	r := m.inst.Redis
 	switch {
 	case r != nil && r.AOFError:
-		return "it refuses to, since it cannot write its data: " + lookAtDisk
+		return "it cannot save its data: " + lookAtDisk
 	case r != nil && r.SaveError:
-		return "it refuses to, since it cannot write its data: " + lookAtSave
+		return "it cannot save its data: " + lookAtSave
 	}
 	return ""
 }
@@ -111,13 +110,13 @@ func (m *member) whyNotEnded() string {
 func (m *member) whyDown() string {
 	switch {
 	case m.unknown && m.rec.Alive:
-		return "is not known to run (" + m.gone + ")"
+		return "is in an unknown state (" + m.gone + ")"
 	case m.gone != "":
-		return "is gone (" + m.gone + ")"
+		return "is considered down (" + m.gone + ")"
 	case m.inst == nil:
-		return "is not reported"
+		return "is missing from its agent's report"
 	case m.inst.State == fleet.Running:
-		return "runs but does not answer" + because(m.inst.Reason)
+		return "is running but not responding" + because(m.inst.Reason)
 	}
 	return "is " + string(m.inst.State) + because(m.inst.Reason)
 }
@@ -134,9 +133,9 @@ var roleTags = [...]string{"master", "replica", "sentinel"}
 
 // checkServices checks that the Consul catalog matches the instances.
 func (v *view) checkServices(f *finding) {
-	f.want = "each instance registered once as " + v.g.Service + " with its role as tag, checks passing"
+	f.want = "every instance is registered once as " + v.g.Service + ", with its role as a tag and passing health checks"
 	all := slices.Concat(v.servers, v.sentinels)
-	f.seen = health.Count(len(all), "entry") + " right"
+	f.seen = health.Count(len(all), "entry") + " correct"
 	f.rest(all...)
 	entries := slices.DeleteFunc(slices.Clone(v.w.Services), func(e fleet.ServiceEntry) bool { return e.Service != v.g.Service })
 	for _, m := range all {
@@ -145,16 +144,16 @@ func (v *view) checkServices(f *finding) {
 		if m.up {
 			checkEntry(f, m, v.roleTag(m), own)
 		} else if slices.ContainsFunc(own, func(e fleet.ServiceEntry) bool { return e.Passing }) {
-			f.fail(string(m.id), "on", m.node, "is not running, yet its check passes")
+			f.fail(string(m.id), "on", m.node, "is not running, but its Consul health check passes")
 		} else if m.unknown && len(own) > 0 {
-			f.fail(string(m.id), "on", m.node, "is critical")
+			f.fail(string(m.id), "on", m.node, "is critical in Consul")
 		}
 	}
 	for _, e := range entries {
 		// A failing entry receives no clients, and remains for days if its node left without
 		// deregistering.
 		if e.Passing {
-			f.fail(fmt.Sprintf("%s at %s is no instance of the group", e.ID, e.Addr))
+			f.fail(fmt.Sprintf("Consul service %s at %s does not belong to the group", e.ID, e.Addr))
 		}
 	}
 }
@@ -183,10 +182,10 @@ func checkEntry(f *finding, m *member, want string, own []fleet.ServiceEntry) {
 	label := string(m.id) + " on " + m.node
 	switch {
 	case len(own) == 0:
-		f.fail(label, "is not registered")
+		f.fail(label, "is not registered in Consul")
 		return
 	case len(own) > 1:
-		f.fail(label, "is registered", fmt.Sprint(len(own)), "times")
+		f.fail(label, "is registered in Consul", fmt.Sprint(len(own)), "times")
 		return
 	}
 	var tags []string
@@ -199,13 +198,13 @@ func checkEntry(f *finding, m *member, want string, own []fleet.ServiceEntry) {
 		f.fail(label, "is tagged", orNothing(strings.Join(tags, " and "))+",", "not", want)
 	}
 	if !own[0].Passing {
-		f.fail(label, "is critical")
+		f.fail(label, "is critical in Consul")
 	}
 }
 
 func orNothing(s string) string {
 	if s == "" {
-		return "without a role"
+		return "with no role"
 	}
 	return s
 }

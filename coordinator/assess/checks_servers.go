@@ -17,13 +17,13 @@ const MaxLag = 16 << 20
 // checkRoles checks that there is one master and that all other servers replicate from its
 // announced address (hazard S11).
 func (v *view) checkRoles(f *finding) {
-	f.want = "one master, every other server its replica"
+	f.want = "one master, with all other servers as its replicas"
 	f.rest(live(v.servers)...)
 	switch {
 	case len(v.claims) == 0:
 		f.fail("no server is master")
 	case len(v.claims) > 1:
-		f.fail(cmp.Or(v.outdatedRole(), v.twoMasters(), health.List(nodesOf(v.claims))+" each say they are master"))
+		f.fail(cmp.Or(v.outdatedRole(), v.twoMasters(), health.List(nodesOf(v.claims))+" each claim to be master"))
 	}
 	if v.master == nil {
 		return
@@ -32,7 +32,7 @@ func (v *view) checkRoles(f *finding) {
 	for _, m := range live(v.servers) {
 		r := m.inst.Redis
 		if r.Role == fleet.RoleReplica && r.Master != v.master.addr {
-			f.fail(fmt.Sprintf("%s follows %s, not %s (%s)", m.node,
+			f.fail(fmt.Sprintf("%s replicates from %s instead of %s (%s)", m.node,
 				health.NameAt(v.now.Servers, r.Master), v.master.node, v.master.addr))
 		}
 	}
@@ -46,16 +46,16 @@ func (v *view) liveReplicas() []*member {
 // a full sync, the link is up before streaming starts (see agent/observe).
 func (v *view) checkLinks(f *finding) {
 	replicas := v.liveReplicas()
-	f.want = "each replica's link up and the replica online at its master"
+	f.want = "every replica's link is up, and the master lists the replica as online"
 	f.seen = health.Count(len(replicas), "link") + " up"
 	f.rest(live(v.servers)...)
 	for _, m := range replicas {
 		switch {
 		case m.inst.Redis.Link != "up":
-			f.fail(m.node+"'s link to", health.NameAt(v.now.Servers, m.inst.Redis.Master), "is down")
+			f.fail(m.node+"'s replication link to", health.NameAt(v.now.Servers, m.inst.Redis.Master), "is down")
 		case v.master != nil && m.inst.Redis.Master == v.master.addr &&
 			!slices.Contains(v.master.inst.Redis.Replicas, m.addr):
-			f.fail(v.master.node, "does not list", m.node, "("+m.addr.String()+") as online, or does not send it yet what is written")
+			f.fail(v.master.node, "does not list replica", m.node, "("+m.addr.String()+") as online, or is not streaming writes to it yet")
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (v *view) checkOffsets(f *finding) {
 	f.want = "no replica more than 16 MiB behind"
 	var most int64
 	if v.master == nil {
-		f.fail("no master tells")
+		f.fail("no master to measure the lag against")
 		return
 	}
 	f.rest(v.master)
@@ -82,7 +82,8 @@ func (v *view) checkOffsets(f *finding) {
 	}
 	for _, m := range v.liveReplicas() {
 		if m.inst.Redis.LacksKeys && m.inst.Redis.Master == v.master.addr {
-			f.fail(fmt.Sprintf("%s is in step with %s and lacks most of its keys: somebody removed them there; to have it synced anew: REPLICAOF NO ONE there, then REPLICAOF %s %d",
+			f.fail(fmt.Sprintf("%s is in sync with %s but is missing most keys, which were deleted on the replica; to force a full "+
+				"sync, send it REPLICAOF NO ONE, then REPLICAOF %s %d",
 				m.node, v.master.node, v.master.addr.Host, v.master.addr.Port))
 		}
 	}
@@ -108,7 +109,7 @@ func bytesText(n int64) string {
 
 // checkLineage checks that all servers share a replication ID.
 func (v *view) checkLineage(f *finding) {
-	f.want = "one replication id"
+	f.want = "all servers have the same replication ID"
 	byID := map[string][]string{}
 	for _, m := range live(v.servers) {
 		f.rest(m)
@@ -116,26 +117,26 @@ func (v *view) checkLineage(f *finding) {
 		byID[id] = append(byID[id], m.node)
 	}
 	if len(byID) == 1 {
-		f.seen = "replid " + sortedKeys(byID)[0]
+		f.seen = "replication ID " + sortedKeys(byID)[0]
 		return
 	}
 	for _, id := range sortedKeys(byID) {
-		f.fail("replid", id, "on", health.List(byID[id]))
+		f.fail("replication ID", id, "is on", health.List(byID[id]))
 	}
 }
 
 // checkConfigRewrite checks that CONFIG REWRITE works. Without it, a restart undoes a failover
 // (hazard S15).
 func (v *view) checkConfigRewrite(f *finding) {
-	f.want = "CONFIG REWRITE answers OK on each server"
+	f.want = "CONFIG REWRITE succeeds on every server"
 	f.seen = "OK on " + health.Count(len(live(v.servers)), "server")
 	for _, m := range live(v.servers) {
 		f.rest(m)
 		if under := m.inst.Under; under != "" {
-			f.seen += "; not tried on " + m.node + ", which was adopted and has not moved"
+			f.seen += "; not tested on " + m.node + ", which still runs under its pre-adoption unit"
 		}
 		if reply := m.inst.Redis.RewriteError; reply != "" {
-			f.fail(m.node, "answers", reply)
+			f.fail("CONFIG REWRITE failed on", m.node+":", reply)
 		}
 	}
 }
@@ -153,14 +154,14 @@ func (v *view) checkCredentials(f *finding) {
 	for _, m := range all {
 		f.rest(m)
 		if m.inst.SecretVersion < version && v.w.Rotates(v.g.Name) { // m still shares a password with its peers, and the rotation waits for it
-			f.seen = fmt.Sprintf("a rotation brings version %d to %s", version, health.Count(len(all), "instance"))
+			f.seen = fmt.Sprintf("rotating to version %d on %s", version, health.Count(len(all), "instance"))
 			continue
 		}
 		for _, wrong := range m.wrongCredentials() {
-			f.fail(wrong, "of", string(m.id), "on", m.node, "is not the group's")
+			f.fail(wrong, "of", string(m.id), "on", m.node, "does not match the group's password")
 		}
 		if m.inst.SecretVersion != version {
-			f.fail(fmt.Sprintf("%s on %s has version %d", m.id, m.node, m.inst.SecretVersion))
+			f.fail(fmt.Sprintf("%s on %s has credentials version %d", m.id, m.node, m.inst.SecretVersion))
 		}
 	}
 }
@@ -185,7 +186,7 @@ func (m *member) wrongCredentials() []string {
 // checkPeerAuth checks that all servers accept each other's masterauth, so that replication resumes
 // after any failover (hazard S9).
 func (v *view) checkPeerAuth(f *finding) {
-	f.want = "each server answers each other one's masterauth"
+	f.want = "all servers accept each other's masterauth"
 	pairs := 0
 	for _, from := range live(v.servers) {
 		f.rest(from)
@@ -197,23 +198,23 @@ func (v *view) checkPeerAuth(f *finding) {
 			i := slices.IndexFunc(from.inst.Redis.Peers, func(p fleet.PeerProbe) bool { return p.Addr == to.addr })
 			switch {
 			case i < 0:
-				f.fail(from.node, "has not tried", to.node)
+				f.fail(from.node, "has not yet checked its connection to", to.node)
 			case from.inst.Redis.Peers[i].Error != "":
-				f.fail(from.node, "at", to.node+":", from.inst.Redis.Peers[i].Error)
+				f.fail(from.node, "cannot log in to", to.node+":", from.inst.Redis.Peers[i].Error)
 			}
 		}
 	}
-	f.seen = health.Count(pairs, "pair") + " answered"
+	f.seen = health.Count(pairs, "pair") + " authenticated"
 }
 
 func (v *view) checkReadOnly(f *finding) {
 	replicas := v.liveReplicas()
-	f.want = "replica-read-only on each replica"
+	f.want = "replica-read-only is set on every replica"
 	f.seen = health.Count(len(replicas), "replica") + " read-only"
 	for _, m := range replicas {
 		f.rest(m)
 		if !m.inst.Redis.ReadOnly {
-			f.fail(m.node, "takes writes")
+			f.fail(m.node, "is a replica and accepts writes")
 		}
 	}
 }
@@ -221,33 +222,33 @@ func (v *view) checkReadOnly(f *finding) {
 // checkWritePath checks that a test write reached every replica and that the replicas refuse
 // writes. After bootstrap, it uses the recorded result.
 func (v *view) checkWritePath(f *finding) {
-	f.want = "a write on the master seen on each replica, a write on a replica refused"
+	f.want = "a test write reaches every replica, and replicas refuse writes"
 	switch {
 	case v.rec == nil:
 		f.fail("the group has not been formed")
 		return
 	case v.rec.WriteProved:
-		f.seen = "proved when the group formed"
+		f.seen = "verified when the group formed"
 		return
 	case v.rec.Adopted != nil:
-		f.seen = "not tried: the group served already when it was adopted; links and offsets tell"
+		f.seen = "not tested: the group was already serving when adopted; see links and offsets"
 		return
 	case v.site != nil && v.rec.Probe == "":
-		f.seen = "not tried: the group began as a standby; links and offsets tell"
+		f.seen = "not tested: the group was created as a standby; see links and offsets"
 		return
 	case v.rec.Probe == "":
-		f.fail("never proved")
+		f.fail("the write path was never verified")
 		return
 	}
-	f.seen = "the probe is on " + health.Count(len(live(v.servers)), "server")
+	f.seen = "the test write reached " + health.Count(len(live(v.servers)), "server")
 	for _, m := range live(v.servers) {
 		f.rest(m)
 		r := m.inst.Redis
 		if r.ProbeSeen != v.rec.Probe {
-			f.fail("the probe is not seen on", m.node)
+			f.fail("the test write has not reached", m.node)
 		}
 		if r.Role == fleet.RoleReplica && !r.WriteRefused {
-			f.fail("no write was refused on", m.node)
+			f.fail("a test write has not been refused by replica", m.node)
 		}
 	}
 }
@@ -255,25 +256,25 @@ func (v *view) checkWritePath(f *finding) {
 // checkDrift checks that the instances run with the desired settings. Agents compare only with
 // their current goal, so undelivered changes are detected separately.
 func (v *view) checkDrift(f *finding) {
-	f.want = "servers and sentinels run with the settings that were rendered"
+	f.want = "servers and sentinels run with the configured settings"
 	f.seen = "none"
 	late := v.late()
 	switch len(late) {
 	case 0:
 	case 1:
-		f.fail(late[0].node, "does not have the settings of the last apply yet")
+		f.fail(late[0].node, "has not received the latest settings yet")
 	default:
-		f.fail(health.List(nodesOf(late)), "do not have the settings of the last apply yet")
+		f.fail(health.List(nodesOf(late)), "have not received the latest settings yet")
 	}
 	for _, m := range live(v.servers) {
 		f.rest(m)
 		if m.inst.Under != "" {
-			f.seen += "; not compared on " + m.node + ", which was adopted and has not moved"
+			f.seen += "; not compared on " + m.node + ", which still runs under its pre-adoption unit"
 		} else if installed := v.engineOn(m.node); installed != "" && m.inst.Redis.Version != "" && installed != m.inst.Redis.Version {
-			f.seen += fmt.Sprintf("; not compared on %s, which runs %s until its next start, and has %s installed", m.node, m.inst.Redis.Version, installed)
+			f.seen += fmt.Sprintf("; not compared on %s, which runs %s until its next restart but has %s installed", m.node, m.inst.Redis.Version, installed)
 		}
 		if drift := m.inst.Redis.Drift; len(drift) > 0 && !slices.Contains(late, m) {
-			f.fail(m.node, "differs in", strings.Join(drift, ", "), "from its settings"+valuesOf(m.inst.ByHand))
+			f.fail(m.node, "has configuration drift in", strings.Join(drift, ", ")+valuesOf(m.inst.ByHand))
 		}
 	}
 	v.sentinelDrift(f)
@@ -285,7 +286,7 @@ func (v *view) checkDrift(f *finding) {
 // intentional.
 func (v *view) sentinelDrift(f *finding) {
 	if late := v.lateSentinels(); len(late) > 0 {
-		f.fail("the settings of the last apply have not come to the sentinel on", health.List(nodesOf(late)), "yet")
+		f.fail("the latest settings have not reached the sentinel on", health.List(nodesOf(late)), "yet")
 		return
 	}
 	drifts := map[string][]string{}
@@ -298,9 +299,9 @@ func (v *view) sentinelDrift(f *finding) {
 		switch {
 		case drift == "":
 		case len(drifts) == 1:
-			f.seen += "; all sentinels have other values than the spec, which says " + drift
+			f.seen += "; all sentinels differ from the spec, which sets " + drift
 		default:
-			f.fail("not all sentinels have the same values; by the spec:", "SENTINEL SET", v.g.Sentinel.MasterName, drift, "on", health.List(drifts[drift]))
+			f.fail("the sentinels' settings differ; to match the spec, run", "SENTINEL SET", v.g.Sentinel.MasterName, drift, "on", health.List(drifts[drift]))
 		}
 	}
 }

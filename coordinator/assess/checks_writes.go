@@ -11,15 +11,15 @@ import (
 // checkWritable checks that the master accepts writes. They can be blocked by ACLs, maxmemory, disk
 // errors, too few replicas (spec key durability, hazard D4) or, for new clients, maxclients.
 func (v *view) checkWritable(f *finding) {
-	f.want = "the master takes writes"
+	f.want = "the master accepts writes"
 	if v.master == nil {
 		f.fail("no server is master")
 		return
 	}
 	f.rest(v.master)
-	f.seen = v.master.node + " takes them without a replica's answer"
+	f.seen = v.master.node + " accepts writes and requires no replica"
 	if r := v.master.inst.Redis; r.MinReplicas > 0 {
-		f.seen = fmt.Sprintf("%s has the answers of %s, %d needed", v.master.node, health.Count(r.GoodReplicas, "replica"), r.MinReplicas)
+		f.seen = fmt.Sprintf("%s has %s responding, %d needed", v.master.node, health.Count(r.GoodReplicas, "replica"), r.MinReplicas)
 	}
 	if refusal := v.refusal(); refusal != "" {
 		f.fail(refusal)
@@ -33,7 +33,7 @@ func (v *view) refusal() string {
 	r := v.master.inst.Redis
 	switch {
 	case r.Barred != "":
-		return fmt.Sprintf("%s refuses writes (NOPERM): its ACL leaves clients only %s; to let them write again, there: ACL SETUSER default allkeys +@all",
+		return fmt.Sprintf("%s refuses writes (NOPERM): its ACL limits clients to %s; to allow writes again, send it ACL SETUSER default allkeys +@all",
 			v.master.node, r.Barred)
 	case r.Full != nil:
 		return v.master.node + " refuses writes (OOM): " + noMemory(*r.Full)
@@ -44,7 +44,8 @@ func (v *view) refusal() string {
 	case r.GoodReplicas < r.MinReplicas:
 		return v.noReplicas()
 	case r.NoClients:
-		return v.master.node + " refuses writes of new clients (max number of clients reached): end clients that are not needed, or raise maxclients in the spec"
+		return v.master.node + " refuses writes from new clients (max number of clients reached): close unneeded connections, or raise " +
+			"maxclients in the spec"
 	}
 	return ""
 }
@@ -54,17 +55,17 @@ func noMemory(m fleet.FullMemory) string {
 	text := "its memory is full (maxmemory " + bytesText(m.Limit) + ")"
 	switch {
 	case m.Policy == "noeviction":
-		text += " and maxmemory-policy noeviction removes no key"
+		text += " and maxmemory-policy is noeviction"
 	case strings.HasPrefix(m.Policy, "volatile-"):
-		text += " and no key with an expiry is left, which " + m.Policy + " could remove"
+		text += " and no keys with an expiry are left for " + m.Policy + " to evict"
 	default:
-		text += " and no key is left to remove"
+		text += " and no keys are left to evict"
 	}
 	if m.Backlog > m.Limit/2 {
-		return fmt.Sprintf("%s; %s of it are replication backlog: on each server CONFIG SET repl-backlog-size %d, then CONFIG REWRITE",
+		return fmt.Sprintf("%s; the replication backlog uses %s: on each server, run CONFIG SET repl-backlog-size %d, then CONFIG REWRITE",
 			text, bytesText(m.Backlog), max(m.Limit/16, 1<<20))
 	}
-	return text + "; raise maxmemory in the spec, or remove keys"
+	return text + "; raise maxmemory in the spec, or delete keys"
 }
 
 // noReplicas explains a NOREPLICAS error.
@@ -74,7 +75,7 @@ func (v *view) noReplicas() string {
 	if v.g.Durability != fleet.Fast {
 		why = fmt.Sprintf("durability = %q", v.g.Durability)
 	}
-	text := fmt.Sprintf("%s refuses writes (NOREPLICAS): %s answered in time and %s wants %d", v.master.node,
+	text := fmt.Sprintf("%s refuses writes (NOREPLICAS): %s responded in time, but %s requires %d", v.master.node,
 		health.Count(r.GoodReplicas, "replica"), why, r.MinReplicas)
 	if missing := v.notFollowing(); len(missing) > 0 {
 		text += "; bring back " + health.List(missing)
@@ -90,16 +91,16 @@ func (v *view) notFollowing() []string {
 }
 
 const (
-	lookAtDisk = "look at its disk, and do not stop it before it can write again: it would refuse to end"
+	lookAtDisk = "check its disk. Do not stop the server until it can write again: it would refuse to exit"
 	// A save also fails if there is too little memory to fork.
-	lookAtSave = "look at its disk and at its memory (a save needs a fork); its log says which. Do not stop it before it can write again: it would refuse to end"
+	lookAtSave = "check its log for a disk error or too little memory to fork. Do not stop the server until it can write again: it would refuse to exit"
 )
 
 // checkPersistence checks that every server can write to disk. A server that cannot refuses writes
 // and shutdown, and loses data if killed (hazard D2).
 func (v *view) checkPersistence(f *finding) {
-	f.want = "each server writes its data to its disk"
-	f.seen = health.Count(len(live(v.servers)), "server") + " without an error"
+	f.want = "every server can write its data to disk"
+	f.seen = health.Count(len(live(v.servers)), "server") + " without errors"
 	for _, m := range live(v.servers) {
 		f.rest(m)
 		r := m.inst.Redis

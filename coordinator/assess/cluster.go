@@ -91,7 +91,7 @@ func (v *view) unreportedMaster() (why string) {
 		case slices.ContainsFunc(live(s.servers), s.justDemoted):
 			why = fmt.Sprintf("shard %d has failed over, and its new master has not reported its role yet.", s.Number)
 		case len(silent) > 0 && len(filter(silent, v.slow)) == len(silent):
-			why = fmt.Sprintf("the master of shard %d is slow or blocked: it does not answer its agent, and no other server counts it as failed.", s.Number)
+			why = fmt.Sprintf("the master of shard %d is slow or blocked: it is not responding to its agent, but no other server considers it failed.", s.Number)
 		default:
 			return ""
 		}
@@ -161,7 +161,7 @@ func (v *view) lookAtShards(c health.Check, f *finding) {
 		f.want = one.want
 		f.rest(live(s.servers)...)
 	}
-	f.seen = "so in each of " + health.Count(len(v.shards), "shard")
+	f.seen = "passed in " + health.Count(len(v.shards), "shard")
 }
 
 // addShards replaces a's master and replicas with per-shard status.
@@ -182,15 +182,15 @@ func (v *view) addShards(a *fleet.Assessment) {
 // withoutLayout returns the state of a cluster that an older coordinator recorded as a
 // single-master group.
 func (v *view) withoutLayout() (fleet.GroupState, string) {
-	return v.servesStill(), fmt.Sprintf("a coordinator of an older release made its record, without shards, and agents of this release take no goal that names it: "+
-		"upgrade all coordinators, then redfleet group remove %s, and apply again.", v.g.Name)
+	return v.servesStill(), fmt.Sprintf("an older coordinator recorded this cluster without shards, so current agents reject any goal "+
+		"that includes it: upgrade all coordinators, run redfleet group remove %s, and apply again.", v.g.Name)
 }
 
 // unplaced returns the state of a cluster that has no record.
 func (v *view) unplaced() (fleet.GroupState, string) {
 	_, err := elect.Cluster(v.w, v.g, "")
 	if err == nil {
-		return fleet.GroupElecting, fmt.Sprintf("all nodes are in; its %d shards are due to be placed.", v.g.Shards)
+		return fleet.GroupElecting, fmt.Sprintf("all nodes are ready; waiting for the coordinator to place %d shards.", v.g.Shards)
 	}
 	state := fleet.GroupElecting
 	if errors.Is(err, elect.ErrMissing) {

@@ -11,5 +11,5 @@ func (v *view) undrainFirst() string {
 	if len(drained) == 0 {
 		return ""
 	}
-	return "; a drained node is not promoted before: redfleet undrain " + strings.Join(drained, ", ")
+	return "; a drained node cannot be promoted until you run redfleet undrain " + strings.Join(drained, ", ")
 }

@@ -72,12 +72,12 @@ func (v *view) againstIt(m *member) string {
 	}
 	switch {
 	case len(down) > len(up):
-		return "seen down by " + strings.Join(down, ", ")
+		return "unreachable from " + strings.Join(down, ", ")
 	case !m.heard() && len(up) == 0:
 		m.unknown = true
-		return m.agentGone() + " and no peer vouches for it"
+		return m.agentGone() + " and no peer confirms that it is up"
 	case !m.heard() && len(down) == len(up):
-		return m.agentGone() + " and its peers disagree about it"
+		return m.agentGone() + " and its peers disagree on whether it is up"
 	}
 	return ""
 }

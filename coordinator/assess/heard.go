@@ -13,7 +13,7 @@ func (m *member) heard() bool { return m.rec.Alive && m.silence == "" }
 // agentGone describes why m's agent is considered offline.
 func (m *member) agentGone() string {
 	if !m.rec.Alive {
-		return "its agent is gone"
+		return "its agent is offline"
 	}
 	return "its agent " + m.silence
 }
@@ -39,14 +39,14 @@ func (v *view) unheard() string {
 	}
 	if text := v.nobodyHeard(); text != "" {
 		if last != nil {
-			text += "; " + last.node + " was the master then"
+			text += "; " + last.node + " was the last known master"
 		}
-		return text + ". Look at the machines and their agents."
+		return text + ". Check the nodes and their agents."
 	}
 	if last == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s was the master by its last report, %s, and nobody can tell whether it is now: %s. Look at that machine.",
+	return fmt.Sprintf("%s was master in its last report (%s), but its current state is unknown: %s. Check that node.",
 		last.node, ago(v.w.Now.Sub(last.at)), last.agentGone())
 }
 
@@ -66,7 +66,7 @@ func (v *view) nobodyHeard() string {
 	if newest == nil {
 		return ""
 	}
-	return fmt.Sprintf("nobody of the group has been heard since the last report %s ago (%s: %s)",
+	return fmt.Sprintf("no node of the group has reported for %s (%s: %s)",
 		span(v.w.Now.Sub(newest.at)), newest.node, newest.agentGone())
 }
 

@@ -20,7 +20,7 @@ func (v *view) findMaster() {
 		for _, next := range v.claims {
 			if old.up && next.up && old != next && v.superseded(old, next) && !v.stillMaster(old, next) {
 				old.up = false
-				old.gone = fmt.Sprintf("its report from before the failover says master, the sentinels name %s", next.node)
+				old.gone = fmt.Sprintf("it last reported as master before the failover; the sentinels now name %s", next.node)
 			}
 		}
 	}
@@ -72,11 +72,11 @@ func (v *view) twoMasters() string {
 			"If it does not, run redfleet cluster repair %s", health.List(nodesOf(v.claims)), v.g.Name)
 	}
 	if v.g.Topology == fleet.Cluster {
-		return fmt.Sprintf("%s each say they are master, and %s counts, by its slots and its epoch. What clients write to %s since the failover "+
-			"is lost when it becomes a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
+		return fmt.Sprintf("%s each claim to be master; %s wins by its slots and config epoch. Writes to %s since the failover will be "+
+			"lost when it becomes a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
 	}
-	return fmt.Sprintf("%s each say they are master, and %s counts: most sentinels name it. What clients write to %s since the failover "+
-		"is lost when the sentinels make it a replica", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
+	return fmt.Sprintf("%s each claim to be master; %s wins because most sentinels name it. Writes to %s since the failover will be "+
+		"lost when the sentinels demote it", health.List(nodesOf(v.claims)), v.master.node, health.List(at))
 }
 
 // switchoverWithin is how long a running switchover can explain two masters in the reports.
@@ -125,7 +125,7 @@ func (v *view) moves() string {
 		untold := r.Drill != "" && r.Phase == fleet.RequestDone && !r.Refused && len(v.claims) != 0
 		begun := r.Kind == fleet.RequestFailover && (r.Phase == fleet.RequestBegun || untold) && slices.Contains(r.Groups, v.g.Name) && v.w.Now.Sub(r.Since) < movesWithin
 		if begun && slices.ContainsFunc(live(v.servers), func(m *member) bool { return m.node == r.Node }) {
-			return fmt.Sprintf("its master moves away from %s: a planned failover.", r.Node)
+			return fmt.Sprintf("a switchover from %s is in progress.", r.Node)
 		}
 	}
 	return ""
@@ -138,9 +138,9 @@ func (v *view) rivals() string {
 	}
 	who := health.List(nodesOf(v.claims))
 	if len(v.claims) == 2 {
-		return who + " both take writes: make one a replica of the other with REPLICAOF. What only that one has is lost then."
+		return who + " both accept writes: use REPLICAOF to make one a replica of the other. Data that exists only on the demoted server will be lost."
 	}
-	return who + " all take writes: make all but one its replicas with REPLICAOF. What only they have is lost then."
+	return who + " all accept writes: choose one master and use REPLICAOF on the others. Data that exists only on the demoted servers will be lost."
 }
 
 func (v *view) namedByMost(m *member, sentinels []*member) bool {

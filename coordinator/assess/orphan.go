@@ -71,7 +71,7 @@ func orphan(w fleet.World, name string) fleet.Assessment {
 	}
 	orphanShards(&a, w)
 	a.Reason = orphanReason(w, name, recorded, nodes)
-	oldest.want = "a spec that names the group"
+	oldest.want = "a spec that includes the group"
 	oldest.fail(a.Reason)
 	a.Checks = []fleet.Check{oldest.check(CheckReports, name)}
 	return a
@@ -99,7 +99,7 @@ func addOrphan(a *fleet.Assessment, node string, alive bool, i fleet.InstanceRep
 }
 
 func orphanReason(w fleet.World, name string, recorded bool, nodes []string) string {
-	found := "nothing reports it"
+	found := "no agent reports it"
 	if len(nodes) > 0 {
 		verb := "reports"
 		if len(nodes) > 1 {
@@ -110,19 +110,20 @@ func orphanReason(w fleet.World, name string, recorded bool, nodes []string) str
 	for _, r := range w.Requests {
 		down := r.Kind == fleet.RequestRemove || r.Kind == fleet.RequestRemake
 		if down && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
-			return "the group is being removed, and its data is kept; " + cmp.Or(r.Waits, "the coordinator is at it") + "."
+			return "the group is being removed, and its data is kept; " + cmp.Or(r.Waits, "the removal is in progress") + "."
 		}
 	}
-	what := "the spec does not name group " + name
+	what := "the spec does not include group " + name
 	if w.Spec == nil {
-		what = "Consul holds no spec for group " + name
+		what = "Consul has no spec for group " + name
 	}
 	if recorded {
-		return fmt.Sprintf("%s, but Consul holds its record, and %s; nothing is changed on the nodes; apply a spec that names it as it runs, or have it removed: redfleet group remove %s.", what, found, name)
+		return fmt.Sprintf("%s, but its record is still in Consul, and %s; nothing was changed on the nodes. Apply a spec that matches "+
+			"the running group, or run redfleet group remove %s.", what, found, name)
 	}
-	way := "restore Consul's data, or have it rebuilt from what the agents keep: redfleet recover"
+	way := "Restore Consul's data, or rebuild it from the agents with redfleet recover"
 	if w.Control != nil { // the agents' stored goals no longer include this group
-		way = "restore Consul's data; if it is lost for good, apply a spec that names the group, and status says how to go on with its data"
+		way = "Restore Consul's data. If it is permanently lost, apply a spec that includes the group; status then shows how to reuse the group's data"
 	}
-	return fmt.Sprintf("%s, but %s; nothing is changed on the nodes; %s.", what, found, way)
+	return fmt.Sprintf("%s, but %s; nothing was changed on the nodes. %s.", what, found, way)
 }

@@ -54,8 +54,8 @@ func (v *view) siteStatus() *fleet.SiteStatus {
 // checkSite checks replication between sites. Problems at the standby do not fail the active site.
 func (v *view) checkSite(f *health.Finding) {
 	s := v.siteStatus()
-	f.Want = "one site active, and each server of the other in step with it"
-	f.Seen = fmt.Sprintf("%s under epoch %d; %d of the other site's %s answer", s.State, s.Epoch, s.Reached, health.Count(s.Servers, "server"))
+	f.Want = "one site is active, and the other site's servers are in sync with it"
+	f.Seen = fmt.Sprintf("%s at epoch %d; %d of the other site's %s responding", s.State, s.Epoch, s.Reached, health.Count(s.Servers, "server"))
 	f.Rest(health.Live(v.now.Servers)...)
 	if why := v.neitherSite(); why != "" {
 		f.Fail(why)
@@ -64,15 +64,15 @@ func (v *view) checkSite(f *health.Finding) {
 	for _, m := range live(v.servers) {
 		switch r := m.site(); {
 		case m.inst.Site == nil:
-			f.Fail("the agent on", m.node, "tells nothing of the sites: it has not taken its goal, or is of an older release")
+			f.Fail("the agent on", m.node, "reports no site state: it has not accepted its goal, or runs an older version")
 		case r.Rival:
-			f.Fail("the other site is active under the same epoch, and both take writes: remove the group at one of them, and make it anew with standby = true")
+			f.Fail("both sites are active at the same epoch and accept writes: remove the group at one site and recreate it with standby = true")
 			return
 		case s.State.Serves() && r.Detached:
 			f.Fail(m.node, "has no role in the promoted site yet"+because(r.Waits))
 		case s.State.Serves():
 		case !r.Link:
-			f.Fail(m.node, "does not follow the other site"+because(r.Waits))
+			f.Fail(m.node, "is not replicating from the other site"+because(r.Waits))
 			if s.Link == "down" {
 				return // all servers would report the same
 			}
@@ -86,11 +86,13 @@ func (v *view) checkSite(f *health.Finding) {
 func (v *view) neitherSite() string {
 	switch s := v.site; {
 	case s.State == fleet.SiteFenced:
-		return fmt.Sprintf("it is fenced, since the other site was promoted under epoch %d; to have it follow that one: redfleet site demote %s", s.Epoch, v.g.Name)
+		return fmt.Sprintf("this site is fenced because the other site was promoted at epoch %d; to make this site the standby, run "+
+			"redfleet site demote %s", s.Epoch, v.g.Name)
 	case s.State == fleet.SiteStopped:
-		return fmt.Sprintf("it follows no more, since the other site has lost most of its data; to go on with the data here: redfleet site promote %s; to give that up: redfleet site demote %[1]s", v.g.Name)
+		return fmt.Sprintf("replication stopped because the other site lost most of its data; to serve this site's data, run redfleet "+
+			"site promote %s; to discard it, run redfleet site demote %[1]s", v.g.Name)
 	case s.Dormant() && s.State.Owns():
-		return fmt.Sprintf("it is being promoted under epoch %d (%s); see: redfleet operations", s.Epoch, s.State)
+		return fmt.Sprintf("this site is being promoted at epoch %d (%s); see: redfleet operations", s.Epoch, s.State)
 	}
 	return ""
 }
@@ -101,11 +103,11 @@ func (v *view) dormant(checks []fleet.Check) (fleet.GroupState, string) {
 		return fleet.GroupDown, why + "."
 	}
 	if missing := failing(checks, aside); len(missing) > 0 {
-		return fleet.GroupDegraded, "it is the standby, but " + health.Summary(v.deadFirst(missing))
+		return fleet.GroupDegraded, "this site is the standby, but " + health.Summary(v.deadFirst(missing))
 	}
 	lag := "less than 64 KiB"
 	if s := v.siteStatus(); s.LagBytes > 0 {
 		lag = bytesText(s.LagBytes)
 	}
-	return fleet.GroupStandby, fmt.Sprintf("it follows the other site with %s, %s behind, and takes no writes.", health.Count(len(v.servers), "server"), lag)
+	return fleet.GroupStandby, fmt.Sprintf("replicating from the other site on %s, %s behind; this site accepts no writes.", health.Count(len(v.servers), "server"), lag)
 }

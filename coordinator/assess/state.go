@@ -41,13 +41,13 @@ func (v *view) state(checks []fleet.Check) (fleet.GroupState, string) {
 func (v *view) comingUp(checks []fleet.Check) (fleet.GroupState, string) {
 	if waiting := v.notUp(); len(waiting) > 0 && v.rec.Phase == fleet.PhaseStarting {
 		if same := " (" + v.rec.Looking + ")"; v.rec.Looking != "" && !slices.ContainsFunc(waiting, func(one string) bool { return !strings.HasSuffix(one, same) }) {
-			return fleet.GroupStarting, "nobody starts yet: " + v.rec.Looking + "."
+			return fleet.GroupStarting, "no instance can start yet: " + v.rec.Looking + "."
 		}
 		return fleet.GroupStarting, "waiting for " + health.List(waiting) + "."
 	}
 	missing := failing(checks, func(name string) bool { return name == CheckServices })
 	if len(missing) == 0 {
-		return fleet.GroupVerifying, "every check holds; the coordinator is about to record it."
+		return fleet.GroupVerifying, "all checks pass; waiting for the coordinator to record the result."
 	}
 	return fleet.GroupVerifying, health.Summary(missing)
 }
@@ -101,9 +101,9 @@ func (v *view) unformed() (fleet.GroupState, string) {
 		return fleet.GroupElecting, err.Error() + "."
 	}
 	if v.g.Site != nil && v.g.Site.Standby {
-		return fleet.GroupElecting, "all nodes are in; it is due to be made as a standby."
+		return fleet.GroupElecting, "all nodes are ready; the group will be created as a standby."
 	}
-	return fleet.GroupElecting, fmt.Sprintf("all nodes are in; %s is due to become the initial master: %s", d.Node, d.Reason)
+	return fleet.GroupElecting, fmt.Sprintf("all nodes are ready; %s will be the initial master: %s", d.Node, d.Reason)
 }
 
 // servesStill returns degraded if a master is running and down otherwise. Servers keep running
@@ -120,18 +120,18 @@ func (v *view) servesStill() fleet.GroupState {
 func (v *view) lostRecord() string {
 	key := fleet.KeysOf(v.w.Spec.Spec.Fleet.Name).Group(v.g.Name)
 	if problem := v.w.Problems[key]; problem != "" {
-		return fmt.Sprintf("the group's record %s cannot be read (%s); nothing is changed until it can be.", key, problem)
+		return fmt.Sprintf("the group's record %s cannot be read (%s); nothing will be changed until it is readable.", key, problem)
 	}
 	for _, node := range v.nodes() {
 		id := v.w.Reports[node].Report.FleetID
 		switch {
 		case id == "":
 		case v.w.Control == nil:
-			return fmt.Sprintf("node %s belongs to fleet %s, and Consul holds no control record: Consul was emptied or rebuilt; "+
-				"nothing is changed on the nodes; restore Consul's data, or have it rebuilt from what the agents keep: redfleet recover.", node, id)
+			return fmt.Sprintf("node %s belongs to fleet %s, but Consul has no control record: Consul was emptied or rebuilt; nothing "+
+				"was changed on the nodes. Restore Consul's data, or rebuild it from the agents with redfleet recover.", node, id)
 		case id != v.w.Control.FleetID:
-			return fmt.Sprintf("node %s belongs to fleet %s and Consul's records to fleet %s: two fleets share these records, "+
-				"or Consul was rebuilt; nothing is changed on the nodes.", node, id, v.w.Control.FleetID)
+			return fmt.Sprintf("node %s belongs to fleet %s, but Consul's records belong to fleet %s: two fleets share these records, "+
+				"or Consul was rebuilt; nothing was changed on the nodes.", node, id, v.w.Control.FleetID)
 		}
 	}
 	return ""
@@ -143,10 +143,10 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 		return v.dormant(checks)
 	}
 	if nodes := v.notTakenUp(); len(nodes) > 0 {
-		return fleet.GroupForming, "it is adopted as it runs; waiting for " + health.List(nodes) + " to take it up."
+		return fleet.GroupForming, "adoption is in progress; waiting for " + health.List(nodes) + " to start managing the running instances."
 	}
 	if v.joining() {
-		return fleet.GroupForming, "it is adopted as it runs, and its own sentinels join the shared ones; redfleet operations says how far that is."
+		return fleet.GroupForming, "adoption is in progress: the group's own sentinels are joining the shared ones; see redfleet operations."
 	}
 	if unheard := v.unheard(); unheard != "" {
 		return fleet.GroupDegraded, unheard
@@ -168,7 +168,8 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 	}
 	if v.master == nil {
 		if m := v.lastMaster(); m != nil && v.slow(m) {
-			return fleet.GroupDegraded, "the master on " + m.node + " is slow or blocked: it does not answer its agent, and no sentinel considers it down."
+			return fleet.GroupDegraded, "the master on " + m.node + " is slow or blocked: it is not responding to its agent, but no " +
+				"sentinel considers it down."
 		}
 		return fleet.GroupDown, v.whyNoMaster()
 	}
@@ -179,9 +180,9 @@ func (v *view) formed(checks []fleet.Check) (fleet.GroupState, string) {
 		return fleet.GroupDegraded, v.alsoFailing(refusal, checks)
 	}
 	if missing := failing(checks, aside); len(missing) > 0 {
-		return fleet.GroupDegraded, v.master.node + " serves, but " + health.Summary(v.deadFirst(missing))
+		return fleet.GroupDegraded, v.master.node + " is master, but " + health.Summary(v.deadFirst(missing))
 	}
-	reason := fmt.Sprintf("%s serves with %s", v.master.node, health.Count(len(v.servers)-1, "replica"))
+	reason := fmt.Sprintf("%s is master with %s", v.master.node, health.Count(len(v.servers)-1, "replica"))
 	if v.votes {
 		reason += fmt.Sprintf(" and %d of %s", v.quorum().Reachable, health.Count(len(v.sentinels), "sentinel"))
 	} else {
@@ -204,11 +205,11 @@ func (v *view) leftBehind() string {
 	}
 	if len(kept) > 1 {
 		// Enable all, so that Sentinel picks the most advanced.
-		return fmt.Sprintf(" (%s had not caught up and would lose what was written since; to have the one promoted that is furthest: "+
-			"redis-cli CONFIG SET replica-priority 100 on all of them)", health.List(nodesOf(kept)))
+		return fmt.Sprintf(" (%s had not caught up, so promotion would lose the missing writes; to promote the most advanced one "+
+			"anyway, run redis-cli CONFIG SET replica-priority 100 on all of them)", health.List(nodesOf(kept)))
 	}
-	return fmt.Sprintf(" (%s had not caught up and would lose what was written since; to have it promoted all the same: "+
-		"redis-cli CONFIG SET replica-priority 100 there)", kept[0].node)
+	return fmt.Sprintf(" (%s had not caught up, so promotion would lose the missing writes; to promote it anyway, run redis-cli CONFIG "+
+		"SET replica-priority 100 on it)", kept[0].node)
 }
 
 func failing(checks []fleet.Check, ignore func(name string) bool) []fleet.Check {
@@ -224,19 +225,19 @@ func (v *view) alsoFailing(first string, checks []fleet.Check) string {
 // whyNoMaster explains why the group has no master and how it can recover.
 func (v *view) whyNoMaster() string {
 	if len(v.claims) > 1 {
-		return fmt.Sprintf("%s each say they are master and no majority of the sentinels names one: stop the wrong one, "+
-			"or its writes are lost.", health.List(nodesOf(v.claims)))
+		return fmt.Sprintf("%s each claim to be master, and none has a majority of the sentinels: stop the wrong one, or writes to it will be lost.",
+			health.List(nodesOf(v.claims)))
 	}
 	if !slices.ContainsFunc(v.nodes(), func(node string) bool { return v.w.Reports[node].Alive }) {
-		return "no agent of the group reports, so nothing is known of its servers: look at the nodes' agents and their way to Consul."
+		return "no agent of the group is reporting, so the state of its servers is unknown: check the agents and their connection to Consul."
 	}
 	what := "no server is master"
 	m := v.lastMaster()
 	if m != nil && m.loads() {
-		return m.node + ", the last master, is loading its data; writes are taken when it is done."
+		return m.node + ", the last master, is loading its data; writes resume when loading completes."
 	}
 	if m != nil && m.up {
-		what = m.node + ", which was to be master, is a replica now"
+		what = m.node + ", the expected master, is now a replica"
 	} else if m != nil {
 		what = fmt.Sprintf("%s on %s, the last master, %s", m.id, m.node, m.whyDown())
 	}
@@ -250,21 +251,21 @@ func (m *member) loads() bool {
 
 func (v *view) whatNext() string {
 	if !v.votes && len(live(v.servers)) == 0 {
-		return "this topology has no automatic failover: it serves again when that server is back; where no server starts, " +
-			"make the group again over its data: redfleet group remove, then apply"
+		return "this topology has no automatic failover: bring that server back. If no server can start, recreate the group from its " +
+			"data: redfleet group remove, then apply"
 	}
 	if !v.votes {
-		return "this topology has no automatic failover: it serves again when that server is back, or, if it is gone for good, when another one is given REPLICAOF NO ONE"
+		return "this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server"
 	}
 	if q := v.quorum(); !q.OK {
-		return fmt.Sprintf("no failover can be agreed on: %d of %d sentinels reachable, %d needed: %s",
+		return fmt.Sprintf("failover is not possible (%d of %d sentinels reachable, %d needed): %s",
 			q.Reachable, len(v.sentinels), max(q.Required, q.Majority), v.whySilent())
 	}
 	if v.nobodyToPromote() {
-		return "no replica can be promoted: bring the last master or a replica with its data back" + cmp.Or(v.leftBehind(),
-			"; where these are gone for good, make the group again over the data that is left: redfleet group remove, then apply") + v.undrainFirst()
+		return "no replica can be promoted: bring back the last master or a replica that has its data" + cmp.Or(v.leftBehind(),
+			"; if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply") + v.undrainFirst()
 	}
-	return "the sentinels are to promote a replica"
+	return "waiting for the sentinels to promote a replica"
 }
 
 // whySilent explains why sentinels are unreachable, using an agent's reason if there is one.
@@ -274,7 +275,7 @@ func (v *view) whySilent() string {
 			return fmt.Sprintf("%s on %s %s", m.id, m.node, m.whyDown())
 		}
 	}
-	return "bring their nodes back"
+	return "bring the missing sentinels' nodes back"
 }
 
 // nobodyToPromote reports whether no sentinel sees a promotable replica.

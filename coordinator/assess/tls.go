@@ -15,7 +15,7 @@ func (v *view) tlsDrift(f *finding) {
 	}
 	for _, m := range slices.Concat(v.servers, v.sentinels) {
 		if m.inst != nil && m.inst.TLS.Step > v.rec.TLS.Step {
-			f.fail(fmt.Sprintf("%s on %s has gone to the stage %s of TLS, which the group's record does not know; where that was meant, apply the spec that did it again", m.id, m.node, m.inst.TLS.Stage))
+			f.fail(fmt.Sprintf("%s on %s is at TLS stage %s, ahead of the group's record; if that change was intended, apply its spec again", m.id, m.node, m.inst.TLS.Stage))
 			return
 		}
 	}
@@ -31,9 +31,10 @@ func (v *view) tlsDrift(f *finding) {
 		if is.From(fleet.TLSSwitched) {
 			keep = fleet.TLSOn
 		}
-		f.fail(fmt.Sprintf("its TLS is at the stage %s, and the stored spec has no tls%s; to keep TLS, apply a spec with tls = %q; one without it turns TLS off", is, droppedByOlderApply, keep))
+		f.fail(fmt.Sprintf("TLS is at stage %s, but the stored spec has no tls%s; to keep TLS, apply a spec with tls = %q; a spec "+
+			"without it turns TLS off", is, droppedByOlderApply, keep))
 	default:
-		f.fail(fmt.Sprintf("its TLS is at the stage %s, and the spec says %s; redfleet apply moves it", is, want))
+		f.fail(fmt.Sprintf("TLS is at stage %s, but the spec requires %s; run redfleet apply to change it", is, want))
 	}
 }
 

@@ -16,26 +16,26 @@ func (v *view) usersDrift(f *finding) {
 	}
 	switch has := v.rec.Roster; {
 	case v.w.ChangesUsers(v.g.Name):
-		f.fail("the users of the last apply are not on each instance yet")
+		f.fail("the latest user changes have not reached every instance yet")
 		return
 	case v.rec.Phase == fleet.PhaseServing && len(has.Users) > 0 && len(v.g.Users) == 0:
-		f.fail("it has the users " + health.List(fleet.UserNames(has.Users)) + ", and the stored spec has none" + droppedByOlderApply +
-			"; to keep them, apply a spec that lists them; one without them deletes them")
+		f.fail("the group has the users " + health.List(fleet.UserNames(has.Users)) + ", but the stored spec has none" + droppedByOlderApply +
+			"; to keep them, apply a spec that lists them; a spec without them deletes them")
 	case v.rec.Phase == fleet.PhaseServing && !fleet.SameUsers(has.Users, v.g.Users):
-		f.fail("its users are not those of the spec; redfleet operations --all says why, and redfleet apply tries again")
+		f.fail("the group's users differ from the spec; see redfleet operations --all for the cause, and run redfleet apply to retry")
 	case has.Any():
-		f.seen += "; users alike on " + health.Count(len(live(v.servers))+len(live(v.sentinels)), "instance")
+		f.seen += "; users match on " + health.Count(len(live(v.servers))+len(live(v.sentinels)), "instance")
 	}
 	var found []string
 	for _, m := range slices.Concat(live(v.servers), live(v.sentinels)) {
 		if v.rec.Roster.Any() && !m.rec.Report.KnowsTLS {
-			f.fail(string(m.id), "on", m.node, "has none of the group's users, since its agent is of an older release")
+			f.fail(string(m.id), "on", m.node, "has none of the group's users because its agent runs an older version")
 		}
 		if u := m.inst.Users; u != nil && len(u.ByHand) > 0 {
-			found = append(found, "by hand on "+string(m.id)+" on "+m.node+": "+strings.Join(u.ByHand, ", "))
+			found = append(found, "users changed manually in "+string(m.id)+" on "+m.node+": "+strings.Join(u.ByHand, ", "))
 		}
 	}
 	if len(found) > 0 {
-		f.fail(strings.Join(found, "; "), "(redfleet apply --settings", v.g.Name, "sets users back, ACL DELUSER takes one away)")
+		f.fail(strings.Join(found, "; "), "(redfleet apply --settings", v.g.Name, "reverts changed users; ACL DELUSER deletes a user)")
 	}
 }

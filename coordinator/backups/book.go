@@ -62,8 +62,8 @@ func (b *book) note(f facts, log *backup.LogState, now time.Time) (_ *fleet.Back
 	}
 	if f.lacksBase() && len(f.own) > 0 && !f.needsBase.Equal(b.gap) && !b.logUntil.IsZero() {
 		b.gap = f.needsBase
-		events = append(events, fleet.Event{What: "the log of its backups has a gap", Why: fmt.Sprintf(
-			"it could not go on from %s, and does with a new backup; a larger repl-backlog-size bridges more", b.logUntil.UTC().Format(time.DateTime+" MST"))})
+		events = append(events, fleet.Event{What: "the backup log has a gap", Why: fmt.Sprintf(
+			"archiving could not resume from %s and restarts with a new backup; a larger repl-backlog-size covers longer interruptions", b.logUntil.UTC().Format(time.DateTime+" MST"))})
 	}
 	b.hear(f, log, now)
 	cause, why := b.failing(f, log, now)
@@ -101,7 +101,7 @@ func (b *book) hear(f facts, log *backup.LogState, now time.Time) {
 	}
 }
 
-const logCause = "following the log"
+const logCause = "archiving the backup log"
 
 // failing returns the most serious current failure.
 func (b *book) failing(f facts, log *backup.LogState, now time.Time) (cause, why string) {
@@ -133,19 +133,19 @@ func noteOf(e *backup.Entry) *fleet.BackupNote {
 
 func changes(was, is fleet.Backups) (events []fleet.Event) {
 	if was.Last == nil && is.Last != nil {
-		events = append(events, fleet.Event{What: "it has a backup", Why: is.Last.ID + " in " + is.To})
+		events = append(events, fleet.Event{What: "first backup available", Why: is.Last.ID + " in " + is.To})
 	}
 	if was.Proven == nil && is.Proven != nil {
-		events = append(events, fleet.Event{What: "it has a proven backup", Why: is.Proven.ID + " was restored into a scratch server"})
+		events = append(events, fleet.Event{What: "first backup verified", Why: is.Proven.ID + " was restored into a temporary server"})
 	}
 	if was.Last != nil && is.Last == nil {
-		events = append(events, fleet.Event{What: "it has no backup any more", Why: is.To + " holds none that can be restored with the fleet's key"})
+		events = append(events, fleet.Event{What: "no usable backup is left", Why: is.To + " has no backup that can be restored with the fleet key"})
 	}
 	switch {
 	case was.Error == "" && is.Error != "":
-		events = append(events, fleet.Event{What: "its backups fail", Why: is.Error})
+		events = append(events, fleet.Event{What: "backups are failing", Why: is.Error})
 	case was.Error != "" && is.Error == "":
-		events = append(events, fleet.Event{What: "its backups work again", Why: "they had failed since " + was.Failing.Format(time.DateTime+" MST")})
+		events = append(events, fleet.Event{What: "backups are working again", Why: "they had been failing since " + was.Failing.Format(time.DateTime+" MST")})
 	}
 	return events
 }

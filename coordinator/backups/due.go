@@ -13,9 +13,9 @@ type task string
 
 const (
 	none   task = ""
-	look   task = "looking into the store"
-	take   task = "making a backup"
-	prove  task = "proving a backup"
+	look   task = "checking the backup store"
+	take   task = "creating a backup"
+	prove  task = "verifying a backup"
 	expire task = "removing old backups"
 )
 

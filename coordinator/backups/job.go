@@ -83,7 +83,7 @@ func (j job) look(ctx context.Context, o *outcome) (err error) {
 	}
 	o.backups, err = repo.Backups(ctx)
 	if address, _ := fleet.ParseStore(g.Backup.To); err == nil && len(o.backups) == 0 && j.known.Count > 0 && address.Kind != fleet.StoreS3 {
-		err = fmt.Errorf("%s has none of the backups that were there; mount its disk, on each coordinator's machine, or begin anew with: redfleet backup %s", g.Backup.To, g.Name)
+		err = fmt.Errorf("all earlier backups are missing from %s; mount its disk on every coordinator's host, or start over with: redfleet backup %s", g.Backup.To, g.Name)
 	}
 	if err == nil && g.Backup.Interval() > 0 && len(ownOf(o.backups, j.group.Record.ID, time.Now())) == 0 {
 		err = repo.CheckWritable(ctx, c.SpoolDir)
@@ -108,7 +108,7 @@ func (j job) take(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("backup %s is made, with %d keys", m.ID, m.Keys()),
+	return fmt.Sprintf("backup %s completed (%d keys)", m.ID, m.Keys()),
 		j.shown(ctx, m.ID, func(e backup.Entry) bool { return e.Manifest != nil || e.Unreadable })
 }
 
@@ -122,9 +122,9 @@ func (j job) prove(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	said := fmt.Sprintf("backup %s is proven, with %d keys", id, proof.Keys)
+	said := fmt.Sprintf("backup %s verified (%d keys)", id, proof.Keys)
 	if !proof.OK {
-		said = fmt.Sprintf("backup %s has failed its proof: %s", id, proof.Problem)
+		said = fmt.Sprintf("backup %s failed verification: %s", id, proof.Problem)
 	}
 	return said, j.shown(ctx, id, func(e backup.Entry) bool { return e.Proof != nil })
 }
@@ -134,7 +134,7 @@ func (j job) prove(ctx context.Context) (string, error) {
 func (j job) shown(ctx context.Context, id string, as func(backup.Entry) bool) error {
 	all, err := j.repo.Backups(ctx)
 	if err == nil && !slices.ContainsFunc(all, func(e backup.Entry) bool { return e.ID == id && as(e) }) {
-		return fmt.Errorf("the store does not show what was just written for backup %s; see whether something else removes files there", id)
+		return fmt.Errorf("the store does not list the files just written for backup %s; check whether another process deletes files there", id)
 	}
 	return err
 }
@@ -150,9 +150,9 @@ func (j job) expire(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if until := j.known.Since.Add(heirloom); now.Before(until) && slices.ContainsFunc(x.Backups, foreign) {
-		return "no backup is removed before " + until.Format(time.DateOnly) + ": the store has some " +
-			"of an earlier group of this name, of another key, or that cannot be read", nil
+		return "retention is suspended until " + until.Format(time.DateOnly) + ": some backups in the store belong to an earlier group of " +
+			"this name, use another key, or are unreadable", nil
 	}
-	gone := cmp.Or(strings.Join(x.Backups, ", "), "no backup")
-	return fmt.Sprintf("retention has removed %s, and %d parts of the log; %d backups stay", gone, x.LogParts, x.Kept), j.repo.Remove(ctx, x)
+	gone := cmp.Or(strings.Join(x.Backups, ", "), "no backups")
+	return fmt.Sprintf("retention removed %s and %d parts of the backup log; %d backups remain", gone, x.LogParts, x.Kept), j.repo.Remove(ctx, x)
 }

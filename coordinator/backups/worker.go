@@ -100,7 +100,7 @@ func (w *worker) learn(ctx context.Context, o outcome, now time.Time) {
 	}
 	if o.err != nil {
 		if _, before := w.failed[o.task]; !before {
-			log.WithError(o.err).Warnf("%s has failed, and is tried again", o.task)
+			log.WithError(o.err).Warnf("%s failed and will be retried", o.task)
 		}
 		w.failed[o.task] = failure{times: w.failed[o.task].times + 1, at: now, why: o.err.Error()}
 		w.looked = time.Time{}

@@ -110,7 +110,7 @@ func (c *Clerk) note(edit func()) {
 
 // ErrShutOut means that the token lost access to the per-group records. The caller must destroy the
 // lease's session, since readers trust the records while it lives.
-var ErrShutOut = errors.New("the groups' folders can no longer be kept")
+var ErrShutOut = errors.New("the per-group records can no longer be updated")
 
 // Run maintains the per-group records until ctx is done. Any error wraps ErrShutOut.
 func (c *Clerk) Run(ctx context.Context) error {
@@ -136,8 +136,8 @@ func (c *Clerk) Run(ctx context.Context) error {
 		}
 		if err != nil {
 			if !failing && ctx.Err() == nil {
-				c.Log.WithError(err).Warn("the groups' folders are not up to date, which matters to tokens that open one group alone; " +
-					"where a right is missing, `redfleet init --consul …` prints the policies as they are now")
+				c.Log.WithError(err).Warn("the per-group records are out of date, which affects group-scoped tokens; if a permission is " +
+					"missing, `redfleet init --consul …` prints the current policies")
 			}
 			c.note(func() { c.changed = true })
 		}

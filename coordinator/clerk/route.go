@@ -31,7 +31,7 @@ func (c *Clerk) route(route fleet.Route, rotating bool, entries func() map[strin
 	}
 	if needs {
 		if err := forProxies(&route, c.Key, sealed); err != nil { // still publish membership changes
-			c.Log.WithError(err).Warnf("the route of group %s has no certificates and no login; its proxies go on with those that they have", route.Group)
+			c.Log.WithError(err).Warnf("the route of group %s has no certificates or credentials; its proxies keep using their current ones", route.Group)
 		}
 	}
 	value, err := records.Encode(route)

@@ -213,7 +213,7 @@ func (c *Clerk) takeHold(ctx context.Context, t taking) error {
 		if r, err = held(t.desk, r, *t.Hold, by); err != nil {
 			return refusal{err}
 		}
-		err = c.grant(t, r, e.Index, c.taker(ctx), kinds.All().Held(r, map[bool]string{false: "paused", true: "goes on"}[t.Hold.Resume], by, t.w.Now))
+		err = c.grant(t, r, e.Index, c.taker(ctx), kinds.All().Held(r, map[bool]string{false: "paused", true: "resumed"}[t.Hold.Resume], by, t.w.Now))
 		if failedAt(err) != key || try == perDesk {
 			return err
 		}
@@ -229,7 +229,7 @@ func (c *Clerk) takeSettings(ctx context.Context, t taking, r fleet.Request) err
 	}
 	stored, err := records.SpecOf(fleet.NameIn(c.Keys.Spec()), entries)
 	if err != nil || t.w.Groups[t.desk.Group].Phase != fleet.PhaseServing {
-		return refusal{fmt.Errorf("group %s does not serve, or its spec cannot be read", t.desk.Group)}
+		return refusal{fmt.Errorf("group %s is not serving, or its spec cannot be read", t.desk.Group)}
 	}
 	next, err := withSettings(stored.Record, t.desk.Group, *t.Settings)
 	if err != nil {
@@ -250,10 +250,11 @@ func (c *Clerk) takeSettings(ctx context.Context, t taking, r fleet.Request) err
 	})
 	switch {
 	case errors.Is(err, consul.ErrDenied):
-		c.Log.WithError(err).Warn("the admin of a group has asked for other settings; `redfleet init --consul ADDRESS` prints how to renew the policies")
-		return refusal{errors.New("the coordinators' policy is older than the roles, and does not let them write the spec; `redfleet init --consul ADDRESS` prints how to renew it")}
+		c.Log.WithError(err).Warn("cannot apply a group admin's settings change; `redfleet init --consul ADDRESS` shows how to update the policies")
+		return refusal{errors.New("the coordinators' policy predates roles and does not allow writing the spec; `redfleet init --consul " +
+			"ADDRESS` shows how to update it")}
 	case errors.Is(err, consul.ErrTooLarge):
-		return refusal{errors.New("the spec would be too large for one record; the fleet's admin can have it kept by group: redfleet fleet migrate")}
+		return refusal{errors.New("the spec would be too large for one record; a fleet admin can store it per group with redfleet fleet migrate")}
 	}
 	return err
 }

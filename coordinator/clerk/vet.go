@@ -57,7 +57,7 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 	one := len(r.Groups) == 1
 	switch kind := asked.Kind; {
 	case ask.Settings != nil && (!d.Admin || kind != fleet.RequestSettings && kind != fleet.RequestRollout):
-		return r, errors.New("other settings need the role admin")
+		return r, errors.New("changing settings needs the role admin")
 	case kind == fleet.RequestFailover && one, kind == fleet.RequestShardFailover && one:
 		return failoverOf(w, r, asked)
 	case kind == fleet.RequestRollout && len(r.Groups) > 0:
@@ -78,20 +78,20 @@ func requestOf(w fleet.World, d fleet.Desk, ask fleet.Ask, id string) (fleet.Req
 		r.Skip = slices.DeleteFunc(asked.Skip, func(group string) bool { return !fleet.ValidName(group) })
 		return r, nil
 	}
-	return r, fmt.Errorf("this role cannot ask for an operation of the kind %q", printable(string(asked.Kind), longestBy))
+	return r, fmt.Errorf("this role cannot request an operation of kind %q", printable(string(asked.Kind), longestBy))
 }
 
 // within rejects an operation that is outside d's scope or exceeds mostOpen.
 func within(w fleet.World, d fleet.Desk, r fleet.Request) error {
 	if d.Group != "" && !slices.Equal(r.Groups, []string{d.Group}) {
-		return fmt.Errorf("a role in group %s can ask for nothing but what is about that group alone", d.Group)
+		return fmt.Errorf("a role in group %s can request operations on that group only", d.Group)
 	}
 	if slices.ContainsFunc(r.Groups, func(group string) bool { _, known := w.Groups[group]; return !known }) {
-		return errors.New("the fleet has no such group, or has not made it yet")
+		return errors.New("the fleet has no such group, or it has not been created yet")
 	}
 	open := those(operation.Open(w), func(other fleet.Request) bool { return other.Ask != "" && slices.Equal(other.Groups, r.Groups) })
 	if d.Group != "" && len(open) >= mostOpen {
-		return fmt.Errorf("%d operations of group %s are not done yet; see: redfleet operations", len(open), d.Group)
+		return fmt.Errorf("%d operations of group %s are still unfinished; see: redfleet operations", len(open), d.Group)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
 	r.Node, r.To, r.Force, r.Within = asked.Node, asked.To, those(asked.Force, fleet.ValidName), min(max(asked.Within, 0), longestWithin)
 	layout := w.Groups[r.Groups[0]].Cluster
 	if (layout != nil) != (r.Kind == fleet.RequestShardFailover) {
-		return r, errors.New("a cluster fails over shard by shard, and no other group does")
+		return r, errors.New("per-shard switchovers are required for clusters and not supported for other groups")
 	}
 	if layout != nil {
 		for _, s := range layout.Shards {
@@ -110,14 +110,14 @@ func failoverOf(w fleet.World, r, asked fleet.Request) (fleet.Request, error) {
 		}
 	}
 	if !fleet.ValidName(r.Node) && (r.Node != "" || len(r.Cluster.Shards) == 0) || r.To != "" && !fleet.ValidName(r.To) {
-		return r, errors.New("it does not say which master is to move, or names what is no node")
+		return r, errors.New("the request does not specify which master to move, or has an invalid node name")
 	}
 	return r, nil
 }
 
 func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
 	if how := r.Rollout; min(how.Soak, how.MastersTogether, how.Notice) < 0 || how.Deadline <= 0 || how.MaxFailures < 0 || how.MaxUnavailable < 1 || how.MaxUnavailable > fleet.MostUnavailable {
-		return errors.New("its times or numbers are none that a rollout can have")
+		return errors.New("the request has invalid rollout durations or limits")
 	}
 	for _, g := range w.Spec.Spec.WithDefaults().Groups {
 		if _, asked := slices.BinarySearch(r.Groups, g.Name); !asked || !r.Rollout.Again {
@@ -135,7 +135,7 @@ func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
 func shared(w fleet.World, d fleet.Desk) error {
 	for _, r := range operation.Open(w) {
 		if len(r.Groups) > 1 && slices.Contains(r.Groups, d.Group) && !r.Rotates() {
-			return fmt.Errorf("operation %s has group %s among others; ask again when it is done", r.ID, d.Group)
+			return fmt.Errorf("operation %s covers several groups, including %s; try again when it has completed", r.ID, d.Group)
 		}
 	}
 	return nil
@@ -145,13 +145,13 @@ func shared(w fleet.World, d fleet.Desk) error {
 func held(d fleet.Desk, r fleet.Request, h fleet.Hold, by string) (fleet.Request, error) {
 	ofFleet := r.Kind == fleet.RequestReplace || r.Kind == fleet.RequestRekey || r.Kind == fleet.RequestMachineKeys || r.Part != "" || r.Drill != ""
 	if d.Group != "" && (ofFleet || !slices.Equal(r.Groups, []string{d.Group})) {
-		return r, fmt.Errorf("operation %s is not about group %s alone; that needs the role operator in the whole fleet", r.ID, d.Group)
+		return r, fmt.Errorf("operation %s is not limited to group %s, so this needs the role operator in the whole fleet", r.ID, d.Group)
 	}
 	if h.Resume {
 		return rollout.Resume(r, those(h.SkipGates, knownGate))
 	}
 	if by == "" { // an empty name would mean not paused
-		by = "somebody"
+		by = "an operator"
 	}
 	return kinds.All().Pause(r, by)
 }
@@ -168,7 +168,7 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings)
 	next.Spec.Groups = slices.Clone(next.Spec.Groups)
 	is := next.Spec.Groups[i]
 	if len(change.Diff(is, asked.Was)) > 0 {
-		return rec, fmt.Errorf("the spec of group %s is not the one that was planned upon; plan again", group)
+		return rec, fmt.Errorf("the spec of group %s has changed since the plan was created; plan again", group)
 	}
 	why := change.BeyondGroup(is, asked.Next)
 	next.Spec.Groups[i] = change.WithOwn(is, asked.Next)

@@ -139,13 +139,13 @@ func outReason(g fleet.GroupSpec, node string, r fleet.ReportRecord, found bool)
 	case r.Problem != "":
 		return "its report cannot be read: " + r.Problem
 	case !r.Alive:
-		return "its agent is gone"
+		return "its agent is offline"
 	case r.Report.Problem != "":
 		return r.Report.Problem
 	case r.Report.Address == "":
-		return "its report names no address"
+		return "its report has no address"
 	case g.Site != nil && !r.Report.TellsSettings():
-		return "its agent is of the first release, which knows no second site: upgrade it"
+		return "its agent runs version 0.1.0, which does not support standby sites: upgrade it"
 	}
 	if g.EngineVersion != "" {
 		return r.Report.Lacks(g.EngineSpec())

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrUnfit means that the nodes cannot run the cluster.
-var ErrUnfit = errors.New("the cluster cannot be made")
+var ErrUnfit = errors.New("the cluster cannot be created")
 
 // RulePlacement is the rule recorded for a cluster, which has several initial masters.
 const RulePlacement = "placement"
@@ -31,7 +31,7 @@ func Cluster(w fleet.World, g fleet.GroupSpec, groupID string) (*fleet.Layout, e
 	}
 	l, err := cluster.Lay(groupID, g, Machines(w, g))
 	if err != nil {
-		return nil, &StopError{Kind: ErrUnfit, Found: "group " + g.Name + " has no placement", Why: err.Error(), Do: "apply the spec again with that"}
+		return nil, &StopError{Kind: ErrUnfit, Found: "group " + g.Name + " cannot be placed", Why: err.Error(), Do: "correct the spec and apply it again"}
 	}
 	return l, nil
 }
@@ -61,20 +61,22 @@ func Unfit(w fleet.World, g fleet.GroupSpec, nodes []string) error {
 		onBus := slices.IndexFunc(r.Foreign, func(f fleet.Foreign) bool { return takes(g, f.Addr.Port-fleet.BusOffset) })
 		switch {
 		case r.Cores == 0:
-			stop.Found, stop.Why, stop.Do = "the agent on "+node+" is of an older release", "it runs no cluster", "upgrade it"
+			stop.Found, stop.Why, stop.Do = "the agent on "+node+" runs an older version", "it does not support clusters", "upgrade it"
 		case strings.HasPrefix(version, "6."):
-			stop.Found, stop.Why, stop.Do = fmt.Sprintf("%s has %s %s", node, g.Engine, version), "a cluster needs 7.0 or later", "install that, or name it as the group's engine"
+			stop.Found, stop.Why, stop.Do = fmt.Sprintf("%s has %s %s", node, g.Engine, version), "a cluster needs 7.0 or later", "install a supported version, or set one as the group's engine"
 		case fleet.Series(version) != fleet.Series(first):
-			stop.Found = fmt.Sprintf("%s has %s %s, and %s has %s", node, g.Engine, version, g.Nodes[0], first)
-			stop.Why, stop.Do = "an older engine cannot read the keys of a newer one, so neither a replica nor a slot could go there", "install the same on all, or name its version as the group's engine"
+			stop.Found = fmt.Sprintf("%s has %s %s, but %s has %s", node, g.Engine, version, g.Nodes[0], first)
+			stop.Why, stop.Do = "an older engine cannot read a newer one's keys, so replication and slot moves would fail", "install the same version on all nodes, or set the version "+
+				"in the group's engine"
 		case g.Cluster.Announce == fleet.AnnounceHostname && r.Hostname == "":
-			stop.Found, stop.Why, stop.Do = node+" has no announce_hostname", "the cluster announces names", "set it in agent.toml"
+			stop.Found, stop.Why, stop.Do = node+" has no announce_hostname", "the cluster announces host names", "set it in agent.toml"
 		case member >= 0:
-			stop.Found = fmt.Sprintf("on %s %s runs an instance of another cluster at port %d", node, r.Foreign[member].Unit, r.Foreign[member].Addr.Port)
-			stop.Why, stop.Do = "the two would need the same port", "give the group another port, or remove the group and take that cluster over: redfleet adopt"
+			stop.Found = fmt.Sprintf("on %s, %s runs an instance of another cluster on port %d", node, r.Foreign[member].Unit, r.Foreign[member].Addr.Port)
+			stop.Why, stop.Do = "both clusters would need the same port", "give the group another port, or remove the group and take over "+
+				"that cluster with redfleet adopt"
 		case onBus >= 0:
-			stop.Found = fmt.Sprintf("on %s %s has port %d", node, r.Foreign[onBus].Unit, r.Foreign[onBus].Addr.Port)
-			stop.Why, stop.Do = "the cluster bus needs that one", "give the group another port, or stop that unit"
+			stop.Found = fmt.Sprintf("on %s, %s uses port %d", node, r.Foreign[onBus].Unit, r.Foreign[onBus].Addr.Port)
+			stop.Why, stop.Do = "the cluster bus needs that port", "give the group another port, or stop that unit"
 		default:
 			continue
 		}
@@ -94,5 +96,5 @@ func Placed(w fleet.World, g fleet.GroupSpec, l *fleet.Layout) fleet.Decision {
 	}
 	first := l.Shards[0].Seats[0]
 	return fleet.Decision{Node: first.Node, Master: Announced(g, w.Reports[first.Node].Report, first.Port), Rule: RulePlacement,
-		Reason: "The first masters are " + strings.Join(masters, ", ") + "; no shard has two copies on a machine."}
+		Reason: "The initial masters are " + strings.Join(masters, ", ") + "; no shard has two copies on one node."}
 }

@@ -127,7 +127,7 @@ func (e *election) runningMaster() (fleet.Decision, bool) {
 	for _, c := range e.eligible() {
 		if c.RunsMaster && e.verdict.names(c) {
 			return decide(c, RuleRunningMaster, fmt.Sprintf(
-				"%s runs as master now, and %s names it.", c.Node, e.verdict)), true
+				"%s is running as master, and %s confirms it.", c.Node, e.verdict)), true
 		}
 	}
 	return fleet.Decision{}, false
@@ -137,7 +137,7 @@ func (e *election) sentinelState() (fleet.Decision, bool) {
 	for _, c := range e.data {
 		if e.verdict.names(c) {
 			return decide(c, RuleSentinelState, fmt.Sprintf(
-				"%s holds data, and %s names it as master.", c.Node, e.verdict)), true
+				"%s has data, and %s names it as master.", c.Node, e.verdict)), true
 		}
 	}
 	return fleet.Decision{}, false
@@ -155,9 +155,9 @@ func (e *election) mostAdvanced() (fleet.Decision, bool) {
 		}
 	}
 	if len(e.data) == 1 {
-		return decide(best, RuleMostAdvanced, best.Node+" is the only node that holds data."), true
+		return decide(best, RuleMostAdvanced, best.Node+" is the only node with data."), true
 	}
-	reason := fmt.Sprintf("%s is the most advanced of the %d nodes that hold this data: %s.",
+	reason := fmt.Sprintf("%s is the most advanced of the %d nodes with this data: %s.",
 		best.Node, len(e.data), describe(best))
 	return decide(best, RuleMostAdvanced, reason), true
 }
@@ -183,7 +183,7 @@ func (e *election) preferred() (fleet.Decision, bool) {
 	for _, c := range e.servers {
 		if c.Node == e.g.Prefer {
 			return decide(c, RulePreferred, fmt.Sprintf(
-				"No node holds data, and the spec prefers %s.", c.Node)), true
+				"No node has data, and the spec prefers %s.", c.Node)), true
 		}
 	}
 	return fleet.Decision{}, false

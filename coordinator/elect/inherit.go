@@ -36,7 +36,7 @@ func (e *election) inherit(w fleet.World, groupID string) (*fleet.Layout, error)
 		}
 		why = err.Error()
 	}
-	return nil, &StopError{Kind: ErrUnfit, Found: fmt.Sprintf("there is data of a group %s on %s", e.g.Name, nodeList(e.data)), Why: why, Nodes: names(e.data),
+	return nil, &StopError{Kind: ErrUnfit, Found: fmt.Sprintf("found existing data for group %s on %s", e.g.Name, nodeList(e.data)), Why: why, Nodes: names(e.data),
 		Do: "to start without that data, move its directories away, give the cluster another name, or run redfleet group purge " + e.g.Name}
 }
 
@@ -53,7 +53,7 @@ func (e *election) leftovers(w fleet.World, machines []cluster.Machine) (found [
 			case i.Group != e.g.Name || i.Dataset == nil || !i.Dataset.Present:
 				continue
 			case i.Former == nil:
-				return nil, fmt.Sprintf("nothing on %s says which slots the data in %s belongs to", c.Node, i.ID)
+				return nil, fmt.Sprintf("%s has no record of which slots the data in %s belongs to", c.Node, i.ID)
 			case i.Former.Moving:
 				return nil, fmt.Sprintf("slots were moving at %s on %s when the cluster was removed, so their keys are split between two shards", i.ID, c.Node)
 			}

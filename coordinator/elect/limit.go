@@ -22,9 +22,9 @@ func (e *election) fits(d fleet.Decision) (fleet.Decision, error) {
 		}
 		return fleet.Decision{}, &StopError{
 			Kind:  ErrMemory,
-			Found: fmt.Sprintf("the data on %s took %d MB of memory where it was written, and maxmemory is %d MB", c.Node, c.Dataset.Memory>>20, limit>>20),
+			Found: fmt.Sprintf("the data on %s used %d MB of memory when it was saved, but maxmemory is %d MB", c.Node, c.Dataset.Memory>>20, limit>>20),
 			Why:   "the engine would evict keys as soon as it has loaded them",
-			Do:    "apply the spec with a larger maxmemory; once the group serves, apply can make it smaller, and asks before keys go",
+			Do:    "apply the spec with a larger maxmemory; you can lower it once the group is serving, and apply prompts before evicting keys",
 			Nodes: []string{c.Node},
 		}
 	}

@@ -17,22 +17,22 @@ func (e *election) byOrder() fleet.Decision {
 	first := keep(e.servers, func(c Candidate) bool { return priority(c) == priority(lowest) })
 	if len(first) == 1 && len(e.servers) > 1 {
 		return decide(first[0], RulePriority, fmt.Sprintf(
-			"No node holds data, and %s has the lowest priority (%d).", first[0].Node, priority(first[0])))
+			"No node has data, and %s has the lowest priority (%d).", first[0].Node, priority(first[0])))
 	}
 	zone, voters := e.largestZone()
 	in := keep(first, func(c Candidate) bool { return zone != "" && c.Zone == zone })
 	if len(in) > 0 && len(in) < len(first) {
 		in = leastLoaded(in)
 		return decide(in[0], RuleZone, fmt.Sprintf(
-			"No node holds data, and %s is in zone %s, which holds most of the group's nodes (%d).",
+			"No node has data, and %s is in zone %s, which has the most nodes of the group (%d).",
 			in[0].Node, zone, voters))
 	}
 	if least := leastLoaded(first); len(least) < len(first) {
 		return decide(least[0], RuleSpread, fmt.Sprintf(
-			"No node holds data or is preferred, and %s has the fewest masters of other groups (%d).", least[0].Node, least[0].Masters))
+			"No node has data or is preferred, and %s has the fewest masters of other groups (%d).", least[0].Node, least[0].Masters))
 	}
 	return decide(first[0], RuleName, fmt.Sprintf(
-		"No node holds data or is preferred, and %s is the first by name.", first[0].Node))
+		"No node has data or is preferred, and %s is the first by name.", first[0].Node))
 }
 
 func leastLoaded(list []Candidate) []Candidate {

@@ -16,7 +16,7 @@ func Reports(w fleet.World, g fleet.GroupSpec) map[string]fleet.ReportRecord {
 	for node, goal := range w.Goals {
 		r, found := out[node]
 		if found && goal.Drained != nil && slices.Contains(Nodes(g), node) {
-			r.Report.Problem = "it is drained; redfleet undrain " + node
+			r.Report.Problem = "it is drained; run redfleet undrain " + node
 			out[node] = r
 		}
 		if !found || r.Alive && slices.Contains(Nodes(g), node) {

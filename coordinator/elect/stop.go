@@ -13,12 +13,12 @@ var (
 	// ErrMissing means that the election is waiting for a node.
 	ErrMissing = errors.New("a node is missing")
 	// ErrLineages means that two nodes have unrelated replication histories.
-	ErrLineages = errors.New("data of different origin")
+	ErrLineages = errors.New("nodes have unrelated data")
 	// ErrUnknownLineage means that the origin of a node's data is unknown.
 	ErrUnknownLineage = errors.New("data of unknown origin")
 	// ErrIdentity means that a node belongs to a group whose record Consul has lost (hazards K5,
 	// K8).
-	ErrIdentity = errors.New("the group exists already")
+	ErrIdentity = errors.New("the group already exists")
 	// ErrMemory means that the master's data would exceed maxmemory.
 	ErrMemory = errors.New("the data needs more memory")
 	// ErrOverride means that the operator named an ineligible node.
@@ -51,8 +51,8 @@ func (e *election) refuse(override string) error {
 		return &StopError{
 			Kind:  ErrOverride,
 			Found: fmt.Sprintf("the operator named %s as the initial master of %s", override, e.g.Name),
-			Why:   "it is no server of that group",
-			Do:    fmt.Sprintf("name one of %s with %s", strings.Join(e.g.Nodes, ", "), command(e.g.Name, "NODE")),
+			Why:   "that node is not a server of the group",
+			Do:    fmt.Sprintf("choose one of %s with %s", strings.Join(e.g.Nodes, ", "), command(e.g.Name, "NODE")),
 			Nodes: []string{override},
 		}
 	}
@@ -66,12 +66,13 @@ func (e *election) checkIdentity() error {
 	}
 	return &StopError{
 		Kind: ErrIdentity,
-		Found: fmt.Sprintf("%s already carry the identity of group %s (%s), but Consul has no record of it",
+		Found: fmt.Sprintf("instances on %s already belong to group %s (%s), but Consul has no record of it",
 			nodeList(carriers), e.g.Name, strings.Join(carriers[0].GroupIDs, ", ")),
-		Why: "Consul was emptied or restored from an older state, and a group is never formed anew over one that exists",
-		Do: "restore Consul's data; if it is lost for good: redfleet group remove " + e.g.Name + ", then apply it again. Where these nodes go on to say this, stop the agent and the group's instances on all of these nodes, then " +
-			"remove there all but the data (identity, redis.conf and sentinel.conf in the group's folders, goal.json and the instances' " +
-			"files in the agent's), and start the agents: then the data takes part in a new election",
+		Why: "Consul was emptied or restored from an older snapshot, and an existing group is never recreated automatically",
+		Do: "restore Consul's data. If it is permanently lost, run redfleet group remove " + e.g.Name + ", then apply again. If this message persists, stop the " +
+			"agent and the group's instances on all of these nodes, delete their state but keep the data (delete identity, " +
+			"redis.conf and sentinel.conf in the group's directories, and goal.json and the instances' files in the " +
+			"agent's directory), and start the agents: the data is then considered in a new election",
 		Nodes: names(carriers),
 	}
 }
@@ -89,15 +90,15 @@ func (e *election) checkMissing() error {
 	}
 	switch {
 	case len(e.g.Nodes) == 0:
-		out = append(out, "the spec names no node")
+		out = append(out, "the spec lists no nodes")
 	case len(out) == 0:
 		return nil
 	}
 	return &StopError{
 		Kind:  ErrMissing,
-		Found: fmt.Sprintf("%d of %d nodes of %s are in", len(Nodes(e.g))-len(nodes), len(Nodes(e.g)), e.g.Name),
-		Why:   "missing: " + strings.Join(out, ", "),
-		Do:    "the group forms when they are in",
+		Found: fmt.Sprintf("%d of %d nodes of %s are ready", len(Nodes(e.g))-len(nodes), len(Nodes(e.g)), e.g.Name),
+		Why:   "waiting for " + strings.Join(out, ", "),
+		Do:    "the group forms when all are ready",
 		Nodes: nodes,
 	}
 }
@@ -105,9 +106,9 @@ func (e *election) checkMissing() error {
 func conflict(group string, a, b Candidate) error {
 	return &StopError{
 		Kind:  ErrLineages,
-		Found: fmt.Sprintf("%s and %s hold data of different origin (%s; %s)", a.Node, b.Node, describe(a), describe(b)),
-		Why:   "the one that does not become master would lose its data",
-		Do: fmt.Sprintf("say which one counts with %s or %s, or move the other one's data away",
+		Found: fmt.Sprintf("%s and %s have unrelated data (%s; %s)", a.Node, b.Node, describe(a), describe(b)),
+		Why:   "the node that does not become master would lose its data",
+		Do: fmt.Sprintf("choose the data to keep with %s or %s, or move the unwanted data away",
 			command(group, a.Node), command(group, b.Node)),
 		Nodes: []string{a.Node, b.Node},
 	}
@@ -116,10 +117,10 @@ func conflict(group string, a, b Candidate) error {
 func unknownLineage(group string, data []Candidate) error {
 	return &StopError{
 		Kind: ErrUnknownLineage,
-		Found: fmt.Sprintf("%s hold data, and nothing tells whether it is of one origin (%s)",
+		Found: fmt.Sprintf("%s have data that may be unrelated (%s)",
 			nodeList(data), describeOthers(data, "")),
-		Why:   "those that do not become master would lose their data",
-		Do:    fmt.Sprintf("say which one counts with %s", command(group, "NODE")),
+		Why:   "the nodes that do not become master would lose their data",
+		Do:    fmt.Sprintf("choose the data to keep with %s", command(group, "NODE")),
 		Nodes: names(data),
 	}
 }
@@ -128,8 +129,8 @@ func emptyOverride(group string, chosen Candidate, data []Candidate) error {
 	return &StopError{
 		Kind:  ErrOverride,
 		Found: fmt.Sprintf("the operator named %s as the initial master of %s", chosen.Node, group),
-		Why:   fmt.Sprintf("it holds no data and would wipe that of %s", describeOthers(data, chosen.Node)),
-		Do: fmt.Sprintf("name a node with data, as in %s, or move the data away where it is not wanted",
+		Why:   fmt.Sprintf("that node is empty and would wipe the data of %s", describeOthers(data, chosen.Node)),
+		Do: fmt.Sprintf("choose a node with data, as in %s, or move the unwanted data away",
 			command(group, data[0].Node)),
 		Nodes: append([]string{chosen.Node}, names(data)...),
 	}
@@ -150,7 +151,7 @@ func describe(c Candidate) string {
 
 func when(t time.Time) string {
 	if t.IsZero() {
-		return "of unknown time"
+		return "of unknown age"
 	}
 	return t.UTC().Format(time.RFC3339)
 }

@@ -35,9 +35,9 @@ func Handler(fleet, coordinator string, now func(context.Context) (*picture.Pict
 			tell(s)
 		}
 		age := time.Since(p.AsOf)
-		s.Flag("redfleet_consul_up", "Consul has answered this coordinator within 7 s. Without that it tells nothing of the fleet.", age < old)
+		s.Flag("redfleet_consul_up", "1 if Consul responded within the last 7 seconds. Otherwise the fleet metrics are omitted.", age < old)
 		if !p.AsOf.IsZero() {
-			s.Gauge("redfleet_picture_age_seconds", "The time since Consul last agreed with what this coordinator knows.", age.Seconds())
+			s.Gauge("redfleet_picture_age_seconds", "Time since Consul last confirmed the cached fleet state.", age.Seconds())
 		}
 		if age < old {
 			tell(s, coordinator, p)
@@ -47,22 +47,22 @@ func Handler(fleet, coordinator string, now func(context.Context) (*picture.Pict
 
 func tell(s metrics.Samples, coordinator string, p *picture.Picture) {
 	w := p.World
-	s.Flag("redfleet_coordinator_leads", "This coordinator holds the lease.", w.Leader != nil && *w.Leader == coordinator)
+	s.Flag("redfleet_coordinator_leads", "1 if this coordinator is the leader.", w.Leader != nil && *w.Leader == coordinator)
 	for _, a := range p.Groups {
 		tellGroup(s.With("group", a.Name), w, a)
 	}
 	for _, node := range w.KnownNodes() {
 		s := s.With("node", node)
-		s.Flag("redfleet_node_up", "The node's agent is heard.", trouble.Heard(w, node))
-		s.Flag("redfleet_node_drained", "The node is drained.", w.Drained(node))
+		s.Flag("redfleet_node_up", "1 if the node's agent is reporting.", trouble.Heard(w, node))
+		s.Flag("redfleet_node_drained", "1 if the node is drained.", w.Drained(node))
 	}
 	for _, r := range w.Requests {
 		if r.Phase != fleet.RequestDone {
 			s := s.With("operation", r.ID, "kind", string(r.Kind))
-			s.Gauge("redfleet_operation_age_seconds", "The time since an operation was asked for that is not done.", w.Now.Sub(r.At).Seconds())
-			s.Gauge("redfleet_operation_phase_age_seconds", "The time since its phase began.", w.Now.Sub(cmp.Or(r.Since, r.At)).Seconds())
-			s.Flag("redfleet_operation_halted", "It met a failure, and waits to be resumed.", r.Halted)
-			s.Flag("redfleet_operation_paused", "Somebody had it stand still.", r.Paused != "")
+			s.Gauge("redfleet_operation_age_seconds", "Time since an unfinished operation was requested.", w.Now.Sub(r.At).Seconds())
+			s.Gauge("redfleet_operation_phase_age_seconds", "Time the operation has spent in its current phase.", w.Now.Sub(cmp.Or(r.Since, r.At)).Seconds())
+			s.Flag("redfleet_operation_halted", "1 if the operation halted after a failure and must be resumed.", r.Halted)
+			s.Flag("redfleet_operation_paused", "1 if the operation is paused.", r.Paused != "")
 		}
 	}
 	for _, t := range trouble.Find(w, p.Groups) {
@@ -71,6 +71,6 @@ func tell(s metrics.Samples, coordinator string, p *picture.Picture) {
 			byHand = "true"
 		}
 		s.With("trouble", string(t.Kind), "group", t.Group, "node", t.Node, "unit", t.Unit, "operation", t.Operation, "proxy", t.Proxy, "by_hand", byHand).
-			Gauge("redfleet_trouble", "A cause that needs a person if it lasts, and that no operation or drain explains.", 1)
+			Gauge("redfleet_trouble", "1 for each problem that no operation or drain explains and that needs an operator if it persists.", 1)
 	}
 }

@@ -128,7 +128,7 @@ func (m *Mirror) compareNames(ctx context.Context, prefix string) (newcomers []s
 	}
 	for key := range m.entries {
 		if !there[key] && strings.HasPrefix(key, prefix) && unwatched.holds(key) {
-			return nil, fmt.Errorf("%s is gone", key)
+			return nil, fmt.Errorf("%s was deleted", key)
 		}
 	}
 	return newcomers, nil

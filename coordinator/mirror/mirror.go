@@ -125,7 +125,7 @@ func (m *Mirror) take(entries []consul.Entry, now time.Time) {
 func (m *Mirror) Look(ctx context.Context, now time.Time) ([]consul.Entry, error) {
 	h := m.inbox.empty()
 	if h.back {
-		return nil, errors.New("Consul went back in time")
+		return nil, errors.New("Consul's index went backwards")
 	}
 	for _, s := range m.shelves {
 		if err := m.readShelf(ctx, s, h, now); err != nil {
@@ -151,7 +151,7 @@ func (m *Mirror) readShelf(ctx context.Context, s *shelf, h heard, now time.Time
 	heard := h.of(s)
 	switch {
 	case heard < s.wrote && now.Sub(s.wroteAt) >= CatchUp:
-		return fmt.Errorf("Consul does not show what was written at index %d", s.wrote)
+		return fmt.Errorf("Consul has not returned the write at index %d", s.wrote)
 	case heard <= s.has || s.own && heard <= s.wrote:
 		return nil
 	}
@@ -216,7 +216,7 @@ func (m *Mirror) readReports(ctx context.Context, news []consul.Entry, nodes []s
 	}
 	for _, e := range news {
 		if m.entries[e.Key].Index < e.Index {
-			return fmt.Errorf("Consul answers with an older %s than it told of", e.Key)
+			return fmt.Errorf("Consul returned an older version of %s than its watch reported", e.Key)
 		}
 	}
 	return nil

@@ -53,9 +53,9 @@ func (c command) send(ctx context.Context, m message) error {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return fmt.Errorf("%s has not ended within %s, and was killed%s", c.Command[0], c.Limit(), said)
+		return fmt.Errorf("%s did not exit within %s and was killed%s", c.Command[0], c.Limit(), said)
 	case !ended:
-		return fmt.Errorf("the program cannot be run: %w", err)
+		return fmt.Errorf("cannot run the command: %w", err)
 	}
 	if err = fmt.Errorf("%s: %w%s", c.Command[0], err, said); exit.ExitCode() == exitAway {
 		return err

@@ -29,10 +29,10 @@ func (c *Counts) Tell(s metrics.Samples) {
 	}
 	for _, r := range *receivers {
 		s, n := s.With("receiver", r.name), r.queue.count()
-		s.Counter("redfleet_notify_sent_total", "Events that the receiver took from this coordinator.", float64(n.sent))
-		s.Counter("redfleet_notify_failed_total", "Tries that failed.", float64(n.failed))
-		s.Counter("redfleet_notify_dropped_total", "Events that the receiver refused, or that found no room to wait.", float64(n.dropped))
-		s.Gauge("redfleet_notify_waiting", "Events that wait for the receiver; 0 where another coordinator sends.", float64(n.waiting))
-		s.Flag("redfleet_notify_sending", "This coordinator is the one that sends to the receiver.", n.sending)
+		s.Counter("redfleet_notify_sent_total", "Events delivered to the receiver by this coordinator.", float64(n.sent))
+		s.Counter("redfleet_notify_failed_total", "Failed delivery attempts.", float64(n.failed))
+		s.Counter("redfleet_notify_dropped_total", "Events rejected by the receiver or dropped from a full queue.", float64(n.dropped))
+		s.Gauge("redfleet_notify_waiting", "Events queued for the receiver; 0 if another coordinator is the sender.", float64(n.waiting))
+		s.Flag("redfleet_notify_sending", "1 if this coordinator is the sender for the receiver.", n.sending)
 	}
 }

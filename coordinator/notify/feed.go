@@ -84,5 +84,6 @@ func (f *feed) forget() {
 // missed returns a notice that events may have been evicted unseen.
 func missed(name string, index uint64, now time.Time) message {
 	return message{ID: fmt.Sprintf("missed-%d", index), Fleet: name, index: index, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped,
-		What: "events may have been missed here", Why: fmt.Sprintf("the history keeps %d, and at least as many came while this coordinator did not see it", fullHistory)}}
+		What: "events may have been missed", Why: fmt.Sprintf("the history keeps %d events, and at least that many occurred since "+
+			"this coordinator last read it", fullHistory)}}
 }

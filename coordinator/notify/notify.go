@@ -80,7 +80,7 @@ func Run(ctx context.Context, o Options) error {
 			o.Log.Infof("notifications: %s works again", what)
 			return
 		}
-		o.Log.WithError(err).Warnf("notifications: %s failed and is tried again", what)
+		o.Log.WithError(err).Warnf("notifications: %s failed and will be retried", what)
 	})
 	access := o.Config.Consul.Options()
 	access.OnError = func(what string, err error) {

@@ -143,7 +143,7 @@ func (q *queue) next(now time.Time) (message, bool) {
 			what = "1 event was dropped"
 		}
 		return message{ID: "dropped-" + q.last, Fleet: q.fleet, Dropped: q.dropped, Event: fleet.Event{At: now, Who: "redfleet", Kind: kindDropped,
-			What: what, Why: "this receiver refused, or more came than can wait for it; `redfleet events` has the newest"}}, true
+			What: what, Why: "rejected by this receiver, or its queue was full; see `redfleet events` for recent events"}}, true
 	case len(q.waiting) > 0:
 		return q.waiting[0], true
 	}

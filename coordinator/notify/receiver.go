@@ -90,7 +90,7 @@ func (r *receiver) patiently(ctx context.Context, what string, ask func() error)
 // run delivers events, coordinating through Consul whenever the token permits.
 func (r *receiver) run(ctx context.Context) {
 	if err := r.target.ready(); err != nil {
-		r.Log.WithError(err).Error("nothing can be sent to this receiver; its events wait")
+		r.Log.WithError(err).Error("cannot send to this receiver; its events are queued")
 	}
 	for may := r.may(ctx); ctx.Err() == nil; may = !may {
 		mode, end := context.WithCancel(ctx)
@@ -98,8 +98,8 @@ func (r *receiver) run(ctx context.Context) {
 		running.Go(func() {
 			switch {
 			case !may:
-				r.Log.Warnf("the token may not write %s, so each coordinator sends by itself, and a restart forgets what waits; "+
-					"`redfleet init --consul …` prints the policies as they are now", r.note)
+				r.Log.Warnf("the token may not write %s, so each coordinator sends independently and loses its queue on restart; "+
+					"`redfleet init --consul …` prints the current policies", r.note)
 				r.deliver(mode)
 			case r.shared:
 				r.share(mode)
@@ -129,7 +129,7 @@ func (r *receiver) doubts(ctx context.Context, may bool) bool {
 }
 
 func (r *receiver) may(ctx context.Context) (may bool) {
-	r.patiently(ctx, "asking for the right to "+r.note, func() error {
+	r.patiently(ctx, "checking write permission for "+r.note, func() error {
 		missing, err := r.client.Missing(ctx, []consul.Right{{Resource: "key", Name: r.note, Access: "write"}})
 		if may = err == nil && len(missing) == 0; errors.Is(err, consul.ErrOut) {
 			return err
@@ -158,7 +158,7 @@ func (r *receiver) share(ctx context.Context) {
 				follow(e, found)
 				return err
 			}) {
-				r.Log.Info("this coordinator sends to the receiver")
+				r.Log.Info("this coordinator is now the sender for the receiver")
 				r.deliverAndNote(ctx, held.Txn)
 			}
 			return nil
@@ -198,7 +198,7 @@ func (r *receiver) deliverAndNote(ctx context.Context, write func(context.Contex
 	defer time.AfterFunc(lastNote, cancel).Stop()
 	noting.Wait()
 	if err := note(); err != nil {
-		r.Log.WithError(err).Info("the last progress is not noted, so the next sender may repeat some events")
+		r.Log.WithError(err).Info("cannot save the delivery progress, so the next sender may repeat some events")
 	}
 }
 
@@ -220,7 +220,7 @@ func (r *receiver) deliver(ctx context.Context) {
 		if err == nil {
 			r.queue.done(m, true)
 			if t.failed > 0 {
-				r.Log.Info("the receiver takes events again")
+				r.Log.Info("the receiver is accepting events again")
 			}
 			t = newTries(r.limits)
 			continue
@@ -232,10 +232,10 @@ func (r *receiver) deliver(ctx context.Context) {
 		log := r.Log.WithError(err).WithField("event", m.ID)
 		wait, again := t.after(err, time.Now())
 		if !again {
-			log.Warn("the receiver refuses an event, which is dropped")
+			log.Warn("dropped an event that the receiver rejected")
 			r.queue.done(m, false)
 		} else if t.failed%toldEvery == 1 {
-			log.Warn("the receiver does not take an event; it is tried again, and those after it wait")
+			log.Warn("event delivery failed and will be retried; later events are queued")
 		}
 		sleep(ctx, wait)
 	}

@@ -58,7 +58,7 @@ func (w webhook) request(ctx context.Context, m message, now time.Time) (*http.R
 	body := m.body()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), bytes.NewReader(body))
 	if err != nil {
-		return nil, errors.New("no request can be made of the URL")
+		return nil, errors.New("cannot build a request from the URL")
 	}
 	id, at := url.PathEscape(m.ID), strconv.FormatInt(now.Unix(), 10)
 	req.Header = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"redfleet"}, "Webhook-Id": {id}, "Webhook-Timestamp": {at}}
@@ -90,12 +90,13 @@ func secretIn(key, file string) (string, error) {
 	text := strings.TrimSpace(string(data))
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return "", fmt.Errorf("%s: %w; have systemd hand it over: systemctl edit redfleet-coordinator, with LoadCredential=%s:%s under [Service], and restart",
+		return "", fmt.Errorf("%s: %w; pass it as a systemd credential: run systemctl edit redfleet-coordinator, add "+
+			"LoadCredential=%s:%s under [Service], and restart",
 			key, err, filepath.Base(file), file)
 	case err != nil:
 		return "", fmt.Errorf("%s: %w", key, err)
 	case text == "" || strings.ContainsFunc(text, unicode.IsControl):
-		return "", fmt.Errorf("%s %s is empty or has several lines; write the secret alone into it", key, file)
+		return "", fmt.Errorf("%s %s is empty or has several lines; it must contain only the secret", key, file)
 	}
 	return text, nil
 }
@@ -114,7 +115,7 @@ func authorizationOf(text string) string {
 func signature(key, id, at string, body []byte) (string, error) {
 	raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimPrefix(key, "whsec_"), "="))
 	if err != nil || len(raw) < 16 {
-		return "", errors.New(`this is not whsec_ and 16 or more bytes in base64; make one with: echo "whsec_$(head -c 32 /dev/urandom | base64)"`)
+		return "", errors.New(`expected whsec_ followed by at least 16 bytes in base64; generate a secret with: echo "whsec_$(head -c 32 /dev/urandom | base64)"`)
 	}
 	mac := hmac.New(sha256.New, raw)
 	mac.Write([]byte(id + "." + at + "."))
@@ -131,7 +132,7 @@ func (w webhook) send(ctx context.Context, m message) error {
 	}
 	answer, err := w.client.Do(req)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%s has not answered within %s", req.URL.Host, w.Limit())
+		return fmt.Errorf("%s did not respond within %s", req.URL.Host, w.Limit())
 	}
 	if err != nil {
 		return fmt.Errorf("%s cannot be reached: %s", req.URL.Host, reason(err))
@@ -157,12 +158,12 @@ func reason(err error) string {
 
 // judge converts an HTTP status to a delivery error, or nil.
 func judge(host string, status int, retryAfter string, now time.Time) error {
-	err := fmt.Errorf("%s answers %s", host, strings.TrimSpace(fmt.Sprint(status, " ", http.StatusText(status))))
+	err := fmt.Errorf("%s returned %s", host, strings.TrimSpace(fmt.Sprint(status, " ", http.StatusText(status))))
 	switch {
 	case status/100 == 2:
 		return nil
 	case status/100 == 3:
-		return noError{error: fmt.Errorf("%w, and no redirect is followed; write the URL that it leads to", err)}
+		return noError{error: fmt.Errorf("%w, and redirects are not followed; configure the final URL", err)}
 	case status == http.StatusBadRequest, status == http.StatusRequestEntityTooLarge, status == http.StatusUnprocessableEntity:
 		return noError{error: err, final: true}
 	case status < 500 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:

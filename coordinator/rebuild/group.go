@@ -19,7 +19,8 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 	}
 	newest, version := newestOf(p.Goals, name)
 	if newest.Group == "" { // without a member list, missing nodes would go unnoticed
-		p.refuse("group %s: only nodes that left it offer what they keep; bring back the agent of a node that is in it, or remove what they offer if the group is gone for good", name)
+		p.refuse("group %s: only former members have sent recovery records; start the agent of a current member, or delete those "+
+			"records if the group no longer exists", name)
 		return
 	}
 	rec := fleet.Group{
@@ -30,7 +31,7 @@ func (p *Plan) group(f Found, w fleet.World, name string) {
 		rec.Phase, rec.WriteProved, rec.Probe = fleet.PhaseStarting, false, s.Probe
 		rec.Fresh, rec.Written, rec.Looking = s.Fresh, s.Written, s.Await
 		rec.Decision.Master, rec.Decision.Node = s.Master, serverAt(newest, s.Master)
-		rec.Decision.Reason = "the goals of its nodes name it as the elected master of a group that was forming"
+		rec.Decision.Reason = "the group was still forming, and its nodes' goals name this node as the elected master"
 	}
 	rec.Cluster, rec.TLS = layoutOf(newest), newest.TLS.Recorded()
 	rec.Settings = partialSettings(runningServers(name, p.Goals))
@@ -65,7 +66,7 @@ func (p *Plan) groupID(name string) (string, bool) {
 	for _, id := range ids {
 		told = append(told, fmt.Sprintf("%s (%s)", id, strings.Join(nodes[id], ", ")))
 	}
-	p.refuse("group %s has several identities: %s; stop the agents of the nodes that do not belong to it and remove their recovery records",
+	p.refuse("group %s has several IDs: %s; stop the agents of the nodes that do not belong to it and remove their recovery records",
 		name, strings.Join(told, ", "))
 	return "", false
 }
@@ -144,7 +145,7 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 			case s.Version > best.Version:
 				best, of = s, node
 			case s.Version == best.Version && s.Sealed != best.Sealed:
-				p.refuse("group %s: %s and %s keep different passwords of the same version %d; remove the wrong node's recovery record",
+				p.refuse("group %s: %s and %s have different passwords for version %d; remove the wrong node's recovery record",
 					rec.Name, of, node, s.Version)
 			case s.Version == best.Version && best.Lacks(s): // an older agent stored best
 				best, of = s, node
@@ -153,9 +154,10 @@ func (p *Plan) secret(f Found, rec fleet.Group) {
 	}
 	switch {
 	case best.Version == 0:
-		p.refuse("group %s: none of its nodes keeps its sealed password, and without it nobody could be let in; bring back a node of the group that has it", rec.Name)
+		p.refuse("group %s: no node has its encrypted password, which is needed to authenticate; bring back a node of the group that has it", rec.Name)
 	case best.Version+1 < rec.CredentialsVersion: // a rotation step that no node fetched can be dropped
-		p.refuse("group %s: the newest sealed password is version %d (%s), its goals name version %d; bring back a node of the group that has it",
+		p.refuse("group %s: the newest encrypted password is version %d (%s), but its goals require version %d; bring back a node of "+
+			"the group that has it",
 			rec.Name, best.Version, of, rec.CredentialsVersion)
 	default:
 		p.Secrets = append(p.Secrets, best)
@@ -189,15 +191,15 @@ func (p *Plan) masters(w fleet.World) {
 			p.Masters[g.Name] = *a.Master
 		}
 		if p.Shards[g.Name] = a.Shards; g.Cluster != nil {
-			g.Decision.Reason = "the records were rebuilt from what the agents keep; the cluster itself says who its masters are"
+			g.Decision.Reason = "the records were rebuilt from the agents; the cluster determines its own masters"
 		}
 		if g.Decision.Reason != "" {
 			continue
 		}
-		g.Decision.Reason = "the records were rebuilt from what the agents keep; nobody could say who is master"
+		g.Decision.Reason = "the records were rebuilt from the agents; the master was unknown at that time"
 		if m, seen := p.Masters[g.Name]; seen {
 			g.Decision.Master, g.Decision.Node = m.Addr, m.Node
-			g.Decision.Reason = "the records were rebuilt from what the agents keep; it was the master then"
+			g.Decision.Reason = "the records were rebuilt from the agents; this node was the master at that time"
 		}
 	}
 }

@@ -177,7 +177,8 @@ func (m merger) removedGroup(rec fleet.Group) (Step, bool) {
 		return m.withEvent(s, rec.Name, "its unfinished removal", "to stop the remaining instances, run redfleet operations resume "+r.ID), true
 	case !runs:
 		for _, node := range without {
-			m.undecided[node] = fmt.Sprintf("group %s is no longer on this node, and nothing confirms that for %s. Start the agents there, or confirm the removal: redfleet group remove %[1]s",
+			m.undecided[node] = fmt.Sprintf("group %s is no longer on this node, but its removal is unconfirmed on %s. Start the agents "+
+				"there, or confirm the removal: redfleet group remove %[1]s",
 				rec.Name, strings.Join(others, ", "))
 		}
 	}
@@ -263,7 +264,7 @@ func (m merger) checkMembers(p *Plan) {
 	for _, node := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
 		offers := slices.ContainsFunc(p.Goals, func(goal fleet.Goal) bool { return goal.Node == node })
 		if r := m.w.Reports[node]; !offers && m.current(node) && r.Report.Epoch > p.Control.Committed && !hasGroup(r.Report, p.Groups[0].ID) {
-			p.refuse("its member %s follows a later goal without it", node)
+			p.refuse("its member %s has a newer goal without the group", node)
 		}
 	}
 }

@@ -55,8 +55,8 @@ type Plan struct {
 func Make(f Found) Plan {
 	p := Plan{Masters: map[string]fleet.MasterStatus{}, Shards: map[string][]fleet.ShardStatus{}, Unfinished: map[string][]string{}}
 	if len(f.Offers) == 0 {
-		p.refuse("no agent offers anything yet: an agent does so when Consul tells it that the control record is missing; " +
-			"see that the agents run and reach this Consul, and wait a moment")
+		p.refuse("no agent has sent a recovery record yet; agents send one when they find the control record missing. Check that the " +
+			"agents are running and can reach this Consul, then try again")
 		return p
 	}
 	p.identity(f)
@@ -110,7 +110,8 @@ func (p *Plan) identity(f Found) {
 			slices.Sort(nodes[id])
 			told = append(told, fmt.Sprintf("%s belong to fleet %s", strings.Join(nodes[id], ", "), id))
 		}
-		p.refuse("two fleets share these records: %s; stop the agents that do not belong here, or give them a fleet name of their own, and delete what they left in Consul: recovery/NODE and report/NODE",
+		p.refuse("two fleets share these records: %s; stop the agents that do not belong here, or give them their own fleet name, and "+
+			"delete their Consul keys recovery/NODE and report/NODE",
 			strings.Join(told, ", "))
 		return
 	}
@@ -123,12 +124,12 @@ func (p *Plan) agents(f Found) {
 	for _, node := range sorted(f.Offers) {
 		o := f.Offers[node]
 		if other := by[o.Agent]; other != "" && o.Agent != "" {
-			p.refuse("%s and %s say that they are the same agent (%s): one is a copy of the other; stop the copy and remove recovery/%s or recovery/%s",
+			p.refuse("%s and %s have the same agent ID (%s): one is a clone; stop the clone and remove recovery/%s or recovery/%s",
 				other, node, o.Agent, other, node)
 		}
 		by[o.Agent] = node
 		if o.Goal.Node != node || o.Goal.FleetID != o.FleetID {
-			p.refuse("%s offers the goal of node %q in fleet %s, and is %s of fleet %s: the files of its state folder do not belong together",
+			p.refuse("%s sent the goal of node %q in fleet %s, but is %s in fleet %s: the files in its state directory are inconsistent",
 				node, o.Goal.Node, o.Goal.FleetID, node, o.FleetID)
 		}
 	}
@@ -165,12 +166,12 @@ func (p *Plan) missing(f Found) {
 	}
 	for _, node := range p.Missing {
 		if !slices.Contains(f.Without, node) {
-			p.refuse("%s offers nothing%s: bring its agent back, or leave it out with --without %s", node, because(f.Reports[node]), node)
+			p.refuse("%s has sent no recovery record%s: bring its agent back, or exclude it with --without %s", node, because(f.Reports[node]), node)
 		}
 	}
 	for _, node := range f.Without {
 		if !slices.Contains(p.Missing, node) {
-			p.refuse("--without %s: it is not missing", node)
+			p.refuse("--without %s: that node is not missing", node)
 		}
 	}
 }
@@ -178,11 +179,11 @@ func (p *Plan) missing(f Found) {
 func because(r fleet.ReportRecord) string {
 	switch {
 	case !r.Alive:
-		return ", and its agent does not report"
+		return ", and its agent is offline"
 	case r.Report.FleetID == "":
-		return ", and its agent says that it never followed a goal"
+		return ", and its agent has never had a goal"
 	}
-	return " yet, and its agent reports"
+	return " yet, although its agent is reporting"
 }
 
 func goalsOf(list []fleet.Goal) map[string]fleet.Goal {

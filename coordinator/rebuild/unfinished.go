@@ -26,13 +26,13 @@ func unfinished(group string, goals []fleet.Goal) (found []string) {
 	case oldest.Settings < latest.Restart || latest.Measure:
 		found = append(found, "a rollout is unfinished: apply its spec again, or repeat redfleet restart")
 	case oldest.Settings < latest.Settings:
-		found = append(found, "a change of settings is unfinished: the coordinator completes it")
+		found = append(found, "a settings change is unfinished: the coordinator will complete it")
 	}
 	if newest.Joining != nil {
 		found = append(found, "new members were joining: check them with redfleet verify")
 	}
 	if newest.TLS.Either() || newest.TLS.Stage == fleet.TLSPrepared {
-		found = append(found, "a change of TLS stopped at stage "+string(newest.TLS.Stage)+": apply its spec again")
+		found = append(found, "a TLS change stopped at stage "+string(newest.TLS.Stage)+": apply its spec again")
 	}
 	switch l := newest.Cluster; {
 	case l == nil:

@@ -58,7 +58,7 @@ func (m merger) updateGroup(rec fleet.Group, p Plan) (Step, bool) {
 func (u *update) takeShape(offered fleet.Group, spec fleet.GroupSpec, goals []fleet.Goal) {
 	if u.rec.Phase != fleet.PhaseServing && offered.Phase == fleet.PhaseServing {
 		u.rec.Phase, u.rec.Since, u.rec.WriteProved, u.rec.Looking, u.rec.Probe = fleet.PhaseServing, offered.Since, true, "", ""
-		u.took("the end of its bring-up")
+		u.took("its completed bootstrap")
 	}
 	if l := offered.Cluster; l != nil && u.rec.Cluster != nil && l.Change > u.rec.Cluster.Change {
 		u.rec.Cluster, u.spec = l, l.Into(u.spec)

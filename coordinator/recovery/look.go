@@ -67,8 +67,8 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	w := records.WorldOf(o.Fleet, entries, o.Now())
 	f := Finding{Reports: w.Reports}
 	if w.Control != nil {
-		f.refuse("Consul is not empty: it has the control record of fleet %s, at epoch %d; a Consul that was restored from an older "+
-			"snapshot needs no recovery, the coordinator recovers newer changes from the agents", w.Control.FleetID, w.Control.Committed)
+		f.refuse("Consul is not empty: it has the control record of fleet %s, at epoch %d. After restoring an older snapshot, this "+
+			"command is not needed: the coordinator recovers newer changes from the agents", w.Control.FleetID, w.Control.Committed)
 		return f, nil
 	}
 	f.Offers = f.offers(keys, entries)
@@ -112,10 +112,10 @@ func (f *Finding) offers(keys fleet.Keys, entries []consul.Entry) map[string]fle
 func (f *Finding) open(key secret.Key) {
 	for _, s := range f.Plan.Secrets {
 		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
-			f.refuse("the password of group %s: %v; use the key that the fleet's machines have", s.Group, err)
+			f.refuse("the password of group %s: %v; use the fleet key that the nodes have", s.Group, err)
 		} else if nodes := f.unvouched(key, s); len(nodes) > 0 {
-			f.refuse("the secret of group %s that %s offers is signed by no coordinator, and a machine with a key of its own could have made it up; "+
-				"stop the agent there, remove its recovery record, and name it with --without", s.Group, strings.Join(nodes, ", "))
+			f.refuse("the secret of group %s sent by %s is not signed by a coordinator, and a node with a machine key could have forged "+
+				"it; stop that node's agent, remove its recovery record, and exclude it with --without", s.Group, strings.Join(nodes, ", "))
 		} else if s.Recipient == key.Newest() { // the newer of two keys is current once any secret uses it
 			f.Plan.Control.Recipient = s.Recipient
 		}
@@ -170,12 +170,12 @@ func (f *Finding) compare(keys fleet.Keys, entries []consul.Entry) error {
 		case r.same(e):
 			f.There = append(f.There, r.key)
 		default:
-			f.refuse("Consul is not empty: %s is there and says something else than the agents do; remove it if it is not wanted", r.key)
+			f.refuse("Consul is not empty: %s exists and differs from the agents' state; delete it if it is not needed", r.key)
 		}
 	}
 	for key, e := range there {
 		if len(e.Value) > 0 {
-			f.refuse("Consul is not empty: %s is there and no agent knows of it; remove it if it is not wanted", key)
+			f.refuse("Consul is not empty: %s exists, but no agent knows of it; delete it if it is not needed", key)
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func isRecord(keys fleet.Keys, key string) bool {
 }
 
 // ErrLocked means that another recovery holds the lock.
-var ErrLocked = errors.New("another redfleet recover is under way")
+var ErrLocked = errors.New("another redfleet recover is in progress")
 
 // ErrChanged means that the finding changed after it was shown.
-var ErrChanged = errors.New("what the agents offer has changed meanwhile")
+var ErrChanged = errors.New("the agents' recovery records have changed")

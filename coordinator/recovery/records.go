@@ -65,7 +65,7 @@ func (f *Finding) wantSpec(name string, entries []consul.Entry) error {
 	stored, err := records.SpecOf(name, entries)
 	switch {
 	case err != nil:
-		f.refuse("Consul is not empty: %v; remove %s if it is not wanted", err, key)
+		f.refuse("Consul is not empty: %v; delete %s if it is not needed", err, key)
 		return nil
 	case f.specThere:
 		f.There = append(f.There, key)
@@ -103,11 +103,11 @@ func (f *Finding) spec(o Options, w fleet.World) {
 	given := o.Spec
 	if w.Spec != nil {
 		if given != nil && len(differences(*given, w.Spec.Spec)) > 0 {
-			f.refuse("Consul holds another spec already than the one that is given: %v", differences(*given, w.Spec.Spec))
+			f.refuse("Consul already has a spec that differs from the given spec: %v", differences(*given, w.Spec.Spec))
 		}
 		f.Spec, f.specThere = *w.Spec, true
 		if f.hold(w.Spec.Spec, "the spec in Consul") {
-			f.refuse("to go by what the agents follow: consul kv delete %s", fleet.KeysOf(o.Fleet).Spec())
+			f.refuse("to use the agents' goals instead, run consul kv delete %s", fleet.KeysOf(o.Fleet).Spec())
 		}
 		return
 	}
@@ -121,7 +121,7 @@ func (f *Finding) spec(o Options, w fleet.World) {
 			full.Groups[i] = change.WithSentinelsOf(g, is)
 		}
 	}
-	f.hold(full, "the spec that is given")
+	f.hold(full, "the given spec")
 	f.Spec.Spec = full
 	for _, s := range f.Plan.Secrets {
 		g, _ := given.Group(s.Group)
@@ -132,7 +132,7 @@ func (f *Finding) spec(o Options, w fleet.World) {
 // hold refuses a spec that differs from the goals.
 func (f *Finding) hold(given fleet.Spec, what string) (differs bool) {
 	for _, d := range differences(f.Plan.Spec, given) {
-		f.refuse("%s does not say what the agents' goals do: %s", what, d)
+		f.refuse("%s does not match the agents' goals: %s", what, d)
 		differs = true
 	}
 	return differs
@@ -150,7 +150,7 @@ func differences(goals, given fleet.Spec) []string {
 		other, ok := byName[g.Name]
 		delete(byName, g.Name)
 		if !ok {
-			out = append(out, fmt.Sprintf("group %s is not in it", g.Name))
+			out = append(out, fmt.Sprintf("group %s is missing from the spec", g.Name))
 			continue
 		}
 		other.Password, other.Prefer, other.Backup, other.Certificates = g.Password, g.Prefer, g.Backup, g.Certificates
@@ -167,7 +167,7 @@ func differences(goals, given fleet.Spec) []string {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		out = append(out, fmt.Sprintf("group %s is in no goal: apply it once the fleet is back, unless all of its nodes are missing", name))
+		out = append(out, fmt.Sprintf("group %s is not in any goal: apply it after the recovery, unless all of its nodes are missing", name))
 	}
 	return out
 }

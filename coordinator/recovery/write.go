@@ -43,7 +43,7 @@ func Write(ctx context.Context, o Options, shown Finding) error {
 	if e, found, err := o.Client.Get(ctx, keys.Rebuild()); err != nil {
 		return err
 	} else if found && e.Session != "" {
-		return fmt.Errorf("%w (%s); if it was killed, its lock ends within %s", ErrLocked, e.Value, 2*lockTTL+lockDelay)
+		return fmt.Errorf("%w (%s); if it was killed, its lock expires within %s", ErrLocked, e.Value, 2*lockTTL+lockDelay)
 	}
 	lease := o.Client.Lease(keys.Rebuild(), o.Who, lockTTL, lockDelay)
 	return o.Effects.Do(ctx, LabelLock, func(ctx context.Context) error {
@@ -56,7 +56,7 @@ func Write(ctx context.Context, o Options, shown Finding) error {
 				return err
 			}
 			if !sameFinding(shown, now) {
-				return fmt.Errorf("%w; nothing more was written: look at it again", ErrChanged)
+				return fmt.Errorf("%w; nothing more was written: run the command again", ErrChanged)
 			}
 			return o.carryOut(ctx, held, now)
 		})
@@ -104,7 +104,7 @@ func (o Options) do(ctx context.Context, l effect.Label, held *consul.Held, ops 
 	return o.Effects.Do(ctx, l, func(ctx context.Context) error {
 		_, err := held.Txn(ctx, ops...)
 		if conflict := (*consul.ConflictError)(nil); errors.As(err, &conflict) && !errors.Is(err, consul.ErrLeaseLost) {
-			return fmt.Errorf("somebody else wrote %s meanwhile: %w", conflict.Op.Key(), err)
+			return fmt.Errorf("another process wrote %s during the recovery: %w", conflict.Op.Key(), err)
 		}
 		return err
 	})
@@ -117,7 +117,7 @@ func (o Options) commit(f Finding) ([]consul.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	offered := fmt.Sprintf("Consul held none; %d agents offered what they keep, up to epoch %d", len(f.Offers), f.Plan.Control.Committed)
+	offered := fmt.Sprintf("Consul had no records; %d agents sent their state, up to epoch %d", len(f.Offers), f.Plan.Control.Committed)
 	event, err := records.Encode(fleet.Event{
 		At: o.Now(), Who: o.Who, What: "the fleet's records were rebuilt",
 		Why: strings.Join(append([]string{offered, OperationsLost}, f.Document(o.Fleet).Unfinished()...), "; "),

@@ -242,8 +242,8 @@ func Return(r Rules, c Case) Decision {
 func Follow(c Case, rule string, master fleet.Addr, reason string) Decision {
 	if c.Self.Restored {
 		return Hold("data-wins", fmt.Sprintf(
-			"a snapshot was put into its folder in place of the append-only files, and its master is %s, whose data would replace it: to go back to that snapshot, "+
-				"remove the group and make it anew with it; where the master has its data already, move dump.rdb out of the folder", master))
+			"its append-only files were replaced with a snapshot, which a sync from master %s would overwrite: to restore the snapshot, "+
+				"remove the group and recreate it from the snapshot; if the master already has that data, move dump.rdb out of the directory", master))
 	}
 	for _, s := range c.Servers {
 		if s.Addr != master || !s.Answered || !c.Self.HasData || c.Self.Outlived || s.Keys > 0 || s.Loading {
@@ -253,8 +253,9 @@ func Follow(c Case, rule string, master fleet.Addr, reason string) Decision {
 			continue
 		}
 		return Hold("data-wins", fmt.Sprintf(
-			"its master would be %s, which is empty and of another lineage, while this node holds data; it will not be wiped: copy this node's data folder now, since the first write to the master ends this; "+
-				"then find out why the master is empty. To follow it, move the data files out of this node's folder, and it starts by itself", master))
+			"it has data, but its master %s is empty and has an unrelated replication ID, so a sync would wipe it. Copy this node's "+
+				"data directory now: the first write to the master ends this protection. Then find out why the master is "+
+				"empty. To replicate from it anyway, move the data files away; the server then starts automatically", master))
 	}
 	return Start(rule, master, reason)
 }

@@ -15,7 +15,7 @@ func Forming(c Case) Decision {
 	switch {
 	case elected && !c.Seed.Fresh && !c.Self.HasData:
 		return Hold("no-empty-master",
-			"it was elected as the initial master of a group with data, and its own data is gone since: bring its data folder back")
+			"it was elected initial master of a group with data, but its data is now missing: restore its data directory")
 	case elected:
 		// This may not be the first start: the node may have lost its disk during bootstrap, after
 		// client writes reached its replicas (no-empty-master).
@@ -36,8 +36,8 @@ func CameLate(c Case, master fleet.Addr) (d Decision, held bool) {
 	if c.Seed == nil || !c.Seed.Fresh || !c.Self.HasData || sameLineage(c, master) {
 		return Decision{}, false
 	}
-	return Hold("data-wins", fmt.Sprintf("the initial master is %s, of a group in which no node held data; this one holds some by now, and a sync would wipe it: "+
-		"move the data files out of its folder, or have the group made anew with them", master)), true
+	return Hold("data-wins", fmt.Sprintf("%s was elected initial master when no node had data, but this node now has data that a sync "+
+		"would wipe: move the data files out of its directory, or recreate the group from them", master)), true
 }
 
 // sameLineage reports whether master responds and shares the replication ID of the instance's

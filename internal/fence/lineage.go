@@ -35,7 +35,7 @@ func foreign(c Case) (Decision, bool) {
 		return Decision{}, false
 	}
 	return Hold("foreign-data", fmt.Sprintf(
-		"its data files are of lineage %s, which it never had while it ran here, and %s goes on with the group's: they come from another group "+
-			"or another disk, and a sync would wipe them. Move the data files out of its folder, and it starts empty and is synced",
+		"its data files have replication ID %s, which it never had on this node, while %s has the group's history: the files come from "+
+			"another group or disk, and a sync would wipe them. Move them out of its directory; it then starts empty and syncs",
 		s.Lineage, proof.Addr)), true
 }

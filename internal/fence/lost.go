@@ -18,10 +18,10 @@ func LostData(c Case) (Decision, bool) {
 		switch {
 		case s.Answered && s.Keys > 0 && !s.OnlyProbe:
 			return Hold("no-empty-master", fmt.Sprintf(
-				"its data is gone while %s still holds %d keys: waiting until another is master", s.Addr, s.Keys)), true
+				"its data is missing, and %s still has %d keys: waiting for another server to become master", s.Addr, s.Keys)), true
 		case s.Answered && s.Loading:
 			return Hold("no-empty-master", fmt.Sprintf(
-				"its data is gone while %s is loading what it holds: waiting until that is known", s.Addr)), true
+				"its data is missing, and %s may still have it: waiting for that server to finish loading", s.Addr)), true
 		}
 	}
 	// Without an AOF the files never reflected memory, and the last observation may predate the
@@ -30,7 +30,7 @@ func LostData(c Case) (Decision, bool) {
 		for _, s := range c.Servers {
 			if !s.Answered {
 				return Hold("no-empty-master", fmt.Sprintf(
-					"its data is gone and %s, which may still hold it, does not answer: bring it back", s.Addr)), true
+					"its data is missing, and %s, which may still have it, is not responding: bring that server back", s.Addr)), true
 			}
 		}
 	}
@@ -43,8 +43,8 @@ func Unmounted(c Case) (Decision, bool) {
 	if len(c.Servers) > 0 || !c.Self.NoRole || !c.Self.HadData || c.Self.HasData {
 		return Decision{}, false
 	}
-	return Hold("no-data", "it is the group's only server, and its folder is gone with its data: mount its disk, or put a backup "+
-		"there as dump.rdb; to have it start empty, remove the group and apply it again"), true
+	return Hold("no-data", "it is the group's only server, and its data directory is missing: mount its disk, or put a backup there as "+
+		"dump.rdb; to start empty, remove the group and apply it again"), true
 }
 
 // Succeeded returns a server that was promoted while this instance was down. If the failover leader

@@ -76,7 +76,7 @@ func NameAt(list []*Instance, addr fleet.Addr) string {
 		return i.Node
 	}
 	if addr == (fleet.Addr{}) {
-		return "nobody"
+		return "no server"
 	}
 	return addr.String()
 }

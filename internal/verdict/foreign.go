@@ -24,22 +24,24 @@ func Foreign(w fleet.World) string {
 		switch {
 		case id == "":
 		case w.Control == nil:
-			return fmt.Sprintf("node %s belongs to fleet %s, which this Consul does not know: Consul is empty or was rebuilt; nothing is changed: restore its snapshot, or have the records rebuilt from what the agents keep: redfleet recover", node, id)
+			return fmt.Sprintf("node %s belongs to fleet %s, which this Consul does not know: Consul is empty or was rebuilt; nothing "+
+				"was changed. Restore a Consul snapshot, or rebuild the records from the agents with redfleet recover", node, id)
 		case id == w.Control.FleetID:
 		case r.Alive:
-			return ofAnother(node, id, w) + fmt.Sprintf("nothing is changed while its agent lives. Where %s is not to be here, run there: systemctl disable --now redfleet-agent; "+
-				"Consul notices that within 4 minutes. Where it is to join this fleet, move its /var/lib/redfleet away then, and run redfleet join --key FILE", node)
+			return ofAnother(node, id, w) + fmt.Sprintf("Changes are blocked while the node's agent is running. If %s does not belong "+
+				"here, run systemctl disable --now redfleet-agent on it; Consul notices within 4 minutes. If it should join "+
+				"this fleet, also move its /var/lib/redfleet away and run redfleet join --key FILE", node)
 		case named(w, node):
-			return ofAnother(node, id, w) + fmt.Sprintf("nothing is changed while a group names it. Move /var/lib/redfleet away on %s and have it join again, "+
-				"or take it out: redfleet node remove %[1]s", node)
+			return ofAnother(node, id, w) + fmt.Sprintf("Changes are blocked while a group lists the node. Move /var/lib/redfleet away "+
+				"on %s and join it again, or run redfleet node remove %[1]s", node)
 		}
 	}
 	return ""
 }
 
 func ofAnother(node, id string, w fleet.World) string {
-	return fmt.Sprintf("node %s belongs to fleet %s, the records to fleet %s: two fleets share this prefix, the machine was in another fleet before, "+
-		"or Consul was rebuilt, and then its snapshot has to be restored; ", node, id, w.Control.FleetID)
+	return fmt.Sprintf("node %s belongs to fleet %s, but Consul's records belong to fleet %s: two fleets share this key prefix, the "+
+		"node was in another fleet before, or Consul was rebuilt and its snapshot must be restored. ", node, id, w.Control.FleetID)
 }
 
 // damaged reports whether the control record, redfleet/<fleet>/control, is unreadable.

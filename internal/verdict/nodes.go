@@ -82,11 +82,11 @@ func problemOf(w fleet.World, node string) string {
 	r, reported := w.Reports[node]
 	switch silence := w.Silence(node); {
 	case !reported:
-		return "the spec names it, and no agent has reported"
+		return "listed in the spec, but no agent has reported"
 	case r.Problem != "":
 		return "its report cannot be read: " + r.Problem
 	case !r.Alive:
-		return "its agent is gone"
+		return "its agent is offline"
 	case silence != "":
 		return "its agent " + silence
 	}

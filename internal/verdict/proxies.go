@@ -74,7 +74,7 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 	case r.State == fleet.ProxyStopped:
 		return p, false
 	case !rec.Alive:
-		p.State, p.Why = string(fleet.ProxyGone), "its session in Consul has ended"
+		p.State, p.Why = string(fleet.ProxyGone), "its Consul session has ended"
 		return p, false
 	case r.State == fleet.ProxyServing:
 		p.State, p.Why, p.OK = printable(string(g.State)), printable(g.Why), g.State == fleet.Leads || g.State == fleet.Idle
@@ -82,7 +82,7 @@ func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr
 	p.Masters = g.Masters
 	for _, m := range g.Masters {
 		if g.State == fleet.Leads && len(masters) > 0 && !slices.Contains(masters, m) {
-			p.OK, p.Why = false, printable(fmt.Sprintf("to %s, which is no master by the records", m))
+			p.OK, p.Why = false, printable(fmt.Sprintf("its target %s is not a known master", m))
 			return p, true
 		}
 	}
@@ -101,7 +101,7 @@ func printable(text string) string {
 
 // proxiesCheck passes if one proxy is OK, unless another is faulty: it routes to the wrong server or fails named users.
 func proxiesCheck(a fleet.Assessment, faulty bool) fleet.Check {
-	c := fleet.Check{Name: CheckProxies, Group: a.Name, Want: "a living proxy that leads to the master, and none that leads to another server"}
+	c := fleet.Check{Name: CheckProxies, Group: a.Name, Want: "a running proxy that routes to the master, and none that routes elsewhere"}
 	if len(a.Users) > 0 {
 		c.Want += " or cannot serve named users"
 	}
@@ -110,17 +110,17 @@ func proxiesCheck(a fleet.Assessment, faulty bool) fleet.Check {
 	for _, p := range a.Proxies {
 		c.OK = c.OK || p.OK && !faulty
 		ended = ended || p.State == string(fleet.ProxyGone) || p.State == string(fleet.ProxyStopped)
-		switch {
-		case p.State == string(fleet.Leads):
-			seen = append(seen, strings.TrimSpace(p.Name+" leads "+p.Why))
-		case p.Why != "":
-			seen = append(seen, fmt.Sprintf("%s is %s (%s)", p.Name, p.State, p.Why))
-		default:
-			seen = append(seen, p.Name+" is "+p.State)
+		state := p.State
+		if state == string(fleet.Leads) {
+			state = "routing"
 		}
+		if p.Why != "" {
+			state += " (" + p.Why + ")"
+		}
+		seen = append(seen, p.Name+" is "+state)
 	}
 	if c.Seen = strings.Join(seen, ", "); ended {
-		c.Want += "; for one that is not to come back: redfleet proxy forget NAME"
+		c.Want += "; to remove a decommissioned proxy, run redfleet proxy forget NAME"
 	}
 	return c
 }

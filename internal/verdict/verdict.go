@@ -110,7 +110,7 @@ func fleetChecks(w fleet.World) []fleet.Check {
 	spec := fleet.Check{Name: CheckSpec, Want: "a spec with at least one group"}
 	switch {
 	case w.Spec == nil && Foreign(w) != "":
-		spec.Seen = "no spec in Consul, and agents follow one: apply none before Consul has its records again"
+		spec.Seen = "no spec in Consul, but the agents already belong to a fleet: do not apply a spec until Consul's records are restored"
 	case w.Spec == nil:
 		spec.Seen = "no spec in Consul; write one with: redfleet apply FILE"
 	case len(w.Spec.Spec.Groups) == 0:
@@ -121,11 +121,11 @@ func fleetChecks(w fleet.World) []fleet.Check {
 	checks := []fleet.Check{spec}
 	for _, key := range slices.Sorted(maps.Keys(w.Problems)) {
 		checks = append(checks, fleet.Check{
-			Name: CheckRecords, Seen: w.Problems[key], Want: "a record that can be read",
+			Name: CheckRecords, Seen: w.Problems[key], Want: "all records are readable",
 		})
 	}
 	if halt := Foreign(w); halt != "" {
-		checks = append(checks, fleet.Check{Name: CheckRecords, Seen: halt, Want: "agents of one fleet"})
+		checks = append(checks, fleet.Check{Name: CheckRecords, Seen: halt, Want: "all agents belong to this fleet"})
 	}
 	return append(checks, drained(w)...)
 }
@@ -133,8 +133,8 @@ func fleetChecks(w fleet.World) []fleet.Check {
 func drained(w fleet.World) (checks []fleet.Check) {
 	for node, goal := range w.Goals {
 		if d := goal.Drained; d != nil {
-			checks = append(checks, fleet.Check{Name: CheckDrained, OK: true, Want: "redfleet undrain " + node + ", once the work on it is done",
-				Seen: fmt.Sprintf("%s is drained, by %s since %s", node, d.By, d.At.UTC().Format("2006-01-02 15:04 MST"))})
+			checks = append(checks, fleet.Check{Name: CheckDrained, OK: true, Want: "redfleet undrain " + node + " when maintenance is complete",
+				Seen: fmt.Sprintf("%s was drained by %s at %s", node, d.By, d.At.UTC().Format("2006-01-02 15:04 MST"))})
 		}
 	}
 	slices.SortFunc(checks, func(a, b fleet.Check) int { return strings.Compare(a.Seen, b.Seen) })

@@ -87,10 +87,10 @@ func headless(g health.Group) []health.Shard {
 }
 
 func checkSlots(g health.Group, f *health.Finding) {
-	f.Want, f.Seen = "each slot owned by one master, and none open", fmt.Sprintf("%d on %s", fleet.SlotCount, health.Count(len(voters(g)), "master"))
+	f.Want, f.Seen = "every slot has exactly one master, and none is open", fmt.Sprintf("%d on %s", fleet.SlotCount, health.Count(len(voters(g)), "master"))
 	f.Rest(health.Live(g.Servers)...)
 	if lost(g) {
-		f.Fail("no master that runs has the slots", unserved(g).Brief())
+		f.Fail("no running master owns slots", unserved(g).Brief())
 	}
 	if g.Moving {
 		f.Seen += "; some are moving"
@@ -100,7 +100,7 @@ func checkSlots(g health.Group, f *health.Finding) {
 	for _, i := range g.Servers {
 		says := Says(i)
 		if twice := claimed.Common(says.Slots); len(twice) > 0 {
-			f.Fail(i.Name(), "claims slots that another master claims too:", twice.Brief())
+			f.Fail(i.Name(), "claims slots that another master also claims:", twice.Brief())
 		}
 		if claimed = claimed.With(says.Slots); len(says.Open) > 0 {
 			f.Fail(i.Name(), "has open slots:", says.Open.Brief())
@@ -109,7 +109,7 @@ func checkSlots(g health.Group, f *health.Finding) {
 }
 
 func checkState(g health.Group, f *health.Finding) {
-	f.Want, f.Seen = "cluster_state ok on each server", "ok on "+health.Count(len(health.Live(g.Servers)), "server")
+	f.Want, f.Seen = "cluster_state is ok on every server", "ok on "+health.Count(len(health.Live(g.Servers)), "server")
 	f.Rest(health.Live(g.Servers)...)
 	var down []string
 	for _, i := range health.Live(g.Servers) {
@@ -123,13 +123,13 @@ func checkState(g health.Group, f *health.Finding) {
 }
 
 func checkAgreement(g health.Group, f *health.Finding) {
-	f.Want, f.Seen = "each server knows exactly the others, and the same owner of each slot", health.Count(len(health.Live(g.Servers)), "server")+" agree"
+	f.Want, f.Seen = "every server knows exactly the other members and sees the same slot owners", health.Count(len(health.Live(g.Servers)), "server")+" agree"
 	views := map[string][]string{}
 	for _, i := range health.Live(g.Servers) {
 		f.Rest(i)
 		says := Says(i)
 		if says.ID != i.ID {
-			f.Fail(i.Name(), "has another id than its seat")
+			f.Fail(i.Name(), "does not have its assigned cluster node ID")
 			continue
 		}
 		views[says.Map] = append(views[says.Map], i.ID)
@@ -137,7 +137,7 @@ func checkAgreement(g health.Group, f *health.Finding) {
 			f.Fail(i.Name(), "does not know", names(g, missing))
 		}
 		if len(says.Strangers) > 0 {
-			f.Fail(i.Name(), "knows", names(g, says.Strangers)+", without a seat in this cluster")
+			f.Fail(i.Name(), "knows", names(g, says.Strangers)+" from outside this cluster's layout")
 		}
 	}
 	if len(views) > 1 && !g.Moving {
@@ -145,18 +145,18 @@ func checkAgreement(g health.Group, f *health.Finding) {
 		for _, digest := range slices.Sorted(maps.Keys(views)) {
 			camps = append(camps, names(g, views[digest]))
 		}
-		f.Fail("the owners of the slots are seen differently by", strings.Join(camps, ", and by "))
+		f.Fail("servers disagree on slot ownership:", strings.Join(camps, " versus "))
 	}
 }
 
 // checkBus checks both directions of each pair, which use separate bus links (hazard R3).
 func checkBus(g health.Group, f *health.Finding) {
 	up := health.Live(g.Servers)
-	f.Want, f.Seen = "each server answers each other one on the cluster bus", health.Count(len(up)*(len(up)-1), "pair")+" answered"
+	f.Want, f.Seen = "all servers reach each other on the cluster bus", health.Count(len(up)*(len(up)-1), "pair")+" connected"
 	for _, i := range up {
 		f.Rest(i)
 		if silent := live(g, slices.Concat(Says(i).Failing, Says(i).Unreached)); len(silent) > 0 {
-			f.Fail(i.Name(), "gets no answer from", names(g, silent), fmt.Sprintf("on the bus, at the port plus %d", fleet.BusOffset))
+			f.Fail(i.Name(), "cannot reach", names(g, silent), fmt.Sprintf("on the cluster bus (server port + %d)", fleet.BusOffset))
 		}
 	}
 }
@@ -167,7 +167,7 @@ func checkMasters(g health.Group, f *health.Finding) {
 	for _, s := range masters {
 		f.Rest(s.Master)
 	}
-	f.Want, f.Seen = "no machine has half of the masters, or two copies of a shard", fmt.Sprintf("%s on %s", health.Count(len(masters), "master"), health.Count(len(on), "machine"))
+	f.Want, f.Seen = "no node has half of the masters, or two copies of a shard", fmt.Sprintf("%s on %s", health.Count(len(masters), "master"), health.Count(len(on), "node"))
 	for _, node := range Crowded(g) {
 		f.Fail(fmt.Sprintf("%s has %d of the %d masters", node, on[node], len(masters)))
 	}

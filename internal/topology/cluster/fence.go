@@ -24,7 +24,8 @@ const (
 func (t Topology) First(c fence.Case) fence.Decision {
 	inherits := c.Seed != nil && !c.Seed.Fresh // the cluster is created over the data of a removed one
 	if c.Self.HasData && !c.Cluster.FromFile && !inherits {
-		return fence.Hold("foreign-data", "it never ran in this cluster, and its folder holds data, which a sync would wipe: move the data files out of its folder")
+		return fence.Hold("foreign-data", "it has never run in this cluster, but has data that a sync would wipe: move the data files "+
+			"out of its directory")
 	}
 	c.Self.HadData = c.Self.HadData || c.Seed == nil || !c.Cluster.FromFile && shardHasRun(c.Cluster) // its shard may have been written to without it
 	return t.Return(c)
@@ -47,9 +48,10 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	cl := c.Cluster
 	switch {
 	case cl.Foreign != "":
-		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf is that of %s, another instance than its seat has: move the folder's files away, and it starts empty", cl.Foreign))
+		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf belongs to another instance (%s): move the files out of its "+
+			"directory, and it starts empty", cl.Foreign))
 	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil:
-		return fence.Hold("no-view", "nothing here says what it was, and no other instance of the cluster answers: bring one back")
+		return fence.Hold("no-view", "its previous role is unknown, and no other instance of the cluster is responding: bring one back")
 	}
 	v := known(c)
 	_, shard := cl.Goal.Own()
@@ -105,16 +107,17 @@ func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
 		}
 	}
 	if !covered(v) && (was.Replica || !c.Cluster.FromFile) {
-		return fence.Hold("no-view", "some slots have no owner that it can learn of, and may be its own: bring the other instances back; where all run: redfleet cluster repair")
+		return fence.Hold("no-view", "some slots have no known owner and may belong to this server: bring the other instances back; if "+
+			"all are running, run redfleet cluster repair")
 	}
 	silent := func(n nodesconf.Node) bool {
 		_, answers := viewOf(c.Cluster.Peers, n.ID)
 		return len(n.Slots) > 0 && !answers
 	}
 	if !c.Self.HasData && slices.ContainsFunc(c.Servers, hasKeys) && slices.ContainsFunc(v.Nodes, silent) {
-		return fence.Hold("no-empty-master", "its replica has keys, which may be from an interrupted slot move: waiting until every master answers")
+		return fence.Hold("no-empty-master", "its replica has keys, which may be from an interrupted slot move: waiting for every master to respond")
 	}
-	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots, and no other master", shard.Number)), v)
+	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots and no other master", shard.Number)), v)
 }
 
 // replaces returns the shard member that the instance must replicate from, if any. Two members with
@@ -131,15 +134,15 @@ func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master strin
 func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	_, shard := c.Cluster.Goal.Own()
 	if d, lost := fence.LostData(c); lost {
-		d.Reason += fmt.Sprintf("; where no copy of shard %d is left: redfleet cluster repair", shard.Number)
+		d.Reason += fmt.Sprintf("; if no copy of shard %d is left, run redfleet cluster repair", shard.Number)
 		return promote(d, c, v, hasKeys)
 	}
 	if _, lost := fence.Unmounted(c); lost {
-		return fence.Hold("no-data", fmt.Sprintf("it is the only server of shard %d, and its folder is gone with its data: mount its disk, or put a backup there as dump.rdb; "+
-			"to go on without that data: redfleet cluster repair", shard.Number))
+		return fence.Hold("no-data", fmt.Sprintf("it is the only server of shard %d, and its data directory is missing: mount its disk, "+
+			"or put a backup there as dump.rdb; to continue without that data, run redfleet cluster repair", shard.Number))
 	}
 	if by, outrun := fence.Outrun(c); outrun {
-		return promote(fence.Hold("newer-data", fmt.Sprintf("%s has more than its snapshot: waiting until that one is master", by)), c, v, hasKeys)
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s is ahead of this server's snapshot: waiting for that replica to become master", by)), c, v, hasKeys)
 	}
 	inStep := func(s fence.ServerView) bool {
 		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
@@ -148,33 +151,35 @@ func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
 	waits := c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin
 	switch {
 	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
-		return fence.Start("open-slots", fleet.Addr{}, "slots were moving when it ended; its files have every key and say which slots, and a replica may have neither")
+		return fence.Start("open-slots", fleet.Addr{}, "it stopped during a slot move; its files have all keys and the state of the "+
+			"move, which a replica may lack")
 	case able && (c.Self.Volatile || waits):
-		return promote(fence.Hold("await-failover", "it was its shard's master, and a replica that was in step takes over"), c, v, inStep)
+		return promote(fence.Hold("await-failover", "it was its shard's master: waiting for an in-sync replica to take over"), c, v, inStep)
 	case c.Seed != nil && !c.Self.Ran:
-		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the first master of shard %d", shard.Number))
+		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the initial master of shard %d", shard.Number))
 	case !c.Forced && !allAnswer(c) && !mostShards(c, v, covered):
-		return fence.Hold(fence.RuleNoMajority, "it was its shard's master, and a replica that does not answer may have taken over: bring that back, or an instance of most shards")
+		return fence.Hold(fence.RuleNoMajority, "it was its shard's master, and an unreachable replica may have taken over: bring back "+
+			"that replica, or one instance each in a majority of the shards")
 	}
 	if other, may := fence.MayHaveMore(c); may {
 		return behind(c, v, other)
 	}
 	if c.Self.Volatile && !allAnswer(c) && waits { // starting now would reset that replica to the old files
-		return fence.Hold("maybe-newer-data", "its data files may be outdated: waiting a while for a replica that does not answer")
+		return fence.Hold("maybe-newer-data", "its data files may be outdated: waiting a limited time for a replica that is not responding")
 	}
 	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
 }
 
-const lacks = "its files lack what came since its last full sync"
+const lacks = "its files lack the writes since its last full sync"
 
 // behind blocks a master whose files lack the writes since its last full sync. If there is only one
 // replica, the files are a copy of its data, so it can be promoted.
 func behind(c fence.Case, v nodesconf.View, other fleet.Addr) fence.Decision {
 	if _, shard := c.Cluster.Goal.Own(); len(shard.Seats) == 2 {
-		return promote(fence.Hold("newer-data", fmt.Sprintf("%s: waiting until %s is master", lacks, other)), c, v, hasKeys)
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s: waiting for %s to become master", lacks, other)), c, v, hasKeys)
 	}
-	return fence.Hold("maybe-newer-data", fmt.Sprintf("%s, and %s has data that may be newer: have a replica take over (redfleet cluster repair), "+
-		"or stop them until this one has started", lacks, other))
+	return fence.Hold("maybe-newer-data", fmt.Sprintf("%s, and %s may have newer data: promote a replica (redfleet cluster repair), or "+
+		"stop the replicas until this server has started", lacks, other))
 }
 
 func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }

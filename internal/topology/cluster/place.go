@@ -64,10 +64,10 @@ func Relay(salt string, old *fleet.Layout, g fleet.GroupSpec, machines []Machine
 	for p.even() {
 	}
 	if at := slices.IndexFunc(machines, p.crowded); at >= 0 {
-		return nil, fmt.Errorf("%w: %s would run %d, and has room for %d", ErrNoRoom, machines[at].Name, p.seatsOn(machines[at].Name), machines[at].Room)
+		return nil, fmt.Errorf("%w: %s would run %d, but its limit is %d", ErrNoRoom, machines[at].Name, p.seatsOn(machines[at].Name), machines[at].Room)
 	}
 	if !Spreads(l) {
-		return nil, fmt.Errorf("%w: one machine would have half of the masters or more, and after its loss nothing could fail over", ErrNoRoom)
+		return nil, fmt.Errorf("%w: one node would have at least half of the masters, so no failover would be possible after its loss", ErrNoRoom)
 	}
 	return l, p.name(salt)
 }

@@ -26,10 +26,10 @@ type Care struct {
 func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	self := v.Self()
 	if self.ID != goal.ID {
-		return Care{Restart: !Foreign(goal, v) && (self.Replica || !keys), Reason: "it has another id than its seat, as after a hard reset"}
+		return Care{Restart: !Foreign(goal, v) && (self.Replica || !keys), Reason: "it does not have its assigned cluster node ID, possibly after a hard reset"}
 	}
 	if ghosts := ghostsOf(goal, v); len(ghosts) > 0 {
-		return Care{Forget: ghosts, Reason: "it knows instances that have left the cluster"}
+		return Care{Forget: ghosts, Reason: "it still lists instances that have left the cluster"}
 	}
 	_, shard := goal.Own()
 	if _, owns := owner(shard, v); shard.Leaves && !owns || len(self.Slots)+len(v.Importing) > 0 {
@@ -49,9 +49,9 @@ func Tend(goal *fleet.ClusterGoal, v nodesconf.View, keys bool) Care {
 	case master.ID == self.ID, master.Failing, self.Replica && !astray:
 		return Care{}
 	case keys && !self.Replica:
-		return Care{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another", shard.Number)}
+		return Care{Restart: len(master.Slots) > 0, Reason: fmt.Sprintf("it is a master without slots, and shard %d has another master", shard.Number)}
 	}
-	return Care{Replicate: master.ID, Reason: fmt.Sprintf("it is to be a replica in shard %d", shard.Number)}
+	return Care{Replicate: master.ID, Reason: fmt.Sprintf("it should be a replica in shard %d", shard.Number)}
 }
 
 // unlisted reports whether n owns slots although the goal does not list it. The goal may be outdated: n can have joined the

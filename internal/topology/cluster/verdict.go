@@ -17,12 +17,13 @@ func (Topology) Verdict(g health.Group, failing []fleet.Check) (fleet.GroupState
 	}
 	if at := slices.IndexFunc(voters(g), func(s health.Shard) bool { return !Says(s.Master).OK }); at >= 0 {
 		s := voters(g)[at]
-		return fleet.GroupDown, fmt.Sprintf("%s, the master of shard %d, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters.", s.Master.Name(), s.Number)
+		return fleet.GroupDown, fmt.Sprintf("%s, the master of shard %d, refuses commands (CLUSTERDOWN): it has just started, or cannot "+
+			"reach the other masters.", s.Master.Name(), s.Number)
 	}
 	if len(failing) > 0 {
 		return fleet.GroupDegraded, "every slot is served, but " + health.Summary(failing) + risks(g)
 	}
-	return fleet.GroupServing, fmt.Sprintf("%s serve with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), risks(g))
+	return fleet.GroupServing, fmt.Sprintf("%s serving with %s each.%s", health.Count(len(voters(g)), "shard"), health.Count(g.Spec.Copies()-1, "replica"), risks(g))
 }
 
 // risks describes the failures that the cluster would not survive, and shards with one copy left.
@@ -31,7 +32,7 @@ func risks(g health.Group) (text string) {
 		return len(s.Servers) == 1 || slices.ContainsFunc(s.Servers, func(i *health.Instance) bool { return InStep(s, i) })
 	})
 	if len(alone) > 0 {
-		text = " No replica is in step in " + numbers(alone) + "."
+		text = " No replica is in sync in " + numbers(alone) + "."
 	}
 	if places := Indispensable(g); len(places) > 0 {
 		text += " It would not survive the loss of " + health.Either(places) + "."
@@ -54,23 +55,24 @@ func numbers(shards []health.Shard) string {
 func whyLost(g health.Group) string {
 	slots, without := unserved(g).Brief(), headless(g)
 	if len(without) == 0 {
-		return "nobody owns the slots " + slots + "; the coordinator gives them to a shard."
+		return "slots " + slots + " have no owner; waiting for the coordinator to assign them to a shard."
 	}
 	dead := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool { return len(health.Live(s.Servers)) > 0 })
 	stuck := slices.DeleteFunc(slices.Clone(without), func(s health.Shard) bool {
 		return slices.ContainsFunc(health.Live(s.Servers), func(i *health.Instance) bool { return !Says(i).Unelectable })
 	})
-	way := "bring a machine back; redfleet cluster repair " + g.Spec.Name + " says what else can be done."
+	way := "bring a node back, or run redfleet cluster repair " + g.Spec.Name + " for other options."
 	switch {
 	case len(dead) > 0:
-		return fmt.Sprintf("the slots %s are not served, and no server runs in %s: %s", slots, numbers(dead), way)
+		return fmt.Sprintf("slots %s are not served: no server is running in %s; %s", slots, numbers(dead), way)
 	case len(voters(g)) <= len(without):
-		return fmt.Sprintf("the slots %s are not served: no master runs in %s, and too few are left to vote for a replica; %s", slots, numbers(without), way)
+		return fmt.Sprintf("slots %s are not served: no master is running in %s, and too few masters are left to elect a replica; %s", slots, numbers(without), way)
 	case len(stuck) > 0:
-		return fmt.Sprintf("the slots %s are not served: no master runs in %s, and no replica will be elected in %s, "+
-			"because none has synced since it started or recently enough; %s", slots, numbers(without), numbers(stuck), way)
+		return fmt.Sprintf("slots %s are not served: no master is running in %s, and no replica will be elected in %s, because none has "+
+			"synced since it started or recently enough; %s", slots, numbers(without), numbers(stuck), way)
 	}
-	return fmt.Sprintf("the slots %s are not served: no master runs in %s; a replica is to take over. If none does, run redfleet cluster repair %s.",
+	return fmt.Sprintf("slots %s are not served: no master is running in %s; waiting for a replica to take over. If none does, run "+
+		"redfleet cluster repair %s.",
 		slots, numbers(without), g.Spec.Name)
 }
 

@@ -19,18 +19,19 @@ func (Topology) Return(c fence.Case) fence.Decision {
 	}
 	if now := masters(c); len(now) > 0 {
 		if len(now) == 1 && !c.Self.HasData {
-			return fence.Follow(c, "follow", now[0], fmt.Sprintf("its data is gone, and %s was made the master", now[0]))
+			return fence.Follow(c, "follow", now[0], fmt.Sprintf("its data is missing, and %s was promoted to master", now[0]))
 		}
-		return fence.Hold("second-master", fmt.Sprintf("it was the master, but %s answers as master too, and this one may have taken writes since: "+
-			"to have this one follow it, write \"replicaof %s %d\" into its redis.conf", now[0], now[0].Host, now[0].Port))
+		return fence.Hold("second-master", fmt.Sprintf("it was the master, but %s is now also a master and may lack some of this "+
+			"server's writes: to start this server as a replica, add \"replicaof %s %d\" to its redis.conf", now[0], now[0].Host, now[0].Port))
 	}
 	if d, lost := fence.LostData(c); lost {
-		d.Reason += "; nobody fails over in this group: to go on with another server's data give that one REPLICAOF NO ONE, and this one follows it"
+		d.Reason += "; this group has no automatic failover: to use another server's data, send that server REPLICAOF NO ONE, and this " +
+			"server becomes its replica"
 		return d
 	}
 	reason := "it was the master, and this topology has no failover"
 	if by, outrun := fence.Outrun(c); outrun {
-		reason += fmt.Sprintf("; %s had more than its disk has, and loses that by the sync", by)
+		reason += fmt.Sprintf("; %s is ahead of this server's files and will lose those writes when it syncs", by)
 	}
 	return fence.Start("as-it-was", fleet.Addr{}, reason)
 }
@@ -61,15 +62,16 @@ func onlyMaster(c fence.Case) fence.Decision {
 	}
 	now := masters(c)
 	if len(now) == 1 {
-		return fence.Follow(c, "follow", now[0], fmt.Sprintf("%s answers as the only master", now[0]))
+		return fence.Follow(c, "follow", now[0], fmt.Sprintf("%s is the only responding master", now[0]))
 	}
 	if !slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool { return s.Answered }) {
-		return fence.Hold("no-master", "nothing here says what it was, and no other server answers: bring back one that knows; "+
-			"where none does, make the group again over its data: redfleet group remove, then apply")
+		return fence.Hold("no-master", "its previous role is unknown, and no other server is responding: bring back a server that still "+
+			"has its configuration; if there is none, recreate the group from its data: redfleet group remove, then apply")
 	}
 	return fence.Hold("no-master", fmt.Sprintf(
-		"nothing here says what it was, and %d of the other servers answer as master: make the one with the newest data the only master (REPLICAOF NO ONE there), and this one follows it. "+
-			"Where the others are gone for good: redfleet group remove, then apply with a spec that names this node", len(now)))
+		"its previous role is unknown, and %d of the other servers claim to be master: make the server with the newest data the only "+
+			"master (REPLICAOF NO ONE), and this server becomes its replica. If the others are permanently lost, run "+
+			"redfleet group remove, then apply a spec that lists this node", len(now)))
 }
 
 func masters(c fence.Case) (out []fleet.Addr) {

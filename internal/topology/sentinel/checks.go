@@ -40,9 +40,9 @@ func (Topology) Checks(common []health.Check) []health.Check {
 
 // checkMaster checks that every sentinel names the actual master and monitors nothing else.
 func checkMaster(g health.Group, f *health.Finding) {
-	f.Want = "every sentinel names the master by ROLE and watches " + g.Spec.Sentinel.MasterName + " alone"
+	f.Want = "every sentinel names the actual master and monitors only " + g.Spec.Sentinel.MasterName
 	if g.Master == nil {
-		f.Fail("no server to compare with is master")
+		f.Fail("no server is master")
 	} else {
 		f.Rest(g.Master)
 		f.Seen = fmt.Sprintf("%s name %s", health.Count(len(health.Live(g.Sentinels)), "sentinel"), g.Master.Node)
@@ -52,12 +52,12 @@ func checkMaster(g health.Group, f *health.Finding) {
 		r := s.Report.Sentinel
 		switch {
 		case g.Master != nil && r.Master != g.Master.Addr:
-			f.Fail("the sentinel on", s.Node, "names", health.NameAt(g.Servers, r.Master))
+			f.Fail("the sentinel on", s.Node, "names", health.NameAt(g.Servers, r.Master), "as master")
 		case !health.Reached(r.MasterFlags):
-			f.Fail("the sentinel on", s.Node, "flags its master", r.MasterFlags)
+			f.Fail("the sentinel on", s.Node, "flags its master as", r.MasterFlags)
 		}
 		if !slices.Equal(r.Monitored, []string{g.Spec.Sentinel.MasterName}) {
-			f.Fail("the sentinel on", s.Node, "watches", orNobody(r.Monitored))
+			f.Fail("the sentinel on", s.Node, "monitors", orNobody(r.Monitored))
 		}
 	}
 }
@@ -72,12 +72,12 @@ func orNobody(names []string) string {
 // checkPeers checks that every sentinel knows exactly its peers, by address and ID. A wrong or
 // extra entry counts as a voter that never votes (hazard S4).
 func checkPeers(g health.Group, f *health.Finding) {
-	f.Want = fmt.Sprintf("every sentinel knows exactly the %d others by address and id", len(g.Sentinels)-1)
+	f.Want = fmt.Sprintf("every sentinel knows exactly the %d others by address and ID", len(g.Sentinels)-1)
 	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
 	for _, s := range health.Live(g.Sentinels) {
 		f.Rest(s)
 		if id := s.Report.Sentinel.MyID; id != s.ID {
-			f.Fail("the sentinel on", s.Node, "has id", id+",", "not", s.ID)
+			f.Fail("the sentinel on", s.Node, "has ID", id+",", "not", s.ID)
 		}
 		comparePeers(g, f, s)
 	}
@@ -94,17 +94,17 @@ func comparePeers(g health.Group, f *health.Finding, s *health.Instance) {
 		id := other.ID
 		switch {
 		case len(entries) == 0:
-			f.Fail(who, "does not know the one on", other.Node)
+			f.Fail(who, "does not know the sentinel on", other.Node)
 		case len(entries) > 1:
-			f.Fail(who, "knows the one on", other.Node, fmt.Sprint(len(entries)), "times")
+			f.Fail(who, "lists the sentinel on", other.Node, fmt.Sprint(len(entries)), "times")
 		case id != "" && entries[0].ID != id:
-			f.Fail(who, "knows the one on", other.Node, "as", entries[0].ID+",", "not", id)
+			f.Fail(who, "lists the sentinel on", other.Node, "as", entries[0].ID+",", "not", id)
 		}
 	}
 	for _, p := range known {
 		shared := slices.ContainsFunc(g.Shared, func(m fleet.Member) bool { return m.ID == p.ID })
 		if m := health.At(g.Sentinels, p.Addr); m == nil && !shared || m == s {
-			f.Fail(who, "knows a foreign one,", p.Addr.String(), "with id", p.ID)
+			f.Fail(who, "lists a sentinel outside the group,", p.Addr.String(), "with ID", p.ID)
 		}
 	}
 }
@@ -112,7 +112,7 @@ func comparePeers(g health.Group, f *health.Finding, s *health.Instance) {
 // checkReplicas checks that every sentinel lists exactly the group's replicas. Sentinel could wipe
 // or promote an unrelated server in its list (hazard S14).
 func checkReplicas(g health.Group, f *health.Finding) {
-	f.Want = "every sentinel lists exactly the servers beside the master"
+	f.Want = "every sentinel lists exactly the group's replicas"
 	f.Seen = health.Count(len(health.Live(g.Sentinels)), "complete list")
 	for _, s := range health.Live(g.Sentinels) {
 		f.Rest(s)
@@ -121,16 +121,17 @@ func checkReplicas(g health.Group, f *health.Finding) {
 		for _, m := range g.Servers {
 			listed := slices.ContainsFunc(r.Replicas, func(x fleet.SeenInstance) bool { return x.Addr == m.Addr })
 			if !listed && m.Addr != r.Master {
-				f.Fail(who, "does not list", m.Node)
+				f.Fail(who, "does not list replica", m.Node)
 			}
 		}
 		for _, x := range r.Replicas {
 			switch {
 			case health.At(g.Servers, x.Addr) != nil:
 			case x.SaysMaster:
-				f.Fail(who, "lists a foreign server,", x.Addr.String()+", which says it is a master: Sentinel would make it a replica and wipe it, or promote it; take its password or its address from it")
+				f.Fail(who, "lists a server outside the group,", x.Addr.String()+", which is a master: Sentinel could demote and wipe it, or "+
+					"promote it; change that server's password or address")
 			default:
-				f.Fail(who, "lists a foreign server,", x.Addr.String())
+				f.Fail(who, "lists a server outside the group,", x.Addr.String())
 			}
 		}
 	}
@@ -139,7 +140,7 @@ func checkReplicas(g health.Group, f *health.Finding) {
 // checkReach checks that each running sentinel has had a reply from every peer since it started.
 // Peer lists and CKQUORUM do not show this (hazard S21).
 func checkReach(g health.Group, f *health.Finding) {
-	f.Want = "each sentinel has an answer from each other one since it started"
+	f.Want = "every sentinel has had a reply from every other since it started"
 	pairs := 0
 	for _, s := range health.Live(g.Sentinels) {
 		f.Rest(s)
@@ -151,19 +152,19 @@ func checkReach(g health.Group, f *health.Finding) {
 			pairs++
 			switch {
 			case !health.Reached(p.Flags):
-				f.Fail(s.Node, "does not reach", other.Node, "("+p.Flags+")")
+				f.Fail(s.Node, "cannot reach the sentinel on", other.Node, "("+p.Flags+")")
 			case !p.Reached:
-				f.Fail(s.Node, "has no answer from", other.Node, "yet")
+				f.Fail(s.Node, "has had no reply from the sentinel on", other.Node, "yet")
 			}
 		}
 	}
-	f.Seen = health.Count(pairs, "pair") + " answered"
+	f.Seen = health.Count(pairs, "pair") + " connected"
 }
 
 // checkQuorum checks that each sentinel has the spec's quorum and can reach it.
 func checkQuorum(g health.Group, f *health.Finding) {
 	want := g.Spec.Sentinel.Quorum
-	f.Want = fmt.Sprintf("quorum %d, CKQUORUM OK on each sentinel", want)
+	f.Want = fmt.Sprintf("quorum %d, and CKQUORUM passes on every sentinel", want)
 	f.Seen = fmt.Sprintf("OK on %s", health.Count(len(health.Live(g.Sentinels)), "sentinel"))
 	for _, s := range health.Live(g.Sentinels) {
 		f.Rest(s)
@@ -172,10 +173,10 @@ func checkQuorum(g health.Group, f *health.Finding) {
 			f.Fail(fmt.Sprintf("the sentinel on %s has quorum %d", s.Node, r.Quorum))
 		}
 		if r.CKQuorum != "" {
-			f.Fail("the sentinel on", s.Node, "says", r.CKQuorum)
+			f.Fail("the sentinel on", s.Node, "reports", r.CKQuorum)
 		}
 		if r.Tilt {
-			f.Fail("the sentinel on", s.Node, "is in TILT and does nothing for up to 30 s (a clock jump or a stalled machine)")
+			f.Fail("the sentinel on", s.Node, "is in TILT mode and takes no action for up to 30 s (after a clock jump or a stall)")
 		}
 	}
 }
@@ -202,16 +203,16 @@ func placement(g health.Group) []string {
 	n := len(g.Sentinels)
 	switch {
 	case n < 3:
-		notes = append(notes, health.Count(n, "sentinel")+" cannot outvote the loss of one; use 3")
+		notes = append(notes, health.Count(n, "sentinel")+" cannot keep a majority if one fails; use 3")
 	case n%2 == 0:
-		notes = append(notes, fmt.Sprintf("%d sentinels survive no more losses than %d", n, n-1))
+		notes = append(notes, fmt.Sprintf("%d sentinels tolerate no more failures than %d", n, n-1))
 	}
 	machines := map[string]bool{}
 	for _, s := range g.Sentinels {
 		machines[s.Machine] = true
 	}
 	if n > 1 && len(machines) == 1 && !machines[""] {
-		notes = append(notes, "all sentinels are on one machine")
+		notes = append(notes, "all sentinels are on one host")
 	}
 	return notes
 }
@@ -220,11 +221,11 @@ func placement(g health.Group) []string {
 // cover (hazard S6).
 func checkPromotable(g health.Group, f *health.Finding) {
 	if len(g.Servers) == 1 {
-		f.Want = "nothing: the group has one server"
-		f.Seen = "the group has one server; nothing can be promoted when it fails"
+		f.Want = "not applicable: the group has one server"
+		f.Seen = "the group has one server; there is no replica to promote if it fails"
 		return
 	}
-	f.Want = fmt.Sprintf("a promotable replica at %d sentinels or more", g.Quorum.Majority)
+	f.Want = fmt.Sprintf("at least %d sentinels see a promotable replica", g.Quorum.Majority)
 	var without []string
 	sees := 0
 	for _, s := range health.Live(g.Sentinels) {
@@ -245,19 +246,19 @@ func noneAt(nodes []string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return ", none on " + health.List(nodes)
+	return "; none is seen from " + health.List(nodes)
 }
 
 // checkFailover checks that no failover is running. The leader continues until every replica is
 // reconfigured, and a second failover meanwhile can leave it pointing at a dead master (hazard
 // S22). Nothing should be stopped or rebooted until this check passes.
 func checkFailover(g health.Group, f *health.Finding) {
-	f.Want = "no sentinel is carrying a failover out: wait for it before the next restart"
-	f.Seen = "none of " + health.Count(len(health.Live(g.Sentinels)), "sentinel")
+	f.Want = "no failover in progress; wait for it to complete before restarting anything"
+	f.Seen = "none in progress on " + health.Count(len(health.Live(g.Sentinels)), "sentinel")
 	for _, s := range health.Live(g.Sentinels) {
 		f.Rest(s)
 		if health.Flagged(s.Report.Sentinel.MasterFlags, "failover_in_progress") {
-			f.Fail("the sentinel on", s.Node, "is carrying a failover out")
+			f.Fail("the sentinel on", s.Node, "is performing a failover")
 		}
 	}
 }

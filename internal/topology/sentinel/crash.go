@@ -29,23 +29,23 @@ func gaveUp(c fence.Case, d fence.Decision) fence.Decision {
 	if !c.Self.GaveUp || !d.Start || d.Follow != (fleet.Addr{}) {
 		return d
 	}
-	wait, why := askMargin, "its agent is about to ask for a failover"
+	wait, why := askMargin, "its agent is about to request a failover"
 	if c.Self.Asked != "" {
 		downAfter, failoverTimeout := slowest(c)
 		wait = downAfter + settleMargin
-		why = fmt.Sprintf("its agent asked the sentinel on %s for a failover", c.Self.Asked)
+		why = fmt.Sprintf("its agent requested a failover from the sentinel on %s", c.Self.Asked)
 		if !answers(c.Sentinels, c.Self.Asked) {
 			// The sentinel may have stalled with the request unread. On resuming, it spends 30 s in
 			// TILT and learns of any new master. If there is none, its own failover can take this
 			// long.
 			wait += failoverTimeout
-			why += ", which does not answer now"
+			why += ", which is no longer responding"
 		}
 	}
 	if c.DownFor >= wait {
 		return d
 	}
-	return fence.Hold("gave-way", fmt.Sprintf("%s: it starts only as a replica of a new master, or %s after its end when there is none", why, wait))
+	return fence.Hold("gave-way", fmt.Sprintf("%s: it will start as a replica of the new master or, if there is none, %s after it exited", why, wait))
 }
 
 func answers(views []fence.SentinelView, node string) bool {
@@ -81,12 +81,12 @@ func quickRestart(c fence.Case, need int) (fence.Decision, bool) {
 	if calm < need {
 		return fence.Decision{}, false
 	}
-	why := "no replica has synced since its own start"
+	why := "no replica has synced since starting"
 	if c.Restart {
 		why = "on_crash = restart"
 	}
 	return fence.Start(fence.RuleQuickRestart, fleet.Addr{},
-		"it crashed as the master, has its data, and is back before a sentinel can count it as down ("+why+")"), true
+		"it crashed as the master, still has its data, and can restart before any sentinel marks it as down ("+why+")"), true
 }
 
 // onlyCurrentCopy reports whether the master's append-only file is complete while every replica has restarted and not

@@ -37,10 +37,10 @@ func decide(c fence.Case) fence.Decision {
 	case votes < need && c.Self.Follows != (fleet.Addr{}):
 		// Starting as a replica is safe: Sentinel points it at the right master.
 		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf(
-			"it was a replica of %s; %d of %d sentinels could be asked", c.Self.Follows, answered, len(c.Sentinels)))
+			"it was a replica of %s; %d of %d sentinels responded", c.Self.Follows, answered, len(c.Sentinels)))
 	case votes < need:
 		return noMajority(c, fmt.Sprintf(
-			"it was the master, and only %d of %d sentinels agree on one (%d answered); a master starts on the word of %d: bring sentinels back",
+			"it was the master, but only %d of %d sentinels agree on a master (%d responded, %d must agree): bring the sentinels back",
 			votes, len(c.Sentinels), answered, need))
 	case named != c.Self.Addr:
 		return decideFollow(c, named)
@@ -71,18 +71,18 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 	for _, v := range c.Sentinels {
 		if v.Answered && v.Names != (fleet.Addr{}) && v.Names != c.Seed.Master {
 			return fence.Hold("forming-disagree", fmt.Sprintf(
-				"the group forms with %s as its master, but the sentinel on %s names %s", c.Seed.Master, v.Node, v.Names))
+				"the group is forming with %s as its master, but the sentinel on %s names %s", c.Seed.Master, v.Node, v.Names))
 		}
 	}
-	reason := fmt.Sprintf("the group forms with %s as its master; %d sentinels answered", c.Seed.Master, answered)
+	reason := fmt.Sprintf("the group is forming with %s as its master; %d sentinels responded", c.Seed.Master, answered)
 	elected := c.Seed.Master == c.Self.Addr
 	switch {
 	case elected && c.Self.Follows != (fleet.Addr{}):
 		// A failover happened during bootstrap. Starting as a replica is safe.
-		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf("it was made a replica of %s while the group formed", c.Self.Follows))
+		return fence.Follow(c, "as-it-was", c.Self.Follows, fmt.Sprintf("it became a replica of %s while the group was forming", c.Self.Follows))
 	case !elected && c.Self.Follows == (fleet.Addr{}) && !c.Self.NoRole:
 		return fence.Hold("forming-disagree", fmt.Sprintf(
-			"the group forms with %s as its master, but this node was made master since: waiting for a majority of the sentinels", c.Seed.Master))
+			"the group is forming with %s as its master, but this node has since been promoted: waiting for a majority of the sentinels", c.Seed.Master))
 	case !elected && c.Seed.Fresh:
 		if d, late := fence.CameLate(c, c.Seed.Master); late && c.Self.Placed { // otherwise its only data is the probe
 			return d
@@ -97,7 +97,7 @@ func decideForming(c fence.Case, answered int) fence.Decision {
 	if c.Self.Ran || unseen(c) {
 		// The group may have started serving under another master while this agent was down.
 		return noMajority(c, fmt.Sprintf(
-			"it ran as the master while the group formed, and %d of %d sentinels answered since; it starts again on the word of a majority", answered, len(c.Sentinels)))
+			"it was the master while the group was forming, and %d of %d sentinels responded: waiting for a majority to confirm the master", answered, len(c.Sentinels)))
 	}
 	return fence.Start("forming", fleet.Addr{}, reason)
 }
@@ -115,19 +115,19 @@ func unseen(c fence.Case) bool {
 func decideFollow(c fence.Case, named fleet.Addr) fence.Decision {
 	if v, ok := newer(c.Sentinels, named); ok && v.Names == c.Self.Addr {
 		return fence.Hold("newer-epoch", fmt.Sprintf(
-			"most sentinels name %s, but the one on %s names this node under the newer epoch %d: waiting until they agree", named, v.Node, v.Epoch))
+			"most sentinels name %s as master, but the sentinel on %s names this node with the newer epoch %d: waiting for them to agree", named, v.Node, v.Epoch))
 	}
-	return fence.Follow(c, "follow", named, fmt.Sprintf("a majority of the sentinels names %s", named))
+	return fence.Follow(c, "follow", named, fmt.Sprintf("a majority of the sentinels names %s as master", named))
 }
 
 // decideNamed handles a majority that still names this stopped instance as master.
 func decideNamed(c fence.Case, need int) fence.Decision {
 	if v, ok := switching(c.Sentinels); ok {
-		return fence.Hold("failover-under-way", fmt.Sprintf("the sentinel on %s is failing over", v.Node))
+		return fence.Hold("failover-under-way", fmt.Sprintf("the sentinel on %s is performing a failover", v.Node))
 	}
 	if v, ok := newer(c.Sentinels, c.Self.Addr); ok {
 		return fence.Hold("newer-epoch", fmt.Sprintf(
-			"most sentinels name this node, but the one on %s names %s under the newer epoch %d: waiting until they agree", v.Node, v.Names, v.Epoch))
+			"most sentinels name this node as master, but the sentinel on %s names %s with the newer epoch %d: waiting for them to agree", v.Node, v.Names, v.Epoch))
 	}
 	if d, lost := fence.LostData(c); lost {
 		return untilRestarted(c, d)
@@ -137,39 +137,41 @@ func decideNamed(c fence.Case, need int) fence.Decision {
 	}
 	if other, ok := fence.Succeeded(c); ok {
 		return fence.Hold("await-failover", fmt.Sprintf(
-			"it was the master; %s answers as a master that was promoted out of its history, and no sentinel says so yet: waiting until they do", other))
+			"it was the master, but its replica %s has been promoted: waiting for the sentinels to confirm the new master", other))
 	}
 	if young(c.Sentinels, c.DownAfter) >= need && !survived(c) {
 		return fence.Start("young-sentinels", fleet.Addr{},
-			"a majority of the sentinels names this node and has run for less than down-after, so none can have counted it out")
+			"a majority of the sentinels names this node as master and has run for less than down-after, too briefly to have marked it as down")
 	}
 	downAfter, _ := slowest(c)
 	unsure := watchedFor(c, need) < downAfter+settleMargin
 	if other, ok := mayBeFurther(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(
-			"it was the master and keeps snapshots only; %s does not answer, may be further, and counts as up: waiting %s to be sure", other, downAfter+settleMargin))
+			"it was the master and has only snapshots; %s is not responding, but is not marked as down and may have newer data: waiting "+
+				"%s for a possible failover", other, downAfter+settleMargin))
 	}
 	if d, ok := quickRestart(c, need); ok {
 		return d
 	}
 	if node, replica, ok := promotable(c.Sentinels, need); ok {
 		return fence.Hold("await-failover", fmt.Sprintf(
-			"it was the master; the sentinel on %s can promote %s: waiting for the failover, then it returns as a replica%s", node, replica, byLot(c, node)))
+			"it was the master; the sentinel on %s can promote %s: waiting for the failover before restarting as a replica%s", node, replica, byLot(c, node)))
 	}
 	if other, ok := replicaAnswers(c); ok && unsure {
 		return fence.Hold("await-verdict", fmt.Sprintf(
-			"it was the master; no sentinel can promote a replica now, but %s answers: waiting %s to be sure", other, downAfter+settleMargin))
+			"it was the master; no sentinel can promote a replica now, but %s is responding: waiting %s for a possible failover", other, downAfter+settleMargin))
 	}
 	if other, ok := replicaAnswers(c); ok && awake(c.Sentinels) < need {
 		return fence.Hold("await-tilt", fmt.Sprintf(
-			"it was the master; %s answers, and only %d of %d sentinels are not in TILT: one that is judges nobody for up to 30 s, so that it promotes nobody now proves nothing",
+			"it was the master; %s is responding, but only %d of %d sentinels are out of TILT mode: waiting up to 30 s for TILT to end, "+
+				"since a failover may follow",
 			other, awake(c.Sentinels), len(c.Sentinels)))
 	}
 	if other, ok := fence.MayHaveMore(c); ok {
-		return fence.Hold("maybe-newer-data", fmt.Sprintf("it was the master, and its files lack what came since its last full sync; %s answers with data "+
-			"that may be newer, and cannot be promoted: have that one promoted, or stop it until this one has started", other))
+		return fence.Hold("maybe-newer-data", fmt.Sprintf("it was the master, and its files lack the writes since its last full sync; "+
+			"%s may have newer data but is ineligible for promotion: make that replica eligible, or stop it until this server has started", other))
 	}
-	return fence.Start("no-replica", fleet.Addr{}, "a majority of the sentinels names this node, and no replica could be promoted")
+	return fence.Start("no-replica", fleet.Addr{}, "a majority of the sentinels names this node as master, and no replica could be promoted")
 }
 
 // newer finds a sentinel that names another master in a higher config epoch than any vote for
@@ -314,5 +316,5 @@ func newerElsewhere(c fence.Case) (fence.Decision, bool) {
 		return fence.Decision{}, false
 	}
 	return fence.Hold("newer-data", fmt.Sprintf(
-		"it was the master and keeps snapshots only; %s answers and is further than its last one: waiting until that one is master", by)), true
+		"it was the master and has only snapshots; %s is ahead of the last snapshot: waiting for that replica to become master", by)), true
 }

@@ -17,7 +17,8 @@ func (Topology) First(c fence.Case) fence.Decision {
 		return forming(c)
 	case votes < need:
 		return noMajority(c, fmt.Sprintf(
-			"it is new here, and only %d of %d sentinels agree on a master (%d answered); where the others lost their folders too, make the group again over its data: redfleet group remove, then apply", votes, len(c.Sentinels), answered))
+			"it is new on this node, and only %d of %d sentinels agree on a master (%d responded); if the other nodes also lost their "+
+				"directories, recreate the group from its data: redfleet group remove, then apply", votes, len(c.Sentinels), answered))
 	case named != c.Self.Addr:
 		if d, held := fence.CameLate(c, named); held {
 			return d
@@ -26,7 +27,7 @@ func (Topology) First(c fence.Case) fence.Decision {
 		// failover would be stranded. A new sentinel (no Self.Addr) need not wait: its agent
 		// introduces it to peers that announce the new master, and its vote may be needed.
 		if v, ok := switching(c.Sentinels); ok && c.Self.Addr != (fleet.Addr{}) {
-			return fence.Hold("failover-under-way", fmt.Sprintf("it is new here, and the sentinel on %s is failing over", v.Node))
+			return fence.Hold("failover-under-way", fmt.Sprintf("it is new on this node, and the sentinel on %s is performing a failover", v.Node))
 		}
 		return decideFollow(c, named)
 	}
@@ -61,7 +62,7 @@ func forming(c fence.Case) fence.Decision {
 	case answered >= need:
 		// One sentinel promoted a replica, and the others do not know yet.
 		return fence.Hold("forming-disagree", fmt.Sprintf(
-			"it was elected as the initial master, and the %d sentinels that answer name different masters: waiting until they agree", answered))
+			"it was elected as the initial master, but the %d responding sentinels name different masters: waiting for them to agree", answered))
 	}
 	return fence.Forming(c)
 }

@@ -15,6 +15,7 @@ func byLot(c fence.Case, able string) string {
 	if i < 0 || c.DownFor <= 2*c.FailoverTimeout {
 		return ""
 	}
-	return fmt.Sprintf("; the one on %s can promote none, and chance says who leads each try: to end that, give SENTINEL FAILOVER to the sentinel on %s",
+	return fmt.Sprintf("; the sentinel on %s has no replica to promote, and each attempt has a random leader: to fail over now, send "+
+		"SENTINEL FAILOVER to the sentinel on %s",
 		c.Sentinels[i].Node, able)
 }

@@ -21,8 +21,8 @@ func chosen(c fence.Case) (fence.Decision, bool) {
 		return fence.Decision{}, false
 	}
 	return fence.Hold("chosen", fmt.Sprintf(
-		"the sentinel on %s is about to promote it, and its files may lack what %s has: waiting until that is given up, for failover_timeout at most; "+
-			"where there is no master, SENTINEL FAILOVER on one other sentinel makes one sooner", c.Sentinels[i].Node, c.Servers[other].Addr)), true
+		"the sentinel on %s is about to promote it, but its files may lack data that %s has: waiting up to failover_timeout for that "+
+			"promotion to be abandoned; if there is no master, send SENTINEL FAILOVER to one other sentinel to fail over sooner", c.Sentinels[i].Node, c.Servers[other].Addr)), true
 }
 
 // untilRestarted adds advice to d for a possible deadlock: a sentinel waits for the server that it
@@ -37,7 +37,8 @@ func untilRestarted(c fence.Case, d fence.Decision) fence.Decision {
 	if !data || i < 0 {
 		return d
 	}
-	d.Reason += fmt.Sprintf("; the sentinel on %s promoted this one and waits for it: where no other one promotes a replica within failover_timeout, restart the sentinel on %[1]s",
+	d.Reason += fmt.Sprintf("; the sentinel on %s promoted this server and is waiting for it: if no other sentinel promotes a replica "+
+		"within failover_timeout, restart the sentinel on %[1]s",
 		c.Sentinels[i].Node)
 	return d
 }
