@@ -121,7 +121,7 @@ func (c *course) awaitEffect(ctx context.Context, start time.Duration) (time.Dur
 			if c.o.Kind == drill.Isolate && len(c.o.Via) > 0 {
 				return start, nil
 			}
-			return 0, fmt.Errorf("%w (%s): no write failed, and the master is where it was", ErrNoEffect, limit)
+			return 0, fmt.Errorf("%w (%s): no write failed and the master did not change", ErrNoEffect, limit)
 		}
 		select {
 		case <-ctx.Done():

@@ -21,8 +21,8 @@ const LabelAsked effect.Label = "drill: record who asked for a failover"
 // noteAsked records who requested a switchover. Failure is only a warning, since older operator
 // tokens cannot write events.
 func noteAsked(ctx context.Context, o Options, from string) {
-	if err := note(ctx, o, fleet.PlannedFailover(time.Now(), o.Who, o.verb(), o.Group, from)); err != nil && !errors.Is(err, context.Canceled) {
-		o.Tell("the history will not say who asked for this: %v", err)
+	if err := note(ctx, o, fleet.PlannedFailover(time.Now(), o.Who, o.commandName(), o.Group, from)); err != nil && !errors.Is(err, context.Canceled) {
+		o.Tell("cannot record the requester in the event history: %v", err)
 	}
 }
 
@@ -42,7 +42,7 @@ func noteHeld(ctx context.Context, o Options, out switchover.Outcome, failed err
 	ctx, cancel := context.WithTimeout(ctx, noteIn)
 	defer cancel()
 	_ = note(ctx, o, fleet.Event{At: m.At, Who: o.Who, Group: o.Group, Node: m.Of, Kind: fleet.EventTrace,
-		What: "the writes of " + m.Of + " were held for " + m.For.String(), Why: m.Text, Marks: []fleet.Mark{m}})
+		What: "writes on " + m.Of + " were paused for " + m.For.String(), Why: m.Text, Marks: []fleet.Mark{m}})
 }
 
 func note(ctx context.Context, o Options, e fleet.Event) error {
@@ -68,7 +68,7 @@ func note(ctx context.Context, o Options, e fleet.Event) error {
 	return err
 }
 
-func (o Options) verb() string {
+func (o Options) commandName() string {
 	if o.Drill == "" {
 		return "redfleet failover"
 	}

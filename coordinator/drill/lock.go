@@ -69,7 +69,7 @@ func Locked(ctx context.Context, s store, effects effect.Runner, name, who, leas
 		if err != nil {
 			return err
 		}
-		return fmt.Errorf("%w (%s); if it was killed, its lock ends by itself", ErrLocked, e.Value)
+		return fmt.Errorf("%w (%s); if it was killed, its lock expires automatically", ErrLocked, e.Value)
 	}
 	return f(ctx, id)
 }

@@ -42,7 +42,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	}
 	t, found := drill.TargetOf(w, o.Fleet, o.Group, o.Kind)
 	if !found {
-		return Finding{}, fmt.Errorf("%w: group %q has no sentinels, or no server runs yet; there is nobody to take over; see: redfleet status", ErrRefused, o.Group)
+		return Finding{}, fmt.Errorf("%w: group %q cannot fail over because it has no sentinels or no running server yet; see: redfleet status", ErrRefused, o.Group)
 	}
 	password, via, err := enter(ctx, o, w)
 	if err != nil {
@@ -57,7 +57,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 		return Finding{}, err
 	}
 	if claim.Session != "" {
-		facts.Claim = "an agent holds the claim on the group, since it saw the master crash"
+		facts.Claim = "an agent detected a master crash and holds the failover claim for the group"
 	}
 	if o.Kind == drill.Failover {
 		o.Force = Tolerated(w, o.Group, o.Force)
@@ -80,14 +80,14 @@ func (f Finding) Refused() error {
 	for _, r := range f.Judgement.Refused() {
 		line := fmt.Sprintf("%s: %s", r.Name, r.Why)
 		if drill.Forceable(r.Name) {
-			line += " (--force " + r.Name + " goes on all the same)"
+			line += " (use --force " + r.Name + " to override)"
 		}
 		lines = append(lines, line)
 	}
 	if lines == nil {
 		return nil
 	}
-	return fmt.Errorf("%w, group %q is not fit for it:\n  %s", ErrRefused, f.Target.Group, strings.Join(lines, "\n  "))
+	return fmt.Errorf("%w: group %q is not ready:\n  %s", ErrRefused, f.Target.Group, strings.Join(lines, "\n  "))
 }
 
 // Elsewhere returns ErrElsewhere if from is set and is not the master's node.
@@ -95,7 +95,7 @@ func (f Finding) Elsewhere(from string) error {
 	if from == "" || f.Master.Node == from {
 		return nil
 	}
-	return fmt.Errorf("%w: %w: the master of group %q is on %s, and not on %s", ErrRefused, ErrElsewhere, f.Target.Group, f.Master.Node, from)
+	return fmt.Errorf("%w: %w: the master of group %q is on %s, not %s", ErrRefused, ErrElsewhere, f.Target.Group, f.Master.Node, from)
 }
 
 // Nodes returns the nodes of the group's servers.
@@ -144,7 +144,7 @@ func enter(ctx context.Context, o Options, w fleet.World) (password secret.Passw
 	}
 	password, err = o.Key.Open(rec.Sealed, rec.Recipient)
 	if err != nil {
-		return password, via, fmt.Errorf("the password of group %q: %w", o.Group, err)
+		return password, via, fmt.Errorf("decrypting the password of group %q: %w", o.Group, err)
 	}
 	issuer, err := pki.Open(o.Key, rec)
 	return password, o.Network.Over(w.Way(o.Group), issuer.ClientConfig()).For(fleet.ForRedfleet, rec.OwnUsers()), err

@@ -25,14 +25,14 @@ import (
 // Errors for use with errors.Is.
 var (
 	// ErrLocked means that another drill or switchover is running in the fleet.
-	ErrLocked = errors.New("a drill or failover of this fleet is under way")
+	ErrLocked = errors.New("another drill or switchover is in progress in this fleet")
 	// ErrRefused means that a precondition failed.
-	ErrRefused = errors.New("nothing was done")
+	ErrRefused = errors.New("nothing was changed")
 	// ErrElsewhere means that the master is not on Options.From. It is returned together with
 	// ErrRefused.
 	ErrElsewhere = errors.New("the master is on another node")
 	// ErrNoEffect means that the fault had no visible effect before the timeout.
-	ErrNoEffect = errors.New("nothing happened to the group in the time given")
+	ErrNoEffect = errors.New("the drill had no effect before the timeout")
 )
 
 // The labels of a drill's effects.

@@ -29,7 +29,7 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	var failed error
 	err = judged(ctx, o, func(ctx context.Context, f Finding, password secret.Password) error {
 		if o.Lease == "" && o.To != "" && len(f.Target.Servers) > 2 {
-			return fmt.Errorf("%w: only a coordinator can have %s preferred to the other replicas, and none took it up; start one, or leave --to out", ErrRefused, o.To)
+			return fmt.Errorf("%w: a switchover to %s needs a coordinator, and none picked up the request; start one, or omit --to", ErrRefused, o.To)
 		}
 		noteAsked(ctx, o, f.Master.Node)
 		if o.begins != nil {
@@ -48,7 +48,7 @@ func Failover(ctx context.Context, o Options) (d drill.Switched, err error) {
 	}
 	noteHeld(ctx, o, out, failed)
 	if o.Drill == "" && !errors.Is(err, switchover.ErrUnchanged) { // a drill does its own waiting
-		o.Tell("waiting until the group is whole again")
+		o.Tell("waiting for the group to become healthy")
 		err = errors.Join(err, c.settle(ctx, &d, out.To.Node, began))
 	}
 	d.MasterAfter = c.named(ctx)
@@ -60,7 +60,7 @@ func (c *course) settle(ctx context.Context, d *drill.Switched, master string, b
 	for d.Why = c.unsettled(ctx, master); d.Why != "" && time.Since(began) < c.o.Timeout; d.Why = c.unsettled(ctx, master) {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("it was not waited for any longer: %w", ctx.Err())
+			return fmt.Errorf("stopped waiting: %w", ctx.Err())
 		case <-time.After(pause):
 		}
 	}

@@ -100,7 +100,7 @@ func carryOut(ctx context.Context, o Options, f Finding, password secret.Passwor
 	cleaning := r.Clean(ending)
 	out.Report.Cleaned = cleaning == nil
 	if cleaning != nil {
-		cleaning = fmt.Errorf("keys of the drill may be left (they begin with %s, and go by themselves after %s): %w", keyPrefix, keyLife, cleaning)
+		cleaning = fmt.Errorf("some drill keys may remain (they start with %s and expire after %s): %w", keyPrefix, keyLife, cleaning)
 	}
 	return out, errors.Join(err, cleaning)
 }
@@ -152,14 +152,14 @@ func move(o Options, f Finding, at time.Time) drill.Move {
 
 // calm waits for the baseline period and fails if writes are not acknowledged.
 func (c *course) calm(ctx context.Context) error {
-	c.o.Tell("writing for %s before anything is done", calm)
+	c.o.Tell("writing for %s to measure a baseline", calm)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(calm):
 	}
 	if n, last := c.r.Acknowledged(); n == 0 || c.r.Now()-last > time.Second {
-		return fmt.Errorf("%w: the drill's own client gets no write acknowledged from here, so it could measure nothing; can this machine reach the servers and sentinels of group %q?",
+		return fmt.Errorf("%w: the drill's test writes are not acknowledged; check that this host can reach the servers and sentinels of group %q",
 			ErrRefused, c.o.Group)
 	}
 	return nil

@@ -20,11 +20,11 @@ const lookIn = 5 * time.Second
 func (c *course) awaitWhole(ctx context.Context) {
 	deadline := c.fault.Healed + c.o.Timeout
 	if c.o.Kind == drill.Isolate {
-		c.o.Tell("%s is cut off from its peers for %s", c.f.Master.Node, c.o.Cut)
+		c.o.Tell("%s is isolated from its peers for %s", c.f.Master.Node, c.o.Cut)
 	}
-	c.o.Tell("waiting until the group is whole again")
+	c.o.Tell("waiting for the group to become healthy")
 	for {
-		why := "the cut is not over yet"
+		why := "the partition has not ended yet"
 		if c.r.Now() >= c.fault.Healed {
 			if why = c.missing(ctx); why == "" {
 				return
@@ -36,7 +36,7 @@ func (c *course) awaitWhole(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			c.fault.Why = fmt.Sprintf("it was not waited for any longer (%v); %s", ctx.Err(), why)
+			c.fault.Why = fmt.Sprintf("stopped waiting (%v); %s", ctx.Err(), why)
 			return
 		case <-time.After(pause):
 		}
@@ -47,7 +47,7 @@ func (c *course) awaitWhole(ctx context.Context) {
 // records the recovery time and returns "".
 func (c *course) missing(ctx context.Context) string {
 	if _, last := c.r.Acknowledged(); last < c.fault.Start || c.r.Now()-last > time.Second {
-		return "no write is acknowledged"
+		return "writes are not being acknowledged"
 	}
 	at := c.r.Now()
 	if why := c.unsettled(ctx, ""); why != "" {
@@ -71,7 +71,7 @@ func (c *course) unsettled(ctx context.Context, master string) string {
 	case !is:
 		return "most " + c.voters() + " do not agree on a master"
 	case c.o.Kind == drill.Failover && now == c.f.Master.Addr:
-		return "the " + c.voters() + " still name " + c.f.Master.Node
+		return "the " + c.voters() + " still report the master on " + c.f.Master.Node
 	}
 	w, err := records.LoadGroup(ctx, c.o.Client, c.o.Fleet, c.o.Group, time.Now())
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *course) failing(w fleet.World, a fleet.Assessment) string {
 	}
 	for _, check := range verdict.New(w, []fleet.Assessment{a}).Failed() {
 		if !forced[check.Name] {
-			return fmt.Sprintf("%s: %s; wanted: %s", check.Name, check.Seen, check.Want)
+			return fmt.Sprintf("%s: %s; expected: %s", check.Name, check.Seen, check.Want)
 		}
 	}
 	return ""

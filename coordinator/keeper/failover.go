@@ -67,7 +67,7 @@ func (k *Keeper) failover(ctx context.Context, to string) (held fleet.Duration, 
 	}
 	held = fleet.Duration(time.Since(began).Round(time.Millisecond))
 	if !soon(ctx, fitWithin, func() bool { return shardfailover.Leads(k.Layout, k.Look(ctx), to) }) {
-		return held, fmt.Errorf("%s was asked to take over, and after %s not all masters name it; its log says why", seat.Name(), time.Since(began).Round(time.Second))
+		return held, fmt.Errorf("promotion of %s was requested, but not all masters have confirmed it after %s; check its log", seat.Name(), time.Since(began).Round(time.Second))
 	}
 	return held, nil
 }

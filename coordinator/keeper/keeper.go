@@ -66,7 +66,7 @@ func (k *Keeper) Do(ctx context.Context, job operation.Job) (any, error) {
 	case operation.TaskProveEmpty:
 		return nil, k.proveEmpty(ctx)
 	default:
-		return nil, fmt.Errorf("the task %q is not known", job.Task)
+		return nil, fmt.Errorf("unknown task %q", job.Task)
 	}
 }
 

@@ -171,7 +171,7 @@ func (k *Keeper) MoveKeys(ctx context.Context, slots fleet.Slots, fromID, toID s
 	m.views = k.Look(ctx)
 	for _, id := range []string{fromID, toID} {
 		if _, answers := m.views[id]; !answers {
-			return fmt.Errorf("slots %s cannot move now: %s does not answer", slots.Brief(), m.name(id))
+			return fmt.Errorf("slots %s cannot move now: %s is not responding", slots.Brief(), m.name(id))
 		}
 	}
 	if _, err := m.endTasks(ctx, leftTaskWithin, fromID, toID); err != nil {
@@ -200,7 +200,7 @@ func (k *Keeper) proveEmpty(ctx context.Context) error {
 			return !answers || v.Self().Replica
 		})
 		if _, found := masters[s.Number]; !found && len(seats) < 2 {
-			return fmt.Errorf("shard %d has no master that answers, so nothing shows that it has no keys: bring it back", s.Number)
+			return fmt.Errorf("cannot verify that shard %d is empty because it has no reachable master: bring the master back online", s.Number)
 		}
 		for _, seat := range seats {
 			in, err := k.servers[seat.ID].Observe(ctx)
@@ -208,7 +208,7 @@ func (k *Keeper) proveEmpty(ctx context.Context) error {
 				return err
 			}
 			if keys := in.Keys - in.Libraries; keys > 0 || in.Loading {
-				return fmt.Errorf("shard %d has no slots and still %d keys, on %s: see redfleet cluster repair", s.Number, keys, seat.Addr())
+				return fmt.Errorf("shard %d has no slots but still has %d keys on %s: see redfleet cluster repair", s.Number, keys, seat.Addr())
 			}
 		}
 	}

@@ -126,7 +126,7 @@ func (p *pair) findLinked(ctx context.Context, master string) error {
 		if err == nil && role.LinkState == "connected" {
 			p.linked[master] = append(p.linked[master], id)
 		} else if !p.Halfway {
-			return fmt.Errorf("the replica %s is not in sync with %s: slots move when it is", p.name(id), p.name(master))
+			return fmt.Errorf("slots cannot move until replica %s is in sync with %s", p.name(id), p.name(master))
 		}
 	}
 	return nil
@@ -178,7 +178,7 @@ func (p *pair) copied(ctx context.Context, master string) error {
 	has, err := bounded(ctx, p.movers[master].Role)
 	for _, id := range p.linked[master] {
 		if err == nil {
-			err = await(ctx, answerWithin, fmt.Sprintf("the replica %s does not keep up with %s", p.name(id), p.name(master)), func(ctx context.Context) (bool, error) {
+			err = await(ctx, answerWithin, fmt.Sprintf("replica %s is not keeping up with %s", p.name(id), p.name(master)), func(ctx context.Context) (bool, error) {
 				role, err := p.movers[id].Role(ctx)
 				return role.Offset >= has.Offset, err
 			})
@@ -194,7 +194,7 @@ func (p *pair) replicasKnow(ctx context.Context) error {
 		return nil
 	}
 	for _, id := range slices.Concat(p.linked[p.From], p.linked[p.To]) {
-		err := await(ctx, answerWithin, fmt.Sprintf("the replica %s does not hear that slots have moved to %s", p.name(id), p.name(p.To)), func(ctx context.Context) (bool, error) {
+		err := await(ctx, answerWithin, fmt.Sprintf("replica %s has not learned that slots moved to %s", p.name(id), p.name(p.To)), func(ctx context.Context) (bool, error) {
 			v, err := p.view(ctx, id)
 			return len(p.handed.Without(slotmove.Owned(v, p.To))) == 0, err
 		})
@@ -210,7 +210,7 @@ func (p *pair) replicasKnow(ctx context.Context) error {
 // would reclaim a slot, and the target would delete its keys. It retries because the target can
 // only exceed epochs that it has seen.
 func (p *pair) outrank(ctx context.Context) error {
-	return await(ctx, answerWithin+p.Layout.Cluster.NodeTimeout.Std(), p.name(p.To)+" does not hear the epoch of "+p.name(p.From), func(ctx context.Context) (bool, error) {
+	return await(ctx, answerWithin+p.Layout.Cluster.NodeTimeout.Std(), p.name(p.To)+" has not received the config epoch of "+p.name(p.From), func(ctx context.Context) (bool, error) {
 		from, err := p.view(ctx, p.From)
 		if err != nil {
 			return false, err

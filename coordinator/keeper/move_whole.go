@@ -77,7 +77,7 @@ func (m *moving) way(id string) redis.WholeSlots { return m.ways[id] }
 // endTasks waits for the masters' atomic migrations, and cancels them after the timeout.
 func (m *moving) endTasks(ctx context.Context, within time.Duration, ids ...string) (waited bool, err error) {
 	began := time.Now()
-	err = await(ctx, within+answerWithin, "a move of whole slots does not end, though it was cancelled", func(ctx context.Context) (bool, error) {
+	err = await(ctx, within+answerWithin, "an atomic slot migration is still running after it was cancelled", func(ctx context.Context) (bool, error) {
 		quiet := true
 		for _, id := range ids {
 			tasks, err := m.movers[id].SlotTasks(ctx)

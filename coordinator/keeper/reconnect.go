@@ -57,7 +57,7 @@ func (k *Keeper) linkDown(ctx context.Context, ids []string) string {
 		seat, _, _ := k.Layout.Seat(id)
 		v, answers := views[id]
 		if !answers {
-			return seat.Name() + " does not answer"
+			return seat.Name() + " is not responding"
 		}
 		pending := func(n nodesconf.Node) bool { return n.Handshake || !n.Reached && slices.Contains(ids, n.ID) }
 		if at := slices.IndexFunc(v.Nodes, pending); at >= 0 {

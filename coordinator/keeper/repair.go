@@ -46,7 +46,7 @@ func (k *Keeper) repair(ctx context.Context, choice fleet.RepairChoice) (result 
 		}
 		for _, f := range due {
 			for _, act := range f.Acts {
-				if err := m.mend(ctx, act, &result); err != nil {
+				if err := m.applyRepair(ctx, act, &result); err != nil {
 					result.Left = []repair.Finding{f}
 					return result, err
 				}
@@ -127,7 +127,7 @@ func (m *moving) twice(ctx context.Context, slots fleet.Slots, a, b string, f fu
 	return nil
 }
 
-func (m *moving) mend(ctx context.Context, act repair.Act, result *repair.Result) error {
+func (m *moving) applyRepair(ctx context.Context, act repair.Act, result *repair.Result) error {
 	switch act.Deed {
 	case repair.Move:
 		return m.MoveKeys(ctx, act.Slots, act.From, act.To)
@@ -178,7 +178,7 @@ func (m *moving) takeOver(ctx context.Context, id string, unknown fleet.Slots) e
 	if err := m.act(ctx, LabelTakeover, answerWithin, promote); err != nil {
 		return err
 	}
-	return await(ctx, answerWithin, fmt.Sprintf("%s has not taken over; its log says why", m.name(id)), func(ctx context.Context) (bool, error) {
+	return await(ctx, answerWithin, fmt.Sprintf("%s has not taken over; check its log", m.name(id)), func(ctx context.Context) (bool, error) {
 		v, err := m.view(ctx, id)
 		return len(v.Self().Slots) > 0, err
 	})

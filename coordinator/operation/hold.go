@@ -15,29 +15,29 @@ import (
 func (k Kinds) Pause(r fleet.Request, by string) (fleet.Request, error) {
 	switch {
 	case r.Phase == fleet.RequestDone:
-		return r, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
+		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
 	case r.Into != "":
 		return r, k.runsInCommand(r)
 	case r.Paused != "":
-		return r, fmt.Errorf("%s is paused already, by %s", r.ID, r.Paused)
+		return r, fmt.Errorf("%s was already paused by %s", r.ID, r.Paused)
 	case r.Halted:
-		return r, fmt.Errorf("%s stands still already; it %s", r.ID, r.Waits)
+		return r, fmt.Errorf("%s is already %s", r.ID, r.Waits)
 	case k.brief(r) && Begun(r):
-		return r, fmt.Errorf("%s (%s) has begun, and ends by itself soon", r.ID, k.Words(r))
+		return r, fmt.Errorf("%s (%s) has already started and will finish shortly", r.ID, k.Words(r))
 	}
 	r.Paused = by
 	return r, nil
 }
 
 func (k Kinds) runsInCommand(r fleet.Request) error {
-	return fmt.Errorf("%s (%s) is carried out by a command of %s; to end it, stop that command", r.ID, k.Words(r), r.By)
+	return fmt.Errorf("%s (%s) runs in a command started by %s; to cancel it, stop that command", r.ID, k.Words(r), r.By)
 }
 
 // Resume returns r with its pause or halt cleared.
 func Resume(r fleet.Request) (fleet.Request, error) {
 	switch {
 	case r.Phase == fleet.RequestDone:
-		return r, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
+		return r, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
 	case r.Paused == "" && !r.Halted:
 		return r, fmt.Errorf("%s is not paused", r.ID)
 	}
@@ -47,7 +47,7 @@ func Resume(r fleet.Request) (fleet.Request, error) {
 
 // Held returns the event for an operator's action on r, such as a pause.
 func (k Kinds) Held(r fleet.Request, done, by string, now time.Time) fleet.Event {
-	return fleet.Event{At: now, Who: by, Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + k.Words(r), Why: "an operator asked for it: operation " + r.ID}
+	return fleet.Event{At: now, Who: by, Group: strings.Join(r.Groups, ","), Node: r.Node, What: done + ": " + k.Words(r), Why: "requested by an operator: operation " + r.ID}
 }
 
 // Abort cancels an operation that has changed nothing, and returns it with the reverted spec. A
@@ -60,30 +60,32 @@ func (k Kinds) Abort(w fleet.World, r fleet.Request, by string) (fleet.Request, 
 	kind, known := k.Of(r.Kind)
 	switch {
 	case r.Phase == fleet.RequestDone:
-		return r, spec, fmt.Errorf("%s is done: %s", r.ID, r.Outcome)
+		return r, spec, fmt.Errorf("%s has already finished: %s", r.ID, r.Outcome)
 	case r.Into != "":
 		return r, spec, k.runsInCommand(r)
 	case r.Halted && kind.KeepsSpec: // there is no spec to revert
-		return r, spec, fmt.Errorf("%s (%s) has begun, and %s", r.ID, k.Words(r), r.Waits)
+		return r, spec, fmt.Errorf("%s (%s) has already started and is %s", r.ID, k.Words(r), r.Waits)
 	case r.Halted:
-		return r, spec, fmt.Errorf("%s (%s) has begun, and halted; redfleet spec revert takes it back, redfleet operations resume %s has it go on", r.ID, k.Words(r), r.ID)
+		return r, spec, fmt.Errorf("%s (%s) has already started and is halted; roll back with redfleet spec revert, or continue with "+
+			"redfleet operations resume %s", r.ID, k.Words(r), r.ID)
 	case r.Paused != "" && (Begun(r) || changed(w, r)):
-		return r, spec, fmt.Errorf("%s (%s) has begun; redfleet operations resume %s brings it to its end", r.ID, k.Words(r), r.ID)
+		return r, spec, fmt.Errorf("%s (%s) has already started; to complete it, run redfleet operations resume %s", r.ID, k.Words(r), r.ID)
 	case k.brief(r) && (Begun(r) || changed(w, r)):
-		return r, spec, fmt.Errorf("%s (%s) has begun, and ends by itself soon", r.ID, k.Words(r))
+		return r, spec, fmt.Errorf("%s (%s) has already started and will finish shortly", r.ID, k.Words(r))
 	case Begun(r) || changed(w, r):
-		return r, spec, fmt.Errorf("%s (%s) has begun, and is brought to its end; redfleet operations pause %s holds it up", r.ID, k.Words(r), r.ID)
+		return r, spec, fmt.Errorf("%s (%s) has already started and must run to completion; to pause it, run redfleet operations pause %s", r.ID, k.Words(r), r.ID)
 	case !known || !kind.KeepsSpec && len(r.Before)+len(r.Added) == 0:
-		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it does not say what was before; apply the spec that you want", r.ID, k.Words(r))
+		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: it did not record the previous spec; apply the spec that you want", r.ID, k.Words(r))
 	}
 	for _, other := range Open(w) {
 		if other.ID > r.ID && other.Into == "" && (touches(other, r) || touches(other, fleet.Request{Groups: r.Added})) { // other builds on r's spec
-			return r, spec, fmt.Errorf("%s (%s) was asked for since; abort that first", other.ID, k.Words(other))
+			return r, spec, fmt.Errorf("%s (%s) was requested later; abort that first", other.ID, k.Words(other))
 		}
 	}
 	before := kind.asBefore(w, spec, r)
 	if wrong := NewlyWrong(spec.Spec, before.Spec); wrong != "" && len(before.Spec.Groups) > 0 { // a new fleet has no groups
-		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: beside what the fleet has since, what was before is no valid spec (%s); apply the spec that you want",
+		return r, spec, fmt.Errorf("%s (%s) cannot be aborted: the previous spec conflicts with later changes to the fleet (%s); apply "+
+			"the spec that you want",
 			r.ID, k.Words(r), wrong)
 	}
 	s, _ := Finish(w, r, true, by+" aborted it before anything was changed")

@@ -50,7 +50,7 @@ func (k Kinds) Words(r fleet.Request) string {
 func (k Kinds) InWords(r fleet.Request) string {
 	text := k.Words(r) + ": " + string(r.Phase)
 	if r.Outcome != "" {
-		return text + "; " + r.Outcome
+		return text + "; " + strings.TrimPrefix(r.Outcome, "done: ")
 	}
 	if r.Waits != "" {
 		text += "; " + r.Waits

@@ -40,15 +40,15 @@ func (k Kinds) next(w fleet.World, r fleet.Request, open []fleet.Request, o Opti
 	kind, known := k.Of(r.Kind)
 	switch {
 	case !known:
-		return Finish(w, r, true, fmt.Sprintf("operations of the kind %q are not known to this coordinator", r.Kind))
+		return Finish(w, r, true, fmt.Sprintf("this coordinator does not support operations of kind %q", r.Kind))
 	case Begun(r) && !slices.Contains(kind.Phases, r.Phase):
-		return Finish(w, r, true, fmt.Sprintf("its phase %q is not known to this coordinator", r.Phase))
+		return Finish(w, r, true, fmt.Sprintf("this coordinator does not support phase %q", r.Phase))
 	case r.Halted:
 		return Step{}, false
 	case r.Paused != "":
-		return Wait(r, r.Paused+" paused it")
+		return Wait(r, "paused by "+r.Paused)
 	case kind.Patience > 0 && !Begun(r) && o.Known != nil && o.Known(r.ID) > kind.Patience:
-		return Finish(w, r, true, fmt.Sprintf("its turn did not come within %s; nothing was changed", kind.Patience))
+		return Finish(w, r, true, fmt.Sprintf("timed out after %s in the queue; nothing was changed", kind.Patience))
 	}
 	if why := w.NeedsMaster(r); why != "" && !Begun(r) {
 		return Finish(w, r, true, why)
@@ -176,7 +176,7 @@ func (k Kinds) passesPaused(r, other fleet.Request) bool {
 // waitFor records that r waits for its turn. The time that it spends behind a long operation does not count
 // towards its own deadlines.
 func (k Kinds) waitFor(r, before fleet.Request) (Step, bool) {
-	why := fmt.Sprintf("waits for %s (%s)", before.ID, k.Words(before))
+	why := fmt.Sprintf("waiting for %s (%s)", before.ID, k.Words(before))
 	if before.Paused != "" {
 		why += ", which is paused: redfleet operations resume " + before.ID
 	}

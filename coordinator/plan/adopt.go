@@ -20,7 +20,7 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 		return fleet.Group{}, false
 	}
 	d := fleet.Decision{Master: master.Addr, Node: master.Node, Rule: ruleAdopted,
-		Reason: fmt.Sprintf("it ran as the master when the group was adopted, under %s", master.From.Unit)}
+		Reason: fmt.Sprintf("it was the master when the group was adopted, running under %s", master.From.Unit)}
 	rec := fleet.Group{
 		Format: fleet.Format, ID: mint(), Name: g.Name, Topology: g.Topology, Decision: d,
 		Phase: fleet.PhaseServing, Since: w.Now, CredentialsVersion: 1, Adopted: &marks,
@@ -28,7 +28,7 @@ func adoptGroup(w fleet.World, g fleet.GroupSpec, marks fleet.Adoption, mint Min
 	rec.Cluster = adopt.Again(w, g, marks).Layout
 	p.Create = append(p.Create, rec)
 	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, Node: d.Node,
-		What: fmt.Sprintf("group %s is adopted with %d instances as they run", g.Name, len(marks.Instances)), Why: d.Reason})
+		What: fmt.Sprintf("adopted group %s with %d running instances", g.Name, len(marks.Instances)), Why: d.Reason})
 	return rec, true
 }
 
@@ -57,7 +57,7 @@ func Unmoved(w fleet.World, group string) string {
 	for _, was := range rec.Adopted.Instances {
 		r, id := w.Reports[was.Node], fleet.NewInstanceID(was.Kind, group, was.Addr.Port)
 		if in := r.Report.Instance(id); !was.From.Moved && r.Alive && w.Silence(was.Node) == "" && (in == nil || in.Under != "") {
-			return fmt.Sprintf("%s on %s was adopted and still runs under %s; restart each such unit once, which moves it to redfleet's", id, was.Node, was.From.Unit)
+			return fmt.Sprintf("%s on %s was adopted and still runs under %s; restart each such unit once to move it to redfleet's unit", id, was.Node, was.From.Unit)
 		}
 	}
 	return ""

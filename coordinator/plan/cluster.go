@@ -19,7 +19,7 @@ func placeGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 	rec := fleet.Group{Format: fleet.Format, ID: id, Name: g.Name, Topology: g.Topology, Decision: elect.Placed(w, g, l),
 		Phase: fleet.PhaseStarting, Since: w.Now, CredentialsVersion: 1, Probe: mint(), Fresh: !elect.HasData(w, g), Cluster: l, TLS: g.FirstWay()}
 	p.Create = append(p.Create, rec)
-	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, What: fmt.Sprintf("the cluster is placed, with %d shards", g.Shards), Why: rec.Decision.Reason})
+	p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, What: fmt.Sprintf("created the cluster layout with %d shards", g.Shards), Why: rec.Decision.Reason})
 	return rec, true
 }
 

@@ -177,7 +177,7 @@ func electGroup(w fleet.World, g fleet.GroupSpec, mint Mint, p *Plan) (fleet.Gro
 	p.Create = append(p.Create, rec)
 	e := fleet.Event{At: w.Now, Group: g.Name, Node: d.Node, What: "initial master is " + d.Node, Why: d.Reason}
 	if g.Site != nil && g.Site.Standby {
-		e = fleet.Event{At: w.Now, Group: g.Name, What: "group " + g.Name + " is made as a standby", Why: "its spec says so"}
+		e = fleet.Event{At: w.Now, Group: g.Name, What: "group " + g.Name + " was created as a standby", Why: "the spec sets standby = true"}
 	}
 	p.Events = append(p.Events, e)
 	return rec, true

@@ -13,7 +13,7 @@ import (
 
 // lookAgain is why instances wait after the election: the reports may be seconds old, and a backup
 // may have been copied to a data directory since.
-const lookAgain = "every node of the group looks at its disk once more before the first start"
+const lookAgain = "every node of the group is rechecking its disk before the first start"
 
 // settle repeats the election once every node has rechecked its disk, and lets the instances start
 // in the same plan. The decision changes only if no instance can have started (promise
@@ -48,7 +48,7 @@ func settle(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) (next fl
 		case d.Master != rec.Decision.Master:
 			next.Decision = d
 			p.Events = append(p.Events, fleet.Event{At: w.Now, Group: g.Name, Node: d.Node,
-				What: fmt.Sprintf("initial master is %s (%s), not %s (%s)", d.Node, d.Master, rec.Decision.Node, rec.Decision.Master), Why: d.Reason + "; nobody had started"})
+				What: fmt.Sprintf("initial master is %s (%s), not %s (%s)", d.Node, d.Master, rec.Decision.Node, rec.Decision.Master), Why: d.Reason + "; no instance had started"})
 		}
 		next.Fresh = noData(candidates)
 	}

@@ -23,8 +23,8 @@ func withTLS(w fleet.World, g fleet.GroupSpec, rec fleet.Group, p *Plan) fleet.G
 	}
 	if rec.TLS != was {
 		p.Update = append(slices.DeleteFunc(p.Update, func(u fleet.Group) bool { return u.ID == rec.ID }), rec)
-		p.Events = append(p.Events, fleet.Event{At: w.Now, Group: rec.Name, What: "the TLS of group " + rec.Name + " stays at the stage " + string(rec.TLS.Stage),
-			Why: "its instances have that, and its record had lost it"})
+		p.Events = append(p.Events, fleet.Event{At: w.Now, Group: rec.Name, What: "group " + rec.Name + " stays at TLS stage " + string(rec.TLS.Stage),
+			Why: "its instances report that stage, and the group record was outdated"})
 	}
 	return rec
 }

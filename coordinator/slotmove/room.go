@@ -138,9 +138,9 @@ func Estimate(measuredBytes, measured, all, serverAverage int64) int64 {
 func (r Room) Refused(keys []string, err error) error {
 	for _, known := range [][3]string{
 		{"error: OOM", "is out of memory", makeRoom},
-		{"Protocol error", "accepts no value as large as one of its keys", raiseLimits},
-		{"payload version", "has an older engine, which cannot read its keys", "bring all nodes to one version of the engine"},
-		{"Bad data format", "cannot read one of its keys", "give all nodes the same engine and modules"},
+		{"Protocol error", "rejects one of its keys as too large", raiseLimits},
+		{"payload version", "has an older engine, which cannot read its keys", "run the same engine version on all nodes"},
+		{"Bad data format", "cannot read one of its keys", "use the same engine and modules on all nodes"},
 	} {
 		if strings.Contains(err.Error(), known[0]) {
 			return fmt.Errorf("%w: slot %d (key %.100q and others): %s %s: %s", ErrCannot, fleet.SlotOf(keys[0]), keys[0], r.Target, known[1], known[2])

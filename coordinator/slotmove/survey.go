@@ -34,7 +34,7 @@ func FindMasters(l *fleet.Layout, views map[string]nodesconf.View, moves []fleet
 }
 
 func noMaster(shard int) error {
-	return fmt.Errorf("shard %d has no master that answers, or its instances do not agree on one yet", shard)
+	return fmt.Errorf("shard %d has no reachable master, or its instances do not agree on one yet", shard)
 }
 
 // masterOf returns the shard's only master with slots or replicas, or else its only master.
@@ -164,7 +164,7 @@ func Part(l *fleet.Layout, slots fleet.Slots, from, to nodesconf.View) (Parts, e
 	p := Parts{Source: source.Without(target), Both: source.Common(target), Target: target.Without(source), Nobody: slots.Without(source).Without(target)}
 	p.Unknown = p.Source.Without(Owned(to, from.Myself))
 	if from.Self().Replica || to.Self().Replica || from.Myself == to.Myself {
-		return p, fmt.Errorf("%s and %s are not two masters", from.Self().Addr, to.Self().Addr)
+		return p, fmt.Errorf("%s and %s are not two distinct masters", from.Self().Addr, to.Self().Addr)
 	}
 	for _, n := range slices.Concat(from.Nodes, to.Nodes) {
 		_, shard, seated := l.Seat(n.ID)
@@ -201,7 +201,7 @@ func (ms Masters) Remains(s fleet.Shard) error {
 		}
 	}
 	if len(slots) > 0 {
-		return fmt.Errorf("shard %d still has slots %s: a shard goes only when its slots have moved to others", s.Number, slots.Brief())
+		return fmt.Errorf("shard %d still has slots %s: move them to other shards before removing it", s.Number, slots.Brief())
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (r *run) release(ctx context.Context) error {
 	defer cancel()
 	err := r.o.Effects.Do(ctx, LabelUnpause, r.old.Unpause)
 	if err != nil {
-		return fmt.Errorf("%w; they go on within %s", err, switchover.Pause(r.course.DownAfter))
+		return fmt.Errorf("%w; writes resume within %s", err, switchover.Pause(r.course.DownAfter))
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func (r *run) finish(ctx context.Context) error {
 // lapsed returns ErrLapsed if the old master may have accepted writes that are lost.
 func (r *run) lapsed() error {
 	if r.seen.Lapsed {
-		return fmt.Errorf("%w: what it acknowledged in that time is lost", ErrLapsed)
+		return fmt.Errorf("%w: any writes it acknowledged in that time are lost", ErrLapsed)
 	}
 	return nil
 }
@@ -110,10 +110,10 @@ func (r *run) inStep(ctx context.Context) string {
 		case old.Follows(r.out.To.Addr) && old.LinkUp:
 			return ""
 		case old.Gone:
-			return fmt.Sprintf("the server on %s ended before it had caught up with the one on %s", r.o.Master.Node, r.out.To.Node)
+			return fmt.Sprintf("the server on %s exited before it caught up with the master on %s", r.o.Master.Node, r.out.To.Node)
 		}
 		if ctx.Err() != nil {
-			return fmt.Sprintf("the server on %s does not follow the one on %s yet", r.o.Master.Node, r.out.To.Node)
+			return fmt.Sprintf("the server on %s is not replicating from %s yet", r.o.Master.Node, r.out.To.Node)
 		}
 		time.Sleep(lookEvery)
 	}

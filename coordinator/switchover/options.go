@@ -22,10 +22,10 @@ var (
 	// acknowledged meanwhile can be lost (hazard S13).
 	ErrLeft = errors.New("the failover was left to Sentinel")
 	// ErrAstray means that the master moved to a node other than Options.To.
-	ErrAstray = errors.New("the master is not where it was to go")
+	ErrAstray = errors.New("the master did not move to the requested node")
 	// ErrLapsed means that the master moved, but writes may be lost because the pause expired
 	// first: this process stalled or the old master did not respond.
-	ErrLapsed = errors.New("the pause of the old master's writes ran out before it was a replica")
+	ErrLapsed = errors.New("the write pause expired before the old master became a replica")
 )
 
 // The effects of a switchover, in order.

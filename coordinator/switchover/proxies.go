@@ -33,7 +33,7 @@ func (r *run) holdProxies(ctx context.Context) (release func()) {
 		}
 	}
 	if writing > 0 {
-		r.o.Tell("%d of %d proxies have not let go of the master within %s; going on without their word", writing, all, proxiesIn)
+		r.o.Tell("%d of %d proxies did not stop sending to the master within %s; continuing anyway", writing, all, proxiesIn)
 	}
 	return func() {
 		ctx, cancel := context.WithTimeout(ctx, proxiesIn)

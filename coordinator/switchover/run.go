@@ -47,16 +47,16 @@ func (r *run) carryOut(ctx context.Context) (Outcome, error) {
 	defer r.eyes.Close()
 	o := r.o
 	if r.old == nil {
-		return r.out, fmt.Errorf("%w: %s is no server of group %q", ErrUnchanged, o.Master.Addr, o.Target.Group)
+		return r.out, fmt.Errorf("%w: %s is not a server of group %q", ErrUnchanged, o.Master.Addr, o.Target.Group)
 	}
 	if o.Target.DownAfter < switchover.ShortestDownAfter {
-		return r.out, fmt.Errorf("%w: down_after is %s, and writes cannot be held for as long as Sentinel needs below %s (hazard S13)",
+		return r.out, fmt.Errorf("%w: down_after is %s; below %s, writes cannot be paused long enough for Sentinel to fail over (hazard S13)",
 			ErrUnchanged, o.Target.DownAfter, switchover.ShortestDownAfter)
 	}
 	r.stop = ctx.Done()
 	err := r.all(context.WithoutCancel(ctx))
 	if err == nil && o.To != "" && r.out.To.Node != o.To {
-		err = fmt.Errorf("%w: the sentinel promoted the replica on %s, as it does where it loses that on %s in the last moment; no write was lost",
+		err = fmt.Errorf("%w: the sentinel promoted the replica on %s, which happens if it loses contact with %s at the last moment; no write was lost",
 			ErrAstray, r.out.To.Node, o.To)
 	}
 	return r.out, err
@@ -130,11 +130,11 @@ func (r *run) ready(ctx context.Context) (why string) {
 			return why
 		}
 		if why != last {
-			r.o.Tell("not yet: %s", why)
+			r.o.Tell("not ready yet: %s", why)
 		}
 		select {
 		case <-r.stop:
-			return "it was told to stop; " + why
+			return "the switchover was cancelled; " + why
 		default:
 		}
 	}
@@ -145,7 +145,7 @@ func (r *run) ready(ctx context.Context) (why string) {
 func (r *run) goOn(ctx context.Context, step switchover.Step, f switchover.Facts) (spread bool) {
 	if f.Left = r.left(); switchover.HoldOn(r.course, f) {
 		if err := r.holdOn(ctx); err != nil {
-			r.o.Tell("holding the writes on: %v", err)
+			r.o.Tell("extending the write pause: %v", err)
 		}
 	}
 	return step.Do == switchover.Wait && f.Promoted && r.spread(ctx, f)
@@ -228,7 +228,7 @@ func (r *run) end(ctx context.Context, step switchover.Step) error {
 // master may have crashed and been replaced, and the sentinel would then fail over a master that is
 // not paused.
 func (r *run) ask(ctx context.Context) {
-	r.o.Tell("every replica has what %s acknowledged; asking the sentinel on %s for a failover", r.o.Master.Node, r.o.Ask.Node)
+	r.o.Tell("all replicas have caught up with %s; requesting a failover from the sentinel on %s", r.o.Master.Node, r.o.Ask.Node)
 	held := time.Now()
 	if err := r.pause(ctx); err != nil || r.seen.Lapsed {
 		return
@@ -250,6 +250,6 @@ func (r *run) ask(ctx context.Context) {
 	case redis.Refused(err):
 		r.refused = err.Error()
 	case err != nil: // the failover may still happen
-		r.o.Tell("%v; no other sentinel is asked (hazard S18)", err)
+		r.o.Tell("%v; not trying another sentinel (hazard S18)", err)
 	}
 }

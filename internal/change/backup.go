@@ -7,21 +7,21 @@ import (
 )
 
 // RemovesBackups prefixes the reason of a line for which apply needs confirmation.
-const RemovesBackups = "backups that keep and keep_for do not cover are removed at once"
+const RemovesBackups = "backups not covered by keep and keep_for are deleted immediately"
 
 // onBackup records backup changes and returns next without them. They need no operation, since the
 // coordinator reads them from the spec.
 func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 	for _, l := range Diff(fleet.GroupSpec{Backup: old.Backup}, fleet.GroupSpec{Backup: next.Backup}) {
-		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator goes by it from now on"
+		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
 		switch {
 		case next.Backup.To == "":
-			l.Reason = "no more backups are made; those in the store stay"
+			l.Reason = "scheduled backups stop; existing backups stay in the store"
 		case removes(l.Key, old.Backup, next.Backup):
 			l.Reason = RemovesBackups
 		}
 		if l.Key == "backup.to" && l.From != "" && next.Backup.To != "" {
-			l.Reason += "; those in the old store stay there, and no longer count"
+			l.Reason += "; backups in the old store are kept but no longer tracked"
 		}
 		p.policies, p.Restated = append(p.policies, l), true
 	}

@@ -14,7 +14,7 @@ func (p *Plan) onCertificates(old, next fleet.GroupSpec) fleet.GroupSpec {
 		l.Group, l.Effect, l.Reason = next.Name, Live, "the servers get new certificates"
 		switch {
 		case !next.UsesTLS():
-			l.Reason = "it counts once the group has TLS"
+			l.Reason = "takes effect once TLS is enabled"
 		case l.Key == "certificates.names" && next.Topology == fleet.Sentinel && next.TLS == fleet.TLSOn:
 			l.Reason += ", and the sentinels restart one at a time"
 		}

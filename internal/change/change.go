@@ -14,8 +14,9 @@ import (
 	"github.com/redfleet/redfleet/internal/secret"
 )
 
-// Anew is the advice appended when a running group cannot be changed in place.
-const Anew = "that cannot change while the group serves. It can be made again over what its disks hold: redfleet group remove, then apply; it is down meanwhile"
+// recreateGroup is the advice appended when a running group cannot be changed in place.
+const recreateGroup = "this cannot change while the group is serving. To recreate the group from its data on disk, run redfleet group remove, " +
+	"then apply; this causes downtime"
 
 // Plan is what applying a spec would do.
 type Plan struct {
@@ -69,7 +70,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		is, runs := made[g.Name]
 		switch {
 		case removed(w, g.Name):
-			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status does not name it any more")
+			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status no longer lists it")
 		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
 			p.correct(w, old, made, p.onBackup(old, p.onCertificates(old, g)))
 		case known:
@@ -77,8 +78,8 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 		case recorded && runs && runsSo(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
-			p.refuse(g.Name, "Consul holds a record of this group but no spec for it, and this is not what it runs with; "+
-				"give it here as it runs, or another name; or have it removed by name: redfleet group remove "+g.Name)
+			p.refuse(g.Name, "Consul has a record of this group but no spec, and this spec differs from the running group; match the "+
+				"running configuration, use another name, or remove the group: redfleet group remove "+g.Name)
 		default:
 			p.Make = append(p.Make, g)
 		}
@@ -90,8 +91,8 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 			p.Drop = append(p.Drop, old.Name)
 			p.noteData(w, old.Name)
 		default:
-			p.refuse(old.Name, "the new spec leaves it out, and it serves; a group is removed by name: redfleet group remove "+old.Name+
-				", which keeps its data and changes the spec in Consul too; where your file is older than that spec: redfleet spec show")
+			p.refuse(old.Name, "it is serving but missing from the new spec; to remove it, run redfleet group remove "+old.Name+
+				", which keeps its data and updates the spec in Consul; if your file is outdated, see redfleet spec show")
 		}
 	}
 	for _, g := range slices.Concat(p.Make, p.Remake) {
@@ -160,8 +161,8 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	case onlySettings(old, next) && otherEngine(w, next) && !w.RolledOut(next.Name):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	case len(differs) == 0 && known && !changing(w, next.Name) && len(besideSettings(is, next)) > 0:
-		p.refuse(next.Name, "the spec in Consul says the same, and the group does not run so: "+strings.Join(besideSettings(is, next), "; ")+
-			"; say in the spec how it runs, and apply that")
+		p.refuse(next.Name, "the spec matches the one in Consul, but the running group differs: "+strings.Join(besideSettings(is, next), "; ")+
+			"; update the spec to match the running group, and apply it")
 	case slices.Contains(p.Again, next.Name) && onlySettings(old, next),
 		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // even if the rollout has not reached the group
 		!w.RolledOut(next.Name) && len(differs) == 0 && !was.Alike(next.WithDurability()):
@@ -170,14 +171,15 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		p.Keep = append(p.Keep, next)
 	case known && len(Differences(Folded(is), Folded(next))) == 0 && !old.SameMembers(next) && replacing(w, next.Name) != "":
 		id := replacing(w, next.Name)
-		p.refuse(next.Name, fmt.Sprintf("%s; operation %s is to change that, and this spec would take it back without a word: write the new nodes into it, or end that first (redfleet operations abort %s)",
+		p.refuse(next.Name, fmt.Sprintf("%s; this spec would undo the pending change of operation %s: add the new nodes to the spec, or "+
+			"abort the operation first (redfleet operations abort %s)",
 			strings.Join(differs, "; "), id, id))
 	case known && len(Differences(Folded(is), Folded(next))) == 0: // reverts a change that was never applied
 		p.Keep, p.Restated = append(p.Keep, next), true
 	case onlySettings(old, next):
 		p.Set = append(p.Set, Set{Group: next, was: was})
 	default:
-		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+anew(next))
+		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+recreateAdvice(next))
 	}
 }
 
@@ -218,7 +220,7 @@ func (p *Plan) refuse(group, why string) {
 func (p *Plan) Refuse(group fleet.GroupSpec, why string) {
 	p.Keep = slices.DeleteFunc(p.Keep, func(g fleet.GroupSpec) bool { return g.Name == group.Name })
 	if group.Topology != fleet.Cluster {
-		why += "; " + Anew
+		why += "; " + recreateGroup
 	}
 	p.refuse(group.Name, why)
 }

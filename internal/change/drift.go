@@ -69,28 +69,28 @@ func drifted(i fleet.InstanceReport) []fleet.Drifted {
 func then(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool) string {
 	switch {
 	case set && kind == fleet.KindRedis:
-		return "taken back with the settings of this plan"
+		return "reverted by this plan"
 	case g.OnDrift == fleet.OnDriftRevert && d.Left != "":
-		return "left: " + d.Left
+		return "kept: " + d.Left
 	case g.OnDrift == fleet.OnDriftRevert:
-		return "its agent sets it back"
+		return "the agent will revert it"
 	case kind == fleet.KindRedis:
-		return "left; --settings " + g.Name + " takes it back"
+		return "kept; use --settings " + g.Name + " to revert it"
 	}
-	return "left until the sentinel's next start"
+	return "kept until the sentinel restarts"
 }
 
 // onDrift records a change of on_drift, which needs no operation, and returns next without it.
 func (p *Plan) onDrift(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	l := Line{Group: next.Name, Nodes: nodesOf(next), Key: "on_drift", From: cmp.Or(old.OnDrift, fleet.OnDriftLeave),
-		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents go by it from now on"}
+		To: cmp.Or(next.OnDrift, fleet.OnDriftLeave), Effect: Live, Reason: "the agents apply it immediately"}
 	next.OnDrift = old.OnDrift
 	if l.From == l.To {
 		return next
 	}
 	for _, node := range l.Nodes {
 		if r, reports := w.Reports[node]; reports && l.To == fleet.OnDriftRevert && !r.Report.TellsSettings() {
-			p.refuse(next.Name, "on_drift = \"revert\" is carried out by the agents, and the one on "+node+" is of the first release: upgrade it first")
+			p.refuse(next.Name, "on_drift = \"revert\" is not supported by the agent on "+node+", which runs version 0.1.0: upgrade it first")
 			return next
 		}
 	}

@@ -40,10 +40,29 @@ type Line struct {
 	Reason string `json:"reason"`
 }
 
+// displayNames translates the To of a line without a key for display. The stored values cannot change, because apply
+// compares them with plans that earlier versions have saved.
+var displayNames = strings.NewReplacer(
+	"made: ", "create: ",
+	"made anew", "recreate",
+	"taken down", "remove",
+	"its settings once more", "reapply settings",
+	"keys can go", "keys may be evicted",
+	"a change that had begun comes to its end", "complete the change in progress",
+	"the master moves", "switch over the master",
+	"the masters move", "switch over the masters",
+	"a sentinel more", "add a sentinel",
+	"a replica more", "add a replica",
+	"a sentinel less", "remove a sentinel",
+	"a replica less", "remove a replica",
+	"stays as it is", "no change",
+	"the sentinels get ", "switch the sentinels to ",
+)
+
 // Change describes the difference.
 func (l Line) Change() string {
 	if l.Key == "" {
-		return l.To
+		return displayNames.Replace(l.To)
 	}
 	return fmt.Sprintf("%s: %s → %s", l.Key, l.formatValue(l.From), l.formatValue(l.To))
 }
@@ -75,7 +94,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	}
 	for _, g := range p.Remake {
 		l := p.made(w, g)
-		l.To, l.Reason = "made anew", "it never served; what runs of it is stopped"+p.kept(g.Name)
+		l.To, l.Reason = "made anew", "it never served; its instances are stopped"+p.kept(g.Name)
 		if l.Effect == Live {
 			l.Effect = Restart
 		}
@@ -97,14 +116,14 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	for _, g := range p.Keep {
 		if old, _ := now.Spec.Group(g.Name); p.Restated && !p.Reshapes(g.Name) && p.ScaleLines(g.Name) == nil {
 			for _, l := range Diff(old, g) {
-				l.Effect, l.Reason = Live, "only the spec changes: the group runs so"
+				l.Effect, l.Reason = Live, "only the spec changes: the running group already matches"
 				lines = append(lines, l)
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(initial)) {
 		if was := now.Override(name); was != initial[name] {
-			lines = append(lines, Line{Group: name, Nodes: []string{initial[name]}, Key: "initial master", From: was, To: initial[name], Effect: Live, Reason: "an operator names it"})
+			lines = append(lines, Line{Group: name, Nodes: []string{initial[name]}, Key: "initial master", From: was, To: initial[name], Effect: Live, Reason: "chosen by an operator"})
 		}
 	}
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Group, b.Group) })
@@ -112,9 +131,9 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 }
 
 func (p Plan) made(w fleet.World, g fleet.GroupSpec) Line {
-	l := Line{Group: g.Name, Nodes: nodesOf(g), To: fmt.Sprintf("made: %s at port %d", g.Topology, g.Port), Effect: Live, Reason: "it is new"}
+	l := Line{Group: g.Name, Nodes: nodesOf(g), To: fmt.Sprintf("made: %s at port %d", g.Topology, g.Port), Effect: Live, Reason: "new group"}
 	if held := dataOn(w, g.Name); len(held) > 0 {
-		l.Effect, l.Reason = MovesData, "data of this name lies on "+strings.Join(held, ", ")+"; the replicas get that of the first master"
+		l.Effect, l.Reason = MovesData, "data for this group name exists on "+strings.Join(held, ", ")+"; the replicas sync from the initial master"
 	}
 	return l
 }
@@ -136,19 +155,19 @@ func (s Set) lines(w fleet.World) (lines []Line) {
 		nodes = s.restarted(w)
 	}
 	for _, d := range s.Changes {
-		l := Line{Group: name, Nodes: nodes, Key: d.key(), From: d.From, To: d.To, Effect: Restart, Reason: "the engine reads it only at a start"}
+		l := Line{Group: name, Nodes: nodes, Key: d.key(), From: d.From, To: d.To, Effect: Restart, Reason: "the engine reads it only at startup"}
 		if d.Live && s.Rolls {
-			l.Reason = "it comes with the rollout"
+			l.Reason = "applied by the rollout"
 		} else if d.Live {
-			l.Effect, l.Reason = Live, "CONFIG SET, and written down"
+			l.Effect, l.Reason = Live, "applied with CONFIG SET and saved"
 		}
 		lines = append(lines, l)
 	}
 	lines = append(lines, s.upgradeLines()...)
 	if len(s.Changes) == 0 && s.Upgrade == nil {
-		l := Line{Group: name, Nodes: nodes, To: "its settings once more", Effect: Live, Reason: "what was changed by hand is taken back"}
+		l := Line{Group: name, Nodes: nodes, To: "its settings once more", Effect: Live, Reason: "manual changes are reverted"}
 		if s.Rolls {
-			l.Reason = "a rollout is under way; this one takes the group over"
+			l.Reason = "supersedes the rollout in progress for this group"
 		}
 		if s.Rolls && len(nodes) > 0 {
 			l.Effect = Restart

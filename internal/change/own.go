@@ -35,7 +35,7 @@ func BeyondGroup(was, next fleet.GroupSpec) (why []string) {
 		}
 	}
 	if len(keys) > 0 {
-		why = append(why, "to change "+strings.Join(keys, ", ")+" needs the role admin in the whole fleet")
+		why = append(why, "changing "+strings.Join(keys, ", ")+" requires the admin role for the whole fleet")
 	}
 	return why
 }

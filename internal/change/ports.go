@@ -24,7 +24,7 @@ func (p *Plan) agentPorts(w fleet.World) {
 		}{{"port", g.Port, g.Nodes}, {"sentinel.port", g.Sentinel.Port, g.Sentinel.Nodes}} {
 			for _, node := range at.nodes {
 				if listensAt(w.Reports[node].Report, at.port) {
-					p.refuse(g.Name, fmt.Sprintf("%s %d is the agent's own on node %s (http in its agent.toml); give the group another port", at.key, at.port, node))
+					p.refuse(g.Name, fmt.Sprintf("%s %d is used by the agent on node %s (http in its agent.toml); choose another port for the group", at.key, at.port, node))
 					break
 				}
 			}

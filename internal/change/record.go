@@ -19,8 +19,8 @@ type Key func() (secret.Key, error)
 // passwords are encrypted here, so that only ciphertext leaves this host.
 func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]string, key Key) (rec fleet.SpecRecord, changed bool, err error) {
 	rec = fleet.SpecRecord{Format: fleet.Format, Spec: next, Passwords: map[string]string{}, InitialMaster: maps.Clone(initial)}
-	anew := slices.Concat(p.Make, p.Remake)
-	changed = old == nil || len(anew)+len(p.Drop)+len(p.Set)+len(p.Reshape)+len(p.Scale)+len(p.TLS) > 0 || p.Restated
+	created := slices.Concat(p.Make, p.Remake)
+	changed = old == nil || len(created)+len(p.Drop)+len(p.Set)+len(p.Reshape)+len(p.Scale)+len(p.TLS) > 0 || p.Restated
 	if old != nil {
 		maps.Copy(rec.Passwords, old.Passwords)
 		rec.InitialMaster = maps.Clone(old.InitialMaster)
@@ -46,9 +46,9 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 			rec.InitialMaster[group] = node
 		}
 	}
-	markStandbys(&rec, anew)
-	markSecured(&rec, anew, initial)
-	for _, g := range anew {
+	markStandbys(&rec, created)
+	markSecured(&rec, created, initial)
+	for _, g := range created {
 		if g.Password.File == "" {
 			continue
 		}
@@ -62,7 +62,7 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 func seal(g fleet.GroupSpec, key Key, files secret.Files) (string, error) {
 	k, err := key()
 	if err != nil {
-		return "", fmt.Errorf("sealing the password of group %q: %w", g.Name, err)
+		return "", fmt.Errorf("encrypting the password of group %q: %w", g.Name, err)
 	}
 	password, err := files.Password(g.Password.File)
 	if err != nil {
@@ -92,7 +92,7 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 			return fmt.Errorf("comparing the password of group %q: %w", g.Name, err)
 		case same:
 		case serves:
-			p.Refuse(g, g.Password.File+" holds another password than the one in use; redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" changes it")
+			p.Refuse(g, g.Password.File+" does not match the current password; run redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" to change it")
 		default:
 			p.remake(w, g)
 		}
@@ -137,15 +137,15 @@ func InitialMasters(given []string, next fleet.Spec, w fleet.World) (map[string]
 		case !found:
 			return nil, fmt.Errorf("--initial-master %s: the spec has no group %q", text, group)
 		case !slices.Contains(g.Nodes, node):
-			return nil, fmt.Errorf("--initial-master %s: group %q runs on %s, and %q is none of them",
+			return nil, fmt.Errorf("--initial-master %s: group %q runs on %s, not on %q",
 				text, group, strings.Join(g.Nodes, ", "), node)
 		}
 		if rec, elected := w.Groups[group]; elected && rec.Looking == "" {
-			return nil, fmt.Errorf("--initial-master %s: group %q has elected its first master already (%s: %s); "+
-				"from here on Sentinel alone decides", text, group, rec.Decision.Node, rec.Decision.Reason)
+			return nil, fmt.Errorf("--initial-master %s: group %q has already elected its initial master (%s: %s); only Sentinel "+
+				"chooses the master from now on", text, group, rec.Decision.Node, rec.Decision.Reason)
 		}
 		if earlier := out[group]; earlier != "" && earlier != node {
-			return nil, fmt.Errorf("--initial-master names both %s and %s for group %q; name one", earlier, node, group)
+			return nil, fmt.Errorf("--initial-master specifies both %s and %s for group %q; choose one", earlier, node, group)
 		}
 		out[group] = node
 	}

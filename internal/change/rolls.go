@@ -26,10 +26,11 @@ func (s Set) cannotRoll(w fleet.World) (why []string) {
 	}
 	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was}) // the master keeps these until the end
 	if but := cmp.Or(CannotRestart(w, s.Group), CannotRestart(w, runs)); but != "" && len(names) > 0 {
-		why = append(why, strings.Join(names, ", ")+" cannot be changed while a server runs, and "+but)
+		why = append(why, strings.Join(names, ", ")+" cannot be changed without a restart, and "+but)
 	}
 	if has, will := mastersDatabases(w, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
-		why = append(why, fmt.Sprintf("its master has %d databases, and a server with %d would put what is written to the others into a wrong one; keep %[1]d", has, will))
+		why = append(why, fmt.Sprintf("its master has %d databases, and a server with %d would apply writes for the others to the wrong "+
+			"database; keep %[1]d", has, will))
 	}
 	return why
 }
@@ -44,22 +45,23 @@ func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
 	}
 	switch {
 	case g.Topology == fleet.Cluster && copies < 2:
-		return "its shards have no replica that can take a master's place during a restart; first: redfleet cluster scale " + g.Name + " --replicas 1"
+		return "its shards have no replica to take over during a restart; first run redfleet cluster scale " + g.Name + " --replicas 1"
 	case !topology.Of(g.Topology).FailsOver() || copies < 2:
-		return "no other server can take its master's place during a restart; redfleet group remove, then apply makes it again over its data, and it is down meanwhile"
+		return "no other server can take over from its master during a restart; to recreate the group from its data, run redfleet group " +
+			"remove, then apply, which causes downtime"
 	case g.Topology == fleet.Sentinel && g.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
-		return fmt.Sprintf("its master cannot be moved without loss while down_after is below %s", switchover.ShortestDownAfter)
+		return fmt.Sprintf("a switchover could lose writes while down_after is below %s", switchover.ShortestDownAfter)
 	case least >= copies-1:
-		return "its master refuses writes while a replica restarts; lower its durability or min-replicas-to-write first, by an apply of its own"
+		return "its master would refuse writes while a replica restarts; first lower its durability or min-replicas-to-write in a separate apply"
 	}
 	for _, node := range g.Nodes {
 		r, reported := w.Reports[node]
 		if reported && !r.Report.TellsSettings() {
-			return "the agent on " + node + " is of the first release, which restarts nothing; upgrade it"
+			return "the agent on " + node + " runs version 0.1.0, which does not support rolling restarts; upgrade it"
 		}
 		for _, rep := range serversOf(r.Report, g.Name) {
 			if rep.Under != "" {
-				return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that by hand once, which moves it to redfleet's unit"
+				return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that unit manually once to move it to redfleet's unit"
 			}
 		}
 	}

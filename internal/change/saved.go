@@ -100,16 +100,16 @@ func IsSaved(text []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(text), [
 func ReadSaved(name string, text []byte) (Saved, error) {
 	var s Saved
 	if textfile.CountJSONValues(text) > maxSavedValues {
-		return s, fmt.Errorf("%s has more than %d JSON values, which no plan has; redfleet plan FILE --out PLAN writes one", name, maxSavedValues)
+		return s, fmt.Errorf("%s has more than %d JSON values, too many for a plan; create one with redfleet plan FILE --out PLAN", name, maxSavedValues)
 	}
 	err := json.Unmarshal(text, &s)
 	switch {
 	case s.Format > savedFormat:
-		return s, fmt.Errorf("%s is a plan of a newer redfleet (format %d); apply it with that one, or plan again", name, s.Format)
+		return s, fmt.Errorf("%s was saved by a newer redfleet (plan format %d); apply it with that version, or plan again", name, s.Format)
 	case err != nil && (s.Format > 0 || !json.Valid(text)):
-		return s, fmt.Errorf("%s is neither a spec in TOML nor a whole plan (%w); redfleet plan FILE --out PLAN writes one", name, err)
+		return s, fmt.Errorf("%s is neither a TOML spec nor a complete plan (%w); create a plan with redfleet plan FILE --out PLAN", name, err)
 	case s.Format < 1 || s.Asked.Spec == "":
-		return s, fmt.Errorf("%s is JSON, and no plan; a spec is written in TOML, and redfleet plan FILE --out PLAN writes a plan", name)
+		return s, fmt.Errorf("%s is JSON but not a plan; write specs in TOML, or create a plan with redfleet plan FILE --out PLAN", name)
 	}
 	return s, nil
 }
@@ -129,12 +129,12 @@ func (s Saved) Moved(w fleet.World, lines []Line) (found []string) {
 		case !has && strings.HasPrefix(name, "operation "):
 			found = append(found, name+" has ended")
 		case !has:
-			found = append(found, name+" is gone")
+			found = append(found, name+" no longer exists")
 		default:
 			found = append(found, name+" was changed")
 		}
 	}
-	return slices.Concat(found, only("planned, and not so any more: ", s.Lines, lines), only("not planned: ", lines, s.Lines))
+	return slices.Concat(found, only("planned but no longer applicable: ", s.Lines, lines), only("not planned: ", lines, s.Lines))
 }
 
 // only formats the lines of these that are not in others.

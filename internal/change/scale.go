@@ -26,27 +26,28 @@ type Scaling struct {
 	Slots, Failovers int
 }
 
-// anewCluster replaces Anew for clusters.
-const anewCluster = "that cannot change while the cluster serves. Make a second group beside it, copy the keys there, and remove this one: redfleet group remove"
+// recreateCluster replaces recreateGroup for clusters.
+const recreateCluster = "this cannot change while the cluster is serving. Create a second group, copy the keys to it, and remove this one: " +
+	"redfleet group remove"
 
-func anew(g fleet.GroupSpec) string {
+func recreateAdvice(g fleet.GroupSpec) string {
 	if g.Topology == fleet.Cluster {
-		return anewCluster
+		return recreateCluster
 	}
-	return Anew
+	return recreateGroup
 }
 
 // fixedInCluster returns why a change to, from or within the cluster topology is impossible in
 // place, or "".
 func fixedInCluster(is, next fleet.GroupSpec) string {
 	if is.Topology != next.Topology {
-		return fmt.Sprintf("topology is %s, not %s: the servers of a cluster keep their keys by slots, and clients speak to them in another way. "+
-			"Make a second group beside it, copy the keys there, and remove this one: redfleet group remove", is.Topology, next.Topology)
+		return fmt.Sprintf("topology is %s, not %s: a cluster stores keys by slot and needs cluster-aware clients. Create a second "+
+			"group, copy the keys to it, and remove this one: redfleet group remove", is.Topology, next.Topology)
 	}
 	kept := is
 	kept.Port, kept.Service, kept.Cluster.Announce = next.Port, next.Service, next.Cluster.Announce
 	if why := Differences(is, kept); len(why) > 0 {
-		return strings.Join(why, "; ") + "; " + anewCluster
+		return strings.Join(why, "; ") + "; " + recreateCluster
 	}
 	return ""
 }
@@ -104,11 +105,11 @@ func (s Scale) Lines() []Line {
 	}
 	add(len(s.Does.Come), "new: "+strings.Join(s.Does.Come, " "))
 	add(s.Does.Slots, fmt.Sprintf("%d slots move with their keys", s.Does.Slots))
-	add(s.Does.Failovers, fmt.Sprintf("planned failovers: %d", s.Does.Failovers))
-	add(len(s.Does.Go), "stopped, their folders kept: "+strings.Join(s.Does.Go, " "))
+	add(s.Does.Failovers, fmt.Sprintf("switchovers: %d", s.Does.Failovers))
+	add(len(s.Does.Go), "stopped (directories kept): "+strings.Join(s.Does.Go, " "))
 	effect := MovesData
 	if len(does) == 0 {
-		effect, does = Live, []string{"no instance comes or goes"}
+		effect, does = Live, []string{"no instances are added or removed"}
 	}
 	for i := range lines {
 		lines[i].Nodes, lines[i].Effect, lines[i].Reason = nodesOf(s.Group), effect, strings.Join(does, "; ")

@@ -24,12 +24,12 @@ func TestScales(t *testing.T) {
 		"a change that had begun comes to its end" + does:            {is: five, old: five, next: five, leaves: true},
 		"instances: not set → 2 (live) no instance comes or goes":    {is: three, old: three, next: sized(3, func(g *fleet.GroupSpec) { g.Instances = 2 })},
 		"shards: 5 → 3 (live) only the spec changes: the group runs": {is: three, old: five, next: three},
-		"[]":                    {is: three, old: five, next: five, open: true},
-		"(refused) too few":     {is: three, old: three, next: sized(2)},
-		"not 1; " + anewCluster: {is: three, old: three, next: sized(5, func(g *fleet.GroupSpec) { g.Port = 1 })},
-		"cluster.announce is":   {is: three, old: three, next: sized(3, func(g *fleet.GroupSpec) { g.Cluster.Announce = fleet.AnnounceHostname })},
-		"topology is cluster":   {is: three, old: three, next: shaped("n1 n2 n3", "")},
-		"not cluster":           {is: shaped("n1 n2 n3", ""), old: shaped("n1 n2 n3", ""), next: three},
+		"[]":                        {is: three, old: five, next: five, open: true},
+		"(refused) too few":         {is: three, old: three, next: sized(2)},
+		"not 1; " + recreateCluster: {is: three, old: three, next: sized(5, func(g *fleet.GroupSpec) { g.Port = 1 })},
+		"cluster.announce is":       {is: three, old: three, next: sized(3, func(g *fleet.GroupSpec) { g.Cluster.Announce = fleet.AnnounceHostname })},
+		"topology is cluster":       {is: three, old: three, next: shaped("n1 n2 n3", "")},
+		"not cluster":               {is: shaped("n1 n2 n3", ""), old: shaped("n1 n2 n3", ""), next: three},
 	} {
 		l := &fleet.Layout{Shards: []fleet.Shard{{Seats: []fleet.Seat{{Leaves: c.leaves}}}}}
 		w := fleet.World{Spec: &fleet.SpecRecord{Spec: fleet.Spec{Groups: []fleet.GroupSpec{c.old}}}, Groups: map[string]fleet.Group{"main": {Phase: fleet.PhaseServing, Cluster: l}}}

@@ -44,7 +44,7 @@ func mastersOf(w fleet.World, g fleet.GroupSpec) (nodes []string) {
 
 // moveLines returns the switchovers needed to restart the given nodes.
 func (s Set) moveLines(w fleet.World, restarted []string) []Line {
-	l := Line{Group: s.Group.Name, To: "the master moves", Effect: Failover, Reason: s.whyMove("it restarts last, as a replica")}
+	l := Line{Group: s.Group.Name, To: "the master moves", Effect: Failover, Reason: s.whyMove("the master restarts last, as a replica")}
 	if s.Group.Topology == fleet.Cluster {
 		l.To, l.Reason = "the masters move", s.whyMove("node by node, so that each restarts as a replica")
 	}
@@ -79,7 +79,7 @@ func CannotSwitchTogether(g fleet.GroupSpec, how fleet.Rollout) string {
 	if how.MastersTogether == 0 || g.Topology != fleet.Cluster {
 		return ""
 	}
-	return "the masters of a cluster move node by node, and not in one window; leave out --masters-together, or give the cluster a rollout of its own"
+	return "cluster masters switch over node by node, not in one window; omit --masters-together, or roll out the cluster separately"
 }
 
 // JudgeRollout validates how for the groups that need a rollout. Call it after JudgeSettings.

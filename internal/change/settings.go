@@ -47,7 +47,7 @@ type Directive struct {
 
 // String formats both values.
 func (d Directive) String() string {
-	text := d.Name + " " + cmp.Or(d.To, "as on a new server")
+	text := d.Name + " " + cmp.Or(d.To, "reset to default")
 	if d.From != "" {
 		text += ", was " + d.From
 	}
@@ -72,7 +72,8 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 			continue
 		}
 		if err != nil {
-			p.refuse(s.Group.Name, fmt.Sprintf("its settings differ, and whether %s can change them while it runs could not be asked here (%v); apply the spec where the engine is installed", s.Group.Engine, err))
+			p.refuse(s.Group.Name, fmt.Sprintf("its settings differ, but this host cannot check whether %s can change them at runtime "+
+				"(%v); apply the spec on a host where the engine is installed", s.Group.Engine, err))
 			continue
 		}
 		adopted := w.Groups[s.Group.Name].Adopted != nil
@@ -121,7 +122,7 @@ func (p *Plan) judgeForming(w fleet.World, s Set, verdicts []engine.Verdict, err
 func notTaken(v engine.Verdict, config fleet.Directives) error {
 	for _, name := range config.Names() {
 		if v.Refused(name) {
-			return fmt.Errorf("it does not take %s now", name)
+			return fmt.Errorf("the engine now rejects %s", name)
 		}
 	}
 	return nil
@@ -137,7 +138,7 @@ func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]stri
 	for _, name := range slices.Sorted(maps.Keys(is.Settings)) {
 		s := is.Settings[name]
 		if _, twice := after[s.Name]; twice {
-			refused = append(refused, fmt.Sprintf("%s and %s are one directive; keep one of them", is.Twin(name), name))
+			refused = append(refused, fmt.Sprintf("%s and %s are the same directive; keep one of them", is.Twin(name), name))
 		}
 		after[s.Name] = s
 	}
@@ -151,7 +152,7 @@ func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]stri
 		case known && had != has && old.Value+now.Value == anyhow:
 		case had && has && old.Value == now.Value, ignored(old) && ignored(now):
 		case !has && (adopted || ofSeveralLines(name)):
-			refused = append(refused, fmt.Sprintf("%s is taken out of its config, which does not say what its servers are to have now; give it the value (it was %s)", name, quoted(old.Value)))
+			refused = append(refused, fmt.Sprintf("%s was removed from config, but there is no default to revert to; set a value explicitly (it was %s)", name, quoted(old.Value)))
 		case !has:
 			changes = append(changes, Directive{Name: name, From: quoted(old.Value), Live: old.Live})
 		case had:
@@ -195,7 +196,7 @@ func evictsFull(w fleet.World, group, policy string) string {
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		for _, i := range w.Reports[node].Report.Instances {
 			if i.Group == group && i.Redis != nil && i.Redis.Full != nil {
-				return fmt.Sprintf("the memory of the master on %s is full, and with maxmemory-policy %s it evicts keys with the next command", node, policy)
+				return fmt.Sprintf("the master on %s is out of memory, and with maxmemory-policy %s it will evict keys on the next command", node, policy)
 			}
 		}
 	}
@@ -205,7 +206,7 @@ func evictsFull(w fleet.World, group, policy string) string {
 // evicts returns a warning if the change lowers maxmemory or reverts a manual change of it.
 func evicts(w fleet.World, group, was, will string) string {
 	if redisconf.LessMemory(was, will) {
-		return "maxmemory is smaller than before: what is above it is evicted at once, or writes are refused, as maxmemory-policy says"
+		return "maxmemory is reduced: depending on maxmemory-policy, data above the limit is evicted immediately or writes are refused"
 	}
 	if n, ok := redisconf.Size(will); !ok || n == 0 {
 		return ""
@@ -213,7 +214,8 @@ func evicts(w fleet.World, group, was, will string) string {
 	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
 		for _, i := range w.Reports[node].Report.Instances {
 			if i.Group == group && i.Redis != nil && slices.Contains(i.Redis.Drift, "maxmemory") {
-				return fmt.Sprintf("maxmemory was changed by hand on %s; this sets it to %s, and what is above that is evicted at once, or writes are refused", node, will)
+				return fmt.Sprintf("maxmemory was changed manually on %s; this sets it to %s, so data above the limit is evicted "+
+					"immediately or writes are refused", node, will)
 			}
 		}
 	}

@@ -33,23 +33,24 @@ func fixed(is, next fleet.GroupSpec) string {
 			why = append(why, fmt.Sprintf("%s is %v, not %v: %s", key, from, to, because))
 		}
 	}
-	add(is.Port != next.Port, "port", is.Port, next.Port, "clients and sentinels know each server by it, and it names the server's folder and unit")
-	const names = "the members know each other in one way only"
+	add(is.Port != next.Port, "port", is.Port, next.Port, "clients and sentinels identify each server by its port, which is also part "+
+		"of its directory and unit names")
+	const names = "members cannot mix addresses and host names"
 	switch {
 	case is.Topology != fleet.Sentinel:
 		add(b.Announce == fleet.AnnounceHostname, "sentinel.announce", fleet.AnnounceAddress, b.Announce, names)
 	case next.Topology != fleet.Sentinel:
-		add(true, "topology", is.Topology, next.Topology, "a group can get sentinels in place, and not lose them: its clients find the master through them")
+		add(true, "topology", is.Topology, next.Topology, "sentinels can be added in place but not removed, because clients use them to find the master")
 	default:
-		add(a.Port != b.Port, "sentinel.port", a.Port, b.Port, "clients find the sentinels by it")
-		add(a.MasterName != b.MasterName, "sentinel.master_name", a.MasterName, b.MasterName, "clients ask for the master by it, and Sentinel renames none")
+		add(a.Port != b.Port, "sentinel.port", a.Port, b.Port, "clients connect to the sentinels on this port")
+		add(a.MasterName != b.MasterName, "sentinel.master_name", a.MasterName, b.MasterName, "clients look up the master by this name, and Sentinel cannot rename it")
 		add(a.Announce != b.Announce, "sentinel.announce", a.Announce, b.Announce, names)
-		add(a.Open != b.Open, "sentinel.open", a.Open, b.Open, "a client either shows the sentinels a password or does not")
+		add(a.Open != b.Open, "sentinel.open", a.Open, b.Open, "it determines whether clients must send the sentinels a password")
 	}
 	if len(why) == 0 {
 		return ""
 	}
-	return strings.Join(why, "; ") + "; " + Anew
+	return strings.Join(why, "; ") + "; " + recreateGroup
 }
 
 // reshape records a shape change relative to the running group, since the stored spec may be ahead.
@@ -63,17 +64,19 @@ func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bo
 		return false
 	}
 	if adopting(w, next.Name) && neverServed(w, next.Name) {
-		p.refuse(next.Name, "it is still being adopted, as it runs; change it when redfleet status says that it serves")
+		p.refuse(next.Name, "it is still being adopted; change it when redfleet status shows it as serving")
 		return true
 	}
 	for _, r := range replacing {
 		if r.Phase == fleet.RequestMade {
-			p.refuse(next.Name, fmt.Sprintf("operation %s is to change its nodes, and has not begun; wait for that, or end it first (redfleet operations abort %[1]s)", r.ID))
+			p.refuse(next.Name, fmt.Sprintf("operation %s will change its nodes but has not started; wait for it, or abort it first "+
+				"(redfleet operations abort %[1]s)", r.ID))
 			return true
 		}
 	}
 	if rolling := openIn(w, next.Name, fleet.RequestRollout); len(rolling) > 0 && is.Service != next.Service {
-		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" restarts its servers, which looks for them by that name; wait for its end")
+		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" is restarting its servers, because the rollout looks them "+
+			"up by that name; wait for it to finish")
 		return true
 	}
 	p.Reshape = append(p.Reshape, Reshape{Group: next, Was: is, Rolled: w.RolledOut(next.Name)})
@@ -120,9 +123,10 @@ func (s Set) stopsWrites(is fleet.GroupSpec, rolled bool) string {
 	switch {
 	case is.SameMembers(s.Group), is.Topology == fleet.Cluster:
 	case !s.Rolls && least(s.Group) >= len(is.Nodes), rolled && least(s.Group) > 0 && least(s.Group) >= len(is.Nodes)-1:
-		return "its master would refuse writes until the new replicas are there; add them first, and raise its durability or min-replicas-to-write by an apply of its own"
+		return "its master would refuse writes until the new replicas join; add them first, then raise its durability or " +
+			"min-replicas-to-write in a separate apply"
 	case s.Rolls && least(is) >= len(s.Group.Nodes):
-		return "its master would refuse writes without the replicas that go; lower its durability or min-replicas-to-write first, by an apply of its own"
+		return "its master would refuse writes without the removed replicas; first lower its durability or min-replicas-to-write in a separate apply"
 	}
 	return ""
 }
@@ -142,31 +146,32 @@ func (r Reshape) Lines() (lines []Line) {
 	}
 	var quorum []Line
 	for _, l := range Diff(is, is.WithShapeOf(next)) {
-		l.Nodes, l.Effect, l.Reason = less(next.Sentinel.Nodes, nil), Live, "SENTINEL SET, and written down"
+		l.Nodes, l.Effect, l.Reason = less(next.Sentinel.Nodes, nil), Live, "applied with SENTINEL SET and saved"
 		switch {
 		case l.Key == "service":
-			l.Nodes, l.Reason = nodesOf(next), "the old name leaves Consul's catalog, and its DNS, at once"
+			l.Nodes, l.Reason = nodesOf(next), "the old name is removed from the Consul catalog and DNS immediately"
 		case l.Key == "topology":
-			l.Nodes, l.Reason = nodesOf(next), "no server restarts; from then on clients have to follow the master"
+			l.Nodes, l.Reason = nodesOf(next), "no server restarts; clients must then follow failovers"
 		case l.Key == "nodes", l.Key == "sentinel.nodes", l.Key == "prefer", is.Topology != next.Topology:
 			continue
 		case l.Key == "on_crash":
-			l.Nodes, l.Reason = less(next.Nodes, nil), "the agents go by it from the next crash on"
+			l.Nodes, l.Reason = less(next.Nodes, nil), "takes effect at the next crash"
 		case l.Key == "sentinel.quorum":
 			quorum = append(quorum, l)
 			continue
 		}
 		lines = append(lines, l)
 	}
-	add(less(next.Sentinel.Nodes, is.Sentinel.Nodes), "a sentinel more", Live, "it starts, and the others learn of it")
-	add(less(next.Nodes, is.Nodes), "a replica more", MovesData, "it gets a full copy from the master, in place of what its folder may hold")
+	add(less(next.Sentinel.Nodes, is.Sentinel.Nodes), "a sentinel more", Live, "it starts and the other sentinels discover it")
+	add(less(next.Nodes, is.Nodes), "a replica more", MovesData, "a full sync from the master replaces any data in its directory")
 	if r.Moves != "" {
-		add([]string{r.Moves}, "the master moves", Failover, "its server is to leave")
+		add([]string{r.Moves}, "the master moves", Failover, "the master's server is being removed")
 	}
-	add(less(is.Nodes, next.Nodes), "a replica less", Live, "it is stopped, and its data is kept; who reads from it has to go elsewhere")
-	add(less(is.Sentinel.Nodes, next.Sentinel.Nodes), "a sentinel less", Live, "it is stopped, and the others forget it; take it out of the clients' lists")
+	add(less(is.Nodes, next.Nodes), "a replica less", Live, "it is stopped and its data is kept; clients that read from it must use another server")
+	add(less(is.Sentinel.Nodes, next.Sentinel.Nodes), "a sentinel less", Live, "it is stopped and the other sentinels forget it; remove it "+
+		"from client configurations")
 	if lines = append(lines, quorum...); len(lines) == 0 {
-		add(nodesOf(next), "stays as it is", Live, "a change that had begun comes to an end with that")
+		add(nodesOf(next), "stays as it is", Live, "ends a change that is in progress")
 	}
 	return lines
 }

@@ -54,7 +54,7 @@ func TestShapes(t *testing.T) {
 		"the sentinels' port":    {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Port = 1 }), refused: "sentinel.port is 26379, not 1"},
 		"names":                  {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
 		"names, as it grows":     {is: shaped(three, ""), old: shaped(three, ""), next: with(func(g *fleet.GroupSpec) { g.Sentinel.Announce = "hostname" }), refused: "sentinel.announce"},
-		"open":                   {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Open = true }), refused: Anew},
+		"open":                   {is: usual, old: usual, next: with(func(g *fleet.GroupSpec) { g.Sentinel.Open = true }), refused: recreateGroup},
 		"members and the port":   {is: usual, old: usual, next: shaped(four, three, func(g *fleet.GroupSpec) { g.Port = 1 }), refused: "port is 6379, not 1"},
 		"the first replica and durability": {is: shaped("n1", three), old: shaped("n1", three), next: with(func(g *fleet.GroupSpec) { g.Durability = fleet.Bounded }),
 			refused: "until the new replicas are there"},

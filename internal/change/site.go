@@ -16,17 +16,17 @@ func (p *Plan) site(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	switch {
 	case reflect.DeepEqual(old.Site, want):
 	case want == nil && is.Dormant():
-		p.refuse(next.Name, "only the active site can do without [group.site]; "+w.Dormant(next.Name))
+		p.refuse(next.Name, "[group.site] can be removed only at the active site; "+w.Dormant(next.Name))
 	case want != nil && want.Standby && is == nil:
-		p.refuse(next.Name, "it serves, and a standby is made as one: redfleet group remove, then apply")
+		p.refuse(next.Name, "a serving group must be recreated to become a standby: run redfleet group remove, then apply")
 	case want != nil && olderAgent(w, next) != "":
-		p.refuse(next.Name, "[group.site] is carried out by the agents, and the one on "+olderAgent(w, next)+" is of the first release: upgrade it first")
+		p.refuse(next.Name, "[group.site] is not supported by the agent on "+olderAgent(w, next)+", which runs version 0.1.0: upgrade it first")
 	case want != nil && unmoved(w.Groups[next.Name]):
 		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
 	default:
 		p.Restated = true
 		p.policies = append(p.policies, Line{Group: next.Name, Nodes: nodesOf(next), Key: "site", From: siteText(old.Site), To: siteText(want),
-			Effect: Live, Reason: "the agents go by it from now on; which site is active does not change"})
+			Effect: Live, Reason: "the agents apply it immediately; the active site does not change"})
 	}
 	return next
 }
@@ -56,8 +56,8 @@ func unmoved(rec fleet.Group) bool {
 }
 
 // markStandbys stops a coordinator without site support from electing a master for a new standby.
-func markStandbys(rec *fleet.SpecRecord, anew []fleet.GroupSpec) {
-	for _, g := range anew {
+func markStandbys(rec *fleet.SpecRecord, created []fleet.GroupSpec) {
+	for _, g := range created {
 		if g.Site == nil || !g.Site.Standby {
 			continue
 		}

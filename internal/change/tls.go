@@ -18,10 +18,10 @@ func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	line := Line{Group: name, Nodes: nodesOf(next), Key: "tls", From: string(is), To: string(want), Effect: Live}
 	switch why := cannotTLS(w, next); {
 	case rec.TLS.HasSecond() && next.UsesTLS() && next.SecondPort() != old.Port+rec.TLS.Shift && next.Port == old.Port:
-		p.refuse(name, fmt.Sprintf("its servers have TLS at port %d, and tls_port changes only while tls is off or on", old.Port+rec.TLS.Shift))
+		p.refuse(name, fmt.Sprintf("its servers accept TLS on port %d, and tls_port can change only while tls is off or on", old.Port+rec.TLS.Shift))
 	case is == want && (!moving || old.TLS == next.TLS), moving && old.TLS == next.TLS:
 		if old.TLS != next.TLS || old.TLSPort != next.TLSPort {
-			line.Reason = "only the spec changes: the group runs so"
+			line.Reason = "only the spec changes: the running group already matches"
 			if old.TLS == next.TLS {
 				line.Key, line.From, line.To = "tls_port", strconv.Itoa(old.SecondPort()), strconv.Itoa(next.SecondPort())
 			}
@@ -44,20 +44,20 @@ func meaning(is fleet.Stage, g fleet.GroupSpec) string {
 	}
 	switch {
 	case g.TLS == fleet.TLSOn:
-		return fmt.Sprintf("port %d comes to speak TLS alone, once no client is connected in clear; clients of proxies notice nothing%s", g.Port, restarts)
+		return fmt.Sprintf("port %d becomes TLS-only once no plaintext clients are connected; proxy clients are unaffected%s", g.Port, restarts)
 	case is.From(fleet.TLSSwitched):
-		return fmt.Sprintf("port %d comes to speak clear, and clients that speak TLS to it cannot connect again; clients of proxies notice nothing%s", g.Port, restarts)
+		return fmt.Sprintf("port %d switches to plaintext, and its TLS clients cannot reconnect; proxy clients are unaffected%s", g.Port, restarts)
 	case g.TLS == fleet.TLSBoth:
-		return fmt.Sprintf("the servers have TLS at port %d, and all else stays as it is", g.SecondPort())
+		return fmt.Sprintf("the servers also accept TLS on port %d; nothing else changes", g.SecondPort())
 	}
-	return "the servers close their port for TLS, and clients that use it cannot connect again; clients of proxies notice nothing"
+	return "the servers close their TLS port, and its clients cannot reconnect; proxy clients are unaffected"
 }
 
 // cannotTLS returns a known reason why the group cannot use TLS, or "".
 func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
 	rec := w.Groups[g.Name]
 	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
-		return "it was adopted, and can have TLS once all its instances have moved to redfleet's units, with sentinels of its own"
+		return "it was adopted, and can use TLS once all its instances have moved to redfleet's units and it has dedicated sentinels"
 	}
 	if w.Control != nil && !rec.TLS.Certified() {
 		if why := w.KeylessProxies(w.Control.Recipient, func(p fleet.ProxyGroup) bool { return p.Group == g.Name }); why != "" {
@@ -76,9 +76,9 @@ func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
 	}
 	switch {
 	case len(older) > 0:
-		return "TLS is carried out by the agents, and those on " + strings.Join(older, ", ") + " are of a release without it: upgrade them first"
+		return "the agents on " + strings.Join(older, ", ") + " are too old to support TLS: upgrade them first"
 	case len(engines) > 0:
-		return "TLS needs Redis 7.0 or Valkey, which take a certificate and its ports in one step, and Redis 6 is on " + strings.Join(engines, ", ") + ": upgrade it first"
+		return "TLS needs Redis 7.0 or Valkey, which can set a certificate and ports atomically, but Redis 6 is on " + strings.Join(engines, ", ") + ": upgrade it first"
 	}
 	return ""
 }
@@ -107,9 +107,9 @@ func (p *Plan) newWithTLS(w fleet.World) {
 }
 
 // markSecured stops an older coordinator from creating a group without its TLS or users.
-func markSecured(rec *fleet.SpecRecord, anew []fleet.GroupSpec, initial map[string]string) {
+func markSecured(rec *fleet.SpecRecord, created []fleet.GroupSpec, initial map[string]string) {
 	for _, g := range rec.Spec.Groups {
-		due := initial[g.Name] != "" || slices.ContainsFunc(anew, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
+		due := initial[g.Name] != "" || slices.ContainsFunc(created, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
 		if !due || !g.UsesTLS() && !g.NeedsUsers() {
 			continue
 		}
@@ -129,6 +129,6 @@ func (p *Plan) EndClearClients(w fleet.World, next fleet.Spec) {
 		}
 		p.TLS = append(slices.DeleteFunc(p.TLS, func(l Line) bool { return l.Group == g.Name }), Line{Group: g.Name, Nodes: nodesOf(g), Key: "tls",
 			From: string(cmp.Or(rec.TLS.Stage, fleet.TLSOff)), To: string(g.TLS), Effect: Live,
-			Reason: fmt.Sprintf("port %d comes to speak TLS alone, and clients that are connected to it in clear are locked out", g.Port)})
+			Reason: fmt.Sprintf("port %d becomes TLS-only, and its plaintext clients are locked out", g.Port)})
 	}
 }

@@ -20,8 +20,8 @@ type Upgrade struct {
 	Servers, Sentinels, Fetch []string
 	// NoReturn, if set, is why there is no rollback once the master has moved.
 	NoReturn string
-	// Anew lists the replicas that need a full sync because the engine cannot read their files.
-	Anew []string
+	// FullSync lists the replicas that need a full sync because the engine cannot read their files.
+	FullSync []string
 
 	refused []string
 }
@@ -80,9 +80,9 @@ func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind f
 	switch rep := r.Instance(goal.ID); {
 	case kind == fleet.KindRedis: // see CannotRestart
 	case rep != nil && rep.Under != "":
-		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; restart that by hand once, which moves it to redfleet's unit")
+		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; restart that unit manually once to move it to redfleet's unit")
 	case !r.TellsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
-		u.refused = append(u.refused, "the agent on "+node+" is of the first release, which restarts nothing; upgrade it")
+		u.refused = append(u.refused, "the agent on "+node+" runs version 0.1.0, which does not support rolling restarts; upgrade it")
 	}
 	return true
 }
@@ -95,7 +95,7 @@ func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
 		for _, node := range part.Nodes {
 			spare := l != nil && slices.Contains(l.Nodes, node) // a cluster need not use every node
 			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !spare && !w.RolledOut(g.Name) {
-				u.refused = append(u.refused, "it gets a new member on "+node+" too; change the engine and the members by an apply each")
+				u.refused = append(u.refused, "the spec also adds a member on "+node+"; apply the engine change and the membership change separately")
 				return
 			}
 		}
@@ -106,7 +106,7 @@ func whereTo(want fleet.EngineSpec, r fleet.Report) string {
 	if want.Version == "" || !r.TellsSettings() {
 		return ""
 	}
-	return fmt.Sprintf(" (put it at %s, or write install = %q into the engine's table)", engine.Place("", want), fleet.InstallApt)
+	return fmt.Sprintf(" (install it at %s, or set install = %q in the engine table)", engine.Place("", want), fleet.InstallApt)
 }
 
 // byData checks that the new engine can read the servers' data.
@@ -116,7 +116,8 @@ func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 		return
 	}
 	if len(masters) == 0 {
-		u.refused = append(u.refused, "no server is known to be its master, so nothing says which engine can read its data; apply the spec when redfleet status names one")
+		u.refused = append(u.refused, "the group has no known master, so data compatibility cannot be checked; apply the spec when "+
+			"redfleet status shows a master")
 		return
 	}
 	for _, master := range masters {
@@ -124,7 +125,7 @@ func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
 			return
 		}
 	}
-	u.Anew = slices.Compact(slices.Sorted(slices.Values(u.Anew)))
+	u.FullSync = slices.Compact(slices.Sorted(slices.Values(u.FullSync)))
 }
 
 // reads reports whether all upgraded servers can read the data of the given master.
@@ -142,13 +143,13 @@ func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
 		switch runs, known := w.Runs(node, g.Name); {
 		case gets.Version == "": // refused elsewhere
 		case !gets.Reads(writes):
-			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read: a replica would end empty; "+
-				"keep that engine or take a newer one, or make a new group and copy the keys over", master, writes, gets))
+			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read, so a replica would end up "+
+				"empty; keep that engine, use a newer one, or create a new group and copy the keys", master, writes, gets))
 			return false
 		case !writes.Reads(gets):
 			u.NoReturn = fmt.Sprintf("%s cannot read the data of %s", writes, gets)
 		case known && !gets.Reads(runs):
-			u.Anew = append(u.Anew, node)
+			u.FullSync = append(u.FullSync, node)
 		}
 	}
 	return true
@@ -198,7 +199,7 @@ func (s Set) cannotUpgrade(w fleet.World) []string {
 	if len(why) == 0 {
 		return nil
 	}
-	return []string{"its engine cannot become " + u.To + ": " + strings.Join(why, "; ")}
+	return []string{"cannot change the engine to " + u.To + ": " + strings.Join(why, "; ")}
 }
 
 // upgradeLines returns the plan lines for an engine change.
@@ -212,12 +213,12 @@ func (s Set) upgradeLines() (lines []Line) {
 			lines = append(lines, l)
 		}
 	}
-	add(u.Fetch, Line{To: "apt fetches " + u.To, Effect: Live, Reason: "it goes beside the machine's own, before anything restarts"})
-	add(u.Servers, Line{Key: "engine", From: u.From, To: u.To, Effect: Restart, Reason: "the servers one at a time, replicas first"})
-	add(u.Anew, Line{To: "a full sync", Effect: Restart, Reason: u.To + " cannot read its files, which are put aside"})
+	add(u.Fetch, Line{To: "apt fetches " + u.To, Effect: Live, Reason: "installed alongside the system package before any restart"})
+	add(u.Servers, Line{Key: "engine", From: u.From, To: u.To, Effect: Restart, Reason: "one server at a time, replicas first"})
+	add(u.FullSync, Line{To: "a full sync", Effect: Restart, Reason: u.To + " cannot read the existing files, which are set aside"})
 	add(u.Sentinels, Line{To: "the sentinels get " + u.To, Effect: Restart, Reason: "one at a time, after the servers"})
 	if len(lines) == 0 {
-		add(nodesOf(s.Group), Line{Key: "engine.install", To: s.Group.EngineInstall, Effect: Live, Reason: "it counts on a node that lacks the engine"})
+		add(nodesOf(s.Group), Line{Key: "engine.install", To: s.Group.EngineInstall, Effect: Live, Reason: "applies to nodes that lack the engine"})
 	}
 	return lines
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // EndsUser is the reason of a line for which apply needs confirmation.
-const EndsUser = "its connections end, and its password is forgotten"
+const EndsUser = "its connections are closed and its password is deleted"
 
-const setsUsers = "ACL SETUSER on each instance or on none, and written down"
+const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
 
 // users records the changes to a serving group's current users and returns next without them.
 func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
@@ -27,7 +27,8 @@ func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 		p.refuse(next.Name, why)
 		return next.WithUsersOf(old)
 	case next.Site != nil && has.Own != fleet.NoOwnUsers:
-		p.refuse(next.Name, "redfleet has users of its own there, which a second site would not know; first apply it with own_users = false, and without [group.site]")
+		p.refuse(next.Name, "it uses redfleet's own users, which a second site would not have; first apply it with own_users = false "+
+			"and without [group.site]")
 		return next.WithUsersOf(old)
 	}
 	if due {
@@ -36,10 +37,10 @@ func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	switch restated := append(userLines(old.Users, next.Users), Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers}, fleet.GroupSpec{OwnUsers: next.OwnUsers})...); {
 	case len(lines) > 0:
 	case due:
-		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "they are brought to each instance once more"}}
+		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "the users are reapplied to every instance"}}
 	default:
 		for _, l := range restated {
-			l.Reason = "only the spec changes: the group runs so"
+			l.Reason = "only the spec changes: the running group already matches"
 			lines = append(lines, l)
 		}
 	}
@@ -78,9 +79,9 @@ func ownLines(has, wants fleet.OwnUsers) []Line {
 		return nil
 	}
 	own := wants == fleet.OwnUsersUsed
-	reason := "how redfleet, replicas and sentinels log in; they connect anew"
+	reason := "changes how redfleet, replicas and sentinels log in; they reconnect"
 	if !own {
-		reason += ", and a proxy then needs the group's password, from a client or by password_file"
+		reason += ", and a proxy then needs the group password, from a client or from password_file"
 	}
 	return []Line{{Key: "own_users", From: strconv.FormatBool(!own), To: strconv.FormatBool(own), Reason: reason}}
 }
@@ -149,7 +150,7 @@ func sealUser(u fleet.UserSpec, sec fleet.Secret, key Key, files secret.Files) (
 	}
 	is, err := k.Open(its.Sealed, its.Recipient)
 	if err == nil && !is.Equal(password) {
-		err = fmt.Errorf("%s holds another one than is in use; redfleet credentials rotate %s --user %s --password-file %[1]s changes it", u.Password.File, sec.Group, u.Name)
+		err = fmt.Errorf("%s does not match the current password; run redfleet credentials rotate %s --user %s --password-file %[1]s to change it", u.Password.File, sec.Group, u.Name)
 	}
 	return "", err
 }

@@ -71,31 +71,31 @@ func Judge(t Target, f Facts, force []string) Judgement {
 			Forced: Forceable(name) && slices.Contains(force, name)})
 	}
 	for _, c := range f.Verdict.Failed() {
-		refuse(c.Name, "%s; wanted: %s", c.Seen, c.Want)
+		refuse(c.Name, "%s; expected: %s", c.Seen, c.Want)
 	}
 	if len(f.OpenRequests) > 0 {
-		refuse(ReasonRequest, "not done yet: %s", strings.Join(f.OpenRequests, ", "))
+		refuse(ReasonRequest, "still in progress: %s", strings.Join(f.OpenRequests, ", "))
 	}
 	if f.Claim != "" {
-		refuse(ReasonClaim, "%s; two that ask for a failover make two masters (hazard S18)", f.Claim)
+		refuse(ReasonClaim, "%s; two concurrent failover requests would create two masters (hazard S18)", f.Claim)
 	}
 	if t.Kind == Failover && t.DownAfter < switchover.ShortestDownAfter {
-		refuse(ReasonHold, "down_after is %s; below %s the master's writes cannot be held for as long as Sentinel's failover takes (hazard S13)",
+		refuse(ReasonHold, "down_after is %s; below %s, writes cannot be paused long enough for Sentinel to fail over (hazard S13)",
 			t.DownAfter, switchover.ShortestDownAfter)
 	}
 	agreeing := largest(f.Sentinels)
 	if len(agreeing) < t.Majority() {
-		refuse(ReasonMajority, "%d of %d sentinels answer, see the master well and agree on it, %d are needed: %s",
+		refuse(ReasonMajority, "%d of %d sentinels respond and agree on a healthy master, but %d are needed: %s",
 			len(agreeing), len(t.Sentinels), t.Majority(), views(f.Sentinels))
 		return j
 	}
 	if tilted := inTilt(agreeing); len(tilted) > 0 {
-		refuse(ReasonTilt, "the sentinel on %s has stopped to judge for 30 s from its last stall; wait for that", strings.Join(tilted, ", "))
+		refuse(ReasonTilt, "the sentinel on %s is in TILT mode until 30 s after its last stall; wait for it to recover", strings.Join(tilted, ", "))
 	}
 	master := agreeing[0].Report.Master
 	j.Master = fleet.Member{Node: t.NodeOf(master), Addr: master}
 	if j.Master.Node == "" {
-		refuse(ReasonMaster, "the sentinels name %s, which is no server of the group's", master)
+		refuse(ReasonMaster, "the sentinels report master %s, which is not a server of the group", master)
 	}
 	for _, final := range t.NoReturn {
 		if final.Node == j.Master.Node {
@@ -111,7 +111,7 @@ func Judge(t Target, f Facts, force []string) Judgement {
 		}
 	}
 	if j.Ask.Node == "" {
-		refuse(ReasonReplica, "no sentinel sees a replica that it could promote")
+		refuse(ReasonReplica, "no sentinel sees a promotable replica")
 	}
 	return j
 }
@@ -150,9 +150,9 @@ func views(all []switchover.Sentinel) string {
 	for _, s := range all {
 		switch {
 		case s.Error != "":
-			out = append(out, s.Node+" does not answer ("+s.Error+")")
+			out = append(out, s.Node+" is not responding ("+s.Error+")")
 		default:
-			out = append(out, fmt.Sprintf("%s names %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags))
+			out = append(out, fmt.Sprintf("%s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags))
 		}
 	}
 	return strings.Join(out, "; ")

@@ -64,10 +64,10 @@ type Report struct {
 func Claims(kind Kind, group string) []history.Claim {
 	if kind == Failover {
 		return []history.Claim{{Group: group, Isolated: history.Unclaimed, Gap: history.Unclaimed,
-			Reason: "the old master's writes are held until it is a replica"}}
+			Reason: "writes on the old master are paused until it is a replica"}}
 	}
 	return []history.Claim{{Group: group, Lost: history.Unclaimed, Dual: history.Unclaimed, Isolated: history.Unclaimed, Gap: history.Unclaimed,
-		Reason: "what every replica has, the promoted one has"}}
+		Reason: "the promoted replica has every write that reached all replicas"}}
 }
 
 // Fill returns r with the measurements from a checked history that has one fault.
@@ -99,29 +99,29 @@ func (r Report) Fill(h history.History, checked history.Result) Report {
 // Summary returns the report as human-readable lines.
 func (r Report) Summary() []string {
 	if !r.Done {
-		return []string{fmt.Sprintf("nothing was done to the group; its master is on %s", orNobody(r.MasterAfter))}
+		return []string{fmt.Sprintf("nothing was changed; the master is on %s", orNobody(r.MasterAfter))}
 	}
-	lost := fmt.Sprintf("%d of the acknowledged writes were lost, %d of them had reached every replica", r.Lost, r.LostWaited)
+	lost := fmt.Sprintf("%d acknowledged writes were lost, of which %d had reached every replica", r.Lost, r.LostWaited)
 	if !r.Looked {
-		lost = "what each server kept could not be compared, so nothing is known of lost writes"
+		lost = "the servers' data could not be compared, so the number of lost writes is unknown"
 	}
 	out := []string{
-		fmt.Sprintf("the master was on %s and is on %s", r.MasterBefore, orNobody(r.MasterAfter)),
-		fmt.Sprintf("clients got no write acknowledged for %d ms (before it %d ms at the most); %d writes failed", r.GapMS, r.CalmGapMS, r.Failed),
+		fmt.Sprintf("the master was on %s and is now on %s", r.MasterBefore, orNobody(r.MasterAfter)),
+		fmt.Sprintf("no writes were acknowledged for %d ms (at most %d ms before the drill); %d writes failed", r.GapMS, r.CalmGapMS, r.Failed),
 		lost,
 	}
 	if r.Kind == Isolate {
-		out = append(out, fmt.Sprintf("the isolated master took its last write %d ms after the cut; two servers took writes for %d ms", r.AfterCutMS, r.DualMS))
+		out = append(out, fmt.Sprintf("the isolated master accepted its last write %d ms into the partition; two servers accepted writes for %d ms", r.AfterCutMS, r.DualMS))
 	}
 	if r.Whole {
-		return append(out, fmt.Sprintf("the group was whole again after %d ms", r.WholeMS))
+		return append(out, fmt.Sprintf("the group was healthy again after %d ms", r.WholeMS))
 	}
-	return append(out, "the group was not whole in the time given: "+r.Why)
+	return append(out, "the group did not become healthy before the timeout: "+r.Why)
 }
 
 func orNobody(node string) string {
 	if node == "" {
-		return "no node that most sentinels name"
+		return "an unknown node (no sentinel majority)"
 	}
 	return node
 }

@@ -60,19 +60,20 @@ func ShardMaster(t Target, views []nodesconf.View) (fleet.Addr, bool) {
 // the master, and that master must have a replica.
 func JudgeShard(t Target, f Facts, views []nodesconf.View, force []string) (j Judgement) {
 	for _, c := range f.Verdict.Failed() {
-		j.Refusals = append(j.Refusals, Refusal{Name: c.Name, Why: c.Seen + "; wanted: " + c.Want, Forced: slices.Contains(force, c.Name)})
+		j.Refusals = append(j.Refusals, Refusal{Name: c.Name, Why: c.Seen + "; expected: " + c.Want, Forced: slices.Contains(force, c.Name)})
 	}
 	if len(f.OpenRequests) > 0 {
-		j.Refusals = append(j.Refusals, Refusal{Name: ReasonRequest, Why: "not done yet: " + strings.Join(f.OpenRequests, ", ")})
+		j.Refusals = append(j.Refusals, Refusal{Name: ReasonRequest, Why: "still in progress: " + strings.Join(f.OpenRequests, ", ")})
 	}
 	master, is := ShardMaster(t, views)
 	if !is {
-		j.Refusals = append(j.Refusals, Refusal{Name: ReasonMaster, Why: "most instances do not name one master of the shard; can this machine reach them?"})
+		j.Refusals = append(j.Refusals, Refusal{Name: ReasonMaster, Why: "no majority of instances agrees on the shard's master; check " +
+			"that this host can reach them"})
 		return j
 	}
 	j.Master = t.Servers[slices.IndexFunc(t.Servers, func(m fleet.Member) bool { return m.Addr == master })]
 	if !slices.ContainsFunc(views, func(v nodesconf.View) bool { return v.Self().Follows == j.Master.ID }) {
-		j.Refusals = append(j.Refusals, Refusal{Name: ReasonReplica, Why: "the shard has no replica that answers"})
+		j.Refusals = append(j.Refusals, Refusal{Name: ReasonReplica, Why: "the shard has no reachable replica"})
 	}
 	return j
 }

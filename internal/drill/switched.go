@@ -19,14 +19,14 @@ type Switched struct {
 // Summary returns the result as human-readable lines.
 func (s Switched) Summary() []string {
 	if s.MasterAfter == s.MasterBefore && s.HeldMS == 0 {
-		return []string{fmt.Sprintf("the master is on %s already; nothing was done", s.MasterBefore)}
+		return []string{fmt.Sprintf("the master is already on %s; nothing was changed", s.MasterBefore)}
 	}
 	if s.MasterAfter == s.MasterBefore {
-		return []string{fmt.Sprintf("the master is on %s as before; writes were held for %d ms", s.MasterBefore, s.HeldMS)}
+		return []string{fmt.Sprintf("the master is still on %s; writes were paused for %d ms", s.MasterBefore, s.HeldMS)}
 	}
-	out := append([]string{fmt.Sprintf("the master was on %s and is on %s; writes were held for %d ms", s.MasterBefore, orNobody(s.MasterAfter), s.HeldMS)}, s.Warnings...)
+	out := append([]string{fmt.Sprintf("the master was on %s and is now on %s; writes were paused for %d ms", s.MasterBefore, orNobody(s.MasterAfter), s.HeldMS)}, s.Warnings...)
 	if s.Whole {
-		return append(out, fmt.Sprintf("the group was whole again after %d ms", s.WholeMS))
+		return append(out, fmt.Sprintf("the group was healthy again after %d ms", s.WholeMS))
 	}
-	return append(out, "the group is not whole: "+s.Why)
+	return append(out, "the group is not healthy: "+s.Why)
 }

@@ -75,7 +75,7 @@ func (m *machines) unfit(node string, g fleet.GroupSpec, sentinel bool) string {
 	case lacks != "":
 		return lacks
 	case !m.heard(node):
-		return "has no agent that reports"
+		return "is not reporting"
 	case m.world.Drained(node):
 		return "is drained"
 	case !slices.ContainsFunc(m.world.Reports[node].Report.Engines, usable):

@@ -85,7 +85,7 @@ func (g *group) keep(master func(string) string) {
 		g.say(node, fleet.Goes, fmt.Sprintf("count is %d, and %s", g.spec.Place.Count, reason))
 	}
 	for _, node := range g.nodes {
-		g.say(node, fleet.Stays, "the group runs there")
+		g.say(node, fleet.Stays, "the group already runs there")
 		g.claim(node)
 	}
 }
@@ -95,13 +95,13 @@ func (g *group) spare(master string) (node, reason string) {
 	others := slices.DeleteFunc(slices.Clone(g.nodes), func(n string) bool { return n == master })
 	slices.Reverse(others)
 	if i := slices.IndexFunc(others, func(n string) bool { return !g.heard(n) }); i >= 0 {
-		return others[i], "its agent does not report"
+		return others[i], "its agent is not reporting"
 	}
 	node = slices.MaxFunc(others, func(a, b string) int { return g.inZoneOf(a, g.nodes) - g.inZoneOf(b, g.nodes) })
 	if n := g.inZoneOf(node, g.nodes); n > 1 && g.zone(node) != "" {
 		return node, fmt.Sprintf("its zone has %d of the group's servers", n)
 	}
-	return node, "it is the last replica of the list"
+	return node, "it is the last replica in the list"
 }
 
 func (g *group) claim(node string) {
@@ -116,12 +116,12 @@ func (g *group) fill() error {
 	for len(g.nodes) < g.spec.Place.Count {
 		fit, unfit := g.candidates()
 		if len(fit) == 0 {
-			return fmt.Errorf("group %s is to run on %d nodes, and %d can take it%s; join more machines, or change its place", g.spec.Name, g.spec.Place.Count, len(g.nodes), because(unfit))
+			return fmt.Errorf("group %s needs %d nodes, but only %d can host it%s; join more nodes, or change its place setting", g.spec.Name, g.spec.Place.Count, len(g.nodes), because(unfit))
 		}
 		node := g.best(fit, g.nodes)
 		reason := fmt.Sprintf("it runs the fewest instances (%d)", g.load[node])
 		if g.zone(node) != "" {
-			reason = fmt.Sprintf("its zone has the fewest of the group's servers (%d), and there %s", g.inZoneOf(node, g.nodes), reason)
+			reason = fmt.Sprintf("its zone has the fewest of the group's servers (%d), and within that zone %s", g.inZoneOf(node, g.nodes), reason)
 		}
 		g.say(node, fleet.Comes, reason)
 		g.nodes = append(g.nodes, node)

@@ -28,7 +28,7 @@ func Of(w fleet.World, group, password string) Servers {
 func Open(w fleet.World, key secret.Key, sec fleet.Secret, via redis.Network) (Servers, error) {
 	password, err := key.Open(sec.Sealed, sec.Recipient)
 	if err != nil {
-		return Servers{}, fmt.Errorf("the password of group %q: %w", sec.Group, err)
+		return Servers{}, fmt.Errorf("decrypting the password of group %q: %w", sec.Group, err)
 	}
 	issuer, err := pki.Open(key, sec)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // ErrUnsettled indicates that a shard has no master or several. A failover may be in progress, so
 // callers can retry.
-var ErrUnsettled = errors.New("it is not clear who is master")
+var ErrUnsettled = errors.New("cannot determine the master")
 
 // Servers describes how to connect to a group or cluster.
 type Servers struct {
@@ -107,11 +107,11 @@ func ofGroup(answers []answer[redis.Role]) (Shard, error) {
 	}
 	switch {
 	case len(masters) > 1:
-		return Shard{}, fmt.Errorf("%w: both %s and %s say that they are", ErrUnsettled, masters[0], masters[1])
+		return Shard{}, fmt.Errorf("%w: both %s and %s report the master role", ErrUnsettled, masters[0], masters[1])
 	case len(masters) == 0 && silent != nil:
 		return Shard{}, fmt.Errorf("%w: %w", ErrUnsettled, silent)
 	case len(masters) == 0:
-		return Shard{}, fmt.Errorf("%w: all servers say that they are replicas", ErrUnsettled)
+		return Shard{}, fmt.Errorf("%w: all servers report the replica role", ErrUnsettled)
 	}
 	shard.Master = masters[0]
 	return shard, nil
@@ -164,7 +164,7 @@ func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
 		all = append(all, shard)
 	}
 	if open := fleet.AllSlots().Without(owned); len(open) > 0 {
-		return nil, fmt.Errorf("%w of slots %s: %w", ErrUnsettled, open.Brief(), cmp.Or(silent, errors.New("no server says that it owns them")))
+		return nil, fmt.Errorf("%w of slots %s: %w", ErrUnsettled, open.Brief(), cmp.Or(silent, errors.New("no server claims them")))
 	}
 	slices.SortFunc(all, func(a, b Shard) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
 	return all, nil

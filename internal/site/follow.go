@@ -22,7 +22,7 @@ const (
 // upstream has caught up.
 func (c Case) follow() ([]Step, string) {
 	if !c.Own.Asked() || !c.Others.Asked() {
-		return nil, "the other site is being asked"
+		return nil, "querying the other site"
 	}
 	best := c.upstreams()
 	if !c.Self.Parked() {
@@ -33,19 +33,19 @@ func (c Case) follow() ([]Step, string) {
 	}
 	to, found := best.Any(func(s Server) bool { return !c.Self.Continues(s.SiteData) || s.Continues(c.Self.SiteData) })
 	if !found {
-		return nil, best[0].Addr.String() + " has not come as far as this server yet"
+		return nil, best[0].Addr.String() + " has not caught up with this server yet"
 	}
 	if lost := c.lostData(to); lost != "" {
 		return c.step(Stop, to, lost), ""
 	}
 	if steps := c.keep(to, c.Memory.Own || 2*to.Keys < c.Self.Keys); steps != nil {
-		return steps, "its data is being kept as a file"
+		return steps, "saving its data to a file"
 	}
 	if before := c.before(); to.Node == "" && !to.Continues(c.Self.SiteData) && len(before) > 0 &&
 		(c.Same < headStart || before.has(func(s Server) bool { return s.Syncing })) {
-		return nil, "a fellow fetches the data from the other site first"
+		return nil, "waiting for another local server to sync from the other site first"
 	}
-	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's stream"), ""
+	return c.step(Follow, to, "its site is the standby, and "+to.Addr.String()+" has the other site's replication stream"), ""
 }
 
 // before returns the local peers ordered before this server. Replicating only from them prevents
@@ -85,19 +85,19 @@ func (c Case) stay(best Servers) ([]Step, string) {
 	case answers && up.Master && up.Counts:
 		return c.park(name + " would count it for min-replicas-to-write"), ""
 	case self.Syncing && answers:
-		return nil, "it gets a full sync from " + name
+		return nil, "receiving a full sync from " + name
 	case !slices.ContainsFunc(c.before(), at) && !slices.ContainsFunc(c.Others, at):
-		return c.park(name + " is not for it to follow"), ""
+		return c.park(name + " is not a valid upstream"), ""
 	case !self.Link && !self.Syncing && (!answers || c.Same >= stuckAfter):
-		return c.park("it has no link to " + name), ""
+		return c.park("no replication link to " + name), ""
 	case !self.Link:
-		return nil, "it has no link to " + name
+		return nil, "no replication link to " + name
 	case answers && !up.Master && !up.Link && self.Continues(up.SiteData):
-		return c.park(name + " has no link itself"), ""
+		return c.park(name + " has no upstream link"), ""
 	case len(best) > 0 && !best.has(at) && c.Same >= time.Second: // the other replies may predate this link
-		return c.park(best[0].Addr.String() + " is better to follow than " + name), ""
+		return c.park(best[0].Addr.String() + " is a better upstream than " + name), ""
 	case !c.Fed(self):
-		return nil, "nothing comes from " + name + ": " + c.whyNone()
+		return nil, "no data is arriving from " + name + ": " + c.whyNone()
 	}
 	return nil, ""
 }
@@ -111,7 +111,7 @@ func (c Case) lostData(up Server) string {
 		return ""
 	}
 	if more, found := all.Any(func(s Server) bool { return 2*up.Keys < s.Keys }); found {
-		return fmt.Sprintf("%s of the other site has %d keys of another history, and %s here has %d", up.Addr, up.Keys, more.Node, more.Keys)
+		return fmt.Sprintf("%s at the other site has %d keys from a different replication history, and %s here has %d", up.Addr, up.Keys, more.Node, more.Keys)
 	}
 	return ""
 }
@@ -122,15 +122,16 @@ func (c Case) whyNone() string {
 	marked, found := answering.Any(func(s Server) bool { return s.Mark != Mark{} })
 	switch {
 	case len(c.Others) == 0:
-		return "[group.site] names no server but this group's own"
+		return "[group.site] lists only this group's own servers"
 	case len(answering) == 0:
-		return "no server of the other site answers (" + c.Others[0].Error + ")"
+		return "no server at the other site is responding (" + c.Others[0].Error + ")"
 	case !found:
-		return "the other site does not know of this one: give its group of the same name a [group.site] that names the servers here"
+		return "the other site is not configured for this one: list this site's servers in [group.site] of the group with the same name there"
 	case answering.has(func(s Server) bool { return s.Active(c.Memory.Epoch) }):
-		return "the other site has no server whose stream could be had"
+		return "the other site has no server to replicate from"
 	case marked.Mark.State == fleet.SiteActive:
-		return fmt.Sprintf("the other site is active under epoch %d, and this one has seen %d: it was made anew; promote this site, or make this group anew too", marked.Mark.Epoch, c.Memory.Epoch)
+		return fmt.Sprintf("the other site was recreated: it is active at epoch %d, but this site has seen %d; promote this site, or "+
+			"recreate this group too", marked.Mark.Epoch, c.Memory.Epoch)
 	}
 	return fmt.Sprintf("the other site is not active (%s)", marked.Mark.State)
 }

@@ -32,9 +32,9 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 	ready := own.Those(func(s Server) bool { return !s.Loading })
 	switch {
 	case is.State == fleet.SiteActive:
-		return p, errors.New("it is the active site already")
+		return p, errors.New("it is already the active site")
 	case len(ready) == 0:
-		return p, errors.New("none of its servers answers with its data")
+		return p, errors.New("all its servers are unreachable or still loading data")
 	}
 	var data []fleet.SiteData
 	for _, s := range ready {
@@ -56,25 +56,27 @@ func Promote(is fleet.Site, own, others Servers) (p Promotion, err error) {
 			p.Behind = &behind
 		}
 	}
-	heard := "it has had no link since its start"
+	heard := "it has had no replication link since it started"
 	if seconds := best.Silent.Seconds(); seconds >= 0 {
-		p.HeardS, heard = &seconds, fmt.Sprintf("its link was last heard %s ago", best.Silent.Round(time.Second))
+		p.HeardS, heard = &seconds, fmt.Sprintf("it last received data %s ago", best.Silent.Round(time.Second))
 		if !best.Link { // the engine counts from when it dropped the link
-			heard = fmt.Sprintf("its link has been down for %s; before that it can have been silent for repl-timeout, a minute as a rule", best.Silent.Round(time.Second))
+			heard = fmt.Sprintf("its link has been down for %s, and may have been stalled before that for up to repl-timeout (usually a minute)", best.Silent.Round(time.Second))
 		}
 	}
 	master, serves := others.Any(func(s Server) bool { return s.Master })
 	p.Planned = serves && master.Mark != Mark{} && master.ReplID == best.ReplID && ready.has(Case{Own: own, Others: others}.Fed)
-	p.Says = fmt.Sprintf("%s is the furthest, at offset %d with %d keys, and %s. ", p.Node, p.Offset, p.Keys, heard)
+	p.Says = fmt.Sprintf("%s is the most up to date, at offset %d with %d keys, and %s. ", p.Node, p.Offset, p.Keys, heard)
 	switch {
 	case p.Planned:
-		p.Says = fmt.Sprintf("Nothing is lost. The other site's master is %d bytes ahead of %s; it is stopped first, and its last writes are waited for.", *p.Behind, p.Node)
+		p.Says = fmt.Sprintf("Nothing is lost. The other site's master is %d bytes ahead of %s; the promotion stops it first and waits "+
+			"for its last writes.", *p.Behind, p.Node)
 	case len(others.Answering()) == 0:
-		p.Says += "The other site does not answer: what it took after that is lost, and so is what it takes until it hears of this promotion."
+		p.Says += "The other site is not responding: all later writes there are lost, including those it accepts until it learns of this promotion."
 	case p.Behind == nil:
-		p.Says += "The other site answers with another history: all that only it holds is lost."
+		p.Says += "The other site has a different replication history: all data that exists only there is lost."
 	default:
-		p.Says += fmt.Sprintf("The other site's servers that answer have %d bytes more, which are lost, as is what its master has taken beyond them.", *p.Behind)
+		p.Says += fmt.Sprintf("The reachable servers at the other site are %d bytes ahead. Those writes are lost, as are any later "+
+			"writes on its master.", *p.Behind)
 	}
 	return p, nil
 }
@@ -86,7 +88,8 @@ const LastWritesIn = 5 * time.Second
 // Lossy returns the promotion that applies if the operator accepts data loss.
 func (p Promotion) Lossy() Promotion {
 	if p.Planned {
-		p.Planned, p.Says = false, fmt.Sprintf("The other site's master is %d bytes ahead of %s. It is told to stop, and waited for %s: what has not crossed by then is lost.",
+		p.Planned, p.Says = false, fmt.Sprintf("The other site's master is %d bytes ahead of %s. The promotion requests that it stop "+
+			"and waits up to %s: writes not replicated by then are lost.",
 			*p.Behind, p.Node, LastWritesIn)
 	}
 	return p
@@ -109,11 +112,11 @@ func Demote(is fleet.Site, own, others Servers) (d Demotion, err error) {
 	master, found := others.Any(func(s Server) bool { return s.Master && s.Active(is.Epoch) && !s.Loading })
 	switch {
 	case is.State.Owns():
-		return d, errors.New("it has the newest epoch that it knows of; promote the other site first, which fences this one")
+		return d, errors.New("this site has the newest known epoch; promote the other site first, which fences this one")
 	case is.State == fleet.SiteStandby:
-		return d, errors.New("it is the standby already")
+		return d, errors.New("it is already the standby")
 	case !found:
-		return d, errors.New("there is no master to follow: " + Case{Memory: Memory{Site: is}, Others: others}.whyNone())
+		return d, errors.New("there is no master to replicate from: " + Case{Memory: Memory{Site: is}, Others: others}.whyNone())
 	}
 	d.To = fleet.Site{Epoch: max(is.Epoch, master.Mark.Epoch), Turn: is.Turn + 1, State: fleet.SiteDemoting}
 	var past int64
@@ -121,20 +124,20 @@ func Demote(is fleet.Site, own, others Servers) (d Demotion, err error) {
 	for _, s := range own {
 		switch n := s.Offset - master.SecondOffset + 1; {
 		case !s.Answered || s.Loading:
-			unknown = fmt.Sprintf("%s does not tell what it holds. ", s.Node)
+			unknown = fmt.Sprintf("%s is not reporting its data. ", s.Node)
 		case master.Continues(s.SiteData), s.Keys == 0 && s.ReplID != master.ReplID2:
 		case s.ReplID != master.ReplID2:
-			unknown = fmt.Sprintf("%s has %d keys of a history that cannot be compared, as after a restart; the other site has %d. ", s.Node, s.Keys, master.Keys)
+			unknown = fmt.Sprintf("%s has %d keys whose replication history cannot be compared, as happens after a restart; the other site has %d. ", s.Node, s.Keys, master.Keys)
 		case n > past:
-			past, holds = n, fmt.Sprintf("%s has %d bytes past the fork at offset %d, which the other site never got. ", s.Node, n, master.SecondOffset-1)
+			past, holds = n, fmt.Sprintf("%s has %d bytes written after the sites diverged at offset %d, which the other site never received. ", s.Node, n, master.SecondOffset-1)
 		}
 	}
 	if d.Discards = holds+unknown != ""; unknown == "" {
 		d.Past = &past
 	}
-	d.Says = "Nothing is lost: the other site has all that this one holds. It follows by a partial sync where that one's backlog reaches."
+	d.Says = "Nothing is lost: the other site has all of this site's data. Replication resumes with a partial sync if the other site's backlog allows."
 	if d.Discards {
-		d.Says = holds + unknown + "A full sync replaces that. Each such server first keeps its data as kept-N.rdb in its folder."
+		d.Says = holds + unknown + "A full sync replaces that data. Each affected server first saves its data as kept-N.rdb in its directory."
 	}
 	return d, nil
 }

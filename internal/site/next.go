@@ -63,7 +63,7 @@ type Case struct {
 // Next returns the next steps for a reachable server, and what it is waiting for.
 func Next(c Case) (steps []Step, waits string) {
 	if want := c.Memory.Mark(); !slices.Equal(c.Self.Marks, []string{want.User(c.Group)}) {
-		steps = c.step(SetMark, Server{}, fmt.Sprintf("its site is %s under epoch %d", want.State, want.Epoch))
+		steps = c.step(SetMark, Server{}, fmt.Sprintf("its site is %s at epoch %d", want.State, want.Epoch))
 	}
 	own, waits := c.own()
 	return slices.Concat(steps, own, c.fence()), waits
@@ -87,7 +87,7 @@ func (c Case) park(reason string) []Step {
 
 func (c Case) own() ([]Step, string) {
 	state := c.Memory.State
-	because := fmt.Sprintf("its site is %s under epoch %d", state, c.Memory.Epoch)
+	because := fmt.Sprintf("its site is %s at epoch %d", state, c.Memory.Epoch)
 	switch {
 	case state.Serves() && !c.Memory.Detached:
 		return nil, ""
@@ -100,9 +100,9 @@ func (c Case) own() ([]Step, string) {
 	case state.Follows():
 		return c.follow()
 	case state == fleet.SiteClaiming:
-		return nil, "it takes what the other site still has"
+		return nil, "receiving the other site's remaining writes"
 	case state == fleet.SiteChoosing:
-		return c.park(because), "the coordinator chooses the master"
+		return c.park(because), "waiting for the coordinator to choose the master"
 	case state == fleet.SiteFenced && c.Self.Link: // the last writes pass through this replica
 		return nil, ""
 	}
@@ -122,9 +122,9 @@ func (c Case) fence() (steps []Step) {
 		told := s.Mark != Mark{} && !s.Mark.State.Owns() && s.Mark.Epoch <= m.Epoch
 		switch {
 		case s.Master && (older || told) && m.State != fleet.SiteClaiming:
-			steps = append(steps, c.step(Depose, s, fmt.Sprintf("%s of the other site takes writes, and this site has epoch %d", s.Addr, m.Epoch))...)
+			steps = append(steps, c.step(Depose, s, fmt.Sprintf("%s at the other site accepts writes, but this site has epoch %d", s.Addr, m.Epoch))...)
 		case older:
-			steps = append(steps, c.step(Fence, s, fmt.Sprintf("%s of the other site has epoch %d, and this site %d", s.Addr, s.Mark.Epoch, m.Epoch))...)
+			steps = append(steps, c.step(Fence, s, fmt.Sprintf("%s at the other site has epoch %d, but this site has %d", s.Addr, s.Mark.Epoch, m.Epoch))...)
 		}
 	}
 	return steps
@@ -134,7 +134,7 @@ func (c Case) fence() (steps []Step) {
 // (promise sentinel-owns-master).
 func (c Case) attach() ([]Step, string) {
 	if !c.Own.Asked() {
-		return nil, "its fellows are being asked"
+		return nil, "querying the other local servers"
 	}
 	masters := c.Own.Those(func(s Server) bool {
 		return s.Node != c.Self.Node && s.Master && s.Mark.State.Serves() && s.Mark.Epoch >= c.Memory.Epoch
@@ -142,11 +142,11 @@ func (c Case) attach() ([]Step, string) {
 	switch first := c.Memory.First == c.Self.Node; {
 	case len(masters) == 1:
 		to := masters[0]
-		if steps := c.park("it is to follow " + to.Node); c.Self.Follows != to.Addr && steps != nil {
+		if steps := c.park("it will replicate from " + to.Node); c.Self.Follows != to.Addr && steps != nil {
 			return steps, ""
 		}
 		if steps := c.keep(to, c.Self.Parked()); steps != nil {
-			return steps, "its data is being kept as a file"
+			return steps, "saving its data to a file"
 		}
 		return c.step(Attach, to, "its site was promoted, and "+to.Node+" is the master"), ""
 	case len(masters) > 0:
@@ -155,7 +155,7 @@ func (c Case) attach() ([]Step, string) {
 	case first, c.Self.Master:
 		return c.step(Attach, Server{}, "its site was promoted, and it is the master"), ""
 	}
-	return c.park("its site was promoted"), fmt.Sprintf("%d of its fellows answer as the master", len(masters))
+	return c.park("its site was promoted"), fmt.Sprintf("%d other local servers report the master role", len(masters))
 }
 
 // fellBack reports whether the server restarted and a promotion would now choose a peer.
@@ -173,7 +173,7 @@ func (c Case) keep(from Server, worth bool) []Step {
 	if !worth || c.Self.Keys == 0 || from.Continues(c.Self.SiteData) || c.Memory.Kept == c.Self.Name() {
 		return nil
 	}
-	return c.step(Keep, from, "a full sync from "+from.Addr.String()+" will replace what it holds")
+	return c.step(Keep, from, "a full sync from "+from.Addr.String()+" will replace its data")
 }
 
 // Name returns a unique identifier for a parked server's data.

@@ -26,12 +26,12 @@ func astray(c Course, f Facts) string {
 	}
 	i := slices.IndexFunc(f.Servers, func(s Server) bool { return s.Node == c.To && s.Follows(c.Master.Addr) && s.Priority != 0 })
 	if i < 0 {
-		return fmt.Sprintf("%s has no replica that could be promoted", c.To)
+		return fmt.Sprintf("%s has no promotable replica", c.To)
 	}
 	to := f.Servers[i]
 	for _, s := range f.Servers {
 		if s.Node != c.To && s.Role == fleet.RoleReplica && s.Priority != 0 && s.Priority <= to.Priority {
-			return fmt.Sprintf("the replica on %s has replica-priority %d, and that on %s %d, so that it is not preferred", c.To, to.Priority, s.Node, s.Priority)
+			return fmt.Sprintf("the replica on %s is not preferred: it has replica-priority %d, and the replica on %s has %d", c.To, to.Priority, s.Node, s.Priority)
 		}
 	}
 	if !Chooses(f.sentinel(c.Ask.Addr).Report, to.Addr) {

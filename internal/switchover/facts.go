@@ -98,7 +98,7 @@ type Facts struct {
 func (f Facts) server(addr fleet.Addr) Server {
 	i := slices.IndexFunc(f.Servers, func(s Server) bool { return s.Addr == addr })
 	if i < 0 {
-		return Server{Error: "it is no server of the group"}
+		return Server{Error: "not a server of the group"}
 	}
 	return f.Servers[i]
 }
@@ -106,7 +106,7 @@ func (f Facts) server(addr fleet.Addr) Server {
 func (f Facts) sentinel(addr fleet.Addr) Sentinel {
 	i := slices.IndexFunc(f.Sentinels, func(s Sentinel) bool { return s.Addr == addr })
 	if i < 0 {
-		return Sentinel{Error: "it is no sentinel of the group"}
+		return Sentinel{Error: "not a sentinel of the group"}
 	}
 	return f.Sentinels[i]
 }

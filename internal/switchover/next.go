@@ -58,7 +58,7 @@ func Next(c Course, f Facts) Step {
 		return asked(c, f)
 	}
 	if f.server(c.Master.Addr).Ending { // two requests would create two masters (hazard S18)
-		s := step(Back, "the server on %s was told to end, and its agent has another one take its place", c.Master.Node)
+		s := step(Back, "the server on %s is shutting down, and its agent is handling the failover", c.Master.Node)
 		s.Hold = true // its agent has paused writes too
 		return s
 	}
@@ -68,9 +68,9 @@ func Next(c Course, f Facts) Step {
 	missing := behind(c, f)
 	switch {
 	case missing == "":
-		return step(Ask, "every replica that can be promoted has the master's offset %d", c.Offset)
+		return step(Ask, "all promotable replicas have reached the master's offset %d", c.Offset)
 	case f.Since >= CatchUp(c.DownAfter):
-		return step(Back, "after %s %s: a write that the master acknowledged could be lost", f.Since.Round(time.Millisecond), missing)
+		return step(Back, "after %s, %s: an acknowledged write could be lost", f.Since.Round(time.Millisecond), missing)
 	}
 	return Step{Do: Wait, Why: missing}
 }
@@ -80,29 +80,29 @@ func unfit(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
 	case f.Stop:
-		return "it was told to stop"
+		return "the switchover was cancelled"
 	case m.Error == "" && (m.Role != fleet.RoleMaster || m.ReplID != c.ReplID):
-		return fmt.Sprintf("the server on %s is not the master any more that it was", c.Master.Node)
+		return fmt.Sprintf("the server on %s is no longer the master, or its replication ID changed", c.Master.Node)
 	case f.Late && f.Since >= CatchUp(c.DownAfter): // until then there is time to retry
-		return "whoever does this was held up right before it asked, and the master can have been replaced meanwhile"
+		return "this process stalled just before requesting the failover, and the master may have changed since"
 	case f.Left < Pause(c.DownAfter)/2:
-		return "the pause of the master's writes ran out, or is about to"
+		return "the write pause has expired or is about to expire"
 	case ask.Report.Tilt:
 		return fmt.Sprintf("the sentinel on %s is in TILT (hazard S16)", c.Ask.Node)
 	}
 	for _, s := range f.Servers {
 		if s.Addr != c.Master.Addr && s.Role == fleet.RoleMaster {
-			return fmt.Sprintf("the server on %s says that it is master too", s.Node)
+			return fmt.Sprintf("the server on %s also reports the master role", s.Node)
 		}
 	}
 	for _, s := range f.Sentinels {
 		if s.Error == "" && (s.Report.Master != c.Master.Addr || s.Report.MasterFlags != "master") {
-			return fmt.Sprintf("the sentinel on %s names %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
+			return fmt.Sprintf("the sentinel on %s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
 		}
 	}
 	for _, r := range ask.Report.Replicas {
 		if r.Promotable && f.server(r.Addr).Node == "" {
-			return fmt.Sprintf("the sentinel on %s could promote %s, which is no server of the group's (hazard S14)", c.Ask.Node, r.Addr)
+			return fmt.Sprintf("the sentinel on %s could promote %s, which is not a server of the group (hazard S14)", c.Ask.Node, r.Addr)
 		}
 	}
 	return ""
@@ -128,9 +128,9 @@ func behind(c Course, f Facts) string {
 	m, ask := f.server(c.Master.Addr), f.sentinel(c.Ask.Addr)
 	switch {
 	case m.Error != "":
-		return fmt.Sprintf("the master on %s does not answer (%s)", c.Master.Node, m.Error)
+		return fmt.Sprintf("the master on %s is not responding (%s)", c.Master.Node, m.Error)
 	case ask.Error != "":
-		return fmt.Sprintf("the sentinel on %s does not answer (%s)", c.Ask.Node, ask.Error)
+		return fmt.Sprintf("the sentinel on %s is not responding (%s)", c.Ask.Node, ask.Error)
 	}
 	var lacking []string
 	ready := false
@@ -142,7 +142,7 @@ func behind(c Course, f Facts) string {
 		switch {
 		case s.Error != "":
 			if seen || justDisconnected(ask, s.Addr) {
-				lacking = append(lacking, fmt.Sprintf("the replica on %s does not answer (%s)", s.Node, s.Error))
+				lacking = append(lacking, fmt.Sprintf("the replica on %s is not responding (%s)", s.Node, s.Error))
 			}
 		case s.Priority == 0:
 			if seen || justDisconnected(ask, s.Addr) {
@@ -155,7 +155,7 @@ func behind(c Course, f Facts) string {
 		}
 	}
 	if lacking == nil && !ready {
-		return fmt.Sprintf("the sentinel on %s sees no replica that it could promote", c.Ask.Node)
+		return fmt.Sprintf("the sentinel on %s sees no promotable replica", c.Ask.Node)
 	}
 	if lacking == nil {
 		return astray(c, f)
@@ -189,7 +189,7 @@ func asked(c Course, f Facts) Step {
 			return took(c, f, m)
 		}
 	}
-	return patiently(f, "the servers on %s and %s both say that they are master", masters[0].Node, masters[1].Node)
+	return patiently(f, "the servers on %s and %s both report the master role", masters[0].Node, masters[1].Node)
 }
 
 // patiently waits for the sentinels after a promotion, and defers to them after demoteIn.
@@ -210,11 +210,11 @@ func held(format string, args ...any) Step {
 // took returns the next step after m was promoted.
 func took(c Course, f Facts, m Server) Step {
 	if !inherits(c, f, m) {
-		return held("the server on %s was promoted without all that the master on %s acknowledged (offset %d of %.8s, wanted %d of %.8s)",
+		return held("the server on %s was promoted without all writes acknowledged by the master on %s (offset %d of %.8s, expected %d of %.8s)",
 			m.Node, c.Master.Node, m.SecondOffset-1, m.ReplID2, c.Offset, c.ReplID)
 	}
 	if !named(c, f, m.Addr) {
-		return patiently(f, "the server on %s was promoted, and %d of %d sentinels name it", m.Node, naming(c, f, m.Addr), len(f.Sentinels))
+		return patiently(f, "the server on %s was promoted, and %d of %d sentinels report it as master", m.Node, naming(c, f, m.Addr), len(f.Sentinels))
 	}
 	s := give(c, f, m)
 	s.Master = m.Member
@@ -228,13 +228,14 @@ func give(c Course, f Facts, m Server) Step {
 	case old.Follows(m.Addr):
 		return step(Done, "the server on %s is the master", m.Node)
 	case old.Gone:
-		return step(Gone, "the server on %s is the master; that on %s has ended (%s), so nothing that it held was acknowledged", m.Node, c.Master.Node, old.Error)
+		return step(Gone, "the server on %s is the master; the old master on %s has exited (%s), so none of its paused writes were acknowledged", m.Node, c.Master.Node, old.Error)
 	case f.SinceAsked < demoteIn:
 		return step(Demote, "the server on %s is the master", m.Node)
 	case f.Demoted:
-		return step(Gone, "the server on %s was made a replica of that on %s, and is silent since (%s)", c.Master.Node, m.Node, old.Error)
+		return step(Gone, "the server on %s was made a replica of %s and has not responded since (%s)", c.Master.Node, m.Node, old.Error)
 	default:
-		return step(Lapse, "the server on %s is the master, and that on %s could not be made its replica within %s: until Sentinel does that it may take writes, which are lost",
+		return step(Lapse, "the server on %s is the master, but the old master on %s could not be demoted within %s: any writes it "+
+			"accepts until Sentinel demotes it are lost",
 			m.Node, c.Master.Node, demoteIn)
 	}
 }
@@ -266,23 +267,24 @@ func unpromoted(c Course, f Facts) Step {
 	patient := f.SinceAsked < HoldAfterAsk
 	switch {
 	case f.Promoted:
-		return patiently(f, "a server was promoted, and does not answer as the master")
+		return patiently(f, "a server was promoted but is not responding as master")
 	case f.Refused != "":
 		return step(Back, "the sentinel on %s refused: %s", c.Ask.Node, f.Refused)
 	case ask.Error == "" && ask.UnderWay():
 		if patient {
-			return step(Wait, "the sentinel on %s carries its failover out", c.Ask.Node)
+			return step(Wait, "the sentinel on %s is running the failover", c.Ask.Node)
 		}
 	case ask.Error == "":
 		if f.SinceAsked < settle {
-			return step(Wait, "the sentinel on %s was asked", c.Ask.Node)
+			return step(Wait, "requested a failover from the sentinel on %s", c.Ask.Node)
 		}
 		if f.SinceAsked < gaveUpIn {
-			return step(Back, "the sentinel on %s gave its failover up", c.Ask.Node)
+			return step(Back, "the sentinel on %s aborted the failover", c.Ask.Node)
 		}
 	case patient && f.Silent < Pause(c.DownAfter):
-		return step(Wait, "the sentinel on %s was asked, and does not answer (%s)", c.Ask.Node, ask.Error)
+		return step(Wait, "the sentinel on %s is not responding after the failover request (%s)", c.Ask.Node, ask.Error)
 	}
-	return step(Leave, "no replica was promoted within %s; the sentinel on %s may still do it, and what the master on %s acknowledges before that can be lost (hazard S13)",
+	return step(Leave, "no replica was promoted within %s; the sentinel on %s may still promote one, and writes acknowledged by the "+
+		"master on %s until then can be lost (hazard S13)",
 		f.SinceAsked.Round(time.Millisecond), c.Ask.Node, c.Master.Node)
 }

@@ -62,26 +62,26 @@ func Spread(a Asked, v Vote, servers []Server, sentinels []Sentinel) Word {
 	lead := f.sentinel(a.Of.Addr)
 	switch {
 	case lead.Error != "":
-		return word(Wait, "the sentinel on %s does not answer (%s)", a.Of.Node, lead.Error)
+		return word(Wait, "the sentinel on %s is not responding (%s)", a.Of.Node, lead.Error)
 	case lead.Report.Master != a.Old:
-		return word(Over, "the sentinel on %s names %s, and tells it the others itself", a.Of.Node, lead.Report.Master)
+		return word(Over, "the sentinel on %s already reports master %s and will notify the others", a.Of.Node, lead.Report.Master)
 	case !lead.UnderWay():
 		return word(Wait, "the sentinel on %s shows no failover", a.Of.Node)
 	}
 	i := slices.IndexFunc(lead.Report.Replicas, func(r fleet.SeenInstance) bool { return has(r.Flags, "promoted") })
 	if i < 0 {
-		return word(Wait, "the sentinel on %s has chosen no replica yet", a.Of.Node)
+		return word(Wait, "the sentinel on %s has not chosen a replica yet", a.Of.Node)
 	}
 	m := f.server(lead.Report.Replicas[i].Addr)
 	switch {
 	case m.Node == "":
-		return word(Over, "the sentinel on %s promotes %s, which is no server of the group's (hazard S14)", a.Of.Node, lead.Report.Replicas[i].Addr)
+		return word(Over, "the sentinel on %s is promoting %s, which is not a server of the group (hazard S14)", a.Of.Node, lead.Report.Replicas[i].Addr)
 	case m.Error != "" || m.Role != fleet.RoleMaster:
 		w := word(Wait, "the replica on %s is not promoted yet", m.Node)
 		w.Soon = true
 		return w
 	case v.ID != lead.Report.MyID || v.Epoch <= newest(a.Old, sentinels):
-		return word(Wait, "the sentinel on %s has not said that it voted for itself in a new epoch", a.Of.Node)
+		return word(Wait, "the sentinel on %s has not reported a vote for itself in a new epoch", a.Of.Node)
 	}
 	w := following(a, lead, m, servers)
 	if w.Do == "" {
@@ -109,10 +109,10 @@ func following(a Asked, lead Sentinel, m Server, servers []Server) (w Word) {
 		case s.Addr == a.Old, s.Addr == m.Addr, s.Follows(m.Addr):
 		case s.Error != "":
 			if !countedOut(lead, s.Addr) {
-				return word(Wait, "the replica on %s does not answer (%s)", s.Node, s.Error)
+				return word(Wait, "the replica on %s is not responding (%s)", s.Node, s.Error)
 			}
 		case !s.Follows(a.Old):
-			return word(Over, "the server on %s is no replica of the old master", s.Node)
+			return word(Over, "the server on %s is not a replica of the old master", s.Node)
 		case s.ReplID != m.ReplID2 || s.Offset >= m.SecondOffset:
 			return word(Over, "the replica on %s would need a full sync with the server on %s", s.Node, m.Node)
 		default:
@@ -135,13 +135,13 @@ func unaware(a Asked, lead Sentinel, m Server, v Vote, sentinels []Sentinel) (w 
 		switch {
 		case s.Addr == a.Of.Addr, s.Error != "", s.Report.Master == m.Addr:
 		case s.Report.Master != a.Old || s.UnderWay():
-			return word(Over, "the sentinel on %s names %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
+			return word(Over, "the sentinel on %s reports master %s (%s)", s.Node, s.Report.Master, s.Report.MasterFlags)
 		case slices.ContainsFunc(s.Report.Peers, func(p fleet.SeenInstance) bool { return p.ID == v.ID && p.Addr == a.Of.Addr }):
 			w.Do, w.To = Tell, append(w.To, s.Member)
 		}
 	}
 	if w.Do == "" {
-		return word(Over, "every sentinel that could be told names the server on %s, but for the one on %s", m.Node, lead.Node)
+		return word(Over, "all sentinels that could be notified report the master on %s, except the sentinel on %s", m.Node, lead.Node)
 	}
 	return w
 }

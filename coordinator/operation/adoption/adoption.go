@@ -16,7 +16,7 @@ import (
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestAdopt, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Gate: notAsShown, Next: next,
-		Words: func(r fleet.Request) string { return "group " + group(r) + " is adopted" },
+		Words: func(r fleet.Request) string { return "adoption of group " + group(r) },
 	}
 }
 
@@ -46,10 +46,10 @@ func notAsShown(w fleet.World, r fleet.Request) string {
 func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
 	name := group(r)
 	if _, marked := w.Spec.Adopt[name]; !marked {
-		return operation.Finish(w, r, true, "the spec does not ask for it any more")
+		return operation.Finish(w, r, true, "the spec no longer marks the group for adoption")
 	}
 	if _, recorded := w.Groups[name]; recorded {
-		return operation.Finish(w, r, false, "done: each instance of "+name+" moves to redfleet's unit and folder at its next restart")
+		return operation.Finish(w, r, false, "done: each instance of "+name+" moves to redfleet's unit and directory at its next restart")
 	}
 	if operation.Begun(r) {
 		return operation.Wait(r, assess.Group(w, name).Reason)

@@ -28,7 +28,7 @@ const (
 func Unshare() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestUnshare, Phases: []fleet.RequestPhase{Joining, Sharing, Parting}, Next: unshare, Own: begin, KeepsSpec: true,
-		Words: func(r fleet.Request) string { return "group " + group(r) + " leaves the shared sentinels" },
+		Words: func(r fleet.Request) string { return "migration of group " + group(r) + " to dedicated sentinels" },
 	}
 }
 
@@ -63,11 +63,11 @@ func begin(w fleet.World, o operation.Options) (operation.Step, bool) {
 func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
 	rec := w.Groups[group(r)]
 	if rec.Adopted.Sharing() == nil {
-		return operation.Finish(w, r, true, "the group is no more, or shares no sentinels")
+		return operation.Finish(w, r, true, "the group no longer exists or has no shared sentinels")
 	}
 	v, waits := voteOf(w, rec)
 	if r.Phase == Sharing && r.Agreed == "" && waits == "" {
-		return operation.Wait(r, fmt.Sprintf("give its clients the sentinels on port %d, then: redfleet adopt %s --leave-shared", v.goal.Sentinels[0].Addr.Port, rec.Name))
+		return operation.Wait(r, fmt.Sprintf("point clients at the sentinels on port %d, then run redfleet adopt %s --leave-shared", v.goal.Sentinels[0].Addr.Port, rec.Name))
 	}
 	if waits == "" {
 		waits = v.unsettled()
@@ -81,7 +81,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 		nodes := v.inTurn(shared.Joined)
 		node := nodes[len(nodes)-1]
 		shared.Joined = append(slices.Clone(shared.Joined), node)
-		return change(w, r, rec, &shared, "its own sentinel on "+node+" joins the shared ones")
+		return change(w, r, rec, &shared, "adding a dedicated sentinel on "+node+" alongside the shared ones")
 	case r.Phase == Joining:
 		return operation.Advance(w, r, Sharing, "")
 	case r.Phase != Parting:
@@ -89,7 +89,7 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	case len(shared.Watching()) > 0:
 		node := v.inTurn(shared.Left)[0]
 		shared.Left = append(slices.Clone(shared.Left), node)
-		return change(w, r, rec, &shared, "the shared sentinel on "+node+" is to watch it no more")
+		return change(w, r, rec, &shared, "detaching the shared sentinel on "+node)
 	}
 	return end(w, r, rec, v)
 }
@@ -97,19 +97,19 @@ func unshare(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 // end completes the operation. If a shared sentinel is unreachable, the list is kept so that its
 // agent can clean up later.
 func end(w fleet.World, r fleet.Request, rec fleet.Group, v vote) (operation.Step, bool) {
-	outcome := "its own sentinels alone watch " + rec.Name
+	outcome := "only dedicated sentinels now monitor " + rec.Name
 	for _, m := range rec.Adopted.Shared.Sentinels {
 		if v.sharedView(m.Node) == nil {
-			return operation.Finish(w, r, false, outcome+"; the shared one on "+m.Node+" does not answer, and is told when it is back")
+			return operation.Finish(w, r, false, outcome+"; the shared sentinel on "+m.Node+" is not responding and will be detached when it returns")
 		}
 	}
 	s, _ := operation.Finish(w, r, false, outcome)
-	return change(w, s.Requests[0], rec, nil, "its own sentinels alone watch it")
+	return change(w, s.Requests[0], rec, nil, "now monitored only by dedicated sentinels")
 }
 
 func change(w fleet.World, r fleet.Request, rec fleet.Group, shared *fleet.Shared, what string) (operation.Step, bool) {
 	marks := *rec.Adopted
 	marks.Shared, rec.Adopted, r.Waits = shared, &marks, ""
-	told := operation.Event(w, rec.Name, r, "group "+rec.Name+": "+what, "it leaves the sentinels that it shared with other masters")
+	told := operation.Event(w, rec.Name, r, "group "+rec.Name+": "+what, "the group is migrating from sentinels shared with other masters")
 	return operation.Step{Requests: []fleet.Request{r}, Groups: []fleet.Group{rec}, Events: []fleet.Event{told}}, true
 }

@@ -27,14 +27,14 @@ func (v voter) String() string {
 	if v.shared {
 		return "the shared sentinel on " + v.Node
 	}
-	return "its own sentinel on " + v.Node
+	return "the dedicated sentinel on " + v.Node
 }
 
 // voteOf returns the group's vote, or a reason to wait.
 func voteOf(w fleet.World, rec fleet.Group) (vote, string) {
 	goal := plan.Standing(w, rec)
 	if goal == nil {
-		return vote{}, "waits for the group's goals"
+		return vote{}, "waiting for the group's goals"
 	}
 	v := vote{w: w, goal: *goal}
 	v.goal.Shared = rec.Adopted.Shared
@@ -80,21 +80,21 @@ func (v vote) unsettled() string {
 	present := slices.DeleteFunc(slices.Clone(v.voters), v.out)
 	for _, one := range present {
 		if one.view == nil {
-			return "waits for " + one.String() + because(v.report(one.Node).Reason, !one.shared)
+			return "waiting for " + one.String() + because(v.report(one.Node).Reason, !one.shared)
 		}
 	}
 	alive := slices.DeleteFunc(slices.Clone(v.goal.Sentinels), func(m fleet.Member) bool { return !v.w.Reports[m.Node].Alive })
 	if len(present) == 0 || len(alive) < fleet.Majority(len(v.goal.Sentinels)) {
-		return "waits until most of the sentinels' machines are heard"
+		return "waiting for a majority of the sentinel nodes to report"
 	}
 	for _, node := range v.goal.Shared.Left {
 		if view := v.sharedView(node); view != nil && view.Master != (fleet.Addr{}) {
-			return "waits until the shared sentinel on " + node + " watches the group no more"
+			return "waiting for the shared sentinel on " + node + " to stop monitoring the group"
 		}
 	}
 	for _, one := range present {
 		if waits := v.unsure(one, present); waits != "" {
-			return "waits until " + one.String() + " " + waits
+			return "waiting for " + one.String() + " " + waits
 		}
 	}
 	return ""
@@ -112,22 +112,22 @@ func (v vote) unsure(one voter, present []voter) string {
 	view := one.view
 	switch {
 	case view.Tilt:
-		return "is out of TILT"
+		return "to leave TILT mode"
 	case view.MasterFlags != "master":
-		return "sees the master well"
+		return "to see a healthy master"
 	case view.Master != present[0].view.Master:
-		return "names the same master as " + present[0].String()
+		return "to report the same master as " + present[0].String()
 	case !one.shared && len(v.goal.Servers) > 1 && !health.SeesPromotable(view):
-		return "could promote a replica"
+		return "to see a promotable replica"
 	}
 	for _, other := range present {
 		if other.ID != one.ID && !reaches(view, other.Member) {
-			return fmt.Sprintf("reaches %s, at %s", other, other.Addr)
+			return fmt.Sprintf("to reach %s at %s", other, other.Addr)
 		}
 	}
 	for _, p := range view.Peers {
 		if !slices.ContainsFunc(v.voters, func(other voter) bool { return other.ID == p.ID }) {
-			return "has forgotten the sentinel at " + p.Addr.String()
+			return "to forget the sentinel at " + p.Addr.String()
 		}
 	}
 	return ""

@@ -43,9 +43,9 @@ func New(w fleet.World, r fleet.Request, group string) (fleet.Request, error) {
 		switch {
 		case !slices.Contains(other.Groups, group):
 		case other.Kind == fleet.RequestRemove:
-			return r, fmt.Errorf("operation %s removes group %s", other.ID, group)
+			return r, fmt.Errorf("operation %s is removing group %s", other.ID, group)
 		case moves && other.Paused == "" && !other.Halted:
-			return r, fmt.Errorf("operation %s moves slots of %s; wait for it to end, or pause it: redfleet operations pause %s", other.ID, group, other.ID)
+			return r, fmt.Errorf("operation %s is moving slots of %s; wait for it to finish, or pause it: redfleet operations pause %s", other.ID, group, other.ID)
 		}
 	}
 	return r, nil
@@ -58,7 +58,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	if o.Known(Token(r)) < expiry {
 		return operation.Step{}, false
 	}
-	why := fmt.Sprintf("the command has not been heard from for %s; %s may hold only a part of the data: run the %s again", expiry, r.Into, r.Kind)
+	why := fmt.Sprintf("the command has not reported for %s; %s may contain incomplete data: run the %s again", expiry, r.Into, r.Kind)
 	s, due := operation.Finish(w, r, true, why)
 	s.Events = []fleet.Event{operation.Event(w, r.Into, r, "the "+string(r.Kind)+" was interrupted", why)}
 	return s, due

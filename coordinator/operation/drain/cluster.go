@@ -29,7 +29,7 @@ func (g group) shardLost() string {
 			replicas--
 		}
 		if replicas < 0 {
-			return fmt.Sprintf("shard %d has no replica in step that could take the place of its master on %s%s", s.Number, s.Master.Node, g.alsoDrained())
+			return fmt.Sprintf("shard %d has no in-sync replica to replace its master on %s%s", s.Number, s.Master.Node, g.alsoDrained())
 		}
 		if why := tooFew(g.servers[0].Goal.Config, replicas); why != "" {
 			return fmt.Sprintf("shard %d: %s%s", s.Number, why, g.alsoDrained())
@@ -56,7 +56,7 @@ func (g group) shardAway() string {
 	for _, s := range g.shards() {
 		for _, i := range s.Servers {
 			if i.Node == g.node && i != s.Master && !cluster.InStep(s, i) {
-				return fmt.Sprintf("the server of shard %d on %s is not in step yet", s.Number, g.node)
+				return fmt.Sprintf("the server of shard %d on %s is not in sync yet", s.Number, g.node)
 			}
 		}
 	}

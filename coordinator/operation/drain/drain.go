@@ -28,8 +28,8 @@ const (
 func Kinds() operation.Kinds {
 	begun := []fleet.RequestPhase{fleet.RequestBegun}
 	return operation.Kinds{
-		{Name: fleet.RequestDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is made fit to go down" }},
-		{Name: fleet.RequestUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Request) string { return r.Node + " is taken back into service" }},
+		{Name: fleet.RequestDrain, Phases: begun, Next: drain, KeepsSpec: true, Words: func(r fleet.Request) string { return "drain of " + r.Node }},
+		{Name: fleet.RequestUndrain, Phases: begun, Next: undrain, KeepsSpec: true, Words: func(r fleet.Request) string { return "undrain of " + r.Node }},
 	}
 }
 
@@ -50,7 +50,7 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	}
 	moves := failover.AskedBy(w, r)
 	if i := slices.IndexFunc(moves, failover.Lossy); i >= 0 {
-		return fail(w, r, Result{Lossy: true}, fmt.Sprintf("a failover of %s may have lost writes (%s); %s", moves[i].Groups[0], moves[i].Outcome, stays(r)))
+		return fail(w, r, Result{Lossy: true}, fmt.Sprintf("a switchover of %s may have lost writes (%s); %s", moves[i].Groups[0], moves[i].Outcome, stays(r)))
 	}
 	var waits []string
 	var due *group
@@ -67,7 +67,7 @@ func drain(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	case len(waits) == 0:
 		return operation.Finish(w, r, false, outcome(r, groups, moves))
 	case overdue(w, r):
-		return fail(w, r, Result{Late: true}, fmt.Sprintf("after %s %s must not go down yet: %s; %s", r.Within, r.Node, told(waits), stays(r)))
+		return fail(w, r, Result{Late: true}, fmt.Sprintf("after %s, %s is still not safe to shut down: %s; %s", r.Within, r.Node, told(waits), stays(r)))
 	case due != nil && len(slices.DeleteFunc(moves, done)) < movesAtOnce:
 		ask := failover.For(w, r, o.ID(), due.name, r.Node, failover.Soft()...)
 		ask.Within = failover.Briefly
@@ -81,12 +81,12 @@ func begin(w fleet.World, r fleet.Request, groups []group, opposite fleet.Reques
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	for _, other := range operation.Open(w) {
 		if other.Kind == opposite && other.Node == r.Node && operation.Begun(other) {
-			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" came after it: "+what)
+			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" superseded it: "+what)
 			s.Requests = append(s.Requests, ended.Requests...)
 		}
 	}
 	if w.Drained(r.Node) == (opposite == fleet.RequestDrain) {
-		s.Events = []fleet.Event{operation.Event(w, strings.Join(names(groups), ", "), r, what, r.By+" asked for it: operation "+r.ID)}
+		s.Events = []fleet.Event{operation.Event(w, strings.Join(names(groups), ", "), r, what, r.By+" requested operation "+r.ID)}
 	}
 	return s, due
 }
@@ -98,7 +98,9 @@ func fail(w fleet.World, r fleet.Request, result Result, why string) (operation.
 	return operation.Finish(w, r, true, why)
 }
 
-func stays(r fleet.Request) string { return "it stays drained until redfleet undrain " + r.Node }
+func stays(r fleet.Request) string {
+	return "the node stays drained until you run redfleet undrain " + r.Node
+}
 
 func done(r fleet.Request) bool { return r.Phase == fleet.RequestDone }
 
@@ -107,7 +109,7 @@ func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
 	var moved, alone []string
 	for _, g := range groups {
 		if last := lastMove(moves, g.name); last != nil && g.isCluster() {
-			moved = append(moved, "those of "+g.name)
+			moved = append(moved, "shards of "+g.name)
 		} else if last != nil {
 			moved = append(moved, g.name+" to "+g.a.Master.Node)
 		}
@@ -115,15 +117,15 @@ func outcome(r fleet.Request, groups []group, moves []fleet.Request) string {
 			alone = append(alone, g.name)
 		}
 	}
-	text := r.Node + " may go down"
+	text := r.Node + " is safe to shut down"
 	if len(moved) > 0 {
 		text += "; masters moved: " + some(moved, ", ")
 	}
 	if len(alone) > 0 {
-		text += "; no replica could take over meanwhile in " + some(alone, ", ")
+		text += "; groups that cannot fail over until it returns: " + some(alone, ", ")
 	}
 	if len(r.Skip) > 0 {
-		text += "; not looked after: " + some(r.Skip, ", ")
+		text += "; skipped: " + some(r.Skip, ", ")
 	}
 	return text
 }

@@ -64,18 +64,18 @@ func (g group) here(list []failover.Instance) *failover.Instance {
 func (g group) pending(moves []fleet.Request) (why string, move bool) {
 	last := lastMove(moves, g.name)
 	if last != nil && !done(*last) {
-		return "its master moves", false
+		return "switchover in progress", false
 	}
 	if why := g.objection(); why != "" {
 		return why, false
 	}
 	if other := g.atWork(); other != "" {
-		return "waits for operation " + other, false
+		return "waiting for operation " + other, false
 	}
 	if !g.leads() {
 		return g.unsettled(), false
 	}
-	why = "its master is on " + g.node + " still"
+	why = "the master is still on " + g.node
 	if last != nil && last.Refused {
 		why += " (" + last.Outcome + ")"
 	}
@@ -132,15 +132,15 @@ func (g group) unsettled() string {
 	}
 	server := g.here(g.servers)
 	if server != nil && server.Redis != nil && server.Redis.ReplicaPriority != 0 {
-		return "the server on " + g.node + " could still be promoted"
+		return "waiting for the replica on " + g.node + " to become ineligible for promotion"
 	}
 	for _, s := range g.sentinels {
 		switch {
 		case s.Sentinel == nil:
 		case s.Sentinel.Master != g.a.Master.Addr || s.Sentinel.MasterFlags != "master":
-			return fmt.Sprintf("the sentinel on %s names %s (%s)", s.Node, s.Sentinel.Master, s.Sentinel.MasterFlags)
+			return fmt.Sprintf("the sentinel on %s reports master %s (%s)", s.Node, s.Sentinel.Master, s.Sentinel.MasterFlags)
 		case server != nil && promotes(s, *server):
-			return "waits until the sentinels know that " + g.node + " is not to be promoted, which takes up to 10 s"
+			return "waiting up to 10 s for the sentinels to see that " + g.node + " is ineligible for promotion"
 		}
 	}
 	return ""

@@ -30,15 +30,15 @@ func Refusals(w fleet.World, node string, skip []string) (lines []string) {
 func (g group) objection() string {
 	switch {
 	case g.w.Spec == nil || !g.w.Parts().Named(g.name):
-		return "it is not in the spec any more; wait until it is removed (redfleet operations), or leave it out with --skip"
+		return "the group is no longer in the spec; wait for its removal (redfleet operations), or exclude it with --skip"
 	case g.isCluster():
 		return g.shardLost()
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
-		return "it does not serve yet"
+		return "the group is not serving yet"
 	case g.w.Site(g.name).Dormant():
-		return "it is not the active site, and has no master to move; its other servers go on without this node"
+		return "this site is not active, so there is no master to move; the other servers keep running without this node"
 	case g.a.Master == nil:
-		return "no server is known to be its master"
+		return "the group has no known master"
 	}
 	if why := cmp.Or(g.quorumLost(), g.copiesLost()); why != "" {
 		return why + g.alsoDrained()
@@ -54,7 +54,7 @@ func (g group) objection() string {
 
 func (g group) noReturn() string {
 	if why := g.w.NoReturn(g.name, g.node); why != "" {
-		return why + "; let the upgrade go on first, or take it back"
+		return why + "; continue or roll back the upgrade first"
 	}
 	return ""
 }
@@ -67,7 +67,7 @@ func (g group) alsoDrained() string {
 	if len(others) == 0 {
 		return ""
 	}
-	return " (drained already: " + strings.Join(others, ", ") + ")"
+	return " (already drained: " + strings.Join(others, ", ") + ")"
 }
 
 func (g group) quorumLost() string {
@@ -97,11 +97,11 @@ func (g group) copiesLost() string {
 		case replicas == 0:
 			return "no copy of its data would be left"
 		case g.a.Quorum == nil:
-			return "it has no sentinels, so no replica can take the place of its master on " + g.a.Master.Node
+			return "the group has no sentinels, so no replica can replace the master on " + g.a.Master.Node
 		case g.heirs() == 0:
-			return "no replica that stays can be promoted yet"
+			return "no remaining replica can be promoted yet"
 		case server.Goal.Monitor.DownAfter.Std() < switchover.ShortestDownAfter:
-			return fmt.Sprintf("its master cannot be moved without loss while down_after is below %s", switchover.ShortestDownAfter)
+			return fmt.Sprintf("a switchover could lose writes while down_after is below %s", switchover.ShortestDownAfter)
 		}
 		replicas--
 	}
@@ -110,7 +110,7 @@ func (g group) copiesLost() string {
 
 func tooFew(config fleet.Directives, replicas int) string {
 	if need, _ := strconv.Atoi(cmp.Or(config.Value("min-replicas-to-write"), config.Value("min-slaves-to-write"))); replicas < need {
-		return fmt.Sprintf("its master would refuse writes: %d replicas would be left, and its durability or min-replicas-to-write wants %d", replicas, need)
+		return fmt.Sprintf("the master would refuse writes: %d replicas would be left, but durability or min-replicas-to-write requires %d", replicas, need)
 	}
 	return ""
 }

@@ -19,7 +19,7 @@ func (g group) sharedLost(own int) string {
 	}
 	all := len(g.a.Sentinels) + len(watching)
 	if need := fleet.Majority(all); left < need {
-		return fmt.Sprintf("%d of its %d own and shared sentinels would be left, and a failover needs %d", left, all, need)
+		return fmt.Sprintf("%d of %d dedicated and shared sentinels would be left, and a failover needs %d", left, all, need)
 	}
 	return ""
 }

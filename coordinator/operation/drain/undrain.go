@@ -13,7 +13,7 @@ import (
 func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
 	groups := groupsOn(w, r.Node, r.Skip)
 	if r.Phase == fleet.RequestMade {
-		return begin(w, r, groups, fleet.RequestDrain, r.Node+" is not drained any more")
+		return begin(w, r, groups, fleet.RequestDrain, r.Node+" is no longer drained")
 	}
 	var waits []string
 	for _, g := range groups {
@@ -23,9 +23,9 @@ func undrain(w fleet.World, r fleet.Request, _ operation.Options) (operation.Ste
 	}
 	switch {
 	case len(waits) == 0:
-		return operation.Finish(w, r, false, r.Node+" is not drained, and its groups can count on it")
+		return operation.Finish(w, r, false, r.Node+" is back in service")
 	case overdue(w, r):
-		return fail(w, r, Result{Late: true}, fmt.Sprintf("%s is not drained any more, and after %s not back yet: %s", r.Node, r.Within, told(waits)))
+		return fail(w, r, Result{Late: true}, fmt.Sprintf("%s is no longer drained, but has not rejoined its groups after %s: %s", r.Node, r.Within, told(waits)))
 	}
 	return operation.Wait(r, told(waits))
 }
@@ -38,24 +38,24 @@ func (g group) away() string {
 	server := g.here(g.servers)
 	switch {
 	case slices.ContainsFunc(g.a.Sentinels, func(s fleet.SentinelStatus) bool { return s.Node == g.node && !s.OK }):
-		return "the sentinel on " + g.node + " does not run, or is not reached"
+		return "the sentinel on " + g.node + " is down or unreachable"
 	case server == nil:
 		return ""
 	case g.w.Site(g.name).Dormant():
 		if g.a.Site != nil && g.a.Site.Link == "up" && slices.ContainsFunc(g.a.Replicas, func(r fleet.ReplicaStatus) bool { return r.Node == g.node && r.Link != "up" }) {
-			return "the server on " + g.node + " is not in step yet"
+			return "the server on " + g.node + " is not in sync yet"
 		}
 		return ""
 	case g.a.Master == nil:
-		return "no server is known to be its master"
+		return "the group has no known master"
 	case g.a.Master.Node == g.node:
 		return ""
 	case !server.Promotable(g.a):
-		return "the server on " + g.node + " is not in step yet"
+		return "the server on " + g.node + " is not in sync yet"
 	}
 	for _, s := range g.sentinels {
 		if s.Sentinel != nil && !promotes(s, *server) {
-			return "waits until the sentinels know that " + g.node + " can be promoted, which takes up to 10 s"
+			return "waiting up to 10 s for the sentinels to see that " + g.node + " is eligible for promotion"
 		}
 	}
 	return ""

@@ -48,4 +48,6 @@ func ResultOf(move fleet.Request) (result Result) {
 func Lossy(move fleet.Request) bool { return ResultOf(move).Lossy }
 
 // Loss returns the message for an operation stopped by a lossy switchover.
-func Loss(move fleet.Request) string { return "a failover may have lost writes (" + move.Outcome + ")" }
+func Loss(move fleet.Request) string {
+	return "a switchover may have lost writes (" + move.Outcome + ")"
+}

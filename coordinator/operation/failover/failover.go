@@ -26,9 +26,9 @@ func Kind() operation.Kind {
 
 func words(r fleet.Request) string {
 	if r.To != "" {
-		return "the master of " + group(r) + " moves to " + r.To
+		return "switchover of " + group(r) + " to " + r.To
 	}
-	return "the master of " + group(r) + " moves away from " + r.Node
+	return "switchover of " + group(r) + " from " + r.Node
 }
 
 func group(r fleet.Request) string {
@@ -64,7 +64,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		r.Result = moved.Result
 		return operation.Finish(w, r, moved.Failed, moved.Says)
 	case r.Phase == fleet.RequestMade && w.Missed(r):
-		return operation.Finish(w, r, true, "the window closed before its turn; nothing was changed")
+		return operation.Finish(w, r, true, "the window closed before the switchover could start; nothing was changed")
 	case r.To != "" && r.Phase != fleet.RequestBegun:
 		return steer(w, r, busy, o.Late)
 	case busy:
@@ -75,7 +75,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	return takenOver(w, r, o.Late || w.Missed(r))
 }
 
-const waitsForOther = "waits until the master of another group has moved"
+const waitsForOther = "waiting for the switchover of another group"
 
 func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
@@ -89,15 +89,15 @@ func takenOver(w fleet.World, r fleet.Request, late bool) (operation.Step, bool)
 	a := assess.Group(w, group(r))
 	switch {
 	case a.Master == nil && !late:
-		return operation.Wait(r, "the coordinator that began it is gone; waits until a server is known to be the master")
+		return operation.Wait(r, "the coordinator leader changed during the switchover; waiting for the group to have a master")
 	case a.Master == nil:
-		return operation.Finish(w, r, true, "the coordinator that began it is gone, and no server is known to be the master: "+a.Reason)
+		return operation.Finish(w, r, true, "the coordinator leader changed during the switchover, and the group has no known master: "+a.Reason)
 	case a.Master.Node == r.Node && late:
-		return operation.Finish(w, r, true, "the coordinator that began it is gone, and the master was not moved")
+		return operation.Finish(w, r, true, "the coordinator leader changed during the switchover, and the master was not moved")
 	case a.Master.Node == r.Node:
 		return operation.Step{Move: &operation.Move{For: r, Group: group(r), From: r.Node}}, true
 	}
-	said := "the coordinator that began it is gone: for how long writes were held is not known"
+	said := "the coordinator leader changed during the switchover, so the length of the write pause is unknown"
 	return found(w, r, a, said)
 }
 
@@ -113,7 +113,7 @@ func found(w fleet.World, r fleet.Request, a fleet.Assessment, said string) (ope
 	}
 	result := Result{Switched: d}
 	if r.To != "" && r.To != a.Master.Node {
-		result.Error = fmt.Sprintf("the master is on %s, and not on %s; %s", a.Master.Node, r.To, said)
+		result.Error = fmt.Sprintf("the master is on %s, not %s; %s", a.Master.Node, r.To, said)
 	}
 	r.Result, _ = json.Marshal(result) // cannot fail
 	return operation.Finish(w, r, result.Error != "", cmp.Or(result.Error, fmt.Sprintf("the master is on %s; %s", a.Master.Node, said)))

@@ -38,9 +38,9 @@ func instanceOf(w fleet.World, node string, g fleet.InstanceGoal) Instance {
 	case rep == nil:
 		return in
 	case !rec.Report.TellsSettings():
-		in.Fixed = "the agent on " + node + " is of the first release, which changes no replica-priority; upgrade it"
+		in.Fixed = "the agent on " + node + " runs version 0.1.0, which cannot change replica-priority; upgrade it"
 	case rep.Under != "":
-		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + ", where redfleet changes nothing; restart that by hand once"
+		in.Fixed = "the server on " + node + " was adopted and still runs under " + rep.Under + ", where redfleet cannot reconfigure it; restart that unit manually once"
 	}
 	if rec.Alive && w.Silence(node) == "" && rep.State == fleet.Running {
 		in.Redis, in.Sentinel = rep.Redis, rep.Sentinel

@@ -31,11 +31,11 @@ func steer(w fleet.World, r fleet.Request, busy, late bool) (operation.Step, boo
 	}
 	switch node := unconvinced(w, group(r), r.To); {
 	case node != "" && w.Now.Sub(r.Since) >= steerIn:
-		return refuse(w, r, fmt.Sprintf("after %s the sentinel on %s does not prefer %s", steerIn, node, r.To))
+		return refuse(w, r, fmt.Sprintf("after %s, the sentinel on %s still does not prefer %s", steerIn, node, r.To))
 	case node != "":
-		return operation.Wait(r, "waits until the sentinels prefer "+r.To+", which takes up to 10 s; writes go on")
+		return operation.Wait(r, "waiting up to 10 s for the sentinels to prefer "+r.To+"; writes continue")
 	case busy && late:
-		return refuse(w, r, "its turn did not come")
+		return refuse(w, r, "timed out waiting for another switchover")
 	case busy:
 		return operation.Wait(r, waitsForOther)
 	}
@@ -65,17 +65,17 @@ func CannotLead(w fleet.World, group, to string) string {
 	case i < 0:
 		return fmt.Sprintf("group %s has no server on %s", group, to)
 	case a.Master == nil:
-		return "no server is known to be the master (" + a.Reason + ")"
+		return "the group has no known master (" + a.Reason + ")"
 	case a.Master.Node == to:
 		return ""
 	case a.Quorum == nil:
-		return fmt.Sprintf("group %s has no sentinels, so nobody can promote a replica", group)
+		return fmt.Sprintf("group %s has no sentinels to promote a replica", group)
 	case w.Drained(to):
-		return fmt.Sprintf("%s is drained; redfleet undrain %[1]s takes that back", to)
+		return fmt.Sprintf("%s is drained; run redfleet undrain %[1]s first", to)
 	case servers[i].Redis == nil:
-		return fmt.Sprintf("the server on %s does not run, or its agent is not heard; see: redfleet status %s", to, group)
+		return fmt.Sprintf("the server on %s is not running, or its agent is not reporting; see: redfleet status %s", to, group)
 	case !servers[i].Promotable(a):
-		return fmt.Sprintf("the server on %s is not in step with its master, or still has replica-priority 0; see: redfleet status %s", to, group)
+		return fmt.Sprintf("the server on %s is not in sync with its master, or still has replica-priority 0; see: redfleet status %s", to, group)
 	}
 	return rival(servers, servers[i], a)
 }
@@ -92,7 +92,8 @@ func rival(servers []Instance, to Instance, a fleet.Assessment) string {
 		case to.Fixed != "":
 			return to.Fixed
 		default:
-			return fmt.Sprintf("the replica on %s has replica-priority %d, so that no other can be preferred to it; where that was set by hand: CONFIG SET replica-priority 100",
+			return fmt.Sprintf("the replica on %s has replica-priority %d, so no other replica can be preferred; if it was set "+
+				"manually, run CONFIG SET replica-priority 100",
 				s.Node, s.Redis.ReplicaPriority)
 		}
 	}

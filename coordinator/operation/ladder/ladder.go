@@ -25,7 +25,7 @@ const retryFor = time.Minute
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestTLS, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Inherits: true, Undo: fleet.GroupSpec.WithTLSOf, Limit: retryFor,
-		Words: func(r fleet.Request) string { return "the TLS of " + strings.Join(r.Groups, ", ") + " changes" },
+		Words: func(r fleet.Request) string { return "TLS change of " + strings.Join(r.Groups, ", ") },
 	}
 }
 
@@ -51,7 +51,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		case jobs.due(w, rec, to):
 			return jobs.run(w, r, name, o)
 		case why != "":
-			waits = append(waits, fmt.Sprintf("%s is at the stage %s: %s", name, stage(rec.TLS), why))
+			waits = append(waits, fmt.Sprintf("%s is at stage %s: %s", name, stage(rec.TLS), why))
 			if o.Late && o.Known(Token(rec)) >= retryFor {
 				failures = append(failures, failing(w, rec)...)
 			}
@@ -60,7 +60,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		default:
 			rec.TLS = stepped(rec.TLS, to, g)
 			s.Groups = append(s.Groups, rec)
-			s.Events = append(s.Events, operation.Event(w, name, r, fmt.Sprintf("the TLS of group %s goes to the stage %s", name, to), "an operator asked for it: operation "+r.ID))
+			s.Events = append(s.Events, operation.Event(w, name, r, fmt.Sprintf("group %s is moving to TLS stage %s", name, to), "requested by an operator: operation "+r.ID))
 		}
 	}
 	switch {
@@ -73,7 +73,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case len(waits) > 0:
 		return operation.Wait(r, waits[0])
 	case len(done) == 0:
-		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(r.Groups, ", "))
+		return operation.Finish(w, r, true, "no longer serving: "+strings.Join(r.Groups, ", "))
 	}
 	s, _ = operation.Finish(w, r, false, "done: "+strings.Join(done, ", "))
 	s.Requests = append(s.Requests, superseded(w, r)...)
@@ -121,7 +121,7 @@ func held(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o ope
 		return why
 	}
 	if o.Known(Token(rec)) < Dwell && rec.TLS.Step > 0 {
-		return "the proxies get their routes"
+		return "waiting for the proxies to receive their routes"
 	}
 	if !rec.TLS.Certified() {
 		return cmp.Or(uncertified(all, rec), busy(w, r, rec.Name))
@@ -133,7 +133,7 @@ func held(w fleet.World, r fleet.Request, rec fleet.Group, to fleet.Stage, o ope
 		return why
 	}
 	if a := assess.Group(w, rec.Name); a.State != fleet.GroupServing {
-		return "its ports switch when it is whole: " + a.Reason
+		return "waiting for the group to become healthy before switching ports: " + a.Reason
 	}
 	return busy(w, r, rec.Name)
 }
@@ -169,9 +169,9 @@ func behind(all []instance, rec fleet.Group, to fleet.Stage) string {
 		switch has := i.report.TLS; {
 		case has.Step == rec.TLS.Step, to != stage(rec.TLS) && stage(has.Way) == to:
 		case i.away:
-			return "waits for " + i.name + ", whose agent is not heard of; redfleet node remove takes out a machine that is gone"
+			return "waiting for " + i.name + ", whose agent is not reporting; if the node is permanently lost, run redfleet node remove"
 		default:
-			return strings.TrimSuffix("waits for "+i.name+": "+cmp.Or(has.Waits, i.report.Reason), ": ")
+			return strings.TrimSuffix("waiting for "+i.name+": "+cmp.Or(has.Waits, i.report.Reason), ": ")
 		}
 	}
 	return ""
@@ -187,11 +187,11 @@ func turnsBack(all []instance, rec fleet.Group) bool {
 // to start, possibly during a Consul outage.
 func uncertified(all []instance, rec fleet.Group) string {
 	if rec.Certified == nil {
-		return "waits for the group's issuer; see redfleet events"
+		return "waiting for the group's issuer; see redfleet events"
 	}
 	for _, i := range all {
 		if i.report.SecretVersion < rec.Certified.Changed {
-			return "waits until " + i.name + " has the group's issuer"
+			return "waiting for " + i.name + " to receive the group's issuer"
 		}
 	}
 	return ""
@@ -207,7 +207,7 @@ func clearClients(all []instance) string {
 	if len(found) == 0 {
 		return ""
 	}
-	return "clients are connected in clear, and would be locked out: to " + strings.Join(found[:min(len(found), 3)], "; to ") +
+	return "plaintext clients would be locked out: connected to " + strings.Join(found[:min(len(found), 3)], "; to ") +
 		". Move them to TLS or to a proxy, or apply the spec with --end-clear-clients"
 }
 
@@ -216,7 +216,7 @@ func clearClients(all []instance) string {
 func busy(w fleet.World, r fleet.Request, group string) string {
 	for _, other := range operation.Open(w) {
 		if other.Kind != r.Kind && operation.Begun(other) && !other.Halted && other.Paused == "" && !other.Rotates() && slices.Contains(other.Groups, group) {
-			return "waits for operation " + other.ID
+			return "waiting for operation " + other.ID
 		}
 	}
 	return ""

@@ -37,7 +37,7 @@ func (p reconnects) due(w fleet.World, rec fleet.Group, to fleet.Stage) bool {
 func (p reconnects) run(w fleet.World, r fleet.Request, group string, o operation.Options) (operation.Step, bool) {
 	one := r
 	one.Groups = []string{group}
-	waits := "waits for the links of " + group + " to reconnect"
+	waits := "waiting for the links of " + group + " to reconnect"
 	done, busy := o.Job(one)
 	switch {
 	case busy:

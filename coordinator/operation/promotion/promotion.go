@@ -25,8 +25,8 @@ func Kind() operation.Kind {
 		Name: fleet.RequestSite, Next: next, Own: resumeLost, Inherits: true, KeepsSpec: true,
 		Phases: []fleet.RequestPhase{phase(fleet.SiteClaiming), phase(fleet.SiteChoosing), phase(fleet.SiteStarting), phase(fleet.SiteDemoting)},
 		Words: func(r fleet.Request) string {
-			what := map[fleet.SiteState]string{fleet.SiteClaiming: " becomes the active site", fleet.SiteDemoting: " becomes the standby"}[r.Site.To.State]
-			return strings.Join(r.Groups, ", ") + cmp.Or(what, " changes its part between two sites")
+			what := map[fleet.SiteState]string{fleet.SiteClaiming: "site promotion of ", fleet.SiteDemoting: "site demotion of "}[r.Site.To.State]
+			return cmp.Or(what, "site switch of ") + strings.Join(r.Groups, ", ")
 		},
 	}
 }
@@ -67,17 +67,17 @@ type run struct {
 
 func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, bool) {
 	if len(r.Groups) != 1 || w.Site(r.Groups[0]) == nil {
-		return operation.Finish(w, r, true, "the fleet has no such group with two sites")
+		return operation.Finish(w, r, true, "the group does not exist or has no second site")
 	}
 	u := run{w: w, r: r, rec: w.Groups[r.Groups[0]], is: w.Site(r.Groups[0]).Site, since: w.Now.Sub(r.Since)}
 	removal, leaves := plan.Leaving(w)[u.rec.Name]
 	switch {
 	case leaves && r.Phase == fleet.RequestMade: // a promotion would stop the other site, and leave the group without a master
-		return operation.Finish(w, r, true, "operation "+removal.ID+" removes the group; nothing was changed")
+		return operation.Finish(w, r, true, "operation "+removal.ID+" is removing the group; nothing was changed")
 	case leaves:
-		return operation.Wait(r, "waits for operation "+removal.ID+", which removes the group")
+		return operation.Wait(r, "waiting for operation "+removal.ID+", which is removing the group")
 	case r.Phase == fleet.RequestMade && u.is != r.Site.From:
-		return operation.Finish(w, r, true, fmt.Sprintf("the group is %s under epoch %d by now; nothing was changed", u.is.State, u.is.Epoch))
+		return operation.Finish(w, r, true, fmt.Sprintf("the group is now %s at epoch %d; nothing was changed", u.is.State, u.is.Epoch))
 	case r.Phase == fleet.RequestMade:
 		return u.bring(r.Site.To)
 	case u.is.Turn != r.Site.To.Turn:
@@ -95,13 +95,13 @@ func next(w fleet.World, r fleet.Request, _ operation.Options) (operation.Step, 
 	case fleet.SiteActive, fleet.SiteStandby: // a Consul restore revived the completed operation
 		return u.end(u.is.State, "the group is "+string(u.is.State))
 	default:
-		return operation.Finish(w, r, true, fmt.Sprintf("the group is %s under epoch %d by now", u.is.State, u.is.Epoch))
+		return operation.Finish(w, r, true, fmt.Sprintf("the group is now %s at epoch %d", u.is.State, u.is.Epoch))
 	}
 }
 
 func (u run) bring(to fleet.Site) (operation.Step, bool) {
 	s, due := operation.Advance(u.w, u.r, phase(to.State), "")
-	return u.with(s, to, "an operator asked for it: operation "+u.r.ID), due
+	return u.with(s, to, "requested by an operator: operation "+u.r.ID), due
 }
 
 func (u run) end(state fleet.SiteState, outcome string) (operation.Step, bool) {
@@ -112,7 +112,7 @@ func (u run) end(state fleet.SiteState, outcome string) (operation.Step, bool) {
 func (u run) with(s operation.Step, to fleet.Site, why string) operation.Step {
 	u.rec.Site = to
 	s.Groups = []fleet.Group{u.rec}
-	s.Events = []fleet.Event{operation.Event(u.w, u.rec.Name, u.r, fmt.Sprintf("group %s is %s under site epoch %d", u.rec.Name, to.State, to.Epoch), why)}
+	s.Events = []fleet.Event{operation.Event(u.w, u.rec.Name, u.r, fmt.Sprintf("group %s is %s at site epoch %d", u.rec.Name, to.State, to.Epoch), why)}
 	return s
 }
 
@@ -155,9 +155,10 @@ func (u run) claim() (operation.Step, bool) {
 	switch {
 	case u.r.Site.Whole:
 	case !u.r.Site.Loss:
-		return operation.Wait(u.r, "waits until the other site's master has stopped and its last writes are here; to go on without them: redfleet site promote "+u.rec.Name+" --accept-loss")
+		return operation.Wait(u.r, "waiting for the other site's master to stop and its last writes to arrive; to continue without "+
+			"them: redfleet site promote "+u.rec.Name+" --accept-loss")
 	case reached && u.since < site.LastWritesIn:
-		return operation.Wait(u.r, "waits a moment for the other site's last writes")
+		return operation.Wait(u.r, "waiting briefly for the other site's last writes")
 	}
 	u.is.State = fleet.SiteChoosing
 	return u.bring(u.is)
@@ -177,17 +178,17 @@ func (u run) choose() (operation.Step, bool) {
 	}
 	switch {
 	case len(data) == 0:
-		return operation.Wait(u.r, "waits until a server tells what it holds; start one of the group's nodes at this site")
+		return operation.Wait(u.r, "waiting for a server to report its data; start one of the group's nodes at this site")
 	case len(late) > 0 && u.since < serversIn:
-		return operation.Wait(u.r, "waits until "+late[0]+" tells what it holds")
+		return operation.Wait(u.r, "waiting for "+late[0]+" to report its data")
 	}
 	best, least := site.Furthest(data), u.r.Site.Least
 	switch {
 	case least.ReplID == "" && len(data) < all: // see resumeLost
-		return operation.Wait(u.r, "waits until every server has reported its data; to continue without the others, run redfleet site promote "+u.rec.Name+" again")
+		return operation.Wait(u.r, "waiting for every server to report its data; to continue without the others, run redfleet site promote "+u.rec.Name+" again")
 	case least.ReplID != "" && !data[best].Continues(least):
-		return operation.Wait(u.r, fmt.Sprintf("no server that is heard holds what was announced (offset %d), and %s is the furthest (offset %d): "+
-			"bring the other one back, or run redfleet site promote %s again", least.Offset, nodes[best], data[best].Offset, u.rec.Name))
+		return operation.Wait(u.r, fmt.Sprintf("no reporting server has the confirmed data (offset %d), and %s is the most up to date "+
+			"(offset %d): bring the missing server back, or run redfleet site promote %s again", least.Offset, nodes[best], data[best].Offset, u.rec.Name))
 	}
 	u.is.State, u.is.First, u.r.Site.Least = fleet.SiteStarting, nodes[best], data[best]
 	return u.bring(u.is)
@@ -223,16 +224,16 @@ func (u run) start() (operation.Step, bool) {
 	sentinels = slices.DeleteFunc(sentinels, func(s told) bool { return s.Sentinel == nil || s.Site.Detached })
 	switch {
 	case master == "":
-		return operation.Wait(u.r, "waits until "+u.is.First+" is the master"+waits+"; to choose again, run redfleet site promote "+u.rec.Name)
+		return operation.Wait(u.r, "waiting for "+u.is.First+" to become master"+waits+"; to choose again, run redfleet site promote "+u.rec.Name)
 	case all > 0 && len(sentinels) < fleet.Majority(all):
-		return operation.Wait(u.r, "waits until most sentinels run; start their nodes, or see redfleet status "+u.rec.Name)
+		return operation.Wait(u.r, "waiting for a majority of sentinels to start; start their nodes, or see redfleet status "+u.rec.Name)
 	case len(late) > 0 && u.since < serversIn:
-		return operation.Wait(u.r, "waits until "+late[0]+" follows "+master)
+		return operation.Wait(u.r, "waiting for "+late[0]+" to replicate from "+master)
 	}
 	if u.r.Site.Least.ReplID == "" { // see resumeLost
 		return u.end(fleet.SiteActive, master+" is the master")
 	}
-	lost := "what the other site took beyond that is not here"
+	lost := "any later writes at the other site were not replicated"
 	if u.r.Site.Whole {
 		lost = "nothing was lost"
 	}
@@ -245,11 +246,11 @@ func (u run) demote() (operation.Step, bool) {
 	waits := ""
 	for _, s := range servers {
 		if s.Site.Link {
-			return u.end(fleet.SiteStandby, s.node+" follows the other site")
+			return u.end(fleet.SiteStandby, s.node+" is replicating from the other site")
 		}
 		if waits == "" && s.Site.Waits != "" {
 			waits = "; " + s.node + ": " + s.Site.Waits
 		}
 	}
-	return operation.Wait(u.r, "waits until a server follows the other site"+waits+"; check that the other site is active and reachable, or run redfleet site promote "+u.rec.Name)
+	return operation.Wait(u.r, "waiting for a server to replicate from the other site"+waits+"; check that the other site is active and reachable, or run redfleet site promote "+u.rec.Name)
 }

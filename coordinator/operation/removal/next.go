@@ -23,10 +23,10 @@ func Kinds() []operation.Kind {
 	kind := operation.Kind{Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: stopWithin}
 	remove, remake := kind, kind
 	remove.Name = fleet.RequestRemove
-	remove.Words = func(r fleet.Request) string { return "group " + strings.Join(r.Groups, ", ") + " is removed" }
+	remove.Words = func(r fleet.Request) string { return "removal of group " + strings.Join(r.Groups, ", ") }
 	remake.Name = fleet.RequestRemake
 	remake.Words = func(r fleet.Request) string {
-		return "group " + strings.Join(r.Groups, ", ") + ", which never served, is taken down"
+		return "teardown of group " + strings.Join(r.Groups, ", ") + ", which never served"
 	}
 	return []operation.Kind{remove, remake}
 }
@@ -47,18 +47,19 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	for _, name := range groups {
 		rec, recorded := w.Groups[name]
 		if recorded && r.Kind == fleet.RequestRemake && rec.Phase == fleet.PhaseServing {
-			events = append(events, operation.Event(w, name, r, "group "+name+" keeps what it was made with",
-				"it began to serve before operation "+r.ID+" was carried out"))
+			events = append(events, operation.Event(w, name, r, "group "+name+" keeps its original configuration",
+				"it started serving before operation "+r.ID+" ran"))
 			continue
 		}
 		r.Groups = append(r.Groups, name)
 		if recorded {
-			events = append(events, operation.Event(w, name, r, removalInWords(r, name), "an operator asked for it: operation "+r.ID))
+			events = append(events, operation.Event(w, name, r, removalInWords(r, name), "requested by an operator: operation "+r.ID))
 		}
 	}
 	if len(r.Groups) == 0 {
 		r.Groups = groups
-		s, due := operation.Finish(w, r, true, strings.Join(groups, ", ")+" began to serve meanwhile, and keeps what it was made with; nothing was changed on the nodes")
+		s, due := operation.Finish(w, r, true, strings.Join(groups, ", ")+" has since started serving and keeps its original "+
+			"configuration; nothing was changed on the nodes")
 		s.Events = events
 		return s, due
 	}
@@ -85,7 +86,7 @@ func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool
 				case late && inst.Removed && !plan.Down(w, node, inst):
 					return haltOnStop(r, node, inst.ID, report.Report)
 				case !inst.Removed || !plan.Down(w, node, inst):
-					waits = cmp.Or(waits, fmt.Sprintf("waits until %s is stopped on %s", inst.ID, node))
+					waits = cmp.Or(waits, fmt.Sprintf("waiting for %s to stop on %s", inst.ID, node))
 				case !report.Alive || w.Silence(node) != "":
 					away = append(away, node)
 				default:
@@ -99,18 +100,18 @@ func leaveFleet(w fleet.World, r fleet.Request, late bool) (operation.Step, bool
 	if waits != "" {
 		return operation.Wait(r, waits)
 	}
-	outcome := "done: " + strings.Join(r.Groups, ", ") + " taken down"
+	outcome := "done: " + strings.Join(r.Groups, ", ") + " stopped"
 	if len(kept) > 0 {
-		outcome += "; data is kept in the folders " + strings.Join(kept, ", ")
+		outcome += "; data is kept in the directories " + strings.Join(kept, ", ")
 	}
 	if away = slices.Compact(away); len(away) > 0 {
-		outcome += fmt.Sprintf("; %s did not report: what it runs is stopped when its agent is back, and its data is kept too", strings.Join(away, ", "))
+		outcome += fmt.Sprintf("; %s did not report: the instances there will stop when the agent returns, and their data is also kept", strings.Join(away, ", "))
 	}
 	s, _ := operation.Finish(w, r, false, outcome)
 	for _, name := range r.Groups {
 		s.Remove = append(s.Remove, name) // the secret may exist even if the record was lost
 		if _, recorded := w.Groups[name]; recorded {
-			s.Events = append(s.Events, operation.Event(w, name, r, "group "+name+" is down, and its record is removed", strings.TrimPrefix(outcome, "done: ")))
+			s.Events = append(s.Events, operation.Event(w, name, r, "group "+name+" was stopped and its record removed", strings.TrimPrefix(outcome, "done: ")))
 		}
 	}
 	return s, true
@@ -140,7 +141,7 @@ func leftData(w fleet.World, name string) []string {
 
 func removalInWords(r fleet.Request, group string) string {
 	if r.Kind == fleet.RequestRemake {
-		return "group " + group + ", which never served, is taken down"
+		return "tearing down group " + group + ", which never served"
 	}
-	return "group " + group + " is removed, and its data is kept"
+	return "removing group " + group + " and keeping its data"
 }

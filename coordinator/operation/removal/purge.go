@@ -15,7 +15,7 @@ func Purge() operation.Kind {
 		Name: fleet.RequestPurge, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: purge, Brief: true, KeepsSpec: true,
 		Limit: fleet.PurgeWithin, Patience: fleet.PurgeWithin,
 		Words: func(r fleet.Request) string {
-			return "the data of group " + strings.Join(r.Groups, ", ") + " is deleted"
+			return "purge of group " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
@@ -36,21 +36,22 @@ func Purges(w fleet.World, group string) (nodes, away []string) {
 func purge(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if slices.ContainsFunc(r.Groups, w.Has) {
-		return operation.Finish(w, r, true, "the fleet has a group "+group+", and no more of its data is deleted")
+		return operation.Finish(w, r, true, "group "+group+"exists in the fleet, so no more of its data will be deleted")
 	}
 	if !operation.Begun(r) {
 		return operation.Advance(w, r, fleet.RequestBegun, "")
 	}
 	nodes, away := Purges(w, group)
 	if len(nodes) == 0 {
-		outcome := "done: the data of group " + group + " is deleted"
+		outcome := "done: deleted the data of group " + group
 		if len(away) > 0 {
-			outcome += ", but not on " + strings.Join(away, ", ") + ", whose agent does not report; run it again when that is back"
+			outcome += ", except on " + strings.Join(away, ", ") + ", where the agent is not reporting; run the purge again when it returns"
 		}
 		return operation.Finish(w, r, false, outcome)
 	}
 	if o.Late {
-		return operation.Finish(w, r, true, "data is still on "+strings.Join(nodes, ", ")+"; redfleet events says why, or the agent there is of the first release")
+		return operation.Finish(w, r, true, "data is still on "+strings.Join(nodes, ", ")+"; see redfleet events, and check that the agent there is "+
+			"newer than version 0.1.0")
 	}
-	return operation.Wait(r, "waits for "+strings.Join(nodes, ", "))
+	return operation.Wait(r, "waiting for "+strings.Join(nodes, ", "))
 }

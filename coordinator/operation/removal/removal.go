@@ -50,7 +50,7 @@ func RemoveGroup(w fleet.World, name string) Removal {
 		return p
 	}
 	if r, leaves := plan.Leaving(w)[name]; leaves {
-		p.Refused = append(p.Refused, fmt.Sprintf("operation %s takes it down already", r.ID))
+		p.Refused = append(p.Refused, fmt.Sprintf("operation %s is already removing it", r.ID))
 	}
 	for _, node := range slices.Sorted(maps.Keys(w.Goals)) {
 		report := w.Reports[node]
@@ -60,14 +60,14 @@ func RemoveGroup(w fleet.World, name string) Removal {
 			}
 		}
 		if !report.Alive && slices.ContainsFunc(p.Instances, func(s Stopped) bool { return s.Node == node }) {
-			p.Warnings = append(p.Warnings, node+" does not report; what it runs of the group is stopped as soon as its agent reaches Consul")
+			p.Warnings = append(p.Warnings, node+" is not reporting; its instances of the group will stop as soon as its agent reaches Consul")
 		}
 	}
 	if why := adopting(w, name); why != "" && len(p.Refused) == 0 {
 		p.Refused = append(p.Refused, why)
 	}
 	if data := leftData(w, name); !recorded && len(data) > 0 {
-		p.Warnings = append(p.Warnings, "data that lies there for it stays in the folders "+strings.Join(data, ", "))
+		p.Warnings = append(p.Warnings, "existing data is kept in the directories "+strings.Join(data, ", "))
 	}
 	return p
 }
@@ -92,7 +92,7 @@ func (p *Removal) stop(node string, inst fleet.InstanceGoal, report fleet.Report
 		}
 	}
 	if report.Alive && rep != nil && rep.Under != "" {
-		p.Refused = append(p.Refused, fmt.Sprintf("%s on %s runs under %s still, from which it was adopted; restart that unit first, so that it moves to redfleet's", inst.ID, node, rep.Under))
+		p.Refused = append(p.Refused, fmt.Sprintf("%s on %s was adopted and still runs under %s; restart that unit first to move it to redfleet's unit", inst.ID, node, rep.Under))
 	}
 	p.Instances = append(p.Instances, s)
 }

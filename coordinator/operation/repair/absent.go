@@ -36,16 +36,17 @@ func (f finder) absent() (found []Finding) {
 func (f finder) without(id string, slots fleet.Slots) Finding {
 	s := f.shardOf(id)
 	if s.Number == 0 {
-		out := Finding{What: fmt.Sprintf("%s has no seat in this cluster, and owns the slots %s", f.name(id), slots.Brief())}
+		out := Finding{What: fmt.Sprintf("%s is not a member of this cluster but owns slots %s", f.name(id), slots.Brief())}
 		if slices.Contains(f.choice.Forget, id) {
 			return f.giveAway(out, slots)
 		}
-		out.Ways = []Way{{"--forget " + f.name(id), "all keys of these slots, which go to the other masters, empty; to keep them, move the slots to a shard by hand"}}
+		out.Ways = []Way{{"--forget " + f.name(id), "all keys in these slots, which are reassigned empty to the other masters; to keep " +
+			"the keys, move the slots to a shard manually"}}
 		return out
 	}
-	out := Finding{What: fmt.Sprintf("shard %d: its master %s, with the slots %s, does not answer", s.Number, f.name(id), slots.Brief())}
+	out := Finding{What: fmt.Sprintf("shard %d: master %s (slots %s) is not responding", s.Number, f.name(id), slots.Brief())}
 	if slices.ContainsFunc(f.others(), func(n nodesconf.Node) bool { return n.ID == id && !n.Failing }) {
-		out.What += " the coordinator, and not all instances count it as failed: look again after the node timeout"
+		out.What += " to the coordinator, but not all instances consider it failed: try again after the node timeout"
 		return out
 	}
 	heirs := f.heirs(id)
@@ -62,9 +63,9 @@ func (f finder) without(id string, slots fleet.Slots) Finding {
 		return f.giveAway(out, slots)
 	}
 	if len(heirs) == 0 {
-		out.What += ", nor does a replica of it"
+		out.What += ", and neither are its replicas"
 	}
-	out.Ways = []Way{giveUp(s, "all keys of these slots, which go to the other masters, empty")}
+	out.Ways = []Way{giveUp(s, "all keys in these slots, which are reassigned empty to the other masters")}
 	return out
 }
 
@@ -74,7 +75,7 @@ func giveUp(s fleet.Shard, loses string) Way {
 
 func (f finder) giveAway(out Finding, slots fleet.Slots) Finding {
 	if len(f.claimed) == 0 {
-		out.What += "; no master with slots is left that could take them"
+		out.What += "; no master with slots is left to take them"
 		return out
 	}
 	return f.assign(out, slots)
@@ -97,11 +98,11 @@ func (f finder) promote(out Finding, master string, slots fleet.Slots, heirs []s
 	for _, id := range heirs {
 		believed, _ := f.Views[id].Node(master)
 		if moved := believed.Slots.Common(f.claimed); len(moved) > 0 {
-			out.What += fmt.Sprintf("; %s must not take over: it would claim the slots %s, which have moved", f.name(id), moved.Brief())
+			out.What += fmt.Sprintf("; %s cannot be promoted: it would claim slots %s, which have moved", f.name(id), moved.Brief())
 			continue
 		}
 		if slices.Contains(f.choice.Promote, id) {
-			out.Ways, out.Mend = nil, f.name(id)+" took over without votes"
+			out.Ways, out.Mend = nil, f.name(id)+" was promoted without an election"
 			out.Acts = []Act{{Deed: Promote, Slots: slots.Without(believed.Slots), To: id}}
 			return out
 		}
@@ -126,11 +127,11 @@ func (f finder) strangers() (found []Finding) {
 			continue
 		}
 		told = append(told, n.ID)
-		out := Finding{What: fmt.Sprintf("%s at %s has no seat in this cluster, and answers", f.name(n.ID), n.Addr)}
+		out := Finding{What: fmt.Sprintf("%s at %s is reachable but is not a member of this cluster", f.name(n.ID), n.Addr)}
 		if slices.Contains(f.choice.Forget, n.ID) {
-			out.Mend, out.Acts = "all forget it", []Act{{Deed: Retire, From: n.ID}}
+			out.Mend, out.Acts = "removed it from all node tables", []Act{{Deed: Retire, From: n.ID}}
 		} else {
-			out.Ways = []Way{{"--forget " + f.name(n.ID), "no key that is served; clients are no longer told of it, and it goes on running"}}
+			out.Ways = []Way{{"--forget " + f.name(n.ID), "no served keys; the instance keeps running but is no longer advertised to clients"}}
 		}
 		found = append(found, out)
 	}

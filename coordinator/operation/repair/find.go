@@ -80,7 +80,7 @@ type finder struct {
 // since later stages depend on it, so call it again with fresh state after applying the acts.
 func Find(seen Seen, choice fleet.RepairChoice) []Finding {
 	if len(seen.Views) == 0 {
-		return []Finding{{What: "no instance answers the coordinator"}}
+		return []Finding{{What: "the coordinator cannot reach any instance"}}
 	}
 	f := finder{Seen: seen, choice: choice, masters: Masters(seen.Layout, seen.Views)}
 	for _, m := range f.masters {

@@ -36,7 +36,7 @@ func (f finder) open() (found []Finding) {
 				continue // copies from before a failover: see split
 			}
 			astray := f.Holds[m.ID].Without(m.Slots).Common(owner.Slots).Without(taken)
-			what := fmt.Sprintf("%s has keys that no client reaches, since %s owns", f.name(m.ID), f.name(owner.ID))
+			what := fmt.Sprintf("%s has keys that clients cannot reach, because %s owns", f.name(m.ID), f.name(owner.ID))
 			found, taken = append(found, f.merge(what, astray, m.ID, owner.ID, owner.ID)...), taken.With(astray)
 		}
 	}
@@ -51,7 +51,7 @@ func (f finder) open() (found []Finding) {
 }
 
 func (f finder) closed(id string, slots fleet.Slots) Finding {
-	return Finding{What: fmt.Sprintf("the slots %s are open on %s alone", slots.Brief(), f.name(id)), Mend: "they are closed", Acts: []Act{{Deed: Close, Slots: slots, From: id}}}
+	return Finding{What: fmt.Sprintf("slots %s are open only on %s", slots.Brief(), f.name(id)), Mend: "closed the slots", Acts: []Act{{Deed: Close, Slots: slots, From: id}}}
 }
 
 // migrating returns the findings for slots that their owner marks as migrating. A migration is
@@ -61,19 +61,19 @@ func (f finder) migrating(owner nodesconf.Node, to string, slots fleet.Slots) (f
 	s := f.shardOf(to)
 	target, answers := f.masterOf(to)
 	if !answers && !slices.Contains(f.choice.GiveUp, s.Number) && !slices.Contains(f.choice.Forget, to) {
-		way := giveUp(s, "the keys of these slots that had moved")
+		way := giveUp(s, "the keys in these slots that were already migrated")
 		if s.Number == 0 {
 			way.Flag = "--forget " + f.name(to)
 		}
-		return []Finding{{What: fmt.Sprintf("the slots %s were moving from %s to %s, which is no master of this cluster that answers", slots.Brief(), f.name(owner.ID), f.name(to)), Ways: []Way{way}}}
+		return []Finding{{What: fmt.Sprintf("slots %s were moving from %s to %s, which is not a reachable master of this cluster", slots.Brief(), f.name(owner.ID), f.name(to)), Ways: []Way{way}}}
 	}
 	begun := slots.Common(f.Holds[target.ID].With(f.Views[target.ID].Open()))
 	if target.ID == owner.ID {
 		begun = nil
 	}
 	if len(begun) > 0 {
-		found = append(found, Finding{What: fmt.Sprintf("the slots %s were left half-way from %s to %s", begun.Brief(), f.name(owner.ID), f.name(target.ID)),
-			Mend: "they have moved", Acts: []Act{{Move, begun, owner.ID, target.ID}}})
+		found = append(found, Finding{What: fmt.Sprintf("migration of slots %s from %s to %s was interrupted", begun.Brief(), f.name(owner.ID), f.name(target.ID)),
+			Mend: "completed the migration", Acts: []Act{{Move, begun, owner.ID, target.ID}}})
 	}
 	if stale := slots.Without(begun); len(stale) > 0 {
 		found = append(found, f.closed(owner.ID, stale))

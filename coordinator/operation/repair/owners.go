@@ -24,7 +24,7 @@ func (f finder) contested() []Finding {
 			}
 			what := fmt.Sprintf("both %s and %s claim", f.name(low.ID), f.name(high.ID))
 			if f.shardOf(low.ID).Has(high.ID) {
-				return []Finding{{What: fmt.Sprintf("%s the slots of shard %d: the first gives way when they reach each other on the bus", what, f.shardOf(low.ID).Number)}}
+				return []Finding{{What: fmt.Sprintf("%s the slots of shard %d: the first will step down once they connect over the cluster bus", what, f.shardOf(low.ID).Number)}}
 			}
 			return f.merge(what, both, low.ID, high.ID, low.ID)
 		}
@@ -36,13 +36,13 @@ func (f finder) contested() []Finding {
 // choice; counts is the master whose copies a Move keeps.
 func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (found []Finding) {
 	if safe := slots.Without(f.Twice); len(safe) > 0 {
-		found = append(found, Finding{What: what + " the slots " + safe.Brief(), Mend: "their keys are on " + f.name(to) + " now", Acts: []Act{{Move, safe, from, to}}})
+		found = append(found, Finding{What: what + " slots " + safe.Brief(), Mend: "moved the keys to " + f.name(to), Acts: []Act{{Move, safe, from, to}}})
 	}
 	twice := slots.Common(f.Twice)
 	if len(twice) == 0 {
 		return found
 	}
-	out := Finding{What: fmt.Sprintf("%s and %s have keys of the same names in the slots %s", f.name(from), f.name(to), twice.Brief())}
+	out := Finding{What: fmt.Sprintf("%s and %s have duplicate keys in slots %s", f.name(from), f.name(to), twice.Brief())}
 	for _, pair := range [][2]string{{to, from}, {from, to}} {
 		kept, other := pair[0], pair[1]
 		number := f.shardOf(kept).Number
@@ -53,7 +53,7 @@ func (f finder) merge(what string, slots fleet.Slots, from, to, counts string) (
 		if kept != counts {
 			out.Acts = []Act{{Drop, twice, other, kept}}
 		}
-		out.Ways, out.Mend, out.Acts = nil, "those of "+f.name(kept)+" are kept, on "+f.name(to), append(out.Acts, Act{Move, twice, from, to})
+		out.Ways, out.Mend, out.Acts = nil, "kept the values from "+f.name(kept)+" and stored them on "+f.name(to), append(out.Acts, Act{Move, twice, from, to})
 		break
 	}
 	return append(found, out)
@@ -65,11 +65,11 @@ func (f finder) unowned() []Finding {
 	if len(slots) == 0 {
 		return nil
 	}
-	out := Finding{What: "nobody owns the slots " + slots.Brief()}
+	out := Finding{What: "no master owns slots " + slots.Brief()}
 	for _, s := range f.Layout.Shards {
 		if _, has := f.masterOf(s.Seats[0].ID); !has && !slices.Contains(f.choice.GiveUp, s.Number) {
-			out.What += fmt.Sprintf(", and shard %d, which may have their keys, has no master that answers", s.Number)
-			out.Ways = []Way{giveUp(s, "the keys that it has of these slots")}
+			out.What += fmt.Sprintf(", and shard %d, which may have their keys, has no reachable master", s.Number)
+			out.Ways = []Way{giveUp(s, "the shard's keys in these slots")}
 			return []Finding{out}
 		}
 	}
@@ -108,7 +108,7 @@ func (f finder) assign(out Finding, slots fleet.Slots) Finding {
 			names, out.Acts = append(names, f.name(m.ID)), append(out.Acts, Act{Deed: Assign, Slots: gets[m.ID], To: m.ID})
 		}
 	}
-	out.Mend = "they went to " + health.List(names)
+	out.Mend = "assigned the slots to " + health.List(names)
 	return out
 }
 
@@ -123,8 +123,8 @@ func (f finder) disagreed() (found []Finding) {
 			}
 		}
 		if slices.Sort(names); len(names) > 0 {
-			found = append(found, Finding{What: fmt.Sprintf("that %s owns the slots %s is not known to %s", f.name(m.ID), slots.Brief(), health.List(names)),
-				Mend: "all were told", Acts: []Act{{Deed: Assign, Slots: slots, To: m.ID}}})
+			found = append(found, Finding{What: fmt.Sprintf("%s owns slots %s, but the slot map differs on %s", f.name(m.ID), slots.Brief(), health.List(names)),
+				Mend: "updated the slot maps", Acts: []Act{{Deed: Assign, Slots: slots, To: m.ID}}})
 		}
 	}
 	return found

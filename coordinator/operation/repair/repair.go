@@ -23,7 +23,7 @@ const patience = 2 * time.Minute
 func Kind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestRepair, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Own: own, Brief: true, KeepsSpec: true, Patience: patience,
-		Words: func(r fleet.Request) string { return "the cluster " + strings.Join(r.Groups, ", ") + " is repaired" },
+		Words: func(r fleet.Request) string { return "repair of cluster " + strings.Join(r.Groups, ", ") },
 	}
 }
 
@@ -53,7 +53,7 @@ func ResultOf(r fleet.Request) (result Result) {
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	rec := w.Groups[strings.Join(r.Groups, ",")]
 	if rec.Cluster == nil || rec.Phase != fleet.PhaseServing {
-		return operation.Finish(w, r, true, "it is about no cluster that has served; nothing was changed")
+		return operation.Finish(w, r, true, "the group is not a cluster or has never served; nothing was changed")
 	}
 	switch done, busy := o.Job(r); {
 	case done != nil:
@@ -61,7 +61,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case busy && operation.Begun(r):
 		return operation.Step{}, false
 	case busy:
-		return operation.Wait(r, "waits for the end of what is being done in the cluster")
+		return operation.Wait(r, "waiting for the current cluster job to finish")
 	}
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	s.Job = &operation.Job{For: s.Requests[0], Task: operation.TaskRepair}
@@ -79,10 +79,10 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 	var events []fleet.Event
 	for _, f := range result.Mended {
 		told = append(told, f.What+": "+f.Mend)
-		events = append(events, operation.Event(w, rec.Name, r, "repaired: "+f.What+": "+f.Mend, "asked for by "+r.By+": operation "+r.ID))
+		events = append(events, operation.Event(w, rec.Name, r, "repaired: "+f.What+": "+f.Mend, "requested by "+r.By+": operation "+r.ID))
 	}
 	for _, f := range result.Left {
-		told = append(told, "not mended: "+f.What)
+		told = append(told, "not repaired: "+f.What)
 	}
 	failed := len(result.Left) > 0 || done.Err != ""
 	if why := slotmove.GiveUp(r.Cluster, done.Err, mostFailures); why != "" && r.By == byItself {
@@ -91,7 +91,7 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 	} else if done.Err != "" {
 		told = append(told, done.Err)
 	}
-	s, due := operation.Finish(w, r, failed, cmp.Or(strings.Join(told, "; "), "nothing was wrong"))
+	s, due := operation.Finish(w, r, failed, cmp.Or(strings.Join(told, "; "), "no problems found"))
 	if s.Events = events; len(result.Retire) > 0 {
 		rec.Cluster = rec.Cluster.Clone()
 		rec.Cluster.Retired = slices.Concat(rec.Cluster.Retired, result.Retire)

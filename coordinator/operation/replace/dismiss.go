@@ -35,14 +35,14 @@ func (g shape) dismiss() *verdict {
 	p.judge(g.w, p.Groups[0])
 	why := cmp.Or(strings.TrimPrefix(strings.Join(p.Refused, "; "), "group "+g.rec.Name+": "), promoting(g.w, p))
 	if why == "" && len(p.Moves) == 0 {
-		return g.write(next, g.joining, what+" on "+node+" is taken out; its files are kept")
+		return g.write(next, g.joining, "removing "+what+" on "+node+"; the files are kept")
 	}
 	forgetting := g.forgetLeavers() // until forgotten, former members count as voters and fail checks
 	switch {
 	case forgetting != nil && (why == "" || forgetting.waits == ""):
 		return forgetting
 	case why != "":
-		return &verdict{waits: what + " on " + node + " cannot leave yet: " + why}
+		return &verdict{waits: what + " on " + node + " cannot be removed yet: " + why}
 	}
 	return g.move(node)
 }
@@ -77,14 +77,14 @@ func (g shape) less(node string) (next fleet.GroupSpec, what string) {
 		s.Nodes, parts = without(s.Nodes, node), append(parts, "the sentinel")
 		s.Quorum = quorum(want.Quorum, len(want.Nodes), len(s.Nodes))
 	}
-	return next, strings.Join(parts, " with ")
+	return next, strings.Join(parts, " and ")
 }
 
 // unfit names a failed check other than drift, which does not reduce fault tolerance.
 func (g shape) unfit() string {
 	for _, c := range assess.Group(g.w, g.rec.Name).Checks {
 		if !c.OK && c.Name != assess.CheckDrift {
-			return "the check " + c.Name + " fails"
+			return "check " + c.Name + " is failing"
 		}
 	}
 	return ""
@@ -103,9 +103,9 @@ func (g shape) move(from string) *verdict {
 	case failover.Lossy(last):
 		return &verdict{failed: failover.Loss(last)}
 	case g.w.Now.Sub(last.Since) < moveAgain:
-		return &verdict{waits: "waits until the master has moved away from " + from}
+		return &verdict{waits: "waiting for the master to move away from " + from}
 	case tries >= mostMoves:
-		return &verdict{failed: fmt.Sprintf("after %d tries the master has not moved away from %s (%s)", tries, from, last.Outcome)}
+		return &verdict{failed: fmt.Sprintf("after %d attempts, the master has not moved away from %s (%s)", tries, from, last.Outcome)}
 	case why != "":
 		return &verdict{waits: "its master cannot be moved away from " + from + " yet: " + why}
 	}

@@ -25,7 +25,8 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 	}
 	for _, s := range slices.Concat(c.servers, c.sentinels) {
 		if s.inst != nil && s.inst.Under != "" {
-			refuse("%s on %s was adopted and still runs under %s, where it is told nothing; restart each such unit by hand once, which moves it to redfleet's", s.inst.ID, s.Node, s.inst.Under)
+			refuse("%s on %s was adopted and still runs under %s, where redfleet cannot reconfigure it; restart each such unit manually "+
+				"once to move it to redfleet's unit", s.inst.ID, s.Node, s.inst.Under)
 			break
 		}
 	}
@@ -37,12 +38,12 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 	case w.Dormant(is.Name) != "":
 		refuse("%s", w.Dormant(is.Name))
 	case a.Master == nil:
-		refuse("no server is its master now (%s); it must serve first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(is.Name))
+		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(is.Name))
 	case slices.Contains(want.Nodes, a.Master.Node):
 	case want.Topology != fleet.Sentinel:
-		refuse("%s is its master, and nobody takes over in topology %q; make another server the master first, or give the group sentinels", a.Master.Node, want.Topology)
+		refuse("%s is its master, and topology %q has no automatic failover; make another server the master first, or add sentinels", a.Master.Node, want.Topology)
 	case want.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
-		refuse("%s is its master, and cannot be moved without loss while down_after is below %s; raise that in the same spec", a.Master.Node, switchover.ShortestDownAfter)
+		refuse("%s is its master, and a switchover could lose writes while down_after is below %s; raise down_after in the same spec", a.Master.Node, switchover.ShortestDownAfter)
 	default:
 		moves = a.Master.Node
 	}
@@ -52,9 +53,9 @@ func Foresee(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves s
 func foreseeNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refuse func(string, ...any)) {
 	switch r, reported := w.Reports[node]; {
 	case comes && !r.Alive:
-		refuse("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %s", node, node)
+		refuse("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", node, node)
 	case reported && !r.Report.TellsSettings():
-		refuse("the agent on %s is of the first release, which cannot follow such a change; upgrade it", node)
+		refuse("the agent on %s runs version 0.1.0, which does not support this change; upgrade it", node)
 	case comes:
 		judgeDrainedNewcomer(w, node, refuse)
 		judgeNewcomer(r.Report, g, w.Groups[g.Name], refuse)
@@ -65,10 +66,11 @@ func foreseeNode(w fleet.World, g fleet.GroupSpec, node string, comes bool, refu
 // `node remove`.
 func (c circle) foreseeLosses(is, want fleet.GroupSpec, refuse func(string, ...any)) {
 	if len(want.Nodes) == 1 && len(is.Nodes) > 1 {
-		refuse("this takes its last replica, and %s would hold the only copy of its data; keep one, or take each out by name: redfleet node remove NODE", want.Nodes[0])
+		refuse("this removes the last replica and leaves the only copy of the data on %s; keep a replica, or remove each one "+
+			"explicitly: redfleet node remove NODE", want.Nodes[0])
 	}
 	if n := len(want.Sentinel.Nodes); n < leastSentinels && len(without(is.Sentinel.Nodes, want.Sentinel.Nodes...)) > 0 {
-		refuse("a sentinel would go, and with %d left the loss of one machine leaves no quorum for a failover; name %d or more under sentinel.nodes", n, leastSentinels)
+		refuse("this reduces the sentinels to %d, so losing one node would leave no quorum for a failover; list %d or more in sentinel.nodes", n, leastSentinels)
 	}
 	var down []string
 	for _, s := range c.sentinels {
@@ -78,6 +80,6 @@ func (c circle) foreseeLosses(is, want fleet.GroupSpec, refuse func(string, ...a
 	}
 	had, has := len(is.Sentinel.Nodes), len(want.Sentinel.Nodes)
 	if needs := want.Sentinel.Quorum; needs > has-len(down) && has-needs < had-is.Sentinel.Quorum {
-		refuse("quorum %d of %d could not be met while the sentinel on %s is down, and nothing would fail over; bring it back first", needs, has, strings.Join(down, ", "))
+		refuse("quorum %d of %d cannot be met while the sentinel on %s is down, which would prevent failover; bring it back first", needs, has, strings.Join(down, ", "))
 	}
 }

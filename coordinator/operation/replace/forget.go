@@ -41,7 +41,7 @@ func (c circle) forget(newcomer string, sinceLast, gap time.Duration) turn {
 		if why := c.lonely(s); why != "" {
 			return turn{waits: why}
 		}
-		return turn{node: s.Node, waits: "waits until the sentinel on " + s.Node + " has forgotten and learned anew"}
+		return turn{node: s.Node, waits: "waiting for the sentinel on " + s.Node + " to complete its reset"}
 	}
 	return turn{}
 }
@@ -51,7 +51,7 @@ func (c circle) forget(newcomer string, sinceLast, gap time.Duration) turn {
 func (c circle) missing(newcomer string) string {
 	for _, s := range c.sentinels {
 		if !s.up && s.Node != newcomer {
-			return "waits for the sentinel on " + s.Node + ", which does not run or does not report"
+			return "waiting for the sentinel on " + s.Node + ", which is down or not reporting"
 		}
 	}
 	return ""
@@ -66,7 +66,7 @@ func (c circle) unheard() string {
 	}
 	for _, s := range c.sentinels {
 		if s.Node == last.Node && s.up && s.inst.Sentinel.Forgot != last.Token {
-			return "waits until the sentinel on " + s.Node + " has forgotten and learned anew"
+			return "waiting for the sentinel on " + s.Node + " to complete its reset"
 		}
 	}
 	return ""
@@ -89,17 +89,17 @@ func (c circle) unsettled() string {
 		r := s.inst.Sentinel
 		switch {
 		case r.Tilt:
-			return "waits until the sentinel on " + s.Node + " is out of TILT"
+			return "waiting for the sentinel on " + s.Node + " to leave TILT mode"
 		case strings.Contains(r.MasterFlags, "failover") || down(r.MasterFlags) || strings.Contains(r.MasterFlags, "disconnected"):
-			return "waits until the sentinel on " + s.Node + " sees the master well"
+			return "waiting for the sentinel on " + s.Node + " to see a healthy master"
 		case master != (fleet.Addr{}) && r.Master != master:
-			return "waits until the sentinels name one master"
+			return "waiting for the sentinels to agree on the master"
 		}
 		master = r.Master
 	}
 	m := find(c.servers, master)
 	if m == nil || !m.up || m.inst.Redis.Role != fleet.RoleMaster {
-		return "waits until the server that the sentinels name, " + master.String() + ", is the master and a member"
+		return "waiting for the server reported by the sentinels, " + master.String() + ", to be both master and a group member"
 	}
 	return ""
 }
@@ -112,12 +112,12 @@ func (c circle) incomplete() string {
 		}
 		for _, p := range c.sentinels {
 			if e, ok := entry(s.inst.Sentinel.Peers, p.Addr); p.up && p.Node != s.Node && (!ok || !wellSeen(e)) {
-				return fmt.Sprintf("waits until the sentinel on %s reaches the one on %s", s.Node, p.Node)
+				return fmt.Sprintf("waiting for the sentinel on %s to reach the sentinel on %s", s.Node, p.Node)
 			}
 		}
 		for _, r := range c.servers {
 			if e, ok := entry(s.inst.Sentinel.Replicas, r.Addr); r.up && r.Addr != s.inst.Sentinel.Master && (!ok || !wellSeen(e)) {
-				return fmt.Sprintf("waits until the sentinel on %s reaches the replica on %s", s.Node, r.Node)
+				return fmt.Sprintf("waiting for the sentinel on %s to reach the replica on %s", s.Node, r.Node)
 			}
 		}
 	}
@@ -131,10 +131,10 @@ func (c circle) alive() string {
 	for _, s := range c.sentinels {
 		for _, e := range c.foreign(s) {
 			if m := find(c.servers, s.inst.Sentinel.Master); m != nil && m.up && slices.Contains(m.inst.Redis.Replicas, e.Addr) {
-				return fmt.Sprintf("waits until the master on %s gives up its replica %s, which is no member any more", m.Node, e.Addr)
+				return fmt.Sprintf("waiting for the master on %s to drop removed replica %s", m.Node, e.Addr)
 			}
 			if !down(e.Flags) {
-				return fmt.Sprintf("waits until %s, which is no member any more, is down for the sentinel on %s", e.Addr, s.Node)
+				return fmt.Sprintf("waiting for former member %s to be marked down by the sentinel on %s", e.Addr, s.Node)
 			}
 		}
 	}
@@ -143,7 +143,7 @@ func (c circle) alive() string {
 
 func tooSoon(rec fleet.Group, since, gap time.Duration) string {
 	if lastToken(rec) != nil && since < gap {
-		return "waits " + gap.String() + " before the next sentinel"
+		return "waiting " + gap.String() + " before the next sentinel reset"
 	}
 	return ""
 }
@@ -162,7 +162,7 @@ func (c circle) lonely(forgetting seat) string {
 			continue
 		}
 		if !slices.ContainsFunc(s.inst.Sentinel.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable && !down(r.Flags) }) {
-			return "waits until the sentinel on " + s.Node + " could promote a replica"
+			return "waiting for the sentinel on " + s.Node + " to see a promotable replica"
 		}
 	}
 	return ""

@@ -19,10 +19,10 @@ func haunted(w fleet.World, _ operation.Options) (operation.Step, bool) {
 		}
 		c, _ := circleOf(w, g.Name)
 		if node, addr := c.returned(w); node != "" {
-			return forgetAgain(w, g.Name, node, addr, node+" came back and is to be forgotten again")
+			return forgetAgain(w, g.Name, node, addr, node+" reappeared after its removal; resetting the sentinels again")
 		}
 		if addr, ok := unrecorded(w, g, rec); ok {
-			return forgetAgain(w, g.Name, addr.Host, addr, "what left before the records were rebuilt is to be forgotten")
+			return forgetAgain(w, g.Name, addr.Host, addr, "resetting the sentinels to forget members removed before the records were rebuilt")
 		}
 	}
 	return operation.Step{}, false
@@ -51,7 +51,7 @@ func forgetAgain(w fleet.World, group, node string, addr fleet.Addr, what string
 		Kind: fleet.RequestReplace, By: "coordinator", At: w.Now, Node: node, Groups: []string{group},
 		Phase: fleet.RequestForgetting, Since: w.Now}
 	return operation.Step{Requests: []fleet.Request{r}, Events: []fleet.Event{operation.Event(w, group, r, what,
-		"the sentinels know "+addr.String()+", which is no member any more")}}, true
+		"the sentinels still list "+addr.String()+", which is no longer a member")}}, true
 }
 
 // unrecorded finds a non-member that the sentinels see as down, in a group whose records were

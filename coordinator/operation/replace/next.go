@@ -72,7 +72,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		if changed {
 			s.Groups = append(s.Groups, next)
 		}
-		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, words(r), "an operator asked for it: operation "+r.ID))
+		s.Events = append(s.Events, operation.Event(w, c.Before.Name, r, words(r)+" started", "requested by an operator: operation "+r.ID))
 	}
 	for _, other := range operation.Open(w) {
 		shared := slices.ContainsFunc(other.Groups, func(group string) bool { return slices.Contains(groups, group) })
@@ -80,7 +80,7 @@ func begin(w fleet.World, r fleet.Request) (operation.Step, bool) {
 			continue
 		}
 		groups = append(groups, other.Groups...)
-		other.Phase, other.Since, other.Waits, other.Outcome = fleet.RequestDone, w.Now, "", "what was left of it goes on as "+r.ID
+		other.Phase, other.Since, other.Waits, other.Outcome = fleet.RequestDone, w.Now, "", "the remaining work continues in operation "+r.ID
 		other.Halted = false
 		s.Requests = append(s.Requests, other)
 	}
@@ -104,7 +104,7 @@ func promoting(w fleet.World, p Plan) string {
 		in, _ := circleOf(w, c.Before.Name)
 		for _, s := range in.sentinels {
 			if s.up && s.Node != p.Node && w.Reports[p.Node].Alive && strings.Contains(s.inst.Sentinel.MasterFlags, "failover_in_progress") {
-				return fmt.Sprintf("group %s: the sentinel on %s is carrying a failover out, which may make %s the master", c.Before.Name, s.Node, p.Node)
+				return fmt.Sprintf("group %s: the sentinel on %s is running a failover that may promote %s", c.Before.Name, s.Node, p.Node)
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func unlikeSpec(w fleet.World, p Plan) string {
 	for _, c := range p.Groups {
 		g, ok := spec.Group(c.Before.Name)
 		if !ok || !fleet.SameNames(g.Nodes, c.After.Nodes) || !fleet.SameNames(g.Sentinel.Nodes, c.After.Sentinel.Nodes) {
-			return fmt.Sprintf("the spec in Consul says otherwise of group %s since; nothing was changed", c.Before.Name)
+			return fmt.Sprintf("the spec of group %s in Consul no longer matches the request; nothing was changed", c.Before.Name)
 		}
 	}
 	return ""
@@ -153,7 +153,7 @@ func leaving(w fleet.World, r fleet.Request) string {
 		}
 		c, ok := circleOf(w, group)
 		if !ok {
-			return "waits until the goals of group " + group + " are written"
+			return "waiting for the goals of group " + group + " to be written"
 		}
 		if c.rec.Members == nil {
 			continue
@@ -180,14 +180,14 @@ func stillRuns(w fleet.World, c circle, node string) string {
 		rep := rec.Report.Instance(inst.ID)
 		heard := rec.Report.Epoch >= goal.Epoch || !c.countedOut(inst)
 		if rec.Alive && rep != nil && !rep.Retired && rep.State != fleet.Absent && heard {
-			return fmt.Sprintf("waits until %s is stopped on %s", inst.ID, node)
+			return fmt.Sprintf("waiting for %s to stop on %s", inst.ID, node)
 		}
 		if c.monitor != nil || inst.Kind != fleet.KindRedis {
 			continue
 		}
 		for _, s := range c.servers {
 			if s.up && slices.Contains(s.inst.Redis.Replicas, inst.Addr) {
-				return fmt.Sprintf("waits until %s on %s is down: it still follows %s", inst.ID, node, s.Node)
+				return fmt.Sprintf("waiting for %s on %s to stop: it is still replicating from %s", inst.ID, node, s.Node)
 			}
 		}
 	}
@@ -250,7 +250,7 @@ func (c circle) turn(newcomer string, o operation.Options) turn {
 }
 
 func toForget(w fleet.World, group, node string, r fleet.Request) fleet.Event {
-	return operation.Event(w, group, r, "the sentinel on "+node+" is to forget who left", "the others are complete, and the master is well (S5)")
+	return operation.Event(w, group, r, "resetting the sentinel on "+node+" to forget removed members", "the other sentinels see all members, and the master is healthy (S5)")
 }
 
 func withoutToken(rec fleet.Group) fleet.Group {
@@ -292,12 +292,12 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 			continue
 		}
 		if a := assess.Group(w, group); a.State != fleet.GroupServing && a.State != fleet.GroupStandby {
-			return operation.Wait(r, "waits until group "+group+" is as it should be; redfleet verify says what is missing")
+			return operation.Wait(r, "waiting for group "+group+" to become healthy; see redfleet verify")
 		}
 	}
-	s, ok := operation.Finish(w, r, false, "done: "+words(r)+" in "+strings.Join(r.Groups, ", "))
+	s, ok := operation.Finish(w, r, false, "done: "+words(r)+" completed in "+strings.Join(r.Groups, ", "))
 	for _, group := range r.Groups {
-		s.Events = append(s.Events, operation.Event(w, group, r, "operation "+r.ID+" is done", words(r)))
+		s.Events = append(s.Events, operation.Event(w, group, r, "membership change completed (operation "+r.ID+")", words(r)))
 	}
 	return s, ok
 }
@@ -305,9 +305,9 @@ func settling(w fleet.World, r fleet.Request) (operation.Step, bool) {
 func words(r fleet.Request) string {
 	switch r.With {
 	case "":
-		return r.Node + " leaves"
+		return "removal of " + r.Node
 	case r.Node:
-		return "a new machine takes the place of " + r.Node + " under its name"
+		return "replacement of " + r.Node + " with a new host of the same name"
 	}
-	return r.With + " takes the place of " + r.Node
+	return "replacement of " + r.Node + " with " + r.With
 }

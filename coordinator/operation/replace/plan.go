@@ -34,7 +34,8 @@ type Plan struct {
 func (p Plan) Objections() []string {
 	out := slices.Clone(p.Refused)
 	for _, name := range p.Moves {
-		out = append(out, fmt.Sprintf("group %s: %s is its master; let another server take over first (redfleet failover %s), then remove it; --failover does both", name, p.Node, name))
+		out = append(out, fmt.Sprintf("group %s: %s is its master; switch over first (redfleet failover %s) and then remove it, or use "+
+			"--failover to do both", name, p.Node, name))
 	}
 	return out
 }
@@ -76,7 +77,7 @@ func Replace(w fleet.World, node, with string) Plan {
 			continue
 		default:
 			if c.After = g; !member && with != "" && with != node && !slices.Contains(g.Nodes, with) {
-				p.Refused = append(p.Refused, fmt.Sprintf("group %s: %s has left it already, so that nobody can take its place", g.Name, node))
+				p.Refused = append(p.Refused, fmt.Sprintf("group %s: %s was already removed, so it cannot be replaced", g.Name, node))
 			}
 		}
 		p.Groups = append(p.Groups, c)
@@ -95,7 +96,7 @@ func (p *Plan) judgeSpec(w fleet.World) {
 		return
 	}
 	if wrong := operation.NewlyWrong(w.Spec.Spec.WithDefaults(), NewSpec(*w.Spec, *p).Spec.WithDefaults()); wrong != "" {
-		p.Refused = append(p.Refused, fmt.Sprintf("with %s in the place of %s the spec would be wrong (%s): name another node", p.With, p.Node, wrong))
+		p.Refused = append(p.Refused, fmt.Sprintf("using %s in place of %s would make the spec invalid (%s): choose another node", p.With, p.Node, wrong))
 	}
 }
 
@@ -163,13 +164,13 @@ func (p *Plan) judge(w fleet.World, c Change) {
 	}
 	rec, recorded := w.Groups[name]
 	if !recorded || rec.Phase != fleet.PhaseServing {
-		refuse("it is still forming: change its nodes in the spec and apply that; a group that never served is made anew")
+		refuse("it is still forming: change its nodes in the spec and apply it, which recreates a group that has never served")
 		return
 	}
 	a := assess.Group(w, name)
 	switch {
 	case len(c.After.Nodes) == 0:
-		refuse("no server would be left, and with it no data")
+		refuse("no server would be left to hold the data")
 		return
 	case w.Dormant(name) != "":
 		refuse("%s", w.Dormant(name))
@@ -178,11 +179,11 @@ func (p *Plan) judge(w fleet.World, c Change) {
 		refuse("%s", plan.Unmoved(w, name))
 		return
 	case a.Master == nil:
-		refuse("no server is its master now (%s); it must serve first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(name))
+		refuse("it has no master (%s) and must be serving first; %s", strings.TrimSuffix(a.Reason, "."), madeAgain(name))
 		return
 	case slices.Contains(c.After.Nodes, a.Master.Node):
 	case !topology.Of(c.Before.Topology).FailsOver():
-		refuse("%s is its master, and nobody takes over in topology %q; make another server the master first, then remove it", p.Node, c.Before.Topology)
+		refuse("%s is its master, and topology %q has no automatic failover; make another server the master first, then remove it", p.Node, c.Before.Topology)
 		return
 	default:
 		p.Moves = append(p.Moves, name)
@@ -194,10 +195,10 @@ func (p *Plan) judge(w fleet.World, c Change) {
 		p.judgeSentinels(w, a, c, refuse)
 	}
 	if len(c.After.Nodes) == 1 {
-		p.warn("group %s: %s is left alone: nothing can be promoted when it fails", name, c.After.Nodes[0])
+		p.warn("group %s: %s will be the only server, with no replica to promote if it fails", name, c.After.Nodes[0])
 	}
 	if p.With != "" && slices.Contains(c.Before.Nodes, p.With) {
-		refuse("%s is in it already; name a node that is not", p.With)
+		refuse("%s is already a member; choose another node", p.With)
 	}
 	if p.With != p.Node {
 		judgeDrainedNewcomer(w, p.With, refuse)
@@ -207,8 +208,8 @@ func (p *Plan) judge(w fleet.World, c Change) {
 
 // madeAgain returns recovery advice for a group that has permanently lost its majority.
 func madeAgain(group string) string {
-	return fmt.Sprintf("where they are gone for good, make the group again over the data that is left: redfleet group remove %s, "+
-		"and then redfleet apply FILE with a spec that names a node that has the data, and new ones", group)
+	return fmt.Sprintf("if the nodes are permanently lost, recreate the group from the remaining data: run redfleet group remove %s, "+
+		"then redfleet apply FILE with a spec that lists a node with the data and the new nodes", group)
 }
 
 // judgeCopies refuses to remove the only in-sync replica while others are behind. Losing the master
@@ -228,7 +229,7 @@ func (p *Plan) judgeCopies(a fleet.Assessment, c Change, refuse func(string, ...
 		}
 	}
 	if len(leaves) > 0 && len(stays) == 0 && len(behind) > 0 {
-		refuse("%s is its only replica in step with the master; wait until one of the others is (%s)", p.Node, strings.Join(behind, ", "))
+		refuse("%s is the only in-sync replica; wait for another to catch up (%s)", p.Node, strings.Join(behind, ", "))
 	}
 }
 
@@ -238,9 +239,10 @@ func (p *Plan) judgeWrites(c Change, refuse func(string, ...any)) {
 	n, _ := strconv.Atoi(c.Before.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // not set: 0
 	switch left := len(c.After.Nodes) - 1; {
 	case n > left:
-		refuse("min-replicas-to-write is %d and %d replicas would be left, so it would take no write; put another node in its place: --replace-with NODE", n, left)
+		refuse("min-replicas-to-write is %d and %d replicas would be left, so the master would refuse writes; replace the node instead: "+
+			"--replace-with NODE", n, left)
 	case n == left && n > 0 && len(c.After.Nodes) < len(c.Before.Nodes):
-		p.warn("group %s: min-replicas-to-write is %d and as many replicas are left: the loss or the restart of one stops all writes until it is back", c.Before.Name, n)
+		p.warn("group %s: min-replicas-to-write is %d, which equals the remaining replicas: losing or restarting one blocks all writes until it is back", c.Before.Name, n)
 	}
 }
 
@@ -263,24 +265,23 @@ func (p *Plan) judgeSentinels(w fleet.World, a fleet.Assessment, c Change, refus
 	case after == 0:
 		refuse("no sentinel would be left")
 	case works && ok < fleet.Majority(all) && ok >= need:
-		refuse("%d of its other sentinels can be reached and %d must agree on a failover meanwhile, since those that left count until they are forgotten: wait for that", ok, fleet.Majority(all))
+		refuse("%d of its other sentinels can be reached, but a failover needs %d because removed sentinels still count: wait until they are forgotten", ok, fleet.Majority(all))
 	case ok < need && works && ok == known-1:
-		refuse("it has %d sentinels, and without one of them the rest can agree on no failover. Give it more first: name them under sentinel.nodes, "+
-			"and apply that", known)
+		refuse("it has %d sentinels, and removing one would leave no majority for a failover. First add more to sentinel.nodes and apply the spec", known)
 	case ok < need:
-		refuse("%d of its other sentinels can be reached and %d must agree on a failover meanwhile: bring their nodes back first; %s%s",
+		refuse("%d of its other sentinels can be reached, but a failover needs %d: bring their nodes back first; %s%s",
 			ok, need, heldSentinel(w, c.Before.Name), madeAgain(c.Before.Name))
 	case after < 3:
-		p.warn("group %s: %d sentinels cannot outvote the loss of one, and none of its nodes can be replaced then; use 3 (--replace-with NODE)", c.Before.Name, after)
+		p.warn("group %s: %d sentinels cannot tolerate the loss of one, and no node could then be replaced; use 3 (--replace-with NODE)", c.Before.Name, after)
 	case after%2 == 0:
-		p.warn("group %s: %d sentinels survive no more losses than %d", c.Before.Name, after, after-1)
+		p.warn("group %s: %d sentinels tolerate no more failures than %d", c.Before.Name, after, after-1)
 	}
 }
 
 func judgeNewcomer(r fleet.Report, g fleet.GroupSpec, rec fleet.Group, refuse func(string, ...any)) {
 	for _, inst := range r.Instances {
 		if inst.Group == g.Name && inst.GroupID != "" && inst.GroupID != rec.ID {
-			refuse("%s holds a folder of another group of that name (%s, identity %s): move it away first", r.Node, inst.ID, inst.GroupID)
+			refuse("%s has a directory of another group with the same name (%s, identity %s): move it away first", r.Node, inst.ID, inst.GroupID)
 		}
 	}
 	if r.Node != "" && r.Lacks(g.EngineSpec()) != "" {
@@ -300,19 +301,19 @@ func (p *Plan) judgeNodes(w fleet.World) {
 	gone := !w.Reports[p.Node].Alive || w.Silence(p.Node) != ""
 	switch {
 	case p.With != "" && !w.Reports[p.With].Alive:
-		p.Refused = append(p.Refused, fmt.Sprintf("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %s", p.With, p.With))
+		p.Refused = append(p.Refused, fmt.Sprintf("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %s", p.With, p.With))
 	case len(p.Groups) == 0 && p.Node == p.With:
-		p.Refused = append(p.Refused, fmt.Sprintf("no sentinel knows an old address of %s: there is nothing to do", p.Node))
+		p.Refused = append(p.Refused, fmt.Sprintf("no sentinel lists an old address of %s: there is nothing to do", p.Node))
 	case len(p.Groups) == 0:
 		meant := ""
 		if near, ok := fleet.Nearest(p.Node, slices.Sorted(maps.Keys(w.Reports))); ok && near != p.Node {
 			meant = "; did you mean " + near + "?"
 		}
-		p.Refused = append(p.Refused, fmt.Sprintf("%s is in no group, and no sentinel knows anything of it%s", p.Node, meant))
+		p.Refused = append(p.Refused, fmt.Sprintf("%s is not in any group, and no sentinel lists it%s", p.Node, meant))
 	case gone && p.Node != p.With:
-		p.warn("%s does not report. Should the machine ever come back, its agent stops what it runs of these groups as soon as it "+
-			"reaches Consul, and keeps every file", p.Node)
+		p.warn("%s is not reporting. If the node returns, its agent will stop the instances of these groups as soon as it reaches "+
+			"Consul. No files are deleted", p.Node)
 	case p.Node != p.With:
-		p.warn("%s is alive: what it runs of these groups is stopped; every file is kept", p.Node)
+		p.warn("%s is online: its instances of these groups will be stopped; no files are deleted", p.Node)
 	}
 }

@@ -38,7 +38,7 @@ func (c circle) countReset(r fleet.Request) (_ fleet.Request, failed string) {
 			known = append(known, addr.String())
 		}
 		now.Count = 0
-		failed = fmt.Sprintf("after %d resets the sentinels have discovered %s again; stop what runs there",
+		failed = fmt.Sprintf("after %d resets the sentinels have discovered %s again; stop the instances there",
 			most, strings.Join(slices.Compact(slices.Sorted(slices.Values(known))), ", "))
 	}
 	all[c.rec.Name] = now

@@ -14,7 +14,7 @@ func Reshape() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestReshape, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: reshape, Inherits: true, Undo: fleet.GroupSpec.WithShapeOf,
 		Words: func(r fleet.Request) string {
-			return "members and sentinels of " + strings.Join(r.Groups, ", ") + " become as the spec says"
+			return "change of members and sentinels of " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
@@ -30,7 +30,7 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	// The spec belongs to the paused successor. Do not wait for a queued one, which may be waiting
 	// for r.
 	if i := slices.IndexFunc(others, func(other fleet.Request) bool { return other.Paused != "" }); i >= 0 {
-		return operation.Wait(r, "waits for "+others[i].ID+", which is to take over")
+		return operation.Wait(r, "waiting for "+others[i].ID+"to take over")
 	}
 	var waits, away []string
 	parts := w.Parts()
@@ -51,7 +51,7 @@ func reshape(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 		case v == nil:
 			away = append(away, g.away()...)
 		case v.failed != "":
-			return operation.Halt(r, "group "+name+": "+v.failed+"; redfleet spec revert takes the change back, redfleet operations resume goes on")
+			return operation.Halt(r, "group "+name+": "+v.failed+"; roll back with redfleet spec revert, or continue with redfleet operations resume")
 		case v.waits != "":
 			waits = append(waits, "group "+name+": "+v.waits)
 		default:
@@ -91,7 +91,7 @@ func takeOver(w fleet.World, r fleet.Request, others []fleet.Request) (operation
 			s.Requests = append(s.Requests, other)
 			continue
 		}
-		ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over what was left of it")
+		ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over the remaining work")
 		s.Requests = append(s.Requests, ended.Requests...)
 	}
 	return s, due
@@ -101,18 +101,18 @@ func reshaped(w fleet.World, r fleet.Request, away []string) (operation.Step, bo
 	gone := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return serves(w, name) })
 	groups := without(r.Groups, gone...)
 	if len(groups) == 0 {
-		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(gone, ", "))
+		return operation.Finish(w, r, true, "no longer serving: "+strings.Join(gone, ", "))
 	}
-	outcome := "members and sentinels of " + strings.Join(groups, ", ") + " are as the spec says"
+	outcome := "members and sentinels of " + strings.Join(groups, ", ") + " match the spec"
 	if len(away) > 0 {
-		outcome += "; down or not heard of, and get the settings when they are back: " + strings.Join(away, ", ")
+		outcome += "; down or not reporting, to be updated on return: " + strings.Join(away, ", ")
 	}
 	if len(gone) > 0 {
-		outcome += "; left out, not serving by now: " + strings.Join(gone, ", ")
+		outcome += "; skipped, no longer serving: " + strings.Join(gone, ", ")
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)
 	for _, name := range groups {
-		s.Events = append(s.Events, operation.Event(w, name, r, "operation "+r.ID+" is done", outcome))
+		s.Events = append(s.Events, operation.Event(w, name, r, "change of members and sentinels completed (operation "+r.ID+")", outcome))
 	}
 	return s, due
 }

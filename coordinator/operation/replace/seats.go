@@ -60,7 +60,7 @@ func heldSentinel(w fleet.World, group string) string {
 	c, _ := circleOf(w, group)
 	for _, s := range c.sentinels {
 		if w.Reports[s.Node].Alive && s.inst != nil && s.inst.State == fleet.Prepared {
-			return fmt.Sprintf("or start the one that waits for them, on %s: redfleet fence %s --force %s; ", s.Node, s.inst.ID, fence.RuleNoMajority)
+			return fmt.Sprintf("or force the waiting sentinel on %s to start: redfleet fence %s --force %s; ", s.Node, s.inst.ID, fence.RuleNoMajority)
 		}
 	}
 	return ""

@@ -51,7 +51,7 @@ func shapeOf(w fleet.World, name string, r fleet.Request, o operation.Options) (
 // leave, so fault tolerance never dips during the change (promise one-at-a-time).
 func (g shape) next() *verdict {
 	if !g.written {
-		return &verdict{waits: "waits until its goals are written"}
+		return &verdict{waits: "waiting for the group's goals to be written"}
 	}
 	for _, stage := range []func() *verdict{
 		g.retune, g.dropIdle, g.addSentinels, g.startSentinels, g.awaitSentinels, g.addServers, g.awaitServers, g.awaitSettings, g.dismiss, g.forgetLeavers,
@@ -84,7 +84,7 @@ func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *
 		m.Monitor, m.SentinelPort = &watch, next.Sentinel.Port
 	}
 	return &verdict{step: operation.Step{Groups: []fleet.Group{rec},
-		Events: []fleet.Event{operation.Event(g.w, rec.Name, g.r, "group "+rec.Name+": "+what, "an operator asked for it: operation "+g.r.ID)}}}
+		Events: []fleet.Event{operation.Event(g.w, rec.Name, g.r, "group "+rec.Name+": "+what, "requested by an operator: operation "+g.r.ID)}}}
 }
 
 // retune applies the service name and Sentinel settings. The quorum changes only once the final
@@ -92,13 +92,13 @@ func (g shape) write(next fleet.GroupSpec, joining fleet.Joining, what string) *
 func (g shape) retune() *verdict {
 	next := g.is
 	if next.Service = g.want.Service; next.Service != g.is.Service {
-		return g.write(next, g.joining, "its service is "+next.Service+" from now on")
+		return g.write(next, g.joining, "service renamed to "+next.Service)
 	}
 	if g.monitor == nil {
 		return nil
 	}
 	if g.want.Topology != fleet.Sentinel {
-		return &verdict{failed: "it got sentinels just before a spec without any was applied, and keeps them"}
+		return &verdict{failed: "sentinels were added just before a spec without them was applied, and cannot be removed"}
 	}
 	s, want := &next.Sentinel, g.want.Sentinel
 	next.OnCrash, s.DownAfter, s.FailoverTimeout, s.ParallelSyncs = g.want.OnCrash, want.DownAfter, want.FailoverTimeout, want.ParallelSyncs
@@ -108,14 +108,14 @@ func (g shape) retune() *verdict {
 	if next.Monitor() == g.is.Monitor() {
 		return nil
 	}
-	return g.write(next, g.joining, "its sentinels get changed settings")
+	return g.write(next, g.joining, "updating the sentinel settings")
 }
 
 // awaitSettings waits until the online sentinels have the new settings.
 func (g shape) awaitSettings() *verdict {
 	for _, s := range g.sentinels {
 		if g.heard(s) && s.inst.Sentinel.Change < g.monitor.Change {
-			return &verdict{waits: "waits until the sentinel on " + s.Node + " has the new settings"}
+			return &verdict{waits: "waiting for the sentinel on " + s.Node + " to apply the new settings"}
 		}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (g shape) dropIdle() *verdict {
 		return nil
 	}
 	next.Sentinel.Quorum = min(next.Sentinel.Quorum, len(next.Sentinel.Nodes))
-	return g.write(next, g.joining, "those that never came, and that the spec does not name any more, are taken out")
+	return g.write(next, g.joining, "removing members that never started and are no longer in the spec")
 }
 
 // withoutIdle returns the group without the unwanted joining members that never started.
@@ -174,7 +174,7 @@ func (g shape) addServers() *verdict {
 	}
 	next, joining := g.is, g.joining
 	next.Nodes, joining.Servers = slices.Concat(next.Nodes, more), slices.Concat(joining.Servers, more)
-	return g.write(next, joining, "a replica comes on "+strings.Join(more, ", "))
+	return g.write(next, joining, "adding a replica on "+strings.Join(more, ", "))
 }
 
 // awaitServers waits until every new server is promotable.
@@ -187,7 +187,7 @@ func (g shape) awaitServers() *verdict {
 		return &verdict{waits: why}
 	}
 	joining.Servers = nil
-	return g.write(g.is, joining, "its new replicas are in step")
+	return g.write(g.is, joining, "the new replicas are in sync")
 }
 
 // outOfStep returns a reason to wait if a remaining server on nodes is neither the master nor
@@ -195,15 +195,15 @@ func (g shape) awaitServers() *verdict {
 func (g shape) outOfStep(nodes []string) string {
 	master := assess.Group(g.w, g.rec.Name).Master
 	if master == nil {
-		return "waits until a server is its master"
+		return "waiting for the group to have a master"
 	}
 	for _, s := range g.servers {
 		switch {
 		case !slices.Contains(nodes, s.Node) || !slices.Contains(g.want.Nodes, s.Node) || s.Node == master.Node:
 		case !s.up:
-			return "waits for the server on " + s.Node + s.why()
+			return "waiting for the server on " + s.Node + s.why()
 		case s.inst.Redis.Master != master.Addr || s.inst.Redis.Link != "up" || s.inst.Redis.ReplicaPriority == 0:
-			return "waits until the server on " + s.Node + " is in step"
+			return "waiting for the server on " + s.Node + " to sync"
 		}
 	}
 	return ""
@@ -232,7 +232,7 @@ func (g shape) addSentinels() *verdict {
 		next.Topology, next.Sentinel, next.OnCrash, joining.Await = g.want.Topology, g.want.Sentinel, g.want.OnCrash, true
 	}
 	next.Sentinel.Nodes, joining.Sentinels = slices.Concat(g.is.Sentinel.Nodes, more), slices.Concat(joining.Sentinels, more)
-	return g.write(next, joining, "a sentinel comes on "+strings.Join(more, ", "))
+	return g.write(next, joining, "adding a sentinel on "+strings.Join(more, ", "))
 }
 
 // startSentinels lets the first sentinels start once every server would query them before
@@ -245,11 +245,11 @@ func (g shape) startSentinels() *verdict {
 	for _, s := range g.servers {
 		goal := plan.Server(g.w, g.rec, s.Node)
 		if slices.Contains(g.want.Nodes, s.Node) && (goal == nil || goal.Monitor == nil || g.w.Reports[s.Node].Report.Epoch < g.w.Goals[s.Node].Epoch) {
-			return &verdict{waits: "waits until the agent on " + s.Node + " knows of the sentinels"}
+			return &verdict{waits: "waiting for the agent on " + s.Node + " to learn about the sentinels"}
 		}
 	}
 	joining.Await = false
-	return g.write(g.is, joining, "its sentinels start")
+	return g.write(g.is, joining, "starting the sentinels")
 }
 
 // awaitSentinels waits until the new and existing sentinels reach each other.
@@ -260,12 +260,12 @@ func (g shape) awaitSentinels() *verdict {
 	}
 	for _, s := range g.sentinels {
 		if !s.up && slices.Contains(joining.Sentinels, s.Node) && slices.Contains(g.want.Sentinel.Nodes, s.Node) {
-			return &verdict{waits: "waits for the new sentinel on " + s.Node + s.why()}
+			return &verdict{waits: "waiting for the new sentinel on " + s.Node + s.why()}
 		}
 	}
 	if why := g.incomplete(); why != "" {
 		return &verdict{waits: why}
 	}
 	joining.Sentinels = nil
-	return g.write(g.is, joining, "its new sentinels are known to the others")
+	return g.write(g.is, joining, "the new sentinels have joined")
 }

@@ -43,20 +43,20 @@ func (g group) before(serversAndMasters []instance) string {
 func room(v fleet.Vitals) faults {
 	f := saving(v)
 	if v.FreeDisk < v.Used {
-		f[fleet.GateDisk] = fmt.Sprintf("has %s free on its disk, and needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
+		f[fleet.GateDisk] = fmt.Sprintf("has %s of free disk space, but needs %s for a copy of its data", mib(v.FreeDisk), mib(v.Used))
 	}
 	if fork := v.Used / forkShare; v.FreeMemory < fork {
-		f[fleet.GateMemory] = fmt.Sprintf("has %s of memory left, and needs %s for a fork", mib(v.FreeMemory), mib(fork))
+		f[fleet.GateMemory] = fmt.Sprintf("has %s of free memory, but needs %s for a fork", mib(v.FreeMemory), mib(fork))
 	}
 	if v.Fsync.Std() > slowFsync {
-		f[fleet.GateFsync] = fmt.Sprintf("has a disk that takes up to %s for an fsync; %s is the most", v.Fsync, slowFsync)
+		f[fleet.GateFsync] = fmt.Sprintf("has an fsync latency of up to %s; the limit is %s", v.Fsync, slowFsync)
 	}
 	return f
 }
 
 func saving(v fleet.Vitals) faults {
 	if v.Saving {
-		return faults{fleet.GateSave: "writes a snapshot, or its append-only file anew"}
+		return faults{fleet.GateSave: "is saving a snapshot or rewriting its append-only file"}
 	}
 	return faults{}
 }
@@ -89,13 +89,13 @@ func asBefore(was fleet.Pace) judge {
 	return func(v fleet.Vitals) faults {
 		f := saving(v)
 		if v.Fsync.Std() > slowerBy*fsync {
-			f[fleet.GateFsync] = fmt.Sprintf("has a disk that takes up to %s for an fsync, and took up to %s before", v.Fsync, fsync)
+			f[fleet.GateFsync] = fmt.Sprintf("has an fsync latency of up to %s, compared with %s before", v.Fsync, fsync)
 		}
 		if v.Errors > 2*was.Errors+1 {
-			f[fleet.GateErrors] = fmt.Sprintf("answers %d%% of its commands with an error, and it was %d%% before", v.Errors, was.Errors)
+			f[fleet.GateErrors] = fmt.Sprintf("has an error rate of %d%%, compared with %d%% before", v.Errors, was.Errors)
 		}
 		if v.Latency.Std() > slowerBy*latency {
-			f[fleet.GateLatency] = fmt.Sprintf("takes up to %s to answer, and it was up to %s before", v.Latency, latency)
+			f[fleet.GateLatency] = fmt.Sprintf("has a response time of up to %s, compared with %s before", v.Latency, latency)
 		}
 		return f
 	}
@@ -109,14 +109,14 @@ func (g group) closed(i instance, j judge, gates ...fleet.Gate) (_ fleet.Gate, w
 		case slices.Contains(g.r.Rollout.SkipGates, gate):
 			continue
 		case v == nil:
-			return "", i.String() + " is not measured yet"
+			return "", i.String() + " has not been measured yet"
 		case v.Unknown[gate] != "":
 			why = "cannot be measured (" + v.Unknown[gate] + ")"
 		default:
 			why = j(*v)[gate]
 		}
 		if why != "" {
-			return gate, fmt.Sprintf("the gate %s is closed: %s %s", gate, i, why)
+			return gate, fmt.Sprintf("the %s gate is closed: %s %s", gate, i, why)
 		}
 	}
 	return "", ""
@@ -139,7 +139,7 @@ func Resume(r fleet.Request, skip []fleet.Gate) (fleet.Request, error) {
 		return operation.Resume(r)
 	}
 	if r.Kind != fleet.RequestRollout {
-		return r, fmt.Errorf("%s is no rollout, and only those have gates to pass over", r.ID)
+		return r, fmt.Errorf("%s is not a rollout, so it has no gates to skip", r.ID)
 	}
 	r.Rollout.SkipGates = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Rollout.SkipGates, skip))))
 	if r.Paused == "" && !r.Halted {

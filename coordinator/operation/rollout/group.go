@@ -23,7 +23,7 @@ const (
 	moveAgain = 10 * time.Second
 )
 
-const noMaster = "no server is known to be the master"
+const noMaster = "the group has no known master"
 
 // group is a group with a rollout in progress.
 type group struct {
@@ -102,11 +102,11 @@ func (g group) next(o operation.Options, mayEnd bool) verdict {
 	}
 	if len(left) == 0 {
 		s := g.write(nil)
-		s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "each server of group "+g.rec.Name+" runs with the settings of the spec", "operation "+g.r.ID)}
+		s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "all servers of group "+g.rec.Name+" are running with the settings in the spec", "operation "+g.r.ID)}
 		return verdict{step: s}
 	}
 	if !mayEnd {
-		return verdict{waits: "waits for the canary"}
+		return verdict{waits: "waiting for the canary"}
 	}
 	if v, waits := g.drained(); waits {
 		return v
@@ -193,13 +193,13 @@ func (g group) gate(a fleet.Assessment) (_ verdict, closed bool) {
 	if why, detail := unfit(a); why != "" {
 		return g.wait(why, detail), true
 	}
-	return verdict{waits: "rests between two servers"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < rest
+	return verdict{waits: "waiting before the next server"}, g.w.Now.Sub(g.rec.Settings.Rolling.Since) < rest
 }
 
 func unfit(a fleet.Assessment) (why, detail string) {
 	for _, c := range a.Checks {
 		if !c.OK && c.Name != assess.CheckDrift && c.Name != cluster.CheckMasters {
-			return "the check " + c.Name + " fails", c.Seen
+			return "check " + c.Name + " is failing", c.Seen
 		}
 	}
 	if a.Master == nil && len(a.Shards) == 0 {
@@ -241,7 +241,7 @@ func (g group) wait(why, detail string) verdict {
 	if detail != "" {
 		why += " (" + detail + ")"
 	}
-	return verdict{failed: fmt.Sprintf("after %s %s", deadline, why)}
+	return verdict{failed: fmt.Sprintf("timed out after %s: %s", deadline, why)}
 }
 
 // write stores the group's progress. The step includes the request, so that it fails if an operator

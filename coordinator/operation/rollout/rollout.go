@@ -25,9 +25,9 @@ func Kind() operation.Kind {
 
 func words(r fleet.Request) string {
 	if r.Rollout.Again {
-		return "the servers of " + named(r.Groups) + " are started anew, one at a time"
+		return "rolling restart of " + named(r.Groups)
 	}
-	return "the servers of " + named(r.Groups) + " get their new settings by a start, one at a time"
+	return "rollout of new settings to " + named(r.Groups)
 }
 
 // mostNamed limits the groups listed in a message.
@@ -144,7 +144,7 @@ func begin(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
 			continue
 		}
 		if len(rest) == 0 {
-			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over what was left of it")
+			ended, _ := operation.Finish(w, other, true, "operation "+r.ID+" took over the remaining work")
 			other = ended.Requests[0]
 		} else {
 			other.Groups = rest
@@ -172,7 +172,7 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	g := group{w: w, r: r, rec: w.Groups[c.Group]}
 	ill, _ := g.ill(c.Node)
 	if ill == "" && g.starts(c.Node) != c.Invocation {
-		ill = "the server on " + c.Node + " has ended once more"
+		ill = "the server on " + c.Node + " restarted unexpectedly"
 	}
 	if ill != "" {
 		r.Phase, r.Canary = fleet.RequestCanary, fleet.Canary{}
@@ -186,7 +186,7 @@ func soak(w fleet.World, r fleet.Request) (operation.Step, bool) {
 		return operation.Step{Requests: []fleet.Request{r}}, true
 	}
 	if w.Now.Sub(r.Since) < r.Rollout.Soak.Std() {
-		return operation.Wait(r, fmt.Sprintf("%s: the server on %s has to stay well for %s", c.Group, c.Node, r.Rollout.Soak))
+		return operation.Wait(r, fmt.Sprintf("%s: the server on %s must stay healthy for %s", c.Group, c.Node, r.Rollout.Soak))
 	}
 	r.Canary = fleet.Canary{}
 	return operation.Advance(w, r, fleet.RequestWaves, "")
@@ -218,16 +218,16 @@ func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool
 	r.Canary.Worse = time.Time{}
 	why := strings.Join(failed[:min(len(failed), mostNamed)], "; ")
 	if len(failed) > mostNamed {
-		why += fmt.Sprintf("; and %d more, which redfleet events names", len(failed)-mostNamed)
+		why += fmt.Sprintf("; and %d more (see redfleet events)", len(failed)-mostNamed)
 	}
-	back := "; redfleet spec revert takes the change back,"
+	back := "; roll back with redfleet spec revert, or"
 	if r.Rollout.Again {
 		back = ";"
 	}
-	s, due := operation.Halt(r, why+back+" redfleet operations resume goes on")
+	s, due := operation.Halt(r, why+back+" continue with redfleet operations resume")
 	for _, one := range failed {
 		name, reason, _ := strings.Cut(one, ": ")
-		e := operation.Event(w, name, r, "operation "+r.ID+" has halted", reason)
+		e := operation.Event(w, name, r, "rollout "+r.ID+" has halted", reason)
 		e.SharedWhy = false // the reason is about this group only
 		s.Events = append(s.Events, e)
 	}
@@ -235,9 +235,9 @@ func halt(w fleet.World, r fleet.Request, failed []string) (operation.Step, bool
 }
 
 func finish(w fleet.World, r fleet.Request, p progress) (operation.Step, bool) {
-	outcome := "done: the servers of " + cmp.Or(named(p.done), "no group") + " run with the settings of the spec"
+	outcome := "done: the servers of " + cmp.Or(named(p.done), "no group") + " are running with the settings in the spec"
 	if left := slices.DeleteFunc(slices.Clone(r.Groups), func(name string) bool { return slices.Contains(p.done, name) }); len(left) > 0 {
-		outcome += "; left out, not serving by now: " + named(left)
+		outcome += "; skipped, no longer serving: " + named(left)
 	}
 	return operation.Finish(w, r, len(p.done) == 0, outcome+switchedWords(r))
 }

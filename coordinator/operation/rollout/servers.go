@@ -102,15 +102,15 @@ func (g group) ill(node string) (why string, final bool) {
 func (g group) illness(i instance) (why string, final bool) {
 	switch on, rep := i.String(), g.heard(i); {
 	case rep == nil:
-		return "nothing is heard of " + on, false
+		return "there is no report for " + on, false
 	case rep.State != fleet.Running || rep.Redis == nil:
-		return on + " does not serve (" + cmp.Or(rep.Reason, "no reason is given") + ")", strings.Contains(rep.Reason, fleet.EndsAtStart)
+		return on + " is not serving (" + cmp.Or(rep.Reason, "no reason reported") + ")", strings.Contains(rep.Reason, fleet.EndsAtStart)
 	case rep.Redis.Settings < g.rec.Settings.Change:
-		return on + " does not run with the new settings yet", false
+		return on + " is not running with the new settings yet", false
 	case rep.Redis.SettingsError != "":
-		return on + " refuses a setting (" + rep.Redis.SettingsError + ")", true
+		return on + " rejected a setting (" + rep.Redis.SettingsError + ")", true
 	case rep.Redis.Role == fleet.RoleReplica && (rep.Redis.Link != "up" || rep.Redis.ReplicaPriority == 0 && !g.w.Drained(i.node)):
-		return on + " is not in step yet", false
+		return on + " is not in sync yet", false
 	}
 	return "", false
 }

@@ -54,7 +54,7 @@ func coming(win fleet.Window, parked []group) string {
 	for _, g := range parked {
 		names = append(names, g.rec.Name)
 	}
-	return "the masters of " + named(names) + " switch " + when(win)
+	return "the masters of " + named(names) + " will switch " + when(win)
 }
 
 // together requests the switchovers of a window, and nothing else until the window ends. The
@@ -81,7 +81,7 @@ func together(w fleet.World, r fleet.Request, o operation.Options, win fleet.Win
 			ask.Part = r.ID
 			asks = append(asks, ask)
 		}
-		left = append(left, g.rec.Name+": its master has not switched in the window ("+cmp.Or(why, last.Outcome, "its turn did not come")+")")
+		left = append(left, g.rec.Name+": the master did not switch within the window ("+cmp.Or(why, last.Outcome, "the switchover was not started")+")")
 	}
 	switch {
 	case len(lost) > 0:

@@ -50,7 +50,7 @@ func (g group) upgrade(left []string) (_ verdict, decided bool) {
 			return g.wait(fmt.Sprintf("%s does not have %s yet: %s", i.node, s.Upgrade.Engine, problem), ""), true
 		}
 		if runs := g.version(i); runs != "" && i.goal.Upgrade == s.Change && !s.Upgrade.Engine.Takes(i.goal.Engine, runs) {
-			return verdict{failed: fmt.Sprintf("%s on %s was started anew and runs %s, not %s (does a drop-in of your own set its ExecStart?)",
+			return verdict{failed: fmt.Sprintf("%s on %s was restarted but runs %s, not %s (check whether a custom drop-in sets ExecStart)",
 				i.goal.ID, i.node, runs, s.Upgrade.Engine)}, true
 		}
 	}
@@ -91,7 +91,7 @@ func (g group) byData(a fleet.Assessment, left []string) (_ verdict, decided boo
 		for _, m := range copiedTo(masters, node) {
 			writes := g.runs(m)
 			if gets, _ := g.gets(node); !gets.Reads(writes) {
-				return verdict{failed: fmt.Sprintf("its master on %s runs %s by now, whose data %s cannot read; apply a spec with that engine", m.node, writes, gets)}, true
+				return verdict{failed: fmt.Sprintf("the master on %s now runs %s, whose data %s cannot read; apply a spec with the master's engine", m.node, writes, gets)}, true
 			}
 			// A failover has passed the point of no return, so the checks will fail until this node
 			// is upgraded too.
@@ -122,17 +122,17 @@ func (g group) noReturn(master string, old fleet.EngineReport) (_ verdict, decid
 		return verdict{}, false
 	}
 	point := fmt.Sprintf("the point of no return is next: the master moves from %s to a server with %s, whose data %s cannot read; "+
-		"until then redfleet operations pause holds it up, and redfleet spec revert takes it back", master, up.Engine, old)
+		"until then you can pause with redfleet operations pause, or roll back with redfleet spec revert", master, up.Engine, old)
 	when, together := "in "+soak.String()+" at the earliest", g.r.Rollout.MastersTogether > 0
 	if together {
-		when = "in the window in which the masters switch, which is yet to be announced"
+		when = "in the switchover window, which has not been announced yet"
 	}
 	if up.Told {
 		return verdict{waits: point}, !together && g.w.Now.Sub(g.rec.Settings.Rolling.Since) < soak.Std()
 	}
 	up.Told = true
 	s := g.writeUpgrade(up)
-	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "the upgrade of group "+g.rec.Name+" passes its point of no return "+when, point)}
+	s.Events = []fleet.Event{operation.Event(g.w, g.rec.Name, g.r, "the upgrade of group "+g.rec.Name+" will pass its point of no return "+when, point)}
 	return verdict{step: s}, true
 }
 
@@ -142,8 +142,8 @@ func (g group) awaitSentinels() (_ verdict, waits bool) {
 		if !slices.Contains(g.rec.Settings.Upgrade.Sentinels, i.node) || !plan.Upgrades(*g.rec.Settings, i.goal) && g.version(i) != "" {
 			continue
 		}
-		why := "the sentinel on " + i.node + " does not run with " + g.rec.Settings.Upgrade.Engine.String() + " yet"
-		rep := cmp.Or(g.heard(i), &fleet.InstanceReport{Reason: "nothing is heard of it"})
+		why := "the sentinel on " + i.node + " is not running " + g.rec.Settings.Upgrade.Engine.String() + " yet"
+		rep := cmp.Or(g.heard(i), &fleet.InstanceReport{Reason: "no report received"})
 		return g.wait(why, rep.Reason), true
 	}
 	return verdict{}, false

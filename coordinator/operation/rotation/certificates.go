@@ -18,7 +18,9 @@ func CertificateKinds() operation.Kinds {
 	}, {
 		Name: fleet.RequestNewIssuer, Next: newIssuer, Own: resumeIssuer, KeepsSpec: true,
 		Phases: []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing},
-		Words:  func(r fleet.Request) string { return "group " + strings.Join(r.Groups, ", ") + " gets a new issuer" },
+		Words: func(r fleet.Request) string {
+			return "issuer rotation for group " + strings.Join(r.Groups, ", ")
+		},
 	}}
 }
 
@@ -26,13 +28,13 @@ func certifyWords(r fleet.Request) string {
 	groups := strings.Join(r.Groups, ", ")
 	switch c := r.Certify; {
 	case c.Authority.Chain != "":
-		return "the fleet gets another CA"
+		return "replacement of the fleet CA"
 	case c.Add.PEM != "":
-		return "group " + groups + " trusts a new certificate of " + c.Add.Name
+		return "new client certificate in group " + groups + " for " + c.Add.Name
 	case len(c.Revoke) > 0:
-		return "group " + groups + " refuses the certificate " + strings.Join(c.Revoke, ", ")
+		return "certificate revocation in group " + groups + " for " + strings.Join(c.Revoke, ", ")
 	}
-	return "group " + groups + " gets certificates as its spec and the fleet's CA say"
+	return "certificate update for group " + groups
 }
 
 // secretOf returns a group's secret for modification, or a reason to wait, such as a node having a
@@ -87,8 +89,8 @@ func follow(w fleet.World, rec fleet.Group, wanted fleet.CertificatesSpec, o ope
 		return s, false
 	}
 	if was.TLS != nil && o.Certifier.Later(was.TLS.Authority) {
-		return operation.Step{Authority: &was.TLS.Authority, Events: []fleet.Event{{At: w.Now, Group: rec.Name, What: "the fleet's CA is taken back from the secret of group " + rec.Name,
-			Why: "Consul had an earlier one: it was restored from a snapshot from before redfleet tls use-ca"}}}, true
+		return operation.Step{Authority: &was.TLS.Authority, Events: []fleet.Event{{At: w.Now, Group: rec.Name, What: "recovered the fleet CA from the secret of group " + rec.Name,
+			Why: "Consul had an older CA: it was restored from a snapshot taken before redfleet tls use-ca"}}}, true
 	}
 	sec, err := o.Certifier.Sign(was, false)
 	if err != nil {
@@ -119,7 +121,7 @@ func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	var away []string
 	for _, group := range r.Groups {
 		if c := w.Groups[group].Certified; c != nil && err == nil && c.Authority != ca && serves(w, group) {
-			return operation.Wait(r, "waits for the CA to sign the issuer of group "+group)
+			return operation.Wait(r, "waiting for the CA to sign the issuer of group "+group)
 		}
 		for _, node := range lacking(w, group) {
 			if heard(w, node) {
@@ -130,7 +132,7 @@ func certify(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	}
 	outcome := "done: " + certifyWords(r)
 	if len(away) > 0 {
-		outcome += "; but not yet where the agent is not heard: " + some(slices.Compact(slices.Sorted(slices.Values(away))))
+		outcome += "; still pending on nodes that are not reporting: " + some(slices.Compact(slices.Sorted(slices.Values(away))))
 	}
 	return operation.Finish(w, r, false, outcome)
 }
@@ -142,7 +144,7 @@ func takeAuthority(w fleet.World, r fleet.Request, o operation.Options) (operati
 	}
 	s, due := operation.Advance(w, r, fleet.RequestBegun, "")
 	s.Authority = &record
-	s.Events = append(s.Events, operation.Event(w, "", r, certifyWords(r), r.By+" asked for it: operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, "", r, certifyWords(r), r.By+" requested operation "+r.ID))
 	return s, due
 }
 
@@ -152,7 +154,7 @@ func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operati
 		return operation.Finish(w, r, true, "the fleet has no group "+group)
 	}
 	if !serves(w, group) {
-		return operation.Wait(r, "waits for group "+group+" to serve")
+		return operation.Wait(r, "waiting for group "+group+" to start serving")
 	}
 	sec, waits := secretOf(w, group, o)
 	if waits != "" {
@@ -176,7 +178,7 @@ func changeClients(w fleet.World, r fleet.Request, o operation.Options) (operati
 	if err := putCertificates(&s, w, sec, len(r.Certify.Revoke) > 0, o); err != nil {
 		return operation.Finish(w, r, true, err.Error()+"; nothing was changed")
 	}
-	s.Events = append(s.Events, operation.Event(w, group, r, certifyWords(r), r.By+" asked for it: operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, group, r, certifyWords(r), r.By+" requested operation "+r.ID))
 	return s, due
 }
 
@@ -195,7 +197,7 @@ func RefusedClients(sec fleet.Secret, how fleet.Certify, w fleet.World) string {
 		}
 	}
 	if how.Add.PEM != "" && valid >= mostClients {
-		return fmt.Sprintf("group %s has %d certificates of clients, which is the most; revoke one: redfleet tls list %s", sec.Group, valid, sec.Group)
+		return fmt.Sprintf("group %s has reached the limit of %d client certificates; revoke one: redfleet tls list %s", sec.Group, valid, sec.Group)
 	}
 	return ""
 }
@@ -222,12 +224,12 @@ func waitsFor(w fleet.World, group, node string) string {
 		switch c := i.seen.Certificate; {
 		case i.node != node || c == nil:
 		case c.Problem != "":
-			return "waits for " + node + ": " + c.Problem
+			return "waiting for " + node + ": " + c.Problem
 		case c.Due && i.goal.Kind == fleet.KindSentinel:
-			return "waits for the sentinels, which restart one at a time while all of them run and no other operation is at work in the group"
+			return "waiting for the sentinels to restart one at a time, which requires all of them to be up and no other operation in the group"
 		}
 	}
-	return "waits for " + node
+	return "waiting for " + node
 }
 
 // newIssuer rotates the issuer like a password: all instances trust the new issuer, then use it,
@@ -235,7 +237,7 @@ func waitsFor(w fleet.World, group, node string) string {
 func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
-		return operation.Finish(w, r, true, "group "+group+" does not serve")
+		return operation.Finish(w, r, true, "group "+group+" is not serving")
 	}
 	sec, waits := secretOf(w, group, o)
 	switch {
@@ -252,11 +254,11 @@ func newIssuer(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 	c, phase := sec.TLS, fleet.RequestSwitching
 	switch until := r.Since.Add(r.Rotation.Grace.Std()); {
 	case len(c.Issuers()) == 1:
-		s, due := operation.Finish(w, r, false, "done: group "+group+" trusts its new issuer alone")
-		s.Events = append(s.Events, operation.Event(w, group, r, "operation "+r.ID+" is done", "group "+group+" trusts its new issuer alone"))
+		s, due := operation.Finish(w, r, false, "done: group "+group+" now trusts only the new issuer")
+		s.Events = append(s.Events, operation.Event(w, group, r, "issuer rotation completed (operation "+r.ID+")", "group "+group+" now trusts only the new issuer"))
 		return s, due
 	case w.Now.Before(until):
-		return operation.Wait(r, "two issuers are trusted; the next step comes at "+until.UTC().Format("2006-01-02 15:04:05")+" UTC")
+		return operation.Wait(r, "two issuers are trusted; the next step starts at "+until.UTC().Format("2006-01-02 15:04:05")+" UTC")
 	case c.Next.Own != "":
 		c.Issuer, c.Next, c.Former = c.Next, fleet.Issuer{}, c.Issuer
 	default:
@@ -290,7 +292,7 @@ func beginIssuer(w fleet.World, r fleet.Request, sec fleet.Secret, o operation.O
 	if err != nil {
 		return operation.Wait(asked, err.Error())
 	}
-	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" gets a new issuer", r.By+" asked for it: operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "rotating the issuer of group "+sec.Group, r.By+" requested operation "+r.ID))
 	return s, due
 }
 
@@ -300,9 +302,10 @@ func awaitedIssuer(w fleet.World, r fleet.Request, group string) string {
 		case heard(w, node):
 			return waitsFor(w, group, node)
 		case !slices.Contains(r.Rotation.Without, node):
-			return fmt.Sprintf("waits for %s, whose agent is not heard; to go on without it: redfleet tls new-issuer %s --without %s", node, group, node)
+			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it: redfleet tls new-issuer %s --without %s", node, group, node)
 		case runs(assess.Group(w, group), node):
-			return "waits for " + node + ", which would be locked out: its instances run, and its agent is not heard; start that, or stop them"
+			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
+				"the agent or stop the instances"
 		}
 	}
 	return ""

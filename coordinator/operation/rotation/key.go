@@ -36,7 +36,7 @@ func Lacking(w fleet.World, recipient string, without []string) string {
 	}
 	how := ""
 	if own := keyed(w, nodes, nil); len(own) > 0 {
-		how = "; " + some(own) + " must not get that file, but what redfleet key machine makes from it"
+		how = "; " + some(own) + " must get a machine key instead, created from that file with redfleet key machine"
 	}
 	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent" + how
 }
@@ -44,10 +44,11 @@ func Lacking(w fleet.World, recipient string, without []string) string {
 // Needed returns why a key other than recipient is still needed, or "".
 func Needed(w fleet.World, secrets []fleet.Secret, recipient string, without []string) string {
 	if w.Control.Recipient != recipient || slices.ContainsFunc(secrets, func(s fleet.Secret) bool { return s.Recipient != recipient }) {
-		return "secrets in Consul are sealed for it; first: redfleet key rotate"
+		return "secrets in Consul are still encrypted with it; first run redfleet key rotate"
 	}
 	if nodes := outside(behind(w, all), without); len(nodes) > 0 {
-		return "a secret on the disk of " + some(nodes) + " may be sealed for it, so that no server would start there without Consul; start the agent there, or name the node with --without"
+		return "a secret on the disk of " + some(nodes) + " may still be encrypted with it, so servers there could not start without " +
+			"Consul; start the agent there, or exclude the node with --without"
 	}
 	return ""
 }
@@ -90,13 +91,13 @@ func rekey(w fleet.World, r fleet.Request, o operation.Options) (operation.Step,
 	}
 	if nodes := outside(behind(w, all), r.Rotation.Without); len(nodes) > 0 {
 		if at := slices.IndexFunc(nodes, func(node string) bool { return !heard(w, node) }); at >= 0 {
-			return operation.Wait(r, "waits for "+nodes[at]+", whose agent does not report; start it, or run: redfleet key rotate --without "+nodes[at])
+			return operation.Wait(r, "waiting for "+nodes[at]+", whose agent is not reporting; start it, or run: redfleet key rotate --without "+nodes[at])
 		}
-		return operation.Wait(r, "waits for "+some(nodes))
+		return operation.Wait(r, "waiting for "+some(nodes))
 	}
-	s, _ = operation.Finish(w, r, false, "done: all secrets are sealed for the new key; redfleet key drop takes the old one out of the file")
+	s, _ = operation.Finish(w, r, false, "done: all secrets are encrypted with the new key; run redfleet key drop to remove the old key from the file")
 	s.Requests = append(s.Requests, withoutMarks(w)...)
-	s.Events = append(s.Events, operation.Event(w, "", r, "all secrets are sealed for the key "+to, r.By+" asked for it: operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, "", r, "all secrets are now encrypted with key "+to, r.By+" requested operation "+r.ID))
 	return s, true
 }
 

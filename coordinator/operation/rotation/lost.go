@@ -75,8 +75,8 @@ func takeBack(w fleet.World, offered []offer, o operation.Options) (operation.St
 		if _, err := o.Secrets.Reseal(kept.Secret, kept.Recipient); err != nil { // this coordinator cannot decrypt it
 			continue
 		}
-		return putBack(w, kept.Secret, o, fleet.Event{Node: kept.node, What: "the secret of group " + kept.Group + " is taken back from " + kept.node,
-			Why: "Consul had an older one: it was restored from a snapshot from before a rotation"}), true
+		return putBack(w, kept.Secret, o, fleet.Event{Node: kept.node, What: "recovered the secret of group " + kept.Group + " from " + kept.node,
+			Why: "Consul had an older secret: it was restored from a snapshot taken before a rotation"}), true
 	}
 	return operation.Step{}, false
 }
@@ -93,8 +93,8 @@ func giveBack(w fleet.World, offered []offer, o operation.Options) (operation.St
 		sec.TLS, sec.Users = cmp.Or(sec.TLS, kept.TLS), cmp.Or(sec.Users, kept.Users)
 		sec.Version++
 		if sec, err := o.Secrets.Reseal(sec, sec.Recipient); err == nil {
-			return putBack(w, sec, o, fleet.Event{Node: kept.node, What: "the secret of group " + kept.Group + " gets its certificates and users back from " + kept.node,
-				Why: "a coordinator of an older release wrote it without them; upgrade redfleet on all coordinators"}), true
+			return putBack(w, sec, o, fleet.Event{Node: kept.node, What: "recovered the certificates and users in the secret of group " + kept.Group + " from " + kept.node,
+				Why: "an older coordinator wrote the secret without them; upgrade redfleet on all coordinators"}), true
 		}
 	}
 	return operation.Step{}, false

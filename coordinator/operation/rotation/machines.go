@@ -153,14 +153,14 @@ func prepare(w fleet.World, r fleet.Request, o operation.Options) (operation.Ste
 	case len(late) == 0:
 		return operation.Finish(w, r, false, "done: "+machineWords(r))
 	case waits == "":
-		waits = "waits for " + some(late)
+		waits = "waiting for " + some(late)
 	}
 	return operation.Wait(r, waits)
 }
 
 func machineWords(r fleet.Request) string {
 	if len(r.Rotation.Machines) == 0 {
-		return "secrets are sealed for the machines that their groups have now"
+		return "encryption of secrets for the current nodes of each group"
 	}
-	return "secrets are sealed for the own keys of " + some(r.Rotation.Machines)
+	return "encryption of secrets for the machine keys of " + some(r.Rotation.Machines)
 }

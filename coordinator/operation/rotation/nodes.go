@@ -69,7 +69,7 @@ func ahead(w fleet.World, of groups) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return "waits for a secret that " + nodes[0] + " has, and Consul has lost"
+	return "waiting to recover a secret from " + nodes[0] + " that Consul has lost"
 }
 
 func heard(w fleet.World, node string) bool { return w.Reports[node].Alive && w.Silence(node) == "" }
@@ -82,7 +82,7 @@ func outside(nodes, without []string) []string {
 func awaited(w fleet.World, r fleet.Request, group string) string {
 	for _, other := range operation.Open(w) {
 		if (other.Kind == fleet.RequestFailover || other.Kind == fleet.RequestShardFailover) && operation.Begun(other) && slices.Contains(other.Groups, group) {
-			return "waits for the failover " + other.ID // it logged in with the current password
+			return "waiting for switchover " + other.ID // it logged in with the current password
 		}
 	}
 	for _, node := range behind(w, only(group)) {
@@ -90,15 +90,17 @@ func awaited(w fleet.World, r fleet.Request, group string) string {
 		switch {
 		case named && !runs(assess.Group(w, group), node):
 		case older(w, node) && heard(w, node):
-			return "waits for " + node + ", whose agent is of a release that cannot rotate; upgrade redfleet there"
+			return "waiting for " + node + ", whose agent is too old to support rotation; upgrade redfleet there"
 		case heard(w, node):
-			return "waits for " + node
+			return "waiting for " + node
 		case named:
-			return "waits for " + node + ", which would be locked out: its instances run, and its agent is not heard; start that, or stop them"
+			return "waiting for " + node + ", which would be locked out: its instances are running but its agent is not reporting; start " +
+				"the agent or stop the instances"
 		case r.Kind == fleet.RequestUsers:
-			return "waits for " + node + ", whose agent is not heard; to go on without it, apply the spec with --without " + node
+			return "waiting for " + node + ", whose agent is not reporting; to continue without it, apply the spec with --without " + node
 		default:
-			return fmt.Sprintf("waits for %s, whose agent is not heard; to go on without it: redfleet credentials finish %s --without %s --grace %s",
+			return fmt.Sprintf("waiting for %s, whose agent is not reporting; to continue without it: redfleet credentials finish %s "+
+				"--without %s --grace %s",
 				node, r.Rotation.Args(group), node, r.Rotation.Grace)
 		}
 	}
@@ -146,20 +148,21 @@ func Refused(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 		return cannotGoOn(w, sec, how)
 	}
 	if sec.Second() != "" {
-		return how.Whose(group) + " has two passwords already; first: redfleet credentials finish " + how.Args(group)
+		return how.Whose(group) + " already has two passwords; first run redfleet credentials finish " + how.Args(group)
 	}
 	if nodes := outside(nodesWith(w, only(group), func(i instance) bool { return older(w, i.node) }), how.Without); len(nodes) > 0 {
-		return "no agent that can rotate has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or name a node that is away with --without"
+		return "no agent that supports rotation has reported from " + strings.Join(nodes, ", ") + "; upgrade redfleet there first, or exclude an offline node with --without"
 	}
 	if nodes := nodesWith(w, only(group), logsPasswords); len(nodes) > 0 {
 		return "the sentinels on " + strings.Join(nodes, ", ") + " run Redis 6, which would write the new password into its log; upgrade the group's engine to 7.0 or newer first"
 	}
 	if w.Groups[group].Adopted.Sharing() != nil {
-		return "sentinels that are not redfleet's watch group " + group + " too, and would be locked out; first: redfleet adopt " + group + " --leave-shared"
+		return "sentinels not managed by redfleet also monitor group " + group + " and would be locked out; first run redfleet adopt " + group + " --leave-shared"
 	}
 	unmoved := func(i instance) bool { return i.goal.Adopted != nil && !i.goal.Adopted.Moved && !i.seen.Moved }
 	if nodes := nodesWith(w, only(group), unmoved); len(nodes) > 0 {
-		return "group " + group + " was adopted, and runs on " + strings.Join(nodes, ", ") + " from files that are not redfleet's; restart the units there that redfleet status names"
+		return "group " + group + " was adopted and still runs on " + strings.Join(nodes, ", ") + " from files not managed by redfleet; restart the units that " +
+			"redfleet status lists there"
 	}
 	return ""
 }
@@ -169,15 +172,15 @@ func cannotGoOn(w fleet.World, sec fleet.Secret, how fleet.Rotation) string {
 	whose, args := how.Whose(sec.Group), how.Args(sec.Group)
 	if sec.Second() != "" {
 		if how.Back && sec.Back {
-			return whose + " has its old password back already; redfleet credentials finish " + args + " takes the other one away"
+			return whose + " was already rolled back to its old password; run redfleet credentials finish " + args + " to remove the other one"
 		}
 		return ""
 	}
 	if how.Back {
-		return whose + " has one password, and an earlier one is kept nowhere; if you have it: redfleet credentials rotate " + args + " --password-file FILE"
+		return whose + " has one password, and previous passwords are not stored; if you have the old one: redfleet credentials rotate " + args + " --password-file FILE"
 	}
 	if len(earlier(w, how.Kind(), []string{sec.Group}, how.User)) == 0 {
-		return whose + " has one password, and no rotation is under way"
+		return whose + " has one password, and no rotation is in progress"
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func Kinds() operation.Kinds {
 		Name: fleet.RequestRotateUser, Next: next, Words: words, KeepsSpec: true, Phases: phases,
 	}, {
 		Name: fleet.RequestRekey, Next: rekey, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
-		Words: func(r fleet.Request) string { return "all secrets are sealed for the key " + r.Rotation.Recipient },
+		Words: func(r fleet.Request) string { return "fleet key rotation to " + r.Rotation.Recipient },
 	}, {
 		Name: fleet.RequestMachineKeys, Next: prepare, Own: ownShare, KeepsSpec: true, Phases: []fleet.RequestPhase{fleet.RequestBegun},
 		Words: machineWords,
@@ -43,9 +43,9 @@ func Kinds() operation.Kinds {
 func words(r fleet.Request) string {
 	whose := r.Rotation.Whose(strings.Join(r.Groups, ", "))
 	if r.Rotation.Back {
-		return whose + " gets its old password back"
+		return "password rollback for " + whose
 	}
-	return whose + " gets a new password"
+	return "password rotation for " + whose
 }
 
 func serves(w fleet.World, group string) bool {
@@ -56,7 +56,7 @@ func serves(w fleet.World, group string) bool {
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
-		return operation.Finish(w, r, true, "group "+group+" does not serve")
+		return operation.Finish(w, r, true, "group "+group+" is not serving")
 	}
 	sec, err := o.Secrets.Of(group)
 	if err != nil {
@@ -71,7 +71,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	whole := sec
 	sec, found := whole.OfUser(r.Rotation.User)
 	if !found {
-		return operation.Finish(w, r, false, r.Rotation.Whose(group)+" has no password any more")
+		return operation.Finish(w, r, false, r.Rotation.Whose(group)+" no longer has a password")
 	}
 	if waits := awaited(w, r, group); waits != "" {
 		return waitForNodes(w, r, waits, behind(w, only(group)))
@@ -86,8 +86,8 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 		return change(w, r, fleet.RequestSwitching, whole.WithUser(r.Rotation.User, sec))
 	case sec.Former != "" && r.Phase != fleet.RequestGrace:
 		s, due := operation.Advance(w, r, fleet.RequestGrace, "")
-		s.Events = append(s.Events, operation.Event(w, group, r, "clients of "+r.Rotation.Whose(group)+" have "+r.Rotation.Grace.String()+" to move to its password",
-			"each instance accepts two now: operation "+r.ID))
+		s.Events = append(s.Events, operation.Event(w, group, r, "clients of "+r.Rotation.Whose(group)+" have "+r.Rotation.Grace.String()+" to switch to the current password",
+			"every instance now accepts both passwords: operation "+r.ID))
 		return s, due
 	case sec.Former != "" && w.Now.Before(until):
 		return operation.Wait(r, "two passwords are valid until "+until.UTC().Format(time.DateTime)+" UTC")
@@ -97,7 +97,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case r.Phase != fleet.RequestWatching:
 		return operation.Advance(w, r, fleet.RequestWatching, "")
 	case w.Now.Sub(r.Since) < watchFor:
-		return operation.Wait(r, "looks for logins that fail")
+		return operation.Wait(r, "watching for failed logins")
 	}
 	return finish(w, r, group)
 }
@@ -129,7 +129,7 @@ func begin(w fleet.World, r fleet.Request, whole fleet.Secret, o operation.Optio
 		s.Requests[0].Rotation.Back = sec.Back
 	}
 	s.Requests = append(s.Requests, ended...)
-	s.Events = append(s.Events, operation.Event(w, sec.Group, r, words(s.Requests[0]), r.By+" asked for it: operation "+r.ID))
+	s.Events = append(s.Events, operation.Event(w, sec.Group, r, words(s.Requests[0])+" started", r.By+" requested operation "+r.ID))
 	return s, true
 }
 
@@ -184,14 +184,14 @@ func put(s *operation.Step, w fleet.World, sec fleet.Secret) {
 }
 
 func finish(w fleet.World, r fleet.Request, group string) (operation.Step, bool) {
-	outcome := r.Rotation.Whose(group) + " has one password; no login has failed since"
+	outcome := r.Rotation.Whose(group) + " has one password; no failed logins since the change"
 	if hosts := failedLogins(w, group); len(hosts) > 0 {
-		outcome = r.Rotation.Whose(group) + " has one password; logins have failed since from " + strings.Join(hosts, ", ")
+		outcome = r.Rotation.Whose(group) + " has one password; logins have since failed from " + strings.Join(hosts, ", ")
 	}
 	if away := behind(w, only(group)); len(away) > 0 {
-		outcome += "; left out until the agent there reaches Consul: " + strings.Join(away, ", ")
+		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)
-	s.Events = append(s.Events, operation.Event(w, group, r, "operation "+r.ID+" is done", outcome))
+	s.Events = append(s.Events, operation.Event(w, group, r, words(r)+" completed (operation "+r.ID+")", outcome))
 	return s, due
 }

@@ -18,7 +18,7 @@ func usersKind() operation.Kind {
 	return operation.Kind{
 		Name: fleet.RequestUsers, Phases: []fleet.RequestPhase{fleet.RequestJudging, fleet.RequestSetting}, Next: nextUsers, Undo: fleet.GroupSpec.WithUsersOf,
 		Words: func(r fleet.Request) string {
-			return "group " + strings.Join(r.Groups, ", ") + " gets the users of the spec"
+			return "user update for group " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
@@ -26,7 +26,7 @@ func usersKind() operation.Kind {
 func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	group := strings.Join(r.Groups, ", ")
 	if !serves(w, group) {
-		return operation.Finish(w, r, true, "group "+group+" does not serve")
+		return operation.Finish(w, r, true, "group "+group+" is not serving")
 	}
 	for _, other := range operation.Open(w) {
 		if other.Kind == r.Kind && other.ID > r.ID && slices.Equal(other.Groups, r.Groups) {
@@ -79,7 +79,7 @@ func nextUsers(w fleet.World, r fleet.Request, o operation.Options) (operation.S
 func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers, o operation.Options) (operation.Step, bool) {
 	waits, refused := verdicts(w, sec)
 	if refused == "" && len(waits) > 0 {
-		return operation.Wait(r, "waits until the engine on "+waits[0]+" has judged them")
+		return operation.Wait(r, "waiting for the engine on "+waits[0]+" to validate the users")
 	}
 	proposed := sec.Users.Proposed
 	sec.Users.Proposed, sec.Users.Proposal = nil, 0
@@ -91,7 +91,7 @@ func decide(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUsers
 		s, due := operation.Finish(w, r, true, refused+"; no server was changed")
 		sec.Version++
 		put(&s, w, sec)
-		s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" keeps the users that it has", refused))
+		s.Events = append(s.Events, operation.Event(w, sec.Group, r, "group "+sec.Group+" keeps its current users", refused))
 		return s, due
 	}
 	if sec.TLS == nil || next.Users.Roster().ByCertificate() == sec.Users.Roster().ByCertificate() {
@@ -119,7 +119,7 @@ func setting(w fleet.World, r fleet.Request, sec fleet.Secret, own fleet.OwnUser
 // lack the proposal were excluded and are ignored.
 func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) {
 	if sec.Users.Proposal == 0 {
-		return nil, "Consul has lost what was proposed; apply the spec again"
+		return nil, "Consul has lost the proposed users; apply the spec again"
 	}
 	var why []string
 	away := behind(w, only(sec.Group))
@@ -132,7 +132,7 @@ func verdicts(w fleet.World, sec fleet.Secret) (waits []string, refused string) 
 		return refuses
 	})
 	if len(refuse) > 0 {
-		refused = "the users are refused by " + some(refuse) + " (" + slices.Min(why) + ")"
+		refused = "the users were rejected by " + some(refuse) + " (" + slices.Min(why) + ")"
 	}
 	return outside(nodesWith(w, only(sec.Group), func(i instance) bool { return !judged(i) }), away), refused
 }
@@ -153,7 +153,7 @@ func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string
 			u.Sealed, err = secrets.Generate(sec)
 		default:
 			if u.Sealed = given[fleet.UserPassword(sec.Group, spec.Name)]; u.Sealed == "" {
-				err = fmt.Errorf("the password of user %s was not sealed with the spec; apply that again", spec.Name)
+				err = fmt.Errorf("the password of user %s was not stored with the spec; apply the spec again", spec.Name)
 			}
 		}
 		if u.UserSpec = spec; err != nil {
@@ -167,17 +167,17 @@ func WithUsers(sec fleet.Secret, users []fleet.UserSpec, given map[string]string
 }
 
 func finishUsers(w fleet.World, r fleet.Request, sec fleet.Secret) (operation.Step, bool) {
-	outcome := "group " + sec.Group + " has no users of applications"
+	outcome := "group " + sec.Group + " has no application users"
 	if names := fleet.UserNames(sec.Users.Roster().Users); len(names) > 0 {
 		outcome = "each instance of group " + sec.Group + " has the users " + some(names)
 	}
 	if sec.Users.Own == fleet.OwnUsersUsed {
-		outcome += "; redfleet logs in with users of its own"
+		outcome += "; redfleet logs in with its own users"
 	}
 	if away := behind(w, only(sec.Group)); len(away) > 0 {
-		outcome += "; left out until the agent there reaches Consul: " + strings.Join(away, ", ")
+		outcome += "; skipped until their agents reach Consul: " + strings.Join(away, ", ")
 	}
 	s, due := operation.Finish(w, r, false, "done: "+outcome)
-	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "operation "+r.ID+" is done", outcome))
+	s.Events = append(s.Events, operation.Event(w, sec.Group, r, "user update completed (operation "+r.ID+")", outcome))
 	return s, due
 }

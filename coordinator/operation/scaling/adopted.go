@@ -7,7 +7,8 @@ import "fmt"
 func (v view) unmoved() string {
 	for _, i := range v.now.Servers {
 		if i.Report != nil && i.Report.Under != "" {
-			return fmt.Sprintf("%s was adopted and still runs under %s, where it is told nothing; restart each such unit by hand once, which moves it to redfleet's", i.Name(), i.Report.Under)
+			return fmt.Sprintf("%s was adopted and still runs under %s, where redfleet cannot reconfigure it; restart each such unit "+
+				"manually once to move it to redfleet's unit", i.Name(), i.Report.Under)
 		}
 	}
 	return ""

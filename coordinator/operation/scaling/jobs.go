@@ -82,7 +82,7 @@ func (c run) move(then func() (operation.Step, bool)) (operation.Step, bool) {
 	case arrived == p.Of && c.unsettled() == "":
 		return then()
 	case c.since() < reportsWithin:
-		return c.wait(progress(p) + "; waits until all masters report that")
+		return c.wait(progress(p) + "; waiting for all masters to confirm")
 	}
 	if s, due, first := c.beforeMove(); first {
 		return s, due

@@ -33,12 +33,12 @@ func (c run) beforeMove() (s operation.Step, due, first bool) {
 	case drained < 0 && !crowded, !settled && !recent, open && c.r.Cluster.Failures > 0: // a job finishes open slots first
 		return s, false, false
 	case drained >= 0 || !settled:
-		s, due = c.wait("waits until the masters report the slots that have moved")
+		s, due = c.wait("waiting for the masters to report the moved slots")
 	case possible:
 		switchover.ID = c.o.ID()
 		s, due = operation.Step{Requests: []fleet.Request{c.r, switchover}}, true
 	default:
-		s, due = c.wait(fmt.Sprintf("waits until shard %d can fail over to %s, so that no node has half of the masters", switchover.Cluster.Shards[0], switchover.To))
+		s, due = c.wait(fmt.Sprintf("waiting until shard %d can switch over to %s, so that no node has half of the masters", switchover.Cluster.Shards[0], switchover.To))
 	}
 	return s, due, true
 }

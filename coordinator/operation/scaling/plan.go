@@ -84,13 +84,13 @@ func (v view) plan(want fleet.GroupSpec, request string, leave []int) Plan {
 	}
 	p.show(v, l)
 	if why := v.unsettled(); why != "" {
-		p.Warnings = append(p.Warnings, why+"; the slots that move are chosen anew when that is over")
+		p.Warnings = append(p.Warnings, why+"; the slots to move will be recalculated once that is resolved")
 	}
 	if size := want.Config.Value("maxmemory"); want.Shards < old.Into(want).Shards && maxmemory(want.Config) > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("all keys have to fit %d shards with maxmemory %s each; if they do not, the operation halts before it evicts any", want.Shards, size))
 	}
 	if want.Copies() == 1 && old.Replicas > 0 {
-		p.Warnings = append(p.Warnings, "without replicas nothing can fail over: the loss of any one machine stops the cluster until it is back")
+		p.Warnings = append(p.Warnings, "without replicas there is no failover: losing any node stops the cluster until the node is back")
 	}
 	return p
 }
@@ -128,7 +128,8 @@ func (v view) stillOwn(leave []int) string {
 		case v.unsettled() != "":
 			return fmt.Sprintf("shard %d may still own slots: %s", number, v.unsettled())
 		case len(own) > 0:
-			return fmt.Sprintf("shard %d still owns %s; move them first (redfleet cluster move %s --slots %s --to SHARD), or have the last shard emptied and taken out: redfleet cluster scale %[3]s --shards N",
+			return fmt.Sprintf("shard %d still owns %s; move them first (redfleet cluster move %s --slots %s --to SHARD), or empty and "+
+				"remove the last shard: redfleet cluster scale %[3]s --shards N",
 				number, health.Count(own.Count(), "slot"), v.rec.Name, own)
 		}
 	}
@@ -148,7 +149,7 @@ func (v view) noShard(number int) string {
 func (v view) stopsWrites(want fleet.GroupSpec) string {
 	n, _ := strconv.Atoi(want.WithDurability().Value("min-replicas-to-write", "min-slaves-to-write")) // 0 if unset
 	if have := min(want.Copies()-1, v.rec.Cluster.Replicas); n > have {
-		return fmt.Sprintf("min-replicas-to-write is %d, and with %s a master would take no write; change that, or the durability, by an apply of its own", n, health.Count(have, "replica"))
+		return fmt.Sprintf("min-replicas-to-write is %d, so a master with %s would refuse writes; change it or the durability in a separate apply", n, health.Count(have, "replica"))
 	}
 	return ""
 }
@@ -158,9 +159,9 @@ func (v view) absent(want fleet.GroupSpec) string {
 		switch {
 		case slices.Contains(v.rec.Cluster.Nodes, node):
 		case !v.heard(node):
-			return fmt.Sprintf("no agent reports from %s; have the machine join first: redfleet join --key FILE --node %[1]s", node)
+			return fmt.Sprintf("no agent is reporting from %s; join the node first: redfleet join --key FILE --node %[1]s", node)
 		case v.w.Drained(node):
-			return fmt.Sprintf("%s is drained, and nothing new starts there; redfleet undrain %[1]s first", node)
+			return fmt.Sprintf("%s is drained and accepts no new instances; run redfleet undrain %[1]s first", node)
 		}
 	}
 	return ""
@@ -176,7 +177,7 @@ func (v view) unfit(want fleet.GroupSpec, l *fleet.Layout) error {
 		}
 		for _, i := range v.w.Reports[node].Report.Instances {
 			if i.Group == want.Name && i.GroupID != v.rec.ID && i.Dataset != nil && i.Dataset.Present {
-				return fmt.Errorf("%s holds data of another group of that name, in the folder %s: move it away first", node, i.ID)
+				return fmt.Errorf("%s has data of another group with the same name in directory %s: move it away first", node, i.ID)
 			}
 		}
 	}

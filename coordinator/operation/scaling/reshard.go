@@ -28,7 +28,7 @@ func Reshard(w fleet.World, group string, choose func(Owners) []fleet.SlotMove) 
 // unready returns why slots cannot be chosen now, or "".
 func (v view) unready() string {
 	if slices.ContainsFunc(v.rec.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.Leaves }) {
-		return "it is being scaled; wait for that, or bring it to its end: redfleet cluster scale " + v.rec.Name
+		return "the cluster is being scaled; wait for that, or complete it: redfleet cluster scale " + v.rec.Name
 	}
 	return v.unsettled()
 }
@@ -41,7 +41,7 @@ func (v view) misled(moves []fleet.SlotMove) string {
 			return v.noShard(m.To)
 		}
 		if gone := m.Slots.Without(owners[m.From].With(owners[m.To])); len(gone) > 0 {
-			return "the slots " + gone.Brief() + " have another owner by now; ask again"
+			return "slots " + gone.Brief() + " have changed owner; run the command again"
 		}
 	}
 	voters := 0
@@ -49,7 +49,7 @@ func (v view) misled(moves []fleet.SlotMove) string {
 		voters += min(1, len(own))
 	}
 	if len(moves) > 0 && voters < fleet.LeastShards {
-		return "fewer than 3 masters would own slots, and only those vote: nothing could fail over; leave the shard a slot, or add another first"
+		return "fewer than 3 masters would own slots, which leaves too few voters for a failover; keep a slot on the shard, or add another shard first"
 	}
 	return ""
 }
@@ -58,11 +58,13 @@ func (c run) reshard() (operation.Step, bool) {
 	stuck := c.r.Cluster.Failures > 0 || !operation.Begun(c.r) && c.unready() != ""
 	for _, r := range c.others(fleet.RequestScale) { // the scale may be removing a dead node
 		if stuck && !operation.Begun(r) {
-			return operation.Finish(c.w, c.r, true, "it did not get on, and gave way to operation "+r.ID)
+			return operation.Finish(c.w, c.r, true, "made no progress and was superseded by operation "+r.ID)
 		}
 	}
 	if operation.Begun(c.r) {
-		return c.move(func() (operation.Step, bool) { return c.finish("cluster " + c.rec.Name + " has its slots as asked") })
+		return c.move(func() (operation.Step, bool) {
+			return c.finish("cluster " + c.rec.Name + " has the requested slot assignment")
+		})
 	}
 	if stuck {
 		return c.wait(c.unready())

@@ -63,9 +63,10 @@ func maxmemory(config fleet.Directives) int64 {
 
 func moreRoom(want fleet.GroupSpec) string {
 	if want.Instances > 0 {
-		return "a node that is drained or does not report gets no more; bring it back, add nodes, or raise instances"
+		return "a node that is drained or not reporting gets no new instances; bring it back, add nodes, or raise instances"
 	}
-	return fmt.Sprintf("each server needs a core and its maxmemory, on a node that reports and is not drained; add nodes, or say how many each may run: instances = %d (--instances %[1]d)", want.PerNode())
+	return fmt.Sprintf("each server needs a core and its maxmemory on a node that is reporting and not drained; add nodes, or set the "+
+		"number per node: instances = %d (--instances %[1]d)", want.PerNode())
 }
 
 // taken returns the ports that a node's goal or report uses, or that the spec assigns to another

@@ -57,7 +57,7 @@ func (c run) relay() (operation.Step, bool) {
 	c.r.Cluster.Moves, c.rec.Cluster = p.Moves, p.layout
 	s := c.begin(fleet.RequestJoining, fleet.RequestScale, fleet.RequestReshard)
 	s.Groups = []fleet.Group{c.rec}
-	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "the cluster is to have "+c.size(), "an operator asked for it: operation "+c.r.ID)}
+	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "scaling the cluster to "+c.size(), "requested by an operator: operation "+c.r.ID)}
 	return s, true
 }
 
@@ -97,7 +97,7 @@ func (c run) waitForInstances(why string) (operation.Step, bool) {
 			continue
 		}
 		if i.Report.Failure.Error != "" || strings.Contains(i.Report.Reason, fleet.EndsAtStart) {
-			return operation.Halt(c.r, fmt.Sprintf("%s does not start: %s. Fix that, and when it runs: redfleet operations resume %s",
+			return operation.Halt(c.r, fmt.Sprintf("%s fails to start: %s. Fix that, and once it is running: redfleet operations resume %s",
 				i.Name(), cmp.Or(i.Report.Failure.Error, i.Report.Reason), c.r.ID))
 		}
 	}
@@ -137,18 +137,18 @@ func (c run) part() (operation.Step, bool) {
 				return c.wait(untilUndrained(heir.Node))
 			}
 			if cluster.Says(heir).Stood || cluster.Says(s.Master).Replaced {
-				return c.wait(fmt.Sprintf("shard %d failed over a moment ago, and the engine allows no other election yet", s.Number))
+				return c.wait(fmt.Sprintf("shard %d failed over recently, and the engine does not allow another election yet", s.Number))
 			}
-			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s takes over from %s, the master of shard %d", heir.Name(), s.Master.Name(), s.Number))
+			return c.job(operation.TaskFailover, heir.ID, fmt.Sprintf("%s is taking over from %s as master of shard %d", heir.Name(), s.Master.Name(), s.Number))
 		}
 	}
 	if c.r.Cluster.Failures == 0 && c.since() < cmp.Or(c.o.Gap, linger) {
-		return c.wait("those that leave send their last clients on")
+		return c.wait("departing instances are redirecting their remaining clients")
 	}
 	if spare := c.leavers(func(s health.Shard) bool { return !s.Leaves || s.Master == nil }); len(spare) > 0 {
 		return c.unseat(spare)
 	}
-	return c.job(operation.TaskProveEmpty, "", "the shards that leave are shown to be empty")
+	return c.job(operation.TaskProveEmpty, "", "verifying that the departing shards are empty")
 }
 
 // heir returns the replica to promote. It prefers one that can win an election now (hazard R4),
@@ -189,7 +189,7 @@ func (c run) unseat(seats []fleet.Seat) (operation.Step, bool) {
 	l.Retired = l.Retired[max(0, len(l.Retired)-max(mostRetired, len(seats))):]
 	c.rec.Cluster = l
 	return operation.Step{Requests: []fleet.Request{c.r}, Groups: []fleet.Group{c.rec},
-		Events: []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "out of the cluster: "+health.List(names), "operation "+c.r.ID+"; the folders are put aside")}}, true
+		Events: []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "removed from the cluster: "+health.List(names), "operation "+c.r.ID+"; their directories are set aside")}}, true
 }
 
 // forget waits until, on all reporting nodes, the removed instances are stopped and forgotten
@@ -213,9 +213,9 @@ func (c run) remembers(node string, i fleet.InstanceReport) string {
 	retired := func(id string) bool { return slices.Contains(c.rec.Cluster.Retired, id) }
 	switch {
 	case retired(says.ID):
-		return "waits until " + seat.Name() + " is stopped"
+		return "waiting for " + seat.Name() + " to stop"
 	case c.behind(node) || slices.ContainsFunc(says.Strangers, retired):
-		return "waits until " + seat.Name() + " has forgotten those that left"
+		return "waiting for " + seat.Name() + " to forget the removed instances"
 	}
 	return ""
 }

@@ -19,12 +19,12 @@ func Kinds() operation.Kinds {
 		Name: fleet.RequestScale, Phases: []fleet.RequestPhase{fleet.RequestJoining, fleet.RequestMoving, fleet.RequestParting},
 		Next: ofCluster(run.scale), Inherits: true, Undo: fleet.GroupSpec.WithSizeOf,
 		Words: func(r fleet.Request) string {
-			return "cluster " + strings.Join(r.Groups, ", ") + " gets the shards, replicas and nodes of the spec"
+			return "scaling of cluster " + strings.Join(r.Groups, ", ")
 		},
 	}, {
 		Name: fleet.RequestReshard, Phases: []fleet.RequestPhase{fleet.RequestMoving}, Next: ofCluster(run.reshard), KeepsSpec: true,
 		Words: func(r fleet.Request) string {
-			return fmt.Sprintf("cluster %s moves %s", strings.Join(r.Groups, ", "), health.Count(Count(r.Cluster.Moves), "slot"))
+			return fmt.Sprintf("resharding of cluster %s (%s)", strings.Join(r.Groups, ", "), health.Count(Count(r.Cluster.Moves), "slot"))
 		},
 	}}
 }
@@ -82,9 +82,9 @@ func (c run) finish(outcome string) (operation.Step, bool) {
 		outcome += fmt.Sprintf("; %s moved in %s (keys: %d)", health.Count(p.Slots, "slot"), seconds(p.Took), p.Keys)
 	}
 	if n := c.r.Cluster.Progress.Evicted; n > 0 {
-		outcome += "; the receiving shards evicted " + health.Count(int(n), "key") + " meanwhile"
+		outcome += "; the receiving shards evicted " + health.Count(int(n), "key") + " during the move"
 	}
 	s, due := operation.Finish(c.w, c.r, false, "done: "+outcome)
-	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "operation "+c.r.ID+" is done", outcome)}
+	s.Events = []fleet.Event{operation.Event(c.w, c.rec.Name, c.r, "cluster change completed (operation "+c.r.ID+")", outcome)}
 	return s, due
 }

@@ -24,9 +24,9 @@ func look(w fleet.World, group string) (_ view, why string) {
 	case !named:
 		return view{}, fmt.Sprintf("the fleet has no group %q", group)
 	case g.Topology != fleet.Cluster:
-		return view{}, fmt.Sprintf("group %s is no cluster; its nodes are changed in the spec: redfleet apply", group)
+		return view{}, fmt.Sprintf("group %s is not a cluster; to change its nodes, edit the spec and run redfleet apply", group)
 	case rec.Phase != fleet.PhaseServing || rec.Cluster == nil:
-		return view{}, fmt.Sprintf("cluster %s is still forming: change it in the spec and apply that; a group that never served is made anew", group)
+		return view{}, fmt.Sprintf("cluster %s is still forming: change it in the spec and apply it, which recreates a group that has never served", group)
 	}
 	return view{w, rec, assess.Cluster(w, group)}, ""
 }
@@ -50,16 +50,16 @@ func (v view) unsettled() string {
 	for _, s := range v.now.Shards {
 		switch says := cluster.Says(s.Master); {
 		case len(says.Open) > 0:
-			return fmt.Sprintf("%s has the open slots %s", s.Master.Name(), says.Open.Brief())
+			return fmt.Sprintf("%s has open slots %s", s.Master.Name(), says.Open.Brief())
 		case len(says.Slots) == 0:
 		case view != "" && says.Map != view:
-			return "the masters do not agree on who owns the slots"
+			return "the masters disagree on slot ownership"
 		default:
 			rest, view = rest.Without(says.Slots), says.Map
 		}
 	}
 	if len(rest) > 0 {
-		return "no master that runs has the slots " + rest.Brief()
+		return "no running master owns slots " + rest.Brief()
 	}
 	return ""
 }
@@ -87,7 +87,7 @@ func (v view) unwhole() string {
 	all := v.staying()
 	for _, i := range all {
 		if !i.Up {
-			return "waits until " + i.Name() + " runs" + v.whyDown(i)
+			return "waiting for " + i.Name() + " to start" + v.whyDown(i)
 		}
 	}
 	for _, s := range v.now.Shards {
@@ -97,13 +97,13 @@ func (v view) unwhole() string {
 			at := slices.IndexFunc(all, func(o *health.Instance) bool { return slices.Contains(unknown, o.ID) })
 			switch {
 			case v.behind(i.Node):
-				return "waits until the agent on " + i.Node + " has its goal"
+				return "waiting for the agent on " + i.Node + " to receive its goal"
 			case at >= 0:
-				return fmt.Sprintf("waits until %s has met %s on the bus, at the port plus %d", i.Name(), all[at].Name(), fleet.BusOffset)
+				return fmt.Sprintf("waiting for %s to reach %s on the cluster bus (port + %d)", i.Name(), all[at].Name(), fleet.BusOffset)
 			case !says.OK:
-				return "waits until " + i.Name() + " takes commands"
+				return "waiting for " + i.Name() + " to accept commands"
 			case i != s.Master && !cluster.InStep(s, i):
-				return fmt.Sprintf("waits until %s is a replica in step with the master of shard %d", i.Name(), s.Number)
+				return fmt.Sprintf("waiting for %s to sync with the master of shard %d", i.Name(), s.Number)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func (v view) heard(node string) bool { return v.w.Reports[node].Alive && v.w.Si
 func (v view) whyDown(i *health.Instance) string {
 	switch {
 	case !v.heard(i.Node):
-		return fmt.Sprintf(": its node does not report; where it is gone for good: redfleet node remove %s", i.Node)
+		return fmt.Sprintf(": its node is not reporting; if it is permanently lost, run redfleet node remove %s", i.Node)
 	case i.Report != nil && i.Report.Reason != "":
 		return ": " + i.Report.Reason
 	}

@@ -24,7 +24,7 @@ func Kind() operation.Kind {
 		Name: fleet.RequestSettings, Phases: []fleet.RequestPhase{fleet.RequestBegun}, Next: next, Brief: true, Limit: settlesWithin,
 		Undo: fleet.GroupSpec.WithSettingsOf,
 		Words: func(r fleet.Request) string {
-			return "the servers of " + strings.Join(r.Groups, ", ") + " get their new settings"
+			return "new settings for " + strings.Join(r.Groups, ", ")
 		},
 	}
 }
@@ -34,7 +34,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case r.Phase == fleet.RequestMade && slices.ContainsFunc(groups, w.RolledOut):
 		return leaveToRollout(w, r)
 	case len(groups) == 0:
-		return operation.Finish(w, r, true, "not serving by now: "+strings.Join(others, ", ")+"; nothing was changed")
+		return operation.Finish(w, r, true, "no longer serving: "+strings.Join(others, ", ")+"; nothing was changed")
 	case r.Phase == fleet.RequestMade:
 		return beginChange(w, r, groups)
 	default:
@@ -47,7 +47,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 func leaveToRollout(w fleet.World, r fleet.Request) (operation.Step, bool) {
 	rest := slices.DeleteFunc(slices.Clone(r.Groups), w.RolledOut)
 	if len(rest) == 0 {
-		return operation.Finish(w, r, false, "left to the rollout that has "+strings.Join(r.Groups, ", ")+" too")
+		return operation.Finish(w, r, false, "the rollout of "+strings.Join(r.Groups, ", ")+" will apply these settings")
 	}
 	r.Groups = rest
 	return operation.Step{Requests: []fleet.Request{r}}, true
@@ -79,7 +79,7 @@ func beginChange(w fleet.World, r fleet.Request, groups []string) (operation.Ste
 		rec.Settings = &fleet.Settings{Change: plan.NextSettings(w, rec), Request: r.ID, Config: next,
 			MasterFirst: redisconf.LessMemory(was.Value("maxmemory"), next.Value("maxmemory"))}
 		s.Groups = append(s.Groups, rec)
-		s.Events = append(s.Events, operation.Event(w, name, r, "the servers of group "+name+" get changed settings", "an operator asked for it: operation "+r.ID))
+		s.Events = append(s.Events, operation.Event(w, name, r, "applying new settings to group "+name, "requested by an operator: operation "+r.ID))
 	}
 	return s, due
 }
@@ -117,25 +117,25 @@ func settled(w fleet.World, r fleet.Request, groups, others []string, late bool)
 		}
 	}
 	if waits = append(asked, waits...); len(waits) > 0 && !late {
-		return operation.Wait(r, "waits until "+waits[0]+" has them")
+		return operation.Wait(r, "waiting for "+waits[0]+" to apply the new settings")
 	}
-	verb := "have"
+	state := "have"
 	if len(later) > 0 {
-		verb = "get"
+		state = "will get"
 	}
-	outcome := fmt.Sprintf("done: the servers of %s %s their new settings", strings.Join(groups, ", "), verb)
+	outcome := fmt.Sprintf("done: the servers of %s %s their new settings", strings.Join(groups, ", "), state)
 	if len(others) > 0 {
-		outcome += "; left out, not serving by now: " + strings.Join(others, ", ")
+		outcome += "; skipped, no longer serving: " + strings.Join(others, ", ")
 	}
 	if len(refused) > 0 {
-		outcome += "; refused by " + strings.Join(refused, "; ")
+		outcome += "; rejected by " + strings.Join(refused, "; ")
 	}
 	for _, when := range slices.Sorted(maps.Keys(later)) {
 		outcome += "; " + when + ": " + strings.Join(later[when], ", ")
 	}
 	s, due := operation.Finish(w, r, len(refused) > 0, outcome)
 	for _, name := range groups {
-		s.Events = append(s.Events, operation.Event(w, name, r, "operation "+r.ID+" is done", strings.TrimPrefix(outcome, "done: ")))
+		s.Events = append(s.Events, operation.Event(w, name, r, "settings change completed (operation "+r.ID+")", strings.TrimPrefix(outcome, "done: ")))
 	}
 	return s, due
 }
@@ -146,9 +146,9 @@ func gets(w fleet.World, node string, rep *fleet.InstanceReport) string {
 	report := w.Reports[node]
 	switch {
 	case !report.Alive || w.Silence(node) != "":
-		return "not heard of, and get them when they are back"
+		return "not reporting, to be updated on return"
 	case rep != nil && rep.Unit.State == fleet.UnitActive && rep.Under == "" && report.Report.TellsSettings():
-		return "late, and get them while they run"
+		return "delayed, to be updated while running"
 	}
-	return "get them with their next start"
+	return "to be updated at the next start"
 }

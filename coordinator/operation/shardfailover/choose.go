@@ -92,9 +92,9 @@ func (c Cluster) Heirs(s health.Shard) []*health.Instance {
 func (c Cluster) unfit(s health.Shard, i *health.Instance) string {
 	switch {
 	case c.w.Drained(i.Node):
-		return fmt.Sprintf("%s is drained; redfleet undrain %[1]s takes that back", i.Node)
+		return fmt.Sprintf("%s is drained; run redfleet undrain %[1]s first", i.Node)
 	case !cluster.InStep(s, i):
-		return i.Name() + " is not in step with its master"
+		return i.Name() + " is not in sync with its master"
 	case i.Report.Unit.Stopping:
 		return i.Name() + " is being stopped"
 	}
@@ -107,7 +107,7 @@ func (c Cluster) heir(r fleet.Request, s health.Shard) (*health.Instance, string
 		if heirs := c.Heirs(s); len(heirs) > 0 {
 			return heirs[0], ""
 		}
-		return nil, "it has no replica that is in step and stays"
+		return nil, "it has no available in-sync replica"
 	}
 	for _, i := range s.Servers {
 		if i.ID == r.Cluster.To || i.Node == r.To {
@@ -126,9 +126,9 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 	case s.Number == 0:
 		return not("the cluster has no such shard"), 0
 	case s.Master == nil:
-		return not("it has no master that runs"), 0
+		return not("it has no running master"), 0
 	case !Owns(s):
-		return not("it owns no slots, and the masters vote only for a shard that does"), 0
+		return not("it owns no slots, so it cannot hold an election"), 0
 	case len(cluster.Says(s.Master).Open) > 0:
 		return not("it has open slots: " + cluster.Says(s.Master).Open.Brief()), 0
 	}
@@ -140,7 +140,7 @@ func (c Cluster) Plan(r fleet.Request, number int) (m Move, lasts time.Duration)
 		return not(why), 0
 	}
 	if cluster.Says(to).Stood || cluster.Says(s.Master).Replaced {
-		return not("it failed over a moment ago, and the engine allows no other election yet"), standsAgain * c.Spec.Cluster.NodeTimeout.Std()
+		return not("it failed over recently, and the engine does not allow another election yet"), standsAgain * c.Spec.Cluster.NodeTimeout.Std()
 	}
 	return Move{Shard: number, From: s.Master.Name(), To: to.Name(), ID: to.ID}, 0
 }

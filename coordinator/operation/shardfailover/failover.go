@@ -75,17 +75,17 @@ func words(r fleet.Request) string {
 	}
 	switch {
 	case len(numbers) == 0:
-		return "the masters of " + group + " move away from " + r.Node
+		return "switchover of the masters of " + group + " from " + r.Node
 	case r.To != "":
-		return fmt.Sprintf("shard %s of %s fails over to %s", health.List(numbers), group, r.To)
+		return fmt.Sprintf("switchover of shard %s of %s to %s", health.List(numbers), group, r.To)
 	}
-	return fmt.Sprintf("shard %s of %s fails over", health.List(numbers), group)
+	return fmt.Sprintf("switchover of shard %s of %s", health.List(numbers), group)
 }
 
 func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, bool) {
 	c := Look(w, strings.Join(r.Groups, ","))
 	if len(c.Shards) == 0 {
-		return operation.Finish(w, r, true, "it is about no cluster that serves; nothing was changed")
+		return operation.Finish(w, r, true, "the group is not a serving cluster; nothing was changed")
 	}
 	done, busy := o.Job(r)
 	moves := Moves(r)
@@ -97,7 +97,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 	case last.ID != "" && !last.Moved:
 		return follow(w, r, moves, done, busy)
 	case busy:
-		return operation.Wait(r, "waits for the end of what is being done in the cluster")
+		return operation.Wait(r, "waiting for the current cluster job to finish")
 	case last.Moved && !c.shows(last) && w.Now.Sub(r.Since) < toldWithin:
 		return operation.Step{}, false // later steps rely on the reports
 	}
@@ -142,7 +142,7 @@ func follow(w fleet.World, r fleet.Request, moves []Move, done *operation.Done, 
 	m.Moved = true
 	_ = json.Unmarshal(done.Result, &m.Held) // empty if the target was already master
 	s, due := operation.Advance(w, with(r, moves), fleet.RequestBegun, "")
-	e := operation.Event(w, r.Groups[0], r, m.String(), "asked for by "+r.By+": operation "+r.ID)
+	e := operation.Event(w, r.Groups[0], r, m.String(), "requested by "+r.By+": operation "+r.ID)
 	e.Marks = []fleet.Mark{{At: r.Since, Word: fleet.MarkPlanned, Of: m.From, To: m.To, Shard: m.Shard, For: m.Held, Text: "operation " + r.ID + ", by " + r.By}}
 	s.Events = []fleet.Event{e}
 	return s, due

@@ -20,9 +20,9 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 	from := own.Self().Follows
 	switch master := views[from]; {
 	case !answers:
-		return seat.Name() + " does not answer"
+		return seat.Name() + " is not responding"
 	case !shard.Has(from) || len(master.Self().Slots) == 0:
-		return seat.Name() + " follows no master of its shard that answers and owns slots"
+		return seat.Name() + " is not replicating from a reachable master of its shard that owns slots"
 	case len(master.Open()) > 0:
 		return "it has open slots: " + master.Open().Brief()
 	}
