@@ -33,16 +33,17 @@ func newImport() *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:   "import GROUP",
-		Short: "Carry the keys of another Redis into a group while it serves, and cut over",
-		Long: `With --from it copies all keys of a server, a Sentinel group or a cluster into an empty group, and keeps the group in
-step until the cut-over. Keep applications away from the group until then.
+		Short: "Migrate the keys of a running Redis into a group, then cut over",
+		Long: `With --from, copies all keys from a server, Sentinel group or cluster into an empty group, and keeps the group in sync
+until the cutover. Do not connect applications to the group before then.
 
---cut-over holds the source's writes for a moment, copies the last changes, and has the source refuse writes from then
-on. Without --from it tells the import that runs; with it, it is done as soon as the group is in step.
+--cut-over briefly pauses writes on the source, copies the last changes, and makes the source reject further writes.
+Without --from, it applies to the import in progress. With --from, the cutover starts as soon as the group is in sync.
 
 If the source blocks CLIENT or CONFIG, as managed services do, stop its writers and use --cut-over --writers-stopped.
 
-Exit codes: 0 cut over · 1 refused or ended, and the source is as it was · 5 another import or restore fills the group.`,
+Exit codes: 0 cutover completed · 1 refused or interrupted, and the source is unchanged · 5 another import or restore
+into the group is in progress.`,
 		Example: `  redfleet import cart --from redis://10.0.9.1:26379/mymaster --password-file old.password
   redfleet import cart --cut-over
   redfleet import cart --from rediss://app@cache.example.com:6380 --password-file p --cut-over --writers-stopped
@@ -57,27 +58,28 @@ Exit codes: 0 cut over · 1 refused or ended, and the source is as it was · 5 a
 	flags := cmd.Flags()
 	flags.StringVar(&f.from, "from", "", "`SOURCE`: redis://HOST:PORT, redis://SENTINEL:PORT/MASTER-NAME, rediss://USER@HOST:PORT, or the path of an RDB file")
 	flags.StringVar(&f.passwordFile, "password-file", "", "`FILE` with the source's password")
-	flags.StringVar(&f.caFile, "ca-file", "", "`FILE` with the CA of a source with TLS, where this machine does not know it")
+	flags.StringVar(&f.caFile, "ca-file", "", "`FILE` with the CA of a TLS source, if this host does not already trust it")
 	flags.StringVar(&f.clientCert, "client-cert", "", "`FILE` with a client certificate, if the source requires one")
-	flags.StringVar(&f.clientKey, "client-key", "", "`FILE` with its private key, unless the certificate's file has it")
+	flags.StringVar(&f.clientKey, "client-key", "", "`FILE` with the client's private key, unless the certificate file contains it")
 	flags.StringVar(&f.serverName, "server-name", "", "`NAME` in the source's certificate, if not the host in --from")
-	flags.StringVar(&f.overwrite, "overwrite", "", "`GROUP` once more: its data is to be removed")
-	flags.BoolVar(&f.cutOver, "cut-over", false, "end the import: the group gets the last changes, and the source refuses writes")
-	flags.DurationVar(&f.how.Pause, "pause", 2*time.Second, "how long the cut-over may hold the source's writes")
-	flags.BoolVar(&f.how.WritersStopped, "writers-stopped", false, "nobody writes to the source any more: cut over without telling it anything")
+	flags.StringVar(&f.overwrite, "overwrite", "", "repeat the `GROUP` name to confirm deleting its data")
+	flags.BoolVar(&f.cutOver, "cut-over", false, "finish the import: copy the last changes and make the source reject writes")
+	flags.DurationVar(&f.how.Pause, "pause", 2*time.Second, "maximum time to pause writes on the source during the cutover")
+	flags.BoolVar(&f.how.WritersStopped, "writers-stopped", false, "confirm that all writers are stopped, and cut over without pausing "+
+		"or reconfiguring the source")
 	return cmd
 }
 
 func (f *importFlags) run(cmd *cobra.Command, group string) error {
 	switch {
 	case f.from == "" && !f.cutOver:
-		return usagef("name the source with --from, or end an import that runs with --cut-over")
+		return usagef("specify the source with --from, or finish a running import with --cut-over")
 	case f.overwrite != "" && f.overwrite != group:
-		return usagef("--overwrite names %q, and the group is %q; nothing was changed", f.overwrite, group)
+		return usagef("--overwrite %q does not match the group %q; nothing was changed", f.overwrite, group)
 	case f.how.Pause < time.Millisecond:
-		return usagef("--pause is %s; give it a time above 0, as in 2s", f.how.Pause)
+		return usagef("--pause is %s; it must be a positive duration, such as 2s", f.how.Pause)
 	case !f.cutOver && (f.how.WritersStopped || cmd.Flags().Changed("pause")):
-		return usagef("--pause and --writers-stopped say how to cut over; give them with --cut-over")
+		return usagef("--pause and --writers-stopped require --cut-over")
 	}
 	if isFile, err := f.namesAFile(f.from); err != nil {
 		return err
@@ -112,7 +114,7 @@ func (f *importFlags) run(cmd *cobra.Command, group string) error {
 func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From) (importer.Result, error) {
 	group, begun := g.spec.Name, false
 	o := importer.Options{From: from, To: g.servers, Overwrite: f.overwrite != "", Progress: f.conn.tell, Begun: func(ctx context.Context) error {
-		err := f.conn.note(ctx, group, "an import begins", "from "+from.String())
+		err := f.conn.note(ctx, group, "import started", "from "+from.String())
 		begun = err == nil
 		return err
 	}}
@@ -131,25 +133,25 @@ func (f *importFlags) carry(cmd *cobra.Command, g liveGroup, from importer.From)
 	case err != nil && !begun:
 		return r, unchanged(err)
 	case errors.Is(err, context.Canceled):
-		return r, fmt.Errorf("the import was ended before its cut-over, and the source serves as before; to begin anew, add: --overwrite %s", group)
+		return r, fmt.Errorf("the import was interrupted before the cutover; the source is still serving; to start over, add: --overwrite %s", group)
 	case err != nil:
-		return r, fmt.Errorf("%w; the source serves as before; to begin anew, add: --overwrite %s", err, group)
+		return r, fmt.Errorf("%w; the source is still serving; to start over, add: --overwrite %s", err, group)
 	}
-	if err := f.conn.note(cmd.Context(), group, "imported: "+count(int(r.Keys), "key"), "from "+from.String()); err != nil {
-		r.Warnings = append(r.Warnings, "the history lacks it: "+err.Error())
+	if err := f.conn.note(cmd.Context(), group, "import completed: "+count(int(r.Keys), "key"), "from "+from.String()); err != nil {
+		r.Warnings = append(r.Warnings, "cannot record the import in the event history: "+err.Error())
 	}
 	return r, nil
 }
 
 func printImported(w io.Writer, group string, r importer.Result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s has the %s of %s.", group, count(int(r.Keys), "key"), r.From)
+	fmt.Fprintf(&b, "Group %s imported %s from %s.", group, count(int(r.Keys), "key"), r.From)
 	if len(r.Fenced) > 0 {
-		fmt.Fprintf(&b, " Writes were held for %d ms.\nThese refuse writes now: %s.", r.PausedMS, strings.Join(r.Fenced, ", "))
+		fmt.Fprintf(&b, " Writes were paused for %d ms.\nThese servers now reject writes: %s.", r.PausedMS, strings.Join(r.Fenced, ", "))
 	}
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(&b, "\nwarning: %s", warning)
 	}
-	_, err := fmt.Fprintf(w, "%s\nGive the applications the group's address, and its password: redfleet credentials show %s\n", b.String(), group)
+	_, err := fmt.Fprintf(w, "%s\nPoint your applications at the group. To get its password: redfleet credentials show %s\n", b.String(), group)
 	return err
 }

@@ -88,7 +88,7 @@ func (f *importFlags) configureTLS(config *tls.Config) (err error) {
 	if f.clientCert != "" {
 		pair, err := importer.ReadClientCertificate(f.clientCert, f.clientKey)
 		if err != nil {
-			return fmt.Errorf("the client certificate: %w", err)
+			return fmt.Errorf("cannot load the client certificate: %w", err)
 		}
 		// Send it even if the server lists other CAs, so that its reply names the problem.
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }

@@ -28,20 +28,19 @@ func newInit() *cobra.Command {
 	topology := ""
 	cmd := &cobra.Command{
 		Use:   "init --fleet NAME --nodes NAME=ADDRESS,…",
-		Short: "Make a new fleet's key, its files, and its policies and tokens for Consul",
-		Long: `Makes a folder with all that a new fleet begins with: its key, a commented fleet.toml (the spec), agent.toml
-and coordinator.toml, and the ACL policies for Consul: one for each agent, one for the coordinators, one for
-operators, one for viewers, each with the least rights that work.
+		Short: "Generate the key, configuration files, and Consul policies and tokens for a new fleet",
+		Long: `Creates a directory with the files for a new fleet: the fleet key, a commented fleet.toml (the spec), agent.toml,
+coordinator.toml, and least-privilege Consul ACL policies for each agent, the coordinators, operators and viewers.
 
-With --consul and a token that has the right "acl write" it also makes the policies and a token for each of
-them in Consul, and puts the tokens into files that only you can read. Without, it prints the commands.
+With --consul and a token with the "acl write" permission, also creates the policies and a token for each in Consul,
+and saves the tokens in files that only you can read. Without --consul, prints the commands that create them.
 
-For a Consul behind TLS or a proxy set its own variables: CONSUL_CACERT, CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY,
-CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
+If Consul uses TLS or a reverse proxy, set its environment variables: CONSUL_CACERT, CONSUL_CLIENT_CERT,
+CONSUL_CLIENT_KEY, CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
 
-Nothing that is there already is changed: run again, it makes what is missing.
+Existing files, policies and tokens are never changed. Running init again creates only the missing ones.
 
-Exit codes: 0 all is there · 1 refused · 6 Consul cannot be reached.`,
+Exit codes: 0 initialized · 1 refused · 6 cannot reach Consul.`,
 		Example: `  redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13
   redfleet init --fleet shop --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13 --consul 127.0.0.1:8500 --token-file management.token`,
 		Args: args(),
@@ -62,8 +61,8 @@ Exit codes: 0 all is there · 1 refused · 6 Consul cannot be reached.`,
 	}
 	conn.flags(cmd)
 	f := cmd.Flags()
-	f.StringSliceVar(&nodes, "nodes", nil, "the machines: `NAME=ADDRESS`,… with the address at which the others reach each")
-	f.StringVar(&plan.Dir, "dir", "", "`FOLDER` to make (default: the fleet's name)")
+	f.StringSliceVar(&nodes, "nodes", nil, "nodes as `NAME=ADDRESS`,… where each address is reachable from the other nodes")
+	f.StringVar(&plan.Dir, "dir", "", "`FOLDER` to create (default: the fleet name)")
 	f.StringVar(&plan.Engine, "engine", fleet.EngineRedis, "the `ENGINE` of the first group: redis or valkey")
 	f.StringVar(&topology, "topology", string(fleet.Sentinel), "the first group's `TOPOLOGY`: sentinel, replication or cluster")
 	choices(cmd, "engine", fleet.Engines())
@@ -81,16 +80,16 @@ func parseNodes(given []string) ([]setup.Node, error) {
 			return nil, usagef("--nodes: %q has no address; write it as %s=10.0.0.11", text, text)
 		}
 		if !fleet.ValidName(name) {
-			return nil, usagef("--nodes: %q cannot be the name of a node; use lower-case letters, digits and hyphens", name)
+			return nil, usagef("--nodes: %q is not a valid node name; use lower-case letters, digits and hyphens", name)
 		}
 		addr, err := netip.ParseAddr(address)
 		if err != nil {
-			return nil, usagef("--nodes: %q, the address of %s, is no IP address", address, name)
+			return nil, usagef("--nodes: address %q of node %s is not an IP address", address, name)
 		}
 		out = append(out, setup.Node{Name: name, Address: addr.Unmap()})
 	}
 	if len(out) == 0 {
-		return nil, usagef("which machines the fleet has is not known; name them: --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13")
+		return nil, usagef("no nodes specified; list them with --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13")
 	}
 	return out, nil
 }
@@ -150,7 +149,7 @@ func initFleet(ctx context.Context, plan setup.Plan, conn connection, w io.Write
 		return err
 	}
 	if without {
-		_, err := fmt.Fprintf(w, "\nConsul at %s has its ACLs switched off: it needs no policies and no tokens.\n", conn.consul)
+		_, err := fmt.Fprintf(w, "\nConsul at %s has ACLs disabled, so no policies or tokens are needed.\n", conn.consul)
 		return errors.Join(err, view.AfterInit(w, next))
 	}
 	grants, err := plan.Grant(ctx, client, policies)

@@ -34,34 +34,34 @@ func newJoin() *cobra.Command {
 	var j joinFlags
 	cmd := &cobra.Command{
 		Use:   "join --key FILE | --proxy",
-		Short: "Make this machine a member of a fleet, or give it a proxy",
-		Long: `Makes this machine a member of a fleet, in one command, as root: looks at the key, Consul, the token's rights,
-the name and the address, and at the machine itself (redfleet preflight), before it writes anything; installs
-key, token, agent.toml and, with --coordinator, coordinator.toml into /etc/redfleet; starts the daemons, and
-waits until the fleet sees the machine. No Redis is started before a spec asks for one.
+		Short: "Add this host to a fleet as a node, a proxy, or both",
+		Long: `Adds this host to a fleet. Run it as root. Before writing anything, it checks the key, Consul, the token's permissions,
+the node name and address, and the host itself (redfleet preflight). It then installs the key, the token, agent.toml
+and, with --coordinator, coordinator.toml in /etc/redfleet, starts the daemons, and waits for them to report.
+Redis is not started until a spec places an instance on the node.
 
-The node's name is the host name, its address the one that Consul's agent advertises, where they are not
-given. Where a file is there and says something else, it is refused; --force replaces it and keeps the old one
-beside. Settings of agent.toml that join does not touch stay. Run again, it goes on where it was cut off.
+The node name defaults to the host name, and the address to the one that the Consul agent advertises. A conflicting
+existing file is an error; --force replaces it and keeps a backup. Unrelated settings in agent.toml are preserved.
+If join is interrupted, run it again to resume.
 
-Behind a 1:1 NAT, give the outside address with --address and the machine's own with --bind. The machine must be
-able to reach its own outside address.
+Behind a 1:1 NAT, pass the external address with --address and the local one with --bind. The host must be able to
+reach its own external address.
 
-A machine without Redis or Valkey: --install-engine has apt install it, in a systemd unit of its own, with the
-distribution's own Redis units masked so that nothing starts on 6379.
+If Redis or Valkey is missing, --install-engine installs it by running apt in a separate systemd unit. The
+distribution's Redis units are masked so that nothing starts on port 6379.
 
-With --proxy the machine runs a proxy too. Without --key that is all it gets: an application's machine has no
-fleet key and no agent. --virtual-address has keepalived give one address to one of several such machines at a
-time; its file is /etc/redfleet/keepalived.conf, and /etc/keepalived is left alone.
+--proxy also runs a proxy on the host. Without --key, only the proxy is installed, so an application host needs no
+fleet key or agent. With --virtual-address, keepalived assigns a virtual IP address (VIP) to one proxy host at a time.
+It uses /etc/redfleet/keepalived.conf and does not modify /etc/keepalived.
 
 A proxy needs a proxy key for groups with named users or TLS. On a node that has the fleet key, join derives
 it. Elsewhere, create it with redfleet key proxy and pass it with --proxy-key.
 
-For a Consul behind TLS or a proxy set its own variables: CONSUL_CACERT, CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY,
-CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
+If Consul uses TLS or a reverse proxy, set its environment variables: CONSUL_CACERT, CONSUL_CLIENT_CERT,
+CONSUL_CLIENT_KEY, CONSUL_TLS_SERVER_NAME, CONSUL_HTTP_AUTH.
 
-Exit codes: 0 the machine is a member · 1 refused · 3 preflight found an error · 5 another machine has the name
-· 6 Consul cannot be reached, or a daemon did not report in time.`,
+Exit codes: 0 joined · 1 refused · 3 preflight found an error · 5 another host uses the name
+· 6 cannot reach Consul, or a daemon did not report in time.`,
 		Example: `  redfleet join --key fleet.key --consul 127.0.0.1:8500
   redfleet join --key fleet.key --token-file agent-n1.token --node n1 --address 10.0.0.11 --install-engine
   redfleet join --key fleet.key --coordinator --coordinator-token-file coordinator.token --token-file agent-n1.token
@@ -88,21 +88,21 @@ Exit codes: 0 the machine is a member · 1 refused · 3 preflight found an error
 func (j *joinFlags) bind(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &j.options
 	j.proxy.bind(cmd)
-	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet's key, as redfleet init made it, or with this machine's own (redfleet key machine)")
+	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet key (redfleet init) or this node's machine key (redfleet key machine)")
 	f.StringVar(&o.Consul, "consul", "", "`ADDRESS` of Consul, host:port or URL (default 127.0.0.1:8500)")
 	f.StringVar(&o.TokenFile, "token-file", "", "`FILE` with the Consul token of this node's agent")
-	f.StringVar(&o.Fleet, "fleet", "", "`NAME` of the fleet (default: as the key says)")
+	f.StringVar(&o.Fleet, "fleet", "", "`NAME` of the fleet (default: from the key file)")
 	f.StringVar(&o.Node, "node", "", "`NAME` of this node (default: the host name)")
-	f.StringVar(&o.Address, "address", "", "`ADDRESS` at which the other nodes reach this one (default: as Consul's agent advertises)")
-	f.StringVar(&o.Bind, "bind", "", "local `ADDRESS` to listen on, if --address belongs to a 1:1 NAT in front of this machine")
-	f.BoolVar(&o.Coordinator, "coordinator", false, "run a coordinator on this machine too")
+	f.StringVar(&o.Address, "address", "", "`ADDRESS` at which the other nodes reach this one (default: the Consul agent's advertised address)")
+	f.StringVar(&o.Bind, "bind", "", "local `ADDRESS` to listen on, if --address belongs to a 1:1 NAT in front of this host")
+	f.BoolVar(&o.Coordinator, "coordinator", false, "also run a coordinator on this host")
 	f.StringVar(&o.CoordinatorToken, "coordinator-token-file", "", "`FILE` with the coordinator's Consul token (default: the agent's)")
-	f.StringVar(&j.engine, "engine", "", "`ENGINE` that this machine needs: redis or valkey (default: any)")
-	f.BoolVar(&j.installEngine, "install-engine", false, "install the engine through apt where it is missing")
-	f.StringArrayVar(&j.ignore, "ignore", nil, "`NAME` of a preflight check whose error does not count; repeatable")
-	f.BoolVar(&o.Force, "force", false, "replace files that say something else, and keep them beside")
-	f.BoolVar(&j.yes, "yes", false, "do not ask: install the engine, and keepalived, where they are missing")
-	f.DurationVar(&j.timeout, "timeout", time.Minute, "how long to wait for the daemons' first reports, `TIME` as in 30s")
+	f.StringVar(&j.engine, "engine", "", "`ENGINE` required on this host: redis or valkey (default: any)")
+	f.BoolVar(&j.installEngine, "install-engine", false, "install the engine with apt if it is missing")
+	f.StringArrayVar(&j.ignore, "ignore", nil, "`NAME` of a preflight check to ignore; repeatable")
+	f.BoolVar(&o.Force, "force", false, "replace conflicting files and keep backups of them")
+	f.BoolVar(&j.yes, "yes", false, "install a missing engine or keepalived without prompting")
+	f.DurationVar(&j.timeout, "timeout", time.Minute, "maximum `TIME` to wait for the daemons' first reports, such as 30s")
 	choices(cmd, "engine", fleet.Engines())
 	choices(cmd, "ignore", preflight.Names())
 }
@@ -111,17 +111,17 @@ func (j *joinFlags) bind(cmd *cobra.Command) {
 func (j *joinFlags) settle() error {
 	switch {
 	case j.options.KeyFile == "" && !j.proxy.wanted:
-		return usagef("which fleet to join is not known: name its key with --key FILE (redfleet init makes one)")
+		return usagef("no fleet to join; pass its key with --key FILE (redfleet init creates one)")
 	case j.engine != "" && !slices.Contains(fleet.Engines(), j.engine):
-		return usagef("unknown engine %q%s; known are %s", j.engine, didYouMean(j.engine, fleet.Engines()), strings.Join(fleet.Engines(), ", "))
+		return usagef("unknown engine %q%s; valid values are %s", j.engine, didYouMean(j.engine, fleet.Engines()), strings.Join(fleet.Engines(), ", "))
 	}
 	for _, name := range j.ignore {
 		if !slices.Contains(preflight.Names(), name) {
-			return usagef("unknown check %q%s; known are %s", name, didYouMean(name, preflight.Names()), strings.Join(preflight.Names(), ", "))
+			return usagef("unknown check %q%s; valid values are %s", name, didYouMean(name, preflight.Names()), strings.Join(preflight.Names(), ", "))
 		}
 	}
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("it writes to /etc/redfleet and starts services: run it as root, as in: sudo %sredfleet join …", preserved(os.Environ()))
+		return fmt.Errorf("join writes to /etc/redfleet and starts services; run it as root: sudo %sredfleet join …", preserved(os.Environ()))
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (r joining) run(ctx context.Context) error {
 	if err := consul.ForgetEnvironment(); err != nil {
 		return err
 	}
-	o.Tell = func(err error) { r.tell(fmt.Sprintf("%v; asking again for up to %s", err, consul.Patience)) }
+	o.Tell = func(err error) { r.tell(fmt.Sprintf("%v; retrying for up to %s", err, consul.Patience)) }
 	plan, err := join.Prepare(ctx, o)
 	if errors.Is(err, join.ErrTaken) {
 		return &exitError{exitLocked, err}
@@ -221,7 +221,7 @@ func (r joining) carryOut(ctx context.Context, plan *join.Plan, units *systemd.M
 	for _, f := range plan.Files {
 		kept := ""
 		if f.Backup != "" {
-			kept = "; what was there is " + f.Backup
+			kept = "; the previous file is saved as " + f.Backup
 		}
 		r.tell("wrote " + f.Path + kept)
 	}
@@ -258,9 +258,9 @@ func (r joining) engineToInstall(ctx context.Context, plan *join.Plan) (string, 
 	case slices.Contains(r.flags.ignore, "engine"):
 		return "", nil
 	case !isTerminal(r.in):
-		return "", fmt.Errorf("%s is not installed on this machine: add --install-engine to have apt install it, or --ignore engine to join without", missing)
+		return "", fmt.Errorf("%s is not installed on this host: add --install-engine to install it with apt, or --ignore engine to join without it", missing)
 	}
-	r.tell(fmt.Sprintf("%s is not installed on this machine. Install it through apt now? [y/N]", missing))
+	r.tell(fmt.Sprintf("%s is not installed on this host. Install it with apt now? [y/N]", missing))
 	if !saidYes(r.in) {
 		return "", fmt.Errorf("%s is not installed; nothing was changed", missing)
 	}
@@ -291,11 +291,12 @@ func (r joining) preflight(ctx context.Context, plan *join.Plan, installs bool) 
 		}
 		r.tell(fmt.Sprintf("%s: %s: %s", c.Status, c.Name, c.Found))
 		if c.Do != "" {
-			r.tell("  do: " + c.Do)
+			r.tell("  fix: " + c.Do)
 		}
 	}
 	if !d.OK {
-		return &exitError{exitCheckFailed, fmt.Errorf("this machine cannot carry an instance as it is (%s); nothing was changed. Mend it, or pass a check over with --ignore NAME",
+		return &exitError{exitCheckFailed, fmt.Errorf("this host is not ready to run instances (%s); nothing was changed. Fix the "+
+			"errors, or skip a check with --ignore NAME",
 			count(d.Errors, "error"))}
 	}
 	return nil

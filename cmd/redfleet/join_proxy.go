@@ -19,15 +19,15 @@ type joinProxyFlags struct {
 
 func (p *joinProxyFlags) bind(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &p.options
-	f.BoolVar(&p.wanted, "proxy", false, "run a proxy on this machine; without --key nothing else")
+	f.BoolVar(&p.wanted, "proxy", false, "run a proxy on this host; without --key, run only the proxy")
 	f.StringVar(&o.TokenFile, "proxy-token-file", "", "`FILE` with the proxy's Consul token (redfleet proxy policy --create)")
 	f.StringVar(&o.KeyFile, "proxy-key", "",
 		"`FILE` from redfleet key proxy, for groups with named users or TLS (default: derived from the node's fleet key)")
 	f.StringSliceVar(&o.Groups, "group", nil, "`NAME` of a group that the proxy serves; repeatable (default: all)")
 	f.StringVar(&o.Outside, "outside-address", "", "`ADDRESS` at which clients behind a NAT reach the proxy")
-	f.StringVar(&o.Virtual, "virtual-address", "", "a free `ADDRESS` of this network that keepalived gives to one of the proxies at a time")
-	f.BoolVar(&o.Local, "local", false, "the proxy serves this machine alone, at 127.0.0.1")
-	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived through apt where --virtual-address needs it")
+	f.StringVar(&o.Virtual, "virtual-address", "", "unused `ADDRESS` on this network that keepalived assigns to one proxy at a time (virtual IP)")
+	f.BoolVar(&o.Local, "local", false, "make the proxy serve only this host, at 127.0.0.1")
+	f.BoolVar(&p.installKeepalived, "install-keepalived", false, "install keepalived with apt if --virtual-address needs it")
 }
 
 // settleProxy rejects flags for daemons that were not requested.
@@ -40,23 +40,23 @@ func (j *joinFlags) settleProxy(cmd *cobra.Command) error {
 	}
 	if !j.proxy.wanted {
 		if flag := given("proxy-token-file", "proxy-key", "group", "outside-address", "virtual-address", "local", "install-keepalived"); flag != "" {
-			return usagef("%s is about a proxy; add --proxy", flag)
+			return usagef("%s applies only to a proxy; add --proxy", flag)
 		}
 		return nil
 	}
 	if given("proxy-key") != "" && j.proxy.options.KeyFile == "" { // probably an unset shell variable
-		return usagef("--proxy-key is empty; name the file that redfleet key proxy wrote")
+		return usagef("--proxy-key is empty; specify the file created by redfleet key proxy")
 	}
 	j.options.Proxy = &j.proxy.options
 	switch flag := given("key", "token-file", "coordinator", "coordinator-token-file", "engine", "install-engine", "ignore"); {
 	case j.options.KeyFile != "" || flag == "":
 		return nil
 	case flag == "--key": // probably an unset shell variable
-		return usagef("--key is empty; name the fleet's key, or leave it out for a proxy alone")
+		return usagef("--key is empty; specify the fleet key, or omit the flag to run only a proxy")
 	case flag == "--token-file":
-		return usagef("--token-file is the agent's, and without --key none runs here; give the proxy's in --proxy-token-file")
+		return usagef("--token-file is for the agent, which does not run without --key; pass the proxy token with --proxy-token-file")
 	default:
-		return usagef("%s is about a node of the fleet, and without --key this machine runs a proxy alone; add --key FILE, or leave it out", flag)
+		return usagef("%s applies only to a node, and without --key this host runs only a proxy; add --key FILE or omit the flag", flag)
 	}
 }
 
@@ -69,9 +69,9 @@ func (r joining) keepalivedToInstall(plan *join.Plan) (bool, error) {
 	case r.flags.proxy.installKeepalived, r.flags.yes:
 		return true, nil
 	case !isTerminal(r.in):
-		return false, fmt.Errorf("keepalived moves the virtual address, and this machine has no %s: add --install-keepalived to have apt install it", join.Keepalived)
+		return false, fmt.Errorf("the virtual address requires keepalived, but %s is missing: add --install-keepalived to install it with apt", join.Keepalived)
 	}
-	r.tell("keepalived moves the virtual address, and is not installed on this machine. Install it through apt now? [y/N]")
+	r.tell("The virtual address requires keepalived, which is not installed on this host. Install it with apt now? [y/N]")
 	if !saidYes(r.in) {
 		return false, errors.New("keepalived is not installed; nothing was changed")
 	}
@@ -90,9 +90,9 @@ func served(plan *join.Plan) string {
 			text += fmt.Sprintf("  %s: %s\n", g.Group, g.Why)
 			continue
 		}
-		text += fmt.Sprintf("  %s: %s takes writes, %s reads from replicas\n", g.Group, fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort})
+		text += fmt.Sprintf("  %s: %s accepts writes, %s reads from replicas\n", g.Group, fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort})
 		if g.State == fleet.Astray {
-			text += "    not now: " + g.Why + "\n"
+			text += "    currently unavailable: " + g.Why + "\n"
 		}
 	}
 	return text

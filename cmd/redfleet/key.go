@@ -18,25 +18,25 @@ import (
 
 // copyKey explains how to copy a key manually. If it were sent through Consul, the old key could
 // decrypt it.
-const copyKey = `each machine of the fleet, and to wherever operators keep the key; there:
+const copyKey = `every fleet host and wherever operators keep the key; on each host, run:
   install -m 600 %s /etc/redfleet/fleet.key
   systemctl try-restart redfleet-agent redfleet-coordinator
 `
 
 // keepOldKey is printed before the old key is retired, because backups are not re-encrypted.
-const keepOldKey = "backups made so far stay sealed for the old key: keep a file with it for as long as you keep them, and name it with --old-key"
+const keepOldKey = "existing backups remain encrypted with the old key: keep a copy of it as long as you keep them, and pass it with --old-key"
 
 func newKey() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "key",
-		Short: "Rotate the fleet's key, and give machines keys of their own",
-		Long: `The fleet's key opens the groups' passwords. It is rotated in three steps, and after the first and the last one you copy
-a file to each machine: redfleet never sends a key anywhere. No server or sentinel is touched, and no password changes.
+		Short: "Rotate the fleet key, and generate keys for nodes and proxies",
+		Long: `The fleet key decrypts the group passwords. Key rotation has three steps. After the first and the last, you copy a file
+to each host, because redfleet never transmits a key. Servers, sentinels and passwords are not affected.
 
-Backups stay sealed for the key of their time. Keep the old key for as long as you keep them.`,
-		Example: `  redfleet key new both.key                  # copy it to each machine
+Existing backups are not re-encrypted. Keep the old key as long as you keep them.`,
+		Example: `  redfleet key new both.key                  # copy it to each host
   redfleet key rotate --key both.key --wait
-  redfleet key drop new.key --key both.key   # copy it to each machine`,
+  redfleet key drop new.key --key both.key   # copy it to each host`,
 	})
 	cmd.AddCommand(newKeyNew(), newKeyRotate(), newKeyDrop(), newKeyMachine(), newKeyProxy())
 	return cmd
@@ -78,14 +78,14 @@ func keyWriter(cmd *cobra.Command, holds, then string, next func(e *editor, key 
 			return fmt.Errorf("nothing was written: %w", err)
 		}
 		if err = key.ForFleet(e.name).WriteKey(args[0]); errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("nothing was written: %s is there already, and a key is never written over; name another file", args[0])
+			return fmt.Errorf("nothing was written: %s already exists, and key files are never overwritten; choose another file", args[0])
 		} else if err != nil {
 			return err
 		}
 		if out.json() {
 			return writeJSON(cmd.OutOrStdout(), keyFile{File: args[0], Keys: key.Recipients()})
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds %s %s\ncopy it to "+copyKey+"%s%s\n", args[0], holds, key.Newest(), args[0], ownKeys(e.now, args[0]), then)
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s contains %s %s\ncopy it to "+copyKey+"%s%s\n", args[0], holds, key.Newest(), args[0], ownKeys(e.now, args[0]), then)
 		return err
 	}
 	return cmd
@@ -97,23 +97,24 @@ func ownKeys(w fleet.World, file string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("but agents with keys of their own get new ones: redfleet key machine %s --key %s --dir %[2]s.machines\n", strings.Join(nodes, " "), file)
+	return fmt.Sprintf("for nodes with machine keys, generate new ones instead: redfleet key machine %s --key %s --dir %[2]s.machines\n", strings.Join(nodes, " "), file)
 }
 
 func newKeyNew() *cobra.Command {
 	return keyWriter(&cobra.Command{
 		Use:     "new FILE",
-		Short:   "Write a key file with the fleet's key and a new one",
-		Long:    `Makes a new key, and writes it into FILE together with the one in use. Nothing of the fleet is changed.`,
+		Short:   "Write a key file with the current fleet key and a new key",
+		Long:    `Generates a new key and writes it to FILE together with the current key. The fleet is not changed.`,
 		Example: `  redfleet key new both.key`,
-	}, "the fleet's key and the new key", "then: redfleet key rotate --wait", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
+	}, "the current fleet key and the new key", "then: redfleet key rotate --wait", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
 		if nodes := rotation.Older(e.now, without); len(nodes) > 0 {
-			return key, fmt.Errorf("no agent that reads a file with two keys has reported from %s, and no server would start there; upgrade redfleet there first", strings.Join(nodes, ", "))
+			return key, fmt.Errorf("no agent that supports a file with two keys has reported from %s, so servers could not start there; "+
+				"upgrade redfleet there first", strings.Join(nodes, ", "))
 		}
 		key = key.For(e.now.Control.Recipient)
 		if len(key.Recipients()) > 1 {
 			if why := rotation.Needed(e.now, secrets, key.Recipient(), without); why != "" {
-				return key, errors.New("the file holds two keys, and the other one is still needed: " + why)
+				return key, errors.New("the file already contains two keys, and both are still needed: " + why)
 			}
 		}
 		return key.Renewed()
@@ -123,13 +124,13 @@ func newKeyNew() *cobra.Command {
 func newKeyDrop() *cobra.Command {
 	return keyWriter(&cobra.Command{
 		Use:   "drop FILE",
-		Short: "Write a key file without the old key, once nothing needs that",
-		Long: `Writes the new key alone into FILE. It refuses while a secret in Consul, or one on a node's disk, may be sealed for the
-old key. Nothing of the fleet is changed.`,
+		Short: "Write a key file without the old key, once it is no longer needed",
+		Long: `Writes only the new key to FILE. This is refused while any secret in Consul or on a node's disk may still be encrypted
+with the old key. The fleet is not changed.`,
 		Example: `  redfleet key drop new.key`,
-	}, "only the new key", keepOldKey+"\nwho has the old key may have the passwords: redfleet credentials rotate GROUP", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
+	}, "only the new key", keepOldKey+"\nanyone with the old key may know the passwords; to change them: redfleet credentials rotate GROUP", func(e *editor, key secret.Key, secrets []fleet.Secret, without []string) (secret.Key, error) {
 		if len(key.Recipients()) == 1 {
-			return key, errors.New("the key file holds one key; name the one that redfleet key new wrote with --key")
+			return key, errors.New("the key file contains only one key; use --key with the file created by redfleet key new")
 		}
 		if why := rotation.Needed(e.now, secrets, key.Newest(), without); why != "" {
 			return key, errors.New("the old key is still needed: " + why)
@@ -142,9 +143,9 @@ func newKeyRotate() *cobra.Command {
 	var r rotator
 	cmd := &cobra.Command{
 		Use:   "rotate",
-		Short: "Seal all secrets for the new key",
-		Long: `Has the coordinator seal the password of each group for the newer key of the key file, and each agent keep that on its
-disk. It refuses until each agent holds that key, and waits until the coordinator does.` + rotationExits,
+		Short: "Re-encrypt all secrets with the new key",
+		Long: `The coordinator re-encrypts each group's password with the newer key in the key file, and each agent saves the result
+to disk. The rotation is refused unless every agent has the new key, and waits until the coordinator has it.` + rotationExits,
 		Example: `  redfleet key rotate --key both.key --wait`,
 		Args:    args(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return r.rekey(cmd) },
@@ -173,7 +174,8 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 	}
 	r.how.Recipient = key.Newest()
 	if len(key.Recipients()) == 1 && rotation.Needed(e.now, secrets, key.Newest(), nil) == "" {
-		return errors.New("nothing was changed: the key file holds only the key in use; first: redfleet key new FILE, then name that file with --key")
+		return errors.New("nothing was changed: the key file contains only the current key; run redfleet key new FILE first, then pass " +
+			"that file with --key")
 	}
 	if why := rotation.Lacking(e.now, key.Newest(), r.how.Without); why != "" {
 		return errors.New("nothing was changed: " + why)
@@ -190,7 +192,7 @@ func (r *rotator) rekey(cmd *cobra.Command) error {
 		return err
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), "note: "+keepOldKey)
-	question := fmt.Sprintf("The passwords of %s are sealed for the key %s. Do this?", count(len(secrets), "group"), key.Newest())
+	question := fmt.Sprintf("The passwords of %s will be re-encrypted with the key %s. Continue?", count(len(secrets), "group"), key.Newest())
 	return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestRekey, slices.Sorted(maps.Keys(e.now.Groups))), spec)
 }
 
@@ -211,7 +213,7 @@ func openedBy(cmd *cobra.Command, e *editor, key secret.Key) ([]fleet.Secret, er
 			return nil, err
 		}
 		if _, err := key.Open(sec.Sealed, sec.Recipient); err != nil {
-			return nil, fmt.Errorf("the password of group %q: %w", sec.Group, err)
+			return nil, fmt.Errorf("decrypting the password of group %q: %w", sec.Group, err)
 		}
 		secrets = append(secrets, sec)
 	}
@@ -231,7 +233,7 @@ func resealed(e *editor, key secret.Key) (rec *fleet.SpecRecord, err error) {
 			continue
 		}
 		if next.Passwords[group], err = key.Reseal(sealed); err != nil {
-			return nil, fmt.Errorf("the password that was applied for group %q: %w", group, err)
+			return nil, fmt.Errorf("re-encrypting the password in the spec of group %q: %w", group, err)
 		}
 	}
 	return &next, nil

@@ -32,22 +32,22 @@ func newKeyMachine() *cobra.Command {
 	var m machineKeys
 	cmd := &cobra.Command{
 		Use:   "machine NODE...",
-		Short: "Write keys that open the passwords of one machine's groups alone",
-		Long: `Writes NODE.key for each node. The machine uses it in the place of the fleet's key, and opens the secrets of its own groups
-and no others. A machine that runs a coordinator still needs the fleet's key for that.
+		Short: "Generate machine keys, which decrypt only the secrets of one node's groups",
+		Long: `Writes a machine key (node key), NODE.key, for each node. It replaces the fleet key on that node and decrypts only the
+secrets of the node's own groups. A coordinator on the same host still needs the fleet key.
 
-Where a node serves already, it first has the coordinator seal that node's secrets for the new key too, and waits until they
-are on its disk. No server or sentinel is touched, and no password changes. The same fleet's key and name always give the
-same key, so it can be run again.
+If the node is already serving, the coordinator first encrypts its secrets for the new key too, and the command waits
+until the node has saved them. Servers, sentinels and passwords are not affected. The same fleet key and node name
+always produce the same key, so the command is safe to repeat.
 
-Exit codes: 0 written · 1 refused · 6 Consul cannot be reached, or --timeout is over.`,
+Exit codes: 0 written · 1 refused · 6 cannot reach Consul, or --timeout expired.`,
 		Example: `  redfleet key machine n4 n5 --key shop/fleet.key --dir shop`,
 		Args: func(_ *cobra.Command, nodes []string) error {
 			if len(nodes) == 0 {
-				return usagef("for which machines is not known; name their nodes, as in: redfleet key machine n4 n5")
+				return usagef("no nodes specified; for example: redfleet key machine n4 n5")
 			}
 			if i := slices.IndexFunc(nodes, func(node string) bool { return !fleet.ValidName(node) }); i >= 0 {
-				return usagef("%q cannot be the name of a node; names are lower-case letters, digits and hyphens", nodes[i])
+				return usagef("%q is not a valid node name; use lower-case letters, digits and hyphens", nodes[i])
 			}
 			return nil
 		},
@@ -60,7 +60,7 @@ Exit codes: 0 written · 1 refused · 6 Consul cannot be reached, or --timeout i
 	m.conn.keyFlag(cmd)
 	m.out.flag(cmd)
 	cmd.Flags().StringVar(&m.dir, "dir", ".", "`FOLDER` for the files")
-	cmd.Flags().DurationVar(&m.patience.timeout, "timeout", 2*time.Minute, "how long to wait for nodes that serve, `TIME` as in 30s")
+	cmd.Flags().DurationVar(&m.patience.timeout, "timeout", 2*time.Minute, "maximum `TIME` to wait for nodes that are already serving, such as 30s")
 	_ = cmd.MarkFlagDirname("dir")
 	return cmd
 }
@@ -127,7 +127,7 @@ func writeDerived(key secret.Key, path string) (keyFile, error) {
 		return out, err
 	}
 	if there, err := secret.LoadKey(path); err != nil || !slices.Equal(there.Recipients(), out.Keys) {
-		return out, fmt.Errorf("%s is there already and holds something else, and a key is never written over; name another place", path)
+		return out, fmt.Errorf("%s already exists with different content, and key files are never overwritten; choose another path", path)
 	}
 	return out, nil
 }
@@ -136,12 +136,12 @@ func machineAdvice(w fleet.World, written []machineKey) string {
 	var b strings.Builder
 	for _, k := range written {
 		name := filepath.Base(k.File)
-		fmt.Fprintf(&b, "%s is the key of %s; copy it to that machine, and there:\n", k.File, k.Node)
+		fmt.Fprintf(&b, "%s is the machine key of %s; copy it to that node and run:\n", k.File, k.Node)
 		if _, joined := w.Reports[k.Node]; joined {
 			fmt.Fprintf(&b, "  install -m 600 %s /etc/redfleet/fleet.key && systemctl restart redfleet-agent\n", name)
 		} else {
 			fmt.Fprintf(&b, "  redfleet join --key %s\n", name)
 		}
 	}
-	return b.String() + "where a coordinator runs, it keeps the fleet's key: put the machine's elsewhere, and name it as key_file in agent.toml\n"
+	return b.String() + "a coordinator still needs the fleet key: on its host, install the machine key at another path and set key_file in agent.toml\n"
 }

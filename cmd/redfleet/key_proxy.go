@@ -17,17 +17,18 @@ func newKeyProxy() *cobra.Command {
 	var groups []string
 	cmd := &cobra.Command{
 		Use:   "proxy FILE",
-		Short: "Write the key that a proxy needs for groups with TLS or users",
-		Long: `With this key a proxy makes its own certificates, for the groups' servers and for its clients, and logs in as its
-own user. It opens no other password.
-It is for all groups, also those that come later, unless --group names some. Any number of proxies can have it.
-Nothing of the fleet is changed.`,
+		Short: "Generate the key that a proxy needs for groups with TLS or named users",
+		Long: `A proxy uses this key to create its certificates for servers and clients, and to log in as its own user. The key
+decrypts no other password.
+
+It covers all current and future groups, unless you limit it with --group. Any number of proxies can share it.
+The fleet is not changed.`,
 		Example: `  redfleet key proxy proxy.key
   redfleet key proxy app1.key --group sessions`,
 		Args: args("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if i := slices.IndexFunc(groups, func(group string) bool { return !fleet.ValidName(group) }); i >= 0 {
-				return usagef("%q cannot be the name of a group; names are lower-case letters, digits and hyphens", groups[i])
+				return usagef("%q is not a valid group name; use lower-case letters, digits and hyphens", groups[i])
 			}
 			e, err := conn.edit(cmd, "")
 			if err != nil {
@@ -48,7 +49,7 @@ Nothing of the fleet is changed.`,
 			if out.json() {
 				return writeJSON(cmd.OutOrStdout(), written)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is the key of a %s; copy it to each such proxy's machine, and there:\n"+
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is the key of a %s; copy it to each such proxy host and run:\n"+
 				"  install -m 600 %[1]s /etc/redfleet/proxy.key && systemctl try-restart redfleet-proxy\n"+
 				"or, for a new proxy: redfleet join --proxy --proxy-key %[1]s\n",
 				args[0], strings.Replace(key.Machine(), ":", "", 1))
@@ -58,6 +59,6 @@ Nothing of the fleet is changed.`,
 	conn.flags(cmd)
 	conn.keyFlag(cmd)
 	out.flag(cmd)
-	cmd.Flags().StringSliceVar(&groups, "group", nil, "`NAME` of a group that it is for; repeatable (default: all)")
+	cmd.Flags().StringSliceVar(&groups, "group", nil, "`NAME` of a group that the key covers; repeatable (default: all)")
 	return cmd
 }

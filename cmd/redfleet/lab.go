@@ -18,12 +18,12 @@ import (
 func newLab() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "lab",
-		Short: "Run a whole fleet on this machine, on loopback addresses",
-		Long: `Runs a whole fleet on this machine: nodes n1, n2 … on 127.0.0.11, .12 …, with Redis and Sentinel on
-their standard ports, a process for each agent and coordinator, and a stand-in for Consul. It needs no root.
-The fleet is "lab" and its group "main"; everything is in one folder.`,
+		Short: "Run a local test fleet on loopback addresses",
+		Long: `Runs a complete fleet on this host: nodes n1, n2 … on 127.0.0.11, .12 …, Redis and Sentinel on their standard ports,
+one process for each agent and coordinator, and a built-in substitute for Consul. Root is not required.
+The fleet is named "lab" and its group "main". All files are kept in one directory.`,
 		Example: `  redfleet lab up
-  redfleet lab kill n1             # what runs on n1 dies at once
+  redfleet lab kill n1             # simulate a crash of n1
   redfleet lab start n1
   redfleet lab down`,
 	})
@@ -34,7 +34,7 @@ The fleet is "lab" and its group "main"; everything is in one folder.`,
 type labFlags struct{ dir string }
 
 func (l *labFlags) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&l.dir, "dir", "", "the lab's `FOLDER` ($REDFLEET_LAB_DIR, else .lab)")
+	cmd.Flags().StringVar(&l.dir, "dir", "", "the lab's `FOLDER` (default: $REDFLEET_LAB_DIR or .lab)")
 	_ = cmd.MarkFlagDirname("dir") // fails only for an undefined flag
 }
 
@@ -42,7 +42,7 @@ func (l *labFlags) flags(cmd *cobra.Command) {
 func (l *labFlags) options(cmd *cobra.Command) (lab.Options, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return lab.Options{}, fmt.Errorf("finding the path of this program: %w", err)
+		return lab.Options{}, fmt.Errorf("finding the path of this binary: %w", err)
 	}
 	log := logrus.New()
 	log.SetOutput(cmd.ErrOrStderr())

@@ -14,18 +14,18 @@ func newLabDown() *cobra.Command {
 	var keepData bool
 	cmd := &cobra.Command{
 		Use:   "down",
-		Short: "End the lab: every process, and every file that it made",
+		Short: "Stop the lab and delete its files",
 		Example: `  redfleet lab down
-  redfleet lab down --keep-data    # redfleet lab up goes on with the same data`,
+  redfleet lab down --keep-data    # redfleet lab up resumes with the same data`,
 		Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			err := flags.with(cmd, func(l *lab.Lab) error {
 				if err := l.Down(cmd.Context(), keepData); err != nil {
 					return err
 				}
-				text := "the lab is gone"
+				text := "the lab was removed"
 				if keepData {
-					text = "the lab has ended; its data is in " + l.Dir
+					text = "the lab is stopped; its data is in " + l.Dir
 				}
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
 				return err
@@ -38,6 +38,6 @@ func newLabDown() *cobra.Command {
 		},
 	}
 	flags.flags(cmd)
-	cmd.Flags().BoolVar(&keepData, "keep-data", false, "leave the files, for another lab up")
+	cmd.Flags().BoolVar(&keepData, "keep-data", false, "keep the files for the next lab up")
 	return cmd
 }

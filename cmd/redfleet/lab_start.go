@@ -13,8 +13,8 @@ func newLabStart() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start NODE",
 		Short: "Start the agent, coordinator and proxy of a node again",
-		Long: `Starts the agent and, where the node has them, the coordinator and the proxy again. The agent brings
-Redis and Sentinel back as its goal says: a master that was replaced returns as a replica.`,
+		Long: `Starts the node's agent, and its coordinator and proxy if it has them. The agent then starts Redis and Sentinel
+according to its goal. A master that was replaced rejoins as a replica.`,
 		Example:           `  redfleet lab start n1`,
 		Args:              args("NODE"),
 		ValidArgsFunction: flags.completeNodes,
@@ -25,7 +25,7 @@ Redis and Sentinel back as its goal says: a master that was replaced returns as 
 					fmt.Fprintf(cmd.OutOrStdout(), "started %s (pid %d)\n", p.Name, p.PID)
 				}
 				if err == nil && len(started) == 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "redfleet runs on %s already\n", args[0])
+					fmt.Fprintf(cmd.OutOrStdout(), "redfleet is already running on %s\n", args[0])
 				}
 				return err
 			})

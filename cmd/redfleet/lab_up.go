@@ -28,18 +28,18 @@ func newLabUp() *cobra.Command {
 	var downAfter, timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Bring the lab up, and return when verify holds",
-		Long: `Brings a lab up and returns when verify holds; everything goes on running without this shell.
-On a lab that runs it only looks; on one that was stopped it goes on with the same data.
-After a reboot of this machine the groups are those of the last lab up, or lab down --keep-data.`,
+		Short: "Start the lab and wait until it is verified",
+		Long: `Starts a lab and waits until verify passes. The lab keeps running after you close the shell.
+A running lab is only verified, and a stopped lab resumes with its existing data.
+After a host reboot, the lab has the groups saved by the last lab up or lab down --keep-data.`,
 		Example: `  redfleet lab up
-  redfleet lab up --proxy                      # one address that always leads to the master
-  redfleet lab up --tls                        # nothing in clear
+  redfleet lab up --proxy                      # one address that always routes to the master
+  redfleet lab up --tls                        # require TLS for the group
   redfleet lab up --nodes 5 --sentinels 5 --coordinators 2
   redfleet lab up --topology replication --dir /tmp/replicas
   redfleet lab up --topology cluster --nodes 6
   redfleet lab up --topology cluster --nodes 3 --instances 2
-  redfleet lab up --consul 127.0.0.1:8500      # a real Consul instead of the stand-in
+  redfleet lab up --consul 127.0.0.1:8500      # a real Consul instead of the built-in substitute
   CONSUL_CACERT=ca.pem redfleet lab up --consul https://127.0.0.1:8501`,
 		Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -87,20 +87,21 @@ After a reboot of this machine the groups are those of the last lab up, or lab d
 	flags.flags(cmd)
 	out.flag(cmd)
 	f := cmd.Flags()
-	f.IntVar(&asked.Nodes, "nodes", 0, "how many nodes (default 3)")
-	f.IntVar(&asked.Sentinels, "sentinels", 0, "how many of them run a sentinel (default 3)")
-	f.IntVar(&asked.Coordinators, "coordinators", 0, "how many coordinators (default 1)")
-	f.BoolVar(&asked.Proxy, "proxy", false, "run a proxy on each of the first three nodes; a lab that runs can get them")
-	f.BoolVar(&asked.Secure, "tls", false, `make the group with tls = "on": clients, replicas and sentinels speak TLS alone`)
+	f.IntVar(&asked.Nodes, "nodes", 0, "number of nodes (default 3)")
+	f.IntVar(&asked.Sentinels, "sentinels", 0, "number of nodes that run a sentinel (default 3)")
+	f.IntVar(&asked.Coordinators, "coordinators", 0, "number of coordinators (default 1)")
+	f.BoolVar(&asked.Proxy, "proxy", false, "run a proxy on each of the first three nodes; also works on a running lab")
+	f.BoolVar(&asked.Secure, "tls", false, `create the group with tls = "on": clients, replicas and sentinels must use TLS`)
 	f.StringVar((*string)(&asked.Topology), "topology", "", "sentinel, replication or cluster (default sentinel)")
-	f.IntVar(&asked.Instances, "instances", 0, "how many instances of a cluster each node runs (default 1, and 2 on fewer than 6 nodes)")
-	f.IntVar(&asked.Shards, "shards", 0, "how many shards a cluster has, each with one replica (default: half of all instances)")
-	f.StringVar(&asked.Consul, "consul", "", "`ADDRESS` of a real Consul to use instead of the stand-in")
-	f.StringVar(&asked.TokenFile, "token-file", "", "`FILE` with the token for that Consul")
-	f.DurationVar(&downAfter, "down-after", 0, "how long Sentinel, or a cluster, waits before it takes a master for down (default 5s)")
-	f.StringVar(&asked.RedisServer, "redis-server", "", "`PATH` of redis-server or valkey-server (default: redis-server in PATH); a lab that is down can get another one of the same engine")
-	f.StringVar(&asked.Net, "net", "", "first three numbers of the loopback addresses, for a second lab (default 127.0.0)")
-	f.DurationVar(&timeout, "timeout", time.Minute, "give up waiting after this time; nothing is stopped then")
+	f.IntVar(&asked.Instances, "instances", 0, "number of cluster instances per node (default 1, or 2 with fewer than 6 nodes)")
+	f.IntVar(&asked.Shards, "shards", 0, "number of cluster shards, each with one replica (default: half the number of instances)")
+	f.StringVar(&asked.Consul, "consul", "", "`ADDRESS` of a real Consul to use instead of the built-in substitute")
+	f.StringVar(&asked.TokenFile, "token-file", "", "`FILE` with the ACL token for --consul")
+	f.DurationVar(&downAfter, "down-after", 0, "time before Sentinel or the cluster considers an unresponsive master down (default 5s)")
+	f.StringVar(&asked.RedisServer, "redis-server", "", "`PATH` of redis-server or valkey-server (default: redis-server in PATH); a "+
+		"stopped lab can switch to another binary of the same engine")
+	f.StringVar(&asked.Net, "net", "", "first three octets of the loopback addresses, for a second lab (default 127.0.0)")
+	f.DurationVar(&timeout, "timeout", time.Minute, "maximum time to wait; the lab keeps running after a timeout")
 	choices(cmd, "topology", fleet.Topologies())
 	return cmd
 }
@@ -115,7 +116,7 @@ func refuseZero(cmd *cobra.Command, asked fleet.Topology) error {
 		}
 		meant := name == "sentinels" && n == 0 && !topology.Has(asked, fleet.KindSentinel)
 		if n < 1 && cmd.Flags().Changed(name) && !meant {
-			return usagef("--%s %d: write 1 or more, or leave it out for the default", name, n)
+			return usagef("--%s %d: must be at least 1; omit the flag to use the default", name, n)
 		}
 	}
 	return nil
@@ -145,9 +146,9 @@ func newLabUpDocument(r lab.Result) labUpDocument {
 // printLab shows what came up and what to try next.
 func printLab(w io.Writer, r lab.Result) error {
 	s := style(w)
-	head := "the lab runs already, and it is verified"
+	head := "the lab is already running and verified"
 	if r.Took > 0 {
-		head = fmt.Sprintf("the lab is up and verified, %.2f s after its first process", r.Took.Seconds())
+		head = fmt.Sprintf("the lab is up and verified, %.2f s after its first process started", r.Took.Seconds())
 	}
 	if _, err := fmt.Fprintf(w, "%s\n\n", head); err != nil {
 		return err
@@ -156,11 +157,11 @@ func printLab(w io.Writer, r lab.Result) error {
 		return err
 	}
 	if all := r.Lab.Plan.Proxies(); len(all) > 0 {
-		if _, err := fmt.Fprintf(w, "\nconnect to %s, which always leads to the master; %s reads from replicas\n", all[0].Address, all[0].ReadAddress); err != nil {
+		if _, err := fmt.Fprintf(w, "\nconnect to %s, which always routes to the master; %s reads from replicas\n", all[0].Address, all[0].ReadAddress); err != nil {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "\nthe page: %s\n\n%s\n", r.Lab.Page(), view.Hints(hints(r), s))
+	_, err := fmt.Fprintf(w, "\nweb UI: %s\n\n%s\n", r.Lab.Page(), view.Hints(hints(r), s))
 	return err
 }
 
@@ -172,39 +173,39 @@ func hints(r lab.Result) []view.Hint {
 		inDir = " --dir " + shown(r.Lab.Dir)
 	}
 	victim := "n1"
-	list := []view.Hint{{Command: ". " + shown(r.Lab.EnvFile()), What: "then redfleet's verbs speak to this lab"}}
+	list := []view.Hint{{Command: ". " + shown(r.Lab.EnvFile()), What: "point redfleet commands at this lab"}}
 	cli := "redis-cli"
 	if t := r.Status.Groups[0].TLS; t != nil && t.Stage == fleet.TLSOn {
 		dir := shown(filepath.Join(r.Lab.Dir, "me"))
 		cli += fmt.Sprintf(" --tls --cacert %s/ca.pem --cert %[1]s/cert.pem --key %[1]s/key.pem", dir)
-		list = append(list, view.Hint{Command: me + " tls issue " + lab.Group + " me --wait --out " + dir, What: "a certificate for you"})
+		list = append(list, view.Hint{Command: me + " tls issue " + lab.Group + " me --wait --out " + dir, What: "issue a client certificate"})
 	}
 	if m := r.Status.Groups[0].Master; m != nil {
 		victim = m.Node
 		list = append(list,
-			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
-			view.Hint{Command: cli + fmt.Sprintf(" -h %s --askpass info replication", m.Addr.Host), What: "the master"})
+			view.Hint{Command: me + " credentials show " + lab.Group, What: "show the password for the commands below"},
+			view.Hint{Command: cli + fmt.Sprintf(" -h %s --askpass info replication", m.Addr.Host), What: "query the master"})
 	}
 	if all := r.Status.Groups[0].Shards; len(all) > 0 && all[0].Master != nil {
 		m := all[0].Master
 		victim = m.Node
 		list = append(list,
-			view.Hint{Command: me + " credentials show " + lab.Group, What: "the password, to paste below"},
-			view.Hint{Command: cli + fmt.Sprintf(" -c -h %s -p %d --askpass set hello world", m.Addr.Host, m.Addr.Port), What: "a write, sent on to its shard"})
+			view.Hint{Command: me + " credentials show " + lab.Group, What: "show the password for the commands below"},
+			view.Hint{Command: cli + fmt.Sprintf(" -c -h %s -p %d --askpass set hello world", m.Addr.Host, m.Addr.Port), What: "write a key to its shard"})
 	}
 	if all := r.Lab.Plan.Proxies(); len(all) > 0 {
 		at := all[0].Address
-		list = append(list, view.Hint{Command: cli + fmt.Sprintf(" -h %s -p %d --askpass set hello world", at.Host, at.Port), What: "a write through a proxy"})
+		list = append(list, view.Hint{Command: cli + fmt.Sprintf(" -h %s -p %d --askpass set hello world", at.Host, at.Port), What: "write through a proxy"})
 	}
 	for _, n := range r.Status.Groups[0].Sentinels {
 		list = append(list, view.Hint{
-			Command: cli + fmt.Sprintf(" -h %s -p %d --askpass sentinel masters", n.Addr.Host, n.Addr.Port), What: "a sentinel"})
+			Command: cli + fmt.Sprintf(" -h %s -p %d --askpass sentinel masters", n.Addr.Host, n.Addr.Port), What: "query a sentinel"})
 		break
 	}
 	return append(list,
-		view.Hint{Command: me + " status --watch", What: "in a second shell, while you"},
-		view.Hint{Command: me + " lab kill " + victim + inDir, What: "kill the master's node, and bring it back with lab start " + victim + inDir},
-		view.Hint{Command: me + " lab down" + inDir, What: "end it all"})
+		view.Hint{Command: me + " status --watch", What: "watch from a second shell"},
+		view.Hint{Command: me + " lab kill " + victim + inDir, What: "kill the master's node; restart it with lab start " + victim + inDir},
+		view.Hint{Command: me + " lab down" + inDir, What: "stop and delete the lab"})
 }
 
 // shown makes path relative if it is under the current directory.

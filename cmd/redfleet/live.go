@@ -34,7 +34,7 @@ func (c *connection) openGroup(ctx context.Context, group string) (g liveGroup, 
 		return g, err
 	}
 	if g.record = w.Groups[group]; g.record.Phase != fleet.PhaseServing || w.Spec == nil {
-		return g, fmt.Errorf("group %q does not serve yet; see: redfleet status %s", group, group)
+		return g, fmt.Errorf("group %q is not serving yet; see: redfleet status %s", group, group)
 	}
 	spec := w.Spec.Spec.WithDefaults()
 	g.spec, _ = spec.Group(group)
@@ -83,7 +83,7 @@ func (c *connection) passwordOf(ctx context.Context, key secret.Key, group, user
 	}
 	password, err := key.Open(rec.Sealed, rec.Recipient)
 	if err != nil {
-		return secret.Password{}, false, fmt.Errorf("the password of group %q: %w", group, err)
+		return secret.Password{}, false, fmt.Errorf("decrypting the password of group %q: %w", group, err)
 	}
 	return password, true, nil
 }

@@ -19,16 +19,16 @@ func newMan() *cobra.Command {
 	var date string
 	cmd := &cobra.Command{
 		Use:   "man DIR",
-		Short: "Write a manual page for each verb into a folder",
-		Long: `Writes a manual page for each verb into a folder, which is made where it is not there. The packages of
-redfleet bring these pages along; this verb is for who installed the binary alone.`,
+		Short: "Generate a manual page for each command",
+		Long: `Writes a manual page for each command to DIR, creating the directory if needed. The redfleet packages include these
+pages, so you need this only if you installed the standalone binary.`,
 		Example: `  redfleet man /usr/local/share/man/man1
   man redfleet-status`,
 		Args: args("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			when, err := time.Parse(time.DateOnly, date)
 			if err != nil {
-				return usagef("--date is %q; want a day such as 2026-01-31", date)
+				return usagef("--date is %q; use a date such as 2026-01-31", date)
 			}
 			return writeManPages(cmd.Root(), args[0], when)
 		},
@@ -44,15 +44,15 @@ redfleet bring these pages along; this verb is for who installed the binary alon
 // writeManPages writes <dir>/<command>.1 for cmd and its visible subcommands.
 func writeManPages(cmd *cobra.Command, dir string, date time.Time) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fmt.Errorf("the folder for the manual pages: %w", err)
+		return fmt.Errorf("creating the directory for the manual pages: %w", err)
 	}
 	page := manPage(cmd)
 	var text strings.Builder
 	if err := page.Write(&text, date); err != nil {
-		return fmt.Errorf("the manual page %s: %w", page.Name, err)
+		return fmt.Errorf("rendering the manual page %s: %w", page.Name, err)
 	}
 	if err := renameio.WriteFile(filepath.Join(dir, page.Name+".1"), []byte(text.String()), 0o644); err != nil {
-		return fmt.Errorf("the manual page %s: %w", page.Name, err)
+		return fmt.Errorf("writing the manual page %s: %w", page.Name, err)
 	}
 	for _, sub := range cmd.Commands() {
 		if !hasManPage(sub) {

@@ -5,7 +5,7 @@ import "github.com/spf13/cobra"
 func newNode() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:     "node",
-		Short:   "Take nodes out of a fleet's groups",
+		Short:   "Remove or replace nodes",
 		Example: `  redfleet node remove n3 --replace-with n4`,
 	})
 	cmd.AddCommand(newNodeRemove())

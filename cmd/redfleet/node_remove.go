@@ -38,33 +38,33 @@ func newNodeRemove() *cobra.Command {
 	var f removeFlags
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a node out of every group, or put another in its place",
-		Long: `Takes a node out of every group that it is in. With --replace-with another node, which has joined already,
-takes its place with data and sentinel. It shows first what changes, and asks.
+		Short: "Remove a node from all its groups, or replace it",
+		Long: `Decommissions a node by removing it from all its groups. With --replace-with, a node that has already joined takes
+over its data and sentinels. The command shows the changes and prompts for confirmation.
 
-What the node runs of these groups is stopped where its machine lives, and every file is kept. Then the
-sentinels that are left forget it, one after the other, at least 30 s apart, each only while the master is well
-and the others could promote a replica. The coordinator does all that; this command may end before.
+If the node is online, its instances are stopped. No files are deleted. The remaining sentinels are then reset one at
+a time, at least 30 s apart, and only while the master is healthy and the other sentinels could promote a replica.
+The coordinator performs these steps, so they continue after this command exits.
 
-Where NODE lives and is a master, --failover moves that to another node first, as redfleet failover does, so that no
-acknowledged write is lost; without it the command refuses.
+If NODE is online and runs a master, the removal requires --failover. This first performs a switchover, as
+redfleet failover does, without losing acknowledged writes.
 
-In a cluster the node's instances are made anew on the other nodes, or on its replacement. Once those are in step, its
-masters hand over by planned failovers, with or without --failover.
+In a cluster, the node's instances are recreated on the other nodes or on its replacement. Once they are in sync, its
+masters are switched over, with or without --failover.
 
-A new machine under the old one's name needs no command. Where it has another address and agents of the
-first release run beside it, "remove NODE --replace-with NODE" has the sentinels forget the old one.
+A new host that reuses the old node name needs no command. If its address differs and other nodes run version 0.1.0
+agents, use "remove NODE --replace-with NODE" to make the sentinels forget the old address.
 
-Exit codes: 0 asked for, with --wait done · 1 refused · 5 somebody changed the spec just now, or another
-operation has not begun or changes the members · 6 Consul cannot be reached, or --timeout is over.`,
+Exit codes: 0 submitted, or completed with --wait · 1 refused · 5 the spec was changed concurrently, or another
+operation is queued or is changing the members · 6 cannot reach Consul, or --timeout expired.`,
 		Example: `  redfleet node remove n3 --replace-with n4 --wait
-  redfleet node remove n3                  # nobody takes its place
+  redfleet node remove n3                  # without a replacement
   redfleet node remove n1 --failover       # n1 is a master
   redfleet node remove n3 --yes -o json`,
 		Args: args("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.out.json() && !f.yes {
-				return usagef("it asks before it changes anything, which -o json leaves no room for; give --yes too")
+				return usagef("cannot prompt for confirmation with -o json; add --yes")
 			}
 			return f.run(cmd, args[0])
 		},
@@ -73,9 +73,9 @@ operation has not begun or changes the members · 6 Consul cannot be reached, or
 	f.conn.flags(cmd)
 	f.out.flag(cmd)
 	f.conn.keyFlag(cmd)
-	cmd.Flags().BoolVar(&f.failover, "failover", false, "where it is a master, move that to another node first (needs the fleet's key)")
-	cmd.Flags().StringVar(&f.with, "replace-with", "", "`NODE` that takes its place")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&f.failover, "failover", false, "switch over any masters on the node first (requires the fleet key)")
+	cmd.Flags().StringVar(&f.with, "replace-with", "", "replacement `NODE`")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
 	f.patience.flags(cmd, untilDone, 15*time.Minute)
 	return cmd
 }
@@ -105,9 +105,9 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		return err
 	}
 	if f.failover && len(p.Moves) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s is the master of %s: it is moved to another node first, and writes wait for about a third of a second.\n", node, strings.Join(p.Moves, ", "))
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s is the master of %s: a switchover will run first, pausing writes for about 0.3 s.\n", node, strings.Join(p.Moves, ", "))
 	}
-	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Do this?") {
+	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Continue?") {
 		return errors.New("nothing was changed")
 	}
 	moves, err := f.moves(cmd, e.client, e.name, node, p.Moves)
@@ -126,7 +126,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 		}
 		p, moves = replace.Replace(e.now, node, f.with), nil
 		if err := refused(e.now, p.Objections()); err != nil {
-			return fmt.Errorf("the masters were moved, and no node was removed: %w", err)
+			return fmt.Errorf("the masters were switched over, but no node was removed: %w", err)
 		}
 		doc.Document = p.Document()
 	}
@@ -158,7 +158,7 @@ func (f *removeFlags) ask(cmd *cobra.Command, e *editor, p replace.Plan, cluster
 	}
 	for _, r := range made {
 		if !f.out.json() {
-			fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
+			fmt.Fprintf(cmd.OutOrStdout(), "operation %s created; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
 		}
 	}
 	if err := f.followMoves(cmd, moves, first, made[0]); err != nil {
@@ -228,10 +228,10 @@ func moved(cmd *cobra.Command, o rehearsal.Options, d drill.Switched, err error)
 	case errors.Is(err, rehearsal.ErrLocked):
 		return &exitError{exitLocked, err}
 	case err == nil && !d.Whole:
-		err = fmt.Errorf("it is not whole after %s: %s", failoverWait, d.Why)
+		err = fmt.Errorf("the group is not healthy after %s: %s", failoverWait, d.Why)
 	}
 	if err != nil {
-		return fmt.Errorf("moving the master of group %s; no node was removed: %w", o.Group, err)
+		return fmt.Errorf("switchover of group %s did not complete; no node was removed: %w", o.Group, err)
 	}
 	fmt.Fprintf(cmd.ErrOrStderr(), "group %s: %s\n", o.Group, strings.Join(d.Summary(), "; "))
 	return nil

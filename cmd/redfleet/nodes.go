@@ -12,9 +12,9 @@ func newNodes() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "nodes",
-		Short: "List the machines of a fleet, and what runs on each",
-		Long: `Lists each machine that reports to Consul, or that the spec names: its address, zone and engines, whether its agent
-lives, and what it runs. It writes nothing.`,
+		Short: "List the nodes of a fleet and their instances",
+		Long: `Lists every node that reports to Consul or appears in the spec, with its address, zone, engines, agent status and
+instances. This command is read-only.`,
 		Example: `  redfleet nodes
   redfleet nodes -o json | jq -r '.nodes[] | select(.ok | not) | .name'`,
 		Args: args(),

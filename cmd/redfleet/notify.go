@@ -28,7 +28,7 @@ type triedReceiver struct {
 func newNotify() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:     "notify",
-		Short:   "Try the webhooks and commands that are told of a fleet's events",
+		Short:   "Test the webhooks and commands that receive event notifications",
 		Example: `  redfleet notify test`,
 	})
 	cmd.AddCommand(newNotifyTest())
@@ -40,13 +40,13 @@ func newNotifyTest() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "test [NAME]",
-		Short: "Send one test event to the receivers in a coordinator's file",
-		Long: `Sends an event of the kind "test" to each [[notify]] of a coordinator's file, or to the one that is named, whatever
-its filters are. It tries once, and says what came of it. Consul is not asked, and no coordinator has to run.
+		Short: "Send a test event to a coordinator's notification receivers",
+		Long: `Sends an event of kind "test" to every [[notify]] receiver in a coordinator's configuration file, or only to NAME,
+ignoring filters. It makes one attempt and prints the result. Neither Consul nor a running coordinator is needed.
 
-A command runs as you here, and not in the sandbox of the coordinator's unit.
+Command receivers run as the current user, outside the sandbox of the coordinator's unit.
 
-Exit codes: 0 each has taken it · 1 one has not, or the file has none.`,
+Exit codes: 0 all receivers accepted the event · 1 a delivery failed, or the file has no receivers.`,
 		Example: `  redfleet notify test
   redfleet notify test chat --config shop/coordinator.toml`,
 		Args:              usage(cobra.MaximumNArgs(1)),

@@ -26,7 +26,7 @@ import (
 func offer(root *cobra.Command) {
 	for _, v := range role.Verbs() {
 		cmd := verbNamed(root, v.Name)
-		cmd.Flags().String("api", "", "`ADDRESS` of a coordinator that does it for you, where Consul cannot be reached from here ($REDFLEET_API)")
+		cmd.Flags().String("api", "", "run the command through the coordinator at `ADDRESS`, without direct access to Consul ($REDFLEET_API)")
 		here := cmd.RunE
 		if !v.Reads {
 			here = audited(here)
@@ -89,7 +89,7 @@ var argument = regexp.MustCompile(`(\[?)([A-Z]+)(?:\|[A-Z]+)?(\.\.\.)?`)
 func argsOf(cmd *cobra.Command) (params []api.Param) {
 	line, _, _ := strings.Cut(cmd.Use, " --")
 	for _, m := range argument.FindAllStringSubmatch(line, -1) {
-		params = append(params, api.Param{Name: strings.ToLower(m[2]), Help: m[2] + " of: " + cmd.Use, Type: "string", Arg: true, File: m[2] == "FILE",
+		params = append(params, api.Param{Name: strings.ToLower(m[2]), Help: m[2] + " argument of: " + cmd.Use, Type: "string", Arg: true, File: m[2] == "FILE",
 			List: m[3] != "", Required: m[1] == "" && cmd.ValidateArgs(nil) != nil})
 	}
 	return params

@@ -27,10 +27,10 @@ func newOperations() *cobra.Command {
 	var watch, all bool
 	cmd := &cobra.Command{
 		Use:   "operations",
-		Short: "List what the coordinator is carrying out; pause it, resume it, abort it",
-		Long: `Lists what was asked for and takes a while: a node that leaves or is replaced, a group that is adopted or removed,
-settings on their way to the servers, a master that moves. It says how far each is, and what it waits for. The
-coordinator carries them out, one at a time for each group, so no terminal has to stay open.`,
+		Short: "List, pause, resume or abort operations",
+		Long: `Lists long-running operations, such as node removals and replacements, group adoptions and removals, configuration
+changes and switchovers. It shows the progress of each and what it is waiting for. The coordinator runs them one at a
+time per group, and they continue if you close your terminal.`,
 		Example: `  redfleet operations
   redfleet operations --watch
   redfleet operations pause
@@ -38,7 +38,7 @@ coordinator carries them out, one at a time for each group, so no terminal has t
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usagef("unknown verb %q%s; see: %s --help", args[0], didYouMean(args[0], []string{"pause", "resume", "abort"}), cmd.CommandPath())
+				return usagef("unknown command %q%s; see: %s --help", args[0], didYouMean(args[0], []string{"pause", "resume", "abort"}), cmd.CommandPath())
 			}
 			conn.anyGroup = true
 			w, err := conn.load(cmd.Context())
@@ -53,8 +53,8 @@ coordinator carries them out, one at a time for each group, so no terminal has t
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on and show each change (with -o json one document per line)")
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "those that have ended too, as far as they are kept")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "watch for changes (with -o json, one document per line)")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "include finished operations that are still retained")
 	cmd.AddCommand(newPause(), newResume(), newAbort())
 	return cmd
 }
@@ -92,8 +92,8 @@ func watchOperations(ctx context.Context, conn *connection, first world, out out
 }
 
 func newPause() *cobra.Command {
-	return newHold("pause", "paused", "Have an operation do nothing more until it is resumed", `The coordinator takes no further step of it. What an agent was told already it still does, and everything that was done
-stays. Other operations that touch the same groups wait behind it, but for those that end by themselves soon.`,
+	return newHold("pause", "paused", "Pause an operation until it is resumed", `The coordinator starts no further steps. Agents finish the steps already assigned to them, and nothing is rolled back.
+Other operations on the same groups wait behind the paused one, except short-lived ones.`,
 		func(_ fleet.World, r fleet.Request, by string) (fleet.Request, *fleet.SpecRecord, error) {
 			r, err := kinds.All().Pause(r, by)
 			return r, nil, err
@@ -102,8 +102,8 @@ stays. Other operations that touch the same groups wait behind it, but for those
 
 func newResume() *cobra.Command {
 	ask := &fleet.Hold{Resume: true}
-	cmd := newHold("resume", "goes on", "Have an operation go on that was paused, or has halted", `It goes on where it was, from what the coordinator sees then. With --skip-gate a rollout passes over that gate from
-now on, also one that only waits for it.`,
+	cmd := newHold("resume", "resumed", "Resume a paused or halted operation", `The operation continues from where it stopped, based on the current state of the fleet. With --skip-gate, a rollout
+skips that gate from now on. This also works for a rollout that is only waiting for the gate.`,
 		func(_ fleet.World, r fleet.Request, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 			r, err := rollout.Resume(r, ask.SkipGates)
 			return r, nil, err
@@ -113,8 +113,8 @@ now on, also one that only waits for it.`,
 }
 
 func newAbort() *cobra.Command {
-	return newHold("abort", "aborted", "End an operation that has changed nothing yet", `The spec in Consul says again what it said before. An operation that has begun is brought to its end: half of a
-change is no state to leave a group in. Pause it, or ask for the next change; that takes over what is left.`,
+	return newHold("abort", "aborted", "Cancel an operation that has not changed anything yet", `Cancels the operation and restores the previous spec in Consul. An operation that has started cannot be aborted, because
+that would leave a group partly changed. Pause it, or submit another change, which takes over the remaining work.`,
 		abort, nil)
 }
 
@@ -136,9 +136,9 @@ func newHold(verb, done, short, long string, change hold, ask *fleet.Hold) *cobr
 		Short: short,
 		Long: long + `
 
-ID may be left out where one operation is under way.
+ID is optional if only one operation is in progress.
 
-Exit codes: 0 done · 1 refused · 64 there is none of that ID, or several · 6 Consul cannot be reached.`,
+Exit codes: 0 done · 1 refused · 64 the ID is unknown, or was omitted with several in progress · 6 cannot reach Consul.`,
 		Example: fmt.Sprintf("  redfleet operations %s\n  redfleet operations %[1]s 01JG3Z9V7Q8W2N5T4M6R1X0YAB", verb),
 		Args:    usage(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -202,7 +202,7 @@ func holdOnce(ctx context.Context, e *editor, id, done string, change hold, ask 
 	}
 	r, err := pick(e.now, id)
 	if v, _ := verbOf(conn.cmd); err != nil && id != "" && conn.filed {
-		return r, fmt.Errorf("%s is no operation of %s; for any other, %w", id, strings.Join(conn.own, " or "), lacks(*conn.holder, e.name, v, "", nil))
+		return r, fmt.Errorf("%s is not an operation of %s; for other operations, %w", id, strings.Join(conn.own, " or "), lacks(*conn.holder, e.name, v, "", nil))
 	} else if err != nil {
 		return r, err
 	}
@@ -271,5 +271,5 @@ func pick(w fleet.World, id string) (fleet.Request, error) {
 	for _, r := range open {
 		lines = append(lines, r.ID+"  "+kinds.All().InWords(r))
 	}
-	return fleet.Request{}, usagef("%d operations are under way; say which one:\n  %s", len(open), strings.Join(lines, "\n  "))
+	return fleet.Request{}, usagef("%d operations are in progress; specify an ID:\n  %s", len(open), strings.Join(lines, "\n  "))
 }

@@ -31,20 +31,20 @@ func newPlan() *cobra.Command {
 	var detailed bool
 	cmd := &cobra.Command{
 		Use:   "plan FILE",
-		Short: "Show what applying a spec would change, and change nothing",
-		Long: `Holds a spec against what runs, and prints a line for each difference, with what it means for the group's clients:
+		Short: "Preview the changes that applying a spec would make (dry run)",
+		Long: `Compares a spec with the running fleet, and prints each difference with its effect on clients:
 
-  live        no process that serves ends
-  restart     servers end and start again, one at a time
-  failover    the master moves to another node
-  moves data  keys can be evicted, a new replica gets a copy, slots move, or a group is made over data that its nodes hold
-  refused     it cannot be done, and nothing else of the spec is applied
+  live        no serving process is stopped
+  restart     rolling restart, one server at a time
+  failover    switchover of the master to another node
+  moves data  keys may be evicted, a new replica syncs, slots migrate, or a group is created over existing data
+  refused     the change is not possible, and no part of the spec is applied
 
---out saves the plan with the state that it was made for, as -o json prints it. "redfleet apply PLAN" does just that,
-or refuses and names what is different by then. A plan holds no password; apply reads a password's file.
+--out saves the plan and the state it is based on, in the format of -o json. "redfleet apply PLAN" applies exactly that
+plan, or refuses and reports what has changed since. Plans contain no passwords; apply reads the password files.
 
-Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6 Consul cannot be reached. With
---detailed-exitcode 2 stands for a plan that changes something.`,
+Exit codes: 0 the spec can be applied, or there are no changes · 1 refused · 6 cannot reach Consul. With
+--detailed-exitcode, 2 means that the plan contains changes.`,
 		Example: `  redfleet plan spec.toml
   redfleet plan spec.toml --out friday.plan && redfleet apply friday.plan
   redfleet plan spec.toml --detailed-exitcode -o json`,
@@ -56,10 +56,10 @@ Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6
 			}
 			text, err := readFile(cmd.Context(), args[0])
 			if err != nil {
-				return fmt.Errorf("read the file: %w", err)
+				return fmt.Errorf("cannot read the file: %w", err)
 			}
 			if change.IsSaved(text) {
-				return fmt.Errorf("%s is JSON, as a saved plan is; this takes a spec in TOML, and redfleet apply takes a plan", args[0])
+				return fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", args[0])
 			}
 			p, err := a.plan(cmd, args[0], text)
 			if err != nil {
@@ -74,8 +74,8 @@ Exit codes: 0 it can be applied, or there is nothing to change · 1 refused · 6
 	}
 	a.planFlags(cmd)
 	out.flag(cmd)
-	cmd.Flags().StringVar(&file, "out", "", "`FILE` that gets the plan, for redfleet apply")
-	cmd.Flags().BoolVar(&detailed, "detailed-exitcode", false, "end with 2 where the plan changes something")
+	cmd.Flags().StringVar(&file, "out", "", "save the plan to `FILE`, for redfleet apply")
+	cmd.Flags().BoolVar(&detailed, "detailed-exitcode", false, "exit with code 2 if the plan contains changes")
 	return cmd
 }
 
@@ -84,7 +84,7 @@ func notTheSpec(out, spec string) error {
 	a, errOut := os.Stat(textfile.Path(out))
 	b, errSpec := os.Stat(textfile.Path(spec))
 	if errors.Join(errOut, errSpec) == nil && os.SameFile(a, b) {
-		return usagef("--out %s is the spec itself; name another file", out)
+		return usagef("--out %s is the spec itself; choose another file", out)
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func showPlan(cmd *cobra.Command, p planned, out output, file string) (err error
 	case err != nil:
 		return err
 	case len(p.Refused) > 0:
-		return fmt.Errorf("it cannot be applied: %s", count(len(p.Refused), "refusal"))
+		return fmt.Errorf("the spec cannot be applied: %s", count(len(p.Refused), "refusal"))
 	case file == "":
 		return nil
 	}
@@ -108,12 +108,12 @@ func showPlan(cmd *cobra.Command, p planned, out output, file string) (err error
 		return err
 	}
 	if b.Len() > textfile.MaxSize {
-		return fmt.Errorf("the plan has %d bytes, and redfleet apply reads %d at most; it is not saved: apply the spec itself", b.Len(), textfile.MaxSize)
+		return fmt.Errorf("the plan was not saved: it has %d bytes, and redfleet apply reads at most %d; apply the spec itself", b.Len(), textfile.MaxSize)
 	}
 	if err := os.WriteFile(textfile.Path(file), b.Bytes(), 0o600); err != nil {
 		return fmt.Errorf("saving the plan: %w", err)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "saved; carry it out with: redfleet apply %s\n", file)
+	fmt.Fprintf(cmd.ErrOrStderr(), "plan saved; apply it with: redfleet apply %s\n", file)
 	return nil
 }
 
@@ -123,10 +123,12 @@ func (a *application) planFlags(cmd *cobra.Command) {
 	a.conn.keyFlag(cmd)
 	engineFlags(cmd, &a.where)
 	rolloutFlags(cmd, &a.asked.Rollout)
-	cmd.Flags().StringArrayVar(&a.asked.InitialMaster, "initial-master", nil, "`[GROUP=]NODE` that a new group begins with, where data does not decide")
-	cmd.Flags().BoolVar(&a.asked.EndClearClients, "end-clear-clients", false, `go to tls = "on" although clients are connected in clear, which locks them out`)
-	cmd.Flags().StringArrayVar(&a.asked.Settings, "settings", nil, "`GROUP` whose servers get its settings once more: what was changed by hand is taken back")
-	cmd.Flags().StringSliceVar(&a.asked.Without, "without", nil, "`NODE` that a change of users does not wait for while it is away; it gets them when it reaches Consul")
+	cmd.Flags().StringArrayVar(&a.asked.InitialMaster, "initial-master", nil, "`[GROUP=]NODE` to use as the first master of a new group, "+
+		"unless existing data determines it")
+	cmd.Flags().BoolVar(&a.asked.EndClearClients, "end-clear-clients", false, `switch to tls = "on" even if plaintext clients are connected, which locks them out`)
+	cmd.Flags().StringArrayVar(&a.asked.Settings, "settings", nil, "reapply the settings of `GROUP` to its servers, reverting manual changes")
+	cmd.Flags().StringSliceVar(&a.asked.Without, "without", nil, "offline `NODE` to skip when changing users; it is updated when it "+
+		"reconnects to Consul")
 }
 
 // planned is the result of planning a spec.
@@ -176,7 +178,7 @@ func (a *application) checked(cmd *cobra.Command, source string, text []byte) (f
 		return r.Spec, fmt.Errorf("%s cannot be used: %s; nothing was changed", source, count(len(r.Errors), "error"))
 	}
 	if s := calledBy(cmd.Context()); s != nil && s.Fleet != name {
-		return r.Spec, usagef("this coordinator is of fleet %q, but %s is the spec of fleet %q", s.Fleet, source, name)
+		return r.Spec, usagef("this coordinator belongs to fleet %q, but %s is the spec of fleet %q", s.Fleet, source, name)
 	}
 	if a.conn.fleet != "" && a.conn.fleet != name {
 		return r.Spec, usagef("--fleet is %q, but %s is the spec of fleet %q", a.conn.fleet, source, name)
@@ -311,7 +313,7 @@ func (a *application) known(next fleet.Spec, now fleet.World) error {
 			return usagef("--settings %s: the spec has no group %q%s", name, name, didYouMean(name, names))
 		}
 		if rec, recorded := now.Groups[name]; recorded && rec.Phase != fleet.PhaseServing {
-			return fmt.Errorf("--settings %s: the group does not serve yet, and its servers get what the spec says; nothing was changed", name)
+			return fmt.Errorf("--settings %s: the group is not serving yet, and its servers will get their settings from the spec; nothing was changed", name)
 		}
 	}
 	for _, node := range a.asked.Without {

@@ -38,25 +38,24 @@ func newPreflight() *cobra.Command {
 	var p preflightFlags
 	cmd := &cobra.Command{
 		Use:   "preflight",
-		Short: "Check this machine before redfleet installs anything on it",
-		Long: `Checks by name whether this machine can carry what the spec puts on it: engine, ports, kernel settings,
-memory, disk, Consul and the token's rights, ports and clocks of the other nodes, names, and what another
-installation left behind. All checks run; nothing is changed. The spec is the one of --spec, else the one in
-Consul, else the last goal of this node. Before the machine has joined, --node, --address and --peer say what
-agent.toml and the other nodes' reports say later.
+		Short: "Check that this host is ready to run instances",
+		Long: `Checks whether this host can run the instances that the spec assigns to it: engine, ports, kernel settings, memory,
+disk, Consul and token permissions, ports and clocks of the other nodes, names, and leftovers of other installations.
+All checks run, and nothing is changed. The spec comes from --spec, Consul or this node's last goal, in that order.
+Before the host has joined, use --node, --address and --peer in place of agent.toml and the other nodes' reports.
 
-A port of another node on which nothing listens yet counts as reachable when the node refuses the connection:
-silence is what a firewall that drops looks like. With --listen, at the same time on all nodes, the free ports
-answer with their node's name, which proves the whole way. It holds the ports for that time.
+An unused port on another node counts as reachable if the connection is refused; a timeout suggests that a firewall
+drops the packets. For an end-to-end test, run with --listen on all nodes at the same time. Each node then binds its
+free ports for that duration and responds with its name.
 
-The agent runs the same checks before it installs a new instance; an error keeps it from that, and from
-nothing that runs. preflight_ignore in agent.toml sets checks aside for both, --ignore only here.
+The agent runs the same checks before installing a new instance. An error blocks the installation but does not affect
+running instances. preflight_ignore in agent.toml applies to both the agent and this command, --ignore only to this run.
 
-Exit codes: 0 no error (there may be warnings) · 3 a check is an error.`,
+Exit codes: 0 no errors (there may be warnings) · 3 a check reported an error.`,
 		Example: `  redfleet preflight
   redfleet preflight --spec fleet.toml --peer n2=10.0.0.12 --peer n3=10.0.0.13
-  redfleet preflight --listen 30s               # on all nodes within that time
-  redfleet preflight --fix                      # shows what it would set, and asks
+  redfleet preflight --listen 30s               # run on all nodes within that time
+  redfleet preflight --fix                      # show the fixes and prompt to apply them
   redfleet preflight -o json | jq '.checks[] | select(.status == "error")'`,
 		Args: args(),
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd) },
@@ -68,14 +67,14 @@ Exit codes: 0 no error (there may be warnings) · 3 a check is an error.`,
 func (p *preflightFlags) flags(cmd *cobra.Command) {
 	configFlag(cmd, &p.options.ConfigFile, "/etc/redfleet/agent.toml")
 	f := cmd.Flags()
-	f.StringVar(&p.options.SpecFile, "spec", "", "the fleet's spec `FILE` (default: the spec in Consul, else this node's last goal)")
-	f.StringVar(&p.options.Node, "node", "", "`NAME` of this node, before there is an agent.toml (default: the host name)")
-	f.StringVar(&p.options.Address, "address", "", "`ADDRESS` of this node, before there is an agent.toml (default: the only one)")
+	f.StringVar(&p.options.SpecFile, "spec", "", "spec `FILE` (default: the spec in Consul, or this node's last goal)")
+	f.StringVar(&p.options.Node, "node", "", "`NAME` of this node, if agent.toml does not exist yet (default: the host name)")
+	f.StringVar(&p.options.Address, "address", "", "`ADDRESS` of this node, if agent.toml does not exist yet (default: the host's only address)")
 	f.StringArrayVar(&p.peers, "peer", nil, "`NODE=ADDRESS` of another node that has not reported yet; repeatable")
-	f.StringArrayVar(&p.ignore, "ignore", nil, "`NAME` of a check whose warning or error does not count; repeatable")
-	f.DurationVar(&p.options.Listen, "listen", 0, "how long this node's free ports answer preflights of other nodes, `TIME` as in 30s")
-	f.BoolVar(&p.fix, "fix", false, "show which kernel settings would be set, ask, and set them")
-	f.BoolVar(&p.yes, "yes", false, "do not ask")
+	f.StringArrayVar(&p.ignore, "ignore", nil, "`NAME` of a check whose warning or error is ignored; repeatable")
+	f.DurationVar(&p.options.Listen, "listen", 0, "`TIME` to listen on this node's free ports for preflight checks from other nodes, such as 30s")
+	f.BoolVar(&p.fix, "fix", false, "show the kernel settings to fix, and apply them after confirmation")
+	f.BoolVar(&p.yes, "yes", false, "skip the confirmation prompt")
 	_ = cmd.MarkFlagFilename("spec", "toml")
 	choices(cmd, "ignore", preflight.Names())
 	p.conn.flags(cmd)
@@ -142,14 +141,14 @@ func (p *preflightFlags) mend(cmd *cobra.Command, in *preflight.Input, d preflig
 	w := cmd.ErrOrStderr()
 	fix := preflight.FixOf(in, d)
 	if fix.Empty() {
-		fmt.Fprintln(w, "nothing that --fix could set is wrong")
+		fmt.Fprintln(w, "--fix found no settings to change")
 		return d, nil
 	}
 	if err := view.Fix(w, fix, style(w)); err != nil {
 		return d, err
 	}
-	if !p.yes && !confirmed(cmd.InOrStdin(), w, "Set this?") {
-		fmt.Fprintln(w, "nothing was set")
+	if !p.yes && !confirmed(cmd.InOrStdin(), w, "Apply these settings?") {
+		fmt.Fprintln(w, "nothing was changed")
 		return d, nil
 	}
 	told, good := fix.Apply(cmd.Context(), in, effect.New(nil))
@@ -157,7 +156,7 @@ func (p *preflightFlags) mend(cmd *cobra.Command, in *preflight.Input, d preflig
 		fmt.Fprintln(w, line)
 	}
 	if !good {
-		fmt.Fprintln(w, "not all of it is in force; a process that runs keeps what it had")
+		fmt.Fprintln(w, "some settings are not in effect; running processes keep their previous settings")
 	}
 	return p.check(cmd.Context(), in)
 }
@@ -196,21 +195,21 @@ func (p *preflightFlags) settle() error {
 		return usagef("--ignore: %w", err)
 	}
 	if p.fix && p.options.Listen > 0 {
-		return usagef("--fix and --listen are two things: run one after the other")
+		return usagef("--fix and --listen cannot be combined; run one after the other")
 	}
 	if p.fix && p.out.json() && !p.yes {
-		return usagef("--fix asks before it sets anything, which -o json leaves no room for; give --yes too")
+		return usagef("--fix cannot prompt for confirmation with -o json; add --yes")
 	}
 	p.options.Peers = map[string]string{}
 	for _, text := range p.peers {
 		node, address, _ := strings.Cut(text, "=")
 		if _, err := netip.ParseAddr(address); err != nil || !fleet.ValidName(node) {
-			return usagef("%q is no peer; write NODE=ADDRESS, as in n2=10.0.0.12", text)
+			return usagef("%q is not a valid peer; use NODE=ADDRESS, such as n2=10.0.0.12", text)
 		}
 		p.options.Peers[node] = address
 	}
 	if p.options.Listen < 0 || p.options.Listen > 10*time.Minute {
-		return usagef("--listen %v: give a time up to 10m, as in 30s", p.options.Listen)
+		return usagef("--listen %v: use a duration of up to 10m, such as 30s", p.options.Listen)
 	}
 	return nil
 }

@@ -27,14 +27,14 @@ func newProxy() *cobra.Command {
 	var check, ready bool
 	cmd := &cobra.Command{
 		Use:   "proxy --config FILE",
-		Short: "Run a proxy: one address that always leads to a group's master",
-		Long: `Runs a proxy in the foreground. For each group it has a port that leads to the master, and one that reads from
-replicas. Commands wait there while the master moves. It needs Consul only to learn of new groups, and a key
-(redfleet key proxy) only for groups with named users or TLS.
+		Short: "Run a proxy: one address that always routes to a group's master",
+		Long: `Runs a proxy in the foreground. For each group, one port routes to the master and another reads from replicas.
+Commands wait in the proxy during a switchover or failover. The proxy needs Consul only to discover new groups, and a
+key (redfleet key proxy) only for groups with named users or TLS.
 
-On SIGHUP or SIGUSR2 (systemctl reload) it restarts in place and rereads its file. Connections stay open, but those
-with TLS are closed if the binary was replaced.
-Upon SIGTERM it sends the clients that hear notifications to another proxy first.`,
+On SIGHUP or SIGUSR2 (systemctl reload), it restarts in place and reloads its configuration. Connections stay open, but
+TLS connections are closed if the binary was replaced.
+On SIGTERM, it first redirects clients that support maintenance notifications to another proxy.`,
 		Example: `  redfleet proxy --config /etc/redfleet/proxy.toml
   redfleet proxy --check && systemctl reload redfleet-proxy
   redfleet proxy --ready`,
@@ -53,8 +53,8 @@ Upon SIGTERM it sends the clients that hear notifications to another proxy first
 		},
 	}
 	configFlag(cmd, &config, "/etc/redfleet/proxy.toml")
-	cmd.Flags().BoolVar(&check, "check", false, "only read the file, and say what is wrong with it")
-	cmd.Flags().BoolVar(&ready, "ready", false, "only ask the proxy that runs whether clients may be sent to it; exit code 3 where not")
+	cmd.Flags().BoolVar(&check, "check", false, "validate the configuration file and exit")
+	cmd.Flags().BoolVar(&ready, "ready", false, "check whether the running proxy is ready for clients; exit code 3 if it is not")
 	cmd.AddCommand(newProxyPolicy(), newProxyForget())
 	return cmd
 }
@@ -127,7 +127,7 @@ func become(program string, inherited *os.File) error {
 		signal.Ignore(syscall.SIGUSR2, syscall.SIGHUP) // must not kill the new binary before it installs handlers
 		err = syscall.Exec(program, os.Args, append(os.Environ(), inheritedVariable+"="+strconv.Itoa(fd)))
 	}
-	return fmt.Errorf("running %s anew: %w", program, err)
+	return fmt.Errorf("re-executing %s: %w", program, err)
 }
 
 func askProxy(ctx context.Context, cfg specfile.ProxyConfig) error {
@@ -139,7 +139,7 @@ func askProxy(ctx context.Context, cfg specfile.ProxyConfig) error {
 	}
 	answer, err := new(http.Transport).RoundTrip(request) // bypass HTTP_PROXY
 	if err != nil {
-		return &exitError{exitCheckFailed, fmt.Errorf("no proxy answers at %s: %w", cfg.HTTP, err)}
+		return &exitError{exitCheckFailed, fmt.Errorf("cannot reach the proxy at %s: %w", cfg.HTTP, err)}
 	}
 	defer answer.Body.Close()
 	if why, _ := io.ReadAll(io.LimitReader(answer.Body, 1<<10)); answer.StatusCode != http.StatusOK {

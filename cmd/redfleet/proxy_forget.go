@@ -15,11 +15,11 @@ func newProxyForget() *cobra.Command {
 	var conn connection
 	cmd := &cobra.Command{
 		Use:   "forget NAME",
-		Short: "Remove the report of a proxy that does not run any more",
-		Long: `A proxy that was stopped, or whose machine is gone, stays in status and verify until it is forgotten. This
-removes its report from Consul, and nothing on its machine: started again, it is back. It refuses a proxy that lives.
+		Short: "Remove a decommissioned proxy from status and verify",
+		Long: `A stopped or offline proxy appears in status and verify until you forget it. This command deletes its report from Consul
+and changes nothing on its host, so the proxy reappears if it is started again. A running proxy cannot be forgotten.
 
-Exit codes: 0 forgotten, or not known · 1 refused · 5 it wrote just now · 6 Consul cannot be reached.`,
+Exit codes: 0 removed, or not found · 1 refused · 5 the proxy has just reported · 6 cannot reach Consul.`,
 		Example:           `  redfleet proxy forget app1`,
 		Args:              args("NAME"),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -61,13 +61,13 @@ func forgetProxy(ctx context.Context, conn *connection, proxy string) (done stri
 	case err != nil:
 		return "", err
 	case !found:
-		return fmt.Sprintf("fleet %s knows no proxy %s", name, proxy), nil
+		return fmt.Sprintf("fleet %s has no proxy %s", name, proxy), nil
 	case e.Session != "":
-		return "", fmt.Errorf("the proxy %s lives; end it first, on its machine: systemctl disable --now redfleet-proxy. "+
-			"Consul takes up to 30 s to notice a machine that is gone", proxy)
+		return "", fmt.Errorf("proxy %s is still running; stop it on its host first: systemctl disable --now redfleet-proxy. Consul "+
+			"takes up to 30 s to detect an offline host", proxy)
 	}
 	if _, err = client.Txn(ctx, consul.DeleteCAS(e.Key, e.Index)); errors.Is(err, consul.ErrConflict) {
-		err = fmt.Errorf("%w; the proxy %s has reported just now, and is not forgotten", err, proxy)
+		err = fmt.Errorf("%w; proxy %s has just reported and was not removed", err, proxy)
 	}
-	return fmt.Sprintf("the proxy %s is forgotten", proxy), err
+	return fmt.Sprintf("removed the report of proxy %s", proxy), err
 }

@@ -15,12 +15,12 @@ func newProxyPolicy() *cobra.Command {
 	var consulNode, create string
 	cmd := &cobra.Command{
 		Use:   "policy NAME",
-		Short: "Print the policy for Consul's ACL that one proxy needs, or make its token",
-		Long: `Prints the policy for the proxy of that name. It opens the groups' routes and the proxies' reports, and
-no spec, goal or password. Printing asks Consul nothing.
+		Short: "Print the Consul ACL policy for a proxy, or create its token",
+		Long: `Prints the policy for the named proxy, without contacting Consul. The policy grants access to group routes and proxy
+reports, but not to specs, goals or passwords.
 
-With --create it makes that policy and a token in Consul where they are missing, and writes the token into
-a file for redfleet join --proxy-token-file. That needs a management token in --token-file.`,
+--create creates the policy and a token in Consul if they are missing, and writes the token to a file for
+redfleet join --proxy-token-file. This requires a management token in --token-file.`,
 		Example: `  redfleet proxy policy app1 --fleet shop | consul acl policy create -name proxy-app1 -rules -
   redfleet proxy policy app1 --fleet shop --create proxy-app1.token --token-file management.token`,
 		Args:              args("NAME"),
@@ -38,14 +38,14 @@ a file for redfleet join --proxy-token-file. That needs a management token in --
 		},
 	}
 	conn.flags(cmd)
-	cmd.Flags().StringVar(&consulNode, "consul-node", "", "`NAME` of the Consul agent that the proxy speaks to (default: the proxy's name)")
-	cmd.Flags().StringVar(&create, "create", "", "make policy and token in Consul, and write the token into `FILE`")
+	cmd.Flags().StringVar(&consulNode, "consul-node", "", "`NAME` of the Consul agent that the proxy connects to (default: the proxy name)")
+	cmd.Flags().StringVar(&create, "create", "", "create the policy and a token in Consul, and write the token to `FILE`")
 	return cmd
 }
 
 func proxyName(name string) error {
 	if !fleet.ValidName(name) {
-		return usagef("%q cannot be the name of a proxy; names are lower-case letters, digits and hyphens", name)
+		return usagef("%q is not a valid proxy name; use lower-case letters, digits and hyphens", name)
 	}
 	return nil
 }

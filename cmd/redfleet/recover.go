@@ -34,20 +34,20 @@ func newRecover() *cobra.Command {
 	var r recoverFlags
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Rebuild a fleet's records in a Consul that lost them",
-		Long: `For a Consul that was lost for good, with no snapshot to restore: the agents keep their last goals, their
-identities and the sealed passwords, and offer them to a Consul that has no record of their fleet. recover
-shows what they offer, what is missing and what it would write, and asks. Then the coordinators and agents go
-on as before: identities, passwords and goals are the old ones, and no Redis is restarted.
+		Short: "Rebuild lost Consul records from the agents' local state",
+		Long: `Use this for disaster recovery if Consul has permanently lost its data and you have no snapshot. Agents store their last
+goals, identities and encrypted passwords, and offer them to a Consul that has no record of their fleet. recover shows
+what was offered, what is missing and what it would write, then prompts for confirmation. Coordinators and agents
+resume with the same identities, passwords and goals. Redis is not restarted.
 
-The spec is rebuilt as far as the goals tell it: which file a password came from, which master was preferred
-at first, and [group.backup], they do not. With --spec FILE the operator's own is written; it must not say anything else.
+The spec is rebuilt from the goals, which do not include password file names, the preferred initial master or
+[group.backup]. Use --spec FILE to store your own spec instead; it must be consistent with the goals.
 
-A node that a group names and that offers nothing is waited for, unless --without names it. A run that was cut
-can be made again. Coordinators need not be stopped: they write nothing before the fleet's records are there.
+Recovery requires an offer from every node of every group, except nodes listed in --without. An interrupted run can be
+repeated. Coordinators can stay running, because they write nothing until the fleet's records exist.
 
-Exit codes: 0 rebuilt · 1 refused · 2 shown, and not agreed to · 5 another run is
-under way, or something else was written meanwhile · 6 Consul cannot be reached.`,
+Exit codes: 0 rebuilt · 1 refused · 2 not confirmed · 5 another recovery is in progress, or records were written
+concurrently · 6 cannot reach Consul.`,
 		Example: `  redfleet recover
   redfleet recover --spec fleet.toml --yes
   redfleet recover --without n3 --spec-out fleet.toml`,
@@ -58,10 +58,10 @@ under way, or something else was written meanwhile · 6 Consul cannot be reached
 	r.conn.keyFlag(cmd)
 	r.out.flag(cmd)
 	f := cmd.Flags()
-	f.StringVar(&r.spec, "spec", "", "`FILE` with the fleet's spec, instead of what the goals tell")
-	f.StringVar(&r.specOut, "spec-out", "", "`FILE` to write the rebuilt spec to, as TOML; it must not be there yet")
-	f.StringArrayVar(&r.without, "without", nil, "`NODE` that is gone for good; repeatable")
-	f.BoolVar(&r.yes, "yes", false, "do not ask")
+	f.StringVar(&r.spec, "spec", "", "spec `FILE` to use instead of rebuilding the spec from the goals")
+	f.StringVar(&r.specOut, "spec-out", "", "`FILE` to write the rebuilt spec to, as TOML; it must not exist yet")
+	f.StringArrayVar(&r.without, "without", nil, "permanently lost `NODE` to skip; repeatable")
+	f.BoolVar(&r.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -84,7 +84,7 @@ func (r *recoverFlags) run(cmd *cobra.Command) error {
 		}
 	}
 	if len(doc.Refused) > 0 {
-		return errors.Join(r.document(stdout, doc), errors.New("nothing was written: what was found does not allow it"))
+		return errors.Join(r.document(stdout, doc), errors.New("nothing was written: the reported problems prevent recovery"))
 	}
 	if err := r.specOutFree(found); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (r *recoverFlags) run(cmd *cobra.Command) error {
 		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
 	}
 	if !r.agreed(cmd) {
-		return errors.Join(r.document(stdout, doc), &exitError{exitPending, errors.New("nothing was written; --yes writes without asking")})
+		return errors.Join(r.document(stdout, doc), &exitError{exitPending, errors.New("nothing was written; use --yes to skip the confirmation prompt")})
 	}
 	if err := r.writeSpec(found); err != nil {
 		return err
@@ -107,12 +107,13 @@ func (r *recoverFlags) run(cmd *cobra.Command) error {
 	}
 	doc.Written = true
 	if o.Spec == nil {
-		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "agents know nothing of backups: where your spec has [group.backup], apply it again, or none is made")
+		_, _ = fmt.Fprintln(cmd.ErrOrStderr(), "backup settings cannot be recovered from agents: if your spec has [group.backup], apply "+
+			"it again, or no backups will run")
 	}
 	if r.out.json() {
 		return writeJSON(stdout, doc)
 	}
-	_, err = fmt.Fprintf(stdout, "the records of fleet %s are there again; follow it with: redfleet status --fleet %s --watch\n", o.Fleet, o.Fleet)
+	_, err = fmt.Fprintf(stdout, "recovered the records of fleet %s; watch it with: redfleet status --fleet %s --watch\n", o.Fleet, o.Fleet)
 	return err
 }
 
@@ -159,7 +160,7 @@ func (r *recoverFlags) specOutFree(found recovery.Finding) error {
 	if text, errText := specfile.SpecText(found.Spec.Spec); err == nil && errText == nil && bytes.Equal(there, text) {
 		return nil
 	}
-	return fmt.Errorf("%s is there already; name another file in --spec-out", r.specOut)
+	return fmt.Errorf("%s already exists; choose another file for --spec-out", r.specOut)
 }
 
 // writeSpec writes the rebuilt spec to --spec-out, if set.
@@ -176,5 +177,5 @@ func (r *recoverFlags) writeSpec(found recovery.Finding) error {
 
 // agreed reports whether the operator confirms. With -o json, only --yes does.
 func (r *recoverFlags) agreed(cmd *cobra.Command) bool {
-	return r.yes || !r.out.json() && confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Write this?")
+	return r.yes || !r.out.json() && confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Write these records?")
 }

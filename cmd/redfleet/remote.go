@@ -60,7 +60,7 @@ func throughAPI(cmd *cobra.Command, address string, v api.Verb, args []string) e
 			return errorOf(end)
 		}
 		if self.Fleet != name {
-			return usagef("the coordinator at %s is of fleet %q, and not of %q; name one of that fleet", address, self.Fleet, name)
+			return usagef("the coordinator at %s belongs to fleet %q, not %q; use a coordinator of that fleet", address, self.Fleet, name)
 		}
 	}
 	if v.Name == "spec revert" {
@@ -94,7 +94,7 @@ func givenTo(cmd *cobra.Command, v api.Verb, args []string, files *upload) (g ap
 		switch list, is := f.Value.(pflag.SliceValue); {
 		case slices.Contains([]string{"api", "fleet", "token-file"}, f.Name):
 		case local(f):
-			err = usagef("--%s is about this machine, and a coordinator runs the verb; leave it out%s", f.Name, map[string]string{"out": ", and save the plan with -o json > FILE"}[f.Name])
+			err = usagef("--%s refers to this host, but the command runs on a coordinator; omit the flag%s", f.Name, map[string]string{"out": ", and save the plan with -o json > FILE"}[f.Name])
 		case is:
 			g.Values[f.Name] = list.GetSlice()
 		default:
@@ -117,7 +117,7 @@ func givenTo(cmd *cobra.Command, v api.Verb, args []string, files *upload) (g ap
 		}
 	}
 	if len(args) > 0 && err == nil {
-		err = usagef("%q is one argument too many; usage: %s", args[0], cmd.UseLine())
+		err = usagef("unexpected argument %q; usage: %s", args[0], cmd.UseLine())
 	}
 	return g, err
 }

@@ -31,7 +31,7 @@ type upload struct {
 func (u *upload) addSpec(name string) error {
 	text, err := textfile.Read(name)
 	if err != nil {
-		return fmt.Errorf("read the file: %w", err)
+		return fmt.Errorf("cannot read the file: %w", err)
 	}
 	u.files[name] = string(text)
 	if saved, err := change.ReadSaved(name, text); err == nil {

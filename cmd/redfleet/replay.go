@@ -29,12 +29,12 @@ func newReplay() *cobra.Command {
 	var list bool
 	cmd := &cobra.Command{
 		Use:   "replay GROUP",
-		Short: "Show a failover on one time line: who saw what, who decided, what clients felt",
-		Long: `Shows the group's newest failover, or another one that the history still has, step by step: the old master's last
-sign, who asked, each sentinel's word and vote, the promotion, the replicas. It says for how long no master took
-writes, what may be lost, what the proxies' clients felt, and what is not known. It writes nothing.
+		Short: "Show the timeline of a failover and its impact on clients",
+		Long: `Shows the timeline of the group's latest failover, or an earlier one from the event history: when the old master was
+last seen, who requested the failover, each sentinel's report and vote, the promotion and the replicas. It reports the
+write outage, possible data loss, the impact on proxy clients, and any missing information.
 
-A token is enough that opens this group alone.`,
+This command is read-only and works with a group-scoped token.`,
 		Example: `  redfleet replay sessions
   redfleet replay sessions --list
   redfleet replay sessions --at 03:12 -o svg > failover.svg`,
@@ -44,11 +44,11 @@ A token is enough that opens this group alone.`,
 			now, w := time.Now(), cmd.OutOrStdout()
 			switch {
 			case event != "" && at != "", list && event+at != "":
-				return usagef("give one of --event, --at and --list")
+				return usagef("use only one of --event, --at and --list")
 			case list && out.output == "svg":
-				return usagef("-o svg draws one failover; leave --list out")
+				return usagef("-o svg draws a single failover and cannot be combined with --list")
 			case args[0] == "":
-				return usagef("the group's name is empty; redfleet status shows the groups")
+				return usagef("the group name is empty; redfleet status lists the groups")
 			}
 			when, err := moment(at, now)
 			if err != nil {
@@ -74,7 +74,7 @@ A token is enough that opens this group alone.`,
 				_, err := fmt.Fprintf(w, "the history has no failover of group %s\n", conn.group)
 				return err
 			case len(all) == 0:
-				return fmt.Errorf("the history has no failover of group %s; redfleet events %[1]s shows what it has", conn.group)
+				return fmt.Errorf("the history has no failover of group %s; see: redfleet events %[1]s", conn.group)
 			case list:
 				return view.Failovers(w, all, time.Local, style(w))
 			}
@@ -87,8 +87,8 @@ A token is enough that opens this group alone.`,
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
-	cmd.Flags().StringVar(&event, "event", "", "the failover that the event with this `ID` tells of")
-	cmd.Flags().StringVar(&at, "at", "", "the failover nearest to this `TIME`, as in 03:12, \"2026-01-02 03:12\" or 2h (ago)")
+	cmd.Flags().StringVar(&event, "event", "", "show the failover that includes the event with this `ID`")
+	cmd.Flags().StringVar(&at, "at", "", "show the failover nearest to this `TIME`, such as 03:12, \"2026-01-02 03:12\" or 2h (ago)")
 	cmd.Flags().BoolVar(&list, "list", false, "list the group's failovers")
 	return cmd
 }
@@ -99,7 +99,7 @@ func chooseFailover(all []replay.Failover, group, event string, when time.Time) 
 	case i >= 0:
 		return all[i], nil
 	case event != "":
-		return replay.Failover{}, fmt.Errorf("no failover of group %s in the history has the event %q; redfleet replay %[1]s --list shows them", group, event)
+		return replay.Failover{}, fmt.Errorf("no recorded failover of group %s includes the event %q; see: redfleet replay %[1]s --list", group, event)
 	case !when.IsZero():
 		return replay.Nearest(all, when), nil
 	}
@@ -138,5 +138,5 @@ func moment(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usagef("--at %q is no time; write it as 03:12, \"2026-01-02 03:12:45\", 2026-01-02T03:12:45Z, or 2h for two hours ago", text)
+	return time.Time{}, usagef("--at %q is not a valid time; use 03:12, \"2026-01-02 03:12:45\", 2026-01-02T03:12:45Z, or 2h for two hours ago", text)
 }

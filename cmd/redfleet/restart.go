@@ -20,24 +20,24 @@ func newRestart() *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "restart GROUP...",
-		Short: "Start the servers of groups anew, one at a time, and lose no write",
-		Long: `Has the coordinator carry out a rollout that changes no setting: one replica first, which has to stay well for
---soak, then the others. A master comes last, after a planned failover. Sentinels are not restarted.
-A cluster goes node by node: the masters of a node move to their replicas, then its servers restart.
+		Short: "Perform a rolling restart without losing acknowledged writes",
+		Long: `The coordinator performs a rolling restart without changing any settings. One replica (the canary) restarts first and
+must stay healthy for --soak. The other replicas follow, and the master restarts last, after a switchover. Sentinels are
+not restarted. A cluster restarts node by node: a node's masters are switched over, then its servers restart.
 
-Before each server every check of its group has to hold, but for drift; no save may run, and disk and memory must have
-room. Afterwards errors, latency and the disk's speed have to be as before. Where a server does not come back so, the
-rollout halts; redfleet operations says why, and resumes it.
+Before each restart, all of the group's checks except drift must pass, no save may be in progress, and there must be
+enough free disk space and memory. Afterwards, errors, latency and disk speed must return to their previous levels.
+Otherwise the rollout halts; use redfleet operations to see the reason and to resume it.
 
-Exit codes: 0 asked for, with --wait done · 1 refused, or halted · 2 shown, and not agreed to · 5 somebody applied a
-spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
+Exit codes: 0 submitted, or completed with --wait · 1 refused or halted · 2 not confirmed · 5 the spec was changed
+concurrently · 6 --timeout expired, or cannot reach Consul.`,
 		Example: `  redfleet restart sessions --wait
   redfleet restart --all --soak 10m --max-unavailable 2 --yes
   redfleet restart --all --masters-together 30s --notice 10m`,
 		ValidArgsFunction: completeGroups(a.conn),
 		RunE: func(cmd *cobra.Command, groups []string) error {
 			if all == (len(groups) > 0) {
-				return usagef("name the groups, or give --all; usage: %s", cmd.UseLine())
+				return usagef("specify either group names or --all; usage: %s", cmd.UseLine())
 			}
 			defer a.close()
 			return a.restart(cmd, groups)
@@ -46,8 +46,8 @@ spec just now · 6 not done within --timeout, or Consul cannot be reached.`,
 	a.conn.flags(cmd)
 	a.patience.flags(cmd, untilDone, time.Hour)
 	rolloutFlags(cmd, &a.asked.Rollout)
-	cmd.Flags().BoolVar(&all, "all", false, "every group of the fleet")
-	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&all, "all", false, "restart every group in the fleet")
+	cmd.Flags().BoolVar(&a.yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
 
@@ -68,14 +68,14 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	a.asked.Rollout.Again = true
 	r := requestsBy(who(cmd.Context()))(fleet.RequestRollout, groups)
 	r.Rollout = a.asked.Rollout
-	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "In fleet "+a.name+" "+kinds.All().Words(r)+", and each master is moved first. Do this?") {
-		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+	if !a.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), "Fleet "+a.name+": "+kinds.All().Words(r)+". Each master is switched over before it restarts. Continue?") {
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	ctx, made := cmd.Context(), r
 	if r, err = a.conn.submit(ctx, a.name, made, fleet.Ask{Request: &made}, func() error { return a.write(ctx, a.stored.Record, made) }); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "operation %s is made; follow it with: redfleet operations --fleet %s --watch\n", r.ID, a.name)
+	fmt.Fprintf(cmd.OutOrStdout(), "operation %s created; follow it with: redfleet operations --fleet %s --watch\n", r.ID, a.name)
 	if a.patience.wait {
 		_, err = awaitRequest(cmd.Context(), a.client, a.name, r, a.patience.timeout, cmd.ErrOrStderr())
 	}
@@ -86,7 +86,7 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 // restarted.
 func restartable(name string, w fleet.World, groups []string, how fleet.Rollout) ([]string, error) {
 	if w.Spec == nil || len(w.Spec.Spec.Groups) == 0 {
-		return nil, fmt.Errorf("fleet %q has no group", name)
+		return nil, fmt.Errorf("fleet %q has no groups", name)
 	}
 	var known, refused []string
 	for _, g := range w.Spec.Spec.WithDefaults().Groups {
@@ -95,7 +95,7 @@ func restartable(name string, w fleet.World, groups []string, how fleet.Rollout)
 		}
 		why := cmp.Or(change.CannotRestart(w, g), change.CannotSwitchTogether(g, how))
 		if w.Groups[g.Name].Phase != fleet.PhaseServing {
-			why = "it does not serve yet"
+			why = "it is not serving yet"
 		}
 		if why != "" {
 			refused = append(refused, fmt.Sprintf("group %q: %s", g.Name, why))
@@ -118,13 +118,16 @@ func rolloutFlagNames() []string {
 
 func rolloutFlags(cmd *cobra.Command, r *fleet.Rollout) {
 	f := cmd.Flags()
-	f.DurationVar((*time.Duration)(&r.Soak), "soak", 30*time.Second, "how long the first server of a rollout has to stay well before the others follow")
-	f.DurationVar((*time.Duration)(&r.Deadline), "deadline", 10*time.Minute, "how long a rollout waits for one server, check or failover before its group has failed")
-	f.IntVar(&r.MaxUnavailable, "max-unavailable", 5, "in how many groups at once a rollout has a server down")
-	f.IntVar(&r.MaxFailures, "max-failures", 0, "how many groups may fail before a rollout halts; the first server never may")
+	f.DurationVar((*time.Duration)(&r.Soak), "soak", 30*time.Second, "how long the first server (the canary) must stay healthy before a "+
+		"rolling restart continues")
+	f.DurationVar((*time.Duration)(&r.Deadline), "deadline", 10*time.Minute, "how long a rollout waits for one server, check or "+
+		"switchover before the group counts as failed")
+	f.IntVar(&r.MaxUnavailable, "max-unavailable", 5, "maximum number of groups with a server down at the same time during a rollout")
+	f.IntVar(&r.MaxFailures, "max-failures", 0, "number of groups that may fail before a rollout halts; a failed canary always halts it")
 	skipGateFlag(cmd, &r.SkipGates)
-	f.DurationVar((*time.Duration)(&r.MastersTogether), "masters-together", 0, "restart the replicas of all groups first, then switch all masters within one announced `WINDOW`, as 30s")
-	f.DurationVar((*time.Duration)(&r.Notice), "notice", time.Minute, "how long before it opens the window of --masters-together is announced")
+	f.DurationVar((*time.Duration)(&r.MastersTogether), "masters-together", 0, "restart the replicas of all groups first, then switch over "+
+		"all masters within one announced `WINDOW`, such as 30s")
+	f.DurationVar((*time.Duration)(&r.Notice), "notice", time.Minute, "how far in advance to announce the --masters-together window")
 }
 
 // shortestWindow allows for a few coordinator passes and one retry.
@@ -133,17 +136,17 @@ const shortestWindow = 5 * time.Second
 func checkRollout(r fleet.Rollout) error {
 	switch {
 	case r.Soak < 0:
-		return usagef("--soak is %s; give it 0 or more, as in 30s", r.Soak)
+		return usagef("--soak is %s; it must be 0 or more, such as 30s", r.Soak)
 	case r.Deadline <= 0:
-		return usagef("--deadline is %s; give it a time above 0, as in 10m", r.Deadline)
+		return usagef("--deadline is %s; it must be a positive duration, such as 10m", r.Deadline)
 	case r.MaxUnavailable < 1 || r.MaxUnavailable > fleet.MostUnavailable:
-		return usagef("--max-unavailable is %d; give it 1 to %d", r.MaxUnavailable, fleet.MostUnavailable)
+		return usagef("--max-unavailable is %d; it must be between 1 and %d", r.MaxUnavailable, fleet.MostUnavailable)
 	case r.MaxFailures < 0:
-		return usagef("--max-failures is %d; give it 0 or more", r.MaxFailures)
+		return usagef("--max-failures is %d; it must be 0 or more", r.MaxFailures)
 	case r.MastersTogether != 0 && r.MastersTogether.Std() < shortestWindow:
-		return usagef("--masters-together is %s; give it how long the masters may take to switch, %s or more, as in 30s", r.MastersTogether, shortestWindow)
+		return usagef("--masters-together is %s; the switchover window must be at least %s, such as 30s", r.MastersTogether, shortestWindow)
 	case r.Notice < 0:
-		return usagef("--notice is %s; give it 0 or more, as in 5m", r.Notice)
+		return usagef("--notice is %s; it must be 0 or more, such as 5m", r.Notice)
 	}
 	return nil
 }

@@ -42,22 +42,24 @@ func newRestore() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore GROUP",
-		Short: "Bring a backup, a second of its log, or data files into a group",
-		Long: `Has a scratch server on this machine load the data, and copies its keys into the group's masters. So a backup fits any
-topology and any number of shards. --from is a store or data files: an RDB file, an AOF file or directory, or a
-server's directory. Files can be compressed (gzip, zstd, bzip2), archived (tar, zip) or piped in (--from -). For a
-sharded data set, give a directory with one file or subdirectory per shard, repeat --from, or use a wildcard.
+		Short: "Restore a group from a backup or RDB/AOF files, with optional point-in-time recovery",
+		Long: `Loads the data into a temporary server on this host and copies the keys to the group's masters, so a backup can be
+restored to any topology and number of shards. Use --to for point-in-time recovery (PITR).
 
-All is checked before the group is touched: checksums, that it loads, that the group's engine reads it, that its maxmemory
-holds it. A group that has anything which the restore would remove has to be named once more: by typing its name, or with
---overwrite. Stop its clients first: meanwhile they see only a part of the data, and their writes can be overwritten.
+--from is a backup store or data files: an RDB file, an AOF file or directory, or a server's data directory. Files can
+be compressed (gzip, zstd, bzip2), archived (tar, zip) or piped in (--from -). For a sharded data set, pass a directory
+with one file or subdirectory per shard, repeat --from, or use a wildcard.
 
-A restore that was cut is finished by running it again. It ends by comparing every key.
+Before changing the group, restore verifies the checksums and checks that the data loads, is compatible with the group's
+engine and fits in its maxmemory. If existing data would be deleted, confirm by typing the group name or with
+--overwrite. Stop the clients first: during the restore they see partial data, and their writes can be overwritten.
 
-Exit codes: 0 restored, or shown by --dry-run · 1 refused, or cut · 2 the group was not named · 3 restored, and keys differ
-from the backup's · 5 another restore or import fills the group · 6 Consul cannot be reached.`,
-		Example: `  redfleet restore copy --of main --to 12:03:17 --nodes n1,n2,n3   # into a new group, made like main
-  redfleet restore main --to "2026-12-26 12:03:17" --dry-run        # what would be lost?
+To finish an interrupted restore, run it again. The last step compares every key.
+
+Exit codes: 0 restored, or --dry-run completed · 1 refused or interrupted · 2 overwrite not confirmed · 3 restored, but
+keys differ from the backup · 5 another restore or import into the group is in progress · 6 cannot reach Consul.`,
+		Example: `  redfleet restore copy --of main --to 12:03:17 --nodes n1,n2,n3   # into a new group configured like main
+  redfleet restore main --to "2026-12-26 12:03:17" --dry-run        # show what would be lost
   redfleet restore main --backup 20261226T0300 --overwrite main
   redfleet restore main --from s3://backups/redis --of shop/main --old-key shop.key
   redfleet restore main --from dump.rdb.gz
@@ -80,13 +82,14 @@ from the backup's · 5 another restore or import fills the group · 6 Consul can
 	repeatable.StringArrayVar(&f.inputs, "from", nil, "`WHERE` the data is: a file or directory "+
 		"(repeat it for several shards), - for standard input, or a store: "+storeForms)
 	*flags.Lookup("from") = *repeatable.Lookup("from")
-	flags.Lookup("old-key").Usage = "`FILE` with the key that sealed the backup: another fleet's, or an earlier one; can be repeated"
-	flags.StringVar(&f.of, "of", "", "`[FLEET/]GROUP` whose backup it is (else the group that is restored)")
-	flags.StringVar(&f.id, "backup", "", "`ID` of the backup, or its beginning (else the newest that serves)")
-	flags.StringVar(&f.to, "to", "", "`TIME` before which all writes are kept, as 12:03:17 or \"2026-12-26 12:03:17 UTC\" (else the backup's own moment)")
-	flags.StringVar(&f.overwrite, "overwrite", "", "`GROUP` once more: its data is to be removed")
-	flags.StringSliceVar(&f.nodes, "nodes", nil, "`NODES` on which the group is made like the backup's, where the spec lacks it")
-	flags.BoolVar(&f.yes, "yes", false, "make that group without asking; it does not agree to the loss of data")
+	flags.Lookup("old-key").Usage = "`FILE` with the key that encrypted the backup, if it is an earlier key or another fleet's; repeatable"
+	flags.StringVar(&f.of, "of", "", "`[FLEET/]GROUP` that was backed up (default: the target group)")
+	flags.StringVar(&f.id, "backup", "", "`ID` or ID prefix of the backup (default: the latest suitable backup)")
+	flags.StringVar(&f.to, "to", "", "point-in-time recovery: restore all writes before `TIME`, such as 12:03:17 or \"2026-12-26 "+
+		"12:03:17 UTC\" (default: the time of the backup)")
+	flags.StringVar(&f.overwrite, "overwrite", "", "repeat the `GROUP` name to confirm deleting its data")
+	flags.StringSliceVar(&f.nodes, "nodes", nil, "if the group is not in the spec, create it on these `NODES` with the configuration from the backup")
+	flags.BoolVar(&f.yes, "yes", false, "create the group without prompting; does not confirm data loss")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "check everything, show what would be lost, and change nothing")
 	return cmd
 }
@@ -94,7 +97,7 @@ from the backup's · 5 another restore or import fills the group · 6 Consul can
 func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 	ctx, began, say := cmd.Context(), time.Now(), cmd.ErrOrStderr()
 	if f.overwrite != "" && f.overwrite != group {
-		return usagef("--overwrite names %q, and the group that is restored is %q", f.overwrite, group)
+		return usagef("--overwrite %q does not match the target group %q", f.overwrite, group)
 	}
 	defer lostOutput()()
 	o, err := f.options(cmd)
@@ -138,7 +141,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 	if err != nil {
 		return unchanged(err)
 	}
-	if err := f.conn.note(ctx, group, "a restore begins", what); err != nil {
+	if err := f.conn.note(ctx, group, "restore started", what); err != nil {
 		end(err)
 		return unchanged(err)
 	}
@@ -146,28 +149,28 @@ func (f *restoreFlags) run(cmd *cobra.Command, group string) error {
 	if end(err); err != nil {
 		return f.failed(cmd, group, what, err)
 	}
-	if err := f.conn.note(ctx, group, "restored, with "+count(int(done.Keys), "key"), what); err != nil {
-		fmt.Fprintf(say, "warning: it is done, and missing in redfleet events: %v\n", err)
+	if err := f.conn.note(ctx, group, "restore completed: "+count(int(done.Keys), "key"), what); err != nil {
+		fmt.Fprintf(say, "warning: the restore completed, but could not be recorded in redfleet events: %v\n", err)
 	}
 	doc.Result = &done
 	view.Restored(shown, group, done, time.Since(began))
 	if err := f.document(cmd, doc); err != nil || done.Compared.Differing() == 0 {
 		return err
 	}
-	return &exitError{exitCheckFailed, fmt.Errorf("every key was written, and %d differ by now, as when clients write meanwhile; "+
-		"for exactly the backup's data stop them, and restore with --overwrite %s", done.Compared.Differing(), group)}
+	return &exitError{exitCheckFailed, fmt.Errorf("all keys were restored, but %d now differ, possibly because of client writes; for an "+
+		"exact copy of the backup, stop the clients and restore with --overwrite %s", done.Compared.Differing(), group)}
 }
 
 func (f *restoreFlags) failed(cmd *cobra.Command, group, what string, err error) error {
 	switch {
 	case errors.Is(err, restore.ErrNotNamed):
-		_ = f.conn.note(cmd.Context(), group, "the restore was refused: clients have written since it was checked", what) // the error reports it too
-		return notNamed(fmt.Errorf("%w: clients have written just now", err), group)
+		_ = f.conn.note(cmd.Context(), group, "restore refused: clients wrote to the group after it was checked", what) // the error reports it too
+		return notNamed(fmt.Errorf("%w: clients have just written to the group", err), group)
 	case !errors.Is(err, restore.ErrCut):
-		_ = f.conn.note(cmd.Context(), group, "the restore ended before it changed anything", what)
+		_ = f.conn.note(cmd.Context(), group, "restore stopped before changing any data", what)
 		return unchanged(err)
 	}
-	_ = f.conn.note(cmd.Context(), group, "the restore was cut: the group holds only a part of the data", what)
+	_ = f.conn.note(cmd.Context(), group, "restore interrupted: the group contains partial data", what)
 	return fmt.Errorf("%w; run the same command again to finish it", err)
 }
 
@@ -179,8 +182,8 @@ func unchanged(err error) error {
 }
 
 func notNamed(err error, group string) error {
-	return &exitError{exitPending, fmt.Errorf("nothing was changed: %w; agree to that with --overwrite %s, or restore into a new group "+
-		"beside it: redfleet restore NEW --of %s --nodes …", err, group, group)}
+	return &exitError{exitPending, fmt.Errorf("nothing was changed: %w; confirm with --overwrite %s, or restore into a new group: "+
+		"redfleet restore NEW --of %s --nodes …", err, group, group)}
 }
 
 // askName prompts for the group's name. It returns false if prompts are disabled.
@@ -188,7 +191,7 @@ func (f *restoreFlags) askName(cmd *cobra.Command, group string) bool {
 	if f.yes || f.out.json() || f.stdinIsData {
 		return false
 	}
-	fmt.Fprint(cmd.ErrOrStderr(), "Type the group's name to remove its data: ")
+	fmt.Fprint(cmd.ErrOrStderr(), "Type the group name to delete its data: ")
 	named := typed(bufio.NewReader(cmd.InOrStdin()), group)
 	if !isTerminal(cmd.InOrStdin()) {
 		fmt.Fprintln(cmd.ErrOrStderr())

@@ -59,11 +59,11 @@ func (f *restoreFlags) files(cmd *cobra.Command, group string, pointInTime bool)
 			f.from = paths[0]
 			return nil, nil
 		}
-		return nil, fmt.Errorf("%w; if it is a copy of a backup store, unpack it and name the directory", err)
+		return nil, fmt.Errorf("%w; if it is a copy of a backup store, unpack it and pass the directory", err)
 	}
 	if err == nil && (f.of != "" || f.id != "") {
 		files.Close()
-		return nil, usagef("%s is data files, and --of and --backup choose in a store", inputsName(f.inputs))
+		return nil, usagef("%s: --of and --backup apply only to a backup store, not to data files", inputsName(f.inputs))
 	}
 	return files, err
 }

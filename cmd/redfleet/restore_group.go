@@ -38,13 +38,13 @@ func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.Group
 		for _, g := range spec.Groups {
 			known = append(known, g.Name)
 		}
-		return usagef("fleet %q has no group %q%s; have it made with --nodes, as in --nodes n1,n2,n3", a.name, group, didYouMean(group, known))
+		return usagef("fleet %q has no group %q%s; to create it, add --nodes, such as --nodes n1,n2,n3", a.name, group, didYouMean(group, known))
 	case f.dryRun:
-		return usagef("--dry-run holds the data against a group, and %q is not made yet; redfleet backup verify tries a backup without one", group)
+		return usagef("--dry-run requires an existing group, and %q does not exist yet; to test only the backup, use redfleet backup verify", group)
 	case f.out.json() && !f.yes:
-		return usagef("it asks before it makes a group, which -o json leaves no room for; give --yes too")
+		return usagef("cannot prompt before creating a group with -o json; add --yes")
 	case f.stdinIsData && !f.yes:
-		return usagef("cannot ask before creating group %s, because standard input is the data; add --yes", group)
+		return usagef("cannot prompt before creating group %s, because the data comes from standard input; add --yes", group)
 	}
 	made := restore.GroupLike(like, group, f.nodes, spec)
 	out := cmd.OutOrStdout()
@@ -58,7 +58,7 @@ func (f *restoreFlags) ensure(cmd *cobra.Command, group string, like fleet.Group
 	if err := a.carryOut(cmd, p); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.ask, "put group %s into your spec file too; redfleet spec show prints it\n", group)
+	fmt.Fprintf(a.ask, "add group %s to your spec file; redfleet spec show prints it\n", group)
 	if users := fleet.UserNames(made.Users); len(users) > 0 {
 		fmt.Fprintf(a.ask, "its users (%s) get new credentials; see: redfleet credentials show %s --user NAME\n",
 			strings.Join(users, ", "), group)
@@ -74,8 +74,8 @@ func (a *application) planAddedGroup(cmd *cobra.Command, spec fleet.Spec, g flee
 	_, problems := whole.Validate()
 	for _, problem := range problems {
 		if strings.HasPrefix(problem.Path, fmt.Sprintf("group[%d]", len(spec.Groups))) {
-			return planned{}, fmt.Errorf("nothing was changed: group %s cannot be created like the original: %s; "+
-				"name other nodes, or apply the group yourself and restore without --nodes", g.Name, problem.Message)
+			return planned{}, fmt.Errorf("nothing was changed: group %s cannot be created like the original: %s; choose other nodes, or "+
+				"apply the group yourself and restore without --nodes", g.Name, problem.Message)
 		}
 	}
 	text, err := specfile.SpecText(fleet.Spec{Fleet: spec.Fleet, Groups: []fleet.GroupSpec{g}})

@@ -38,7 +38,7 @@ func (f *restoreFlags) source(cmd *cobra.Command, group string) (s restoreSource
 	}
 	if a, b, both := strings.Cut(f.of, "/"); both {
 		if f.fleet, group = a, b; !fleet.ValidName(a) {
-			return s, usagef("--of %s: %q cannot be the name of a fleet", f.of, a)
+			return s, usagef("--of %s: %q is not a valid fleet name", f.of, a)
 		}
 	} else {
 		group = cmp.Or(f.of, group)
@@ -53,7 +53,7 @@ func (f *restoreFlags) source(cmd *cobra.Command, group string) (s restoreSource
 		return s, nil
 	}
 	if f.fleet != "" && f.from == "" {
-		return s, usagef("--of names a fleet; say with --from where its backups are")
+		return s, usagef("--of includes a fleet name; specify that fleet's backup store with --from")
 	}
 	b, err := f.open(cmd.Context(), group)
 	if err != nil {
@@ -90,7 +90,7 @@ func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Ti
 	}
 	if own, _ := b.store.List(cmd.Context(), b.fleet+"/"+group+"/backups"); len(own) > 0 {
 		if !to.IsZero() {
-			err = fmt.Errorf("--to is understood as %s, and %w", to.Format(restore.Shown), err)
+			err = fmt.Errorf("--to was interpreted as %s: %w", to.Format(restore.Shown), err)
 		}
 		return err
 	}
@@ -104,5 +104,5 @@ func explainMissing(cmd *cobra.Command, b groupBackups, group string, to time.Ti
 	if len(others) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w; it has backups of %s: name one with --of", err, strings.Join(brief(slices.Sorted(maps.Keys(others))), ", "))
+	return fmt.Errorf("%w; the store has backups of %s: select one with --of", err, strings.Join(brief(slices.Sorted(maps.Keys(others))), ", "))
 }

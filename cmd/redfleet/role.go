@@ -21,7 +21,7 @@ import (
 func newRole() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "role",
-		Short: "Give people the role viewer, operator or admin, and see which one a token has",
+		Short: "Manage access control with the viewer, operator and admin roles",
 		Example: `  redfleet role policy operator --create ann.token --name Ann --token-file management.token
   redfleet role show --token-file ann.token`,
 	})
@@ -42,16 +42,16 @@ func newRolePolicy() *cobra.Command {
 	var grant setup.Grant
 	cmd := &cobra.Command{
 		Use:   "policy ROLE",
-		Short: "Print the policy for Consul's ACL that gives a role, or make a token with it",
-		Long: `Prints the policy of a role, for the whole fleet or with --group for one group.
+		Short: "Print the Consul ACL policy for a role, or create a token with that role",
+		Long: `Prints the policy for a role, either fleet-wide or, with --group, for one group.
 
-  viewer    looks
-  operator  also moves masters, restarts servers, pauses and resumes operations; in the whole fleet drains nodes too
-  admin     also changes the spec and the passwords; in one group its password and those settings that reach no other
+  viewer    read-only access
+  operator  also runs switchovers and restarts, and pauses and resumes operations; if fleet-wide, also drains nodes
+  admin     also changes the spec and passwords; for one group, its password and settings that affect no other group
 
-With --create it makes that policy in Consul where it is missing, and a token, which it writes into a file. That needs
-a management token in --token-file. With --name the token is a new one for that person, by whose name the audit log
-goes; else it is one that all share.`,
+--create creates the policy in Consul if it is missing, and writes a token to a file. This requires a management token
+in --token-file. With --name, it creates a personal token, and the audit log records that name. Otherwise the token
+is shared.`,
 		Example: `  redfleet role policy viewer | consul acl policy create -name shop-viewers -rules -
   redfleet role policy operator --create ann.token --name Ann --token-file management.token
   redfleet role policy admin --group sessions --create bob.token --name Bob --token-file management.token`,
@@ -61,11 +61,11 @@ goes; else it is one that all share.`,
 			r := strings.ToLower(args[0])
 			switch grant.Person = strings.TrimSpace(grant.Person); {
 			case !slices.Contains(roleNames(), r):
-				return usagef("there is no role %q%s; there are %s", args[0], didYouMean(r, roleNames()), strings.Join(roleNames(), ", "))
+				return usagef("unknown role %q%s; valid values are %s", args[0], didYouMean(r, roleNames()), strings.Join(roleNames(), ", "))
 			case cmd.Flags().Changed("group") && group == "": // an unset shell variable must not grant fleet-wide access
-				return usagef("--group is empty; give it the name of a group, or leave it out for the whole fleet")
+				return usagef("--group is empty; specify a group, or omit the flag for a fleet-wide role")
 			case cmd.Flags().Changed("name") && (grant.File == "" || grant.Person == "" || strings.ContainsFunc(grant.Person, unicode.IsControl)):
-				return usagef("--name takes one line of text, which names who gets the token of --create FILE")
+				return usagef("--name requires --create FILE and must be one line of text that identifies the token's owner")
 			}
 			if grant.Policy, err = conn.rolePolicy(cmd.Context(), role.Role(r), group); err != nil {
 				return err
@@ -74,9 +74,9 @@ goes; else it is one that all share.`,
 		},
 	}
 	conn.flags(cmd)
-	cmd.Flags().StringVar(&group, "group", "", "the one `GROUP` in which it has the role")
-	cmd.Flags().StringVar(&grant.File, "create", "", "make policy and token in Consul, and write the token into `FILE`")
-	cmd.Flags().StringVar(&grant.Person, "name", "", "`WHO` gets the token")
+	cmd.Flags().StringVar(&group, "group", "", "limit the role to this `GROUP`")
+	cmd.Flags().StringVar(&grant.File, "create", "", "create the policy and a token in Consul, and write the token to `FILE`")
+	cmd.Flags().StringVar(&grant.Person, "name", "", "`WHO` owns the token, as shown in the audit log")
 	namesOf(cmd, "group", "groups")
 	return cmd
 }
@@ -116,10 +116,10 @@ func printOrGrant(cmd *cobra.Command, conn *connection, g setup.Grant) error {
 		return err
 	}
 	if g.Differs {
-		conn.tell(fmt.Sprintf("warning: Consul has a policy %s with other rules, which was left alone; to renew it, give what this prints "+
-			"without --create to: consul acl policy update -name %[1]s -rules -", g.Policy.Name()))
+		conn.tell(fmt.Sprintf("warning: policy %s already exists in Consul with different rules and was not changed; to update it, run "+
+			"this command without --create and pipe the output to: consul acl policy update -name %[1]s -rules -", g.Policy.Name()))
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s holds a token with the policy %s\n", g.File, g.Policy.Name())
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s contains a token with the policy %s\n", g.File, g.Policy.Name())
 	return err
 }
 
@@ -137,8 +137,8 @@ func newRoleShow() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "show",
-		Short: "Say whose token this is, and what it may do",
-		Long:  `Asks Consul for the token's name and rights, and prints its role in the fleet and in single groups, each with its verbs.`,
+		Short: "Show the owner and permissions of a token",
+		Long:  `Reads the token's name and permissions from Consul, and prints its fleet and group roles with the commands they allow.`,
 		Example: `  redfleet role show --token-file ann.token
   redfleet role show -o json | jq -r .role`,
 		Args: args(),
@@ -170,11 +170,11 @@ func newRoleShow() *cobra.Command {
 
 func (d roleDocument) text() string {
 	if !d.ACL {
-		return fmt.Sprintf("Consul's ACL is off: whoever reaches it is admin of fleet %s\n", d.Fleet)
+		return fmt.Sprintf("Consul ACLs are disabled: anyone who can reach Consul is an admin of fleet %s\n", d.Fleet)
 	}
 	text := fmt.Sprintf("token %q, accessor %s\n", d.Name, d.Accessor)
 	if d.Stranger() {
-		return text + fmt.Sprintf("no role in fleet %s; a token with one is made by: %s\n", d.Fleet, howToGet("ROLE", ""))
+		return text + fmt.Sprintf("no role in fleet %s; to create a token with a role: %s\n", d.Fleet, howToGet("ROLE", ""))
 	}
 	if d.Holder.Fleet != role.None {
 		text += fmt.Sprintf("%s of fleet %s: %s\n", d.Holder.Fleet, d.Fleet, strings.Join(d.Verbs, ", "))

@@ -17,13 +17,13 @@ import (
 func newRoot(stdout, stderr io.Writer) *cobra.Command {
 	root := family(&cobra.Command{
 		Use:   "redfleet",
-		Short: "Highly available Redis and Valkey on plain machines and VMs",
-		Long: `redfleet turns plain machines and VMs into highly available Redis (and Valkey) and keeps them so.
+		Short: "Highly available Redis and Valkey on plain Linux hosts and VMs",
+		Long: `redfleet deploys and manages highly available Redis and Valkey on plain Linux hosts and VMs.
 
-An agent on each machine runs redis-server and redis-sentinel; a coordinator elects the first master,
-keeps the credentials the same everywhere and verifies what came up. Consul keeps what they tell each other.`,
-		Example: `  redfleet lab up                  # three nodes on loopback addresses, verified
-  . .lab/env                       # let the commands below speak to that lab
+An agent on each node runs redis-server and redis-sentinel. A coordinator elects the first master, keeps credentials
+in sync and verifies the health of each group. They share state through Consul.`,
+		Example: `  redfleet lab up                  # start and verify three nodes on loopback addresses
+  . .lab/env                       # point the commands below at that lab
   redfleet status
   redfleet verify && echo good`,
 		SilenceErrors: true,
@@ -65,7 +65,7 @@ func family(cmd *cobra.Command) *cobra.Command {
 				known = append(known, sub.Name())
 			}
 		}
-		return usagef("unknown verb %q%s; see: %s --help", args[0], didYouMean(args[0], known), cmd.CommandPath())
+		return usagef("unknown command %q%s; see: %s --help", args[0], didYouMean(args[0], known), cmd.CommandPath())
 	}
 	return cmd
 }
@@ -125,7 +125,7 @@ func args(names ...string) cobra.PositionalArgs {
 		case len(given) < len(names):
 			return usagef("%s is missing; usage: %s", names[len(given)], cmd.UseLine())
 		case len(given) > len(names):
-			return usagef("%q is one argument too many; usage: %s", given[len(names)], cmd.UseLine())
+			return usagef("unexpected argument %q; usage: %s", given[len(names)], cmd.UseLine())
 		}
 		return nil
 	}

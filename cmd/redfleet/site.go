@@ -21,9 +21,10 @@ import (
 func newSites() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "site",
-		Short: "Look at a group's two sites, and switch between them",
-		Long: `A group with [group.site] in its spec has a twin of the same name in another fleet, with another Consul. One of the two
-is active, and the other follows it as the standby. Each verb is run at the site that it is about, and needs that fleet's key.`,
+		Short: "Manage a group's standby site for switchover and disaster recovery",
+		Long: `A group with [group.site] in its spec is paired with a group of the same name in another fleet, which has its own
+Consul. One site is active, and the standby site replicates from it. Run each command at the site it applies to, with
+that site's fleet key.`,
 		Example: `  redfleet site status sessions
   redfleet site promote sessions    # at the standby
   redfleet site demote sessions     # then at the old site`,
@@ -74,7 +75,7 @@ func (c *connection) sites(ctx context.Context, group string) (s sites, err erro
 	w := g.world.world
 	standing, goal := w.Site(group), plan.Standing(w, g.record)
 	if standing == nil || goal == nil || len(standing.Spec.Servers) == 0 && !standing.Dormant() {
-		return s, fmt.Errorf("group %q has no second site; [group.site] in its spec names that one's servers", group)
+		return s, fmt.Errorf("group %q has no second site; list the other site's servers under [group.site] in the spec", group)
 	}
 	s = sites{world: g.world, group: group, is: standing.Site}
 	for _, m := range goal.Servers {
@@ -125,9 +126,9 @@ func newSiteStatus() *cobra.Command {
 	var f siteFlags
 	return f.command(&cobra.Command{
 		Use:   "status GROUP",
-		Short: "Show the servers of both sites, and what a promote or a demote would lose",
-		Long: `Asks the servers of both sites, from here, for their site epoch, whom they follow and how far they are. It says what
-promote or demote would lose now, and changes nothing.`,
+		Short: "Show the servers of both sites, and what a promotion or demotion would lose",
+		Long: `Queries the servers of both sites directly for their site epoch, replication source and offset, and reports what data
+promote or demote would lose now. This command is read-only.`,
 		Example: `  redfleet site status sessions
   redfleet site status sessions -o json`,
 	}, func(cmd *cobra.Command, s sites) error {

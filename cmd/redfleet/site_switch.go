@@ -42,14 +42,14 @@ func (f *siteSwitch) verb(cmd *cobra.Command, most time.Duration, run func(*cobr
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		switch {
 		case f.timeout <= 0:
-			return usagef("--timeout is %s; give it a time above 0, as in 2m", f.timeout)
+			return usagef("--timeout is %s; it must be a positive duration, such as 2m", f.timeout)
 		case f.out.json() && !f.yes:
-			return usagef("it asks before it changes anything, which -o json leaves no room for; give --yes too")
+			return usagef("cannot prompt for confirmation with -o json; add --yes")
 		}
 		return nil
 	}
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask")
-	cmd.Flags().DurationVar(&f.timeout, "timeout", most, "how long it waits; the coordinator goes on after that")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "skip the confirmation prompt")
+	cmd.Flags().DurationVar(&f.timeout, "timeout", most, "maximum time to wait; an operation that has started continues after the timeout")
 	return cmd
 }
 
@@ -58,21 +58,21 @@ func newSitePromote() *cobra.Command {
 	var loss bool
 	cmd := f.verb(&cobra.Command{
 		Use:   "promote GROUP",
-		Short: "Make this site the active one, and fence the other",
-		Long: `Says what would be lost, asks, and has the coordinator raise the site epoch, make the furthest server the master and
-start the sentinels.
+		Short: "Promote this site to active, and fence the other site",
+		Long: `Shows what data would be lost and prompts for confirmation. The coordinator then increments the site epoch, promotes
+the most up-to-date server to master and starts the sentinels.
 
-Where the other site's master answers and its stream comes here, that one is stopped first and nothing is lost. Else it
-takes --accept-loss. The other site takes no more writes from when it hears of the epoch; redfleet site demote, run
-there, has it follow this one. A promotion that is stuck is taken over by the next.
+If the other site's master is reachable and replicating to this site, this is a switchover: writes stop there first, and
+no data is lost. Otherwise it is a failover and requires --accept-loss. The other site rejects writes once it sees the
+new epoch; run redfleet site demote there to make it the standby. If a promotion is stuck, run promote again.
 
-Exit codes: 0 promoted · 1 refused · 2 not agreed to · 6 not done within --timeout, or Consul cannot be reached.`,
+Exit codes: 0 promoted · 1 refused · 2 not confirmed · 6 --timeout expired, or cannot reach Consul.`,
 		Example: `  redfleet site promote sessions
-  redfleet site promote sessions --accept-loss    # the other site is gone`,
+  redfleet site promote sessions --accept-loss    # the other site is unreachable`,
 	}, 2*time.Minute, func(cmd *cobra.Command, s sites) error {
 		p, err := s.promotion()
 		if err != nil {
-			return fmt.Errorf("group %s is not promoted: %w", s.group, err)
+			return fmt.Errorf("cannot promote group %s: %w", s.group, err)
 		}
 		if loss {
 			p = p.Lossy()
@@ -80,12 +80,12 @@ Exit codes: 0 promoted · 1 refused · 2 not agreed to · 6 not done within --ti
 		fmt.Fprintln(cmd.ErrOrStderr(), p.Says)
 		d := siteSwitched{Promote: &p}
 		if !p.Planned && !loss {
-			return f.end(cmd, s, d, &exitError{exitPending, errors.New("nothing was changed; --accept-loss promotes it all the same")})
+			return f.end(cmd, s, d, &exitError{exitPending, errors.New("nothing was changed; use --accept-loss to promote anyway")})
 		}
 		return f.carryOut(cmd, s, d, fleet.SiteRequest{From: s.is, To: p.To, Loss: loss, Least: p.Holds},
-			fmt.Sprintf("Make group %s the active site here, under epoch %d?", s.group, p.To.Epoch))
+			fmt.Sprintf("Make this the active site of group %s, with epoch %d?", s.group, p.To.Epoch))
 	})
-	cmd.Flags().BoolVar(&loss, "accept-loss", false, "go on without the writes that have not crossed")
+	cmd.Flags().BoolVar(&loss, "accept-loss", false, "promote even if unreplicated writes are lost")
 	return cmd
 }
 
@@ -94,32 +94,32 @@ func newSiteDemote() *cobra.Command {
 	var discard string
 	cmd := f.verb(&cobra.Command{
 		Use:   "demote GROUP",
-		Short: "Have this site, which is fenced, follow the other",
-		Long: `Says what only this site holds, asks, and has its servers follow the other site: by a partial sync where that one has
-all that they hold and its backlog reaches, else by a full one.
+		Short: "Turn this fenced site into the standby",
+		Long: `Shows what data exists only at this site and prompts for confirmation. The servers then replicate from the other site.
+They use a partial sync if that site has all their data and enough replication backlog, and a full sync otherwise.
 
-Data that the other site has not is given up only by name, with --discard GROUP. Each server keeps it as kept-N.rdb in
-its folder first.
+Data that the other site lacks is discarded only with --discard GROUP. Each server first saves it as kept-N.rdb in its
+data directory.
 
-Exit codes: 0 a server follows · 1 refused · 2 not agreed to · 6 not done within --timeout, or Consul cannot be reached.`,
+Exit codes: 0 a server is replicating · 1 refused · 2 not confirmed · 6 --timeout expired, or cannot reach Consul.`,
 		Example: `  redfleet site demote sessions
   redfleet site demote sessions --discard sessions`,
 	}, 30*time.Minute, func(cmd *cobra.Command, s sites) error {
 		if discard != "" && discard != s.group {
-			return usagef("--discard names %q, and the group is %q; nothing was changed", discard, s.group)
+			return usagef("--discard %q does not match the group %q; nothing was changed", discard, s.group)
 		}
 		p, err := twin.Demote(s.is, s.own, s.others)
 		if err != nil {
-			return fmt.Errorf("group %s is not demoted: %w", s.group, err)
+			return fmt.Errorf("cannot demote group %s: %w", s.group, err)
 		}
 		fmt.Fprintln(cmd.ErrOrStderr(), p.Says)
 		d := siteSwitched{Demote: &p}
 		if p.Discards && discard == "" {
-			return f.end(cmd, s, d, &exitError{exitPending, fmt.Errorf("nothing was changed; --discard %s gives that up", s.group)})
+			return f.end(cmd, s, d, &exitError{exitPending, fmt.Errorf("nothing was changed; use --discard %s to discard that data", s.group)})
 		}
-		return f.carryOut(cmd, s, d, fleet.SiteRequest{From: s.is, To: p.To}, fmt.Sprintf("Have group %s follow the other site?", s.group))
+		return f.carryOut(cmd, s, d, fleet.SiteRequest{From: s.is, To: p.To}, fmt.Sprintf("Make group %s replicate from the other site?", s.group))
 	})
-	cmd.Flags().StringVar(&discard, "discard", "", "the `GROUP` once more: what only this site holds of it may be replaced")
+	cmd.Flags().StringVar(&discard, "discard", "", "repeat the `GROUP` name to confirm discarding data that exists only at this site")
 	return cmd
 }
 
@@ -128,7 +128,7 @@ Exit codes: 0 a server follows · 1 refused · 2 not agreed to · 6 not done wit
 func (f *siteSwitch) carryOut(cmd *cobra.Command, s sites, d siteSwitched, how fleet.SiteRequest, question string) error {
 	ctx := cmd.Context()
 	if !f.yes && !confirmed(cmd.InOrStdin(), cmd.ErrOrStderr(), question) {
-		return &exitError{exitPending, errors.New("nothing was changed; --yes agrees without being asked")}
+		return &exitError{exitPending, errors.New("nothing was changed; use --yes to skip the confirmation prompt")}
 	}
 	defer lostOutput()()
 	client, err := f.conn.client()
@@ -147,7 +147,7 @@ func (f *siteSwitch) carryOut(cmd *cobra.Command, s sites, d siteSwitched, how f
 		}
 	}, func(fleet.Request) bool { return false })
 	if r.Phase == fleet.RequestMade && withdraw(context.WithoutCancel(ctx), rehearsal.Options{Client: client, Fleet: s.name}, r) == nil {
-		return f.end(cmd, s, d, &exitError{exitUnreachable, errors.New("no coordinator has begun with it, and it was taken back; nothing was changed")})
+		return f.end(cmd, s, d, &exitError{exitUnreachable, errors.New("no coordinator started the operation, so it was withdrawn; nothing was changed")})
 	}
 	d.Operation, d.Outcome, d.Epoch = r.ID, r.Outcome, how.To.Epoch
 	return f.end(cmd, s, d, err)
@@ -165,7 +165,7 @@ func (f *siteSwitch) end(cmd *cobra.Command, s sites, d siteSwitched, err error)
 		fmt.Fprintln(cmd.OutOrStdout(), d.Outcome)
 	}
 	if err == nil && d.Promote != nil {
-		fmt.Fprintf(cmd.OutOrStdout(), "Lead the clients here. At the other site, when it is there: redfleet site demote %s\n", s.group)
+		fmt.Fprintf(cmd.OutOrStdout(), "Redirect clients to this site. Once the other site is online, run there: redfleet site demote %s\n", s.group)
 	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 func newSpec() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "spec",
-		Short: "Check a spec file, and look at the specs that a fleet has and had",
+		Short: "Validate a spec file, and view or roll back spec revisions",
 		Example: `  redfleet spec check spec.toml
   redfleet spec show > spec.toml
   redfleet spec history`,
@@ -27,13 +27,12 @@ func newSpecCheck() *cobra.Command {
 	var where speccheck.Options
 	cmd := &cobra.Command{
 		Use:   "check FILE",
-		Short: "Say what is wrong with a spec, without Consul and without touching anything",
-		Long: `Checks a spec as far as that can be done on this machine: keys, types, names, ports, sentinels and quorum,
-password files, and, once these are right and where the engine is installed, every directive and value by
-asking the engine itself. It says which engine it asked, which is best the one that the machines run, and what
-could not be checked.
+		Short: "Validate a spec file offline, without changing anything",
+		Long: `Validates a spec on this host, without Consul: keys, types, names, ports, sentinels and quorum, and password files.
+If these are valid and the engine is installed, the engine itself validates every directive and value. Ideally, use the
+engine version that the nodes run. The output shows which engine was used and what could not be checked.
 
-Exit codes: 0 the spec can be used (there may be warnings) · 1 it cannot.`,
+Exit codes: 0 the spec is valid (there may be warnings) · 1 the spec is invalid.`,
 		Example: `  redfleet spec check spec.toml
   redfleet spec check spec.toml --redis-server /opt/redis/bin/redis-server`,
 		Args: args("FILE"),
@@ -48,9 +47,9 @@ Exit codes: 0 the spec can be used (there may be warnings) · 1 it cannot.`,
 			}
 			asked := ""
 			if len(r.Asked) > 0 {
-				asked = "; its directives were judged by " + strings.Join(r.Asked, " and ")
+				asked = "; directives validated by " + strings.Join(r.Asked, " and ")
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is good: fleet %s, %s%s\n", args[0], r.Spec.Fleet.Name, count(len(r.Spec.Groups), "group"), asked)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is valid: fleet %s, %s%s\n", args[0], r.Spec.Fleet.Name, count(len(r.Spec.Groups), "group"), asked)
 			return err
 		},
 		ValidArgsFunction: completeSpecFile,

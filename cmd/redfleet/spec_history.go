@@ -25,10 +25,10 @@ func newSpecShow() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "show [REVISION]",
-		Short: "Print the spec that Consul has, or an earlier one, as a file for redfleet apply",
-		Long: `Prints the spec that the fleet goes by, with every default written out. Applied again it changes nothing. A password
-that came from a file stays sealed in Consul, and the spec has the file's name alone: apply needs that file, with the
-same password in it. A token for single groups is shown those.`,
+		Short: "Print the current spec or an earlier revision, in the format for redfleet apply",
+		Long: `Prints the current spec, including all defaults. Applying the output changes nothing. Passwords from files stay
+encrypted in Consul and the spec shows only the file names, so apply needs those files with the same passwords.
+A group-scoped token shows only its own groups.`,
 		Example: `  redfleet spec show > spec.toml
   redfleet spec show 12
   redfleet spec show -o json | jq -r '.groups[].nodes[]'`,
@@ -79,7 +79,7 @@ func specOf(name string, w fleet.World) (fleet.Spec, error) {
 	if halt := verdict.Foreign(w); halt != "" {
 		return fleet.Spec{}, errors.New(halt)
 	}
-	return fleet.Spec{}, fmt.Errorf("fleet %q has no spec in Consul; write one with: redfleet apply FILE", name)
+	return fleet.Spec{}, fmt.Errorf("fleet %q has no spec in Consul; create one with: redfleet apply FILE", name)
 }
 
 func readRevisions(cmd *cobra.Command, conn *connection) ([]revisions.Revision, error) {
@@ -98,7 +98,7 @@ func (e *editor) revisions(ctx context.Context) ([]revisions.Revision, error) {
 	}
 	list, err := revisions.List(ctx, e.client, spec)
 	if err == nil && len(list) == 0 {
-		err = fmt.Errorf("fleet %q has no group, and no spec from before", e.name)
+		err = fmt.Errorf("fleet %q has no groups and no earlier spec revisions", e.name)
 	}
 	return list, err
 }
@@ -112,9 +112,9 @@ func revision(list []revisions.Revision, number string) (revisions.Revision, err
 	}
 	switch {
 	case i < 0 && number == "":
-		return revisions.Revision{}, errors.New("no spec is kept from before the one that the fleet has")
+		return revisions.Revision{}, errors.New("the history has no revision before the current spec")
 	case i < 0:
-		return revisions.Revision{}, usagef("there is no revision %q; %d to %d are kept: redfleet spec history", number, list[0].Number, list[len(list)-1].Number)
+		return revisions.Revision{}, usagef("there is no revision %q; %d to %d are available, see: redfleet spec history", number, list[0].Number, list[len(list)-1].Number)
 	case !list[i].Readable():
 		return list[i], fmt.Errorf("revision %d %s", list[i].Number, list[i].Summary)
 	}
@@ -127,8 +127,8 @@ func newSpecHistory() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history",
 		Short: "List the revisions of the spec: who changed what, and when",
-		Long: fmt.Sprintf(`Each verb that changes the spec makes a revision; the last %d are kept. The last line is the spec that the fleet has.
-One that says neither who nor when was written by something that keeps none, such as the first release.`, revisions.Kept),
+		Long: fmt.Sprintf(`Every command that changes the spec creates a revision, and the last %d are kept. The last line is the current spec.
+A revision without an author or time was written by a client that records no history, such as version 0.1.0.`, revisions.Kept),
 		Example: `  redfleet spec history
   redfleet spec history -o json | jq '.revisions[-1].revision'`,
 		Args: args(),
@@ -167,11 +167,11 @@ func newSpecDiff() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "diff [FROM [TO]]",
-		Short: "Show in what two revisions of the spec differ",
-		Long: `Compares two revisions key by key, as they are written. TO is the spec that the fleet has, and FROM the one before that,
-where they are left out. For what a file would change see redfleet plan.`,
+		Short: "Show the differences between two spec revisions",
+		Long: `Compares two revisions key by key, as written. TO defaults to the current revision, and FROM to the previous one.
+To preview the changes in a file, use redfleet plan.`,
 		Example: `  redfleet spec diff        # the last change
-  redfleet spec diff 12     # all since revision 12
+  redfleet spec diff 12     # all changes since revision 12
   redfleet spec diff 12 13`,
 		Args: usage(cobra.MaximumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -203,15 +203,15 @@ func newSpecRevert() *cobra.Command {
 	a := &application{conn: &connection{}, unseen: true}
 	cmd := &cobra.Command{
 		Use:   "revert [REVISION]",
-		Short: "Apply an earlier spec again",
-		Long: `Applies the spec of a revision as redfleet apply would, the one before the last where none is named, and asks first. That
-makes a new revision. It takes over from a rollout that is under way or has halted, and restarts only the servers that
-the rollout has come to.
+		Short: "Roll back to an earlier spec revision",
+		Long: `Prompts for confirmation, then applies a revision (by default the previous one) as redfleet apply would. The rollback
+creates a new revision. It supersedes a running or halted rollout, and restarts only the servers that the rollout
+has already reached.
 
-What apply refuses this refuses too: it removes no group that serves, and takes from none its sentinels. A group that was
-removed since is made again, over its data and with a new password unless that comes from a file.
+The restrictions of apply also apply here: you cannot remove a serving group or all its sentinels. A group removed
+since that revision is recreated over its existing data, with a new password unless the password comes from a file.
 
-Exit codes: those of redfleet apply.`,
+Exit codes: the same as for redfleet apply.`,
 		Example: `  redfleet spec revert --wait
   redfleet spec revert 12 --yes`,
 		Args: usage(cobra.MaximumNArgs(1)),

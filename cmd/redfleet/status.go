@@ -22,11 +22,11 @@ func newStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [GROUP]",
 		Short: "Show the groups of a fleet: state, master, replicas, sentinels",
-		Long: `Shows each group of a fleet as the records in Consul tell: its state with the reason, who is master,
-how the replicas follow, which sentinels and proxies are there; of a cluster each shard with its slots. It
-computes this itself, so it works with every coordinator down, and it writes nothing.
+		Long: `Shows each group's state and the reason for it, its master, replication status, sentinels and proxies, and a cluster's
+shards and slots. The status is computed from the records in Consul, so it is available even if all coordinators are
+down. This command is read-only.
 
-With GROUP it shows that one. Then a token is enough that opens this group alone (redfleet group policy).`,
+With GROUP, shows only that group, and a group-scoped token is sufficient (redfleet group policy).`,
 		Example: `  redfleet status
   redfleet status sessions --watch
   redfleet status -o svg > fleet.svg
@@ -35,7 +35,7 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if watch && out.output == "svg" {
-				return usagef("-o svg draws one moment; leave --watch out")
+				return usagef("-o svg draws a snapshot and cannot be combined with --watch")
 			}
 			w, err := conn.loadGroup(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
@@ -50,7 +50,7 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 			}
 			for name, p := range w.world.Proxies {
 				if p.Problem != "" {
-					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s; where that proxy runs no more: redfleet proxy forget %s\n", p.Problem, name)
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s; if that proxy is no longer running: redfleet proxy forget %s\n", p.Problem, name)
 				}
 			}
 			st := verdict.NewStatus(w.name, w.groups).WithFleet(w.world)
@@ -65,7 +65,7 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "go on and show each change (with -o json one document per line)")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "watch for changes (with -o json, one document per line)")
 	return cmd
 }
 
@@ -73,14 +73,14 @@ With GROUP it shows that one. Then a token is enough that opens this group alone
 type drawn struct{ output }
 
 func (d *drawn) flag(cmd *cobra.Command) {
-	cmd.Flags().VarP(d, "output", "o", "table, json, or svg for a drawing")
+	cmd.Flags().VarP(d, "output", "o", "table, json, or svg for a diagram")
 	choices(cmd, "output", []string{"table", "json", "svg"})
 }
 
 // Set accepts "table", "json" or "svg".
 func (d *drawn) Set(s string) error {
 	if known := []string{"table", "json", "svg"}; !slices.Contains(known, s) {
-		return usagef("unknown output %q%s; known are table, json and svg", s, didYouMean(s, known))
+		return usagef("unknown output %q%s; valid values are table, json and svg", s, didYouMean(s, known))
 	}
 	d.output = output(s)
 	return nil

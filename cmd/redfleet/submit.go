@@ -85,7 +85,8 @@ func (a asking) ask(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, er
 		return answer, err
 	}
 	if ask.Term = lease.Session; ask.Term == "" {
-		return answer, &exitError{exitUnreachable, errors.New("no coordinator leads, and this token's role can only ask one; nothing was done: start one, or take an admin's token")}
+		return answer, &exitError{exitUnreachable, errors.New("no coordinator is leader, and this token's role requires one; nothing " +
+			"was changed. Start a coordinator or use an admin token")}
 	}
 	value, err := records.Encode(ask)
 	if err != nil {
@@ -108,11 +109,13 @@ func (a asking) ask(ctx context.Context, ask fleet.Ask) (answer fleet.Answer, er
 			return records.Decode[fleet.Answer](key, e.Value)
 		case ctx.Err() != nil || time.Now().After(end):
 			if _, err := a.client.Txn(settle, consul.CheckIndex(key, e.Index), consul.Delete(key)); err == nil {
-				return fleet.Answer{Refused: "no coordinator took it up, and it was taken back; a failover waits for another one of its group: redfleet operations"}, nil
+				return fleet.Answer{Refused: "no coordinator accepted the request, so it was withdrawn; a switchover must wait for any " +
+					"other in the same group, see: redfleet operations"}, nil
 			}
 		}
 	}
-	return answer, &exitError{exitUnreachable, errors.New("it was asked for, and Consul does not tell what became of it: redfleet operations")}
+	return answer, &exitError{exitUnreachable, errors.New("the request was submitted, but its result cannot be read from Consul; see: " +
+		"redfleet operations")}
 }
 
 // unanswered finds the request for a deleted submission. Coordinators that predate roles create a
@@ -130,7 +133,8 @@ func (a asking) unanswered(ctx context.Context) (fleet.Answer, error) {
 			}
 		}
 	}
-	return fleet.Answer{}, errors.New("the coordinator has dropped what was asked: another one leads by now, or it is older than the roles; see redfleet operations, and run this again")
+	return fleet.Answer{}, errors.New("the coordinator dropped the request: either the leader changed, or it is too old to support " +
+		"roles; check redfleet operations and try again")
 }
 
 func (a asking) world(ctx context.Context) (fleet.World, error) {

@@ -25,15 +25,15 @@ func newTakeover() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "takeover INSTANCE",
 		Hidden: true,
-		Short:  "Move an adopted instance that is down to redfleet's own unit",
-		Long: `Moves an adopted instance that is down to redfleet's own folder and unit, and starts that unit. The unit from
-which it was adopted runs this in place of each of its own starts (ExecCondition); it needs neither Consul nor the
-agent, only what the agent left on disk.
+		Short:  "Move a stopped adopted instance to redfleet's own unit",
+		Long: `Moves a stopped adopted instance to redfleet's own directory and unit, and starts that unit. The original unit runs
+this command instead of starting the instance (ExecCondition). It uses only the agent's files on disk, and needs
+neither Consul nor a running agent.
 
-Exit codes, as systemd takes them: 1 the instance is redfleet's, and the old unit gives way · 255 something on this
-machine is wrong; nothing is started, and systemd tries again.`,
+Exit codes, as systemd interprets them: 1 redfleet manages the instance, and the old unit is skipped · 255 an error
+occurred on this node; nothing is started, and systemd retries.`,
 		Example: `  redfleet takeover redis-sessions-6379
-  journalctl -u redis-server     # what it said at the last start`,
+  journalctl -u redis-server     # output from the last start`,
 		Args: args("INSTANCE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := takeOver(cmd.Context(), config, fleet.InstanceID(args[0])); err != nil {

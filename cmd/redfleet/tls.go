@@ -20,7 +20,7 @@ import (
 func newTLS() *cobra.Command {
 	cmd := family(&cobra.Command{
 		Use:   "tls",
-		Short: "Issue and revoke certificates, and choose the fleet's CA",
+		Short: "Issue and revoke TLS certificates, and manage the fleet CA",
 		Example: `  redfleet tls issue sessions checkout --wait
   redfleet tls revoke sessions checkout --wait`,
 	})
@@ -37,9 +37,9 @@ func newTLS() *cobra.Command {
 func (r *rotator) certifyFlags(cmd *cobra.Command, asks bool) {
 	r.conn.flags(cmd)
 	r.out.flag(cmd)
-	r.patience.flags(cmd, "wait until each instance goes by it", 15*time.Minute)
+	r.patience.flags(cmd, "wait until every instance has applied the change", 15*time.Minute)
 	if r.yes = !asks; asks {
-		cmd.Flags().BoolVar(&r.yes, "yes", false, "do not ask")
+		cmd.Flags().BoolVar(&r.yes, "yes", false, "skip the confirmation prompt")
 	}
 }
 
@@ -64,10 +64,10 @@ func newTLSCA() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "ca [GROUP]",
-		Short: "Print the certificate by which clients know the fleet's servers",
-		Long: `Prints the certificate of the fleet's CA in PEM: the CA file of applications, of Prometheus and of browsers.
-With a group it prints that group's issuer instead. Who trusts only that takes no machine of another group, and
-needs the file anew during redfleet tls new-issuer.`,
+		Short: "Print the CA certificate that clients use to verify the fleet's servers",
+		Long: `Prints the fleet CA certificate in PEM format, for use as the CA file in applications, Prometheus and browsers.
+With GROUP, prints that group's issuer instead. A client that trusts only the issuer rejects the nodes of other groups,
+and needs an updated file during redfleet tls new-issuer.`,
 		Example: `  redfleet tls ca >ca.pem
   redfleet tls ca sessions >sessions-ca.pem`,
 		Args:              usage(cobra.MaximumNArgs(1)),
@@ -113,7 +113,8 @@ func authorityOf(ctx context.Context, client *consul.Client, name string) (fleet
 		return fleet.Authority{}, fmt.Errorf("reading the CA of fleet %q: %w", name, err)
 	}
 	if !found {
-		return fleet.Authority{}, fmt.Errorf("fleet %q has no CA yet; it gets one with its first group that has tls, or with its first spec where a coordinator with https = true leads", name)
+		return fleet.Authority{}, fmt.Errorf("fleet %q has no CA yet; it is created with the first TLS group, or with the first spec if "+
+			"the leading coordinator has https = true", name)
 	}
 	return records.Decode[fleet.Authority](at, entry.Value)
 }
@@ -131,7 +132,7 @@ func (c *connection) trustOf(ctx context.Context, group string) (sec fleet.Secre
 		return sec, nil, fmt.Errorf("reading the secret of group %q: %w", group, err)
 	}
 	if !found || !fleet.ValidName(group) {
-		return sec, nil, usagef("fleet %q has no group %q that was made; see: redfleet status", name, group)
+		return sec, nil, usagef("fleet %q has no group %q, or it has not been created yet; see: redfleet status", name, group)
 	}
 	if sec, err = records.Decode[fleet.Secret](at, entry.Value); err != nil {
 		return sec, nil, err
@@ -144,24 +145,25 @@ func newTLSNewIssuer() *cobra.Command {
 	var r rotator
 	cmd := &cobra.Command{
 		Use:   "new-issuer GROUP",
-		Short: "Replace the key from which a group's machines make their certificates",
-		Long: `Shuts out a machine that has left the group and may have kept its issuer. First all instances trust a new issuer beside the
-old one, then they show certificates of the new one, then the old one goes. The grace passes before the second step and
-before the third. Servers are not restarted; sentinels are, twice, one at a time. Certificates of clients stay valid.
+		Short: "Rotate the issuer that signs a group's certificates",
+		Long: `Locks out a former node that may have kept the group's issuer. The rotation has three steps, separated by the grace
+period: all instances trust both issuers, they switch to certificates from the new issuer, and the old one is removed.
+Servers are not restarted. Sentinels restart twice, one at a time. Client certificates remain valid.
 
-Given again while it is under way, it goes on with the new --grace and --without.`,
+If a rotation is already in progress, it continues with the new --grace and --without.`,
 		Example: `  redfleet tls new-issuer sessions --wait
   redfleet tls new-issuer sessions --grace 24h`,
 		Args: args("GROUP"), ValidArgsFunction: completeGroups(&r.conn),
 	}
 	r.certifyFlags(cmd, true)
 	withoutFlag(cmd, &r.how.Without)
-	cmd.Flags().DurationVar((*time.Duration)(&r.how.Grace), "grace", time.Minute, "how long proxies, and clients that trust the issuer alone, have to follow each step")
+	cmd.Flags().DurationVar((*time.Duration)(&r.how.Grace), "grace", time.Minute, "time between steps, for proxies and clients that trust only "+
+		"the issuer to catch up")
 	cmd.RunE = r.withCertificates(func(cmd *cobra.Command, args []string, e *editor, sec fleet.Secret) error {
 		if r.how.Grace < 0 {
-			return usagef("--grace is %s; give it 0 or more, as in 1h", r.how.Grace)
+			return usagef("--grace is %s; it must be 0 or more, such as 1h", r.how.Grace)
 		}
-		question := fmt.Sprintf("Group %s gets a new issuer, and who has only the old one is shut out. Do this?", sec.Group)
+		question := fmt.Sprintf("Group %s will get a new issuer, which locks out anyone who has only the old one. Continue?", sec.Group)
 		return r.ask(cmd, e, question, r.request(who(cmd.Context()), fleet.RequestNewIssuer, args), nil)
 	})
 	return cmd
@@ -171,12 +173,13 @@ func newTLSUseCA() *cobra.Command {
 	var r rotator
 	cmd := &cobra.Command{
 		Use:   "use-ca CERTIFICATE KEY",
-		Short: "Have a CA of your own sign for the fleet",
-		Long: `Takes a CA's certificate, followed by those above it, and its key, both in PEM. The key is sealed with the fleet's before it
-leaves this machine. Make the CA for this fleet alone, with a pathlen of 1 or none: each group has an issuer below it.
+		Short: "Use your own CA as the fleet CA",
+		Long: `Takes a CA certificate followed by its chain, and its private key, both in PEM format. The key is encrypted with the
+fleet key before it leaves this host. Use a dedicated CA with a pathlen of 1 or no limit, because it signs an issuer
+for each group.
 
-Give it before the first group has TLS, or later: then the servers show the new chain at once, and the sentinels restart one at
-a time. Have the applications trust both CAs first. Certificates of clients stay valid.`,
+If groups already use TLS, make applications trust both CAs first. The servers present the new chain immediately, and
+the sentinels restart one at a time. Client certificates remain valid.`,
 		Example: `  redfleet tls use-ca shop-ca.pem shop-ca.key --wait`,
 		Args:    args("CERTIFICATE", "KEY"),
 	}
@@ -207,7 +210,8 @@ a time. Have the applications trust both CAs first. Certificates of clients stay
 		groups := slices.DeleteFunc(slices.Sorted(maps.Keys(e.now.Groups)), func(name string) bool { return e.now.Groups[name].Certified == nil })
 		made := r.request(who(cmd.Context()), fleet.RequestCertify, groups)
 		made.Certify.Authority = ca.Record
-		return r.ask(cmd, e, fmt.Sprintf("Fleet %s gets this CA, and an application that does not trust it cannot connect anew. Do this?", e.name), made, nil)
+		return r.ask(cmd, e, fmt.Sprintf("Fleet %s will use this CA. Applications that do not trust it will be unable to open new "+
+			"connections. Continue?", e.name), made, nil)
 	}
 	return cmd
 }

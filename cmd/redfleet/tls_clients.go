@@ -28,17 +28,17 @@ func newTLSIssue() *cobra.Command {
 	var dir, life string
 	cmd := &cobra.Command{
 		Use:   "issue GROUP NAME",
-		Short: "Make a certificate with which an application connects to a group",
-		Long: `Writes cert.pem, key.pem and ca.pem into a new folder, and has the group's servers and sentinels trust that certificate.
-Nothing is restarted. The key is made here and goes nowhere else. A name can have several certificates, so that one
-is issued before another ends. Where a user of the group logs in by certificate, NAME is that user's.`,
+		Short: "Issue a client certificate for a group (mutual TLS)",
+		Long: `Writes cert.pem, key.pem and ca.pem to a new directory, and makes the group's servers and sentinels trust the
+certificate. Nothing is restarted, and the private key never leaves this host. A name can have several certificates, so
+you can renew one before it expires. For a user that authenticates by certificate, NAME must be the user name.`,
 		Example: `  redfleet tls issue sessions checkout --wait
   redfleet tls issue sessions checkout --for 30d --out /etc/checkout/redis`,
 		Args: args("GROUP", "NAME"), ValidArgsFunction: completeGroups(&r.conn),
 	}
 	r.certifyFlags(cmd, false)
 	cmd.Flags().StringVar(&dir, "out", "", "new or empty `DIR` for the files (default GROUP-NAME)")
-	cmd.Flags().StringVar(&life, "for", "90d", "how long it is valid, as in 12h or 30d")
+	cmd.Flags().StringVar(&life, "for", "90d", "certificate lifetime, such as 12h or 30d")
 	cmd.RunE = r.withCertificates(func(cmd *cobra.Command, args []string, e *editor, sec fleet.Secret) error {
 		valid, err := clientLife(args[1], life)
 		if err != nil {
@@ -59,7 +59,7 @@ is issued before another ends. Where a user of the group logs in by certificate,
 		if err := writeClient(dir, map[string]string{"key.pem": key, "cert.pem": c.PEM, "ca.pem": sec.TLS.Authority.Chain}); err != nil {
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s has cert.pem, key.pem and ca.pem; the certificate %s ends at %s UTC\n", dir, c.ID, c.Ends.UTC().Format(time.DateTime))
+		fmt.Fprintf(cmd.ErrOrStderr(), "wrote cert.pem, key.pem and ca.pem to %s; certificate %s expires at %s UTC\n", dir, c.ID, c.Ends.UTC().Format(time.DateTime))
 		return r.ask(cmd, e, "", made, nil)
 	})
 	return cmd
@@ -71,13 +71,13 @@ func clientLife(name, life string) (time.Duration, error) {
 	var p fleet.Period
 	switch err := p.UnmarshalText([]byte(life)); {
 	case !regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@:-]{0,63}$`).MatchString(name):
-		return 0, usagef("%q is no name of a client; give it up to 64 letters, digits and . _ @ : -", name)
+		return 0, usagef("%q is not a valid client name; use up to 64 letters, digits and . _ @ : -", name)
 	case name == "default" || strings.HasPrefix(name, "redfleet"):
-		return 0, usagef("%q is kept for the users that every group has; name the client after its application", name)
+		return 0, usagef("%q is reserved for built-in users; name the client after its application", name)
 	case err != nil:
 		return 0, usagef("--for: %w", err)
 	case p.Std() < time.Second || p > 10*fleet.MostCertificateLife:
-		return 0, usagef("--for is %s; give it from 1s to %s", p, 10*fleet.MostCertificateLife)
+		return 0, usagef("--for is %s; it must be between 1s and %s", p, 10*fleet.MostCertificateLife)
 	}
 	return p.Std(), nil
 }
@@ -85,7 +85,7 @@ func clientLife(name, life string) (time.Duration, error) {
 // writeClient writes files to dir, which must be empty because an existing key may be in use.
 func writeClient(dir string, files map[string]string) error {
 	if there, err := os.ReadDir(dir); len(there) > 0 {
-		return fmt.Errorf("%s is not empty; name another folder with --out", dir)
+		return fmt.Errorf("%s is not empty; choose another directory with --out", dir)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -100,10 +100,10 @@ func newTLSRevoke() *cobra.Command {
 	var r rotator
 	cmd := &cobra.Command{
 		Use:   "revoke GROUP NAME|ID",
-		Short: "Have a group refuse a client's certificate",
-		Long: `Revokes the certificate with that id, or all of that name. The servers refuse it at once; the sentinels restart for it,
-one at a time. Connections to servers that are open stay, since Redis does not tell which certificate they showed:
-end them with CLIENT KILL.`,
+		Short: "Revoke a client certificate",
+		Long: `Revokes the certificate with the given ID, or all certificates with the given name. Servers reject it immediately, and
+sentinels restart one at a time to apply the change. Existing server connections stay open, because Redis does not
+report which certificate they used. Close them with CLIENT KILL.`,
 		Example: `  redfleet tls revoke sessions checkout --wait
   redfleet tls revoke sessions 5f0c2a91d7b3e844 --yes`,
 		Args: args("GROUP", "NAME|ID"), ValidArgsFunction: completeGroups(&r.conn),
@@ -118,10 +118,10 @@ end them with CLIENT KILL.`,
 			}
 		}
 		if len(which) == 0 {
-			return fmt.Errorf("nothing was changed: group %s has no certificate %q that is not revoked%s; see: redfleet tls list %s",
+			return fmt.Errorf("nothing was changed: group %s has no unrevoked certificate %q%s; see: redfleet tls list %s",
 				sec.Group, args[1], didYouMean(args[1], slices.DeleteFunc(names, func(n string) bool { return n == args[1] })), sec.Group)
 		}
-		return r.ask(cmd, e, fmt.Sprintf("Group %s refuses the certificate %s from now on. Do this?", sec.Group, strings.Join(which, ", ")), made, nil)
+		return r.ask(cmd, e, fmt.Sprintf("Group %s will reject the certificate %s from now on. Continue?", sec.Group, strings.Join(which, ", ")), made, nil)
 	})
 	return cmd
 }
@@ -131,8 +131,8 @@ func newTLSList() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "list GROUP",
-		Short: "List the certificates of a group's clients",
-		Long:  `Lists those that were issued, with their end. One that has ended leaves the list with the next one that is issued or revoked.`,
+		Short: "List a group's client certificates",
+		Long:  `Lists the issued certificates and their expiry times. Expired ones are removed when a certificate is next issued or revoked.`,
 		Example: `  redfleet tls list sessions
   redfleet tls list sessions -o json | jq -r '.clients[].ends'`,
 		Args: args("GROUP"), ValidArgsFunction: completeGroups(&conn),
@@ -167,8 +167,8 @@ func (c *connection) checkCertificate(ctx context.Context, group, file string) (
 	if err != nil {
 		return check, err
 	}
-	check = fleet.Check{Name: "certificate-file", Group: group, OK: true, Want: "a certificate that the group takes from a client",
-		Seen: fmt.Sprintf("%s is taken until %s UTC", file, found[0].NotAfter.UTC().Format(time.DateTime))}
+	check = fleet.Check{Name: "certificate-file", Group: group, OK: true, Want: "a client certificate that the group accepts",
+		Seen: fmt.Sprintf("%s is accepted until %s UTC", file, found[0].NotAfter.UTC().Format(time.DateTime))}
 	if why := trust.Judge(found[0], x509.ExtKeyUsageClientAuth, time.Now()); why != nil {
 		check.OK, check.Seen = false, file+" "+why.Says
 	}

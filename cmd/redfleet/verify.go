@@ -18,12 +18,12 @@ func newVerify() *cobra.Command {
 	var certificate string
 	cmd := &cobra.Command{
 		Use:   "verify [GROUP]",
-		Short: "Check that a fleet, or one group of it, is as it should be",
-		Long: `Checks each group by name: roles, links, one lineage of data, the sentinels' views, quorum, passwords,
-proxies and their virtual address. It also fails if a daemon runs a deleted binary. Each check says what was seen and
-how old that is. It writes nothing. With --wait it goes on until all hold.
+		Short: "Run the health checks for a fleet or one group",
+		Long: `Runs the named health checks for each group: roles, replication links and IDs, the sentinels' views, quorum, passwords,
+proxies and their virtual address. It also fails if a daemon runs a deleted binary. Each check shows what was observed
+and how long ago. With --wait, the checks repeat until all pass. This command is read-only.
 
-Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
+Exit codes: 0 all checks passed · 3 a check failed · 6 cannot read from Consul.`,
 		Example: `  redfleet verify
   redfleet verify sessions --wait --timeout 2m
   redfleet verify -o json | jq '.checks[] | select(.ok | not)'`,
@@ -31,10 +31,10 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 		ValidArgsFunction: completeGroups(&conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && args[0] == "" { // probably an unset shell variable
-				return usagef("the name of the group is empty")
+				return usagef("the group name is empty")
 			}
 			if certificate != "" && len(args) == 0 {
-				return usagef("--certificate is judged for one group; name it: redfleet verify GROUP --certificate FILE")
+				return usagef("--certificate requires a group: redfleet verify GROUP --certificate FILE")
 			}
 			w, err := conn.loadGroup(cmd.Context(), strings.Join(args, ""))
 			if err != nil {
@@ -68,7 +68,7 @@ Exit codes: 0 all hold · 3 a check failed · 6 Consul cannot be read.`,
 	}
 	conn.flags(cmd)
 	out.flag(cmd)
-	cmd.Flags().StringVar(&certificate, "certificate", "", "also say whether the group takes the certificate in this `FILE` from a client, or why not")
+	cmd.Flags().StringVar(&certificate, "certificate", "", "also check whether the group accepts the client certificate in `FILE`, and if not, why")
 	p.flags(cmd, untilVerified, 5*time.Minute)
 	return cmd
 }

@@ -24,7 +24,7 @@ func newVersion() *cobra.Command {
 	var out output
 	cmd := &cobra.Command{
 		Use:   "version",
-		Short: "Print which redfleet this is",
+		Short: "Print the redfleet version",
 		Example: `  redfleet version
   redfleet version -o json`,
 		Args: args(),

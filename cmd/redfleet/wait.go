@@ -24,10 +24,10 @@ type patience struct {
 // flags adds --wait with help text until, and --timeout with default most.
 func (p *patience) flags(cmd *cobra.Command, until string, most time.Duration) {
 	cmd.Flags().BoolVar(&p.wait, "wait", false, until)
-	cmd.Flags().DurationVar(&p.timeout, "timeout", most, "how long --wait waits")
+	cmd.Flags().DurationVar(&p.timeout, "timeout", most, "maximum time to wait with --wait")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if p.timeout <= 0 {
-			return usagef("--timeout is %s; give it a time above 0, as in 2m", p.timeout)
+			return usagef("--timeout is %s; it must be a positive duration, such as 2m", p.timeout)
 		}
 		return nil
 	}
@@ -35,14 +35,14 @@ func (p *patience) flags(cmd *cobra.Command, until string, most time.Duration) {
 
 // Help texts for --wait.
 const (
-	untilVerified = "wait until every check holds, and say what is missing"
-	untilDone     = "wait until it is done, and say how far it is"
+	untilVerified = "wait until all checks pass, and show those still failing"
+	untilDone     = "wait for completion and show progress"
 )
 
 // nobodyLeads explains a wait that cannot progress.
-const nobodyLeads = "no coordinator leads, and what waits for one goes on when one does: start one"
+const nobodyLeads = "no coordinator is leader; start one so that pending work can continue"
 
-var errHolds = errors.New("every check holds")
+var errHolds = errors.New("all checks pass")
 
 // verified watches the fleet, starting from first, until all checks of the groups pass or ctx is
 // done, and returns the last result. No groups means all groups. If proxies is set, the proxy and

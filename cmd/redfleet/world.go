@@ -46,7 +46,7 @@ func (c *connection) loadGroup(ctx context.Context, group string) (world, error)
 func (c *connection) patiently(ctx context.Context, read func(context.Context) error) error {
 	return consul.Patiently(ctx, func(err error) {
 		if c.tell != nil {
-			c.tell(fmt.Sprintf("%v; asking again for up to %s", err, consul.Patience))
+			c.tell(fmt.Sprintf("%v; retrying for up to %s", err, consul.Patience))
 		}
 	}, read)
 }

@@ -89,7 +89,8 @@ func stillForming(ctx context.Context, client *consul.Client, name string, asked
 				return nil, err
 			}
 			if rec.Phase == fleet.PhaseServing {
-				return nil, &exitError{exitLocked, fmt.Errorf("group %s began to serve just now, so it is not made anew; nothing was changed; apply the spec again to see what can be", group)}
+				return nil, &exitError{exitLocked, fmt.Errorf("group %s has just started serving and cannot be recreated; nothing was "+
+					"changed; apply the spec again to see which changes are possible", group)}
 			}
 			if len(checks) < mostChecks {
 				checks = append(checks, consul.CheckIndex(key, entry.Index))
@@ -163,7 +164,8 @@ func (e *editor) writeIf(ctx context.Context, rec fleet.SpecRecord, checks []con
 	}
 	err := e.put(ctx, rec, ops...)
 	if errors.Is(err, consul.ErrConflict) {
-		return &exitError{exitLocked, fmt.Errorf("somebody else changed the spec of fleet %q just now; nothing was changed; look at redfleet status and try again", e.name)}
+		return &exitError{exitLocked, fmt.Errorf("the spec of fleet %q was changed concurrently; nothing was changed by this command; "+
+			"check redfleet status and try again", e.name)}
 	}
 	return err
 }
@@ -177,7 +179,7 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	}
 	index, err := change.Write(ctx, e.client, along...)
 	if errors.Is(err, consul.ErrTooLarge) && !e.stored.ByGroup {
-		return fmt.Errorf("%w; nothing was changed. A spec of %s has to be kept by group: redfleet fleet migrate %s", err, count(len(rec.Spec.Groups), "group"), rec.Spec.Fleet.Name)
+		return fmt.Errorf("%w; nothing was changed. A spec with %s must be stored as one record per group: redfleet fleet migrate %s", err, count(len(rec.Spec.Groups), "group"), rec.Spec.Fleet.Name)
 	}
 	if err != nil {
 		return err
@@ -185,9 +187,9 @@ func (e *editor) put(ctx context.Context, rec fleet.SpecRecord, along ...consul.
 	if err := revisions.Keep(ctx, e.client, e.stored.Record.Spec, revisions.Revision{At: time.Now(), By: who(ctx), Verb: e.verb, Spec: rec.Spec}, index); err != nil {
 		renew := ""
 		if errors.Is(err, consul.ErrDenied) {
-			renew = "; `redfleet init --consul ADDRESS` prints how to renew the policies"
+			renew = "; `redfleet init --consul ADDRESS` shows how to update the policies"
 		}
-		fmt.Fprintf(e.warn, "warning: the spec is written, and not kept for redfleet spec history: %v%s\n", err, renew)
+		fmt.Fprintf(e.warn, "warning: the spec was saved, but not recorded in redfleet spec history: %v%s\n", err, renew)
 	}
 	return nil
 }

@@ -20,15 +20,15 @@ func newYield() *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "yield [INSTANCE…]",
-		Short: "Wait until a Redis instance that is being stopped is no master any more",
-		Long: `Waits until a redis instance of this machine is no master any more; without a name, until none of them is.
-Its systemd unit runs this before it ends the server (ExecStop): the agent reports that the unit stops, and the
-coordinator moves the master to a replica, as redfleet failover does. The server takes writes until then.
+		Short: "Wait for the switchover of a master that is being stopped",
+		Long: `Waits until the named Redis instances, or by default all on this node, are no longer masters. A server's systemd unit
+runs this before stopping it (ExecStop). The agent reports that the unit is stopping, and the coordinator performs a
+switchover, as redfleet failover does. The server accepts writes until then.
 
-Exit codes: 0 it is no master, 4 it still is when --wait is over, or no replica follows it, and 1 something on this
-machine is wrong. The server is stopped in any case.`,
-		Example: `  systemctl restart redfleet-redis@sessions-6379     # moves the master away first
-  journalctl -u redfleet-redis@sessions-6379         # says where it went`,
+Exit codes: 0 the server is not a master, 4 it is still master when --wait expires, or has no replica, and 1 an error
+occurred on this node. The server is stopped in all cases.`,
+		Example: `  systemctl restart redfleet-redis@sessions-6379     # performs a switchover first
+  journalctl -u redfleet-redis@sessions-6379         # shows the new master`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := specfile.ReadAgent(config)
 			if err != nil {

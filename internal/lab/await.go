@@ -129,14 +129,14 @@ func (s *waiting) missing(cause error) error {
 	}
 	lines := []string{fmt.Sprintf("group %s is %s: %s", Group, s.group.State, s.group.Reason)}
 	if s.group.State == "" {
-		lines = []string{"nothing is known of group " + Group + " yet"}
+		lines = []string{"no status for group " + Group + " yet"}
 	}
 	for _, c := range s.verdict.Failed() {
-		lines = append(lines, fmt.Sprintf("  %s: %s; wanted: %s", c.Name, c.Seen, c.Want))
+		lines = append(lines, fmt.Sprintf("  %s: %s; expected: %s", c.Name, c.Seen, c.Want))
 	}
 	if s.silent != "" {
 		lines = append(lines, "  the proxy of "+s.silent+" has not reported that it is ready")
 	}
-	return fmt.Errorf("%w in the time given (--timeout); everything stays as it is. %s\nlook into it with: . %s; redfleet status; and the logs below %s",
+	return fmt.Errorf("%w within --timeout and is still running: %s\nto investigate, run: . %s; redfleet status; the logs are under %s",
 		ErrNotVerified, strings.Join(lines, "\n"), s.lab.EnvFile(), s.lab.Dir)
 }

@@ -91,11 +91,11 @@ func (l *Lab) saved() ([]consul.Op, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the lab's saved records: %w", err)
+		return nil, fmt.Errorf("reading the lab's saved records: %w", err)
 	}
 	keep := map[string][]byte{}
 	if err := json.Unmarshal(data, &keep); err != nil {
-		return nil, fmt.Errorf("the lab's saved records in %s cannot be read: %w; to begin anew: redfleet lab down", l.path(savedFile), err)
+		return nil, fmt.Errorf("cannot read the lab's saved records in %s: %w; to start over: redfleet lab down", l.path(savedFile), err)
 	}
 	spec := fleet.KeysOf(Fleet).Spec()
 	var ops []consul.Op

@@ -41,11 +41,11 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 			return err
 		}
 	}
-	l.progress("ending agents and coordinators")
+	l.progress("stopping agents and coordinators")
 	if err := l.endDaemons(ctx); err != nil {
 		return err
 	}
-	l.progress("ending sentinels and servers")
+	l.progress("stopping sentinels and servers")
 	for _, kind := range []Part{PartSentinel, PartRedis} {
 		if err := l.endInstances(ctx, kind); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	}
 	if !keepData && l.Plan.Consul != "" {
 		if err := l.removeRecords(ctx, client); err != nil {
-			return fmt.Errorf("every process has ended; the lab's records in Consul at %s could not be removed: %w", l.Plan.Consul, err)
+			return fmt.Errorf("all processes were stopped, but the lab's records in Consul at %s could not be removed: %w", l.Plan.Consul, err)
 		}
 	}
 	if err := end(ctx, l.units, standInUnit); err != nil {
@@ -127,14 +127,14 @@ func (l *Lab) remove() error {
 	}
 	for _, name := range append(own, planFile) {
 		if err := os.RemoveAll(l.path(name)); err != nil {
-			return fmt.Errorf("every process has ended; a file of the lab stays: %w", err)
+			return fmt.Errorf("all processes were stopped, but a lab file could not be deleted: %w", err)
 		}
 	}
 	if left, err := os.ReadDir(l.Dir); err != nil || len(left) > 0 {
 		return err // keep unrelated files
 	}
 	if err := os.Remove(l.Dir); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("the lab's folder: %w", err)
+		return fmt.Errorf("removing the lab directory: %w", err)
 	}
 	return nil
 }

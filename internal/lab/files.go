@@ -26,7 +26,7 @@ func (l *Lab) writeFiles() error {
 	for i, node := range l.Plan.nodes() {
 		for _, dir := range []string{"conf", "data", "state", "log"} {
 			if err := os.MkdirAll(l.path(node, dir), 0o700); err != nil {
-				return fmt.Errorf("the folder of %s: %w", node, err)
+				return fmt.Errorf("creating the directory of %s: %w", node, err)
 			}
 		}
 		if err := writeTOML(l.path(node, "agent.toml"), l.agentConfig(i)); err != nil {
@@ -47,7 +47,7 @@ func (l *Lab) writeFiles() error {
 		return err
 	}
 	if err := os.MkdirAll(l.path("log"), 0o700); err != nil {
-		return fmt.Errorf("the lab's folder: %w", err)
+		return fmt.Errorf("creating the lab's log directory: %w", err)
 	}
 	if err := writeTOML(l.path("spec.toml"), l.specFile()); err != nil {
 		return err
@@ -75,7 +75,7 @@ func (l *Lab) writeKey() error {
 	if _, err := os.Stat(l.KeyFile()); err == nil {
 		return nil
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the fleet's key: %w", err)
+		return fmt.Errorf("checking the fleet key: %w", err)
 	}
 	key, err := secret.GenerateKey()
 	if err != nil {

@@ -65,7 +65,7 @@ const planFile = "lab.json"
 func Open(o Options) (*Lab, error) {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("the lab's folder: %w", err)
+		return nil, fmt.Errorf("resolving the lab directory: %w", err)
 	}
 	o.Dir = dir
 	data, err := os.ReadFile(filepath.Join(dir, planFile))
@@ -73,11 +73,11 @@ func Open(o Options) (*Lab, error) {
 		return nil, fmt.Errorf("%w in %s; start one with: redfleet lab up --dir %s", ErrNoLab, dir, dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the lab's own record: %w", err)
+		return nil, fmt.Errorf("reading the lab configuration: %w", err)
 	}
 	l := &Lab{Options: o, known: true}
 	if err := json.Unmarshal(data, &l.Plan); err != nil {
-		return nil, fmt.Errorf("%s cannot be read (%w); end the lab's processes by hand and remove the folder",
+		return nil, fmt.Errorf("%s cannot be read (%w); stop the lab's processes manually and remove the directory",
 			filepath.Join(dir, planFile), err)
 	}
 	l.units = process.New(l.path("run"), o.Log)
@@ -99,7 +99,7 @@ func openOrCreate(o Options, asked Plan) (*Lab, error) {
 		return nil, err
 	}
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
-		return nil, fmt.Errorf("the lab's folder: %w", err)
+		return nil, fmt.Errorf("resolving the lab directory: %w", err)
 	}
 	l = &Lab{Options: o, Plan: asked.withDefaults()}
 	if err := l.Plan.validate(); err != nil {
@@ -118,15 +118,15 @@ func emptyFolder(dir string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("the lab's folder: %w", err)
+		return fmt.Errorf("reading the lab directory: %w", err)
 	}
-	return fmt.Errorf("%s holds files that are no lab's (%s …); choose another folder with --dir", dir, entries[0].Name())
+	return fmt.Errorf("%s contains files that do not belong to a lab (%s …); choose another directory with --dir", dir, entries[0].Name())
 }
 
 // create creates the lab's directory and planFile.
 func (l *Lab) create() error {
 	if err := os.MkdirAll(l.Dir, 0o700); err != nil {
-		return fmt.Errorf("the lab's folder: %w", err)
+		return fmt.Errorf("creating the lab directory: %w", err)
 	}
 	if err := l.savePlan(); err != nil {
 		return err
@@ -138,10 +138,10 @@ func (l *Lab) create() error {
 func (l *Lab) savePlan() error {
 	data, err := json.MarshalIndent(l.Plan, "", "  ")
 	if err != nil {
-		return fmt.Errorf("the lab's own record: %w", err)
+		return fmt.Errorf("encoding the lab configuration: %w", err)
 	}
 	if err := renameio.WriteFile(l.path(planFile), append(data, '\n'), 0o600); err != nil {
-		return fmt.Errorf("the lab's own record: %w", err)
+		return fmt.Errorf("saving the lab configuration: %w", err)
 	}
 	return nil
 }

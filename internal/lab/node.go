@@ -20,7 +20,7 @@ func (l *Lab) Kill(ctx context.Context, node string, only Part) ([]Process, erro
 		return nil, err
 	}
 	if only != "" && !slices.Contains(Parts(), string(only)) {
-		return nil, fmt.Errorf("--only %q is not known; a node has %s", only, Parts())
+		return nil, fmt.Errorf("unknown --only %q; valid values are %s", only, Parts())
 	}
 	own, err := l.instances(node)
 	if err != nil {

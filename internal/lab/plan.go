@@ -92,7 +92,8 @@ func (p Plan) over(kept Plan) (Plan, error) {
 	note("--down-after", p.DownAfter.Std(), kept.DownAfter.Std(), p.DownAfter == 0)
 	note("--net", p.Net, kept.Net, p.Net == "")
 	if len(differs) > 0 {
-		return Plan{}, fmt.Errorf("there is a lab already, of another shape: %s; choose another --dir, or run `redfleet lab down` first, which removes its data",
+		return Plan{}, fmt.Errorf("a lab with different options already exists: %s; choose another --dir, or run `redfleet lab down` "+
+			"first, which removes its data",
 			strings.Join(differs, ", "))
 	}
 	kept.RedisServer, kept.Proxy = cmp.Or(p.RedisServer, kept.RedisServer), p.Proxy || kept.Proxy
@@ -110,19 +111,19 @@ func (p Plan) validate() error {
 		if near, ok := fleet.Nearest(string(p.Topology), fleet.Topologies()); ok {
 			hint = fmt.Sprintf("; did you mean %q?", near)
 		}
-		return fmt.Errorf("--topology %q is not known; known are %s%s", p.Topology, strings.Join(fleet.Topologies(), ", "), hint)
+		return fmt.Errorf("unknown --topology %q; valid values are %s%s", p.Topology, strings.Join(fleet.Topologies(), ", "), hint)
 	case !p.votes() && p.Sentinels != 0:
-		return fmt.Errorf("--sentinels %d: topology %s has none; leave the flag out, or use --topology sentinel", p.Sentinels, p.Topology)
+		return fmt.Errorf("--sentinels %d: topology %s has no sentinels; omit the flag, or use --topology sentinel", p.Sentinels, p.Topology)
 	case p.votes() && (p.Sentinels < 1 || p.Sentinels > p.Nodes):
-		return fmt.Errorf("--sentinels %d: a sentinel needs a node of its own, so 1 to %d are possible here", p.Sentinels, p.Nodes)
+		return fmt.Errorf("--sentinels %d: each sentinel needs its own node; use 1 to %d", p.Sentinels, p.Nodes)
 	case p.Coordinators < 1 || p.Coordinators > p.Nodes:
-		return fmt.Errorf("--coordinators %d: coordinator i runs on node i, so 1 to %d are possible here", p.Coordinators, p.Nodes)
+		return fmt.Errorf("--coordinators %d: each coordinator needs its own node; use 1 to %d", p.Coordinators, p.Nodes)
 	case !isLoopbackNet(p.Net):
-		return fmt.Errorf("--net %q: want the first three numbers of loopback addresses, as in 127.0.1", p.Net)
+		return fmt.Errorf("--net %q: use the first three octets of a loopback address, such as 127.0.1", p.Net)
 	case p.DownAfter.Std() < time.Millisecond:
-		return fmt.Errorf("--down-after %s: Sentinel counts whole milliseconds, so at least 1ms", p.DownAfter.Std())
+		return fmt.Errorf("--down-after %s: must be at least 1ms, because Sentinel counts in milliseconds", p.DownAfter.Std())
 	case p.Topology != fleet.Cluster && p.Instances+p.Shards != 0:
-		return errors.New("--instances and --shards are a cluster's; leave them out, or use --topology cluster")
+		return errors.New("--instances and --shards apply only to a cluster; omit them, or use --topology cluster")
 	case p.Topology != fleet.Cluster:
 		return nil
 	}

@@ -20,7 +20,7 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 		out[netip.MustParseAddrPort(fmt.Sprintf("%s:%d", host, port))] = who
 	}
 	if l.Plan.Consul == "" {
-		out[netip.MustParseAddrPort(l.Plan.standInAddr())] = "the stand-in for Consul"
+		out[netip.MustParseAddrPort(l.Plan.standInAddr())] = "the Consul substitute"
 	}
 	g := l.Plan.spec().Groups[0]
 	for i, node := range l.Plan.nodes() {
@@ -36,8 +36,8 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 			}
 		}
 		if i < l.Plan.Coordinators {
-			add(l.Plan.address(i), fleet.PagePort, "the page on "+node)
-			add(l.Plan.address(i), fleet.MetricsPort, "the fleet's metrics on "+node)
+			add(l.Plan.address(i), fleet.PagePort, "the web UI on "+node)
+			add(l.Plan.address(i), fleet.MetricsPort, "the fleet metrics on "+node)
 		}
 		if i < l.Plan.Sentinels {
 			add(l.Plan.address(i), sentinelPort, "the sentinel on "+node)
@@ -67,7 +67,7 @@ func (l *Lab) checkPorts(procs []Process) error {
 	}
 	owners := netport.Owners(taken)
 	var lines []string
-	goOn := "end what listens there and try again"
+	goOn := "free these ports and try again"
 	for _, addr := range taken {
 		who := owners[addr]
 		if own[who.PID] {
@@ -75,7 +75,7 @@ func (l *Lab) checkPorts(procs []Process) error {
 		}
 		lines = append(lines, fmt.Sprintf("%s, for %s, is in use by %s", addr, want[addr], who))
 		if dir := labAround(who.Dir); dir != "" {
-			goOn = fmt.Sprintf("another lab runs in %s; end it with: redfleet lab down --dir %s, or give this one another --net", dir, quote(dir))
+			goOn = fmt.Sprintf("another lab is running in %s; stop it with: redfleet lab down --dir %s, or use another --net for this lab", dir, quote(dir))
 		}
 	}
 	if len(lines) == 0 {

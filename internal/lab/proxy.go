@@ -82,7 +82,7 @@ func (l *Lab) awaitProxies(ctx context.Context, w fleet.World) error {
 				if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 					return ctx.Err()
 				}
-				return fmt.Errorf("%w in the time given (--timeout); everything stays as it is. The proxy of %s answers no PING: %w\nits log is %s",
+				return fmt.Errorf("%w within --timeout and is still running: the proxy on %s is not responding to PING: %w\nits log is %s",
 					ErrNotVerified, p.Name, err, l.logOf(proxyUnit(p.Name)))
 			case name := <-l.units.Exits():
 				return l.died(ctx, name)

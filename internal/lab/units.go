@@ -58,7 +58,7 @@ func (l *Lab) instances(node string) (*process.Supervisor, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("the instances of %s: %w", node, err)
+		return nil, fmt.Errorf("listing the instances of %s: %w", node, err)
 	}
 	return process.New(dir, l.Log), nil
 }

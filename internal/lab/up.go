@@ -18,7 +18,7 @@ import (
 )
 
 // ErrNotVerified means that the lab started but did not pass verify in time.
-var ErrNotVerified = errors.New("the lab is not verified")
+var ErrNotVerified = errors.New("the lab was not verified")
 
 // Result is the outcome of Up.
 type Result struct {
@@ -89,7 +89,7 @@ func (l *Lab) preflight(ctx context.Context, client *consul.Client) error {
 		}
 	}
 	if errors.Is(err, engine.ErrOther) {
-		return fmt.Errorf("this lab's group runs %s, which --redis-server %s is not; choose another --dir for another engine", l.Plan.engine(), l.Plan.RedisServer)
+		return fmt.Errorf("this lab's group runs %s, but --redis-server %s is a different engine; choose another --dir to use it", l.Plan.engine(), l.Plan.RedisServer)
 	}
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (l *Lab) preflight(ctx context.Context, client *consul.Client) error {
 		}
 	}
 	if i := slices.IndexFunc(procs, func(p Process) bool { return p.State == fleet.UnitActive }); l.swapped && i >= 0 {
-		return fmt.Errorf("--redis-server %s: %s of this lab runs; run `redfleet lab down --keep-data` first", l.Plan.RedisServer, procs[i].Name)
+		return fmt.Errorf("--redis-server %s: %s is still running in this lab; run `redfleet lab down --keep-data` first", l.Plan.RedisServer, procs[i].Name)
 	}
 	if err := l.checkPorts(procs); err != nil {
 		return err
@@ -122,8 +122,8 @@ func (l *Lab) checkNoOther(ctx context.Context, client *consul.Client) error {
 		return fmt.Errorf("Consul at %s: %w", l.Plan.Consul, err)
 	}
 	if len(found) > 0 {
-		return fmt.Errorf("Consul at %s already holds a fleet named %q (%d keys below %s): another lab uses it, or one was left there; "+
-			"end that lab, or remove its records with: consul kv delete -recurse %s", l.Plan.Consul, Fleet, len(found), prefix, prefix)
+		return fmt.Errorf("Consul at %s already has a fleet named %q (%d keys under %s), from a running or abandoned lab; stop that "+
+			"lab, or remove its records with: consul kv delete -recurse %s", l.Plan.Consul, Fleet, len(found), prefix, prefix)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, e
 	if len(missing) == 0 && !freshConsul {
 		return time.Time{}, nil
 	}
-	l.progress("starting %d processes of redfleet on %d nodes", len(missing), l.Plan.Nodes)
+	l.progress("starting %d redfleet processes on %d nodes", len(missing), l.Plan.Nodes)
 	var g errgroup.Group
 	for _, u := range missing {
 		g.Go(func() error { return l.units.Start(ctx, u) })
@@ -187,7 +187,7 @@ func (l *Lab) startStandIn(ctx context.Context) (fresh bool, err error) {
 		case name := <-l.units.Exits():
 			return false, l.died(ctx, name)
 		case <-ctx.Done():
-			return false, fmt.Errorf("the stand-in for Consul does not answer at %s: %w", l.Plan.standInAddr(), ctx.Err())
+			return false, fmt.Errorf("the Consul substitute is not responding at %s: %w", l.Plan.standInAddr(), ctx.Err())
 		}
 	}
 }
@@ -200,7 +200,7 @@ func (l *Lab) died(ctx context.Context, name fleet.InstanceID) error {
 		return err
 	}
 	file := l.logOf(name)
-	text := fmt.Sprintf("%s has ended (%s); its log is %s", name, orUnknown(st.Exit), file)
+	text := fmt.Sprintf("%s exited (%s); its log is %s", name, orUnknown(st.Exit), file)
 	if data, err := os.ReadFile(file); err == nil {
 		text += ", which ends with\n" + lastLines(string(data), 5)
 	}
@@ -209,7 +209,7 @@ func (l *Lab) died(ctx context.Context, name fleet.InstanceID) error {
 
 func orUnknown(exit string) string {
 	if exit == "" {
-		return "how is not known"
+		return "exit status unknown"
 	}
 	return exit
 }

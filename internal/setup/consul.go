@@ -67,7 +67,7 @@ func (g *Grant) Make(ctx context.Context, c ACL) error {
 func (g *Grant) personal(ctx context.Context, c ACL) error {
 	f, err := os.OpenFile(g.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("no token was made, since it goes into a new file: %w", err)
+		return fmt.Errorf("no token was created: cannot create a new file for it: %w", err)
 	}
 	token, err := c.CreateToken(ctx, g.Person, g.Policy.Name())
 	if err == nil {
@@ -104,12 +104,12 @@ func (g *Grant) token(ctx context.Context, c ACL) error {
 	old, err := os.ReadFile(g.File)
 	switch {
 	case err == nil && (!found || strings.TrimSpace(string(old)) != token.Secret):
-		return fmt.Errorf("%s holds another token than Consul has as %q; move the file away and run this again to have the right one there",
+		return fmt.Errorf("the token in %s does not match the token %q in Consul; move the file away and run the command again to recreate it",
 			g.File, g.Policy.Name())
 	case err == nil:
 		return nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the file of a token: %w", err)
+		return fmt.Errorf("reading the token file: %w", err)
 	}
 	if !found {
 		if token, err = c.CreateToken(ctx, g.Policy.Name(), g.Policy.Name()); err != nil {

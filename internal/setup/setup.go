@@ -79,7 +79,7 @@ func (p Plan) KeyFile() string { return filepath.Join(p.Dir, "fleet.key") }
 // Check validates the plan's names and the resulting spec without writing anything.
 func (p Plan) Check() error {
 	if !fleet.ValidName(p.Fleet) {
-		return fmt.Errorf("%q cannot be the name of a fleet; use lower-case letters, digits and hyphens", p.Fleet)
+		return fmt.Errorf("%q is not a valid fleet name; use lower-case letters, digits and hyphens", p.Fleet)
 	}
 	if len(p.Nodes) == 0 {
 		return errors.New("a fleet needs nodes: --nodes n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13")
@@ -93,7 +93,7 @@ func (p Plan) Check() error {
 	}
 	_, errs := p.spec().Validate()
 	for _, problem := range errs {
-		return fmt.Errorf("these nodes make no spec that can be used: %s: %s", problem.Path, problem.Message)
+		return fmt.Errorf("cannot generate a valid spec for these nodes: %s: %s", problem.Path, problem.Message)
 	}
 	return p.checkKey()
 }
@@ -108,7 +108,7 @@ func (p Plan) checkKey() error {
 		return err
 	}
 	if key.Fleet() != "" && key.Fleet() != p.Fleet {
-		return fmt.Errorf("%s has the key of fleet %q, not of %q; choose another folder with --dir", p.Dir, key.Fleet(), p.Fleet)
+		return fmt.Errorf("%s contains the key of fleet %q, not of %q; choose another directory with --dir", p.Dir, key.Fleet(), p.Fleet)
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func (p Plan) writePolicy(pol policy.Policy) (Outcome, error) {
 
 func (p Plan) writeKey() ([]Outcome, error) {
 	if err := os.MkdirAll(p.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("the folder of the fleet: %w", err)
+		return nil, fmt.Errorf("creating the fleet directory: %w", err)
 	}
 	if _, err := secret.LoadKey(p.KeyFile()); err == nil {
 		return []Outcome{{Path: p.KeyFile()}}, nil
@@ -210,8 +210,7 @@ func (p Plan) agentText() string {
 		fmt.Fprintf(&others, "#   node = %q  address = %q\n", n.Name, n.Address.String())
 	}
 	first := p.Nodes[0]
-	return "# Where redfleet join is not used: copy this file to /etc/redfleet/agent.toml of each\n" +
-		"# machine, with the machine's own two lines:\n" + others.String() + p.copies() + "\n" +
+	return "# If you do not use redfleet join, copy this file to /etc/redfleet/agent.toml on each\n# node, and set that node's name and address:\n" + others.String() + p.copies() + "\n" +
 		specfile.CommentedAgent(specfile.AgentConfig{Fleet: p.Fleet, Node: first.Name, Address: first.Address.String(), Consul: p.Consul})
 }
 
@@ -231,7 +230,7 @@ func (p Plan) copies() string {
 	if b.Len() == 0 {
 		return ""
 	}
-	return "# Copy there too, for Consul; a key or password only for root (mode 0600):\n" + b.String()
+	return "# Also copy these Consul credentials. Only root may read keys and passwords (mode 0600):\n" + b.String()
 }
 
 // writeNew creates a file atomically. It never modifies an existing file.

@@ -20,7 +20,7 @@ var specTemplate string
 func (p Plan) specText() (string, error) {
 	t, err := template.New("fleet.toml").Parse(specTemplate)
 	if err != nil {
-		return "", fmt.Errorf("the template of fleet.toml: %w", err)
+		return "", fmt.Errorf("parsing the fleet.toml template: %w", err)
 	}
 	spec := p.spec().Groups[0]
 	var b strings.Builder
@@ -30,7 +30,7 @@ func (p Plan) specText() (string, error) {
 		"SentinelNodes": list(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards,
 	})
 	if err != nil {
-		return "", fmt.Errorf("the text of fleet.toml: %w", err)
+		return "", fmt.Errorf("generating fleet.toml: %w", err)
 	}
 	return b.String(), nil
 }

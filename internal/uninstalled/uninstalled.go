@@ -91,7 +91,7 @@ func leftOf(name string, entries []consul.Entry) *Left {
 		case e.Key == keys.Lease():
 			l.Lives = append(l.Lives, fmt.Sprintf("the coordinator %s", e.Value))
 		default:
-			l.Lives = append(l.Lives, "who holds "+e.Key)
+			l.Lives = append(l.Lives, "the holder of lock "+e.Key)
 		}
 	}
 	return l
@@ -105,8 +105,8 @@ func (l *Left) Refusal() error {
 	if len(l.Lives) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is still there. Stop redfleet-agent, redfleet-coordinator and redfleet-proxy on every machine first "+
-		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to notice that one has ended", ErrLives, strings.Join(l.Lives, ", "))
+	return fmt.Errorf("%w; still running: %s. Stop redfleet-agent, redfleet-coordinator and redfleet-proxy on every host first "+
+		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to detect a stopped daemon", ErrLives, strings.Join(l.Lives, ", "))
 }
 
 // Remove deletes the records and services. It returns consul.ErrConflict if a record changed since
