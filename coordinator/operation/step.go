@@ -1,6 +1,10 @@
 package operation
 
-import "github.com/redfleet/redfleet/internal/fleet"
+import (
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
 
 // Advance moves r to the next phase, or calls Wait if waits is not empty.
 func Advance(w fleet.World, r fleet.Request, next fleet.RequestPhase, waits string) (Step, bool) {
