@@ -34,24 +34,24 @@ func TestAddress(t *testing.T) {
 		}
 	}
 	for text, says := range map[string]string{
-		"":                               "is no address of Consul",
-		"http://":                        "is no address of Consul",
-		"http://127.0.0.1:8500?dc=1":     "a question mark has no place",
-		"127.0.0.1:port":                 "is no address of Consul",
-		"gopher://127.0.0.1":             "not reached by gopher",
-		"unix://consul.sock":             "names no socket",
+		"":                               "is not a valid Consul address",
+		"http://":                        "is not a valid Consul address",
+		"http://127.0.0.1:8500?dc=1":     "must not contain a question mark",
+		"127.0.0.1:port":                 "is not a valid Consul address",
+		"gopher://127.0.0.1":             "unsupported scheme gopher",
+		"unix://consul.sock":             "has no absolute socket path",
 		"::1:8500":                       "in brackets",
-		"http://127.0.0.1:8500/ui/dc1/":  `its address is "http://127.0.0.1:8500"`,
-		"127.0.0.1:8500/v1/kv":           `its address is "127.0.0.1:8500"`,
-		"http:/127.0.0.1:8500":           "lacks slashes after its scheme; write http://127.0.0.1:8500",
-		"HTTPS:consul.example.com:8501":  "write https://consul.example.com:8501",
-		"http//127.0.0.1:8500":           "write http://127.0.0.1:8500",
-		"unix:/run/x.sock":               "write unix:///run/x.sock",
-		"127.0.0.1:99999":                "a port is from 1 to 65535",
-		"http://127.0.0.1:0":             "a port is from 1 to 65535",
-		"a:8500,b:8500":                  "write one of them",
-		"http:/me:planted@127.0.0.1:1":   "no place in the address",
-		"https://me:planted@127.0.0.1:1": "no place in the address",
+		"http://127.0.0.1:8500/ui/dc1/":  `API path; use "http://127.0.0.1:8500"`,
+		"127.0.0.1:8500/v1/kv":           `API path; use "127.0.0.1:8500"`,
+		"http:/127.0.0.1:8500":           "is missing slashes after the scheme; use http://127.0.0.1:8500",
+		"HTTPS:consul.example.com:8501":  "use https://consul.example.com:8501",
+		"http//127.0.0.1:8500":           "use http://127.0.0.1:8500",
+		"unix:/run/x.sock":               "use unix:///run/x.sock",
+		"127.0.0.1:99999":                "the port must be from 1 to 65535",
+		"http://127.0.0.1:0":             "the port must be from 1 to 65535",
+		"a:8500,b:8500":                  "specify one Consul agent",
+		"http:/me:planted@127.0.0.1:1":   "must not contain a user or password",
+		"https://me:planted@127.0.0.1:1": "must not contain a user or password",
 	} {
 		got, err := consul.Address(text)
 		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "planted") {
@@ -92,7 +92,7 @@ func TestWebPage(t *testing.T) {
 		http.Redirect(w, r, server+r.URL.RequestURI(), http.StatusMovedPermanently)
 	}))
 	t.Cleanup(moved.Close)
-	for address, want := range map[string]string{page.URL: "is not Consul", moved.URL: "; write " + server + " as its address"} {
+	for address, want := range map[string]string{page.URL: "is not Consul", moved.URL: "; use " + server + " as the Consul address"} {
 		c := devconsultest.Client(t, consul.Options{Address: address})
 		err := consul.Patiently(t.Context(), func(err error) { t.Errorf("it asks again after %v", err) }, func(ctx context.Context) error {
 			_, err := c.Txn(ctx, consul.Set("redfleet/shop/spec", nil))

@@ -44,8 +44,8 @@ func TestBasicAuth(t *testing.T) {
 		"given":                {consul.Options{Auth: "ops:pass:word"}, ""},
 		"none":                 {consul.Options{}, "auth_file under [consul]"},
 		"another password":     {consul.Options{Auth: "ops:planted"}, "auth_file under [consul]"},
-		"a file without a ':'": {consul.Options{AuthFile: file("planted")}, "it should be one line, user:password"},
-		"an empty file":        {consul.Options{AuthFile: file("\n")}, "it should be one line, user:password"},
+		"a file without a ':'": {consul.Options{AuthFile: file("planted")}, "expected one line, user:password"},
+		"an empty file":        {consul.Options{AuthFile: file("\n")}, "expected one line, user:password"},
 		"no file":              {consul.Options{AuthFile: "/no/such"}, "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -85,7 +85,7 @@ func TestErrorsOfEveryCall(t *testing.T) {
 // TestAnswerWithoutEnd checks that a proxy's endless error page is truncated.
 func TestAnswerWithoutEnd(t *testing.T) {
 	t.Parallel()
-	for page, want := range map[string]string{"<html><body>Bad Gateway": "a web page", "overload": "answered 502: overload"} {
+	for page, want := range map[string]string{"<html><body>Bad Gateway": "a web page", "overload": "HTTP 502: overload"} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusBadGateway)
 			for err := error(nil); err == nil && r.Context().Err() == nil; {

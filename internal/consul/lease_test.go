@@ -35,7 +35,7 @@ func TestLeaseFencesItself(t *testing.T) {
 		"renewals are lost after some went well": {
 			fail: func(s *fakeStore) { s.renewError = ErrOut }, after: time.Minute, lost: testTTL - time.Second,
 		},
-		"the session is gone": {
+		"the session is no longer valid": {
 			fail: func(s *fakeStore) { s.renewError = ErrSessionGone }, after: 0, lost: testTTL/3 + time.Second, says: "session",
 		},
 		"the key was deleted": {
@@ -211,7 +211,7 @@ func TestCampaign(t *testing.T) {
 			func(s *fakeStore) { s.delay = time.Now().Add(time.Minute) }, 65 * time.Second, 6,
 		},
 		"the answer to the acquire was lost": {func(s *fakeStore) { s.acquireAnswersLost = 2 }, 2 * time.Second, 1},
-		"Consul is out at first":             {func(s *fakeStore) { s.createErrors = 3 }, 5 * time.Second, 1},
+		"Consul is unreachable at first":     {func(s *fakeStore) { s.createErrors = 3 }, 5 * time.Second, 1},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

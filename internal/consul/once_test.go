@@ -23,8 +23,8 @@ func TestOnceTellsEachOutageOnce(t *testing.T) {
 	hear("a", out(4))
 	hear("a", errors.New("odd"))
 	want := []string{
-		"a: port 1: Consul is out", "b: port 3: Consul is out", "a: Consul refused the token",
-		"a: <nil>", "a: port 4: Consul is out", "a: odd",
+		"a: port 1: cannot reach Consul", "b: port 3: cannot reach Consul", "a: Consul refused the token",
+		"a: <nil>", "a: port 4: cannot reach Consul", "a: odd",
 	}
 	if d := cmp.Diff(want, told); d != "" {
 		t.Errorf("told (-want +got):\n%s", d)

@@ -107,7 +107,7 @@ func TestAnAddressWithoutAPort(t *testing.T) {
 	t.Parallel()
 	refused := &election{fails: &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}}
 	for address, says := range map[string]string{
-		"127.0.0.1": "; port 80 was asked, since its address names none: Consul's own is 8500", "https://127.0.0.1": "Consul's own is 8501", "127.0.0.1:80": "connection refused",
+		"127.0.0.1": "; port 80 was used because the address has no port; Consul's default is 8500", "https://127.0.0.1": "Consul's default is 8501", "127.0.0.1:80": "connection refused",
 	} {
 		c, err := consul.New(consul.Options{Address: address, Transport: refused})
 		if err != nil {

@@ -94,7 +94,7 @@ func TestNoCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := consul.New(consul.Options{Address: "127.0.0.1:8500", TLS: consul.TLS{CAFile: path}})
-	if err == nil || !strings.Contains(err.Error(), path+" holds neither a certificate nor a key") {
+	if err == nil || !strings.Contains(err.Error(), path+" contains neither a certificate nor a key") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -106,11 +106,11 @@ func TestHTTPSWhereThereIsNone(t *testing.T) {
 		_, err := devconsultest.Client(t, consul.Options{Address: address}).List(t.Context(), "redfleet/")
 		return errorText(err)
 	}
-	if got := ask(strings.Replace(plain, "http://", "https://", 1)); !strings.HasSuffix(got, "; write http:// before its address") {
+	if got := ask(strings.Replace(plain, "http://", "https://", 1)); !strings.HasSuffix(got, "; prefix the address with http://") {
 		t.Errorf("https:// before the address: %s", got)
 	}
 	t.Setenv("CONSUL_HTTP_SSL", "1")
-	if got := ask(plain); !strings.Contains(got, "; CONSUL_HTTP_SSL asks for HTTPS, whatever its address begins with: unset it") {
+	if got := ask(plain); !strings.Contains(got, "; CONSUL_HTTP_SSL forces HTTPS regardless of the address; unset it") {
 		t.Errorf("CONSUL_HTTP_SSL: %s", got)
 	}
 }

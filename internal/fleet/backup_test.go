@@ -23,10 +23,10 @@ func TestParseStore(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "no store", "backups": "neither a path", "u@h:/b": "neither a path", "ftp://h/b": "no kind", "https://h/b": "web address", "s3://": "cannot be read",
-		"s3://id:hunter2@b": "credentials", "s3://id:hunter2/x@b": "without a password", "s3://b?secret=hunter2": "nothing else", "s3://h:9000/b": "not by the server",
-		"s3://b?endpoint=https://id:hunter2@h": "credentials", "s3://b?endpoint=https://h/b": "endpoint is not", "s3://b?endpoint=ftp://h": "endpoint is not",
-		"ssh://u:hunter2@h/b": "by a key", "ssh://h/b": "is not ssh://", "ssh://u@h": "is not ssh://", "ssh://u@h:0/b": "port 0",
+		"": "no store", "backups": "neither an absolute path", "u@h:/b": "neither an absolute path", "ftp://h/b": "unsupported scheme", "https://h/b": "web address", "s3://": "URL is invalid",
+		"s3://id:hunter2@b": "credentials", "s3://id:hunter2/x@b": "without a password", "s3://b?secret=hunter2": "accepts only", "s3://h:9000/b": "not the server",
+		"s3://b?endpoint=https://id:hunter2@h": "credentials", "s3://b?endpoint=https://h/b": "endpoint must be", "s3://b?endpoint=ftp://h": "endpoint must be",
+		"ssh://u:hunter2@h/b": "with an SSH key", "ssh://h/b": "must be ssh://", "ssh://u@h": "must be ssh://", "ssh://u@h:0/b": "port 0",
 	} {
 		if _, err := ParseStore(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q gives %v, want an error with %q and no password", text, err, want)

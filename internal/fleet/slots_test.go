@@ -14,7 +14,7 @@ func TestSlotsAsText(t *testing.T) {
 		"16384": "no", "5-4": "no", "-1": "no", "1-": "no", "1--2": "no", "1-2-3": "no", "a": "no", "99999999999999999999": "no",
 	} {
 		s, err := ParseSlots(text)
-		if (err != nil) != (want == "no") || err == nil && s.String() != want || err != nil && !strings.Contains(err.Error(), "as in 0-99,4000") {
+		if (err != nil) != (want == "no") || err == nil && s.String() != want || err != nil && !strings.Contains(err.Error(), "use the form 0-99,4000") {
 			t.Errorf("%q gives %q, %v; want %q", text, s, err, want)
 		}
 	}

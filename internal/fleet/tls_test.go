@@ -8,14 +8,14 @@ import (
 
 func TestTLSInASpec(t *testing.T) {
 	for want, g := range map[string]GroupSpec{
-		"[]":                        {TLS: TLSOn},
-		`unknown tls "ready"`:       {TLS: TLSReady},
-		`did you mean "on"`:         {TLS: "On"},
-		"port 6379 is taken":        {TLS: TLSBoth, TLSPort: 6379},
-		"port 26379 is taken":       {TLS: TLSBoth, TLSPort: 26379},
-		"70000 is no port":          {TLS: TLSBoth, TLSPort: 70000},
-		"would be 65900":            {TLS: TLSBoth, Port: 65400},
-		"two sites cannot have TLS": {TLS: TLSOn, Site: &SiteSpec{Servers: []string{"10.9.0.1"}}},
+		"[]":                         {TLS: TLSOn},
+		`unknown tls "ready"`:        {TLS: TLSReady},
+		`did you mean "on"`:          {TLS: "On"},
+		"port 6379 is already used":  {TLS: TLSBoth, TLSPort: 6379},
+		"port 26379 is already used": {TLS: TLSBoth, TLSPort: 26379},
+		"70000 is not a valid port":  {TLS: TLSBoth, TLSPort: 70000},
+		"would be 65900":             {TLS: TLSBoth, Port: 65400},
+		"two sites cannot have TLS":  {TLS: TLSOn, Site: &SiteSpec{Servers: []string{"10.9.0.1"}}},
 	} {
 		g.Name, g.Nodes = "main", []string{"n1", "n2", "n3"}
 		if _, errs := (Spec{Fleet: FleetSpec{Name: "shop"}, Groups: []GroupSpec{g}}).Validate(); !strings.Contains(fmt.Sprint(errs), want) {

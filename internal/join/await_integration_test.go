@@ -52,7 +52,7 @@ func TestAwait(t *testing.T) {
 	}
 	awaits("first report")
 	down := &units{state: systemd.Daemon{Installed: true, Active: "activating", Sub: "auto-restart", Result: "exit-code", Restarts: 3}}
-	if err := plan.Await(limited(time.Minute), down, func(string) {}); err == nil || !strings.Contains(err.Error(), "does not stay up") {
+	if err := plan.Await(limited(time.Minute), down, func(string) {}); err == nil || !strings.Contains(err.Error(), "keeps failing") {
 		t.Errorf("with an agent that ends again and again: %v", err)
 	}
 

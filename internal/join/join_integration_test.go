@@ -122,7 +122,7 @@ func TestWhatIsThereIsKept(t *testing.T) {
 		mine := "fleet = 'shop'\nnode = 'db1'\nzone = 'a'\n"
 		m.put("agent.toml", mine)
 		m.put("consul.token", "other\n")
-		if err := m.refused("it holds another token"); !errors.Is(err, ErrDiffers) {
+		if err := m.refused("it contains another token"); !errors.Is(err, ErrDiffers) {
 			t.Errorf("error %v", err)
 		}
 		m.put("consul.token", readFile(t, m.o.TokenFile))
@@ -150,7 +150,7 @@ func TestWhatIsThereIsKept(t *testing.T) {
 		if err := other.WriteKey(filepath.Join(m.o.Etc, "fleet.key")); err != nil {
 			t.Fatal(err)
 		}
-		m.refused("it holds another key, " + other.Recipient())
+		m.refused("it contains another key, " + other.Recipient())
 	})
 	t.Run("a file that cannot be read is refused", func(t *testing.T) {
 		t.Parallel()
@@ -181,7 +181,7 @@ func TestEachRightIsLookedForBeforehand(t *testing.T) {
 					m.join()
 					return
 				}
-				err := m.refused("missing right " + rule.String())
+				err := m.refused("missing permission " + rule.String())
 				var denied *consul.DeniedError
 				if !errors.As(err, &denied) || !slices.ContainsFunc(denied.Rights, rule.Grants) {
 					t.Errorf("error %v names other rights", err)
@@ -211,14 +211,14 @@ func TestWrongFleets(t *testing.T) {
 	if _, err := m.root.Txn(t.Context(), consul.Lock(keys.Report("n1"), report("10.0.0.9"), session)); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.refused("an agent at 10.0.0.9 (machine m9) reports as node \"n1\", and this machine is at 127.0.0.1"); !errors.Is(err, ErrTaken) {
+	if err := m.refused("an agent at 10.0.0.9 (machine ID m9) is registered as node \"n1\", and this host is at 127.0.0.1"); !errors.Is(err, ErrTaken) {
 		t.Errorf("error %v", err)
 	}
 	if err := m.root.DestroySession(t.Context(), session); err != nil {
 		t.Fatal(err)
 	}
 	plan, err := Prepare(t.Context(), m.o)
-	if err != nil || len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], "reported from 10.0.0.9 before") {
+	if err != nil || len(plan.Notes) != 1 || !strings.Contains(plan.Notes[0], "was at 10.0.0.9 until") {
 		t.Errorf("with the other agent gone: %+v, %v", plan, err)
 	}
 	if _, err := m.root.Txn(t.Context(), consul.Set(keys.Report("n1"), report("127.0.0.1"))); err != nil {
@@ -237,17 +237,17 @@ func TestWrongFleets(t *testing.T) {
 		if _, err := m.root.Txn(t.Context(), ops...); err != nil {
 			t.Fatal(err)
 		}
-		m.refused("is not the key of fleet \"shop\": its public half is " + m.key.Recipient() + ", the fleet's is " + other.Recipient())
+		m.refused("is not the key of fleet \"shop\": its public key is " + m.key.Recipient() + ", but the fleet uses " + other.Recipient())
 	}
 
 	m.o.Fleet = "other"
-	m.refused(`--fleet is "other", and ` + m.o.KeyFile + ` is the key of fleet "shop"`)
+	m.refused(`--fleet is "other", but ` + m.o.KeyFile + ` is the key of fleet "shop"`)
 	m.o.Fleet, m.o.Consul = "", "127.0.0.1:1"
-	if err := m.refused("start the Consul agent of this machine"); !errors.Is(err, consul.ErrOut) {
+	if err := m.refused("start the local Consul agent"); !errors.Is(err, consul.ErrOut) {
 		t.Errorf("error %v", err)
 	}
 	_, m.o.KeyFile = newKey(t, "")
-	m.refused("which fleet is not known")
+	m.refused("cannot determine the fleet")
 }
 
 // TestJoinBehindNAT checks that all daemons announce the external address and listen on the local

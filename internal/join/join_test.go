@@ -122,7 +122,7 @@ func TestChooseAddress(t *testing.T) {
 		"Consul cannot be asked":         {netip.Addr{}, b, []netip.Addr{a, b}, b, ""},
 		"only one there is":              {loop, loop, []netip.Addr{a}, a, ""},
 		"two, and Consul at loopback":    {loop, loop, []netip.Addr{a, b}, netip.Addr{}, "one of 10.0.0.11, 192.168.1.5"},
-		"none, and Consul at loopback":   {loop, loop, nil, netip.Addr{}, "no address but loopback ones"},
+		"none, and Consul at loopback":   {loop, loop, nil, netip.Addr{}, "has only loopback addresses"},
 		"two, and nothing known besides": {netip.Addr{}, netip.Addr{}, []netip.Addr{a, b}, netip.Addr{}, "--address"},
 	} {
 		got, _, err := chooseAddress(tt.advertised, tt.source, tt.own)

@@ -34,7 +34,7 @@ func TestAProxyAlone(t *testing.T) {
 	m.writes()
 	plan, err := Prepare(t.Context(), m.o)
 	if err != nil || !slices.Equal(plan.Daemons(), []string{ProxyUnit}) || len(plan.Notes) != 2 ||
-		!strings.Contains(plan.Notes[0], "no route of fleet shop") || !strings.Contains(plan.Notes[1], "redfleet key proxy") {
+		!strings.Contains(plan.Notes[0], "no routes for fleet shop") || !strings.Contains(plan.Notes[1], "redfleet key proxy") {
 		t.Errorf("it plans %+v, %v", plan, err)
 	}
 	m.o.Proxy.Groups = []string{"other"}
@@ -82,12 +82,12 @@ func TestAProxyIsRefused(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	for want, change := range map[string]func(*machine){
-		"name it with --fleet": func(m *machine) { m.o.Fleet = "" },
+		"specify it with --fleet": func(m *machine) { m.o.Fleet = "" },
 		"redfleet proxy policy n2 --fleet shop --consul-node " + consultest.NodeName: func(m *machine) { m.o.Node = "n2" },
-		`groups[0]: "Main" cannot be a name`:                                         func(m *machine) { m.o.Proxy.Groups = []string{"Main"} },
+		`groups[0]: "Main" is not a valid name`:                                      func(m *machine) { m.o.Proxy.Groups = []string{"Main"} },
 		"without a prefix length":                                                    func(m *machine) { m.o.Proxy.Virtual = "127.0.0.9/8" },
 		"is this proxy's own address":                                                func(m *machine) { m.o.Proxy.Virtual = "127.0.0.1" },
-		"lies in no network of this machine":                                         func(m *machine) { m.o.Proxy.Virtual = "203.0.113.9" },
+		"is not in any network of this host":                                         func(m *machine) { m.o.Proxy.Virtual = "203.0.113.9" },
 	} {
 		m := newMachine(t, acl).withProxy(true)
 		change(m)

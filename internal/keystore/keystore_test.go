@@ -38,9 +38,9 @@ func TestWhoseKeyItIs(t *testing.T) {
 		node, agent, command string
 	}{
 		{fleets, "n1", "", ""},
-		{own, "n1", "", "needs the fleet's"},
-		{own, "n2", "another machine (n1)", "needs the fleet's"},
-		{proxys, "n1", "another machine (proxy of all groups)", "needs the fleet's"},
+		{own, "n1", "", "the fleet key is required"},
+		{own, "n2", "another node (n1)", "the fleet key is required"},
+		{proxys, "n1", "another node (proxy of all groups)", "the fleet key is required"},
 	} {
 		path := filepath.Join(t.TempDir(), "key")
 		if err := c.key.WriteKey(path); err != nil {
@@ -69,12 +69,12 @@ func TestTheWayToVault(t *testing.T) {
 	at := fmt.Sprintf("address = %q\n", server.URL)
 	for _, c := range [][2]string{
 		{at + `path = "p"`, "unknown authority"},
-		{at + fmt.Sprintf("path = \"p\"\nca_file = %q", ca), "sent to no other address"},
-		{at + fmt.Sprintf("path = \"p\"\nca_file = %q", file(t, "none")), "holds no certificate"},
+		{at + fmt.Sprintf("path = \"p\"\nca_file = %q", ca), "redirects are not followed"},
+		{at + fmt.Sprintf("path = \"p\"\nca_file = %q", file(t, "none")), "contains no PEM certificate"},
 		{at, "vault.path"},
 		{at + "path = \"p\"\ntoken = \"" + token + `"`, "token"},
-		{`address = "vault:8200"`, "no address of Vault"},
-		{`address = "http://vault.invalid:8200"`, "in clear"},
+		{`address = "vault:8200"`, "invalid Vault address"},
+		{`address = "http://vault.invalid:8200"`, "in plaintext"},
 	} {
 		if _, err := keystore.Fleet(t.Context(), file(t, head+c[0])); !says(err, c[1]) || strings.Contains(err.Error(), token) {
 			t.Errorf("%s: %v, want %q", c[0], err, c[1])

@@ -198,13 +198,13 @@ func TestTheUsersCA(t *testing.T) {
 	}
 	good := below(func(*x509.Certificate) {})
 	for says, given := range map[string][2]string{
-		"may sign no certificates": {below(func(c *x509.Certificate) { c.IsCA, c.MaxPathLen = false, 0 }), private},
-		"want pathlen 1":           {below(func(c *x509.Certificate) { c.MaxPathLen, c.MaxPathLenZero = 0, true }), private},
-		"is valid from":            {below(func(c *x509.Certificate) { c.NotAfter = now.Add(-time.Hour) }), private},
-		"is not for servers":       {below(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning} }), private},
-		"has not signed":           {good + below(func(c *x509.Certificate) { c.MaxPathLen = 2 }), private},
-		"or not that of":           {PEM(root) + good, private},
-		"holds no certificate":     {private, good},
+		"cannot sign certificates": {below(func(c *x509.Certificate) { c.IsCA, c.MaxPathLen = false, 0 }), private},
+		"needs pathlen 1":          {below(func(c *x509.Certificate) { c.MaxPathLen, c.MaxPathLenZero = 0, true }), private},
+		"is only valid from":       {below(func(c *x509.Certificate) { c.NotAfter = now.Add(-time.Hour) }), private},
+		"is not valid for servers": {below(func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageCodeSigning} }), private},
+		"did not sign":             {good + below(func(c *x509.Certificate) { c.MaxPathLen = 2 }), private},
+		"or does not match":        {PEM(root) + good, private},
+		"no certificate found":     {private, good},
 		"has a passphrase":         {good, strings.ReplaceAll(private, "PRIVATE", "ENCRYPTED PRIVATE")},
 	} {
 		if _, err := TakeAuthority(g.key, "shop", given[0], given[1], now); err == nil || !strings.Contains(err.Error(), says) {

@@ -161,7 +161,7 @@ func TestASecretWithoutItsGroup(t *testing.T) {
 	spec := entry("spec", `{"format":1,"spec":{"fleet":{"name":"shop"},"groups":[{"name":"main","nodes":["n1"]}]}}`, "")
 	w := WorldOf("shop", []consul.Entry{entry("secret/main", `{"format":1}`, ""), entry("secret/of-no-group", `{"format":1}`, ""), spec}, now)
 	const key = "redfleet/shop/group/main"
-	if p := w.Problems[key]; len(w.Problems) != 1 || !strings.Contains(p, key+" is missing, and redfleet/shop/secret/main") {
+	if p := w.Problems[key]; len(w.Problems) != 1 || !strings.Contains(p, key+" is missing, but redfleet/shop/secret/main") {
 		t.Errorf("problems: %v", w.Problems)
 	}
 	if w = WorldOf("shop", []consul.Entry{entry("secret/main", ``, ""), spec}, now); len(w.Problems) != 0 {

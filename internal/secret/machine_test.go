@@ -109,7 +109,7 @@ func TestAMachinesFileWithoutItsComments(t *testing.T) {
 	}
 	for _, comment := range []string{"# made from", "# redfleet machine"} {
 		text := strings.Replace(string(given(os.ReadFile(path))), comment, "#", 1)
-		if _, err := secret.ParseKey(path, []byte(text)); err == nil || !strings.Contains(err.Error(), "lost some of its comments") {
+		if _, err := secret.ParseKey(path, []byte(text)); err == nil || !strings.Contains(err.Error(), "is missing comments") {
 			t.Errorf("without %q: %v", comment, err)
 		}
 	}
@@ -117,7 +117,7 @@ func TestAMachinesFileWithoutItsComments(t *testing.T) {
 
 func TestAMachinesFileWithoutItsKey(t *testing.T) {
 	t.Parallel()
-	if _, err := secret.ParseKey("n1.key", []byte("# redfleet machine: n1\n# made from: age1\n")); err == nil || !strings.Contains(err.Error(), "holds 0 keys") {
+	if _, err := secret.ParseKey("n1.key", []byte("# redfleet machine: n1\n# made from: age1\n")); err == nil || !strings.Contains(err.Error(), "contains 0 keys") {
 		t.Error(err)
 	}
 }

@@ -27,7 +27,7 @@ func TestSealedForOneGroup(t *testing.T) {
 		t.Errorf("encrypted again, it is another password: %v", err)
 	}
 	for name, c := range map[string][2]string{"another group's": {marked, "car"}, "one for no group": {plain, "cart"}} {
-		if _, err := key.SealAnew(c[0], to, c[1]); err == nil || !strings.Contains(err.Error(), "not sealed for this group") {
+		if _, err := key.SealAnew(c[0], to, c[1]); err == nil || !strings.Contains(err.Error(), "not encrypted for this group") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

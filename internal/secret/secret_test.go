@@ -259,23 +259,23 @@ func TestReadPasswordFile(t *testing.T) {
 		{name: "as PowerShell writes it", content: "\xff\xfea\x00b\x00c\x00\r\x00\n\x00", want: "abc"},
 		{name: "UTF-16 without its mark", content: "a\x00b\x00", problem: "byte-order mark"},
 		{name: "two newlines", content: "abc\n\r\n", want: "abc"},
-		{name: "a blank at the end", content: "abc \n", problem: "ends with a blank"},
+		{name: "a blank at the end", content: "abc \n", problem: "ends with whitespace"},
 		{name: "the longest", content: long + "\n", want: long},
 		{name: "empty", content: "", problem: "is empty"},
 		{name: "a newline only", content: "\n", problem: "is empty"},
-		{name: "blanks only", content: "  \n", problem: "a blank, a quote or a backslash at byte 1"},
+		{name: "blanks only", content: "  \n", problem: "a space, a quote or a backslash at byte 1"},
 		{name: "two lines", content: "abc\ndef", problem: "more than one line"},
 		{name: "a tab", content: "a\tb", problem: "control character at byte 2"},
 		{name: "a zero byte", content: "a\x00b", problem: "control character at byte 2"},
-		{name: "a blank", content: "a b", problem: "blank, a quote or a backslash at byte 2"},
-		{name: "a double quote", content: `a"b`, problem: "blank, a quote or a backslash at byte 2"},
-		{name: "a single quote", content: "a'b", problem: "blank, a quote or a backslash at byte 2"},
-		{name: "a backslash", content: `a\b`, problem: "blank, a quote or a backslash at byte 2"},
-		{name: "a zero-width space at the end", content: "abcdefghijk\u200b\n", problem: "nobody sees (U+200B) at byte 12"},
-		{name: "a blank that does not break", content: "a\u00a0b", problem: "nobody sees (U+00A0) at byte 2"},
-		{name: "Latin-1", content: "a\xfcb", problem: "not ASCII at byte 2"},
-		{name: "not ASCII", content: "aäb", problem: "not ASCII at byte 2"},
-		{name: "too long", content: long + "x", problem: "has 513 bytes; the most is 512"},
+		{name: "a blank", content: "a b", problem: "space, a quote or a backslash at byte 2"},
+		{name: "a double quote", content: `a"b`, problem: "space, a quote or a backslash at byte 2"},
+		{name: "a single quote", content: "a'b", problem: "space, a quote or a backslash at byte 2"},
+		{name: "a backslash", content: `a\b`, problem: "space, a quote or a backslash at byte 2"},
+		{name: "a zero-width space at the end", content: "abcdefghijk\u200b\n", problem: "invisible character (U+200B) at byte 12"},
+		{name: "a blank that does not break", content: "a\u00a0b", problem: "invisible character (U+00A0) at byte 2"},
+		{name: "Latin-1", content: "a\xfcb", problem: "non-ASCII character at byte 2"},
+		{name: "not ASCII", content: "aäb", problem: "non-ASCII character at byte 2"},
+		{name: "too long", content: long + "x", problem: "has 513 bytes; the limit is 512"},
 		{name: "a whole disk", content: strings.Repeat("x", maxFile+1), problem: "larger than"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -349,7 +349,7 @@ func TestASecretInPlaceOfAFile(t *testing.T) {
 	}{
 		"a password":    {func(s string) error { _, err := ReadPasswordFile(s); return err }, "Geheim-2024", "not the password itself"},
 		"a missing one": {func(s string) error { _, err := ReadPasswordFile(s); return err }, missing, missing},
-		"a key":         {func(s string) error { _, err := LoadKey(s); return err }, "age-secret-key-1abc", "this is the fleet's key itself"},
+		"a key":         {func(s string) error { _, err := LoadKey(s); return err }, "age-secret-key-1abc", "not the fleet key itself"},
 		"a missing key": {func(s string) error { _, err := LoadKey(s); return err }, missing, missing},
 		"no password":   {func(s string) error { _, err := ReadPasswordFile(s); return err }, ".", "."},
 	} {
@@ -358,7 +358,7 @@ func TestASecretInPlaceOfAFile(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := ReadPasswordFile("."); err == nil || strings.Contains(err.Error(), "none of this name") {
+	if _, err := ReadPasswordFile("."); err == nil || strings.Contains(err.Error(), "password file not found") {
 		t.Errorf("a folder: %v", err)
 	}
 }

@@ -33,18 +33,18 @@ func TestBeside(t *testing.T) {
 	}{
 		{name: "a value that it was made with", runs: "maxmemory = [\"512mb\", \"1gb\"]\n", next: "maxmemory = [\"512mb\", \"1gb\"]\nhz = 20\n"},
 		{name: "the new name beside the old one", runs: "hash-max-ziplist-entries = 100\n",
-			next: "hash-max-ziplist-entries = 100\nhash-max-listpack-entries = 200\n", says: "are one directive"},
+			next: "hash-max-ziplist-entries = 100\nhash-max-listpack-entries = 200\n", says: "are the same directive"},
 		{name: "the old name beside the new one", runs: "replica-lazy-flush = false\n",
-			next: "replica-lazy-flush = false\nslave-lazy-flush = true\n", says: "are one directive"},
+			next: "replica-lazy-flush = false\nslave-lazy-flush = true\n", says: "are the same directive"},
 		{name: "a new name beside an old one with a fault", runs: "hash-max-ziplist-entries = [1, 2]\n",
-			next: "hash-max-ziplist-entries = [1, 2]\nhash-max-listpack-entries = 200\n", says: "only the last item would count"},
+			next: "hash-max-ziplist-entries = [1, 2]\nhash-max-listpack-entries = 200\n", says: "only the last item of this list would apply"},
 		{name: "a maxmemory without room for data", runs: "maxmemory = \"2mb\"\n", next: "maxmemory = \"2mb\"\nhz = 20\n"},
-		{name: "databases that take its room", runs: "maxmemory = \"16mb\"\n", next: "maxmemory = \"16mb\"\ndatabases = 65536\n", says: "refuse every write"},
+		{name: "databases that take its room", runs: "maxmemory = \"16mb\"\n", next: "maxmemory = \"16mb\"\ndatabases = 65536\n", says: "reject every write"},
 		{name: "more replicas than there are", runs: "min-replicas-to-write = 3\n", next: "min-replicas-to-write = 3\nhz = 20\n"},
-		{name: "more replicas than before", runs: "min-replicas-to-write = 1\n", next: "min-replicas-to-write = 3\n", says: "never take one"},
+		{name: "more replicas than before", runs: "min-replicas-to-write = 1\n", next: "min-replicas-to-write = 3\n", says: "all writes would be rejected"},
 		{name: "a number that Sentinel took for another", runs: "hz = 10\n[group.sentinel]\nparallel_syncs = 4294967296\n",
 			next: "hz = 20\n[group.sentinel]\nparallel_syncs = 4294967296\n"},
-		{name: "a new one", runs: "hz = 10\n", next: "hz = 10\n[group.sentinel]\nparallel_syncs = 4294967296\n", says: "too large a number for Sentinel"},
+		{name: "a new one", runs: "hz = 10\n", next: "hz = 10\n[group.sentinel]\nparallel_syncs = 4294967296\n", says: "would overflow in Sentinel"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -15,9 +15,9 @@ func TestClusterIsChecked(t *testing.T) {
 			"cluster-replica-validity-factor = 20\ncluster-migration-barrier = 2\nmaxclients = 13": "",
 		`cluster-require-full-coverage = "maybe"`: "'yes' or 'no'",
 		`cluster-require-ful-coverage = "no"`:     "cluster-require-full-coverage",
-		"min-replicas-to-write = 2":               "need 2 replicas and a shard has 1",
-		"maxclients = 12":                         "the cluster bus, replicas and the agent have 12 connections",
-		"repl-timeout = 10":                       "after 10 s of silence",
+		"min-replicas-to-write = 2":               "need 2 replicas but a shard has 1",
+		"maxclients = 12":                         "the cluster bus, replicas and the agent use 12 connections",
+		"repl-timeout = 10":                       "after 10 s without traffic",
 	} {
 		r, err := Text(t.Context(), "spec", []byte(head+lines+"\n"), Options{})
 		if err != nil || len(r.Errors) != min(1, len(want)) || want != "" && !strings.Contains(r.Errors[0].Message, want) {

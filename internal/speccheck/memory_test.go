@@ -17,9 +17,9 @@ func TestMemoryWarnings(t *testing.T) {
 		{"a limit alone", "", fleet.Directives{"maxmemory": {"48mb"}}},
 		{"a backlog alone", "", fleet.Directives{"repl-backlog-size": {"1gb"}}},
 		{"one that fits", "", fleet.Directives{"maxmemory": {"1gb"}, "repl-backlog-size": {"512mb"}}},
-		{"more than half", "leaves 16 MB of it for data", fleet.Directives{"maxmemory": {"48mb"}, "repl-backlog-size": {"32mb"}}},
-		{"the same in quotes", "leaves 16 MB of it for data", fleet.Directives{"maxmemory": {"'48mb'"}, "repl-backlog-size": {" 32mb"}}},
-		{"more than all", "leaves 0 MB of it for data", fleet.Directives{"maxmemory": {"48mb"}, "Repl-Backlog-Size": {"64mb"}}},
+		{"more than half", "leaves 16 MB for data", fleet.Directives{"maxmemory": {"48mb"}, "repl-backlog-size": {"32mb"}}},
+		{"the same in quotes", "leaves 16 MB for data", fleet.Directives{"maxmemory": {"'48mb'"}, "repl-backlog-size": {" 32mb"}}},
+		{"more than all", "leaves 0 MB for data", fleet.Directives{"maxmemory": {"48mb"}, "Repl-Backlog-Size": {"64mb"}}},
 	}
 	for _, c := range cases {
 		got := memoryWarnings(fleet.GroupSpec{Config: c.config})
@@ -33,11 +33,11 @@ func TestMemoryWarnings(t *testing.T) {
 func TestRoom(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ name, config, says string }{
-		{"a unit forgotten", "maxmemory = 10\nmaxmemory-policy = \"allkeys-lru\"\n", "this is 10 bytes"},
-		{"less than the engine and the backlog take", "maxmemory = \"2mb\"\n", "this is 2097152 bytes"},
+		{"a unit forgotten", "maxmemory = 10\nmaxmemory-policy = \"allkeys-lru\"\n", "the limit is 10 bytes"},
+		{"less than the engine and the backlog take", "maxmemory = \"2mb\"\n", "the limit is 2097152 bytes"},
 		{"a small backlog", "maxmemory = \"2mb\"\nrepl-backlog-size = \"64kb\"\n", ""},
 		{"enough", "maxmemory = \"3mb\"\n", ""},
-		{"many databases", "maxmemory = \"16mb\"\ndatabases = 65536\n", "this is 16777216 bytes"},
+		{"many databases", "maxmemory = \"16mb\"\ndatabases = 65536\n", "the limit is 16777216 bytes"},
 		{"room for many databases", "maxmemory = \"128mb\"\ndatabases = 65536\n", ""},
 		{"no limit", "maxmemory = 0\ndatabases = 65536\n", ""},
 		{"no value", "maxmemory = \"lots\"\n", "argument must be a memory value"},

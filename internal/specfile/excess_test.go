@@ -23,7 +23,7 @@ func TestExcessKeysAreNotParsed(t *testing.T) {
 	if !errors.As(err, &invalid) || len(invalid.Problems) != maxNames-known+4 {
 		t.Fatalf("%.500v", err)
 	}
-	for i, want := range []string{"f:25001: group[0].extra: not checked", "f:25004: other: not checked", "f:25005: other.key: not checked", "f:25008: group[1].nodes: wants"} {
+	for i, want := range []string{"f:25001: group[0].extra: not checked", "f:25004: other: not checked", "f:25005: other.key: not checked", "f:25008: group[1].nodes: expected"} {
 		if got := Format("f", invalid.Problems[maxNames-known+i]); !strings.HasPrefix(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}

@@ -85,7 +85,7 @@ func TestDeepFiles(t *testing.T) {
 	} {
 		began := cpuTime()
 		_, _, err := ReadSpec(written(t, text))
-		if err == nil || !strings.Contains(err.Error(), "file.toml:2: more than 16 tables or lists") {
+		if err == nil || !strings.Contains(err.Error(), "file.toml:2: tables or lists are nested more than 16 levels") {
 			t.Errorf("%s: %.200v", name, err)
 		}
 		if took := cpuTime() - began; took > 5*time.Second {

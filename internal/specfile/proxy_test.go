@@ -71,7 +71,7 @@ func TestInDoubtSetting(t *testing.T) {
 		}
 	}
 	for _, settings := range []string{"in_doubt = 'drop'", "[group.main]\nin_doubt = 'drop'"} {
-		if _, err := read(settings); err == nil || !strings.Contains(err.Error(), `in_doubt: "drop" is not known`) {
+		if _, err := read(settings); err == nil || !strings.Contains(err.Error(), `in_doubt: unknown value "drop"`) {
 			t.Errorf("%q: %v", settings, err)
 		}
 	}

@@ -199,14 +199,14 @@ func TestFilesThatAreNamed(t *testing.T) {
 	tests := []struct{ name, text, says string }{
 		{"a good token", "[consul]\ntoken_file = '" + file("good", 0o640) + "'", ""},
 		{"a token for everybody", "[consul]\ntoken_file = '" + file("open", 0o644) + "'", "can be read by every user (mode 0644); run: chmod o-rwx "},
-		{"a folder for a token", "[consul]\ntoken_file = '" + dir + "'", "is not a plain file"},
+		{"a folder for a token", "[consul]\ntoken_file = '" + dir + "'", "is not a regular file"},
 		{"a program", "redis_server = '" + file("program", 0o755) + "'", ""},
-		{"no program", "redis_server = '" + file("plain", 0o644) + "'", "is not a program that can be run"},
+		{"no program", "redis_server = '" + file("plain", 0o644) + "'", "is not an executable file"},
 		{"a folder of templates", "templates_dir = '" + dir + "'", ""},
-		{"a file for a folder", "templates_dir = '" + file("file", 0o644) + "'", "is not a folder"},
+		{"a file for a folder", "templates_dir = '" + file("file", 0o644) + "'", "is not a directory"},
 		{"consul by socket", "[consul]\naddress = 'unix:///run/consul.sock'", ""},
 		{"consul by URL", "[consul]\naddress = 'https://consul.example.com:8501'", ""},
-		{"a password in consul's URL", "[consul]\naddress = 'https://me:planted-token@consul.example.com'", "put an ACL token into token_file"},
+		{"a password in consul's URL", "[consul]\naddress = 'https://me:planted-token@consul.example.com'", "token_file or --token-file for an ACL token"},
 		{"IPv6", "http = '[::1]:6480'\nbind = ['::1', '10.0.0.11']", ""},
 	}
 	for _, tt := range tests {

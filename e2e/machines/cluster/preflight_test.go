@@ -27,7 +27,7 @@ func testPreflight(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}{{n1, n2, 16379}, {n2, n1, 16380}} {
 		machinetest.Check(t, n2.Nft(ctx, fmt.Sprintf("table ip firewall { chain bus { type filter hook %s priority 0; ip saddr %s ip daddr %s tcp dport %d drop; }; }",
 			map[bool]string{true: "input", false: "output"}[way.to == n2], way.from.Address, way.to.Address, way.port)))
-		f.PreflightUnjoined(ctx, t, way.from).Expect(t, "reachable", preflight.Error, fmt.Sprintf("%s (%s) gives no answer on TCP %d ", way.to.Name, way.to.Address, way.port))
+		f.PreflightUnjoined(ctx, t, way.from).Expect(t, "reachable", preflight.Error, fmt.Sprintf("%s (%s) did not respond on TCP %d ", way.to.Name, way.to.Address, way.port))
 		f.PreflightUnjoined(ctx, t, way.to).Expect(t, "reachable", preflight.OK, "8 ports")
 		machinetest.Check(t, n2.Nft(ctx, "delete table ip firewall"))
 	}

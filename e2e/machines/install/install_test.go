@@ -171,7 +171,7 @@ func (r reader) needsAnotherSource(ctx context.Context, n *machine.Node, join st
 	const own = "/etc/apt/preferences.d/own"
 	r.types(ctx, n, `printf 'Package: redis-server\nPin: version 5:7.*\nPin-Priority: -1\n' >`+own)
 	out, err := r.try(ctx, n, join)
-	if err != nil || out.Code != 1 || !strings.Contains(out.Stderr, "apt has no redis-server of 6.2 or later here, so none was installed") {
+	if err != nil || out.Code != 1 || !strings.Contains(out.Stderr, "apt has no redis-server 6.2 or later, so it was not installed") {
 		r.t.Errorf("join with the Redis of Debian 11: %v, exit status %d\n%s%s", err, out.Code, out.Stdout, out.Stderr)
 	}
 	r.types(ctx, n, "! command -v redis-server && rm "+own)

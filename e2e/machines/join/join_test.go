@@ -115,7 +115,7 @@ func TestJoin(t *testing.T) {
 		nodes = append(nodes, fmt.Sprintf("%s=%s", n.Name, n.Address))
 	}
 	want(t, s.host(ctx, t, "init", "--fleet", fleetName, "--dir", s.dir, "--nodes", strings.Join(nodes, ","), "--token-file", s.management),
-		0, "made   Consul's policy redfleet-shop-viewer")
+		0, "made   Consul policy redfleet-shop-viewer")
 	for _, n := range s.Nodes {
 		s.copyTo(ctx, t, n)
 	}
@@ -148,7 +148,7 @@ func TestJoin(t *testing.T) {
 		return last.Code == 0 && strings.Contains(last.Stdout, "state is serving")
 	})
 	want(t, s.host(ctx, t, "apply", changed(t, s.dir), "--key", filepath.Join(s.dir, "fleet.key"), "--token-file", s.token("viewer")),
-		1, `missing right key "redfleet/shop/spec" write`)
+		1, `missing permission key "redfleet/shop/spec" write`)
 	s.onceMore(ctx, t)
 	s.refusedAfter(ctx, t)
 	t.Run("upgrade", func(t *testing.T) { s.upgradeWithACLs(ctx, t) })
@@ -183,15 +183,15 @@ func (s *site) refusedBefore(ctx context.Context, t *testing.T) {
 		text string
 	}{
 		"no engine":              {joinArgs(), 1, "--install-engine"},
-		"Consul unreachable":     {joinArgs("--consul", "127.0.0.1:1"), 6, "start the Consul agent of this machine"},
+		"Consul unreachable":     {joinArgs("--consul", "127.0.0.1:1"), 6, "start the local Consul agent"},
 		"another fleet":          {joinArgs("--fleet", "other"), 1, `is the key of fleet "shop"`},
 		"another node's":         {joinArgs("--node", "n2"), 1, `key "redfleet/shop/report/n2" write`},
 		"no such address":        {joinArgs("--address", "203.0.113.9"), 1, "does not have the address 203.0.113.9"},
-		"a loopback address":     {joinArgs("--address", "127.0.0.1"), 1, "no other machine reaches this one"},
+		"a loopback address":     {joinArgs("--address", "127.0.0.1"), 1, "other nodes cannot reach this host"},
 		"no token":               {[]string{"redfleet", "join", "--key", "/root/fleet.key"}, 1, "no token was given"},
 		"a token of the shell's": {append([]string{"env", "CONSUL_HTTP_TOKEN=" + management}, "redfleet", "join", "--key", "/root/fleet.key"), 1, "no token was given"},
 		"no key":                 {[]string{"redfleet", "join"}, 64, "--key FILE"},
-		"a key that is not":      {[]string{"redfleet", "join", "--key", "/root/agent.token"}, 1, "is no age key"},
+		"a key that is not":      {[]string{"redfleet", "join", "--key", "/root/agent.token"}, 1, "is not an age key"},
 		"an unknown check":       {joinArgs("--ignore", "enginee"), 64, "did you mean"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -288,5 +288,5 @@ func (s *site) refusedAfter(ctx context.Context, t *testing.T) {
 	r, err = n.Run(ctx, "redfleet", "join", "--key", "/root/fleet.key", "--token-file", "/root/all.token", "--node", "n1")
 	machinetest.Check(t, err)
 	want(t, r, 5, "an agent at "+s.Nodes[0].Address.String())
-	want(t, r, 5, "this machine is at "+n.Address.String())
+	want(t, r, 5, "this host is at "+n.Address.String())
 }

@@ -39,6 +39,6 @@ func TestJoinBehindNAT(t *testing.T) {
 	machinetest.Run(ctx, t, n, "sh", "-ec", "sed -i /^bind/d /etc/redfleet/agent.toml; systemctl restart --no-block "+machinetest.RedisUnit())
 	waittest.For(t, time.Minute, "the fence names the missing address", func() bool {
 		journal, _ := n.Journal(ctx, machinetest.RedisUnit())
-		return strings.Contains(journal, "this machine does not have the address "+outside)
+		return strings.Contains(journal, "this host does not have the address "+outside)
 	})
 }

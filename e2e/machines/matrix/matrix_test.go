@@ -93,7 +93,7 @@ func testTooOld(t *testing.T) {
 	f.HaveKey(ctx, t, f.Nodes...)
 	for _, n := range f.Nodes {
 		r, err := f.TryJoin(ctx, n)
-		const reason = "6.2 is the least, because an older Sentinel stops at the line sentinel-pass"
+		const reason = "6.2 or later is required: older versions lack sentinel-pass"
 		if err != nil || r.Code == 0 || !strings.Contains(r.Stdout+r.Stderr, reason) || !strings.Contains(r.Stdout+r.Stderr, "6.0.16") {
 			t.Errorf("join on %s is not refused with %q: %+v, %v", n.Name, reason, r, err)
 		}

@@ -18,7 +18,7 @@ func removeAndReinstall(h host) {
 	servers := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
 	data := h.files("/var/lib/redfleet")
 	out := h.run("apt-get", "remove", "--yes", "redfleet")
-	h.says(out, "these go on running", redis, sentinel, "systemctl stop UNIT", "after the next boot", "install the package again")
+	h.says(out, "these instances keep running", redis, sentinel, "systemctl stop UNIT", "or the host reboots", "Reinstall the package")
 	h.same(servers)
 	h.data()
 	for _, unit := range []string{agent, coordinator} {
@@ -45,7 +45,7 @@ func removeAndReinstall(h host) {
 	if got := h.files("/var/lib/redfleet"); got != data {
 		h.t.Errorf("the data changed by removal and boot:\n%s\nwas\n%s", got, data)
 	}
-	h.says(h.install(deb), "redfleet is back")
+	h.says(h.install(deb), "redfleet was reinstalled")
 	h.unit(agent)
 	h.unit(coordinator)
 	h.run("systemctl", "start", redis, sentinel)
@@ -83,7 +83,7 @@ func purgeAndReinstall(h host) {
 	servers := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
 	data, key := h.files("/var/lib/redfleet"), h.files("/etc/redfleet/fleet.key")
 	out := h.run("apt-get", "purge", "--yes", "redfleet")
-	h.says(out, "a purge removes no data and no key", "/var/lib/redfleet/redis-main-6379", "/etc/redfleet/fleet.key", "/etc/redfleet/consul.token")
+	h.says(out, "data and keys are not purged", "/var/lib/redfleet/redis-main-6379", "/etc/redfleet/fleet.key", "/etc/redfleet/consul.token")
 	h.same(servers)
 	if h.files("/var/lib/redfleet") != data || h.files("/etc/redfleet/fleet.key") != key {
 		h.t.Error("the purge changed data or key")
@@ -93,7 +93,7 @@ func purgeAndReinstall(h host) {
 		h.t.Errorf("what is left besides data and keys:\n%s", got)
 	}
 	out = h.install(deb)
-	h.says(out, "nothing of it runs yet", "/var/lib/redfleet has data of an earlier installation")
+	h.says(out, "installed but not running yet", "/var/lib/redfleet has data of an earlier installation")
 	h.same(servers)
 	if h.files("/var/lib/redfleet") != data || h.state(agent) != "inactive" {
 		h.t.Errorf("an installation over what was left changed it, or started the agent (%s)", h.state(agent))

@@ -53,7 +53,7 @@ func maintainerScripts(t *testing.T, suite string) {
 
 func freshInstall(h host) {
 	deb := machinetest.Package(h.ctx, h.t)
-	h.says(h.install(deb), "nothing of it runs yet", "redfleet join")
+	h.says(h.install(deb), "installed but not running yet", "redfleet join")
 	for unit, want := range map[string]string{agent: "disabled", coordinator: "disabled", redis: "disabled", sentinel: "disabled"} {
 		if got, _ := h.try("systemctl", "is-enabled", unit); strings.TrimSpace(got) != want {
 			h.t.Errorf("%s is %s", unit, got)
@@ -84,7 +84,7 @@ func withoutSystemd(h host) {
 	deb := h.put(machinetest.Package(h.ctx, h.t))
 	h.run("mount", "--bind", "/", "/mnt") // without /run, /proc and /dev
 	out := h.run("chroot", "/mnt", "dpkg", "--install", deb)
-	h.says(out, "systemd does not run here", "redfleet join")
+	h.says(out, "systemd is not running", "redfleet join")
 	h.run("chroot", "/mnt", "dpkg", "--remove", "redfleet")
 	h.run("chroot", "/mnt", "dpkg", "--install", deb)
 	h.run("umount", "/mnt")
@@ -103,7 +103,7 @@ func distributionsRedis(h host) {
 	h.run("redis-cli", "save")
 	before := h.unit("redis-server.service")
 	out := h.install(machinetest.Package(h.ctx, h.t))
-	h.says(out, "redis-server.service of the distribution runs here and was left alone, with its data", "is refused on this machine")
+	h.says(out, "The distribution's redis-server.service is running; it and its data were not changed", "is refused on this host")
 	if after := h.unit("redis-server.service"); after != before {
 		h.t.Errorf("the distribution's server was %+v and is %+v", before, after)
 	}

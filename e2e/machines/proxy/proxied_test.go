@@ -49,7 +49,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 			flags = append(flags, "--key", "/root/fleet.key", "--ignore", "hugepages")
 		}
 		r, err := n.Run(ctx, append([]string{"redfleet", "join", "--proxy"}, flags...)...)
-		if err == nil && (r.Code != 0 || !strings.Contains(r.Stdout, "main: "+want+" takes writes")) {
+		if err == nil && (r.Code != 0 || !strings.Contains(r.Stdout, "main: "+want+" accepts writes")) {
 			err = fmt.Errorf("join --proxy on %s: exit status %d:\n%s%s", n.Name, r.Code, r.Stdout, r.Stderr)
 		}
 		return err

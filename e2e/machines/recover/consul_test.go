@@ -80,7 +80,7 @@ func recoverFleet(ctx context.Context, t *testing.T, n *machine.Node, more ...st
 		t.Helper()
 		r, err := n.RunInput(ctx, strings.NewReader(text), argv...)
 		machinetest.Check(t, err)
-		if r.Code != code || !strings.Contains(r.Stderr, "Write this? [y/N]") {
+		if r.Code != code || !strings.Contains(r.Stderr, "Write these records? [y/N]") {
 			t.Fatalf("%v, answered %q: exit status %d, want %d:\n%s%s", argv, text, r.Code, code, r.Stdout, r.Stderr)
 		}
 		return r.Stdout

@@ -120,7 +120,7 @@ func (s *place) has(ctx context.Context, t *testing.T, writes []write) {
 func startedParked(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
 	said := machinetest.Run(ctx, t, n, "journalctl", "--boot", "--no-pager", "--output=cat", "--identifier", fmt.Sprintf("redis-%s-%d", group, machinetest.RedisPort))
-	if parked := strings.Count(said, "starts as a replica of nobody"); parked == 0 || parked != strings.Count(said, "starts as ") {
+	if parked := strings.Count(said, "starts as a detached replica"); parked == 0 || parked != strings.Count(said, "starts as ") {
 		t.Errorf("the boot fence of %s has not parked its server:\n%s", n.Name, said)
 	}
 }

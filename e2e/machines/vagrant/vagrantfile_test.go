@@ -93,12 +93,12 @@ func TestAddresses(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute) // Vagrant takes seconds to start for each case
 	for name, c := range map[string]struct{ variable, want string }{
-		"an even number":    {"NODES=4", "take an odd number"},
-		"no number":         {"NODES=many", "take an odd number"},
-		"too many":          {"NODES=15", "take an odd number"},
-		"no topology":       {"TOPOLOGY=ring", "take sentinel or cluster"},
-		"a cluster of five": {"TOPOLOGY=cluster NODES=5", "Take 6, or 3 with two instances each"},
-		"no address":        {"REDFLEET_ADDRESS=lab.example.com", "take an IPv4 address"},
+		"an even number":    {"NODES=4", "use an odd number"},
+		"no number":         {"NODES=many", "use an odd number"},
+		"too many":          {"NODES=15", "use an odd number"},
+		"no topology":       {"TOPOLOGY=ring", "use sentinel or cluster"},
+		"a cluster of five": {"TOPOLOGY=cluster NODES=5", "Use 6, or 3 with two instances each"},
+		"no address":        {"REDFLEET_ADDRESS=lab.example.com", "use an IPv4 address"},
 		"no room":           {"REDFLEET_ADDRESS=192.168.56.253", "leaves room for 3"},
 		"no package":        {"REDFLEET_DEB=/nowhere/redfleet.deb", "make deb"},
 		"no bridge":         {"REDFLEET_LXC_BRIDGE=none0", "ip link add none0 type bridge"},
