@@ -79,8 +79,8 @@ func TestGate(t *testing.T) {
 			t.Errorf("%s: steps of %q, reason %q, tell %v; want %q, %q, %v", step, gotThrough, gotReason, gotTell, through, reason, tell)
 		}
 	}
-	expect("while it is checked", 1, only, "is being checked", false)
-	expect("one check at a time", 1, only, "is being checked", false)
+	expect("while it is checked", 1, only, "checks are in progress", false)
+	expect("one check at a time", 1, only, "checks are in progress", false)
 	r.end("disk", "ports")
 	expect("errors", 1, only, "disk: found (do); ports: found (do)", true)
 	expect("told once", 1, only, "disk: found", false)
@@ -93,10 +93,10 @@ func TestGate(t *testing.T) {
 	r.end()
 	expect("fixed", 1, both, "", false)
 	expect("once for each goal", 1, both, "", false)
-	expect("a new goal is checked again", 2, only, "is being checked", false)
-	expect("a newer one before the end", 3, only, "is being checked", false)
+	expect("a new goal is checked again", 2, only, "checks are in progress", false)
+	expect("a newer one before the end", 3, only, "checks are in progress", false)
 	r.end()
-	expect("a verdict is for its own goal", 3, only, "is being checked", false)
+	expect("a verdict is for its own goal", 3, only, "checks are in progress", false)
 	r.end()
 	expect("its own verdict", 3, both, "", false)
 }

@@ -10,14 +10,14 @@ func TestSyncLoopReason(t *testing.T) {
 		at      = "71:S 01 Jan 2026 00:00:00.000 "
 		started = at + "* Full resync from master: 8a1f:0\n"
 		failed  = at + "# Failed trying to load the MASTER synchronization DB from disk\n" + at + "# Can't handle RDB format version 12\n"
-		why     = "its log says: Can't handle RDB format version 12; Failed trying to load the MASTER synchronization DB from disk"
+		why     = "its log shows: Can't handle RDB format version 12; Failed trying to load the MASTER synchronization DB from disk"
 	)
 	for name, tc := range map[string]struct{ log, want string }{
 		"three failed syncs":       {strings.Repeat(started+failed, 3), why},
 		"with loglevel warning":    {strings.Repeat(failed, 3), why},
 		"two failed syncs":         {strings.Repeat(started+failed, 2), ""},
 		"an earlier process":       {strings.Repeat("1"+started, 3) + started, ""},
-		"the master ends its link": {strings.Repeat(started, 3), "its log has no error; see the master's log, and client-output-buffer-limit"},
+		"the master ends its link": {strings.Repeat(started, 3), "its log shows no error; check the master's log and client-output-buffer-limit"},
 		"a password":               {strings.Repeat(started+failed, 3) + at + "# planted\n", why},
 	} {
 		if got := syncLoopReason([]byte(tc.log), 71, "planted"); got != tc.want {

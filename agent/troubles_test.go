@@ -49,7 +49,7 @@ func TestTroublesOf(t *testing.T) {
 		"disk":     {func(s *observe.Seen) { s.Info.SaveOK = false }, "cannot write its data"},
 		"stop": {func(s *observe.Seen) {
 			s.Lingers, s.Info.Role = true, fleet.RoleReplica
-		}, "has not ended"},
+		}, "has not exited"},
 	} {
 		info := good
 		s := observe.Seen{Info: &info}

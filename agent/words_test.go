@@ -15,7 +15,7 @@ func TestLastWords(t *testing.T) {
 		"a setting's line":          {log + "*** FATAL CONFIG FILE ERROR ***\n>>> 'requirepass planted'\n", want},
 		"a warning with a password": {log + "4711:M 01 Jan 2026 00:00:00.005 # AUTH planted failed\n", want},
 		"a setting that is refused": {log + "\n*** FATAL CONFIG FILE ERROR (Redis 7.0.15) ***\nReading the configuration file, at line 2\n>>> 'maxmemory planted'\nargument must be a memory value\n",
-			"it refuses maxmemory in its configuration: argument must be a memory value"},
+			"it rejects maxmemory in its configuration: argument must be a memory value"},
 		"nothing": {"", ""},
 	} {
 		if got := lastWords([]byte(tt.log), "planted"); got != tt.want {

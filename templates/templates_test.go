@@ -129,18 +129,18 @@ func TestRenderRefusesData(t *testing.T) {
 	}{
 		"no password":            {func(d *RedisData) { d.Password = "" }, "S9"},
 		"no masterauth":          {func(d *RedisData) { d.MasterAuth = "" }, "masterauth"},
-		"nothing to bind to":     {func(d *RedisData) { d.Bind = nil }, "listens on all"},
+		"nothing to bind to":     {func(d *RedisData) { d.Bind = nil }, "would listen on all"},
 		"no address to announce": {func(d *RedisData) { d.Addr.Host = "" }, "S11"},
 		"a folder that is none":  {func(d *RedisData) { d.Dir = "data" }, "absolute"},
 		"an unknown topology":    {func(d *RedisData) { d.Topology = "ring" }, "ring"},
 		"an owned directive":     {func(d *RedisData) { d.Config = fleet.Directives{"requirepass": {"x"}} }, "redfleet sets requirepass itself"},
 		"an owned one, old name": {func(d *RedisData) { d.Config = fleet.Directives{"SLAVEOF": {"h 1"}} }, "SLAVEOF itself"},
-		"a line in a name":       {func(d *RedisData) { d.Config = fleet.Directives{"maxmemory 1\nuser": {"x"}} }, "no name of a directive"},
+		"a line in a name":       {func(d *RedisData) { d.Config = fleet.Directives{"maxmemory 1\nuser": {"x"}} }, "not a valid directive name"},
 		"open quotes in a value": {func(d *RedisData) { d.Config = fleet.Directives{"maxmemory": {`"1`}} }, "unbalanced"},
 		"a directive, no value":  {func(d *RedisData) { d.Config = fleet.Directives{"maxmemory": nil} }, "no value"},
 		"one directive twice": {func(d *RedisData) {
 			d.Config = fleet.Directives{"maxclients": {"1"}, "Maxclients": {"2"}}
-		}, "one directive"},
+		}, "the same directive"},
 		"a line end in the group": {func(d *RedisData) { d.Group = "shop\nuser x" }, "redfleet owns"},
 	}
 	for name, c := range redis {

@@ -123,19 +123,19 @@ func TestNothingMovesHalfWay(t *testing.T) {
 		"a backup by hard links": {func(data, _ string) error {
 			manifest := filepath.Join(data, "appendonlydir", "appendonly.aof.manifest")
 			return os.Link(manifest, filepath.Join(data, "backup"))
-		}, "has a second name"},
+		}, "has another hard link"},
 		"its data is elsewhere by now": {func(_, conf string) error {
 			other := filepath.Join(filepath.Dir(conf), "other")
 			return errors.Join(os.Mkdir(other, 0o700), os.WriteFile(filepath.Join(other, "dump.rdb"), []byte("newer"), 0o600),
 				os.WriteFile(conf, []byte(oldConf+"dir "+other+"\n"), 0o600))
-		}, "/other by now"},
+		}, "/other, but the instance was adopted with"},
 	} {
 		a, target, data := byHand(t)
 		if err := c.spoil(data, target.Goal.Adopted.Conf); err != nil {
 			t.Fatal(err)
 		}
 		err := a.TakeOver(t.Context(), target)
-		if strings.Contains(c.says, "second name") { // hard links matter only if the owner changes
+		if strings.Contains(c.says, "hard link") { // hard links matter only if the owner changes
 			a, target, data = byHand(t)
 			a.Owner = &Owner{UID: os.Getuid() + 1, GID: os.Getgid()}
 			err = errors.Join(c.spoil(data, ""), a.movable(data, t.TempDir()))
@@ -174,14 +174,14 @@ func TestTakeOverRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := a.TakeOver(t.Context(), target)
-	if err == nil || !strings.Contains(err.Error(), "which of it counts") || content(t, mine) != "other" || content(t, filepath.Join(data, "dump.rdb")) != "rdb" {
+	if err == nil || !strings.Contains(err.Error(), "cannot choose between them") || content(t, mine) != "other" || content(t, filepath.Join(data, "dump.rdb")) != "rdb" {
 		t.Errorf("with data on both sides: %v, %q and %q", err, content(t, mine), content(t, filepath.Join(data, "dump.rdb")))
 	}
 	b, target, _ := byHand(t)
 	if err := os.Remove(target.Goal.Adopted.Conf); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.TakeOver(t.Context(), target); err == nil || !strings.Contains(err.Error(), "is gone") {
+	if err := b.TakeOver(t.Context(), target); err == nil || !strings.Contains(err.Error(), "is missing") {
 		t.Errorf("without its configuration: %v", err)
 	}
 	if got := content(t, filepath.Join(target.Goal.Adopted.Dir, "dump.rdb")); got != "rdb" {

@@ -129,7 +129,7 @@ func TestSeatThatLeft(t *testing.T) {
 			t.Errorf("left %t: %+v", left, steps)
 		}
 		for _, in.Unit.State = range []fleet.UnitState{fleet.UnitActive, fleet.UnitInactive} {
-			if steps, _ := release(&g, in); (steps[0].Reason == "the group is removed") == left {
+			if steps, _ := release(&g, in); (steps[0].Reason == "the group was removed") == left {
 				t.Errorf("left %t, unit %s: the reason is %q", left, in.Unit.State, steps[0].Reason)
 			}
 		}

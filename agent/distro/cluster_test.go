@@ -33,13 +33,13 @@ func TestInstanceOfACluster(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"cluster-port 17000": "", "cluster-announce-ip 192.0.2.1": "", "cluster-announce-port 7000": "", "cluster-announce-bus-port 17000": "",
-		"cluster-port 7100":                        "its cluster bus is on port 7100 (cluster-port), and redfleet's is on the port plus 10000: take the line out",
+		"cluster-port 7100":                        "its cluster bus is on port 7100 (cluster-port), but redfleet uses the server port plus 10000: remove the line",
 		"cluster-announce-ip 192.0.2.9":            "CONFIG SET cluster-announce-ip 192.0.2.1,",
 		"cluster-announce-port 1":                  "CONFIG SET cluster-announce-port 0,",
 		"cluster-announce-bus-port 1":              "CONFIG SET cluster-announce-bus-port 0,",
 		"cluster-preferred-endpoint-type hostname": "CONFIG SET cluster-preferred-endpoint-type ip,",
 		"cluster-replica-no-failover yes":          "CONFIG SET cluster-replica-no-failover no,",
-		"cluster-announce-hostname one":            "; it tells clients the name one",
+		"cluster-announce-hostname one":            "; it announces the host name one",
 	} {
 		name, value, _ := strings.Cut(line, " ")
 		f := look(name, value)

@@ -82,22 +82,22 @@ func TestJudge(t *testing.T) {
 		want Verdict
 		said string
 	}{
-		"empty and unused":                {with(func(*fact) {}), TakeOut, "no key, no client, no data"},
+		"empty and unused":                {with(func(*fact) {}), TakeOut, "no keys, no clients, no data"},
 		"a key":                           {with(func(f *fact) { f.use.keys = 1 }), Refuse, "holds 1 key"},
 		"a client":                        {with(func(f *fact) { f.use.clients = 1 }), Refuse, "1 client"},
 		"replicas":                        {with(func(f *fact) { f.use.replicas = 2 }), Refuse, "2 replicas"},
 		"a replica":                       {with(func(f *fact) { f.use.replica = true }), Refuse, "is a replica"},
 		"data on disk":                    {with(func(f *fact) { f.data = "there is data in /var/lib/redis" }), Refuse, "there is data"},
-		"no answer":                       {with(func(f *fact) { f.askErr = errors.New("WRONGPASS") }), Refuse, "cannot be asked whether it is empty (WRONGPASS)"},
+		"no answer":                       {with(func(f *fact) { f.askErr = errors.New("WRONGPASS") }), Refuse, "cannot be checked for data (WRONGPASS)"},
 		"no configuration":                {with(func(f *fact) { f.unreadable = errors.New("denied"); f.settings = settings{} }), Refuse, "cannot be read (denied)"},
-		"an operator's own unit":          {with(func(f *fact) { f.unit.Fragment = ownUnit }), Refuse, "no package's"},
+		"an operator's own unit":          {with(func(f *fact) { f.unit.Fragment = ownUnit }), Refuse, "does not belong to a package"},
 		"stopped, with data, at boot":     {with(func(f *fact) { f.unit.Running = false; f.data = "there is data in /x" }), Refuse, "there is data"},
 		"stopped, empty, at boot":         {with(func(f *fact) { f.unit.Running = false }), TakeOut, "unused"},
-		"stopped and disabled, with data": {with(func(f *fact) { f.unit.Running, f.unit.Enabled, f.data = false, false, "there is data" }), Leave, "neither runs"},
-		"masked":                          {with(func(f *fact) { f.unit.Running, f.unit.Masked = false, true }), Leave, "neither runs"},
+		"stopped and disabled, with data": {with(func(f *fact) { f.unit.Running, f.unit.Enabled, f.data = false, false, "there is data" }), Leave, "not running and does not start"},
+		"masked":                          {with(func(f *fact) { f.unit.Running, f.unit.Masked = false, true }), Leave, "not running and does not start"},
 		"masked, and runs still":          {with(func(f *fact) { f.unit.Masked, f.use.keys = true, 1 }), Refuse, "1 key"},
 		"a sentinel that watches":         {with(func(f *fact) { f.sentinel, f.settings.watches = true, []string{"it watches shop"} }), Refuse, "watches shop"},
-		"an unused sentinel":              {with(func(f *fact) { f.sentinel = true }), TakeOut, "its package's example"},
+		"an unused sentinel":              {with(func(f *fact) { f.sentinel = true }), TakeOut, "the package's example"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := judge(tc.f)
@@ -123,7 +123,7 @@ func TestRealServers(t *testing.T) {
 	}{
 		"empty":                     {want: TakeOut},
 		"empty, with a password":    {conf: "requirepass geheim\n", want: TakeOut},
-		"a password nobody wrote":   {conf: "requirepass geheim\n", after: "requirepass another\n", want: Refuse, said: "cannot be asked"},
+		"a password nobody wrote":   {conf: "requirepass geheim\n", after: "requirepass another\n", want: Refuse, said: "cannot be checked"},
 		"a key":                     {use: func(_ *testing.T, p *redistest.Proc, _ string) { p.Do("SET", "a", "b") }, want: Refuse, said: "1 key"},
 		"a key in another database": {use: func(_ *testing.T, p *redistest.Proc, _ string) { p.Do("SELECT", "3"); p.Do("SET", "a", "b") }, want: Refuse, said: "1 key"},
 		"a client": {use: func(t *testing.T, p *redistest.Proc, addr string) {

@@ -12,7 +12,7 @@ func TestBindMounts(t *testing.T) {
 41 22 8:1 /srv/b /m/my\040data rw,relatime shared:1 - ext4 /dev/sda1 rw
 `
 	for _, tc := range []struct{ from, to, want string }{
-		{"/m/redis", "/m/redfleet", "under the mount /m/redis, and /m/redfleet under /,"},
+		{"/m/redis", "/m/redfleet", "under the mount /m/redis, but /m/redfleet is under /,"},
 		{"/m/other", "/m/my data/redfleet", "under /m/my data,"},
 		{"/m/redis/dump.rdb", "/m/redis/redfleet", ""},
 		{"/m/redis2", "/m/redfleet", ""},

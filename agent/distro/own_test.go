@@ -55,7 +55,7 @@ func TestSocketOf(t *testing.T) {
 	if s, why := socketOf(parsed(t, "unixsocket "+path)); len(why) > 0 || s.Path != path || s.Mode != 0o660 || int(s.UID) != os.Getuid() {
 		t.Errorf("%+v, %q", s, why)
 	}
-	for line, want := range map[string]string{`unixsocket ""`: "", "unixsocket " + dir: "cannot be seen", "unixsocket redis.sock": "full path", `unixsocket "/run/a\nb"`: "full path"} {
+	for line, want := range map[string]string{`unixsocket ""`: "", "unixsocket " + dir: "is not visible", "unixsocket redis.sock": "absolute path", `unixsocket "/run/a\nb"`: "absolute path"} {
 		if s, why := socketOf(parsed(t, line)); s.Path != "" || (want == "") != (why == nil) || !strings.Contains(strings.Join(why, ""), want) {
 			t.Errorf("%s: %+v, %q", line, s, why)
 		}
@@ -122,10 +122,10 @@ func TestSurveyOfOwnUnits(t *testing.T) {
 		want            string
 	}{
 		"a usual one":               {},
-		"oneshot":                   {untracked: true, want: "knows no process"},
+		"oneshot":                   {untracked: true, want: "tracks no process"},
 		"another name for its data": {hidden: "--dbfilename mine.rdb", want: "runs with dbfilename mine.rdb"},
-		"another folder":            {hidden: "--dir " + t.TempDir(), want: "names other data"},
-		"two in one folder":         {twin: true, want: "has its data in"},
+		"another folder":            {hidden: "--dir " + t.TempDir(), want: "points to other data"},
+		"two in one folder":         {twin: true, want: "also stores its data in"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

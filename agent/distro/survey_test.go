@@ -58,7 +58,7 @@ func TestRefusedSettings(t *testing.T) {
 		"aclfile /etc/redis/users.acl": "aclfile is set: ACL users cannot be adopted", "masteruser x": "masteruser is set", "user alice on >x ~* +@all": "ACL users",
 		"user default on #aa #bb ~* +@all": "several passwords", "rename-command CONFIG \"\"": "commands are renamed",
 		"loadmodule /x.so": "loads a module",
-		"tls-port 6380":    "TLS, which cannot be adopted", "dbfilename mine.rdb": "names of their own",
+		"tls-port 6380":    "TLS, which cannot be adopted", "dbfilename mine.rdb": "custom names",
 		"sentinel notification-script mymaster /x.sh": "runs no scripts", "sentinel announce-hostnames yes": "host names", "sentinel auth-user mymaster x": "ACL",
 		// These are accepted.
 		"user default on #aa ~* &* +@all": "", "cluster-enabled yes": "", "tls-port 0": "", "sentinel resolve-hostnames yes": "", "maxmemory 1gb": "",
@@ -81,8 +81,8 @@ func TestRefusedSettings(t *testing.T) {
 	if got := refusedLive(good, "192.0.2.1"); len(got) > 0 {
 		t.Errorf("a usual server: %q", got)
 	}
-	for name, want := range map[string]string{"requirepass=": "asks for no password", "replica-announce-ip=198.51.100.1": "it announces 198.51.100.1",
-		"replica-announce-port=1": "another port", "replica-read-only=no": "take writes", "aclfile=/x": "aclfile", "masteruser=x": "masteruser", "tls-port=1": "TLS", "port=": "port",
+	for name, want := range map[string]string{"requirepass=": "has no password", "replica-announce-ip=198.51.100.1": "it announces 198.51.100.1",
+		"replica-announce-port=1": "a different port", "replica-read-only=no": "accept writes", "aclfile=/x": "aclfile", "masteruser=x": "masteruser", "tls-port=1": "TLS", "port=": "port",
 		"bind=192.0.2.1 127.0.0.1 -::1": `bind = ["192.0.2.1", "127.0.0.1", "::1"]`, "replica-priority=0": "replica-priority 0", "replica-announced=no": "replica-announced"} {
 		live := map[string]string{}
 		for k, v := range good {
@@ -108,7 +108,7 @@ func TestBindAfterTheMove(t *testing.T) {
 		"local clients":             {live: "127.0.0.1 192.0.2.1", bind: []string{"192.0.2.1"}, refused: "127.0.0.1"},
 		"local clients of both":     {live: "127.0.0.1 192.0.2.1", bind: []string{"192.0.2.1", "127.0.0.1"}},
 		"another spelling":          {live: "FD00::0011 ::ffff:192.0.2.1", bind: []string{"192.0.2.1", "fd00::11"}},
-		"a name that is none now":   {live: "192.0.2.1 gone.example", bind: []string{"192.0.2.1"}, refused: "it would not: take it out of its own bind"},
+		"a name that is none now":   {live: "192.0.2.1 gone.example", bind: []string{"192.0.2.1"}, refused: "would not after its move: remove that from the instance's bind"},
 		"what agent.toml has stays": {live: "192.0.2.1 192.0.2.9", bind: []string{"192.0.2.1", "127.0.0.1"}, refused: `set bind = ["192.0.2.1", "127.0.0.1", "192.0.2.9"] in`},
 		"every address":             {live: "* -::*", bind: []string{"192.0.2.1"}, warned: "on all addresses"},
 		"every address, also after": {live: "0.0.0.0", bind: []string{"0.0.0.0"}},
@@ -167,7 +167,7 @@ func TestTheServersFolder(t *testing.T) {
 	if err := s.server(t.Context(), settings{dir: "./no-such-folder"}, &f); err != nil {
 		t.Fatal(err)
 	}
-	if why := strings.Join(f.Refused, "; "); f.Dir != dir || strings.Contains(why, "moved") {
+	if why := strings.Join(f.Refused, "; "); f.Dir != dir || strings.Contains(why, "can be moved") {
 		t.Errorf("its folder is %s, want %s; refused: %s", f.Dir, dir, why)
 	}
 }

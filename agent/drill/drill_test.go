@@ -51,13 +51,13 @@ func TestNothingIsDone(t *testing.T) {
 		}
 	}
 	_, err := Instance(cfg, "main", 0)
-	said(err, `no server of group "main"; nothing was done`)
+	said(err, `no server of group "main"; nothing was changed`)
 	g := fleet.InstanceGoal{ID: "redis-main-6379", Group: "main", Servers: []fleet.Member{{Node: "n1", Addr: fleet.Addr{Host: "10.0.0.1", Port: 6379}}}}
 	_, err = Kill(t.Context(), cfg, g, effect.New(nil))
-	said(err, "does not run here; nothing was done")
-	said(Isolate(t.Context(), cfg, g, time.Second, effect.New(nil)), "only where systemd runs the instances")
+	said(err, "is not running on this node; nothing was changed")
+	said(Isolate(t.Context(), cfg, g, time.Second, effect.New(nil)), "requires that systemd runs the instances")
 	_, _, err = peersOf(t.Context(), cfg, g)
-	said(err, "no machine but this one; nothing was done")
+	said(err, "no other nodes; nothing was changed")
 }
 
 // TestPeersOfACluster checks that all other nodes and the bus ports are included.

@@ -54,17 +54,17 @@ func TestWhatSentinelsLack(t *testing.T) {
 		why  string
 		edit func(v *fence.SentinelView)
 	}{
-		{"does not answer", func(v *fence.SentinelView) { v.Answered = false }},
+		{"is not responding", func(v *fence.SentinelView) { v.Answered = false }},
 		{"is in TILT", func(v *fence.SentinelView) { v.Tilt = true }},
-		{"reaches 1 of 3 sentinels, and a majority is 2", func(v *fence.SentinelView) { v.Usable = 1 }},
-		{"can promote no replica", func(v *fence.SentinelView) { v.Promotable = nil }},
+		{"reaches 1 of 3 sentinels, but a majority is 2", func(v *fence.SentinelView) { v.Usable = 1 }},
+		{"has no replica to promote", func(v *fence.SentinelView) { v.Promotable = nil }},
 	}
 	for i, first := range lacking {
 		c := crash(func(c *Case) { c.Servers[1].Offset = 119 })
 		for _, l := range lacking[i:] {
 			l.edit(&c.Sentinels[2])
 		}
-		late := "has read too lately what n2:6379 has, which is more than n3:6379 has, to ask again before it chooses"
+		late := "has an outdated offset for n2:6379, which is ahead of n3:6379, and would not refresh it before choosing"
 		want := "the sentinel on n3 " + first.why + ", the sentinel on n2 " + late + ", the sentinel on n1 " + late
 		for since, verdict := range map[time.Duration]Verdict{0: Wait, time.Minute: Leave} {
 			c.SinceEnd = since
@@ -79,19 +79,19 @@ func TestWhatSentinelsLack(t *testing.T) {
 // replica.
 func TestWhatReplicasLack(t *testing.T) {
 	for why, edit := range map[string]func(c *Case){
-		"could promote n4:6379, which is no member": func(c *Case) { promote(c, addr("n2"), addr("n4")) },
-		"could promote n2:6379, which does not answer": func(c *Case) {
+		"could promote n4:6379, which is not a member": func(c *Case) { promote(c, addr("n2"), addr("n4")) },
+		"could promote n2:6379, which is not responding": func(c *Case) {
 			c.Servers[0].Answered, c.Last.Replicas = false, c.Last.Replicas[1:]
 		},
 		"could promote n3:6379, which was not in sync when the master was last seen": func(c *Case) {
 			c.Servers[1].ReplID, c.Last.Replicas = "L9", c.Last.Replicas[:1]
 		},
-		"could promote n3:6379, which has less than the master had when that was last seen, or is not its replica any more": func(c *Case) { c.Servers[1].Offset = 99 },
-		"cannot promote n3:6379, which has more than those that it can": func(c *Case) {
+		"could promote n3:6379, which is behind the master's last known offset or is no longer its replica": func(c *Case) { c.Servers[1].Offset = 99 },
+		"cannot promote n3:6379, which is ahead of the replicas that it can promote": func(c *Case) {
 			c.Servers[1].Offset = 121
 			onlyN2(c)
 		},
-		"prefers n2:6379, which has less than n3:6379, by its priority": func(c *Case) {
+		"prefers n2:6379 by priority, although it is behind n3:6379": func(c *Case) {
 			c.Servers[1].Offset = 121
 			know(c, "n2", fence.Known{Priority: 99, Offset: 90, InfoAge: time.Minute})
 		},

@@ -191,7 +191,7 @@ func TestFilesThatNobodyLoads(t *testing.T) {
 		t.Fatal(err)
 	}
 	d, err := o.disk(fleet.InstanceGoal{ID: id, Kind: fleet.KindRedis}, converge.Memory{})
-	if err == nil || !strings.Contains(err.Error(), "bring the manifest back") || !d.Dataset.Present || d.NoRole {
+	if err == nil || !strings.Contains(err.Error(), "restore the manifest") || !d.Dataset.Present || d.NoRole {
 		t.Errorf("%+v, %v", d, err)
 	}
 }

@@ -54,8 +54,8 @@ func TestInspectPort(t *testing.T) {
 		"NAT":                          {outside, local, natNetwork{outside: "refused"}, "", ""},
 		"NAT by a forwarding process":  {outside, "0.0.0.0", natNetwork{outside: "closed"}, "", ""},
 		"NAT, taken":                   {outside, local, natNetwork{listens: true, outside: "open"}, "nc (pid 7)", ""},
-		"a clone":                      {outside, outside, natNetwork{outside: "open"}, "", "does not have the address 203.0.113.1. If this machine is a clone"},
-		"a clone that binds to all":    {outside, "0.0.0.0", natNetwork{outside: "open"}, "", "another machine answers there"},
+		"a clone":                      {outside, outside, natNetwork{outside: "open"}, "", "does not have the address 203.0.113.1. If this host is a clone"},
+		"a clone that binds to all":    {outside, "0.0.0.0", natNetwork{outside: "open"}, "", "another host responds there"},
 		"the goal has another address": {"203.0.113.2", local, natNetwork{outside: "refused"}, "", "does not have the address 203.0.113.2"},
 	} {
 		o := Observer{Address: outside, Bind: []string{c.bind}, Network: c.network}

@@ -24,7 +24,7 @@ func TestRightsOfARealConsul(t *testing.T) {
 	}
 	full := policy.Agent("shop", policy.Node{Name: "n1", Consul: consultest.NodeName})
 	in := &Input{Config: config(), Consul: acl.Client(t, full.HCL())}
-	if f := runOne(t.Context(), t, "rights", in); f.Status != OK || !strings.Contains(f.Found, fmt.Sprintf("all %d rights", len(full.Rules))) {
+	if f := runOne(t.Context(), t, "rights", in); f.Status != OK || !strings.Contains(f.Found, fmt.Sprintf("all %d required permissions", len(full.Rules))) {
 		t.Errorf("the shipped policy: %+v", f)
 	}
 	if f := runOne(t.Context(), t, "consul", in); f.Status != Warning { // the records were not loaded

@@ -88,7 +88,7 @@ func TestFixSetsAllThree(t *testing.T) {
 	if again := FixOf(in, after); !again.Empty() {
 		t.Errorf("it would do more: %+v", again)
 	}
-	for _, part := range []string{"vm.overcommit_memory = 1\n", "net.core.somaxconn = 4096\n", "remove it to take that back"} {
+	for _, part := range []string{"vm.overcommit_memory = 1\n", "net.core.somaxconn = 4096\n", "remove this file to revert"} {
 		if text, err := in.read(fixSysctl); err != nil || !strings.Contains(text+"\n", part) {
 			t.Errorf("%s: %q, %v; want %q", fixSysctl, text, err, part)
 		}
@@ -146,8 +146,8 @@ func TestFixTellsWhatItCouldNot(t *testing.T) {
 	all := strings.Join(told, "\n")
 	for _, part := range []string{
 		"vm.overcommit_memory is still 0: sysctl -w vm.overcommit_memory=1: sysctl: setting key \"vm.overcommit_memory\": Read-only file system (exit status 255)",
-		"net.core.somaxconn is 4096", "/etc/sysctl.d/99-mine.conf sets net.core.somaxconn to something else",
-		fixTmpfiles + " could not be written", "transparent_hugepage is madvise",
+		"net.core.somaxconn is 4096", "/etc/sysctl.d/99-mine.conf sets net.core.somaxconn to a different value",
+		"cannot write " + fixTmpfiles, "transparent_hugepage is madvise",
 	} {
 		if !strings.Contains(all, part) {
 			t.Errorf("not told: %s; told is\n%s", part, all)

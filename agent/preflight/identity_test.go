@@ -24,7 +24,7 @@ var ofM1 = map[string]string{"/etc/machine-id": "m1\n", "/var/lib/redfleet/state
 
 func TestMachineID(t *testing.T) {
 	runCases(t, "machine-id", map[string]fileCase{
-		"unique": {files: ofM1, world: reported("n2", true, fleet.Report{MachineID: "m2"}), want: OK, seen: "no other of 1 nodes"},
+		"unique": {files: ofM1, world: reported("n2", true, fleet.Report{MachineID: "m2"}), want: OK, seen: "not used by any of the 1 other nodes"},
 		"itself": {files: ofM1, world: reported("n1", true, fleet.Report{MachineID: "m1"}), want: OK},
 		"a clone": {files: ofM1, world: reported("n2", true, fleet.Report{MachineID: "m1", Address: "10.0.0.2"}), want: Error,
 			seen: "n1 (127.0.0.1) has the machine-id of n2 (10.0.0.2), m1"},
@@ -38,10 +38,10 @@ func TestNodeName(t *testing.T) {
 		"new":                {files: ofM1, world: world(), want: OK, seen: "no node"},
 		"its own":            {files: ofM1, world: reported("n1", true, fleet.Report{Agent: "a1", MachineID: "m1", Address: "127.0.0.1"}), want: OK},
 		"before its state":   {files: map[string]string{"/etc/machine-id": "m1"}, world: reported("n1", true, fleet.Report{Agent: "a1", MachineID: "m1", Address: "127.0.0.1"}), want: OK},
-		"another machine":    {files: ofM1, world: reported("n1", true, fleet.Report{Agent: "a2", MachineID: "m2", Address: "10.0.0.2"}), want: Error, seen: "under the name n1 at 10.0.0.2; this one is at 127.0.0.1"},
+		"another machine":    {files: ofM1, world: reported("n1", true, fleet.Report{Agent: "a2", MachineID: "m2", Address: "10.0.0.2"}), want: Error, seen: "running as n1 at 10.0.0.2; this one is at 127.0.0.1"},
 		"a whole clone":      {files: ofM1, world: reported("n1", true, fleet.Report{Agent: "a1", MachineID: "m1", Address: "10.0.0.2"}), want: Error, seen: "10.0.0.2"},
 		"a dead one's place": {files: ofM1, world: reported("n1", false, fleet.Report{Agent: "a2", MachineID: "m2", Address: "10.0.0.2"}), want: Warning, seen: "10.0.0.2"},
-		"a new address":      {files: ofM1, world: reported("n1", false, fleet.Report{Agent: "a1", MachineID: "m1", Address: "10.0.0.2"}), want: OK, seen: "before"},
+		"a new address":      {files: ofM1, world: reported("n1", false, fleet.Report{Agent: "a1", MachineID: "m1", Address: "10.0.0.2"}), want: OK, seen: "previously reported"},
 		"one address, two":   {files: ofM1, world: reported("n2", true, fleet.Report{Address: "127.0.0.1"}), want: Error, seen: "n1 and n2 both"},
 		"no records":         {files: ofM1, want: NotApplicable},
 	})
@@ -70,9 +70,9 @@ func TestNames(t *testing.T) {
 		want      Status
 		seen      string
 	}{
-		"right":         {"h1", "h2", OK, "h1 is 127.0.0.1, h2 is 10.0.0.2"},
+		"right":         {"h1", "h2", OK, "h1 resolves to 127.0.0.1, h2 resolves to 10.0.0.2"},
 		"as IPv6":       {"mapped", "", OK, "mapped"},
-		"Debian's line": {"debian", "", Error, "debian is 127.0.1.1 here, and n1 is at 127.0.0.1"},
+		"Debian's line": {"debian", "", Error, "debian resolves to 127.0.1.1 here, but n1 is at 127.0.0.1"},
 		"two addresses": {"both", "", Error, "127.0.0.1 and 10.0.0.9"},
 		"a peer's":      {"h1", "h1", Error, "n2 is at 10.0.0.2"},
 		"unknown":       {"h1", "h9", Error, "h9 (of n2): no such host"},

@@ -14,7 +14,7 @@ func TestOvercommit(t *testing.T) {
 		"always":  {files: at("1"), want: OK},
 		"guessed": {files: at("0"), want: Warning, seen: "--fix"},
 		"strict":  {files: at("2"), want: Warning, seen: "strict"},
-		"no file": {want: Warning, seen: "not found out"},
+		"no file": {want: Warning, seen: "cannot check"},
 	})
 }
 
@@ -26,9 +26,9 @@ func TestHugepages(t *testing.T) {
 		"madvise":           {files: at("always [madvise] never\n"), want: OK},
 		"never":             {files: at("always madvise [never]\n"), want: OK},
 		"always":            {files: at("[always] madvise never\n"), want: Warning, seen: "disable-thp"},
-		"always, no escape": {files: at("[always] madvise never\n"), plan: server("disable-thp no"), want: Warning, seen: "redis-main-6379 says"},
+		"always, no escape": {files: at("[always] madvise never\n"), plan: server("disable-thp no"), want: Warning, seen: "redis-main-6379 sets"},
 		"no such kernel":    {want: NotApplicable},
-		"garbage":           {files: at("always"), want: Warning, seen: "cannot be understood"},
+		"garbage":           {files: at("always"), want: Warning, seen: "cannot parse"},
 	})
 }
 
@@ -70,7 +70,7 @@ func TestMemory(t *testing.T) {
 	runCases(t, "memory", map[string]fileCase{
 		"half":          {files: eight, plan: server("maxmemory 4gb"), want: OK},
 		"fork":          {files: eight, plan: server("maxmemory 5gb"), want: Warning, seen: "copy on write"},
-		"too much":      {files: eight, plan: server("maxmemory 9gb"), want: Error, seen: "9216 MiB together"},
+		"too much":      {files: eight, plan: server("maxmemory 9gb"), want: Error, seen: "totals 9216 MiB"},
 		"together":      {files: eight, plan: two, want: Error, seen: "redis-b-6380 4096 MiB"},
 		"without bound": {files: eight, plan: server(), want: Warning, seen: "no maxmemory"},
 		"nothing here":  {files: eight, want: NotApplicable},

@@ -26,12 +26,12 @@ func TestFleetID(t *testing.T) {
 		return files
 	}
 	runCases(t, "fleet-id", map[string]fileCase{
-		"a new disk":       {world: world(), want: OK, seen: "nothing"},
+		"a new disk":       {world: world(), want: OK, seen: "no redfleet state"},
 		"its own":          {files: node("f1"), world: world(), want: OK},
 		"another fleet's":  {files: node("f0"), world: world(), want: Error, seen: "fleet f0"},
 		"no records":       {files: node("f1"), want: NotApplicable},
-		"its own group":    {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g1"), world: world(), want: OK, seen: "1 folders"},
-		"another group's":  {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g0"), world: world(), want: Error, seen: "of group g0"},
+		"its own group":    {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g1"), world: world(), want: OK, seen: "1 directories"},
+		"another group's":  {files: with(node("f1"), "/var/lib/redfleet/redis-main-6379/identity", "g0"), world: world(), want: Error, seen: "belongs to group g0"},
 		"an unknown group": {files: with(node("f1"), "/var/lib/redfleet/redis-old-6379/dump.rdb", ""), world: world(), want: Warning, seen: "redis-old-6379"},
 		"a damaged file":   {files: map[string]string{"/var/lib/redfleet/state/node.json": "{"}, world: world(), want: Warning, seen: "damaged"},
 	})
@@ -42,7 +42,7 @@ func TestOtherRedis(t *testing.T) {
 		return map[string]string{"/proc/77/comm": comm + "\n", "/proc/77/cwd": "-> " + cwd, "/proc/self/comm": "redis-server"}
 	}
 	runCases(t, "other-redis", map[string]fileCase{
-		"none":                           {want: OK, seen: "none runs"},
+		"none":                           {want: OK, seen: "none running"},
 		"our own":                        {files: process("redis-server", "/var/lib/redfleet/redis-main-6379"), want: OK, seen: "1 run"},
 		"the distribution's":             {files: process("redis-server", "/var/lib/redis"), want: Warning, seen: "redis-server (pid 77, in /var/lib/redis)"},
 		"a sentinel":                     {files: process("redis-sentinel", "/"), want: Warning, seen: "redis-sentinel"},
@@ -56,12 +56,12 @@ func TestOtherRedis(t *testing.T) {
 func TestOtherConfig(t *testing.T) {
 	at := func(path, text string) map[string]string { return map[string]string{path: text} }
 	runCases(t, "other-config", map[string]fileCase{
-		"none":               {want: OK, seen: "nothing below"},
+		"none":               {want: OK, seen: "no files in"},
 		"the packages'":      {files: at("/etc/redis/redis.conf", "port 6379\ncluster-enabled no\n"), want: OK, seen: "1 files"},
 		"their sentinel":     {files: at("/etc/redis/sentinel.conf", "sentinel monitor mymaster 127.0.0.1 6379 2\n"), want: OK},
-		"a replica by hand":  {files: at("/etc/redis/redis.conf", "slaveof 10.0.0.1 6379\nmasterauth geheim\n"), want: Warning, seen: "follows 10.0.0.1:6379, has masterauth"},
-		"a sentinel by hand": {files: at("/etc/valkey/sentinel.conf", "sentinel monitor shop 10.0.0.1 6379 2\n"), want: Warning, seen: "watches shop at 10.0.0.1:6379"},
-		"one more instance":  {files: at("/etc/redis/second/redis.conf", "cluster-enabled yes\n"), want: Warning, seen: "is of a cluster"},
+		"a replica by hand":  {files: at("/etc/redis/redis.conf", "slaveof 10.0.0.1 6379\nmasterauth geheim\n"), want: Warning, seen: "replicates from 10.0.0.1:6379, has masterauth"},
+		"a sentinel by hand": {files: at("/etc/valkey/sentinel.conf", "sentinel monitor shop 10.0.0.1 6379 2\n"), want: Warning, seen: "monitors shop at 10.0.0.1:6379"},
+		"one more instance":  {files: at("/etc/redis/second/redis.conf", "cluster-enabled yes\n"), want: Warning, seen: "enables cluster mode"},
 		"a damaged file":     {files: at("/etc/redis/redis.conf", "requirepass \"geheim\n"), want: Warning, seen: "line 1"},
 	})
 }

@@ -32,7 +32,7 @@ func TestDeadline(t *testing.T) {
 	stuck := by(func(ctx context.Context, _ *Input) (int, error) { <-ctx.Done(); return 0, nil }, func(*Input, int) Finding { return ok("fine") })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if f := stuck(ctx, &Input{}); f.Status != Warning || !strings.Contains(f.Found, "not found out within") {
+	if f := stuck(ctx, &Input{}); f.Status != Warning || !strings.Contains(f.Found, "did not complete within") {
 		t.Errorf("%+v", f)
 	}
 }

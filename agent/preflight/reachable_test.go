@@ -32,10 +32,10 @@ func TestReachable(t *testing.T) {
 		want Status
 		seen string
 	}{
-		"one listens, one refuses": {peers(open, closed), OK, "1 port answers; 1 port refuses"},
-		"an address is missing":    {peers(open, Peer{Node: "n4", Ports: []int{1}}), Warning, "the addresses of n4 are not known; 1 port answers"},
+		"one listens, one refuses": {peers(open, closed), OK, "1 port responds; 1 port refuses"},
+		"an address is missing":    {peers(open, Peer{Node: "n4", Ports: []int{1}}), Warning, "the addresses of n4 are unknown; 1 port responds"},
 		"a name that is none":      {peers(Peer{Node: "n4", Host: "no-such-name.invalid", Ports: []int{1}}), Error, "n4"},
-		"alone":                    {peers(), NotApplicable, "nothing on other nodes"},
+		"alone":                    {peers(), NotApplicable, "no instances on other nodes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := runOne(t.Context(), t, "reachable", &Input{Config: config(), Plan: c.plan, timeout: waittest.Limit})
@@ -60,11 +60,11 @@ func TestSilence(t *testing.T) {
 		want  Status
 		seen  string
 	}{
-		"one port of two":                      {nil, []wayFact{quiet, other}, Error, "TCP 6379 within 2s, and on others it does: a firewall"},
-		"all, and it lives":                    {world(true), []wayFact{quiet, bus}, Error, "TCP 6379, 16379 within 2s, and its agent reports"},
-		"all, and it is gone":                  {world(false), []wayFact{quiet}, Warning, "its agent is gone too"},
-		"all, and nobody knows":                {nil, []wayFact{quiet}, Error, "or the machine is off"},
-		"all, nobody knows, and an agent asks": {nil, []wayFact{quiet}, Warning, "the machine is off, or a firewall"},
+		"one port of two":                      {nil, []wayFact{quiet, other}, Error, "TCP 6379 within 2s, but did on other ports: a firewall"},
+		"all, and it lives":                    {world(true), []wayFact{quiet, bus}, Error, "TCP 6379, 16379 within 2s, but its agent reports"},
+		"all, and it is gone":                  {world(false), []wayFact{quiet}, Warning, "its agent is offline"},
+		"all, and nobody knows":                {nil, []wayFact{quiet}, Error, "or the node is down"},
+		"all, nobody knows, and an agent asks": {nil, []wayFact{quiet}, Warning, "the node is down, or a firewall"},
 		"one port, and gone":                   {world(false), []wayFact{quiet, other}, Error, "a firewall"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestListen(t *testing.T) {
 	}
 	for range 2 {
 		d := <-results
-		if r := result(d, "reachable"); r.Status != OK || !strings.Contains(r.Found, "1 port greeted back") {
+		if r := result(d, "reachable"); r.Status != OK || !strings.Contains(r.Found, "preflight responded on 1 port") {
 			t.Errorf("%s: %+v", d.Node, r)
 		}
 		if r := result(d, "ports"); r.Status != OK {
@@ -115,7 +115,7 @@ func TestListen(t *testing.T) {
 	if r := result(d, "ports"); r.Status != OK {
 		t.Errorf("alone: %+v", r)
 	}
-	if r := result(d, "reachable"); err != nil || r.Status != Error || !strings.Contains(r.Found, fmt.Sprintf("n3 refuses TCP %d, and no preflight greeted", port3)) {
+	if r := result(d, "reachable"); err != nil || r.Status != Error || !strings.Contains(r.Found, fmt.Sprintf("n3 refuses TCP %d, and no preflight responded", port3)) {
 		t.Errorf("alone: %+v, %v", r, err)
 	}
 	self := node("n2", "127.0.0.2", port2, Peer{Node: "n3", Host: "127.0.0.2", Ports: []int{port2}})

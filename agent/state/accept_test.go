@@ -25,15 +25,15 @@ func TestJudge(t *testing.T) {
 		{"another node's goal before any plan", func(_ *state.Node, c *fleet.Control, g *fleet.Goal) { g.Node, c.FleetID = "n2", "" }, state.Refuse, `is for node "n2"`},
 		{"nothing is committed", func(_ *state.Node, c *fleet.Control, _ *fleet.Goal) { c.FleetID = "" }, state.Wait, "no plan is committed"},
 		{"another fleet's Consul", func(n *state.Node, _ *fleet.Control, _ *fleet.Goal) { n.FleetID = "f0" }, state.Refuse, "this node belongs to fleet f0"},
-		{"another fleet's Consul, with a goal of this one", func(_ *state.Node, c *fleet.Control, _ *fleet.Goal) { c.FleetID = "f2" }, state.Refuse, "Consul holds fleet f2"},
-		{"another fleet's goal", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.FleetID = "f2" }, state.Refuse, "the goal is of fleet f2"},
-		{"another fleet's goal ahead of the commit", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.FleetID, g.Epoch = "f2", 9 }, state.Refuse, "the goal is of fleet f2"},
-		{"ahead of the commit", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.Epoch = 6 }, state.Wait, "waits for its plan"},
-		{"ahead of the commit and behind this node", func(n *state.Node, _ *fleet.Control, g *fleet.Goal) { n.Epoch, g.Epoch = 7, 6 }, state.Wait, "waits for its plan"},
+		{"another fleet's Consul, with a goal of this one", func(_ *state.Node, c *fleet.Control, _ *fleet.Goal) { c.FleetID = "f2" }, state.Refuse, "Consul has fleet f2"},
+		{"another fleet's goal", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.FleetID = "f2" }, state.Refuse, "the goal belongs to fleet f2"},
+		{"another fleet's goal ahead of the commit", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.FleetID, g.Epoch = "f2", 9 }, state.Refuse, "the goal belongs to fleet f2"},
+		{"ahead of the commit", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) { g.Epoch = 6 }, state.Wait, "is waiting for its plan"},
+		{"ahead of the commit and behind this node", func(n *state.Node, _ *fleet.Control, g *fleet.Goal) { n.Epoch, g.Epoch = 7, 6 }, state.Wait, "is waiting for its plan"},
 		{"behind this node", func(n *state.Node, _ *fleet.Control, _ *fleet.Goal) { n.Epoch = 6 }, state.Refuse, "older than goal 6"},
 		{"a cluster without its layout", func(_ *state.Node, _ *fleet.Control, g *fleet.Goal) {
 			g.Instances = []fleet.InstanceGoal{{Topology: fleet.Cluster}}
-		}, state.Refuse, "of an older release"},
+		}, state.Refuse, "runs an older release"},
 		{"that, and behind this node", func(n *state.Node, _ *fleet.Control, g *fleet.Goal) {
 			n.Epoch, g.Instances = 6, []fleet.InstanceGoal{{Topology: fleet.Cluster}}
 		}, state.Refuse, "older than goal 6"},

@@ -154,7 +154,7 @@ func TestNotSealedForAMachineYet(t *testing.T) {
 		said  bool
 	}{{own, "n2", true}, {own, "n1", false}, {fleets, "n2", false}} {
 		_, err := state.OpenSecret(c.key, fleet.Secret{Sealed: "damaged", Machines: []string{c.named}})
-		if err == nil || strings.Contains(err.Error(), "no coordinator has sealed it") != c.said {
+		if err == nil || strings.Contains(err.Error(), "no coordinator has encrypted it") != c.said {
 			t.Errorf("the key of %q, a secret for %s: %v", c.key.Machine(), c.named, err)
 		}
 	}

@@ -56,7 +56,7 @@ func TestABurstIsOneEvent(t *testing.T) {
 		t.Fatalf("%d events with\n%s, want\n%s", len(events), got, want)
 	}
 	e := events[0]
-	if e.Kind != fleet.EventSentinel || !e.At.Equal(at(0)) || !e.Marks[0].At.Equal(at(-4*time.Second)) || !strings.Contains(e.Why, "leads the failover in epoch 7") {
+	if e.Kind != fleet.EventSentinel || !e.At.Equal(at(0)) || !e.Marks[0].At.Equal(at(-4*time.Second)) || !strings.Contains(e.Why, "is elected failover leader in epoch 7") {
 		t.Errorf("%+v", e)
 	}
 }
@@ -74,7 +74,7 @@ func TestAFlappingSentinel(t *testing.T) {
 	}
 	last := events[len(events)-1]
 	b, _ := records.Encode(last)
-	if most := int(hours/earnEvery) + saved; len(events) > most || len(events) < most-2 || len(b) > 1<<10 || !strings.Contains(last.Why, "earlier marks left out") {
+	if most := int(hours/earnEvery) + saved; len(events) > most || len(events) < most-2 || len(b) > 1<<10 || !strings.Contains(last.Why, "earlier trace events omitted") {
 		t.Errorf("%d events, want %d; the last has %d bytes: %s", len(events), most, len(b), last.Why)
 	}
 	tape.Hear(g, at(hours), "+switch-master", "main 10.0.0.1 6379 10.0.0.2 6379")

@@ -99,7 +99,7 @@ func dryRun(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	write(ctx, t, n, "/root/wrong.password", "another\n")
 	machinetest.Run(ctx, t, n, "chmod", "600", "/root/wrong.password")
 	r := f.Redfleet(ctx, t, n, "adopt", machinetest.GroupName, "--password-file", "/root/wrong.password", "--yes")
-	if r.Code != 1 || !strings.Contains(r.Stderr, "is not the one that was given") {
+	if r.Code != 1 || !strings.Contains(r.Stderr, "does not match the given password") {
 		t.Errorf("with a wrong password: exit status %d, %s", r.Code, r.Stderr)
 	}
 	if r := machinetest.Run(ctx, t, n, "redis-cli", "-a", password, "--no-auth-warning", "DBSIZE"); strings.TrimSpace(r) != "500" {

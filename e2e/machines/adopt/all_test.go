@@ -144,7 +144,7 @@ func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 	}
 	f.verified(ctx, t)
 	t.Logf("both sets of sentinels watch after %.1f s:\n%s", time.Since(start).Seconds(), f.MustRedfleet(ctx, t, n, "status"))
-	if said := f.MustRedfleet(ctx, t, n, command...); said != "adopted already: cache, job-queue\n" {
+	if said := f.MustRedfleet(ctx, t, n, command...); said != "already adopted: cache, job-queue\n" {
 		t.Errorf("once more: %s", said)
 	}
 }

@@ -66,7 +66,7 @@ func TestAdoptCluster(t *testing.T) {
 		}
 	}
 	follow(0)
-	look(1, "has two copies of the slots")
+	look(1, "has two copies of slots")
 	follow(1)
 	look(0, `node_timeout = "4s"`)
 

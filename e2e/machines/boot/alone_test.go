@@ -47,7 +47,7 @@ func bootsCutOff(ctx context.Context, t *testing.T, g *group) {
 	machinetest.Check(t, old.Cut(ctx))
 	machinetest.Check(t, old.BootAgain(ctx))
 	waittest.For(t, time.Minute, "the fence has refused once and is run again", func() bool {
-		return strings.Count(machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()), "nothing is started") >= 1
+		return strings.Count(machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()), "nothing was started") >= 1
 	})
 	if i := machinetest.Unit(ctx, t, old, machinetest.RedisUnit()); i.PID != 0 {
 		t.Errorf("a server runs on %s, which reaches nobody:\n%s", old.Name, machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()))

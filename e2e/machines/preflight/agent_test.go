@@ -28,13 +28,13 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	d.Expect(t, "node-name", preflight.OK, "n1")
 	d.Expect(t, "rights", preflight.OK, "")
 	d = f.Preflight(ctx, t, n3, "--spec", "/root/fleet.toml")
-	d.Expect(t, "machine-id", preflight.OK, "of 2 nodes")
+	d.Expect(t, "machine-id", preflight.OK, "of the 2 other nodes")
 	d.Expect(t, "clock", preflight.OK, "n1 is ")
 
 	f.Apply(ctx, t, f.Spec(""))
 	const reason = "preflight found errors, so nothing new is installed here: machine-id: n1"
 	waittest.For(t, time.Minute, "the events tell why", func() bool {
-		return strings.Contains(f.Redfleet(ctx, t, n3, "events").Stdout, "installs nothing new")
+		return strings.Contains(f.Redfleet(ctx, t, n3, "events").Stdout, "is blocked from installing new instances")
 	})
 	waittest.For(t, time.Minute, "the status tells why", func() bool {
 		group, err := f.TryStatus(ctx, n3)
@@ -58,9 +58,9 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		return d.Result("other-redis").Status == preflight.OK
 	})
 	d.Expect(t, "machine-id", preflight.OK, "")
-	d.Expect(t, "ports", preflight.OK, "redfleet's own")
-	d.Expect(t, "reachable", preflight.OK, "4 ports answer")
-	d.Expect(t, "other-redis", preflight.OK, "2 run, all of redfleet's")
+	d.Expect(t, "ports", preflight.OK, "in use by redfleet")
+	d.Expect(t, "reachable", preflight.OK, "4 ports respond")
+	d.Expect(t, "other-redis", preflight.OK, "2 running, all managed by redfleet")
 	d.Expect(t, "spec", preflight.OK, "the spec in Consul")
 }
 

@@ -60,7 +60,7 @@ func testBefore(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for name, found := range map[string]string{
 		"spec": "redis-main-6379, sentinel-main-26379", "engine": "redis 7.0", "systemd": "systemd 252", "somaxconn": "4096",
 		"nofile": "LimitNOFILE", "disk": "/var/lib/redfleet", "consul": ":8300", "ports": "free: " + n.Address.String() + ":6379",
-		"reachable": "4 ports refuse", "fleet-id": "nothing", "other-redis": "none", "other-config": "as the packages bring them",
+		"reachable": "4 ports refuse", "fleet-id": "no redfleet state", "other-redis": "none", "other-config": "as shipped by the packages",
 	} {
 		d.Expect(t, name, preflight.OK, found)
 	}
@@ -85,7 +85,7 @@ func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	machinetest.Check(t, n.Sysctl(ctx, "net.core.somaxconn", "128"))
 	f.PreflightUnjoined(ctx, t, n).Expect(t, "somaxconn", preflight.Warning, "128")
 	r := f.Redfleet(ctx, t, n, "preflight", "--fix") // the prompt gets no answer
-	if !strings.Contains(r.Stderr, "sysctl -w net.core.somaxconn=4096") || !strings.Contains(r.Stderr, "nothing was set") {
+	if !strings.Contains(r.Stderr, "sysctl -w net.core.somaxconn=4096") || !strings.Contains(r.Stderr, "nothing was changed") {
 		t.Errorf("a fix that nobody confirmed: %+v", r)
 	}
 	f.PreflightUnjoined(ctx, t, n).Expect(t, "somaxconn", preflight.Warning, "128")
@@ -136,7 +136,7 @@ func testDrop(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2 := f.Nodes[0], f.Nodes[1]
 	heal := firewall(ctx, t, n2, n1, machinetest.RedisPort, "drop")
 	d := f.PreflightUnjoined(ctx, t, n1)
-	d.Expect(t, "reachable", preflight.Error, "n2 ("+n2.Address.String()+") gives no answer on TCP 6379 within 2s, and on others it does")
+	d.Expect(t, "reachable", preflight.Error, "n2 ("+n2.Address.String()+") did not respond on TCP 6379 within 2s, but did on other ports")
 	d = f.PreflightUnjoined(ctx, t, n1, "--ignore", "reachable")
 	d.Expect(t, "reachable", preflight.Ignored, "")
 	f.PreflightUnjoined(ctx, t, f.Nodes[2]).Expect(t, "reachable", preflight.OK, "")
@@ -149,13 +149,13 @@ func testDrop(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 func testRefuse(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	n1, n2 := f.Nodes[0], f.Nodes[1]
 	heal := firewall(ctx, t, n2, n1, machinetest.SentinelPort, "reject with tcp reset")
-	f.PreflightUnjoined(ctx, t, n1).Expect(t, "reachable", preflight.OK, "a firewall that refuses looks the same")
+	f.PreflightUnjoined(ctx, t, n1).Expect(t, "reachable", preflight.OK, "to rule out a firewall that rejects")
 	docs := listening(ctx, t, f)
 	docs["n1"].Expect(t, "reachable", preflight.Error, "n2 refuses TCP 26379")
-	docs["n3"].Expect(t, "reachable", preflight.OK, "4 ports greeted back")
+	docs["n3"].Expect(t, "reachable", preflight.OK, "preflight responded on 4 ports")
 	heal()
 	for _, d := range listening(ctx, t, f) {
-		d.Expect(t, "reachable", preflight.OK, "4 ports greeted back")
+		d.Expect(t, "reachable", preflight.OK, "preflight responded on 4 ports")
 		d.Expect(t, "ports", preflight.OK, "free")
 	}
 }

@@ -92,6 +92,6 @@ func isolated(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machin
 		p = f.Preflight(ctx, t, n)
 		return p.Result("other-redis").Status == preflight.OK
 	})
-	p.Expect(t, "other-redis", preflight.OK, "all of redfleet's")
-	p.Expect(t, "ports", preflight.OK, "redfleet's own")
+	p.Expect(t, "other-redis", preflight.OK, "all managed by redfleet")
+	p.Expect(t, "ports", preflight.OK, "in use by redfleet")
 }

@@ -28,7 +28,7 @@ func unreachable(t *testing.T) {
 	defer restore()
 	waittest.For(t, waittest.Limit, "systemd cannot be reached", func() bool {
 		_, err := s.Status(ctx, other.Name)
-		return err != nil && strings.Contains(err.Error(), "cannot be reached")
+		return err != nil && strings.Contains(err.Error(), "cannot reach systemd")
 	})
 	if st := status(ctx, t, s, u.Name); st != before {
 		t.Errorf("what runs, while systemd cannot be asked: %+v, before %+v", st, before)

@@ -76,7 +76,7 @@ func TestUpgradeByApt(t *testing.T) {
 	before, w := f.Runs(ctx, t), f.StartWriter(ctx, t)
 
 	spec(`{ name = "redis", version = "8.2", install = "apt" }`, `"redis"`)
-	redfleet(3, "apt knows no redis-server 8.2", apply+" --deadline 10s")
+	redfleet(3, "apt cannot find redis-server 8.2", apply+" --deadline 10s")
 	machinetest.SameRuns(t, before, f.Runs(ctx, t))
 
 	spec(`{ name = "redis", version = "8.4" }`, `"redis"`)

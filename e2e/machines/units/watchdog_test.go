@@ -51,10 +51,10 @@ func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		for _, n := range f.Nodes {
 			agent, coordinator := said(n, agentUnit), said(n, coordinatorUnit)
 			agents, coordinators = append(agents, agent), append(coordinators, coordinator)
-			good = good && strings.Contains(agent, "2 of 2 instances run")
-			if strings.Contains(coordinator, "leads, 1 of 1 groups serve") {
+			good = good && strings.Contains(agent, "2 of 2 instances running")
+			if strings.Contains(coordinator, "leader, 1 of 1 groups serving") {
 				leads++
-			} else if !strings.Contains(coordinator, "waits for the lease") {
+			} else if !strings.Contains(coordinator, "waiting for the lease") {
 				good = false
 			}
 		}
