@@ -22,14 +22,14 @@ func TestInitMakesTokens(t *testing.T) {
 
 	// With an insufficient token, init names the permission and writes nothing.
 	redfleet(t, append(args, "--token-file", acl.TokenFile(t, `key "x" { policy = "read" }`))...).
-		want(t, exitOther, "", "missing right acl read")
+		want(t, exitOther, "", "missing permission acl read")
 	if _, err := os.Stat(dir); err == nil {
 		t.Fatal("a refused init left a folder")
 	}
 
 	args = append(args, "--token-file", acl.RootFile(t))
 	first := redfleet(t, args...)
-	first.want(t, exitGood, "made   Consul's policy redfleet-shop-agent-n2", "")
+	first.want(t, exitGood, "made   Consul policy redfleet-shop-agent-n2", "")
 	before := tree(t, dir)
 	root := acl.Root(t)
 	for _, title := range []string{"agent-n1", "agent-n2", "agent-n3", "coordinator", "operator", "viewer", "recovery"} {
@@ -71,5 +71,5 @@ func TestInitMakesTokens(t *testing.T) {
 	}
 	// A file with a different token is an error.
 	must(t, os.WriteFile(filepath.Join(dir, "tokens", "viewer.token"), []byte("other\n"), 0o600))
-	redfleet(t, args...).want(t, exitOther, "", "holds another token than Consul has")
+	redfleet(t, args...).want(t, exitOther, "", "does not match the token")
 }

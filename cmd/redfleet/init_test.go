@@ -26,7 +26,7 @@ func TestInitMakesWhatAFleetBeginsWith(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "shop")
 			args := append([]string{"init", "--fleet", "shop", "--dir", dir}, more...)
 			redfleet(t, args...).want(t, exitGood, "consul acl token create", "")
-			redfleet(t, "spec", "check", filepath.Join(dir, "fleet.toml")).want(t, exitGood, "is good: fleet shop", "")
+			redfleet(t, "spec", "check", filepath.Join(dir, "fleet.toml")).want(t, exitGood, "is valid: fleet shop", "")
 			key, err := secret.LoadKey(filepath.Join(dir, "fleet.key"))
 			if err != nil || key.Fleet() != "shop" {
 				t.Errorf("the key is of fleet %q, %v", key.Fleet(), err)
@@ -80,13 +80,13 @@ func TestInitRefuses(t *testing.T) {
 	}{
 		"no nodes":           {[]string{"--fleet", "shop"}, exitUsage, "--nodes n1=10.0.0.11"},
 		"no address":         {[]string{"--fleet", "shop", "--nodes", "n1"}, exitUsage, "has no address"},
-		"no such address":    {[]string{"--fleet", "shop", "--nodes", "n1=here"}, exitUsage, "no IP address"},
-		"a bad name":         {[]string{"--fleet", "shop", "--nodes", "N1=10.0.0.1"}, exitUsage, "cannot be the name of a node"},
-		"a bad fleet":        {[]string{"--fleet", "Shop", "--nodes", shopNodes}, exitUsage, "cannot be the name of a fleet"},
+		"no such address":    {[]string{"--fleet", "shop", "--nodes", "n1=here"}, exitUsage, "not an IP address"},
+		"a bad name":         {[]string{"--fleet", "shop", "--nodes", "N1=10.0.0.1"}, exitUsage, "is not a valid node name"},
+		"a bad fleet":        {[]string{"--fleet", "Shop", "--nodes", shopNodes}, exitUsage, "is not a valid fleet name"},
 		"one address twice":  {[]string{"--fleet", "shop", "--nodes", "n1=10.0.0.1,n2=10.0.0.1"}, exitOther, "have the same address"},
-		"one name twice":     {[]string{"--fleet", "shop", "--nodes", "n1=10.0.0.1,n1=10.0.0.2"}, exitOther, "no spec that can be used"},
-		"an unknown engine":  {[]string{"--fleet", "shop", "--nodes", shopNodes, "--engine", "rediss"}, exitOther, "no spec that can be used"},
-		"unreachable Consul": {[]string{"--fleet", "shop", "--nodes", shopNodes, "--consul", "127.0.0.1:1"}, exitUnreachable, "Consul is out"},
+		"one name twice":     {[]string{"--fleet", "shop", "--nodes", "n1=10.0.0.1,n1=10.0.0.2"}, exitOther, "cannot generate a valid spec"},
+		"an unknown engine":  {[]string{"--fleet", "shop", "--nodes", shopNodes, "--engine", "rediss"}, exitOther, "cannot generate a valid spec"},
+		"unreachable Consul": {[]string{"--fleet", "shop", "--nodes", shopNodes, "--consul", "127.0.0.1:1"}, exitUnreachable, "cannot reach Consul"},
 	} {
 		redfleet(t, append([]string{"init", "--dir", dir}, tt.args...)...).want(t, tt.code, "", tt.want)
 		if _, err := os.Stat(dir); err == nil {
@@ -94,7 +94,7 @@ func TestInitRefuses(t *testing.T) {
 		}
 	}
 	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "made", "")
-	redfleet(t, "init", "--dir", dir, "--fleet", "other", "--nodes", shopNodes).want(t, exitOther, "", `has the key of fleet "shop"`)
+	redfleet(t, "init", "--dir", dir, "--fleet", "other", "--nodes", shopNodes).want(t, exitOther, "", `contains the key of fleet "shop"`)
 	mine := filepath.Join(dir, "fleet.toml")
 	must(t, os.WriteFile(mine, []byte("# mine\n"), 0o600))
 	redfleet(t, "init", "--dir", dir, "--fleet", "shop", "--nodes", shopNodes).want(t, exitGood, "kept   "+mine, "")
@@ -108,7 +108,7 @@ func TestInitWithoutACLs(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	redfleet(t, "init", "--dir", filepath.Join(t.TempDir(), "shop"), "--fleet", "shop", "--nodes", shopNodes, "--consul", s.address).
-		want(t, exitGood, "ACLs switched off", "")
+		want(t, exitGood, "ACLs disabled", "")
 }
 
 // TestInitForAPrivateAuthority checks that agent.toml points to the local Consul or a shared HTTP

@@ -103,7 +103,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 	}
 
 	// Only the group's key prefix has audit events. The streams carry what redfleet events shows.
-	const event = "the servers of group main get changed settings"
+	const event = "applying new settings to group main"
 	for name, own := range map[string]string{f.Keys.History("main"): "main: config.timeout", "stream": event, "events/stream": event} {
 		if !strings.Contains(documents[name], own) {
 			t.Errorf("%s lacks the group's own change:\n%s", name, documents[name])

@@ -22,9 +22,9 @@ func TestLab(t *testing.T) {
 		t.Errorf("lab up said %+v", doc)
 	}
 	l.command("verify").want(t, exitGood, "", "")
-	l.run("up", "--net", l.net).want(t, exitGood, "runs already", "")
+	l.run("up", "--net", l.net).want(t, exitGood, "already running", "")
 	l.run("up", "--nodes", "5").want(t, exitOther, "", "--nodes is 3 here, not 5")
-	redfleet(t, "lab", "up", "--dir", l.dir+"2", "--net", l.net).want(t, exitOther, "", "another lab runs in "+l.dir)
+	redfleet(t, "lab", "up", "--dir", l.dir+"2", "--net", l.net).want(t, exitOther, "", "another lab is running in "+l.dir)
 	if _, err := os.Stat(l.dir + "2"); err == nil {
 		t.Error("a lab that cannot be started left a folder")
 	}

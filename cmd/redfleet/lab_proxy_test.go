@@ -103,7 +103,7 @@ func TestAProxyUnderItsPolicy(t *testing.T) {
 		return errors.Join(errors.New(now), err)
 	})
 	err := errors.Join(daemon.Process.Signal(syscall.SIGTERM), ended())
-	if now := says(); err != nil || strings.Contains(log.String(), "missing right") || !strings.HasPrefix(now, "stopped held=false services=0") {
+	if now := says(); err != nil || strings.Contains(log.String(), "missing permission") || !strings.HasPrefix(now, "stopped held=false services=0") {
 		t.Errorf("after its end: %s (%v):\n%s", now, err, &log)
 	}
 }

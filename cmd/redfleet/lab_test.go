@@ -154,7 +154,7 @@ func (l *labSite) killsAndStarts() {
 			l.t.Errorf("after the kill %s is %s", name, p.State)
 		}
 	}
-	l.run("kill", "n1").want(l.t, exitGood, "nothing of that ran on n1", "")
+	l.run("kill", "n1").want(l.t, exitGood, "no matching process was running on n1", "")
 	l.eventually(func(o outcome) bool { m := masterIn(o); return m == "n2" || m == "n3" }, "status", "-o", "json")
 	l.run("start", "n1").want(l.t, exitGood, "started coordinator-n1", "")
 	l.eventually(holds, "verify")
@@ -183,7 +183,7 @@ func (l *labSite) comesBackAsItWas() {
 	if got := id(); fmt.Sprint(got) != fmt.Sprint(before) {
 		l.t.Errorf("identities were %v and are %v", before, got)
 	}
-	l.run("down").want(l.t, exitGood, "the lab is gone", "")
+	l.run("down").want(l.t, exitGood, "the lab was removed", "")
 	if _, err := os.Stat(l.dir); err == nil {
 		l.t.Error("the lab's folder is still there")
 	}

@@ -158,7 +158,7 @@ func (f *removeFlags) ask(cmd *cobra.Command, e *editor, p replace.Plan, cluster
 	}
 	for _, r := range made {
 		if !f.out.json() {
-			fmt.Fprintf(cmd.OutOrStdout(), "operation %s created; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
+			fmt.Fprintf(cmd.OutOrStdout(), "operation %s submitted; follow it with: redfleet operations --fleet %s --watch\n", r.ID, e.name)
 		}
 	}
 	if err := f.followMoves(cmd, moves, first, made[0]); err != nil {

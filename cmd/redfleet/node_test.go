@@ -50,7 +50,7 @@ func TestNodeRemove(t *testing.T) {
 	before := s.raw()
 	s.run("node", "remove", "n3").want(t, exitOther, "n1 n2 :26379, quorum 2", "nothing was changed") // not confirmed
 	s.run("node", "remove", "n1", "--yes").want(t, exitOther, "", "is its master")
-	s.run("node", "remove", "n3", "--replace-with", "n4", "--yes").want(t, exitOther, "", "no agent reports from n4")
+	s.run("node", "remove", "n3", "--replace-with", "n4", "--yes").want(t, exitOther, "", "no agent is reporting from n4")
 	s.run("node", "remove", "n3", "-o", "json").want(t, exitUsage, "", "--yes")
 	s.run("node", "remove").want(t, exitUsage, "", "NODE is missing")
 	if diff := cmp.Diff(before, s.raw()); diff != "" {
@@ -75,8 +75,8 @@ func TestNodeRemove(t *testing.T) {
 	if err != nil || r.Node != "n3" || r.Phase != fleet.RequestMade {
 		t.Errorf("the request is %+v, %v", r, err)
 	}
-	s.run("status").want(t, exitGood, "n3 leaves in main: made", "")
-	s.run("node", "remove", "n2", "--yes").want(t, exitLocked, "", "has not begun")
+	s.run("status").want(t, exitGood, "removal of n3 in main: made", "")
+	s.run("node", "remove", "n2", "--yes").want(t, exitLocked, "", "has not started")
 }
 
 // TestNodeRemoveWaits checks that --wait prints progress and the outcome.
@@ -98,7 +98,7 @@ func TestNodeRemoveWaits(t *testing.T) {
 	s.put(s.keys.Request(r.ID), r)
 	o := <-got
 	o.want(t, exitGood, "done by the test", "done by the test")
-	if !strings.Contains(o.stderr, "n3 leaves") {
+	if !strings.Contains(o.stderr, "removal of n3") {
 		t.Errorf("stderr: %s", o.stderr)
 	}
 }

@@ -21,30 +21,30 @@ func TestOperations(t *testing.T) {
 	before := s.spec()
 	s.run("node", "remove", "n3", "--yes").want(t, exitGood, "operation ", "")
 	id := onlyRequest(t, s).ID
-	s.run("operations").want(t, exitGood, "n3 leaves: made", "")
+	s.run("operations").want(t, exitGood, "removal of n3: made", "")
 	s.run("operations", "puase").want(t, exitUsage, "", `did you mean "pause"`)
 	s.run("operations", "pause", "X").want(t, exitUsage, "", "there is no operation X")
 	s.run("operations", "pause", "a", "b").want(t, exitUsage, "", "usage: redfleet operations pause [ID]")
 	s.run("operations", "resume").want(t, exitOther, "", id+" is not paused")
-	s.run("operations", "pause", strings.ToLower(id)).want(t, exitGood, "paused: n3 leaves ("+id+")", "")
+	s.run("operations", "pause", strings.ToLower(id)).want(t, exitGood, "paused: removal of n3 ("+id+")", "")
 	if r := onlyRequest(t, s); r.Paused != who(t.Context()) {
 		t.Errorf("the request is %+v", r)
 	}
-	s.run("operations").want(t, exitGood, "n3 leaves: made, paused by "+who(t.Context()), "")
-	s.run("operations", "pause").want(t, exitOther, "", "paused already")
-	s.run("operations", "resume").want(t, exitGood, "goes on: n3 leaves ("+id+")", "")
-	s.run("operations", "abort").want(t, exitGood, "aborted: n3 leaves", "")
+	s.run("operations").want(t, exitGood, "removal of n3: made, paused by "+who(t.Context()), "")
+	s.run("operations", "pause").want(t, exitOther, "", "already paused")
+	s.run("operations", "resume").want(t, exitGood, "resumed: removal of n3 ("+id+")", "")
+	s.run("operations", "abort").want(t, exitGood, "aborted: removal of n3", "")
 	if diff := cmp.Diff(before.Spec, s.spec().Spec); diff != "" {
 		t.Errorf("the spec is not what it was: %s", diff)
 	}
 	s.run("operations").want(t, exitGood, "nothing is under way", "")
-	s.run("operations", "abort", id).want(t, exitOther, "", id+" is done")
+	s.run("operations", "abort", id).want(t, exitOther, "", id+" has already finished")
 	var l operation.List
 	out := s.run("operations", "--all", "-o", "json")
 	if err := json.Unmarshal([]byte(out.stdout), &l); err != nil || len(l.Operations) != 1 || !l.Operations[0].Refused || l.Operations[0].By != who(t.Context()) {
 		t.Errorf("%v: %+v", err, out)
 	}
-	s.run("events").want(t, exitGood, "aborted: n3 leaves", "")
+	s.run("events").want(t, exitGood, "aborted: removal of n3", "")
 }
 
 // TestAbortTakesTheSpecBack checks that abort restores the previous spec.
@@ -109,7 +109,7 @@ func TestWhichOperation(t *testing.T) {
 		r := fleet.Request{Format: fleet.Format, ID: id, Kind: fleet.RequestReplace, Node: "n3", Phase: fleet.RequestLeaving}
 		s.put(s.keys.Request(id), r)
 	}
-	s.run("operations", "pause").want(t, exitUsage, "", "2 operations are under way; say which one:\n  A  n3 leaves: leaving")
-	s.run("operations", "abort", "B").want(t, exitOther, "", "has begun")
-	s.run("operations", "pause", "B").want(t, exitGood, "paused: n3 leaves (B)", "")
+	s.run("operations", "pause").want(t, exitUsage, "", "2 operations are in progress; specify an ID:\n  A  removal of n3: leaving")
+	s.run("operations", "abort", "B").want(t, exitOther, "", "has already started")
+	s.run("operations", "pause", "B").want(t, exitGood, "paused: removal of n3 (B)", "")
 }

@@ -26,7 +26,7 @@ func TestPlacement(t *testing.T) {
 	spec := file(t, "spec.toml", head+"[group.place]\ncount = 3\nlabels.role = \"redis\"\n")
 	joins("n1", "east")
 	joins("n2", "east")
-	s.run("plan", spec).want(t, exitOther, "", "on 3 nodes, and 2 can take it")
+	s.run("plan", spec).want(t, exitOther, "", "needs 3 nodes, but only 2 can host it")
 	joins("n3", "east")
 	joins("n4", "west")
 	saved := filepath.Join(t.TempDir(), "saved.plan")
@@ -42,8 +42,8 @@ func TestPlacement(t *testing.T) {
 
 	for text, want := range map[string]string{
 		"place = { count = 3 }\nnodes = [\"n1\"]":   "nodes and place are both set",
-		"place = { count = 3 }\nprefer = \"n1\"":    "chosen by place",
-		"place = { labels = { role = \"redis\" } }": "on how many nodes",
+		"place = { count = 3 }\nprefer = \"n1\"":    "cannot be used with place",
+		"place = { labels = { role = \"redis\" } }": "specify the number of nodes",
 		"place = { count = 2000000000 }":            "from 1 to 100",
 		"place = { cuont = 3 }":                     "count",
 	} {

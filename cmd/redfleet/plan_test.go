@@ -60,13 +60,13 @@ func TestPlan(t *testing.T) {
 	}{
 		"nothing":     {strings.Replace(tuned, "64mb", "65536KB", 1), exitGood, nil},
 		"live":        {tuned + "hz = 20\n", exitPending, []string{"main n1,n2,n3 config.hz: not set → 20 (live)"}},
-		"a new group": {tuned + other, exitPending, []string{"other n1 made: replication at port 7000 (live)"}},
+		"a new group": {tuned + other, exitPending, []string{"other n1 create: replication at port 7000 (live)"}},
 		"less memory": {strings.Replace(tuned, "64mb", "32mb", 1), exitPending,
-			[]string{"main n1,n2,n3 config.maxmemory: 67108864 → 33554432 (live)", "main n1,n2,n3 keys can go (moves data)"}},
+			[]string{"main n1,n2,n3 config.maxmemory: 67108864 → 33554432 (live)", "main n1,n2,n3 keys may be evicted (moves data)"}},
 		"durability": {strings.Replace(tuned, "[group.config]", "durability = \"bounded\"\n[group.config]", 1), exitPending,
 			[]string{"main n1,n2,n3 config.min-replicas-max-lag: not set → 9 (live)", "main n1,n2,n3 config.min-replicas-to-write: not set → 1 (live)"}},
 		"a restart": {tuned + "databases = 32\nhz = 20\n", exitPending,
-			[]string{"main n1,n2,n3 config.databases: not set → 32 (restart)", "main n1,n2,n3 config.hz: not set → 20 (restart)", "main n1 the master moves (failover)"}},
+			[]string{"main n1,n2,n3 config.databases: not set → 32 (restart)", "main n1,n2,n3 config.hz: not set → 20 (restart)", "main n1 switch over the master (failover)"}},
 		"fewer databases":  {tuned + "databases = 4\n", exitOther, []string{"main (refused)"}},
 		"another topology": {strings.Replace(tuned, "[group.config]", "topology = \"replication\"\n[group.config]", 1), exitOther, []string{"main (refused)"}},
 	} {
@@ -109,8 +109,8 @@ func TestSavedPlan(t *testing.T) {
 			s.run("apply", file(t, "spec.toml", tuned+"hz = 20\n")).want(t, exitGood, "applied", "")
 		},
 			code: exitLocked, want: "the spec of group main was changed"},
-		"the master has moved": {since: func(s *site) { s.reports("n2", "x:1") }, code: exitLocked, want: "not planned: main n2 the master moves"},
-		"an operation has come": {since: func(s *site) { s.run("restart", "main", "--yes").want(t, exitGood, "is made", "") },
+		"the master has moved": {since: func(s *site) { s.reports("n2", "x:1") }, code: exitLocked, want: "not planned: main n2 switch over the master"},
+		"an operation has come": {since: func(s *site) { s.run("restart", "main", "--yes").want(t, exitGood, "submitted", "") },
 			code: exitLocked, want: "is new"},
 		"the group was made again": {since: func(s *site) { g := s.group("main"); g.ID = "new"; s.put(s.keys.Group("main"), g) },
 			code: exitLocked, want: "the identity of group main was changed"},
@@ -136,7 +136,7 @@ func TestSavedPlan(t *testing.T) {
 				t.Errorf("the request is %+v", r)
 			}
 			again := s.run("apply", saved)
-			if again.want(t, exitLocked, "", "has moved on"); strings.Contains(again.stderr, "identity") {
+			if again.want(t, exitLocked, "", "has changed since"); strings.Contains(again.stderr, "identity") {
 				t.Error(again.stderr)
 			}
 		})
@@ -148,10 +148,10 @@ func TestSavedPlan(t *testing.T) {
 func TestPlansAsPeopleSaveThem(t *testing.T) {
 	s, spec := newSite(t), file(t, "spec.toml", shopSpec)
 	plan := s.run("plan", spec, "-o", "json").stdout
-	s.run("apply", file(t, "plan", plan[:len(plan)/2])).want(t, exitOther, "", "neither a spec in TOML nor a whole plan")
-	s.run("apply", file(t, "plan", `{"fleet": {"name": "shop"}}`)).want(t, exitOther, "", "is JSON, and no plan")
-	s.run("apply", file(t, "plan", `{"plan_format": 2, "lines": 7}`)).want(t, exitOther, "", "of a newer redfleet")
-	s.run("plan", file(t, "plan", plan)).want(t, exitOther, "", "this takes a spec in TOML")
+	s.run("apply", file(t, "plan", plan[:len(plan)/2])).want(t, exitOther, "", "neither a TOML spec nor a complete plan")
+	s.run("apply", file(t, "plan", `{"fleet": {"name": "shop"}}`)).want(t, exitOther, "", "is JSON but not a plan")
+	s.run("apply", file(t, "plan", `{"plan_format": 2, "lines": 7}`)).want(t, exitOther, "", "by a newer redfleet")
+	s.run("plan", file(t, "plan", plan)).want(t, exitOther, "", "pass a TOML spec")
 	s.run("plan", spec, "--out", spec).want(t, exitUsage, "", "is the spec itself")
 	wide := []byte{0xff, 0xfe}
 	for _, u := range utf16.Encode([]rune(strings.ReplaceAll(plan, "\n", "\r\n"))) {
@@ -163,7 +163,7 @@ func TestPlansAsPeopleSaveThem(t *testing.T) {
 func TestNoPasswordInPlansOrRevisions(t *testing.T) {
 	s, saved := newSite(t), filepath.Join(t.TempDir(), "plan")
 	spec := file(t, "spec.toml", shopSpec+"password = { file = \""+file(t, "password", planted)+"\" }\n")
-	s.run("plan", spec, "--out", saved, "--key", s.keyFile).want(t, exitGood, "made", "")
+	s.run("plan", spec, "--out", saved, "--key", s.keyFile).want(t, exitGood, "create: ", "")
 	s.run("apply", saved).want(t, exitGood, "applied", "")
 	plan, err := os.ReadFile(saved)
 	all, sealed := string(plan)+s.run("spec", "show", "1", "-o", "json").stdout, s.spec().Passwords["main"]
@@ -175,10 +175,10 @@ func TestNoPasswordInPlansOrRevisions(t *testing.T) {
 // TestWhatCannotBeRestarted checks that apply and restart refuse for the same reasons.
 func TestWhatCannotBeRestarted(t *testing.T) {
 	for want, tc := range map[string]struct{ spec, http string }{
-		"no other server can take":   {shopSpec + "topology = \"replication\"\n", "x:1"},
-		"down_after is below 3s":     {shopSpec + "sentinel.down_after = \"2s\"\n", "x:1"},
-		"refuses writes while":       {shopSpec + "config.min-replicas-to-write = 2\n", "x:1"},
-		"is of the first release, w": {shopSpec, ""},
+		"no other server can take":  {shopSpec + "topology = \"replication\"\n", "x:1"},
+		"down_after is below 3s":    {shopSpec + "sentinel.down_after = \"2s\"\n", "x:1"},
+		"would refuse writes while": {shopSpec + "config.min-replicas-to-write = 2\n", "x:1"},
+		"runs version 0.1.0, w":     {shopSpec, ""},
 	} {
 		s := running(t, tc.spec)
 		s.reports("n1", tc.http)
@@ -186,16 +186,16 @@ func TestWhatCannotBeRestarted(t *testing.T) {
 		s.run("restart", "--all", "--yes").want(t, exitOther, "", want)
 	}
 	s := running(t, shopSpec+"config.min-replicas-to-write = 2\n")
-	s.run("apply", "--yes", file(t, "spec.toml", shopSpec+"config.databases = 32\n")).want(t, exitOther, "", "by an apply of its own")
+	s.run("apply", "--yes", file(t, "spec.toml", shopSpec+"config.databases = 32\n")).want(t, exitOther, "", "in a separate apply")
 }
 
 func TestRestart(t *testing.T) {
 	s := running(t, tuned)
-	s.run("restart").want(t, exitUsage, "", "name the groups")
+	s.run("restart").want(t, exitUsage, "", "group names or --all")
 	s.run("restart", "mian").want(t, exitUsage, "", "did you mean")
-	s.run("restart", "main", "--max-unavailable", "0").want(t, exitUsage, "", "1 to 25")
-	s.run("restart", "main").want(t, exitPending, "", "each master is moved first")
-	s.run("restart", "main", "main", "--yes").want(t, exitGood, "is made", "")
+	s.run("restart", "main", "--max-unavailable", "0").want(t, exitUsage, "", "between 1 and 25")
+	s.run("restart", "main").want(t, exitPending, "", "Each master is switched over")
+	s.run("restart", "main", "main", "--yes").want(t, exitGood, "submitted", "")
 	r := onlyRequest(t, s)
 	if !r.Rollout.Again || len(r.Groups) != 1 {
 		t.Errorf("%+v", r)
@@ -207,15 +207,15 @@ func TestRestart(t *testing.T) {
 // spec supersedes it.
 func TestApplyDuringARollout(t *testing.T) {
 	s, next := running(t, tuned), file(t, "spec.toml", tuned+"databases = 32\n")
-	s.run("apply", next).want(t, exitPending, "by a rollout", "restart one at a time")
+	s.run("apply", next).want(t, exitPending, "with a rolling restart", "needs a rolling restart")
 	s.run("apply", next, "--yes").want(t, exitGood, "applied", "")
 	s.run("apply", next).want(t, exitGood, "nothing to change", "")
 	r := onlyRequest(t, s)
 	r.Phase, r.Halted, r.Waits = fleet.RequestCanary, true, "halted: it broke"
 	s.put(s.keys.Request(r.ID), r)
 	s.run("apply", next, "--wait").want(t, exitCheckFailed, "", "has halted: it broke")
-	s.run("plan", file(t, "spec.toml", tuned)).want(t, exitGood, "takes the group over", "")
-	s.run("spec", "revert", "--yes").want(t, exitGood, "by a rollout", "")
+	s.run("plan", file(t, "spec.toml", tuned)).want(t, exitGood, "supersedes the rollout", "")
+	s.run("spec", "revert", "--yes").want(t, exitGood, "with a rolling restart", "")
 	if got := s.run("operations", "-o", "json").stdout; strings.Count(got, `"kind": "rollout"`) != 2 {
 		t.Error(got)
 	}

@@ -20,10 +20,10 @@ func TestPreflightUsage(t *testing.T) {
 		stderr string
 	}{
 		{[]string{"--ignore", "machineid"}, `did you mean "machine-id"?`},
-		{[]string{"--peer", "n2"}, "write NODE=ADDRESS"},
-		{[]string{"--peer", "n2=somewhere"}, "write NODE=ADDRESS"},
-		{[]string{"--fix", "-o", "json"}, "give --yes too"},
-		{[]string{"--fix", "--listen", "1s"}, "two things"},
+		{[]string{"--peer", "n2"}, "use NODE=ADDRESS"},
+		{[]string{"--peer", "n2=somewhere"}, "use NODE=ADDRESS"},
+		{[]string{"--fix", "-o", "json"}, "add --yes"},
+		{[]string{"--fix", "--listen", "1s"}, "cannot be combined"},
 		{[]string{"--listen", "1h"}, "up to 10m"},
 	} {
 		redfleet(t, append([]string{"preflight"}, c.args...)...).want(t, 64, "", c.stderr)

@@ -40,18 +40,18 @@ func TestProxiesInStatusAndVerify(t *testing.T) {
 	must(t, err)
 	putProxy(t, s.client, "shop", fleet.ProxyReport{Format: fleet.Format, Name: "app1", State: fleet.ProxyServing, Reach: fleet.Reach{Address: "10.0.1.1"}, Virtual: "10.0.1.9",
 		Groups: []fleet.ProxyGroup{{Group: "main", Port: 7379, ReadPort: 8379, State: fleet.Leads, Masters: []fleet.Addr{assesstest.Server("n2")}}}}, session)
-	const wrong = "to 10.0.0.2:6379, which is no master by the records"
-	s.run("status").want(t, exitGood, "app1   10.0.1.1:7379  8379       leads: "+wrong+"; shares 10.0.1.9", "")
+	const wrong = "its target 10.0.0.2:6379 is not a known master"
+	s.run("status").want(t, exitGood, "app1   10.0.1.1:7379  8379       leads: "+wrong+"; virtual address 10.0.1.9", "")
 	s.run("status", "-o", "json").want(t, exitGood, `"read_address": "10.0.1.1:8379"`, "")
-	s.run("verify", "--wait", "--timeout", "100ms").want(t, exitCheckFailed, "app1 leads to", "main: proxies: app1 leads "+wrong)
-	s.run("verify").want(t, exitCheckFailed, "app1 leads to", "")
+	s.run("verify", "--wait", "--timeout", "100ms").want(t, exitCheckFailed, "app1 is routing (its target", "main: proxies: app1 is routing ("+wrong)
+	s.run("verify").want(t, exitCheckFailed, "app1 is routing (its target", "")
 
-	s.run("proxy", "forget", "app1").want(t, exitOther, "", "the proxy app1 lives")
+	s.run("proxy", "forget", "app1").want(t, exitOther, "", "proxy app1 is still running")
 	must(t, s.client.DestroySession(t.Context(), session))
 	s.run("verify").want(t, exitCheckFailed, "app1 is gone", "")
-	s.run("proxy", "forget", "app1").want(t, exitGood, "is forgotten", "")
-	s.run("proxy", "forget", "app1").want(t, exitGood, "knows no proxy app1", "")
-	s.run("proxy", "forget", "../spec").want(t, exitUsage, "", "cannot be the name")
+	s.run("proxy", "forget", "app1").want(t, exitGood, "removed the report of proxy app1", "")
+	s.run("proxy", "forget", "app1").want(t, exitGood, "has no proxy app1", "")
+	s.run("proxy", "forget", "../spec").want(t, exitUsage, "", "is not a valid proxy name")
 
 	s.put(s.keys.Proxy("app2"), "garbage")
 	s.run("status").want(t, exitGood, "main", "redfleet proxy forget app2")

@@ -142,7 +142,7 @@ func (m *mix) reload() {
 	m.t.Helper()
 	m.through(func() {
 		taken := func() int {
-			return strings.Count(m.command("events", "-o", "json").stdout, "taken over the connections")
+			return strings.Count(m.command("events", "-o", "json").stdout, "connections taken over")
 		}
 		before := taken()
 		for name, p := range m.processes() {

@@ -72,7 +72,7 @@ func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig,
 	l.eventually(func(out outcome) bool {
 		var status verdict.Status
 		return json.Unmarshal([]byte(out.stdout), &status) == nil && status.Groups[0].Proxies[0].Name == "app" &&
-			status.Groups[0].Proxies[0].State == string(state) && !strings.Contains(out.stdout, "only just begun")
+			status.Groups[0].Proxies[0].State == string(state) && !strings.Contains(out.stdout, "the proxy is starting")
 	}, "status", "-o", "json")
 	return stop
 }
@@ -104,7 +104,7 @@ func TestNamedUsersThroughProxiesLong(t *testing.T) {
 			l.wantAsUser("20:7379", "redfleet key proxy")
 			l.awaitVerify(exitCheckFailed, "redfleet key proxy")
 			proxytest.Connect(t, l.net+".20:7379").Want("AUTH "+l.password(), "+OK")
-			l.awaitVerify(exitGood, "app leads")
+			l.awaitVerify(exitGood, "app is routing")
 			l.wantAsUser("20:7379", ":2")
 
 			stop()

@@ -45,7 +45,7 @@ func TestConsulDenies(t *testing.T) {
 
 func TestStatusAndVerifyOfAnEmptyConsul(t *testing.T) {
 	s := newSite(t)
-	s.run("status").want(t, exitGood, "has no group yet", "")
+	s.run("status").want(t, exitGood, "has no groups yet", "")
 	s.run("verify").want(t, exitCheckFailed, "no spec in Consul", "")
 	s.run("events").want(t, exitGood, "", "")
 }

@@ -55,7 +55,7 @@ func TestRecoverAsks(t *testing.T) {
 		t.Helper()
 		return s.run(append([]string{"recover", "--key", s.keyFile}, args...)...)
 	}
-	recovered().want(t, exitOther, "no agent offers anything yet", "nothing was written")
+	recovered().want(t, exitOther, "no agent has sent a recovery record yet", "nothing was written")
 	s.offering()
 	before := s.raw()
 	out := filepath.Join(t.TempDir(), "fleet.toml")
@@ -66,7 +66,7 @@ func TestRecoverAsks(t *testing.T) {
 	if _, err := os.Stat(out); err == nil {
 		t.Error("the spec's file was written without being told to")
 	}
-	recovered().want(t, exitPending, "to write, each only if it is missing", "Write this? [y/N]")
+	recovered().want(t, exitPending, "to be written if missing", "Write these records? [y/N]")
 	got := recovered("-o", "json")
 	got.want(t, exitPending, `"offers": true`, "nothing was written")
 	var doc recovery.Document
@@ -76,7 +76,7 @@ func TestRecoverAsks(t *testing.T) {
 	if s.raw() != before {
 		t.Error("it wrote without being told to")
 	}
-	recovered("--yes", "--spec-out", out).want(t, exitGood, "the records of fleet shop are there again", "")
+	recovered("--yes", "--spec-out", out).want(t, exitGood, "recovered the records of fleet shop", "")
 	spec, _, err := specfile.ReadSpec(out)
 	must(t, err)
 	if d := cmp.Diff(s.spec().Spec, spec); d != "" {

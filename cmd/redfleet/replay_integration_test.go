@@ -66,6 +66,6 @@ func TestReplayThroughAProxy(t *testing.T) {
 	l.command("replay", "main", "--at", "1h").want(t, exitGood, "the master moved from "+r.From+" to "+r.To, "")
 	l.command("replay", "main", "-o", "svg").want(t, exitGood, "</svg>", "")
 	l.command("replay", "main", "--list").want(t, exitGood, r.Event, "")
-	l.command("replay", "main", "--event", "01X").want(t, exitOther, "", "--list shows them")
-	l.command("replay", "main", "--list", "--at", "1h").want(t, exitUsage, "", "give one of")
+	l.command("replay", "main", "--event", "01X").want(t, exitOther, "", "see: redfleet replay main --list")
+	l.command("replay", "main", "--list", "--at", "1h").want(t, exitUsage, "", "use only one of")
 }

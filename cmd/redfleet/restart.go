@@ -75,7 +75,7 @@ func (a *application) restart(cmd *cobra.Command, groups []string) error {
 	if r, err = a.conn.submit(ctx, a.name, made, fleet.Ask{Request: &made}, func() error { return a.write(ctx, a.stored.Record, made) }); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "operation %s created; follow it with: redfleet operations --fleet %s --watch\n", r.ID, a.name)
+	fmt.Fprintf(cmd.OutOrStdout(), "operation %s submitted; follow it with: redfleet operations --fleet %s --watch\n", r.ID, a.name)
 	if a.patience.wait {
 		_, err = awaitRequest(cmd.Context(), a.client, a.name, r, a.patience.timeout, cmd.ErrOrStderr())
 	}

@@ -83,7 +83,7 @@ func TestRoles(t *testing.T) {
 			t.Errorf("%s with %d rules is %s, want %s", c.Name(), len(c.Rules), got, c.want)
 		}
 	}
-	under(t, acl, without(ofMain(role.Admin), keys.Secret("main")), "credentials", "finish", "main").want(t, exitOther, "", `missing right key "`+keys.Secret("main"))
+	under(t, acl, without(ofMain(role.Admin), keys.Secret("main")), "credentials", "finish", "main").want(t, exitOther, "", `missing permission key "`+keys.Secret("main"))
 	under(t, acl, ofMain(role.Viewer), "status", "main", "-o", "json").want(t, exitGood, "", "")
 	for _, p := range []policy.Policy{policy.OfFleet("shop", role.Viewer), policy.OfFleet("shop", role.Operator)} { // another test removes each viewer rule
 		for _, r := range p.Rules {
@@ -95,15 +95,15 @@ func TestRoles(t *testing.T) {
 
 	redfleet(t, "role", "show", "--fleet", "shop", "--consul", acl.Addr).want(t, exitGood, "no role in fleet shop", "")
 	redfleet(t, "role", "show", "--fleet", "shop", "--consul", acl.Addr, "--token-file", file(t, "token", "99999999-2222-3333-4444-555555555555\n")).
-		want(t, exitOther, "", "does not know this token")
+		want(t, exitOther, "", "unknown token")
 	operator := policy.OfFleet("shop", role.Operator)
 	got := under(t, acl, operator, "group", "remove", "main")
-	got.want(t, exitOther, "", "needs the role admin in the whole fleet, where this token has operator")
+	got.want(t, exitOther, "", "needs the role admin in the whole fleet, but this token has operator")
 	got.want(t, exitOther, "", "redfleet role policy admin --create FILE")
 	under(t, acl, ofMain(role.Viewer), "restart", "main").want(t, exitOther, "", "redfleet role policy operator --group main --create FILE")
 	under(t, acl, ofMain(role.Operator), "restart", "--all").want(t, exitOther, "", "needs the role operator in the whole fleet")
 	under(t, acl, policy.Viewer("shop"), "plan", moreGroups(t, "shop")).want(t, exitGood, "b", "")
-	under(t, acl, operator, "undrain", "n1").want(t, exitUnreachable, "", "no coordinator leads")
+	under(t, acl, operator, "undrain", "n1").want(t, exitUnreachable, "", "no coordinator is leader")
 }
 
 // TestRolePolicyMakesTokens checks that each person gets a token, with a policy name distinct from
@@ -119,7 +119,7 @@ func TestRolePolicyMakesTokens(t *testing.T) {
 	with(management, "role", "policy", "operator", "--create", ann, "--name", "Ann Ö").want(t, exitGood, "policy redfleet-shop_role-operator\n", "")
 	with(ann, "role", "show").want(t, exitGood, `token "Ann Ö"`, "")
 	with(ann, "role", "policy", "admin", "--create", bob, "--name", "Ann Ö").want(t, exitOther, "", "management token")
-	with(management, "role", "policy", "admin", "--create", ann, "--name", "Ann Ö").want(t, exitOther, "", "no token was made")
+	with(management, "role", "policy", "admin", "--create", ann, "--name", "Ann Ö").want(t, exitOther, "", "no token was created")
 	with(management, "role", "policy", "Admin", "--group", "main", "--create", bob, "--name", "Ann Ö").want(t, exitGood, "redfleet-shop_role-admin_main", "")
 	if got := with(bob, "role", "show"); !strings.Contains(got.stdout, "admin of group main: status") || strings.Contains(got.stdout, "drain") {
 		t.Errorf("%+v", got)

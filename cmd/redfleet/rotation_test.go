@@ -50,18 +50,18 @@ func TestRotateAPassword(t *testing.T) {
 	rotate := func(more ...string) outcome {
 		return s.run(append([]string{"credentials", "rotate", "main"}, more...)...)
 	}
-	rotate().want(t, exitOther, "", "write the new one into that file")
-	rotate("--password-file", from).want(t, exitOther, "", "holds the password that group \"main\" has")
+	rotate().want(t, exitOther, "", "write the new one to that file")
+	rotate("--password-file", from).want(t, exitOther, "", "contains the current password of group \"main\"")
 	must(t, os.WriteFile(from, []byte("the-next-one"), 0o600))
 	s.run("apply", file(t, "spec.toml", spec)).want(t, exitOther, "", "redfleet credentials rotate main --password-file")
 	rotate("--password-file", from).want(t, exitOther, "", "upgrade redfleet there first")
 	s.agentsHave(1, s.key.Recipient())
-	rotate("--password-file", from).want(t, exitPending, "", "taken away after 24h")
+	rotate("--password-file", from).want(t, exitPending, "", "removed after 24h")
 	rotate("--grace", "-1s").want(t, exitUsage, "", "0 or more")
 	rotate("--without", "n33").want(t, exitUsage, "", "no node \"n33\"")
 	rotate("-o", "json").want(t, exitUsage, "", "--yes")
 	s.run("credentials", "rotate", "mian").want(t, exitUsage, "", "main")
-	for command, says := range map[string]string{"finish": "no rotation is under way", "revert": "is kept nowhere"} {
+	for command, says := range map[string]string{"finish": "no rotation is in progress", "revert": "previous passwords are not stored"} {
 		redfleet(t, "credentials", command, "main", "--consul", s.address, "--fleet", "shop").want(t, exitOther, "", says)
 	}
 	out := rotate("--password-file", from, "--yes", "-o", "json")
@@ -83,22 +83,22 @@ func TestRotateTheKey(t *testing.T) {
 	both, alone := filepath.Join(t.TempDir(), "both.key"), filepath.Join(t.TempDir(), "new.key")
 	s.run("key", "new", both, "--key", s.keyFile).want(t, exitOther, "", "upgrade redfleet there first")
 	s.agentsHave(1, s.key.Recipient())
-	s.run("key", "rotate", "--key", s.keyFile).want(t, exitOther, "", "first: redfleet key new")
-	s.run("key", "drop", alone, "--key", s.keyFile).want(t, exitOther, "", "holds one key")
-	s.run("key", "new", s.keyFile, "--key", s.keyFile).want(t, exitOther, "", "never written over")
+	s.run("key", "rotate", "--key", s.keyFile).want(t, exitOther, "", "run redfleet key new")
+	s.run("key", "drop", alone, "--key", s.keyFile).want(t, exitOther, "", "contains only one key")
+	s.run("key", "new", s.keyFile, "--key", s.keyFile).want(t, exitOther, "", "never overwritten")
 	s.run("key", "new", both, "--key", s.keyFile).want(t, exitGood, "install -m 600", "")
 	key, err := secret.LoadKey(both)
 	must(t, err)
 	s.run("key", "rotate", "--key", both, "--yes").want(t, exitOther, "", "missing on n1, n2, n3")
-	s.run("key", "drop", alone, "--key", both).want(t, exitOther, "", "first: redfleet key rotate")
+	s.run("key", "drop", alone, "--key", both).want(t, exitOther, "", "first run redfleet key rotate")
 	s.agentsHave(1, key.Recipients()...)
-	s.run("key", "rotate", "--key", both, "--yes").want(t, exitGood, "is made", "")
+	s.run("key", "rotate", "--key", both, "--yes").want(t, exitGood, "submitted", "")
 	if len(s.spec().Passwords) > 0 {
 		t.Error("the spec keeps a password for the old key")
 	}
 	s.secretIs(2, planted, key.Newest())
 	s.run("key", "drop", alone, "--key", both).want(t, exitOther, "", "the disk of n1, n2, n3")
-	s.run("key", "new", alone, "--key", s.keyFile).want(t, exitOther, "", "another fleet's key")
+	s.run("key", "new", alone, "--key", s.keyFile).want(t, exitOther, "", "another fleet key")
 	s.agentsHave(2, key.Recipients()...)
 	s.run("key", "drop", alone, "--key", both, "-o", "json").want(t, exitGood, key.Newest(), "")
 	if got, err := secret.LoadKey(alone); err != nil || len(got.Recipients()) != 1 || got.Recipient() != key.Newest() {

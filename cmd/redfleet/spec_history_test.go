@@ -30,7 +30,7 @@ func (s *site) history() (lines []string) {
 func TestSpecHistory(t *testing.T) {
 	newSite(t).run("spec", "history").want(t, exitOther, "", "has no spec")
 	s := running(t, tuned)
-	s.run("spec", "revert").want(t, exitOther, "", "no spec is kept from before")
+	s.run("spec", "revert").want(t, exitOther, "", "no revision before the current spec")
 	s.run("apply", file(t, "spec.toml", tuned+"hz = 20\n")).want(t, exitGood, "applied", "")
 	s.run("operations", "abort").want(t, exitGood, "aborted", "")
 	rec := s.spec()
@@ -43,10 +43,10 @@ func TestSpecHistory(t *testing.T) {
 	s.run("spec", "diff").want(t, exitGood, `config.timeout: not set → 9`, "")
 	s.run("spec", "diff", "1", "3").want(t, exitGood, "no difference", "")
 	s.run("spec", "show", "2").want(t, exitGood, "hz = ", "")
-	s.run("spec", "show", "two").want(t, exitUsage, "", "1 to 4 are kept")
+	s.run("spec", "show", "two").want(t, exitUsage, "", "1 to 4 are available")
 	s.run("spec", "revert", "2").want(t, exitPending, "hz 20", "nothing was changed")
 	s.run("spec", "revert", "2", "--yes").want(t, exitGood, "applied", "")
-	s.run("group", "remove", "main", "--yes").want(t, exitGood, "is made", "")
+	s.run("group", "remove", "main", "--yes").want(t, exitGood, "submitted", "")
 	if diff := cmp.Diff(append(want, "5 spec revert 2: main config.hz, main config.timeout", "6 group remove: main removed"), s.history()); diff != "" {
 		t.Error(diff)
 	}

@@ -80,7 +80,7 @@ func (d *drawn) flag(cmd *cobra.Command) {
 // Set accepts "table", "json" or "svg".
 func (d *drawn) Set(s string) error {
 	if known := []string{"table", "json", "svg"}; !slices.Contains(known, s) {
-		return usagef("unknown output %q%s; valid values are table, json and svg", s, didYouMean(s, known))
+		return usagef("unknown output %q%s; use table, json or svg", s, didYouMean(s, known))
 	}
 	d.output = output(s)
 	return nil

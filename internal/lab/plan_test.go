@@ -47,7 +47,7 @@ func TestPlanValidate(t *testing.T) {
 		"no nodes":               {Plan{Nodes: -1}, "1 to 100 nodes"},
 		"too many nodes":         {Plan{Nodes: 101}, "1 to 100 nodes"},
 		"unknown topology":       {Plan{Topology: "sentinal"}, `did you mean "sentinel"?`},
-		"sentinels unasked":      {Plan{Topology: fleet.Replication, Sentinels: 3}, "has none"},
+		"sentinels unasked":      {Plan{Topology: fleet.Replication, Sentinels: 3}, "has no sentinels"},
 		"more sentinels":         {Plan{Nodes: 3, Sentinels: 5}, "1 to 3"},
 		"more coordinators":      {Plan{Nodes: 3, Coordinators: 4}, "1 to 3"},
 		"no loopback":            {Plan{Net: "10.0.0"}, "127.0.1"},

@@ -82,7 +82,7 @@ func TestWhoLives(t *testing.T) {
 		{func(k fleet.Keys) string { return k.Report("n1") }, "the agent of n1 at 10.0.0.1"},
 		{fleet.Keys.Lease, "the coordinator c1"},
 		{func(k fleet.Keys) string { return k.Proxy("app1") }, "the proxy app1"},
-		{fleet.Keys.Drill, "who holds redfleet/shop/drill"},
+		{fleet.Keys.Drill, "the holder of lock redfleet/shop/drill"},
 	} {
 		t.Run(tc.want, func(t *testing.T) {
 			client, keys := site(t)

@@ -84,15 +84,15 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 	s := newSite(t, 5, group)
 	app := s.application(2000, 0, 0, 10*time.Millisecond)
 	for line, words := range map[string]string{
-		"cluster scale main --shards 2":              "3 at least",
-		"cluster scale main --replicas 3":            "need 4 machines",
+		"cluster scale main --shards 2":              "needs at least 3",
+		"cluster scale main --replicas 3":            "need 4 separate nodes",
 		"cluster scale main --shards 6":              "do not fit",
-		"cluster scale main --nodes n1,n2,n3,n9":     "no agent reports from n9",
+		"cluster scale main --nodes n1,n2,n3,n9":     "no agent is reporting from n9",
 		"cluster remove main 2":                      "still owns 5461 slots",
 		"cluster move main --slots 0-5460 --to 2":    "fewer than 3 masters",
 		"cluster move main --slots 1 --to 9":         "no shard 9",
 		"node remove n3":                             "3 nodes or more",
-		"apply " + s.spec(group+`service = "other"`): "cannot change while the cluster serves",
+		"apply " + s.spec(group+`service = "other"`): "cannot change while the cluster is serving",
 	} {
 		s.Fails(words, append(strings.Fields(line), "--yes")...)
 	}

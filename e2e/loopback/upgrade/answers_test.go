@@ -99,7 +99,7 @@ func flatten(out map[string]any, path string, value any) {
 func carriesAudit(element any) bool {
 	fields, _ := element.(map[string]any)
 	why, _ := fields["why"].(string)
-	return strings.HasPrefix(why, "by command line, from ")
+	return strings.HasPrefix(why, "via command line, from ")
 }
 
 func nameOf(i int, element any) string {
