@@ -50,11 +50,11 @@ type backupBench struct {
 
 func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary *string) error {
 	var b backupBench
-	flags.Float64Var(&b.gb, "gb", 2, "the size of all values; it takes four times that of memory")
+	flags.Float64Var(&b.gb, "gb", 2, "total size of the values in GB; needs four times as much memory")
 	flags.IntVar(&b.rounds, "rounds", 1, "rounds of redfleet and of redis-cli, for each load")
-	load := flags.Int("load", 0, "the commands of all clients in a second; else 2000, and then 10000")
+	load := flags.Int("load", 0, "total commands per second (default 2000, then 10000)")
 	flags.BoolVar(&b.shared, "shared", false, "let master and clients share their cores with the replicas and the backup")
-	network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+	network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary
 		b.loads = []int{*load}
 	}
 	if b.keys() < 1 || b.rounds < 1 || *load < 0 {
-		return errors.New("--gb, --rounds and --load are numbers above 0")
+		return errors.New("--gb, --rounds and --load must be greater than 0")
 	}
 	return withMachine(ctx, *binary, func(m *machine) (err error) {
 		m.net = *network
@@ -199,7 +199,7 @@ func (b *backupBench) under(ctx context.Context, load int, f func() error) (took
 		return 0, nil, err
 	}
 	if all = slices.Concat(times...); len(all) == 0 {
-		return 0, nil, errors.New("no client has got an answer meanwhile; give more with --gb")
+		return 0, nil, errors.New("no client received a reply during the run; increase --gb")
 	}
 	return took, all, nil
 }

@@ -158,12 +158,12 @@ func TestGoals(t *testing.T) {
 		want string
 	}{
 		{"at once", result{change: "crash", client: "ioredis", seen: []saw{quick, quick, slow}, lost: 1}, ""},
-		{"late", result{change: "crash", client: "ioredis", seen: []saw{quick, slow, slow}}, "600ms at the median"},
-		{"late after a shutdown", result{change: "shutdown", client: "ioredis", seen: []saw{{gap: 700 * time.Millisecond}}}, "700ms at the median"},
+		{"late", result{change: "crash", client: "ioredis", seen: []saw{quick, slow, slow}}, "median write gap is 600ms"},
+		{"late after a shutdown", result{change: "shutdown", client: "ioredis", seen: []saw{{gap: 700 * time.Millisecond}}}, "median write gap is 700ms"},
 		{"a change that takes its time", result{change: "silence", client: "ioredis", seen: []saw{slow}}, ""},
 		{"two errors", result{change: "silence", client: "ioredis", seen: []saw{quick, told}}, "2 errors"},
-		{"lost", result{change: "planned", client: "ioredis", seen: []saw{quick}, lost: 1}, "1 acknowledged writes are lost"},
-		{"lost in order", result{change: "shutdown", client: "ioredis", seen: []saw{quick}, lost: 1}, "1 acknowledged writes are lost"},
+		{"lost", result{change: "planned", client: "ioredis", seen: []saw{quick}, lost: 1}, "1 acknowledged writes were lost"},
+		{"lost in order", result{change: "shutdown", client: "ioredis", seen: []saw{quick}, lost: 1}, "1 acknowledged writes were lost"},
 	} {
 		if got := c.r.misses(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)

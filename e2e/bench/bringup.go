@@ -25,7 +25,7 @@ func benchBringup(ctx context.Context, m *machine, sizes []int, rounds, plainRou
 				return err
 			}
 			seeded = append(seeded, took)
-			progress("nodes=%d round %d: by hand, seeded %.3f s", nodes, round+1, took.Seconds())
+			progress("nodes=%d round %d: manual, seeded %.3f s", nodes, round+1, took.Seconds())
 
 			if round >= plainRounds {
 				continue
@@ -35,7 +35,7 @@ func benchBringup(ctx context.Context, m *machine, sizes []int, rounds, plainRou
 				return err
 			}
 			plain = append(plain, took)
-			progress("nodes=%d round %d: by hand %.3f s", nodes, round+1, took.Seconds())
+			progress("nodes=%d round %d: manual %.3f s", nodes, round+1, took.Seconds())
 		}
 		fmt.Printf("bringup nodes=%d redfleet_s=%.3f by_hand_s=%.3f by_hand_seeded_s=%.3f ratio=%.3f\n", nodes,
 			median(ours).Seconds(), median(plain).Seconds(), median(seeded).Seconds(),

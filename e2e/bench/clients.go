@@ -168,7 +168,7 @@ func buildPrograms(names []string, with string, build func(name string) (*client
 		if !among(with, name) {
 			continue
 		}
-		progress("building the program with %s", name)
+		progress("building the %s client", name)
 		built, err := build(name)
 		if err != nil {
 			return nil, err
@@ -236,11 +236,11 @@ func (r result) misses() string {
 	inOrder := r.change == "planned" || r.change == "shutdown"
 	switch goal, quick := goals()[r.change]; {
 	case errs > 1:
-		return fmt.Sprintf("%s, %s: the application was told of %d errors in one round, and one is the most", r.change, r.client, errs)
+		return fmt.Sprintf("%s, %s: the application received %d errors in one round (limit 1)", r.change, r.client, errs)
 	case quick && median(gaps) > goal:
-		return fmt.Sprintf("%s, %s: no write for %s at the median, and %s is the goal", r.change, r.client, median(gaps).Round(time.Millisecond), goal)
+		return fmt.Sprintf("%s, %s: the median write gap is %s (target %s)", r.change, r.client, median(gaps).Round(time.Millisecond), goal)
 	case inOrder && r.lost > 0:
-		return fmt.Sprintf("%s, %s: %d acknowledged writes are lost", r.change, r.client, r.lost)
+		return fmt.Sprintf("%s, %s: %d acknowledged writes were lost", r.change, r.client, r.lost)
 	}
 	return ""
 }

@@ -40,7 +40,7 @@ func benchCluster(ctx context.Context, m *machine, rounds int) error {
 			if err != nil {
 				return err
 			}
-			progress("round %d, %s: made in %.3f s, slots moved in %.3f s, p99 %s", round+1, []string{"redfleet", "redis-cli"}[side], t.create.Seconds(), t.reshard.Seconds(), t.p99)
+			progress("round %d, %s: created in %.3f s, slots moved in %.3f s, p99 %s", round+1, []string{"redfleet", "redis-cli"}[side], t.create.Seconds(), t.reshard.Seconds(), t.p99)
 			create[side], reshard[side], p99[side] = append(create[side], t.create), append(reshard[side], t.reshard), append(p99[side], t.p99)
 		}
 	}
@@ -134,7 +134,7 @@ func (c *benchedCluster) byRedisCLI(ctx context.Context) (t clusterTimes, err er
 			servers, create = append(servers, d), append(create, c.addr(node).String())
 		}
 		for node := 1; node <= clusterNodes; node++ {
-			if err := poll(ctx, agreeEvery, "the servers answer", func() error { return redis.Probe(ctx, c.addr(node), c.password) }); err != nil {
+			if err := poll(ctx, agreeEvery, "the servers respond", func() error { return redis.Probe(ctx, c.addr(node), c.password) }); err != nil {
 				return err
 			}
 		}
@@ -201,7 +201,7 @@ func (c *benchedCluster) agreed(ctx context.Context, owner string) (first nodesc
 			}
 			n, _ := v.Node(owner)
 			if !serves || v.Map() != first.Map() || len(v.Open()) > 0 || replicasIn(v) != clusterNodes/2 || owner != "" && len(fleet.AllSlots().Lowest(movedSlots).Without(n.Slots)) > 0 {
-				return fmt.Errorf("%s does not", s.Addr())
+				return fmt.Errorf("%s disagrees", s.Addr())
 			}
 			if role, err := s.Role(ctx); err != nil || v.Self().Replica && role.LinkState != "connected" {
 				return errors.Join(err, fmt.Errorf("%s has no link", s.Addr()))

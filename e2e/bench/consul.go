@@ -73,7 +73,7 @@ func (c *consulAgent) start(ctx context.Context) (err error) {
 func (c *consulAgent) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	return poll(ctx, 50*time.Millisecond, "Consul takes a write", func() error {
+	return poll(ctx, 50*time.Millisecond, "Consul accepts a write", func() error {
 		if err := c.lives(); err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func poll(ctx context.Context, every time.Duration, what string, f func() error)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waiting until %s: %w; last: %w", what, ctx.Err(), err)
+			return fmt.Errorf("waiting until %s: %w; last error: %w", what, ctx.Err(), err)
 		case <-ticker.C:
 		}
 	}

@@ -17,7 +17,7 @@ func halves() (first, second unix.CPUSet, err error) {
 		return first, second, err
 	}
 	if all.Count() < 2 {
-		return first, second, errors.New("there is one core, which cannot be parted; give --shared")
+		return first, second, errors.New("cannot split a single core; use --shared")
 	}
 	for core := 0; first.Count()+second.Count() < all.Count(); core++ {
 		switch {

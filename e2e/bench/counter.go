@@ -96,7 +96,7 @@ func (c *counter) count(remote string) {
 	if !known {
 		var err error
 		if pid, err = connectionOwner(remote, c.pids); err != nil {
-			c.lost = errors.Join(c.lost, fmt.Errorf("who asks from %s: %w", remote, err))
+			c.lost = errors.Join(c.lost, fmt.Errorf("identifying the client at %s: %w", remote, err))
 		}
 		c.owners[remote] = pid
 	}

@@ -101,7 +101,7 @@ func report(ctx context.Context, evident, stuck, plain *crashSide) error {
 	fmt.Printf("crash on_crash=restart, forced to fail: down_after_ms=%d rounds=%d %s %s ratio=%.3f\n",
 		downAfter.Milliseconds(), len(plain.gaps), stuck.figures("restart"), base, slow)
 	if fast > mostEvidence || slow > mostRestart {
-		return fmt.Errorf("the ratios are %.3f and %.3f, and are to be at most %.2f and %.2f", fast, slow, mostEvidence, mostRestart)
+		return fmt.Errorf("the ratios are %.3f and %.3f, but must be at most %.2f and %.2f", fast, slow, mostEvidence, mostRestart)
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func (s *crashSide) measure(ctx context.Context, dead int, began time.Time) erro
 	})
 	if s.tag != nil {
 		all.Go(func() error {
-			err := pollFor(ctx, "Consul leads to the new master", func() (bool, error) { return s.tag(ctx, dead) })
+			err := pollFor(ctx, "Consul resolves to the new master", func() (bool, error) { return s.tag(ctx, dead) })
 			s.tags = append(s.tags, time.Since(began))
 			return err
 		})
@@ -212,7 +212,7 @@ func (l *lab) tellWhy() {
 	for _, path := range paths {
 		text, _ := os.ReadFile(path)
 		for line := range strings.Lines(string(text)) {
-			if strings.Contains(line, "asks nobody") && !strings.Contains(line, "(restart)") {
+			if strings.Contains(line, "not requesting a failover") && !strings.Contains(line, "(restart)") {
 				progress("%s", strings.TrimSpace(line))
 			}
 		}
@@ -297,7 +297,7 @@ port = %d
 
 // crashSide returns the plain Sentinel baseline, which has no automatic restart.
 func (b *byHand) crashSide() *crashSide {
-	s := &crashSide{name: "by hand", group: dialGroup(failoverNodes, byHandPassword, byHandHost)}
+	s := &crashSide{name: "manual", group: dialGroup(failoverNodes, byHandPassword, byHandHost)}
 	s.pid = func(node int) (int, error) {
 		pids, err := b.pids(node)
 		if err != nil {
@@ -325,7 +325,7 @@ func runsIn(dir string) (int, error) {
 		}
 	}
 	if len(pids) != 1 {
-		return 0, fmt.Errorf("%d servers work in %s, not one", len(pids), dir)
+		return 0, fmt.Errorf("%d servers are running in %s, expected 1", len(pids), dir)
 	}
 	return pids[0], nil
 }

@@ -82,7 +82,7 @@ func (w *writer) count(ctx context.Context, server *redis.Server) (acked, lost i
 
 // firstNamed returns the time from began until another node's sentinel names a new master.
 func (g *group) firstNamed(ctx context.Context, dead int, began time.Time) (time.Duration, error) {
-	err := pollFor(ctx, "a sentinel names another master", func() (bool, error) {
+	err := pollFor(ctx, "a sentinel reports another master", func() (bool, error) {
 		var last error
 		for i, s := range g.sentinels {
 			if i+1 == dead {

@@ -37,7 +37,7 @@ func (d *daemon) lives() error {
 	select {
 	case err := <-d.ended:
 		d.ended <- err
-		return fmt.Errorf("%s ended by itself: %s", filepath.Base(d.cmd.Path), d.cmd.ProcessState)
+		return fmt.Errorf("%s exited unexpectedly: %s", filepath.Base(d.cmd.Path), d.cmd.ProcessState)
 	default:
 		return nil
 	}
@@ -51,6 +51,6 @@ func (d *daemon) stop() error {
 		d.ended <- err
 		return nil
 	case <-time.After(cleanupLimit):
-		return fmt.Errorf("%s (pid %d) does not end", filepath.Base(d.cmd.Path), d.cmd.Process.Pid)
+		return fmt.Errorf("%s (pid %d) did not exit", filepath.Base(d.cmd.Path), d.cmd.Process.Pid)
 	}
 }

@@ -43,7 +43,7 @@ func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 		return err
 	}
 	ours := &side{name: "redfleet", group: dialGroup(failoverNodes, password, l.m.host), pids: l.pids, start: l.start}
-	theirs := &side{name: "by hand", group: dialGroup(failoverNodes, byHandPassword, byHandHost), pids: b.pids, start: b.start}
+	theirs := &side{name: "manual", group: dialGroup(failoverNodes, byHandPassword, byHandHost), pids: b.pids, start: b.start}
 	defer ours.group.close()
 	defer theirs.group.close()
 	downAfter, err := sameDownAfter(ctx, ours, theirs)
@@ -82,7 +82,7 @@ func sameDownAfter(ctx context.Context, ours, theirs *side) (time.Duration, erro
 		return 0, err
 	}
 	if a != b {
-		return 0, fmt.Errorf("down-after is %s on redfleet's side and %s by hand: give common.sh and the lab the same", a, b)
+		return 0, fmt.Errorf("down-after is %s with redfleet and %s in the manual setup: set the same value in common.sh and the lab", a, b)
 	}
 	return a, nil
 }

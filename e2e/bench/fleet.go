@@ -110,7 +110,7 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 		return r, err
 	}
 	progress("agents=%d: all have reported after %.1f s", r.agents, time.Since(began).Seconds())
-	if r.missed, err = b.await(ctx, "the spec is kept by group", func() error { return f.migrate(ctx) }); r.missed != nil || err != nil {
+	if r.missed, err = b.await(ctx, "the spec is stored per group", func() error { return f.migrate(ctx) }); r.missed != nil || err != nil {
 		return r, err
 	}
 	spec := modelSpec(r.agents)
@@ -119,7 +119,7 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 		if err := f.apply(ctx, spec); err != nil {
 			return err
 		}
-		r.missed, err = b.await(ctx, "all groups serve", func() error {
+		r.missed, err = b.await(ctx, "all groups are serving", func() error {
 			last, err := f.serving(ctx, len(spec.Groups))
 			r.took = last.Sub(began)
 			return err
@@ -129,7 +129,7 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 	if r.missed != nil || err != nil {
 		return r, err
 	}
-	progress("agents=%d: all groups serve after %.1f s; looking at them for %s", r.agents, r.took.Seconds(), b.window)
+	progress("agents=%d: all groups are serving after %.1f s; measuring for %s", r.agents, r.took.Seconds(), b.window)
 	if err := sleep(ctx, settle); err != nil {
 		return r, err
 	}
@@ -153,7 +153,7 @@ func (b fleetBench) change(ctx context.Context, f *modelFleet, spec fleet.Spec, 
 	if err != nil {
 		return r, err
 	}
-	r.missed, err = b.await(ctx, "the group has its changed setting", func() (err error) { r.changed, err = f.changed(ctx); return err })
+	r.missed, err = b.await(ctx, "the changed setting is applied", func() (err error) { r.changed, err = f.changed(ctx); return err })
 	if r.missed != nil || err != nil {
 		return r, err
 	}
@@ -198,7 +198,7 @@ func (f *modelFleet) spend(do func() error) (spent, error) {
 		return s, err
 	}
 	used := func(pid int) time.Duration { return after[pid].cpu - before[pid].cpu }
-	progress("agents=%d: processor time in %.1f s: all agents with their models %.1f s, Consul %.1f s, the coordinator %.1f s",
+	progress("agents=%d: CPU time in %.1f s: all agents with their models %.1f s, Consul %.1f s, coordinator %.1f s",
 		len(f.nodes), s.took.Seconds(), used(agents).Seconds(), used(consul).Seconds(), used(coordinator).Seconds())
 	s.coordinator = processUsage{cpu: used(coordinator), peak: after[coordinator].peak}
 	return s, nil

@@ -56,7 +56,7 @@ func (b fleetBench) faults(ctx context.Context, f *modelFleet, s fleet.Spec) (r 
 	if missed, err = b.killMasters(ctx, f, s, &r); missed != nil || err != nil {
 		return r, missed, err
 	}
-	if missed, err = b.await(ctx, "all groups are whole again", func() error { return f.verified(ctx) }); missed != nil || err != nil {
+	if missed, err = b.await(ctx, "all groups are healthy again", func() error { return f.verified(ctx) }); missed != nil || err != nil {
 		return r, missed, err
 	}
 	missed, err = b.restartConsul(ctx, f, &r)
@@ -86,7 +86,7 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 				p := n.units.server()
 				return n.config.Node != old[g.Name] && p != nil && p.TakesWrites()
 			}) {
-				return fmt.Errorf("%s has none", g.Name)
+				return fmt.Errorf("%s has no new master", g.Name)
 			}
 		}
 		return nil
@@ -97,7 +97,7 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 		return nil, err
 	}
 	r.took = time.Since(began)
-	missed, err = b.await(ctx, "Consul and the coordinator tell of each", func() error { return told(ctx, f.client, modelFleetName, s.Groups[:r.killed], old) })
+	missed, err = b.await(ctx, "Consul and the coordinator report each new master", func() error { return told(ctx, f.client, modelFleetName, s.Groups[:r.killed], old) })
 	r.named = time.Since(began)
 	return missed, err
 }
@@ -121,7 +121,7 @@ func told(ctx context.Context, client *consul.Client, name string, groups []flee
 		if !slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool {
 			return slices.Contains(e.Tags, "master") && e.Addr == a.Master.Addr
 		}) {
-			return fmt.Errorf("Consul's name for the master of %s does not lead to %s", g.Name, a.Master.Node)
+			return fmt.Errorf("the Consul name of the master of %s does not resolve to %s", g.Name, a.Master.Node)
 		}
 	}
 	return nil
@@ -161,10 +161,10 @@ func (b fleetBench) restartConsul(ctx context.Context, f *modelFleet, r *fleetFa
 		seconds()
 		return nil, err
 	}
-	missed, err = b.await(ctx, "every agent has an answer", func() error {
+	missed, err = b.await(ctx, "every agent has reached Consul", func() error {
 		for _, n := range f.nodes {
 			if !n.heard.Load() {
-				return fmt.Errorf("%s has none", n.config.Node)
+				return fmt.Errorf("%s has not reached Consul", n.config.Node)
 			}
 			r.back = max(r.back, time.Duration(n.heardAt.Load())-time.Duration(began.UnixNano()))
 		}

@@ -34,7 +34,7 @@ func benchFootprint(ctx context.Context, m *machine, window time.Duration) (err 
 		return err
 	}
 	pids := slices.Collect(maps.Values(agents))
-	progress("the group serves; looking at %d agents for %s", len(agents), window)
+	progress("the group is serving; measuring %d agents for %s", len(agents), window)
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -54,7 +54,7 @@ func benchFootprint(ctx context.Context, m *machine, window time.Duration) (err 
 	took := time.Since(began)
 	after, err := usages(pids...)
 	if err != nil {
-		return fmt.Errorf("an agent did not live through the window: %w", err)
+		return fmt.Errorf("an agent exited during the measurement: %w", err)
 	}
 	if err := l.verified(ctx); err != nil {
 		return err
@@ -77,9 +77,9 @@ func printFootprint(m *machine, agents map[int]int, before, after map[int]proces
 		own = max(own, anon)
 		count += requests[pid]
 		if requests[pid] == 0 {
-			return fmt.Errorf("no request of the agent of node %d was counted: it renews its session, so the count is wrong", node)
+			return fmt.Errorf("counted no requests from the agent of node %d; it renews its session, so the count is wrong", node)
 		}
-		progress("agent of node %d: %.1f MB, %s of processor time, %d requests to Consul",
+		progress("agent of node %d: %.1f MB, %s of CPU time, %d requests to Consul",
 			node, mb(after[pid].rss), used, requests[pid])
 	}
 	progress("all others: %d requests to Consul", requests[0])

@@ -48,7 +48,7 @@ func (g *group) close() {
 func (g *group) awaitWhole(ctx context.Context) (master int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	err = poll(ctx, 100*time.Millisecond, "the group is whole", func() error {
+	err = poll(ctx, 100*time.Millisecond, "the group is healthy", func() error {
 		master, err = g.whole(ctx)
 		return err
 	})
@@ -92,7 +92,7 @@ func (g *group) seenBy(ctx context.Context, i int, master fleet.Addr) error {
 	others := len(g.servers) - 1
 	switch {
 	case r.Master != master:
-		return fmt.Errorf("it names %s, not %s", r.Master, master)
+		return fmt.Errorf("it reports %s as master, expected %s", r.Master, master)
 	case view.Master.FailoverState != "" && view.Master.FailoverState != "none":
 		return fmt.Errorf("failover: %s", view.Master.FailoverState)
 	case len(r.Replicas) != others, len(r.Peers) != others:
@@ -105,7 +105,7 @@ func (g *group) seenBy(ctx context.Context, i int, master fleet.Addr) error {
 	promotable := 0
 	for _, replica := range r.Replicas {
 		if !replica.Reached || strings.Contains(replica.Flags, "down") || strings.Contains(replica.Flags, "disconnected") {
-			return fmt.Errorf("replica %s is not reached: %s", replica.Addr, replica.Flags)
+			return fmt.Errorf("replica %s is unreachable: %s", replica.Addr, replica.Flags)
 		}
 		if replica.Promotable {
 			promotable++
@@ -116,7 +116,7 @@ func (g *group) seenBy(ctx context.Context, i int, master fleet.Addr) error {
 	}
 	for _, peer := range r.Peers {
 		if !peer.Reached {
-			return fmt.Errorf("peer %s is not reached: %s", peer.Addr, peer.Flags)
+			return fmt.Errorf("peer %s is unreachable: %s", peer.Addr, peer.Flags)
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (g *group) freshPing(ctx context.Context, master int) error {
 			return err
 		}
 		if seen.PingPending > 0 || seen.LastAnswer > 30*time.Millisecond {
-			return fmt.Errorf("last answer %s ago", seen.LastAnswer)
+			return fmt.Errorf("last reply %s ago", seen.LastAnswer)
 		}
 		return nil
 	})
@@ -152,7 +152,7 @@ func (g *group) downAfter(ctx context.Context) (time.Duration, error) {
 func (g *group) firstWrite(ctx context.Context, dead int, began time.Time) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
-	err := poll(ctx, 10*time.Millisecond, "a new master takes a write", func() error {
+	err := poll(ctx, 10*time.Millisecond, "a new master accepts a write", func() error {
 		var last error
 		for i, s := range g.servers {
 			if i+1 == dead {

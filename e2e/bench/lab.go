@@ -81,7 +81,7 @@ func (l *lab) pids(node int) ([]int, error) {
 		}
 	}
 	if len(pids) < 3 {
-		return nil, fmt.Errorf("%d processes of %s were found; a server, a sentinel and an agent should be there", len(pids), nodeName(node))
+		return nil, fmt.Errorf("found %d processes of %s, expected a server, a sentinel and an agent", len(pids), nodeName(node))
 	}
 	return pids, nil
 }
@@ -104,7 +104,7 @@ func (l *lab) agents() (map[int]int, error) {
 		}
 	}
 	if len(pids) != l.nodes {
-		return nil, fmt.Errorf("%d agents run, not %d", len(pids), l.nodes)
+		return nil, fmt.Errorf("%d agents are running, expected %d", len(pids), l.nodes)
 	}
 	return pids, nil
 }

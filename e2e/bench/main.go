@@ -67,10 +67,10 @@ func run(ctx context.Context, args []string) error {
 	binary := flags.String("redfleet", "bin/redfleet", "the binary to measure")
 	switch args[0] {
 	case "bringup":
-		nodes := flags.String("nodes", "3,5", "the sizes of the group")
-		rounds := flags.Int("rounds", 5, "rounds of redfleet and of the seeded run by hand")
-		plain := flags.Int("plain-rounds", 3, "rounds of the plain run by hand, which takes 10 s")
-		failovers := flags.Int("failover-rounds", 20, "rounds of the failover on either side; 0 for none")
+		nodes := flags.String("nodes", "3,5", "comma-separated group sizes")
+		rounds := flags.Int("rounds", 5, "rounds of redfleet and of the seeded manual setup")
+		plain := flags.Int("plain-rounds", 3, "rounds of the plain manual setup, which takes 10 s")
+		failovers := flags.Int("failover-rounds", 20, "failover rounds for each setup; 0 for none")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
@@ -85,14 +85,14 @@ func run(ctx context.Context, args []string) error {
 			return benchFailover(ctx, m, *failovers)
 		})
 	case "crash":
-		rounds := flags.Int("rounds", 20, "how often each master is killed")
+		rounds := flags.Int("rounds", 20, "number of times to kill each master")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
 		return withMachine(ctx, *binary, func(m *machine) error { return benchCrash(ctx, m, *rounds) })
 	case "cluster":
 		rounds := flags.Int("rounds", 3, "rounds of redfleet and of redis-cli")
-		network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+		network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
@@ -101,9 +101,9 @@ func run(ctx context.Context, args []string) error {
 			return benchCluster(ctx, m, max(1, *rounds))
 		})
 	case "clients":
-		rounds := flags.Int("rounds", 20, "how often the master moves in each way")
-		only := flags.String("only", "", "the ways, with commas between; all, where it is empty")
-		with := flags.String("with", "", "the clients, with commas between; all, where it is empty")
+		rounds := flags.Int("rounds", 20, "rounds of each scenario")
+		only := flags.String("only", "", "comma-separated scenarios (default all)")
+		with := flags.String("with", "", "comma-separated clients (default all)")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func run(ctx context.Context, args []string) error {
 		err := withMachine(ctx, *binary, func(m *machine) error { return b.run(ctx, m) })
 		return errors.Join(append(missed, err)...)
 	case "proxied", "proxy", "suite":
-		network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+		network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 		bench, err := proxyBench(flags, args[1:])
 		if err != nil {
 			return err
@@ -131,18 +131,18 @@ func run(ctx context.Context, args []string) error {
 	case "tls":
 		return benchTLS(ctx, flags, args[1:], binary)
 	case "footprint":
-		window := flags.Duration("window", 2*time.Minute, "how long to look")
+		window := flags.Duration("window", 2*time.Minute, "measurement duration")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
 		return withMachine(ctx, *binary, func(m *machine) error { return benchFootprint(ctx, m, *window) })
 	case "masters":
-		groups := flags.Int("groups", 30, "how many groups")
+		groups := flags.Int("groups", 30, "number of groups")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
 		if *groups < 1 || *groups > 300 {
-			return fmt.Errorf("--groups %d: it is a number from 1 to 300", *groups)
+			return fmt.Errorf("--groups %d: must be from 1 to 300", *groups)
 		}
 		return withMachine(ctx, *binary, func(m *machine) error {
 			r, err := benchMasters(ctx, m, *groups)
@@ -152,9 +152,9 @@ func run(ctx context.Context, args []string) error {
 			return err
 		})
 	case "fleet":
-		agents := flags.String("agents", "10,100,1000", "the sizes of the fleet")
-		window := flags.Duration("window", 2*time.Minute, "how long to look at each fleet at rest")
-		limit := flags.Duration("limit", 5*time.Minute, "how long each step of a size may take")
+		agents := flags.String("agents", "10,100,1000", "comma-separated fleet sizes")
+		window := flags.Duration("window", 2*time.Minute, "how long to measure each idle fleet")
+		limit := flags.Duration("limit", 5*time.Minute, "timeout for each step")
 		if err := flags.Parse(args[1:]); err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func parseSizes(flag, list string, least, most int) ([]int, error) {
 	for word := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(word)
 		if err != nil || n < least || n > most {
-			return nil, fmt.Errorf("%s %s: each size is a number from %d to %d", flag, list, least, most)
+			return nil, fmt.Errorf("%s %s: each size must be a number from %d to %d", flag, list, least, most)
 		}
 		sizes = append(sizes, n)
 	}

@@ -83,7 +83,7 @@ func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult,
 	if err := writers.Wait(); err != nil {
 		return r, err
 	}
-	err = poll(ctx, 200*time.Millisecond, "Consul tells of each", func() error { return told(ctx, client, "lab", added, old) })
+	err = poll(ctx, 200*time.Millisecond, "Consul reports each new master", func() error { return told(ctx, client, "lab", added, old) })
 	r.named = time.Since(began)
 	return r, err
 }
@@ -117,7 +117,7 @@ func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (adde
 	if err := poll(ctx, 2*time.Second, "all groups are verified", func() error { return l.verified(ctx) }); err != nil {
 		return nil, w, err
 	}
-	progress("%d groups serve", n)
+	progress("%d groups are serving", n)
 	if err := sleep(ctx, settle); err != nil {
 		return nil, w, err
 	}
@@ -141,7 +141,7 @@ func (l *lab) killAll(victims []victim) (began time.Time, err error) {
 	began = time.Now()
 	for _, v := range victims {
 		if !slices.ContainsFunc(list, func(p process) bool { return p.pid == v.pid && p.under(l.dir) }) {
-			return began, fmt.Errorf("process %d is not the lab's", v.pid)
+			return began, fmt.Errorf("process %d does not belong to the lab", v.pid)
 		}
 		if err := syscall.Kill(v.pid, syscall.SIGKILL); err != nil {
 			return began, err
@@ -158,7 +158,7 @@ func (v victim) awaitWrite(ctx context.Context) error {
 		defer c.Close()
 		clients = append(clients, c)
 	}
-	return poll(ctx, 100*time.Millisecond, "a replica takes a write", func() (err error) {
+	return poll(ctx, 100*time.Millisecond, "a replica accepts a write", func() (err error) {
 		for _, c := range clients {
 			if err = c.Set(ctx, "bench", "1", 0).Err(); err == nil {
 				break

@@ -183,11 +183,11 @@ func (f *modelFleet) ready(ctx context.Context) error {
 		return err
 	}
 	if w.Leader == nil || *w.Leader == "" {
-		return errors.New("no coordinator leads")
+		return errors.New("no coordinator is leader")
 	}
 	reports, err := f.client.Keys(ctx, f.keys.Reports())
 	if err == nil && len(reports) < len(f.nodes) {
-		err = fmt.Errorf("%d of %d have", len(reports), len(f.nodes))
+		err = fmt.Errorf("%d of %d have reported", len(reports), len(f.nodes))
 	}
 	return err
 }
@@ -208,7 +208,7 @@ func (f *modelFleet) serving(ctx context.Context, groups int) (last time.Time, e
 		}
 	}
 	if serving < groups {
-		err = fmt.Errorf("%d of %d do", serving, groups)
+		err = fmt.Errorf("%d of %d are serving", serving, groups)
 	}
 	return last, err
 }
@@ -221,11 +221,11 @@ func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 	}
 	for _, r := range w.Requests {
 		if r.Phase != fleet.RequestDone {
-			return 0, fmt.Errorf("the request is %s: %s", r.Phase, r.Waits)
+			return 0, fmt.Errorf("the operation is %s: %s", r.Phase, r.Waits)
 		}
 		return r.Since.Sub(r.At), nil
 	}
-	return 0, errors.New("there is no request")
+	return 0, errors.New("no operation found")
 }
 
 // read loads the records under prefix.

@@ -69,7 +69,7 @@ func (m *modelUnits) Stop(ctx context.Context, id fleet.InstanceID) error {
 	case <-p.Done():
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%s still runs: %w", id, ctx.Err())
+		return fmt.Errorf("%s is still running: %w", id, ctx.Err())
 	}
 }
 

@@ -64,7 +64,7 @@ func (b pageBench) bringUp(ctx context.Context) {
 	b.must(b.await(ctx, "all agents have reported", func() error { return b.f.ready(ctx) }))
 	b.must(b.f.migrate(ctx))
 	b.must(b.f.apply(ctx, spec))
-	b.must(b.await(ctx, "all groups serve", func() error { _, err := b.f.serving(ctx, len(spec.Groups)); return err }))
+	b.must(b.await(ctx, "all groups are serving", func() error { _, err := b.f.serving(ctx, len(spec.Groups)); return err }))
 	b.must(sleep(ctx, min(settle, b.window)))
 }
 

@@ -106,12 +106,12 @@ func endAllUnder(dir string) error {
 			break
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%d processes of %s cannot be ended", alive, dir)
+			return fmt.Errorf("cannot kill %d processes of %s", alive, dir)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
 	if len(left) > 0 {
-		progress("Ended what was still there: %s", strings.Join(left, ", "))
+		progress("killed leftover processes: %s", strings.Join(left, ", "))
 	}
 	return nil
 }

@@ -24,13 +24,13 @@ func TestProxiedGoals(t *testing.T) {
 		want                 string
 	}{
 		{"well", "failover", "ioredis", []proxiedSaw{quick, quick, slow}, 0, 0, ""},
-		{"late", "failover", "ioredis", []proxiedSaw{quick, slow, slow}, 0, 0, "600ms at the median"},
+		{"late", "failover", "ioredis", []proxiedSaw{quick, slow, slow}, 0, 0, "median write gap is 600ms"},
 		{"an error", "drain", "ioredis", []proxiedSaw{quick, broken}, 0, 0, "EOF"},
 		{"lost", "restart", "ioredis", []proxiedSaw{quick}, 1, 0, "lost"},
 		{"a reconnect without a word", "upgrade", "go-redis", []proxiedSaw{{reconnected: true}}, 0, 0, "a connection broke"},
 		{"a crash", "crash", "ioredis", []proxiedSaw{slow, slow, broken}, 1, 0, ""},
 		{"twice", "crash", "ioredis", []proxiedSaw{quick}, 0, 1, "twice"},
-		{"late after a crash", "crash", "ioredis", []proxiedSaw{quick, quick, {resume: time.Second}}, 0, 0, "1s after the new master"},
+		{"late after a crash", "crash", "ioredis", []proxiedSaw{quick, quick, {resume: time.Second}}, 0, 0, "1s after the promotion"},
 		{"one reconnect in each move", "move", "hiredis", []proxiedSaw{broken, broken}, 0, 0, ""},
 		{"two errors in one", "move", "hiredis", []proxiedSaw{{saw: saw{errors: []string{"a", "b"}}}}, 0, 0, "2 errors"},
 		{"it was told of the move", "move", "go-redis", []proxiedSaw{broken}, 0, 0, "EOF"},

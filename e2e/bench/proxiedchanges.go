@@ -128,7 +128,7 @@ func moveProxy(ctx context.Context, r *proxiedRound) error {
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 		return err
 	}
-	err = pollFor(ctx, "the proxy has ended", func() (bool, error) {
+	err = pollFor(ctx, "the proxy has exited", func() (bool, error) {
 		argv, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		return len(argv) == 0, nil
 	})
@@ -155,7 +155,7 @@ func (l *lab) proxyOn(node int) (int, error) {
 			return p.pid, nil
 		}
 	}
-	return 0, fmt.Errorf("no proxy runs on %s", nodeName(node))
+	return 0, fmt.Errorf("no proxy is running on %s", nodeName(node))
 }
 
 // awaitProxy waits until the proxy on host is ready.

@@ -87,15 +87,15 @@ func (r proxiedResult) wrong() string {
 	case r.acked == 0:
 		return "no write was acknowledged"
 	case r.doubled > 0:
-		return fmt.Sprintf("%d writes were done twice", r.doubled)
+		return fmt.Sprintf("%d writes were executed twice", r.doubled)
 	case r.change == "crash":
 		return ""
 	case r.lost > 0:
-		return fmt.Sprintf("%d acknowledged writes are lost", r.lost)
+		return fmt.Sprintf("%d acknowledged writes were lost", r.lost)
 	case s.mostErrors > allowed:
-		return fmt.Sprintf("the application was told of %d errors in one round, and %d are allowed; the first of all: %s", s.mostErrors, allowed, s.errors[0])
+		return fmt.Sprintf("the application received %d errors in one round (limit %d); first error: %s", s.mostErrors, allowed, s.errors[0])
 	case r.unanswered > 0:
-		return fmt.Sprintf("a connection was closed within a command: %d writes were done and not answered", r.unanswered)
+		return fmt.Sprintf("a connection was closed during a command: %d writes were executed without a reply", r.unanswered)
 	case r.change != "move" && s.reconnects > 0:
 		return fmt.Sprintf("a connection broke in %d rounds", s.reconnects)
 	}
@@ -108,9 +108,9 @@ func (r proxiedResult) misses() string {
 	switch {
 	case why != "":
 	case r.change == "crash" && s.resume > waitGoal:
-		why = fmt.Sprintf("it wrote on %s after the new master was there, and %s is the goal", s.resume.Round(time.Millisecond), waitGoal)
+		why = fmt.Sprintf("writes resumed %s after the promotion (target %s)", s.resume.Round(time.Millisecond), waitGoal)
 	case r.change != "crash" && s.median > waitGoal:
-		why = fmt.Sprintf("no write for %s at the median, and %s is the goal", s.median.Round(time.Millisecond), waitGoal)
+		why = fmt.Sprintf("the median write gap is %s (target %s)", s.median.Round(time.Millisecond), waitGoal)
 	default:
 		return ""
 	}

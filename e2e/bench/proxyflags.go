@@ -21,7 +21,7 @@ func proxyBench(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 		return speedFlags(flags, args)
 	}
 	b := suiteBench{tell: func(line string) { fmt.Println(line) }}
-	flags.StringVar(&b.only, "only", "", "the units, with commas between; all, where it is empty")
+	flags.StringVar(&b.only, "only", "", "comma-separated test units (default all)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
@@ -35,17 +35,17 @@ func proxiedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *ma
 		if why := r.misses(); why != "" {
 			missed = append(missed, errors.New(why))
 		} else if r.change == "failover" && r.sum().median > waitWish {
-			progress("%s, %s: the next goal, %s at the median, is not reached", r.change, r.client, waitWish)
+			progress("%s, %s: the median misses the stretch target of %s", r.change, r.client, waitWish)
 		}
 	}}
-	flags.IntVar(&b.rounds, "rounds", 0, "how often each change happens; with 0 a failover 20 times, and the others less often")
-	flags.StringVar(&b.only, "only", "", "the changes, with commas between; all, where it is empty")
-	flags.StringVar(&b.with, "with", "", "the clients, with commas between; all, where it is empty")
+	flags.IntVar(&b.rounds, "rounds", 0, "rounds of each change (default 20 for failover, fewer for the others)")
+	flags.StringVar(&b.only, "only", "", "comma-separated changes (default all)")
+	flags.StringVar(&b.with, "with", "", "comma-separated clients (default all)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
 	if b.rounds < 0 {
-		return nil, fmt.Errorf("--rounds %d: it is a number from 0 on", b.rounds)
+		return nil, fmt.Errorf("--rounds %d: must not be negative", b.rounds)
 	}
 	var names []string
 	for _, c := range proxiedChanges() {
@@ -59,19 +59,19 @@ func proxiedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *ma
 
 func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
 	b := speedBench{tell: func(line string) { fmt.Println(line) }}
-	flags.StringVar(&b.only, "only", "", "the parts, with commas between; all, where it is empty")
-	flags.StringVar(&b.ops, "op", "", "get or set; both, where it is empty")
-	flags.IntVar(&b.rounds, "rounds", 3, "rounds of each way under each load")
-	flags.DurationVar(&b.window, "window", 800*time.Millisecond, "how long one of them is")
-	flags.IntVar(&b.idle, "idle", 10_000, "how many idle connections")
-	pipelines := flags.String("p", "1,16", "how many commands a connection sends at once")
-	conns := flags.String("conns", "1,50,1000", "how many connections")
-	sizes := flags.String("size", "64,16384", "the bytes of a value")
+	flags.StringVar(&b.only, "only", "", "comma-separated parts (default all)")
+	flags.StringVar(&b.ops, "op", "", "get or set (default both)")
+	flags.IntVar(&b.rounds, "rounds", 3, "rounds for each endpoint and load")
+	flags.DurationVar(&b.window, "window", 800*time.Millisecond, "duration of each round")
+	flags.IntVar(&b.idle, "idle", 10_000, "number of idle connections")
+	pipelines := flags.String("p", "1,16", "pipeline depths")
+	conns := flags.String("conns", "1,50,1000", "connection counts")
+	sizes := flags.String("size", "64,16384", "value sizes in bytes")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
 	if b.rounds < 1 || b.idle < 1 || b.window <= 0 {
-		return nil, errors.New("--rounds, --idle and --window are more than 0")
+		return nil, errors.New("--rounds, --idle and --window must be greater than 0")
 	}
 	var errs [3]error
 	b.pipelines, errs[0] = parseSizes("--p", *pipelines, 1, 1000)
@@ -84,7 +84,7 @@ func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 func known(flag, list string, names []string) error {
 	for word := range strings.SplitSeq(list, ",") {
 		if list != "" && !slices.Contains(names, word) {
-			return fmt.Errorf("%s %s: there are %s", flag, word, strings.Join(names, ", "))
+			return fmt.Errorf("%s %s: must be one of %s", flag, word, strings.Join(names, ", "))
 		}
 	}
 	return nil

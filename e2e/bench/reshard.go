@@ -74,7 +74,7 @@ func forKeys(ctx context.Context, client *goredis.ClusterClient, keys []string, 
 		})
 		for i, r := range replies {
 			if got, read := r.(*goredis.StringCmd); read && got.Val() != valueOf(some[i]) {
-				return errors.Join(fmt.Errorf("%s is not what was written", some[i]), got.Err())
+				return errors.Join(fmt.Errorf("%s does not have the value that was written", some[i]), got.Err())
 			}
 		}
 		if err != nil {

@@ -134,7 +134,7 @@ func (s *stand) with(ctx context.Context, name string, port int, config string, 
 	}()
 	waiting, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	err = poll(waiting, 20*time.Millisecond, name+" answers at port "+strconv.Itoa(port), func() error {
+	err = poll(waiting, 20*time.Millisecond, name+" responds on port "+strconv.Itoa(port), func() error {
 		if e.lives() != nil {
 			cancel()
 		}

@@ -53,7 +53,7 @@ func (b suiteBench) run(ctx context.Context, m *machine) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", unit, err)
 		}
-		progress("%s: %d pass and %d fail at the server; %d of the first do not pass through the proxy", unit, len(direct.passed), len(direct.failed), len(differ))
+		progress("%s: %d pass and %d fail without the proxy; %d of the passing tests fail through the proxy", unit, len(direct.passed), len(direct.failed), len(differ))
 		passed, through = passed+len(direct.passed), through+len(direct.passed)-len(differ)
 		for _, test := range differ {
 			why, is := u.why[test]
@@ -68,7 +68,7 @@ func (b suiteBench) run(ctx context.Context, m *machine) error {
 	}
 	b.tell(fmt.Sprintf("suite direct=%d proxy=%d named=%d not_named=%d", passed, through, named, len(unnamed)))
 	if passed == 0 {
-		return errors.New("no test passes at the server itself")
+		return errors.New("no test passes even without the proxy")
 	}
 	return errors.Join(unnamed...)
 }

@@ -44,7 +44,7 @@ func (u suiteUnit) compare(ctx context.Context) (direct, proxied outcome, differ
 		differ = slices.DeleteFunc(differ, func(test string) bool {
 			passed := !slices.Contains(lost, test)
 			if passed {
-				progress("%s: %q passes through the proxy at try %d", u.name, test, try+1)
+				progress("%s: %q passed through the proxy on attempt %d", u.name, test, try+1)
 			}
 			return passed
 		})
@@ -80,7 +80,7 @@ func (u suiteUnit) run(ctx context.Context, proxied bool) (o outcome, err error)
 		if o.hung == "" || slices.Contains(hung, o.hung) {
 			break
 		}
-		progress("%s: %q hangs; once more without it", u.name, o.hung)
+		progress("%s: %q hangs; running again without it", u.name, o.hung)
 		hung = append(hung, o.hung)
 	}
 	for _, test := range hung {

@@ -49,8 +49,8 @@ type tlsSide struct {
 // benchTLS alternates between plaintext and TLS labs and measures both with the same code.
 func benchTLS(ctx context.Context, flags *flag.FlagSet, args []string, binary *string) error {
 	rounds := flags.Int("rounds", 5, "labs of each kind")
-	window := flags.Duration("window", time.Second, "how long each load is measured in each")
-	network := flags.String("net", "127.0.0", "first three numbers of the loopback addresses")
+	window := flags.Duration("window", time.Second, "how long to measure each load in each lab")
+	network := flags.String("net", "127.0.0", "first three octets of the loopback addresses")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (c tlsLoad) run(ctx context.Context, via redis.Dialer, at fleet.Addr, passw
 	err := all.Wait()
 	done := loaded{waits: slices.Concat(waits...), took: time.Since(from)}
 	if slices.Sort(done.waits); err == nil && len(done.waits) == 0 {
-		err = errors.New("no reply came within the window")
+		err = errors.New("no reply during the measurement")
 	}
 	return done, err
 }

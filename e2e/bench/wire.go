@@ -50,7 +50,7 @@ func exchange(conn net.Conn, command []byte, want string) error {
 	got := make([]byte, len(want))
 	n, err := io.ReadFull(conn, got)
 	if err == nil && string(got) != want {
-		err = errors.New("another reply")
+		err = errors.New("unexpected reply")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: got %.80q, want %.80q", err, got[:n], want)

@@ -54,11 +54,11 @@ known() {
 myid() { printf '%040x\n' "$1"; }
 
 if [[ -e $DIR/nodes ]]; then
-  echo "$DIR holds a group already; end it with stop.sh" >&2
+  echo "$DIR already contains a group; stop it with stop.sh" >&2
   exit 1
 fi
 if ((count < 1 || count > 9)); then
-  echo "from 1 to 9 nodes, not $count" >&2
+  echo "the node count must be from 1 to 9, not $count" >&2
   exit 1
 fi
 mkdir -p "$DIR"

@@ -79,7 +79,7 @@ wait_for() {
   local end=$((SECONDS + $1)) what=$2
   until "${@:3}"; do
     if ((SECONDS >= end)); then
-      echo "still not so after $1 s: $what" >&2
+      echo "timed out after $1 s waiting until $what" >&2
       return 1
     fi
     sleep "$POLL_S"
@@ -106,7 +106,7 @@ sees_all() {
       flags) flags=$value ;;
       last-ping-sent) pending=$value ;;
       last-ok-ping-reply)
-        # 2 ms, because the sentinel reads its clock anew for each of the two.
+        # 2 ms, because the sentinel reads its clock again for each of the two.
         if [[ $flags != *down* && $flags != *disconnected* ]] && ((value > pending + 2)); then
           good=$((good + 1))
         fi
@@ -121,9 +121,9 @@ sees_all() {
 # come to hold goes on to hold, so each part is waited for in turn.
 wait_whole() {
   local others=$(($(<"$DIR/nodes") - 1)) master n
-  wait_for "$1" "a sentinel names the master" current_master >/dev/null
+  wait_for "$1" "a sentinel reports the master" current_master >/dev/null
   master=$(current_master)
-  wait_for "$1" "$others replicas online" replicas_online "$master" "$others"
+  wait_for "$1" "$others replicas are online" replicas_online "$master" "$others"
   for n in $(nodes); do
     wait_for "$1" "sentinel $n reaches its peers" sees_all "$n" sentinels "$others"
     wait_for "$1" "sentinel $n reaches the replicas" sees_all "$n" replicas "$others"

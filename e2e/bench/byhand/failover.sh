@@ -18,6 +18,6 @@ write_at_new_master() {
 old=$(current_master)
 began=$EPOCHREALTIME
 end_node "$old" KILL
-wait_for 60 "a new master takes a write" write_at_new_master
+wait_for 60 "a new master accepts a write" write_at_new_master
 ended=$EPOCHREALTIME
 echo $(((${ended/[.,]/} - ${began/[.,]/}) / 1000))

@@ -10,7 +10,7 @@ node=${2:?which node?}
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 if [[ -n ${3:-} ]]; then
   if pid_of "$node" redis >/dev/null; then
-    echo "node $node runs its redis already" >&2
+    echo "redis is already running on node $node" >&2
     exit 1
   fi
   start "$DIR/n$node" redis redis-server "$DIR/n$node/redis/redis.conf" --replicaof "$(address "$3")" 6379
@@ -18,7 +18,7 @@ if [[ -n ${3:-} ]]; then
 fi
 for name in redis sentinel; do
   if pid_of "$node" "$name" >/dev/null; then
-    echo "node $node runs its $name already" >&2
+    echo "$name is already running on node $node" >&2
     exit 1
   fi
 done

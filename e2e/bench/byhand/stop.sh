@@ -8,7 +8,7 @@ DIR=$(realpath -m "${1:?which folder?}")
 # shellcheck source=common.sh
 source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 if [[ ! -e $DIR/nodes ]]; then
-  echo "$DIR holds no group" >&2
+  echo "$DIR contains no group" >&2
   exit 1
 fi
 # The dataset is thrown away, so nobody has to save it.
