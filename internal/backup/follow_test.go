@@ -19,7 +19,7 @@ func TestFollow(t *testing.T) {
 	master.Do("RPUSH", "list", "backup")
 	older, m := r.take(), r.take()
 	syncs := source.Info("sync_full")
-	refused(t, r.unpackFails("", time.Now().Add(time.Second)), "has no log", "the nearest before it is backup "+m.ID)
+	refused(t, r.unpackFails("", time.Now().Add(time.Second)), "has no backup log", "the nearest earlier recovery point is backup "+m.ID)
 
 	master.Do("RPUSH", "list", "before")
 	f := r.follow(FollowOptions{})
@@ -48,7 +48,7 @@ func TestFollow(t *testing.T) {
 	if state := f.now(); state.Problem != "" || !state.NeedsBase.IsZero() || state.Until.Before(last) || source.Info("sync_full") != syncs {
 		t.Errorf("%+v, after %s full syncs", state, source.Info("sync_full"))
 	}
-	refused(t, r.unpackFails("", last.Add(time.Hour)), "the log ends before that", "the nearest before it is 2")
+	refused(t, r.unpackFails("", last.Add(time.Hour)), "the log ends before that", "the nearest earlier recovery point is 2")
 	refused(t, r.unpackFails("", first.Add(-time.Hour)), "that is before backup "+older.ID)
 
 	// The log that follows a retained backup is kept regardless of age.
@@ -68,9 +68,9 @@ func TestFollow(t *testing.T) {
 		undo()
 	}
 	edit(t, parts[0], gone)
-	refused(t, r.unpackFails("", last), "a part of it is missing")
+	refused(t, r.unpackFails("", last), "a gap or a missing part")
 	if must(t, r.expiringLog(t.Context(), &old, r.list().Backups, time.Now().Add(time.Hour))); old.LogParts != len(parts)-1 {
-		t.Errorf("%d of %d parts go that no backup leads to", old.LogParts, len(parts)-1)
+		t.Errorf("%d of %d parts go that no backup covers", old.LogParts, len(parts)-1)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestAGap(t *testing.T) {
 	syncs := source.Info("sync_full")
 	f := r.follow(FollowOptions{})
 	waittest.For(t, waittest.Limit, "it wants a backup", func() bool { return !f.now().NeedsBase.IsZero() && !f.now().Until.IsZero() })
-	refused(t, r.unpackFails("", f.now().Until), "no backup leads to")
+	refused(t, r.unpackFails("", f.now().Until), "no backup covers")
 	if now := source.Info("sync_full"); now != syncs {
 		t.Errorf("there were %s full syncs, and now %s", syncs, now)
 	}

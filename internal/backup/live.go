@@ -127,15 +127,15 @@ type candidate struct {
 	redis.Point
 }
 
-// inStep waits for one replica to reach the master's position, or for all if each is set. It
+// inSync waits for one replica to reach the master's position, or for all if each is set. It
 // returns those in sync, listing those without a child process first.
-func (s liveShard) inStep(ctx context.Context, master redis.Point, each bool) ([]candidate, error) {
+func (s liveShard) inSync(ctx context.Context, master redis.Point, each bool) ([]candidate, error) {
 	for deadline := time.Now().Add(catchUp); ; {
 		var idle, busy []candidate
 		var reasons []string
 		for _, server := range s.replicas {
 			p, err := server.Point(ctx, 0)
-			switch why := outOfStep(p, master); {
+			switch why := outOfSync(p, master); {
 			case err != nil:
 				reasons = append(reasons, err.Error())
 			case why != "":
@@ -160,7 +160,7 @@ func (s liveShard) inStep(ctx context.Context, master redis.Point, each bool) ([
 	}
 }
 
-func outOfStep(p, master redis.Point) string {
+func outOfSync(p, master redis.Point) string {
 	switch {
 	case p.Role != fleet.RoleReplica:
 		return "is a master"
@@ -186,7 +186,7 @@ func (g *live) sources(ctx context.Context, each bool) ([][]candidate, []redis.P
 	}
 	all := make([][]candidate, len(g.shards))
 	return all, points, g.each(func(i int, s liveShard) (err error) {
-		all[i], err = s.inStep(ctx, points[i], each)
+		all[i], err = s.inSync(ctx, points[i], each)
 		return err
 	})
 }

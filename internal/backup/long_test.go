@@ -79,7 +79,7 @@ func TestTheLogIsExactLong(t *testing.T) {
 	must(t, syscall.Kill(pid, syscall.SIGCONT))
 	mu.Unlock()
 	r.second(f)
-	refused(t, r.unpackFails("", late), "does not know where that second began", "the nearest before it is 2", "the nearest after it is 2")
+	refused(t, r.unpackFails("", late), "has no position for that second", "the nearest earlier recovery point is 2", "the nearest later recovery point is 2")
 
 	t.Log("the source is promoted")
 	mu.Lock()

@@ -69,14 +69,14 @@ func TestDamageIsRefusedByName(t *testing.T) {
 	}{
 		{"0.base.00001", flipped, "checksum"},
 		{"0.tail.00000", flipped, "checksum"},
-		{"0.base.00001", halved, "bytes, and had"},
+		{"0.base.00001", halved, "bytes, expected"},
 		{"0.base.00001", gone, "missing"},
 		{"0.base.00001", copyOf(path(older.ID, "0.base.00001")), "checksum"},
 		{"0.base.00001", copyOf(path(m.ID, "0.base.00002")), "damaged"},
-		{manifestFile, replaced(`"keys":500`, `"keys":501`), "changed"},
-		{manifestFile, halved, "cut short"},
+		{manifestFile, replaced(`"keys":500`, `"keys":501`), "modified"},
+		{manifestFile, halved, "truncated"},
 		{manifestFile, gone, "missing"},
-		{manifestFile, copyOf(path(older.ID, manifestFile)), "another name"},
+		{manifestFile, copyOf(path(older.ID, manifestFile)), "renamed"},
 		{manifestFile, replaced(`"format":1`, `"format":2`), "upgrade redfleet"},
 	} {
 		undo := edit(t, path(m.ID, c.file), c.change)
@@ -94,7 +94,7 @@ func TestDamageIsRefusedByName(t *testing.T) {
 	undo()
 	must(t, r.Prove(t.Context(), Proof{Backup: m.ID, Problem: "a key is missing"}))
 	refused(t, r.unpackFails(Latest, time.Time{}), "a key is missing", older.ID)
-	refused(t, r.unpackFails("2", time.Time{}), "2 backups begin with")
+	refused(t, r.unpackFails("2", time.Time{}), "2 backup IDs start with")
 	refused(t, r.unpackFails("1999", time.Time{}), `no backup "1999"`)
 
 	f := r.find(m.ID, time.Time{})

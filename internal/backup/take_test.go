@@ -80,7 +80,7 @@ func TestOnlyFromAReplicaInSync(t *testing.T) {
 	refused(t, err, ErrNoReplica.Error(), replica.addr.String()+" has no link to its master")
 	replica.Stop(syscall.SIGKILL)
 	_, err = r.try(TakeOptions{})
-	refused(t, err, ErrNoReplica.Error(), "has none that answers")
+	refused(t, err, ErrNoReplica.Error(), "has no reachable replica")
 	if now := master.Info("total_forks"); now != forks || len(r.list().Backups) > 0 {
 		t.Errorf("the master had forked %s times, and now %s; the store has %+v", forks, now, r.list())
 	}
@@ -117,9 +117,9 @@ func TestTheSourceIsLost(t *testing.T) {
 		do    func(server)
 		words string
 	}{
-		"promoted before":        {effect.Before, promote, "it was made master"},
-		"promoted in the moment": {"", promote, "it was made master"},
-		"promoted after":         {effect.After, promote, "it was made master"},
+		"promoted before":        {effect.Before, promote, errPromoted.Error()},
+		"promoted in the moment": {"", promote, errPromoted.Error()},
+		"promoted after":         {effect.After, promote, errPromoted.Error()},
 		"killed":                 {effect.After, func(s server) { s.Stop(syscall.SIGKILL) }, "the replica at"},
 		// On shutdown the source would wait 10 s for the backup, as for any replica.
 		"stopped": {effect.After, func(s server) { s.Do("CONFIG", "SET", "shutdown-timeout", 60); s.Stop(syscall.SIGTERM) }, "it is being stopped"},
@@ -164,7 +164,7 @@ func TestTheDiskIsFull(t *testing.T) {
 	spools, _ := filepath.Glob(r.spool + "/*")
 	for _, file := range []string{"0.base.00000", manifestFile} {
 		_, err := r.at(LabelSpool, effect.Before, func() { _ = os.Symlink("/dev/full", filepath.Join(spools[0], file)) }).try(TakeOptions{})
-		refused(t, err, "the local disk", "no space left")
+		refused(t, err, errLocal.Error(), "no space left")
 		r.only(good)
 	}
 }
@@ -253,7 +253,7 @@ func TestTheStoreIsAway(t *testing.T) {
 	back()
 
 	_, err := r.at(LabelPiece, effect.After, func() { back = r.away() }).try(TakeOptions{Patience: time.Millisecond, PieceSize: 4 << 10})
-	refused(t, err, "is not whole in", "the next backup sends the rest")
+	refused(t, err, "was not fully uploaded", "the next backup resumes the upload")
 	back()
 	if l := r.list(); len(l.Backups) > 0 {
 		t.Fatalf("half a backup counts: %+v", l.Backups)

@@ -114,7 +114,7 @@ func TestUnreadableLogParts(t *testing.T) {
 	if end := l.Windows[len(l.Windows)-1].To; !end.Before(last) || end.Before(first) || l.LogProblem == "" {
 		t.Errorf("with %s archived: %+v", last, l)
 	}
-	refused(t, archived.unpackFails("", last), "archived", "the nearest before it")
+	refused(t, archived.unpackFails("", last), "archived", "the nearest earlier recovery point")
 	archived.unpacked(archived.find("", first), 0)
 	refused(t, r.refusing(filepath.Base(parts[0]), false).unpackFails("", first), filepath.Base(parts[0]))
 }

@@ -85,61 +85,61 @@ func TestJudgeRefuses(t *testing.T) {
 		{name: "one of several values", config: fleet.Directives{"client-output-buffer-limit": {"normal 0 0 0", "nobody 1 2 3"}}, want: map[string]string{
 			"config.client-output-buffer-limit": "refuses value 2 of 2: "}},
 		{name: "too many arguments", config: fleet.Directives{"maxmemory": {"1gb 2gb"}}, want: map[string]string{
-			"config.maxmemory": "takes one argument, and the value has blanks, which make 2 of it"}},
+			"config.maxmemory": "takes one argument, but spaces split the value into 2"}},
 		{name: "a blank too many", config: fleet.Directives{"maxmemory": {"1 gb"}}, want: map[string]string{
 			"config.maxmemory": "; write 1gb"}},
 		{name: "a blank without quotes", config: fleet.Directives{"proc-title-template": {"{title} {listen-addr}"}}, want: map[string]string{
-			"config.proc-title-template": `put quotes inside: '"{title} {listen-addr}"'`}},
+			"config.proc-title-template": `add inner quotes: '"{title} {listen-addr}"'`}},
 		{name: "a list for what stands on one line", config: fleet.Directives{"oom-score-adj-values": {"0", "200", "800"}, "save": {"900", "1"}}, want: map[string]string{
-			"config.oom-score-adj-values": `wants these on one; write "0 200 800"`,
-			"config.save":                 `wants these on one; write "900 1"`}},
+			"config.oom-score-adj-values": `needs these on one line; write "0 200 800"`,
+			"config.save":                 `needs these on one line; write "900 1"`}},
 		{name: "processors", config: fleet.Directives{"server_cpulist": {"0 1"}, "bio_cpulist": {"0 - 2, 5"}}, want: map[string]string{
 			"config.server_cpulist": "; write 0,1", "config.bio_cpulist": "; write 0-2,5"}},
 		{name: "no processors", config: fleet.Directives{"server_cpulist": {"nonsense"}, "bio_cpulist": {"0,x"}, "bgsave_cpulist": {"0-3:0"}}, want: map[string]string{
-			"config.server_cpulist": "this is no list of processors", "config.bio_cpulist": "this is no list", "config.bgsave_cpulist": "this is no list"}},
+			"config.server_cpulist": "invalid CPU list", "config.bio_cpulist": "invalid CPU list", "config.bgsave_cpulist": "invalid CPU list"}},
 		{name: "ranges of processors", config: fleet.Directives{"server_cpulist": {"0-7:2,9"}, "aof_rewrite_cpulist": {""}}},
 		{name: "a comment within the quotes", config: fleet.Directives{"maxmemory": {"1gb # per node"}, "save": {"900 1 # often", "300 10"}}, want: map[string]string{
 			"config.maxmemory": "put the comment after the closing quote", "config.save": "put the comment after the closing quote"}},
 		{name: "a comment and a blank too many", config: fleet.Directives{"maxmemory": {"1 gb # per node"}, "server_cpulist": {"0 1 # both"}}, want: map[string]string{
 			"config.maxmemory": "; write 1gb", "config.server_cpulist": "; write 0,1"}},
 		{name: "one class twice", config: fleet.Directives{"client-output-buffer-limit": {"slave 256mb 64mb 60", "replica 512mb 64mb 60"}}, want: map[string]string{
-			"config.client-output-buffer-limit": "two limits for replica, of which only the last would count"}},
+			"config.client-output-buffer-limit": "two limits for replica, and only the last would apply"}},
 		{name: "one class twice on a line", config: fleet.Directives{"client-output-buffer-limit": {"normal 0 0 0 Normal 1 1 1"}}, want: map[string]string{
 			"config.client-output-buffer-limit": "two limits for normal"}},
-		{name: "values that are taken back", config: fleet.Directives{"save": {"900 1", ""}}, warns: "the empty value takes back those before it"},
-		{name: "values that are taken back for another", config: fleet.Directives{"save": {"900 1", "", "60 5"}}, warns: "the empty value takes back those before it"},
-		{name: "for developers", config: fleet.Directives{"key-load-delay": {"5"}}, warns: "for the tests of the engine's own developers"},
+		{name: "values that are taken back", config: fleet.Directives{"save": {"900 1", ""}}, warns: "the empty value cancels the values before it"},
+		{name: "values that are taken back for another", config: fleet.Directives{"save": {"900 1", "", "60 5"}}, warns: "the empty value cancels the values before it"},
+		{name: "for developers", config: fleet.Directives{"key-load-delay": {"5"}}, warns: "for the engine's own tests"},
 		{name: "an old and a new name", config: fleet.Directives{"slave-serve-stale-data": {"yes"}, "replica-serve-stale-data": {"yes"}}, want: map[string]string{
-			"config.slave-serve-stale-data": "replica-serve-stale-data and slave-serve-stale-data are one directive"}},
+			"config.slave-serve-stale-data": "replica-serve-stale-data and slave-serve-stale-data are the same directive"}},
 		{name: "an old and a new name without a common word", config: fleet.Directives{"lua-time-limit": {"4000"}, "busy-reply-threshold": {"5000"}}, want: map[string]string{
-			"config.lua-time-limit": "are one directive"}},
+			"config.lua-time-limit": "are the same directive"}},
 		{name: "lists of which the last item counts", config: fleet.Directives{"shutdown-on-sigterm": {"save", "now"},
 			"latency-tracking-info-percentiles": {"50", "99", "99.9"}, "maxmemory": {"512mb", "1gb"}}, want: map[string]string{
-			"config.shutdown-on-sigterm":               "only the last item would count",
-			"config.latency-tracking-info-percentiles": "only the last item would count",
-			"config.maxmemory":                         "only the last item would count"}},
+			"config.shutdown-on-sigterm":               "only the last item of this list would apply",
+			"config.latency-tracking-info-percentiles": "only the last item of this list would apply",
+			"config.maxmemory":                         "only the last item of this list would apply"}},
 		{name: "more than a machine has", config: fleet.Directives{"databases": {"2000000000"}, "maxmemory": {"1gb"}}, want: map[string]string{
-			"config.databases": "does not run with it"}},
+			"config.databases": "fails to run with this setting"}},
 		{name: "numbers that overflow", config: fleet.Directives{"maxmemory": {"2000000000000000000000"}, "auto-aof-rewrite-min-size": {"17179869185gb"},
 			"maxmemory-clients": {"18446744073709551615"}, "save": {"3600 1", "900 4294967297"}, "client-output-buffer-limit": {"normal 0 0 4294967306"}}, want: map[string]string{
-			"config.maxmemory":                  "2000000000000000000000 is too large a number for redis",
-			"config.auto-aof-rewrite-min-size":  "takes it for 1073741824;",
-			"config.maxmemory-clients":          "takes it for 1%;",
-			"config.save":                       "takes it for 3600 1 900 1;",
+			"config.maxmemory":                  "2000000000000000000000 is too large for redis",
+			"config.auto-aof-rewrite-min-size":  "interprets it as 1073741824;",
+			"config.maxmemory-clients":          "interprets it as 1%;",
+			"config.save":                       "interprets it as 3600 1 900 1;",
 			"config.client-output-buffer-limit": "4294967306 is too large"}},
 		{name: "a size that overflows to no limit", config: fleet.Directives{"maxmemory": {"17179869184gb"}}, want: map[string]string{
-			"config.maxmemory": "takes it for 0;"}},
+			"config.maxmemory": "interprets it as 0;"}},
 		{name: "numbers that are large, or kept within a bound", config: fleet.Directives{"maxmemory": {"9000GB"}, "slowlog-max-len": {"9000000000"},
 			"hz": {"100000"}, "syslog-ident": {"99999999999999999999"}, "maxmemory-clients": {"5%"}}},
 		{name: "no limit", config: fleet.Directives{"maxmemory": {"0"}}},
 		{name: "one client", config: fleet.Directives{"maxclients": {"1"}}, want: map[string]string{
-			"config.maxclients": "no sentinel, replica or program can connect"}},
+			"config.maxclients": "leaving none for sentinels, replicas or applications"}},
 		{name: "a thousand clients with a blank", config: fleet.Directives{"maxclients": {"1 000"}}, want: map[string]string{
 			"config.maxclients": "; write 1000"}},
 		{name: "more clients than there can be", config: fleet.Directives{"maxclients": {"4294967295"}}, want: map[string]string{
-			"config.maxclients": "no machine can open so many files"}},
+			"config.maxclients": "no host can open that many files"}},
 		{name: "no value", config: fleet.Directives{"maxmemory": {""}, "notify-keyspace-events": {""}, "save": {"", "900 1"}}, want: map[string]string{
-			"config.maxmemory": "maxmemory has no value, which redis"}},
+			"config.maxmemory": "maxmemory has an empty value, which redis"}},
 		{name: "unbalanced quotes", config: fleet.Directives{"maxmemory": {`"1gb`}}, want: map[string]string{
 			"config.maxmemory": "check its quotes"}},
 		{name: "a line smuggled in", config: fleet.Directives{"maxmemory": {"1gb\nport 7000"}}, want: map[string]string{
@@ -292,7 +292,7 @@ func TestAnotherRefusal(t *testing.T) {
 	e := installed(t)
 	e.Server = program(t, "echo 'cannot load a library'; exit 1")
 	_, err := e.Judge(t.Context(), fleet.Directives{"maxmemory": {"1gb"}})
-	want := e.String() + " could not be asked about these directives: the engine did not start: cannot load a library"
+	want := "cannot validate these directives with " + e.String() + ": the engine did not start: cannot load a library"
 	if err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}

@@ -67,7 +67,7 @@ func TestFindByVersion(t *testing.T) {
 		{name: "valkey 7.2", engine: "valkey", script: "echo 'Server v=7.2.7 sha=00000000:0 malloc=libc bits=64 build=1'", want: "valkey 7.2.7"},
 		{name: "valkey 7.2 under the name of redis", engine: "redis", script: "echo 'Server v=7.2.7 sha=0:0'", err: ErrOther, says: `engine = "valkey"`},
 		{name: "a warning before the version", engine: "redis", script: "echo 'no locale' >&2; echo 'Redis server v=7.2.4 sha=0:0'", want: "redis 7.2.4"},
-		{name: "too old", engine: "redis", script: "echo 'Redis server v=6.0.16 sha=0:0'", err: ErrTooOld, says: "6.2 is the least, because an older Sentinel"},
+		{name: "too old", engine: "redis", script: "echo 'Redis server v=6.0.16 sha=0:0'", err: ErrTooOld, says: "6.2 or later is required: older versions lack sentinel-pass"},
 		{name: "much too old", engine: "redis", script: "echo 'Redis server v=5.0.3 sha=0:0'", err: ErrTooOld, says: "redis 5.0.3"},
 		{name: "valkey under the name of redis", engine: "redis", script: "echo 'Valkey server v=8.1.1 sha=0:0'", err: ErrOther, says: `engine = "valkey"`},
 		{name: "redis under the name of valkey", engine: "valkey", script: "echo 'Redis server v=7.0.15 sha=0:0'", err: ErrOther, says: `engine = "redis"`},

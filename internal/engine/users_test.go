@@ -21,12 +21,12 @@ func TestJudgeUsers(t *testing.T) {
 		{fleet.Sentinel, "+gte +@reed", "~*", `user[0].commands[0] "+gte" user[0].commands[0] "+@reed"`, ""},
 		{fleet.Sentinel, "+get", "%X~a", `user[0].keys[0] "%X~a"`, ""},
 		{fleet.Sentinel, "+get", "allkeys ~a", `user[0].keys[0] "~a"`, ""},
-		{fleet.Sentinel, "+@all", "~*", "", "by which it gets each right"},
+		{fleet.Sentinel, "+@all", "~*", "", "gain any permission"},
 		{fleet.Sentinel, "+@all -@admin", "~*", "", ""},
 		{fleet.Sentinel, "+@pubsub", "&*", "", "__sentinel__:hello"},
 		{fleet.Sentinel, "+@pubsub", "&app:*", "", ""},
 		{fleet.Replication, "+@pubsub", "&*", "", ""},
-		{fleet.Cluster, "+get", "~*", "", "where the slots are"},
+		{fleet.Cluster, "+get", "~*", "", "the slot map"},
 		{fleet.Cluster, "+get +cluster|slots", "~*", "", ""},
 	} {
 		v, err := e.JudgeUsers(t.Context(), []fleet.UserSpec{{Name: "a", Commands: []string{c.commands}, Keys: []string{c.keys}}}, c.topology)

@@ -47,22 +47,22 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"a write that every replica had is lost", func(h *History) {
 			h.Faults[0].Claims[0].Lost = Unclaimed
 			h.without("", "wait", 20*time.Second, 99)
-		}, func(_, fault Found) bool { return fault.LostWaited == 1 && fault.Lost == 1 }, "1 writes were lost that every replica had (WAIT)"},
+		}, func(_, fault Found) bool { return fault.LostWaited == 1 && fault.Lost == 1 }, "1 writes confirmed by every replica (WAIT) were lost"},
 		{"everything is gone", func(h *History) {
 			for i := range h.Groups[0].Kept {
 				h.Groups[0].Kept[i].Spans = nil
 			}
 		}, func(calm, fault Found) bool { return calm.Lost == 100 && fault.Lost > 300 }, "acknowledged writes were lost"},
 		{"a write is there twice", func(h *History) { h.Groups[0].Kept[1].Twice = []int{7} },
-			func(_, fault Found) bool { return fault.Twice == 1 }, "1 numbers are there twice"},
+			func(_, fault Found) bool { return fault.Twice == 1 }, "1 writes were duplicated"},
 		{"two masters take writes", func(h *History) {
 			h.Groups[0].Probes[2] = Probe{Node: "n1", From: 13 * time.Second, To: 14 * time.Second}
 		},
-			func(calm, fault Found) bool { return fault.Dual == time.Second && calm.Dual == 0 }, "two servers took writes at once for 1000 ms"},
+			func(calm, fault Found) bool { return fault.Dual == time.Second && calm.Dual == 0 }, "two servers accepted writes simultaneously for 1000 ms"},
 		{"two masters for longer than stated", func(h *History) {
 			h.Faults[0].Claims[0].Dual = 400 * ms
 			h.Groups[0].Probes[0].To += 2500 * ms
-		}, func(_, fault Found) bool { return fault.Dual == 500*ms }, "for 500 ms, at most 400 ms may be"},
+		}, func(_, fault Found) bool { return fault.Dual == 500*ms }, "for 500 ms (limit 400 ms)"},
 		{"two masters before any fault", func(h *History) {
 			h.Groups[0].Probes = append(h.Groups[0].Probes, Probe{Node: "n3", From: time.Second, To: 1300 * ms})
 		}, func(calm, _ Found) bool { return calm.Dual == 300*ms }, "before the first fault: group main: two servers"},
@@ -71,32 +71,32 @@ func TestPlantedViolationsAreFound(t *testing.T) {
 		{"an isolated master goes on taking probes", func(h *History) {
 			isolated(h)
 			h.Groups[0].Probes[0].To = 11100 * ms
-		}, func(_, fault Found) bool { return fault.Isolated == 1100*ms }, "a server that its peers do not reach took writes for 1100 ms, at most 1000 ms"},
+		}, func(_, fault Found) bool { return fault.Isolated == 1100*ms }, "a partitioned server accepted writes for 1100 ms (limit 1000 ms)"},
 		{"an isolated master goes on, from when the cut had been made", func(h *History) {
 			isolated(h)
 			h.Faults[0].Made = 10400 * ms
 			h.Groups[0].Probes[0].To = 11500 * ms
-		}, func(_, fault Found) bool { return fault.Isolated == 1100*ms }, "a server that its peers do not reach took writes for 1100 ms, at most 1000 ms"},
+		}, func(_, fault Found) bool { return fault.Isolated == 1100*ms }, "a partitioned server accepted writes for 1100 ms (limit 1000 ms)"},
 		{"an isolated master goes on taking a client's writes", func(h *History) {
 			isolated(h)
 			h.Groups[0].Writes[115].Class = OK
 			h.without("", "plain", time.Hour)
 			h.Faults[0].Claims[0].Lost = Unclaimed
-		}, func(_, fault Found) bool { return fault.Isolated == 1501*ms && fault.Lost == 1 }, "took writes for 1501 ms"},
+		}, func(_, fault Found) bool { return fault.Isolated == 1501*ms && fault.Lost == 1 }, "accepted writes for 1501 ms"},
 		{"a write's password is refused", func(h *History) { h.Groups[0].Writes[105].Class = Credentials },
-			func(_, fault Found) bool { return fault.Credentials == 1 }, "1 times a password was refused"},
+			func(_, fault Found) bool { return fault.Credentials == 1 }, "1 logins were refused"},
 		{"a read's password is refused", func(h *History) { h.Groups[0].Reads[0].Class = Credentials },
-			func(calm, _ Found) bool { return calm.Credentials == 1 }, "before the first fault: group main: 1 times a password"},
+			func(calm, _ Found) bool { return calm.Credentials == 1 }, "before the first fault: group main: 1 logins were refused"},
 		{"a probe's password is refused", func(h *History) { h.Groups[0].Probes[1].Class = Credentials },
-			func(_, fault Found) bool { return fault.Credentials == 10 }, "10 times a password was refused"},
+			func(_, fault Found) bool { return fault.Credentials == 10 }, "10 logins were refused"},
 		{"a unit is restarted that the fault does not touch", func(h *History) { rerun(h, "n1", "sentinel", 15*time.Second) },
-			func(calm, fault Found) bool { return fault.Unasked == 1 && calm.Unasked == 0 }, "sentinel on n1 was restarted, and nobody asked"},
+			func(calm, fault Found) bool { return fault.Unasked == 1 && calm.Unasked == 0 }, "sentinel on n1 was restarted unexpectedly"},
 		{"a unit of another node is restarted", func(h *History) { rerun(h, "n2", "redis", 15*time.Second) },
 			func(_, fault Found) bool { return fault.Unasked == 1 }, "redis on n2 was restarted"},
 		{"a unit is restarted before any fault", func(h *History) { rerun(h, "n3", "redis", 8*time.Second) },
 			func(calm, _ Found) bool { return calm.Unasked == 1 }, "before the first fault: redis on n3"},
 		{"it is never whole again, without a reason", func(h *History) { h.Faults[0].Whole = 0 },
-			func(_, _ Found) bool { return true }, "it was not whole again, and nobody said why"},
+			func(_, _ Found) bool { return true }, "did not recover, and no reason was reported"},
 		{"the maker of the fault found something", func(h *History) { h.Faults[0].Broken = []string{"the status lies"} },
 			func(_, _ Found) bool { return true }, "fault 1 (kill, redis of n1): the status lies"},
 	}
@@ -232,7 +232,7 @@ func TestSpans(t *testing.T) {
 			more += max(0, seen[n]-1)
 		}
 		if len(twice) != more {
-			t.Errorf("%d numbers are there twice: %v of %v", more, twice, numbers)
+			t.Errorf("%d writes were duplicated: %v of %v", more, twice, numbers)
 		}
 	})
 }

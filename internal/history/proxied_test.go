@@ -42,17 +42,17 @@ func TestProxied(t *testing.T) {
 		says  string
 	}{
 		"nothing":                   {func(*Group, *Fault) {}, ""},
-		"a write is there twice":    {func(p *Group, _ *Fault) { p.Kept[0].Twice = []int{7} }, "1 numbers through a proxy are there twice"},
+		"a write is there twice":    {func(p *Group, _ *Fault) { p.Kept[0].Twice = []int{7} }, "1 writes through a proxy were duplicated"},
 		"a write is lost":           {func(p *Group, _ *Fault) { p.Kept[0].Spans[0][0] = 1 }, "1 writes through a proxy were lost"},
 		"one is lost that may be":   {func(p *Group, f *Fault) { p.Kept[0].Spans[0][0], f.Claims[0].Lost = 1, Unclaimed }, ""},
-		"one that was waited for":   {func(p *Group, f *Fault) { p.Kept[1].Spans[0][0], f.Claims[0].Lost = 1, Unclaimed }, "every replica had"},
+		"one that was waited for":   {func(p *Group, f *Fault) { p.Kept[1].Spans[0][0], f.Claims[0].Lost = 1, Unclaimed }, "confirmed by every replica"},
 		"an error":                  {func(p *Group, _ *Fault) { p.Writes[100].Class = InDoubt }, "1 writes through a proxy failed"},
 		"an error before any fault": {func(p *Group, _ *Fault) { p.Writes[3].Class = Broken }, "before the first fault"},
 		"an error that may be":      {func(p *Group, f *Fault) { p.Writes[100].Class, f.Claims[0].Unnoticed = InDoubt, false }, ""},
 		"its proxy was taken":       {func(p *Group, f *Fault) { p.Writes[100].Class, f.Takes = Broken, []string{"n1"} }, ""},
 		"another proxy was taken":   {func(p *Group, f *Fault) { p.Writes[100].Class, f.Takes = Broken, []string{"n2"} }, "failed"},
-		"not sent, and there":       {func(p *Group, f *Fault) { p.Writes[100].Class, f.Claims[0].Unnoticed = Unsent, false }, "had not sent"},
-		"cut off, and goes on":      {func(_ *Group, f *Fault) { isolate(f, 1500*ms) }, "for 2001 ms, at most 1500 ms"},
+		"not sent, and there":       {func(p *Group, f *Fault) { p.Writes[100].Class, f.Claims[0].Unnoticed = Unsent, false }, "reported as not sent"},
+		"cut off, and goes on":      {func(_ *Group, f *Fault) { isolate(f, 1500*ms) }, "for 2001 ms (limit 1500 ms)"},
 		"cut off, and ends in time": {func(_ *Group, f *Fault) { isolate(f, 2001*ms) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

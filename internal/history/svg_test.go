@@ -15,13 +15,13 @@ func TestSVG(t *testing.T) {
 	h := sound()
 	h.Length = 150 * time.Second // three strips
 	h.Title = `a <title> & "more"`
-	if strings.Contains(draw(t, *h), "while another does") {
+	if strings.Contains(draw(t, *h), "one of two writable masters") {
 		t.Error("two masters are drawn where there was one")
 	}
 	h.Groups[0].Probes[2] = Probe{Node: "n1", From: 13 * time.Second, To: 14 * time.Second}
 	text := draw(t, *h)
-	for _, want := range []string{"a &lt;title&gt; &amp;", "1 kill", "n1 of main is master", "n2 of main is replica", "takes writes while another does, for 1000 ms",
-		"no write was acknowledged for 2.10 s", "refused at 10.", ">0:05<", ">2:30<", "until all is whole", "1 violations"} {
+	for _, want := range []string{"a &lt;title&gt; &amp;", "1 kill", "n1 of main is master", "n2 of main is replica", "one of two writable masters for 1000 ms",
+		"no write was acknowledged for 2.10 s", "refused at 10.", ">0:05<", ">2:30<", ">recovery<", "1 violations"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the timeline has no %q", want)
 		}

@@ -188,7 +188,7 @@ func TestRefusalsBeforeTheGroupIsEmptied(t *testing.T) {
 	t.Parallel()
 	for want, prepare := range map[string]func(*scene){
 		"stop all its writers first": func(s *scene) { s.write() },
-		"maxmemory leaves room": func(s *scene) {
+		"maxmemory leaves only": func(s *scene) {
 			s.do("SETRANGE", "large", 8<<20, "x")
 			s.new.ConfigSet(s.t.Context(), "maxmemory", "6mb")
 		},
@@ -196,7 +196,7 @@ func TestRefusalsBeforeTheGroupIsEmptied(t *testing.T) {
 			s.do("SETRANGE", "large", 2<<20, "x")
 			s.new.ConfigSet(s.t.Context(), "proto-max-bulk-len", "1mb")
 		},
-		"only a part of its data": func(s *scene) { s.run("SET redfleet:copy:unfinished something") },
+		"only partial data": func(s *scene) { s.run("SET redfleet:copy:unfinished something") },
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()

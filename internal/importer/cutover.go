@@ -78,7 +78,7 @@ func (p *pass) near(ctx context.Context, short time.Duration) error {
 	if !slices.EqualFunc(found, p.sources, func(now shards.Shard, s *source) bool {
 		return now.Master == s.Master && slices.Equal(now.Slots, s.Slots) && len(now.Moving) == 0
 	}) {
-		return fmt.Errorf("%w: the source's masters or slots have changed", errAnew)
+		return fmt.Errorf("%w: the source's masters or slots have changed", errRestart)
 	}
 	for range mostRounds {
 		began := time.Now()

@@ -36,8 +36,8 @@ type answer struct {
 // desk receives cut-over requests for an import.
 type desk struct {
 	master redis.Source
-	// inStep is set once all keys are copied and requests are accepted.
-	inStep atomic.Bool
+	// inSync is set once all keys are copied and requests are accepted.
+	inSync atomic.Bool
 	asked  chan ask
 	stop   context.CancelFunc
 	ended  chan struct{}
@@ -59,7 +59,7 @@ func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*de
 		var a ask
 		switch {
 		case json.Unmarshal([]byte(text), &a) != nil:
-		case !d.inStep.Load():
+		case !d.inSync.Load():
 			d.answer(ctx, a, Result{}, errors.New("the import is still copying keys; try again when it reports that it is in sync"))
 		case a.Pause <= 0:
 			_, _ = d.publish(ctx, answers, answer{ID: a.ID})

@@ -37,7 +37,7 @@ func TestModuleSourceLong(t *testing.T) {
 
 	s.CutOver = nil
 	s.Progress = func(line string) {
-		if strings.HasPrefix(line, "in step") {
+		if strings.HasPrefix(line, "in sync") {
 			s.run("DOC.NEW later")
 		}
 	}

@@ -77,8 +77,8 @@ type Result struct {
 // ErrNotEmpty is returned if the group has keys and Overwrite is not set.
 var ErrNotEmpty = errors.New("the group is not empty")
 
-// errAnew means that changes may have been missed, so the import must restart.
-var errAnew = errors.New("changes may have been missed")
+// errRestart means that changes may have been missed, so the import must restart.
+var errRestart = errors.New("changes may have been missed")
 
 const (
 	// patience is how long to retry while the source or group has no master.
@@ -130,7 +130,7 @@ type importer struct {
 
 // passes reports whether err is transient, as after a failover or flush.
 func passes(err error) bool {
-	for _, known := range []error{errAnew, keycopy.ErrChanged, shards.ErrUnsettled, redis.ErrUnreachable, redis.ErrLoading, redis.ErrMoved, redis.ErrFlushed} {
+	for _, known := range []error{errRestart, keycopy.ErrChanged, shards.ErrUnsettled, redis.ErrUnreachable, redis.ErrLoading, redis.ErrMoved, redis.ErrFlushed} {
 		if errors.Is(err, known) {
 			return true
 		}

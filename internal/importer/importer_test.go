@@ -65,7 +65,7 @@ func newEmptyScene(t *testing.T, sourceConfig ...string) *scene {
 	s.From.Password, s.To = password, shards.Servers{Addrs: []fleet.Addr{to}, Password: password}
 	s.Begun = func(context.Context) error { return nil }
 	s.Progress = func(line string) {
-		if strings.HasPrefix(line, "in step") {
+		if strings.HasPrefix(line, "in sync") {
 			s.inSync <- struct{}{}
 		}
 	}
@@ -171,7 +171,7 @@ func TestWhatTheSourceDoesNotTell(t *testing.T) {
 	refusedWith(t, s.old.Eval(t.Context(), "return redis.call('incr', 'late')", nil).Err(), "NOREPLICAS")
 	s.Overwrite = true
 	_, err := Run(t.Context(), s.Options)
-	refusedWith(t, err, "cut over already")
+	refusedWith(t, err, "already cut over")
 }
 
 func TestImportRestarts(t *testing.T) {
@@ -238,7 +238,7 @@ func TestAnImportThatSlept(t *testing.T) {
 	s := newScene(t)
 	s.Overwrite = true
 	s.Progress = func(line string) {
-		if strings.HasPrefix(line, "in step") {
+		if strings.HasPrefix(line, "in sync") {
 			s.new.FlushAll(t.Context())
 			s.new.Set(t.Context(), "in-use", 1, 0)
 			s.do("CLIENT", "KILL", "TYPE", "normal")
@@ -247,7 +247,7 @@ func TestAnImportThatSlept(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := Run(ctx, s.Options)
-	refusedWith(t, err, "not of this import")
+	refusedWith(t, err, "not from this import")
 	if s.new.Exists(t.Context(), "in-use").Val() != 1 {
 		t.Error("it has emptied the group")
 	}
@@ -347,12 +347,12 @@ func TestRefusals(t *testing.T) {
 		return err
 	}
 	_, err := Ask(t.Context(), s.To, usual)
-	refusedWith(t, err, "no import into this group runs")
+	refusedWith(t, err, "no import into this group is running")
 	s.new.Set(t.Context(), "own", 1, 0)
 	refusedWith(t, run(func(*Options) {}), "not empty (keys: 1)")
-	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Addr = true, s.To.Addrs[0] }), "this group itself")
+	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Addr = true, s.To.Addrs[0] }), "the target group itself")
 	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Password = true, "wrong" }), "--password-file")
-	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.MasterName = true, "3" }), "is no sentinel")
+	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.MasterName = true, "3" }), "is not a sentinel")
 	if s.new.Exists(t.Context(), "own").Val() != 1 {
 		t.Fatal("a refusal removed a key")
 	}
@@ -361,7 +361,7 @@ func TestRefusals(t *testing.T) {
 	refusedWith(t, run(func(*Options) {}), keycopy.ErrClaimed.Error())
 	s.new.Set(t.Context(), "stray", 1, 0)
 	_, err = Ask(t.Context(), s.To, usual)
-	refusedWith(t, err, "somebody else has written")
+	refusedWith(t, err, "another client has written")
 	s.do("SET", "still", "open")
 }
 
@@ -373,10 +373,10 @@ func TestParseFrom(t *testing.T) {
 		"REDISS://app@[FD00::1]:6380/":      "[fd00::1]:6380 app true",
 		"redis://10.0.0.1:26379/MyMaster":   "10.0.0.1:26379/MyMaster  false",
 		"valkey://10.0.0.1":                 "10.0.0.1:6379  false",
-		"redis://:hunter2@10.0.0.1":         "holds a password",
-		"redis://app:hunter2%@10.0.0.1":     "no address",
-		"redis://10.0.0.1?password=hunter2": "no address",
-		"http://10.0.0.1":                   "is not known",
+		"redis://:hunter2@10.0.0.1":         "contains a password",
+		"redis://app:hunter2%@10.0.0.1":     "invalid Redis address",
+		"redis://10.0.0.1?password=hunter2": "invalid Redis address",
+		"http://10.0.0.1":                   "unknown scheme",
 		"10.0.0.1:70000":                    "from 1 to 65535",
 	} {
 		f, err := ParseFrom(text)

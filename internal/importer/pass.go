@@ -44,7 +44,7 @@ func (i *importer) open(ctx context.Context) (_ *pass, err error) {
 	}
 	for _, sh := range slices.Concat(found, p.targets) {
 		if len(sh.Moving) > 0 {
-			return nil, fmt.Errorf("%w: slots %s of %s are migrating; import when the migration completes", errAnew, sh.Moving.Brief(), sh.Master)
+			return nil, fmt.Errorf("%w: slots %s of %s are migrating; import when the migration completes", errRestart, sh.Moving.Brief(), sh.Master)
 		}
 	}
 	for _, sh := range found {
@@ -328,7 +328,7 @@ const breath = 100 * time.Millisecond
 
 // follow keeps the group in sync until a requested cut-over completes.
 func (p *pass) follow(ctx context.Context) error {
-	p.desk.inStep.Store(true)
+	p.desk.inSync.Store(true)
 	var toldAt time.Time
 	for {
 		began := time.Now()

@@ -108,9 +108,9 @@ func (s *source) unchanged(ctx context.Context) error {
 	case err != nil:
 		return err
 	case role["role"] != "master" || role["master_replid"] != s.history:
-		return fmt.Errorf("%w: %s may have restarted or lost the master role", errAnew, s.Master)
+		return fmt.Errorf("%w: %s may have restarted or lost the master role", errRestart, s.Master)
 	case redis.FieldsOf(calls["cmdstat_swapdb"])["calls"] != s.swaps:
-		return fmt.Errorf("%w: databases were swapped on %s", errAnew, s.Master)
+		return fmt.Errorf("%w: databases were swapped on %s", errRestart, s.Master)
 	}
 	return nil
 }

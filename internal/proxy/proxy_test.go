@@ -166,7 +166,7 @@ func TestALifeOfAProxy(t *testing.T) {
 	for _, e := range events {
 		saved = append(saved, e.Value...)
 	}
-	if all := string(saved); strings.Contains(all, proxytest.Password) || !strings.Contains(all, "taken over the connections of its last run: 30") {
+	if all := string(saved); strings.Contains(all, proxytest.Password) || !strings.Contains(all, "connections taken over from the previous run: 30") {
 		t.Errorf("the password is written down, or no event tells of the connections: %s", all)
 	}
 }
@@ -205,14 +205,14 @@ func TestWhatKeepsAProxyFromServing(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.run(config, nil)
-	s.await("p1", "serving, held true, 2 services, main astray listen tcp "+addressOf(config)+": bind: address already in use; give it another port under [group.main] in proxy.toml, "+
-		"other astray it has no route for this group")
+	s.await("p1", "serving, held true, 2 services, main astray listen tcp "+addressOf(config)+": bind: address already in use; set another port under [group.main] in proxy.toml, "+
+		"other astray no route for this group")
 	if status, text := get(config, "/ready"); status != http.StatusServiceUnavailable || !strings.Contains(text, "already in use") {
 		t.Errorf("%d %s", status, text)
 	}
 	_ = squatter.Close()
 	s.awaitReady(config)
-	if _, err := proxy.Run(t.Context(), proxy.Options{Config: config, Log: proxytest.Quiet()}); err == nil || !strings.Contains(err.Error(), "does another proxy run here?") {
+	if _, err := proxy.Run(t.Context(), proxy.Options{Config: config, Log: proxytest.Quiet()}); err == nil || !strings.Contains(err.Error(), "whether another proxy is running") {
 		t.Errorf("a second one: %v", err)
 	}
 }

@@ -60,15 +60,15 @@ func TestReadSentinelStateRefuses(t *testing.T) {
 	for name, c := range map[string]struct{ text, says string }{
 		"two monitor lines":      {monitor + monitor, "twice"},
 		"too few arguments":      {"sentinel monitor m h 1\n", "3 arguments"},
-		"no port":                {"sentinel monitor m h x 2\n", "no address"},
+		"no port":                {"sentinel monitor m h x 2\n", "not a valid address"},
 		"quorum 0":               {"sentinel monitor m h 1 0\n", "quorum"},
 		"short myid":             {"sentinel myid abc\n", "40 characters"},
 		"state of nobody":        {"sentinel known-replica m h 1\n", "not monitored"},
-		"epoch without a number": {monitor + "sentinel config-epoch m x\n", "no number"},
+		"epoch without a number": {monitor + "sentinel config-epoch m x\n", "not a number"},
 		"epoch without a value":  {"sentinel current-epoch\n", "one epoch"},
-		"no master named":        {monitor + "sentinel known-sentinel\n", "no master"},
+		"no master named":        {monitor + "sentinel known-sentinel\n", "missing master name"},
 		"replica without a port": {monitor + "sentinel known-replica m h\n", "host and a port"},
-		"replica's port too big": {monitor + "sentinel known-replica m h 70000\n", "no address"},
+		"replica's port too big": {monitor + "sentinel known-replica m h 70000\n", "not a valid address"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := ReadSentinelState(parse(t, c.text))

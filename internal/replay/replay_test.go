@@ -90,18 +90,18 @@ func TestWhatIsSaid(t *testing.T) {
 	}{
 		"nothing of a lost node's offset": {func(history) {}, "Whether writes were lost"},
 		"a master that was cut off": {func(h history) { h.mark(9500, "n1", fleet.Mark{Word: fleet.MarkLastSeen, Of: "n1", Offset: 1700}) },
-			"3.00 s after the promotion; what clients wrote there meanwhile is lost} {lost 700 bytes or more"},
+			"3.00 s after the promotion; writes that it accepted in that time are lost} {lost at least 700 bytes"},
 		"a look before the end tells not all": {func(h history) { h.mark(-300, "n1", fleet.Mark{Word: fleet.MarkLastSeen, Of: "n1", Offset: 900}) },
-			"What n1 took after its agent's last look"},
-		"a master that was told to end": {func(h history) { h.mark(100, "n1", fleet.Mark{Word: fleet.MarkEnding, Of: "n1", Offset: 1000}) }, "nothing: n2 has all"},
+			"Which writes n1 accepted after its agent last checked"},
+		"a master that was told to end": {func(h history) { h.mark(100, "n1", fleet.Mark{Word: fleet.MarkEnding, Of: "n1", Offset: 1000}) }, "nothing: n2 has every write"},
 		"a hold that lapsed": {func(h history) {
 			h.mark(5800, "n1", fleet.Mark{Word: fleet.MarkHeld, Of: "n1", For: fleet.Duration(time.Second), Text: "it ran out"})
 		}, "{warning it ran out}] [Whether writes were lost"},
 		"a proxy": {func(h history) {
 			h.mark(6600, "", fleet.Mark{Word: fleet.MarkWaited, Of: "app1", Count: 12, Errors: 1, For: fleet.Duration(5 * time.Second)})
-		}, "app1: 12 commands waited, 5.00 s at most; 1 error"},
+		}, "app1: 12 commands waited up to 5.00 s; 1 error"},
 		"a plan that came to nothing": {func(h history) { h.add(fleet.PlannedFailover(at(-9000), "Ann", "redfleet failover", "main", "n1")) }, "{why it was down}"},
-		"a return after an hour":      {func(h history) { h.mark(3600e3, "n1", fleet.Mark{Word: fleet.MarkFollows, Of: "n1", To: "n2"}) }, "new master. How far the clocks"},
+		"a return after an hour":      {func(h history) { h.mark(3600e3, "n1", fleet.Mark{Word: fleet.MarkFollows, Of: "n1", To: "n2"}) }, "new master. The clock skew"},
 	} {
 		h := history{}
 		h.lose(0, "n1", "n2", 1)
@@ -132,7 +132,7 @@ func TestNothingIsInvented(t *testing.T) {
 	h.add(fleet.Event{At: at(0), Group: "main", What: "master is n2, was n1"})
 	h.add(fleet.Event{At: at(1), Group: "main", What: "master is n2 was n1, they say"})
 	r := h.replay(0)
-	if c := r.Clients; len(List(h)) != 1 || r.From != "n1" || r.To != "n2" || r.Decided != nil || c.Gap != nil || c.Lost != nil || !strings.Contains(r.says(), "older release") {
+	if c := r.Clients; len(List(h)) != 1 || r.From != "n1" || r.To != "n2" || r.Decided != nil || c.Gap != nil || c.Lost != nil || !strings.Contains(r.says(), "older version") {
 		t.Errorf("%+v", r)
 	}
 }

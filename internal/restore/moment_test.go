@@ -62,7 +62,7 @@ func TestParseMoment(t *testing.T) {
 	for want, spellings := range map[string][]string{
 		"occurred twice":           {"2026-10-25 02:30:00", "2026-10-25 02:30 Europe/Paris"},
 		"did not occur":            {"2026-03-29 02:30:00"},
-		"still to come":            {"14:00:01", "2026-12-27 01:00"},
+		"in the future":            {"14:00:01", "2026-12-27 01:00"},
 		"2026-02-01 or 2026-01-02": {"01/02/2026 12:00", "1-2-2026 12:00"},
 		"ambiguous or unknown":     {"12:03 CST", "12:03 IST", "12:03 PST", "12:03 Europe/Nowhere", "12:03 +25"},
 		`"6m ago" for minutes`:     {"6M ago", "-6M"},
@@ -70,7 +70,7 @@ func TestParseMoment(t *testing.T) {
 		`"2026-12-25 00:00"`:       {"2026-12-25", "yesterday"},
 		"is a Saturday":            {"Fri 2026-12-26 12:00"},
 		"--backup":                 {"20261226T030000Z-idmw"},
-		"is no time": {
+		"is not a recognized time": {
 			"", "soon", "10m", "ago", "-5m ago", "1,5h ago", "999999999d ago", "25:00", "13:00 pm", "12:3", "12:03:7",
 			"2026-02-30 12:00", "26/12/26 12:00", "12:00 +01:00 +02:00", "12:00 CET UTC", "12:00 13:00", "179828299",
 		},

@@ -101,7 +101,7 @@ func TestGroupLikeInheritsNothingOfTheOriginalsIdentity(t *testing.T) {
 func TestFormatErrorAdvice(t *testing.T) {
 	err := &formatError{rdb.Aux{Server: "7.4.7"}, keycopy.ErrNewer}
 	for group, want := range map[string]string{
-		"redis 7.0.15": "upgrade the group", "redis 8.8.0": "Install redis 8.8.0", "valkey 9.1.0": "no version of valkey",
+		"redis 7.0.15": "upgrade the group", "redis 8.8.0": "Install the group's engine, redis 8.8.0", "valkey 9.1.0": "no version of valkey",
 	} {
 		if got := err.advise([]string{group}); !strings.Contains(got.Error(), want) {
 			t.Errorf("%s: %v", group, got)

@@ -140,15 +140,15 @@ func TestRefuses(t *testing.T) {
 		is    error
 		words string
 	}{
-		"no manifest":       {files: map[string]string{"appendonlydir/a.1.base.rdb": base, "dump.rdb": base}, words: "no manifest"},
+		"no manifest":       {files: map[string]string{"appendonlydir/a.1.base.rdb": base, "dump.rdb": base}, words: "no readable manifest"},
 		"a file is missing": {files: map[string]string{"a.manifest": manifest, "a.1.base.rdb": base}, words: "a.1.incr.aof"},
-		"torn snapshot":     {files: map[string]string{"dump.rdb": base[:len(base)/2]}, is: ErrRefused, words: "end is missing"},
+		"torn snapshot":     {files: map[string]string{"dump.rdb": base[:len(base)/2]}, is: ErrRefused, words: "snapshot is truncated"},
 		"a changed byte":    {files: map[string]string{"dump.rdb": strings.Replace(base, "brief", "grief", 1)}, is: ErrRefused, words: "checksum"},
 		"torn log":          {files: folder(set + set[:len(set)-3]), is: ErrRefused},
 		"open transaction":  {files: folder(command("MULTI") + set), is: ErrRefused},
 		"a command fails":   {files: folder(command("SELECT", "5000") + set), is: ErrRefused, words: "out of range"},
 		"no stamps":         {files: folder(set), to: written.Add(time.Hour), words: "aof-timestamp-enabled"},
-		"a snapshot, cut":   {files: map[string]string{"dump.rdb": base}, to: written.Add(time.Hour), words: "leave --to out"},
+		"a snapshot, cut":   {files: map[string]string{"dump.rdb": base}, to: written.Add(time.Hour), words: "omit --to"},
 		"newer":             {files: map[string]string{"dump.rdb": base[:head-2] + "99" + base[head:]}, is: keycopy.ErrNewer, words: "99, which"},
 		"empty":             {files: map[string]string{"dump.rdb": ""}, is: ErrRefused, words: "empty"},
 		"compressed":        {files: map[string]string{"dump.rdb": "\x1f\x8b\x08"}, words: "truncated"},

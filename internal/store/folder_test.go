@@ -18,7 +18,7 @@ func TestFolder(t *testing.T) {
 func TestFolderAwayAndBack(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	_, err := store.Open(t.Context(), dir, store.Access{})
-	says(t, err, "mount its disk, or make it")
+	says(t, err, "mount its disk, or create it")
 	must(t, os.Mkdir(dir, 0o700))
 	s := open(t, dir, store.Access{})
 	must(t, put(t, s, "a/b", []byte("kept")))
@@ -35,12 +35,12 @@ func TestFolderThatHangs(t *testing.T) {
 	store.SetPatience(s, 500*time.Millisecond)
 	must(t, syscall.Mkfifo(dir+"/hangs", 0o600))
 	_, err := get(t, s, "hangs")
-	says(t, err, "no answer for 500ms")
+	says(t, err, "no response for 500ms")
 	w, err := os.OpenFile(dir+"/hangs", os.O_RDWR, 0)
 	must(t, err)
 	defer w.Close()
 	_, err = get(t, s, "hangs") // now the read blocks
-	says(t, err, "no answer for 500ms")
+	says(t, err, "no response for 500ms")
 }
 
 func TestFolderIsSharedAndSwept(t *testing.T) {

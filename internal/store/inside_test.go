@@ -20,7 +20,7 @@ func TestAMountPointWithoutItsDisk(t *testing.T) {
 	}
 	for root, refused := range map[string]bool{dir + "/my disk": true, dir + "/my disk/redfleet": true, dir + "/my disk2": false, dir + "/old": false, "/proc": false} {
 		err := (&folder{root: root, fstab: fstab}).check(t.Context())
-		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "none is mounted") {
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "it is not mounted") {
 			t.Errorf("%s: %v", root, err)
 		}
 	}
@@ -40,7 +40,7 @@ func TestS3Credentials(t *testing.T) {
 		v, _ := creds.GetWithContext(nil)
 		return v.AccessKeyID + ":" + v.SecretAccessKey
 	}
-	if got := id(""); !strings.Contains(got, "no credentials for S3") {
+	if got := id(""); !strings.Contains(got, "no S3 credentials") {
 		t.Errorf("without any: %s", got)
 	}
 	for text, want := range map[string]string{

@@ -122,7 +122,7 @@ func (b *bucket) advise(err error) error {
 	case "NoSuchBucket":
 		return fmt.Errorf("bucket %s does not exist; check the name, or create it for a new store", b.name)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
-		return fmt.Errorf("the credentials were rejected (%s); check %s", said.Code, b.login)
+		return fmt.Errorf("the credentials were rejected (%s); check the keys in %s", said.Code, b.login)
 	case "AccessDenied":
 		return fmt.Errorf("access denied; check that the credentials in %s are correct and have list, read, write and delete permissions on the bucket", b.login)
 	case "RequestTimeTooSkewed":

@@ -32,14 +32,14 @@ func awayAndBack(t *testing.T, server storetest.Server) {
 	kept := random(16 << 20)
 	must(t, put(t, s, "kept", kept))
 	back := func() {
-		server.Mend()
+		server.Restore()
 		if _, err := s.List(t.Context(), ""); err != nil { // the first call may use the dead connection
-			says(t, err, "can be reached")
+			says(t, err, "running and reachable")
 		}
 	}
 	for _, away := range []func(){server.Cut, server.Silence} {
-		says(t, s.Put(t.Context(), "kept", midway(2<<20, away), 2<<20), "can be reached")
-		allFail(t, s, "kept", "can be reached")
+		says(t, s.Put(t.Context(), "kept", midway(2<<20, away), 2<<20), "running and reachable")
+		allFail(t, s, "kept", "running and reachable")
 		back()
 		r, err := s.Get(t.Context(), "kept")
 		must(t, err)
@@ -77,8 +77,8 @@ func TestS3Long(t *testing.T) {
 	s := open(t, server.Where, server.Access)
 	conforms(t, s)
 
-	refused(t, strings.Replace(server.Where, "backups", "bakups", 1), server.Access, "there is no bucket bakups")
-	refused(t, strings.Replace(server.Where, "http://", "", 1), server.Access, "write http://")
+	refused(t, strings.Replace(server.Where, "backups", "bakups", 1), server.Access, "bucket bakups does not exist")
+	refused(t, strings.Replace(server.Where, "http://", "", 1), server.Access, "use http://")
 	right, err := os.ReadFile(server.Access.S3Credentials)
 	must(t, err)
 	for _, line := range []string{"_id = ", "_key = "} {
@@ -98,11 +98,11 @@ func TestSSHLong(t *testing.T) {
 	conforms(t, s)
 
 	stranger := storetest.Key(t, "ed25519")
-	refused(t, server.Where+"/none", server.Access, "mount its disk, or make it")
+	refused(t, server.Where+"/none", server.Access, "mount its disk, or create it")
 	refused(t, server.Where, store.Access{SSHKey: stranger, KnownHosts: server.Access.KnownHosts}, "authorized_keys")
-	refused(t, server.Where, store.Access{SSHKey: stranger + ".pub", KnownHosts: server.Access.KnownHosts}, "is no private key")
+	refused(t, server.Where, store.Access{SSHKey: stranger + ".pub", KnownHosts: server.Access.KnownHosts}, "is not a private key")
 	refused(t, server.Where, store.Access{SSHKey: server.Access.SSHKey, KnownHosts: dir + "/none"}, "ssh-keyscan -p")
-	refused(t, server.Where, store.Access{SSHKey: server.Access.SSHKey, KnownHosts: server.KnownHosts(t, stranger)}, "may be another machine")
+	refused(t, server.Where, store.Access{SSHKey: server.Access.SSHKey, KnownHosts: server.KnownHosts(t, stranger)}, "may be a different host")
 
 	awayAndBack(t, server)
 }
@@ -132,13 +132,13 @@ func TestDiskFullLong(t *testing.T) {
 	here, there := disk(), disk()
 	server, folder := storetest.SSH(t, there), open(t, here, store.Access{})
 	for dir, s := range map[string]store.Store{here: folder, there: open(t, server.Where, server.Access)} {
-		fills(t, s, "make room there")
+		fills(t, s, "free up disk space")
 		if left, _ := os.ReadDir(dir + "/full"); len(left) != 2 {
 			t.Errorf("%v take the room, want the two that are whole", left)
 		}
 	}
 	server = storetest.S3(t, disk())
-	fills(t, open(t, server.Where, server.Access), "see whether it has room")
+	fills(t, open(t, server.Where, server.Access), "check the server's free space")
 	must(t, syscall.Unmount(here, syscall.MNT_DETACH))
-	allFail(t, folder, "full/00", "mount its disk again")
+	allFail(t, folder, "full/00", "no longer mounted")
 }

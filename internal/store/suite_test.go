@@ -119,7 +119,7 @@ func conforms(t *testing.T, s store.Store) {
 		t.Errorf("an object that is missing gives %v", err)
 	}
 	for _, name := range []string{"", "../beside", "/a", "a//b", "a/.part-x"} {
-		says(t, put(t, s, name, nil), "no name")
+		says(t, put(t, s, name, nil), "invalid object name")
 	}
 	wholeOrNotAtAll(t, s, "a/b-c")
 	holds(t, s, "a/b-c", objects["a/b-c"])
@@ -136,9 +136,9 @@ func conforms(t *testing.T, s store.Store) {
 func wholeOrNotAtAll(t *testing.T, s store.Store, old string) {
 	const size = 1 << 20
 	for _, name := range []string{old, "a/new"} {
-		says(t, s.Put(t.Context(), name, bytes.NewReader(random(size-1)), size), "too soon")
-		says(t, s.Put(t.Context(), name, bytes.NewReader(random(size+1)), size), "more to write")
-		says(t, s.Put(t.Context(), name, bytes.NewReader(random(1)), 0), "more to write")
+		says(t, s.Put(t.Context(), name, bytes.NewReader(random(size-1)), size), "shorter than")
+		says(t, s.Put(t.Context(), name, bytes.NewReader(random(size+1)), size), "longer than")
+		says(t, s.Put(t.Context(), name, bytes.NewReader(random(1)), 0), "longer than")
 		says(t, s.Put(t.Context(), name, io.MultiReader(bytes.NewReader(random(size/2)), iotest.ErrReader(errors.New("torn"))), size), "torn")
 		ctx, cancel := context.WithCancel(t.Context())
 		says(t, s.Put(ctx, name, midway(size, cancel), size), "canceled")

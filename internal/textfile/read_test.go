@@ -32,11 +32,11 @@ func TestWhatIsNoFile(t *testing.T) {
 		name, says string
 		read       func() ([]byte, error)
 	}{
-		{"a folder", "is a folder", func() ([]byte, error) { return Read(dir) }},
+		{"a folder", "is a directory", func() ([]byte, error) { return Read(dir) }},
 		{"/dev/zero", "larger than 4194304 bytes", func() ([]byte, error) { return Read("/dev/zero") }},
 		{"a disk's image", "larger than 4194304 bytes", func() ([]byte, error) { return Read(huge) }},
-		{"a pipe for a secret", "no regular file", func() ([]byte, error) { return ReadRegular(pipe, 100, any) }},
-		{"/dev/zero for a secret", "no regular file", func() ([]byte, error) { return ReadRegular("/dev/zero", 100, any) }},
+		{"a pipe for a secret", "not a regular file", func() ([]byte, error) { return ReadRegular(pipe, 100, any) }},
+		{"/dev/zero for a secret", "not a regular file", func() ([]byte, error) { return ReadRegular("/dev/zero", 100, any) }},
 		{"a disk's image for a secret", "larger than 100 bytes", func() ([]byte, error) { return ReadRegular(huge, 100, any) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -27,10 +27,10 @@ func TestWhatIsNotKnown(t *testing.T) {
 		if err := errors.Join(Status(&b, st, Style{}), Leader(&b, st, Style{})); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(b.String(), "no coordinator leads") != c.says {
+		if strings.Contains(b.String(), "no coordinator is leader") != c.says {
 			t.Errorf("leader %v: %s", c.leader, b.String())
 		}
-		for what, times := range map[string]int{"not heard of": 2, "link down": 1, "not ok": 1} {
+		for what, times := range map[string]int{"not reporting": 2, "link down": 1, "not ok": 1} {
 			if n := strings.Count(b.String(), what); n != times {
 				t.Errorf("%q %d times, want %d:\n%s", what, n, times, b.String())
 			}

@@ -26,7 +26,7 @@ func TestShards(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := strings.Join(strings.Fields(b.String()), " ")
-	for _, want := range []string{"1 master n10 10.0.0.1:6379 100 slots: 0-99", "1 replica n2 10.0.0.1:6380 link up", "2 master none 2 replica", "no slots; it leaves"} {
+	for _, want := range []string{"1 master n10 10.0.0.1:6379 100 slots: 0-99", "1 replica n2 10.0.0.1:6380 link up", "2 master none 2 replica", "no slots; being removed"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in\n%s", want, &b)
 		}

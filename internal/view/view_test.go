@@ -74,16 +74,16 @@ func TestTables(t *testing.T) {
 		want   string
 	}{
 		"history": {func(b *strings.Builder) error { return History(b, ofAFault(), Style{Width: 300}) }, `
-no.  fault     target       took   no master  acked  failed  lost  two masters  after cut  stale  refused  restarts  remark
-     none yet               1.0 s  -          10     0       0     -            -          -      0        0
-1    kill      redis of n1  2.5 s  2100 ms    5      3       1     40 ms        -          -      0        1         sentinel on n2; it waits
-     all                           2100 ms    15     3       1     40 ms        -          -      0        1
+no.  fault     target       took   no master  acked  failed  lost  two masters  isolated  stale  refused  restarts  remark
+     none yet               1.0 s  -          10     0       0     -            -         -      0        0
+1    kill      redis of n1  2.5 s  2100 ms    5      3       1     40 ms        -         -      0        1         sentinel on n2; it waits
+     all                           2100 ms    15     3       1     40 ms        -         -      0        1
 violated: fault 1: something
 `},
 		"history by kind": {func(b *strings.Builder) error { return HistoryKinds(b, ofTwoGroups(), Style{}) }, `
-fault  n  whole after     waited lost  lost, a  lost, b  two masters     two masters     after cut ms,   after cut ms,
-                                                         ms, a           ms, b           a               b
-cut    3  8.0 s, 1 never  1 ≤ 0        3        0 ≤ 0    1200            700 ≤ 2000      -               2500 ≤ 4000
+fault  n  recovery time   lost with WAIT  lost, a  lost, b  two masters     two masters     isolated ms, a  isolated ms, b
+                                                            ms, a           ms, b
+cut    3  8.0 s, 1 never  1 ≤ 0           3        0 ≤ 0    1200            700 ≤ 2000      -               2500 ≤ 4000
 kill   1  never           0 ≤ 0
 `},
 		"status": {func(b *strings.Builder) error { return Status(b, degraded(), plain) }, `
@@ -101,7 +101,7 @@ shop/new  forming  waiting for n1.
   replication: no automatic failover; no credentials yet
 `},
 		"status of nothing": {func(b *strings.Builder) error { return Status(b, verdict.NewStatus("shop", nil), plain) }, `
-fleet shop has no group yet; make one with: redfleet apply FILE
+fleet shop has no groups yet; create one with: redfleet apply FILE
 `},
 		"a long reason": {func(b *strings.Builder) error {
 			st := degraded()
@@ -125,7 +125,7 @@ shop/new  forming
 check  group  result  age   seen
 spec   -      ok      0.0s  a spec
 roles  main   FAILED  61s   two masters
-                            wanted: one master
+                            expected: one master
 1 of 2 checks failed
 `},
 		"events": {func(b *strings.Builder) error {
@@ -161,13 +161,13 @@ check   result          found
 engine  ok              redis 7.0.15
 memory  warning         no maxmemory
                         why: it grows
-                        do: set it
+                        fix: set it
 disk    ERROR           full
                         why: writes stop
-                        do: free some
+                        fix: free some
 clock   ignored error   an hour ahead
 names   not applicable  no names
-shop/n1, by spec.toml: 1 error, 1 warning in 5 checks; nothing new can be installed here
+shop/n1, based on spec.toml: 1 error, 1 warning in 5 checks; no new instances can be installed on this node
 `},
 		"plan": {func(b *strings.Builder) error {
 			spec := fleet.Spec{Groups: []fleet.GroupSpec{
@@ -177,10 +177,10 @@ shop/n1, by spec.toml: 1 error, 1 warning in 5 checks; nothing new can be instal
 			return Plan(b, "shop", change.Plan{Make: spec.Groups, Missing: []string{"n3"}}, map[string]string{"a": "n1"}, plain)
 		}, `
 fleet shop
-  group  topology     nodes           sentinels                  password   begins with
+  group  topology     nodes           sentinels                  password   initial master
   + a    replication  n1 :6379        none                       from /p    n1
-  + b    sentinel     n1 n2 n3 :6379  n1 n2 n3 :26379, quorum 2  generated  n2, unless data decides
-waiting for n3: no agent has reported from there yet; their groups form when one does
+  + b    sentinel     n1 n2 n3 :6379  n1 n2 n3 :26379, quorum 2  generated  n2, unless existing data decides
+waiting for n3: no agent report yet; the affected groups start once the agents report
 `},
 	}
 	for name, tc := range tests {
@@ -207,11 +207,11 @@ func TestColour(t *testing.T) {
 
 func TestHints(t *testing.T) {
 	got := "\n" + Hints([]Hint{{"a", "first"}, {"longer", "second"}}, Style{})
-	if diff := cmp.Diff("\ntry next\n  a        # first\n  longer   # second", got); diff != "" {
+	if diff := cmp.Diff("\nnext steps\n  a        # first\n  longer   # second", got); diff != "" {
 		t.Error(diff)
 	}
 	narrow := "\n" + Hints([]Hint{{"a", "first"}, {"longer", "second"}}, Style{Width: 18})
-	if diff := cmp.Diff("\ntry next\n  # first\n  a\n  # second\n  longer", narrow); diff != "" {
+	if diff := cmp.Diff("\nnext steps\n  # first\n  a\n  # second\n  longer", narrow); diff != "" {
 		t.Error(diff)
 	}
 }

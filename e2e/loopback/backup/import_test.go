@@ -137,7 +137,7 @@ func TestImportLong(t *testing.T) {
 
 	refused, began := busyClients(t, r.client("old"), false), time.Now()
 	i := r.beginImport("wide", "old", fmt.Sprintf("redis://%s:26400/old", r.Host(2)))
-	i.says("in step")
+	i.says("in sync")
 	took := time.Since(began)
 	paused := i.cutOver("wide")
 	last, writes := refused()
@@ -151,11 +151,11 @@ func TestImportLong(t *testing.T) {
 	refused = busyClients(t, r.client("wide"), true)
 	first := r.shards("wide")[0].Master
 	i = r.beginImport("back", "wide", first.String())
-	i.says("in step")
+	i.says("in sync")
 	for _, failover := range [][]string{{"wide", "--shard", "1"}, {"back"}} {
 		r.Run(append([]string{"failover", "--yes"}, failover...)...)
-		i.says("beginning anew")
-		i.says("in step")
+		i.says("restarting the import")
+		i.says("in sync")
 	}
 	paused = i.cutOver("back")
 	last, writes = refused()

@@ -29,12 +29,12 @@ func TestImportBesideOperationsLong(t *testing.T) {
 	r.fill("old", "k", 500)
 	before := r.PasswordOf("new")
 	i := r.beginImport("new", "old", fmt.Sprintf("redis://%s:26400/old", r.Host(2)))
-	i.says("in step")
+	i.says("in sync")
 	r.Run("credentials", "rotate", "new", "--grace", "0", "--yes")
 	r.untilOperations("the rotation waits", func(list string) bool { return strings.Contains(list, "(import into new)") })
 	r.Run("failover", "new", "--yes")
-	i.says("beginning anew")
-	i.says("in step")
+	i.says("restarting the import")
+	i.says("in sync")
 	if r.PasswordOf("new") != before {
 		t.Fatal("the password was changed during the import")
 	}
@@ -59,10 +59,10 @@ func TestRestoreBesideScalingLong(t *testing.T) {
 	r.Run("cluster", "move", "wide", "--slots", "0-3999", "--to", "3", "--keys-per-second", "20", "--yes")
 	r.Fails("redfleet operations", restore...)
 	r.Run("operations", "pause")
-	r.untilOperations("the move is paused", func(list string) bool { return strings.Contains(list, "paused it") })
+	r.untilOperations("the move is paused", func(list string) bool { return strings.Contains(list, "paused by ") })
 	waittest.For(t, waittest.Limit, "the last job ends and the restore succeeds", func() bool {
 		got := r.Try(restore...)
-		if got.Code != 0 && !got.Contains("are being moved") {
+		if got.Code != 0 && !got.Contains("are migrating") {
 			t.Fatal(got)
 		}
 		return got.Code == 0

@@ -42,7 +42,7 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 		r.Run(append([]string{"restore"}, args...)...)
 		differing(t, want, r.contents("main"))
 	}
-	r.exits(64, "one argument too many", "restore", "main", "three", "--from", dir)
+	r.exits(64, "unexpected argument", "restore", "main", "three", "--from", dir)
 	r.exits(64, "one store", "restore", "three", "--from", dir, "--from", r.store)
 	r.exits(1, "is in both", "restore", "main", "--overwrite", "main", "--from", dir, "--from", shards[1])
 	differing(t, want, r.contents("main"))
@@ -56,7 +56,7 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 		code  int
 		words string
 	}{
-		{archive, "three --from /dev/stdin", 2, "1 key would be removed and 0 set back"},
+		{archive, "three --from /dev/stdin", 2, "1 key would be removed and 0 reverted"},
 		{archive, "new --from - --nodes n1", 64, "add --yes"},
 		{archive[:len(archive)/2], "three --from - --overwrite three", 1, "truncated"},
 		{archive, "three --from - --overwrite three", 0, "300 keys are equal"},

@@ -185,12 +185,12 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	changed := r.contents("three")
 	r.Run("backup", "main", "--to", r.store)
 	over := []string{"restore", "three", "--of", "main", "--from", r.store}
-	r.exits(2, `1 key would be removed and 1 set back, such as`, append(over, "--yes")...)
-	r.exits(64, "--overwrite names", append(over, "--overwrite", "main")...)
+	r.exits(2, `1 key would be removed and 1 reverted, such as`, append(over, "--yes")...)
+	r.exits(64, "does not match the target group", append(over, "--overwrite", "main")...)
 	r.Run(append(over, "--overwrite", "three", "--dry-run")...)
 	differing(t, changed, r.contents("three"))
 	step("main", "three", "--overwrite", "three")
-	if events, audit := r.Run("events", "three"), r.Run("audit", "three"); !strings.Contains(events, "restored, with ") || !strings.Contains(audit, "restore") {
+	if events, audit := r.Run("events", "three"), r.Run("audit", "three"); !strings.Contains(events, "restore completed: ") || !strings.Contains(audit, "restore") {
 		t.Errorf("it has left no trace:\n%s%s", events, audit)
 	}
 
@@ -223,10 +223,10 @@ func TestRestoreRefusesLong(t *testing.T) {
 	}
 	dir := folder()
 	os.Remove(filepath.Join(dir, "appendonly.aof.manifest"))
-	refuses("no-manifest", "main", "no manifest", "--from", dir)
+	refuses("no-manifest", "main", "no readable manifest", "--from", dir)
 	dir = folder()
 	os.Truncate(filepath.Join(dir, "appendonly.aof.1.base.rdb"), 2000)
-	refuses("torn-file", "main", "is torn", "--from", dir)
+	refuses("torn-file", "main", "snapshot is truncated", "--from", dir)
 
 	other := newRig(t, sentinelGroup("main", 6379))
 	for i := 1; i <= 3; i++ {
@@ -235,7 +235,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	other.fill("main", "theirs", 100)
 	other.Run("backup", "main", "--to", other.store)
 	theirs := other.contents("main")
-	refuses("another-key", "main", "another fleet's key", "--from", other.store)
+	refuses("another-key", "main", "another fleet key", "--from", other.store)
 
 	newer := "engine = { name = \"redis\", version = \"8.8\" }\n"
 	server := filepath.Join(other.AgentConfig(1).EnginesDir, "redis-8.8.0", "bin", "redis-server")
@@ -246,7 +246,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	from := []string{"--from", other.store, "--of", "test/newer", "--old-key", other.KeyFile()}
 	refuses("newer-engine", "main", "redis 8.8.0 wrote it in format", from...)
 	refuses("newer-engine-here", "main", "cannot read the values of redis 8.8.0", append(from, "--redis-server", server)...)
-	other.exits(1, "could not be tried", "backup", "verify", "newer", "--from", other.store)
+	other.exits(1, "could not be verified", "backup", "verify", "newer", "--from", other.store)
 	other.Run("backup", "verify", "newer", "--from", other.store, "--redis-server", server)
 	other.Run("restore", "newer", "--of", "main", "--from", other.store, "--overwrite", "newer")
 	report(t, "into-newer-engine", differing(t, theirs, other.contents("newer")), "keys=%d", len(theirs))
@@ -254,7 +254,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	master.SetRange(t.Context(), "large", 20<<20, "x")
 	master.Move(t.Context(), "newer", 3)
 	r.Run("backup", "main", "--to", r.store)
-	refuses("maxmemory", "small", "its maxmemory leaves room", "--from", r.store, "--of", "main")
+	refuses("maxmemory", "small", "its maxmemory leaves only", "--from", r.store, "--of", "main")
 	refuses("databases", "three", "only database 0", "--from", r.store, "--of", "main")
 
 	pieces, _ := filepath.Glob(filepath.Join(r.store, "test/main/backups", found.Manifest.ID, found.Manifest.Shards[0].Base[0].Name))
@@ -262,7 +262,7 @@ func TestRestoreRefusesLong(t *testing.T) {
 	piece[len(piece)/2]++
 	os.WriteFile(pieces[0], piece, 0o600)
 	refuses("changed-piece", "main", "damaged", "--from", r.store, "--backup", found.Manifest.ID)
-	r.exits(3, "is bad", "backup", "verify", "main", "--from", r.store, "--backup", found.Manifest.ID)
+	r.exits(3, "failed verification", "backup", "verify", "main", "--from", r.store, "--backup", found.Manifest.ID)
 	if all, err := r.repoOf("main").Backups(t.Context()); err != nil || all[0].Proof == nil || all[0].Proof.OK {
 		t.Errorf("no failed proof was filed: %+v, %v", all, err)
 	}
@@ -334,7 +334,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 		time.Sleep(time.Millisecond) // waittest polls too slowly to catch the restore halfway
 	}
 	cmd.Process.Signal(syscall.SIGSTOP)
-	r.exits(5, "another run of redfleet", again...)
+	r.exits(5, "another restore or import", again...)
 	cmd.Process.Kill()
 	cmd.Wait()
 	had := client.DBSize(t.Context()).Val()

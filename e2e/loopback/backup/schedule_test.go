@@ -114,23 +114,23 @@ func TestScheduleLong(t *testing.T) {
 	if slices.ContainsFunc(s.listed().Backups, func(e backup.Entry) bool { return e.ID == proven[0] }) {
 		t.Errorf("backup %s is still there", proven[0])
 	}
-	s.shows(s.Run("status", "main"), "backups: last ", "proven", "every 5s, to s3://backups/redfleet")
+	s.shows(s.Run("status", "main"), "backups: last ", "verified", "every 5s, to s3://backups/redfleet")
 	s.shows(s.Run("spec", "show"), "[group.backup]", `every = "5s"`)
 	s.shows(s.metrics(2), "redfleet_backup_proven_age_seconds{")
 
 	fewer := filepath.Join(s.Dir, "fewer.toml")
 	fleettest.Must(s.t, os.WriteFile(fewer, []byte(strings.Replace(s.Run("spec", "show"), "keep = 2", "keep = 1", 1)), 0o600))
-	s.Fails("are removed at once", "apply", fewer)
+	s.Fails("are deleted immediately", "apply", fewer)
 
 	s3.Cut()
 	away := s.standing("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
-	s.shows(s.Run("status", "main"), "main serving", "failing for ", "can be reached")
+	s.shows(s.Run("status", "main"), "main serving", "failing for ", "running and reachable")
 	waittest.For(s.t, scheduleLimit, "the alert's cause is told", func() bool { return strings.Contains(s.metrics(2), `trouble="BackupFailing"`) })
 	s.fill("main", "b", 500)
 	back := time.Now()
-	s3.Mend()
+	s3.Restore()
 	last := s.standing("it goes on", func(b fleet.BackupStatus) bool { return b.Error == "" && b.Proven.At.After(back) })
-	s.shows(s.Run("events"), "it has a proven backup", "its backups fail", "its backups work again")
+	s.shows(s.Run("events"), "first backup verified", "backups are failing", "backups are working again")
 	if is := s.masterIs(); is != master || away.Proven == nil {
 		t.Errorf("the master and its forks were %s, and are %s; without the store %+v was known", master, is, away)
 	}

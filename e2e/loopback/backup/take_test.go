@@ -31,8 +31,8 @@ func TestTakingBackupsLong(t *testing.T) {
 		r.JSON(&l, "backup", "list", "main", "--from", r.store)
 		return l
 	}
-	r.Fails("name one with --to", "backup", "main")
-	r.Fails("is no rate", "backup", "main", "--to", r.store, "--rate", "fast")
+	r.Fails("set one with --to", "backup", "main")
+	r.Fails("is not a valid rate", "backup", "main", "--to", r.store, "--rate", "fast")
 	master := r.server("main", r.shards("main")[0].Master)
 	forks := func() string { return master.InfoMap(t.Context(), "stats").Item("Stats", "total_forks") }
 	before := forks()
@@ -48,7 +48,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	if l := listed(); len(l.Backups) > 0 {
 		t.Fatalf("half a backup counts: %+v", l.Backups)
 	}
-	if got := r.Try("backup", "main", "--to", r.store); got.Code != 0 || !strings.Contains(got.Stderr, "the rest of an earlier backup") || len(listed().Backups) != 2 {
+	if got := r.Try("backup", "main", "--to", r.store); got.Code != 0 || !strings.Contains(got.Stderr, "resuming the upload of an earlier backup") || len(listed().Backups) != 2 {
 		t.Fatalf("%s%+v", got, listed())
 	}
 	r.Fails("nothing was removed", "backup", "expire", "main", "--from", r.store, "--keep", "1")

@@ -20,7 +20,7 @@ func TestApplyWaitsForTheStoreLong(t *testing.T) {
 	s.startCoordinator(2)
 	dir, file := filepath.Join(t.TempDir(), "missing"), filepath.Join(s.Dir, "backups.toml")
 	fleettest.Must(s.t, os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n%s[group.backup]\nto = %q\nevery = \"1d\"\n", s.Name, main, dir), 0o600))
-	s.Fails("main: backups: looking into the store", "apply", file, "--yes", "--wait", "--timeout", "10s")
+	s.Fails("main: backups: checking the backup store", "apply", file, "--yes", "--wait", "--timeout", "10s")
 	s.Fails("backups", "verify")
 	s.shows(s.Run("status"), "main serving")
 	fleettest.Must(s.t, os.Mkdir(dir, 0o700))

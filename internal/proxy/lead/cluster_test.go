@@ -56,10 +56,10 @@ func TestCluster(t *testing.T) {
 			lower + "{n2:6379 [n1:6379 n3:6379] 9-16383}]" + members + " false 2"},
 		{"then who is not cut off", []look{{whole(1, 0), []View{viewOf(9, failed, func(v *View) { v.Serves = false }), viewOf(0)}}}, well + " false 1"},
 		{"then who was asked last", []look{{whole(1, 0), []View{viewOf(0, failed), viewOf(9), viewOf(20, broken, promoted)}}}, well + " false 1"},
-		{"nobody answers", []look{{whole(1, 0), []View{viewOf(0, broken), {}}}}, "[] [] no server of the cluster answers: timeout false 0"},
-		{"nobody takes the password", []look{{whole(1, 0), []View{viewOf(0, broken, func(v *View) { v.Locked = true })}}}, "[] [] no server of the cluster answers: timeout true 0"},
-		{"nobody was asked", []look{{whole(1, 0), []View{{}}}}, "[] [] no server of the cluster answers false 0"},
-		{"no slots", []look{{whole(1, 0), []View{viewOf(0, func(v *View) { v.Nodes = v.Nodes[4:] })}}}, "[] [n5:6379] no master of the cluster has a slot false 1"},
+		{"nobody answers", []look{{whole(1, 0), []View{viewOf(0, broken), {}}}}, "[] [] no cluster server is responding: timeout false 0"},
+		{"nobody takes the password", []look{{whole(1, 0), []View{viewOf(0, broken, func(v *View) { v.Locked = true })}}}, "[] [] no cluster server is responding: timeout true 0"},
+		{"nobody was asked", []look{{whole(1, 0), []View{{}}}}, "[] [] no cluster server is responding false 0"},
+		{"no slots", []look{{whole(1, 0), []View{viewOf(0, func(v *View) { v.Nodes = v.Nodes[4:] })}}}, "[] [n5:6379] no cluster master owns any slots false 1"},
 	} {
 		var m Memory
 		var out Map

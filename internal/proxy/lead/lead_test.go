@@ -80,7 +80,7 @@ func said(m Memory, v Verdict) string {
 }
 
 func TestNext(t *testing.T) {
-	const fence = "n2:6379 is the new master, and another proxy may still write to "
+	const fence = "n2:6379 is the new master, but another proxy may still write to "
 	led := whole(1, 0)
 	for _, c := range []struct {
 		name  string
@@ -92,21 +92,21 @@ func TestNext(t *testing.T) {
 			sentinel(3, func(s *Sentinel) { s.Asked = at(500) }))}, "n1 until 1500, lineage 1"},
 		{"one sentinel is silent", []Facts{led, whole(1, 250).with(mute(1))}, "n1 until 1250, lineage 1"},
 		{"one names another", []Facts{led, whole(1, 250).with(sentinel(3, func(s *Sentinel) { s.Master = addr(2) }))}, "n1 until 1250, lineage 1"},
-		{"two are silent", []Facts{led, whole(1, 250).with(mute(1), mute(3))}, "1 of 3 sentinels answer, and it takes 2 that name one master: timeout"},
+		{"two are silent", []Facts{led, whole(1, 250).with(mute(1), mute(3))}, "1 of 3 sentinels are responding, and 2 must agree on the master: timeout"},
 		{"two have not answered yet", []Facts{whole(1, 0).with(sentinel(1, func(s *Sentinel) { s.Asked = time.Time{} }), sentinel(2, func(s *Sentinel) { s.Asked = time.Time{} }))},
-			"1 of 3 sentinels answer, and it takes 2 that name one master"},
-		{"they differ", []Facts{whole(1, 0).with(mute(1), sentinel(3, func(s *Sentinel) { s.Master = addr(2) }))}, "2 of 3 sentinels answer, and it takes 2 that name one master: timeout"},
-		{"the password would make a majority", []Facts{whole(1, 0).with(locked(1), mute(2))}, "1 of 3 sentinels answer, and it takes 2 that name one master: password; locked"},
-		{"it would not", []Facts{whole(1, 0).with(locked(1), mute(2), mute(3))}, "0 of 3 sentinels answer, and it takes 2 that name one master: password"},
-		{"the master refuses it", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Error, s.Locked = "password", true }))}, "the master does not answer: password; leased; locked"},
-		{"the master is dead", []Facts{led, whole(1, 250).with(dead(1))}, "the master does not answer: refused; leased"},
-		{"it loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Loading = true }))}, "the master n1:6379 loads its data; leased"},
-		{"it is a replica", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role = fleet.RoleReplica }))}, "n1:6379 is named as the master, and says that it is a replica; leased"},
-		{"it is a replica that loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role, s.Loading = fleet.RoleReplica, true }))}, "n1:6379 is named as the master, and says that it is a replica; leased"},
-		{"it was started anew, and loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.ReplID, s.Loading = "other", true }))}, "the master n1:6379 loads its data; leased"},
-		{"it was started anew", []Facts{led, whole(1, 250).with(silent(2), server(1, func(s *Server) { s.ReplID = "other" }))}, "n1 until 1250, lineage 2"},
+			"1 of 3 sentinels are responding, and 2 must agree on the master"},
+		{"they differ", []Facts{whole(1, 0).with(mute(1), sentinel(3, func(s *Sentinel) { s.Master = addr(2) }))}, "2 of 3 sentinels are responding, and 2 must agree on the master: timeout"},
+		{"the password would make a majority", []Facts{whole(1, 0).with(locked(1), mute(2))}, "1 of 3 sentinels are responding, and 2 must agree on the master: password; locked"},
+		{"it would not", []Facts{whole(1, 0).with(locked(1), mute(2), mute(3))}, "0 of 3 sentinels are responding, and 2 must agree on the master: password"},
+		{"the master refuses it", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Error, s.Locked = "password", true }))}, "the master is not responding: password; leased; locked"},
+		{"the master is dead", []Facts{led, whole(1, 250).with(dead(1))}, "the master is not responding: refused; leased"},
+		{"it loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Loading = true }))}, "the master n1:6379 is loading its data; leased"},
+		{"it is a replica", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role = fleet.RoleReplica }))}, "n1:6379 is announced as the master, but reports that it is a replica; leased"},
+		{"it is a replica that loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Role, s.Loading = fleet.RoleReplica, true }))}, "n1:6379 is announced as the master, but reports that it is a replica; leased"},
+		{"it was restarted, and loads", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.ReplID, s.Loading = "other", true }))}, "the master n1:6379 is loading its data; leased"},
+		{"it was restarted", []Facts{led, whole(1, 250).with(silent(2), server(1, func(s *Server) { s.ReplID = "other" }))}, "n1 until 1250, lineage 2"},
 		{"it has too few replicas, and is no new one", []Facts{led, whole(1, 250).with(server(1, func(s *Server) { s.Short = true }))}, "n1 until 1250, lineage 1"},
-		{"one is named that nobody has asked", []Facts{led, whole(2, 250).with(func(f *Facts) { f.Servers = f.Servers[:1] })}, "the master does not answer: n2:6379; soon"},
+		{"one is named that nobody has asked", []Facts{led, whole(2, 250).with(func(f *Facts) { f.Servers = f.Servers[:1] })}, "the master is not responding: n2:6379; soon"},
 
 		{"the old master is a replica", []Facts{led, whole(2, 250).with(silent(3))}, "n2 until 1250, lineage 2"},
 		{"its process has ended", []Facts{led, whole(2, 250).with(dead(1), silent(3))}, "n2 until 1250, lineage 2"},
@@ -120,27 +120,27 @@ func TestNext(t *testing.T) {
 		{"nor one that has not looked for a while", []Facts{led, whole(2, 1001).with(silent(3))}, fence + "n3:6379; soon"},
 		{"one that has looked just in time does", []Facts{led, whole(2, 1000).with(silent(3))}, "n2 until 2000, lineage 2"},
 		{"nor one that has not before that", []Facts{led, whole(1, 2000).with(dead(1)), whole(2, 2250).with(dead(1), silent(3))}, fence + "n3:6379; soon"},
-		{"the wait begins anew after such a while", []Facts{led, whole(2, 250).with(silent(1)), whole(2, 2000).with(silent(1))}, fence + "n1:6379; soon"},
+		{"the wait starts again after such a while", []Facts{led, whole(2, 250).with(silent(1)), whole(2, 2000).with(silent(1))}, fence + "n1:6379; soon"},
 		{"the same master after a while", []Facts{led, whole(1, 5000).with(silent(3))}, "n1 until 6000, lineage 1"},
 		{"another at its address", []Facts{whole(2, 0), whole(2, 5000).with(silent(3), server(2, func(s *Server) { s.ReplID = "other" }))}, fence + "n3:6379; leased; soon"},
 		{"the new one lacks replicas", []Facts{led, whole(2, 250).with(server(2, func(s *Server) { s.Short = true }))},
-			"n2:6379 is the new master, and has too few replicas yet to take writes; soon"},
+			"n2:6379 is the new master, but still has too few replicas to accept writes; soon"},
 		{"for too long", []Facts{led, whole(2, 250).with(server(2, func(s *Server) { s.Short = true })), whole(2, 1250).with(server(2, func(s *Server) { s.Short = true }))},
 			"n2 until 2250, lineage 2"},
 
 		{"it has all that the proxy wrote", []Facts{led, whole(2, 250).with(last(100, "of-n1"))}, "n2 until 1250, lineage 1"},
 		{"it lacks a byte", []Facts{led, whole(2, 250).with(last(101, "of-n1"))}, "n2 until 1250, lineage 2"},
 		{"it comes of another", []Facts{led, whole(2, 250).with(last(100, "of-n1"), server(2, func(s *Server) { s.ReplID2 = "other" }))}, "n2 until 1250, lineage 2"},
-		{"the old one had been started anew", []Facts{led, whole(2, 250).with(last(100, "other"), server(2, func(s *Server) { s.ReplID2 = "other" }))}, "n2 until 1250, lineage 2"},
+		{"the old one had been restarted", []Facts{led, whole(2, 250).with(last(100, "other"), server(2, func(s *Server) { s.ReplID2 = "other" }))}, "n2 until 1250, lineage 2"},
 
 		{"no sentinels", []Facts{whole(2, 0).with(alone)}, "n2 until 1000, lineage 1"},
 		{"… and no replica", []Facts{whole(2, 0).with(alone, dead(1), dead(3), server(2, func(s *Server) { s.Followed = false }))}, "n2 until 1000, lineage 1"},
-		{"… and one has not answered yet", []Facts{whole(2, 0).with(alone, server(1, func(s *Server) { s.Asked = time.Time{} }))}, "1 servers say that they are master"},
-		{"… and no master", []Facts{whole(2, 0).with(alone, dead(2))}, "0 servers say that they are master"},
-		{"… and no password", []Facts{whole(2, 0).with(alone, server(2, func(s *Server) { s.Error, s.Locked = "password", true }))}, "0 servers say that they are master; locked"},
+		{"… and one has not answered yet", []Facts{whole(2, 0).with(alone, server(1, func(s *Server) { s.Asked = time.Time{} }))}, "1 servers claim to be master"},
+		{"… and no master", []Facts{whole(2, 0).with(alone, dead(2))}, "0 servers claim to be master"},
+		{"… and no password", []Facts{whole(2, 0).with(alone, server(2, func(s *Server) { s.Error, s.Locked = "password", true }))}, "0 servers claim to be master; locked"},
 		{"… and the old one is back", []Facts{whole(2, 0).with(alone), whole(2, 250).with(alone, master(1))}, "n2 until 1250, lineage 1"},
 		{"… and has a replica", []Facts{whole(2, 0).with(alone, master(1), server(1, func(s *Server) { s.Followed = true }),
-			server(3, func(s *Server) { s.Error, s.Locked = "password", true }))}, "2 servers say that they are master"},
+			server(3, func(s *Server) { s.Error, s.Locked = "password", true }))}, "2 servers claim to be master"},
 	} {
 		var m Memory
 		var v Verdict

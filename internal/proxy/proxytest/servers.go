@@ -48,15 +48,15 @@ func (s Server) Freeze() (resume func()) {
 func (s Server) Follow(t testing.TB, master Server) Server {
 	t.Helper()
 	s.Do("REPLICAOF", master.Addr.Host, master.Addr.Port)
-	s.AwaitInStep(t, master)
+	s.AwaitInSync(t, master)
 	return s
 }
 
-// AwaitInStep waits until s has caught up with master.
-func (s Server) AwaitInStep(t testing.TB, master Server) {
+// AwaitInSync waits until s has caught up with master.
+func (s Server) AwaitInSync(t testing.TB, master Server) {
 	t.Helper()
 	waittest.For(t, waittest.Limit, "the replica is linked", func() bool { return s.Info("master_link_status") == "up" })
-	master.Do("PUBLISH", "in-step", "")
+	master.Do("PUBLISH", "in-sync", "")
 	waittest.For(t, waittest.Limit, "the replica is in sync", func() bool { return s.Info("master_repl_offset") == master.Info("master_repl_offset") })
 }
 

@@ -176,7 +176,7 @@ func TestNoMasterInTime(t *testing.T) {
 	r.lead(r.master, relay.Closed)
 	began := time.Now()
 	c.Send("INCR n", "INCR n", "MULTI", "INCR n", "EXEC")
-	unsent := "-MASTERDOWN redfleet proxy: the command was not sent, since no server could take it in time (the sentinels differ)"
+	unsent := "-MASTERDOWN redfleet proxy: the command was not sent, because no server was available in time (the sentinels differ)"
 	if c.Gets(unsent, unsent, "+OK", "+QUEUED", unsent); time.Since(began) < 300*time.Millisecond {
 		t.Errorf("it gave up after %s", time.Since(began))
 	}

@@ -81,7 +81,7 @@ func TestTooLarge(t *testing.T) {
 	c.Gets("+OK")
 	c.Want("GET a", large)
 	other.Send("MGET a a a", "STRLEN a")
-	other.Gets("-ERR redfleet proxy: the command was carried out, and its reply is larger than client_buffer_mb (4)", fmt.Sprint(":", 3*mb))
+	other.Gets("-ERR redfleet proxy: the command was executed, but its reply is larger than client_buffer_mb (4)", fmt.Sprint(":", 3*mb))
 	_, _ = c.Write([]byte("*3\r\n$3\r\nSET\r\n$1\r\na\r\n$2147483648\r\n"))
 	c.Gets("-ERR Protocol error: invalid bulk length", "closed")
 	other.Want("PING", "+PONG")
@@ -98,7 +98,7 @@ func TestTheLargestClientGoes(t *testing.T) {
 		return c
 	}
 	large, small := half(3*mb), half(2*mb)
-	large.Gets("-ERR redfleet proxy: more is kept for this client than group_buffer_mb allows…", "closed")
+	large.Gets("-ERR redfleet proxy: this client's buffers exceed group_buffer_mb…", "closed")
 	small.Waits()
 }
 

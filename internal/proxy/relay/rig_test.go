@@ -111,7 +111,7 @@ func (r *rig) client() *proxytest.Client {
 func (r *rig) swap(meanwhile func()) {
 	r.t.Helper()
 	old := r.master
-	r.replica.AwaitInStep(r.t, old)
+	r.replica.AwaitInSync(r.t, old)
 	old.Do("CLIENT", "PAUSE", 20000, "WRITE")
 	meanwhile()
 	r.replica.Do("REPLICAOF", "NO", "ONE")

@@ -33,10 +33,10 @@ func conversations() map[string]string {
 		"scripts":            `SCRIPT LOAD "return 1"; EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0; EVAL "return KEYS" 1 k; SCRIPT FLUSH; SCRIPT EXISTS e0e1f9fabfc9d4800c877a703b823ac0578ff8db`,
 		"subscriptions": "3 SUBSCRIBE a b a; PSUBSCRIBE p*; PING; PING x; 2 UNSUBSCRIBE a c; UNSUBSCRIBE; PUNSUBSCRIBE; UNSUBSCRIBE; PUNSUBSCRIBE x; " +
 			"GET a; PUBSUB NUMSUB a b; PING",
-		"names":          `CLIENT GETNAME; CLIENT SETNAME me; CLIENT GETNAME; CLIENT SETNAME "a b"; CLIENT SETNAME ""; CLIENT GETNAME`,
-		"no replies":     "0 CLIENT REPLY OFF; 0 INCR a; 0 nosuch; CLIENT REPLY ON; 0 CLIENT REPLY SKIP; 0 INCR a; INCR a",
-		"logging in":     "AUTH wrong; GET a; AUTH default " + proxytest.Password + "; AUTH nobody x; AUTH a b c; HELLO 4; HELLO x; HELLO 3 AUTH default wrong; GET a",
-		"beginning anew": "SELECT 1; SET a 1; CLIENT SETNAME me; MULTI; SET a 2; RESET; GET a; AUTH " + proxytest.Password + "; GET a; CLIENT GETNAME",
+		"names":      `CLIENT GETNAME; CLIENT SETNAME me; CLIENT GETNAME; CLIENT SETNAME "a b"; CLIENT SETNAME ""; CLIENT GETNAME`,
+		"no replies": "0 CLIENT REPLY OFF; 0 INCR a; 0 nosuch; CLIENT REPLY ON; 0 CLIENT REPLY SKIP; 0 INCR a; INCR a",
+		"logging in": "AUTH wrong; GET a; AUTH default " + proxytest.Password + "; AUTH nobody x; AUTH a b c; HELLO 4; HELLO x; HELLO 3 AUTH default wrong; GET a",
+		"reset":      "SELECT 1; SET a 1; CLIENT SETNAME me; MULTI; SET a 2; RESET; GET a; AUTH " + proxytest.Password + "; GET a; CLIENT GETNAME",
 		"another user": "ACL SETUSER app reset on >pw ~app:* +get +set +exec; AUTH app pw; SET app:a 1; GET app:a; AUTH default " + proxytest.Password +
 			"; GET app:a",
 		"waiting for no replica": "SET a 1; WAIT 0 0; WAIT 1 10; WAIT x 1; GET a",
@@ -141,7 +141,7 @@ func TestClientsShareALink(t *testing.T) {
 		}
 	}
 	clients[1].Want("SELECT 2", "+OK")
-	clients[2].Want("SYNC", "-ERR redfleet proxy: SYNC is for a server's own port…")
+	clients[2].Want("SYNC", "-ERR redfleet proxy: SYNC must be sent directly to a server…")
 	clients[3].Want("MULTI", "+OK")
 	clients[3].Want("SUBSCRIBE a", "-ERR Command not allowed inside a transaction")
 	clients[3].Want("EXEC", "-EXECABORT…")
@@ -294,7 +294,7 @@ func TestThePortThatReads(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	r.client().Want("SET a 1", "+OK")
-	r.replica.AwaitInStep(t, r.master)
+	r.replica.AwaitInSync(t, r.master)
 	c := proxytest.LogIn(t, r.Reads)
 	for _, replicas := range []int{1, 0} {
 		if r.lead(r.master, relay.Open); replicas > 0 {

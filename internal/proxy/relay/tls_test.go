@@ -42,8 +42,8 @@ func (r securedRig) secured() *proxytest.Client {
 	return c
 }
 
-// inClear counts the server's plaintext connections, except the test's own.
-func (r securedRig) inClear() int {
+// plaintextLinks counts the server's plaintext connections, except the test's own.
+func (r securedRig) plaintextLinks() int {
 	return strings.Count(fmt.Sprint(r.master.Do("CLIENT", "LIST")), fmt.Sprintf("laddr=%s ", r.master.Addr)) - 1
 }
 
@@ -69,8 +69,8 @@ func TestTLSCarriesAll(t *testing.T) {
 			c.Gets(value, value, value, value)
 		}
 	}
-	if n := r.inClear(); n != 0 {
-		t.Errorf("%d links are in clear", n)
+	if n := r.plaintextLinks(); n != 0 {
+		t.Errorf("%d links use plaintext", n)
 	}
 	clients[0].Want("QUIT", "+OK", "closed")
 }
@@ -108,7 +108,7 @@ func TestTLSRefuses(t *testing.T) {
 
 	r.tls.Only = true
 	r.SetTLS(r.tls)
-	proxytest.Connect(t, r.Writes).Want("PING", "-ERR redfleet proxy: this port takes TLS alone", "closed")
+	proxytest.Connect(t, r.Writes).Want("PING", "-ERR redfleet proxy: this port requires TLS", "closed")
 	r.secured().Want("PING", "+PONG")
 
 	for n := range 2 { // an unfinished handshake counts as a client
@@ -130,7 +130,7 @@ func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
 	c.Send("AUTH " + proxytest.Password)
 	waittest.For(t, waittest.Limit, "the first handshake has failed", func() bool { return r.dials.Load() > 1 })
 	r.SetWait(0)
-	if got := c.Next(); !strings.Contains(got, "is of another fleet") {
+	if got := c.Next(); !strings.Contains(got, "belongs to another fleet") {
 		t.Errorf("got %s", got)
 	}
 	if n := calls(r.master, "auth"); n != before {
@@ -160,19 +160,19 @@ func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
 			return until()
 		})
 	}
-	writes("all are in clear", func() bool { return r.inClear() >= 4 })
+	writes("all use plaintext", func() bool { return r.plaintextLinks() >= 4 })
 	r.tls.Way = secure
 	r.SetTLS(r.tls)
-	writes("only the link with WATCH is left without TLS", func() bool { return r.inClear() == 1 })
+	writes("only the link with WATCH is left without TLS", func() bool { return r.plaintextLinks() == 1 })
 	writer.Want("RPUSH l x", ":1")
 	popper.Gets("[l x]")
 	watcher.Send("MULTI", "SET w 1", "EXEC")
 	watcher.Gets("+OK", "+QUEUED", "[+OK]")
-	writes("none is left in clear, and the subscriber is back", func() bool { return r.inClear() == 0 && writer.Do("PUBLISH c m") == ":1" })
+	writes("no plaintext link is left, and the subscriber is back", func() bool { return r.plaintextLinks() == 0 && writer.Do("PUBLISH c m") == ":1" })
 	subscriber.Gets("[message c m]")
 	r.tls.Way.Stage = fleet.TLSPrepared
 	r.SetTLS(r.tls)
-	writes("they are in clear again", func() bool { return r.inClear() >= 2 })
+	writes("they use plaintext again", func() bool { return r.plaintextLinks() >= 2 })
 }
 
 // TestHandingOverWithTLS checks that only TLS clients are closed, between commands, because TLS

@@ -216,7 +216,7 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 
 	hold()
 	writer.Send("PUBLISH news first")
-	g.replica.AwaitInStep(t, g.master)
+	g.replica.AwaitInSync(t, g.master)
 	g.promote()
 	g.master.Do("REPLICAOF", g.replica.Addr.Host, g.replica.Addr.Port)
 	writer.Gets(":2", ":1")

@@ -149,5 +149,5 @@ func (w *Wire) Cut() { w.set(true, false) }
 // Silence drops all data but keeps connections open.
 func (w *Wire) Silence() { w.set(false, true) }
 
-// Mend restores forwarding for new connections.
-func (w *Wire) Mend() { w.set(false, false) }
+// Restore resumes forwarding for new connections.
+func (w *Wire) Restore() { w.set(false, false) }
