@@ -76,7 +76,7 @@ func TestViewerLooksAndChangesNothing(t *testing.T) {
 	under(t, acl, viewer, "events").want(t, exitGood, "it began", "")
 
 	got := under(t, acl, viewer, "apply", moreGroups(t, "shop"))
-	got.want(t, exitOther, "", `missing right key "redfleet/shop/spec" write`)
+	got.want(t, exitOther, "", `missing permission key "redfleet/shop/spec" write`)
 	got.want(t, exitOther, "", "redfleet role policy admin --create")
 
 	before := all(t, root)
@@ -166,7 +166,7 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 		under(t, acl, p, "spec", "history").want(t, exitOther, "", "with the policy redfleet-"+name+"-viewer ")
 		commands = [][]string{{"spec", "history"}}
 		if role == policy.RoleOperator {
-			under(t, acl, p, "group", "remove", "b", "--yes").want(t, exitGood, "is made", "not kept for redfleet spec history")
+			under(t, acl, p, "group", "remove", "b", "--yes").want(t, exitGood, "submitted", "not recorded in redfleet spec history")
 			return
 		}
 	case keys.Proxies():
@@ -196,7 +196,7 @@ func personWithout(t *testing.T, acl *consultest.ACL, root *consul.Client, role 
 	}
 	for _, args := range commands {
 		got := under(t, acl, p, args...)
-		if got.code == exitOther && strings.Contains(got.stderr, "missing right") && namesRule(got.stderr, dropped) {
+		if got.code == exitOther && strings.Contains(got.stderr, "missing permission") && namesRule(got.stderr, dropped) {
 			return
 		}
 	}
@@ -248,8 +248,8 @@ func TestRefusalsNameTheWayOn(t *testing.T) {
 	t.Parallel()
 	acl, _ := guarded(t)
 	redfleet(t, "status", "--fleet", "shop", "--consul", acl.Addr).
-		want(t, exitOther, "", "next: name the file of a token with the policy redfleet-shop-viewer in --token-file")
+		want(t, exitOther, "", "next: pass a token with the policy redfleet-shop-viewer in --token-file")
 	unknown := file(t, "token", "99999999-2222-3333-4444-555555555555\n")
 	redfleet(t, "status", "--fleet", "shop", "--consul", acl.Addr, "--token-file", unknown).
-		want(t, exitOther, "", "does not know this token")
+		want(t, exitOther, "", "unknown token")
 }

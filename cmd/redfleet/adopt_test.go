@@ -18,7 +18,7 @@ func TestSharing(t *testing.T) {
 	w.Spec, w.Reports["n2"].Report.Foreign[1].Sentinel.Clients = &rec, []string{"192.0.2.50"}
 	r := fleet.Request{ID: "a", Kind: fleet.RequestUnshare, Groups: []string{"mymaster"}, Phase: adoption.Joining}
 	w.Requests = map[string]fleet.Request{"a": r}
-	for group, want := range map[string]string{"": "do not all run yet", "mymastr": `"mymaster"`} {
+	for group, want := range map[string]string{"": "are not all running yet", "mymastr": `"mymaster"`} {
 		if _, err := sharing("shop", w, group); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", group, err, want)
 		}
@@ -34,15 +34,15 @@ func TestSharing(t *testing.T) {
 // TestAdoptFlags checks that invalid flags are rejected before Consul is contacted.
 func TestAdoptFlags(t *testing.T) {
 	for line, want := range map[string]string{
-		"--all main":                                "leave GROUP",
-		"--all --master-name m":                     "leave GROUP",
-		"--all --server 192.0.2.1:7000":             "neither --all",
-		"main --server n1":                          "as in 10.0.0.11:7000",
+		"--all main":                                "omit GROUP",
+		"--all --master-name m":                     "omit GROUP",
+		"--all --server 192.0.2.1:7000":             "cannot be combined with --all",
+		"main --server n1":                          "such as 10.0.0.11:7000",
 		"--all":                                     "--password-file is missing",
-		"--all --leave-shared --password-file f":    "a step of its own",
-		"--all --dry-run --ignore-clients":          "goes with --leave-shared",
-		"--all --dry-run --sentinel-port 70000":     "give it a port",
-		"--all --leave-shared --output json --wait": "give --yes too",
+		"--all --leave-shared --password-file f":    "a separate step",
+		"--all --dry-run --ignore-clients":          "requires --leave-shared",
+		"--all --dry-run --sentinel-port 70000":     "use a valid port",
+		"--all --leave-shared --output json --wait": "add --yes",
 	} {
 		cmd := newAdopt()
 		cmd.SilenceUsage, cmd.SilenceErrors = true, true

@@ -31,7 +31,7 @@ instances, and reports their state. The instances keep running when the agent st
 			}
 			defer ignoreHangup(log)()
 			if err := lean.Apply(); err != nil {
-				log.WithError(err).Debug("cannot tune the runtime; the agent will use slightly more CPU time")
+				log.WithError(err).Debug("cannot set the timer slack; the agent will use slightly more CPU time")
 			}
 			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log, Version: thisBuild().Version})
 		},

@@ -48,12 +48,12 @@ func TestOversizedRequestsAreRefusedCheaply(t *testing.T) { //nolint:paralleltes
 		"a long fleet name": {plan("[fleet]\nname = \"" + long + "\"\n" + strings.Repeat("[[group]]\n", 2000)), "use a shorter name"},
 		"placed groups":     {plan(head + numbered("[[group]]\nname = \"g#\"\nplace = { count = 100 }\n", 10_000)), "place more than"},
 		"users":             {plan(group + numbered("[[group.user]]\nname = \"u#\"\n", 10_000)), "10000 users"},
-		"rules":             {plan(group + "[[group.user]]\nname = \"u\"\ncommands = [\"" + strings.Repeat("x ", 1<<20) + "\"]\n"), "is no rule"},
+		"rules":             {plan(group + "[[group.user]]\nname = \"u\"\ncommands = [\"" + strings.Repeat("x ", 1<<20) + "\"]\n"), "is not a valid rule"},
 		"a suggestion":      {plan(head + "[[group]]\nname = \"a\"\nprefer = \"" + long + "\"\nnodes = [\"" + long + "y\"]\n"), "more bytes)…"},
 		"a large file":      {plan(strings.Repeat(long, 5)), "is larger than"},
 		"a saved plan":      {plan(`{"plan_format": 1, "lines": [` + strings.Repeat("1,", 1<<20) + "1]}"), "is JSON"},
 		"many values":       {fields{"settings": make([]int, 1<<20)}, "more than 50000 JSON values"},
-		"a long parameter":  {fields{long: 1}, "more than 256 KiB"},
+		"a long parameter":  {fields{long: 1}, "exceed 256 KiB"},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -121,22 +121,22 @@ func TestAPIOfALab(t *testing.T) {
 		t.Error(diff)
 	}
 	call("status?group=mian", nil).want(t, http.StatusBadRequest, `did you mean \"main\"`)
-	call("failover", fields{"group": "main"}).want(t, http.StatusPreconditionRequired, "Do this?")
-	answering(t, "n\n", "failover", "main", "--api", page).want(t, exitPending, "", "Do this?")
-	answering(t, "y\n", "failover", "main", "--api", page).want(t, exitGood, "the master was on n1", "Do this?")
+	call("failover", fields{"group": "main"}).want(t, http.StatusPreconditionRequired, "Continue?")
+	answering(t, "n\n", "failover", "main", "--api", page).want(t, exitPending, "", "Continue?")
+	answering(t, "y\n", "failover", "main", "--api", page).want(t, exitGood, "the master was on n1", "Continue?")
 
 	spec := l.command("spec", "show").stdout + "[group.config]\ntimeout = \"300\"\n"
 	plan := call("plan", fields{"file": "a.toml", "files": fields{"a.toml": spec}}).want(t, http.StatusOK, "config.timeout")
 	redfleet(t, "apply", file(t, "a.plan", plan.body), "--wait", "--api", page, "--fleet", "lab").want(t, exitGood, "is verified", "")
-	redfleet(t, "status", "--api", page, "--fleet", "shop").want(t, exitUsage, "", `is of fleet "lab"`)
+	redfleet(t, "status", "--api", page, "--fleet", "shop").want(t, exitUsage, "", `belongs to fleet "lab"`)
 	redfleet(t, "plan", "a.toml", "--out", "a.plan", "--api", page).want(t, exitUsage, "", "-o json > FILE")
-	redfleet(t, "status", "--api", l.net+".10:8500").want(t, exitUnreachable, "", "no coordinator of redfleet")
+	redfleet(t, "status", "--api", l.net+".10:8500").want(t, exitUnreachable, "", "not a redfleet coordinator")
 
 	const password = "a-password-of-the-caller"
-	redfleet(t, "credentials", "rotate", "main", "--password-file", file(t, "p", password+"\n"), "--grace", "1h", "--wait", "--yes", "--api", page).want(t, exitGood, "move the clients", "")
+	redfleet(t, "credentials", "rotate", "main", "--password-file", file(t, "p", password+"\n"), "--grace", "1h", "--wait", "--yes", "--api", page).want(t, exitGood, "switch the clients", "")
 	l.command("credentials", "show", "main", "--key", l.dir+"/fleet.key").want(t, exitGood, password, "")
 	call("operations/pause", fields{}).want(t, http.StatusOK, `"paused": "api at 127.`)
-	l.command("operations", "resume").want(t, exitGood, "goes on", "")
+	l.command("operations", "resume").want(t, exitGood, "resumed", "")
 	for _, path := range []string{"self", "status", "verify", "nodes", "operations?all", "events?since=1h", "spec/history", "spec/diff"} {
 		call(path, nil).want(t, http.StatusOK, "")
 	}

@@ -57,8 +57,8 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 	}
 	type fields = map[string]any
 	viewer, admin := token(policy.Viewer("shop").HCL()), token(policy.Operator("shop").HCL())
-	callAPI(t, base+"status", "", nil).want(t, http.StatusUnauthorized, "has no token")
-	callAPI(t, base+"status", "11111111-2222-3333-4444-000000000000", nil).want(t, http.StatusUnauthorized, "does not know this token")
+	callAPI(t, base+"status", "", nil).want(t, http.StatusUnauthorized, "a token is required")
+	callAPI(t, base+"status", "11111111-2222-3333-4444-000000000000", nil).want(t, http.StatusUnauthorized, "the token is unknown to Consul")
 	callAPI(t, base+"stream", token(policy.Viewer("other").HCL()), nil).want(t, http.StatusForbidden, "no role")
 	callAPI(t, base+"status", viewer, nil).want(t, http.StatusOK, `"main"`)
 	callAPI(t, base+"drain", viewer, fields{"node": "n1"}).want(t, http.StatusForbidden, "needs the role operator")
@@ -87,15 +87,15 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 	t.Run("no file of the coordinator's", func(t *testing.T) {
 		own := file(t, "own", "the-coordinators-own-secret\n")
 		spec := strings.Replace(shopSpec, `"main"`, `"new"`, 1) + "port = 7100\npassword = { file = \"" + own + "\" }\n[group.sentinel]\nport = 27100\n"
-		const refusal = "opens none of its own"
+		const refusal = "does not read local files"
 		callAPI(t, base+"plan", admin, fields{"file": own}).want(t, http.StatusConflict, refusal)
 		callAPI(t, base+"plan", admin, fields{"file": "a", "files": fields{"a": spec}}).want(t, http.StatusConflict, refusal)
 		callAPI(t, base+"adopt", admin, fields{"group": "new", "password-file": own, "dry-run": true}).want(t, http.StatusConflict, refusal)
 		for _, flag := range []string{"key", "out", "token-file", "consul", "api", "redis-server", "fleet"} {
-			callAPI(t, base+"plan", admin, fields{"file": "a", flag: own}).want(t, http.StatusBadRequest, "takes no")
+			callAPI(t, base+"plan", admin, fields{"file": "a", flag: own}).want(t, http.StatusBadRequest, "does not accept")
 		}
 		other := strings.Replace(shopSpec, `"shop"`, `"other"`, 1)
-		callAPI(t, base+"apply", admin, fields{"file": "a", "files": fields{"a": other}}).want(t, http.StatusBadRequest, "this coordinator is of fleet")
+		callAPI(t, base+"apply", admin, fields{"file": "a", "files": fields{"a": other}}).want(t, http.StatusBadRequest, "this coordinator belongs to fleet")
 	})
 
 	t.Run("a stream shows one group, and ends with its token", func(t *testing.T) {
@@ -110,7 +110,7 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 			}
 		}
 		team := token(policy.GroupViewer("shop", "b", "shop-b").HCL())
-		callAPI(t, base+"status", team, nil).want(t, http.StatusForbidden, "name a group")
+		callAPI(t, base+"status", team, nil).want(t, http.StatusForbidden, "specify a group")
 		resp := openAPICall(t, base+"stream", team, nil)
 		defer func() { _ = resp.Body.Close() }()
 		stream := bufio.NewReader(resp.Body)
@@ -120,7 +120,7 @@ func TestAPIDoesNoMoreThanItsCaller(t *testing.T) {
 		}
 		acl.Revoke(t, team)
 		defer time.AfterFunc(30*time.Second, func() { _ = resp.Body.Close() }).Stop()
-		if rest, err := io.ReadAll(stream); err != nil || !strings.Contains(string(rest), "event: error\ndata: {\"error\":\"Consul does not know this token") {
+		if rest, err := io.ReadAll(stream); err != nil || !strings.Contains(string(rest), "event: error\ndata: {\"error\":\"the token is unknown to Consul") {
 			t.Errorf("after its token was taken back: %v\n%s", err, rest)
 		}
 	})
@@ -138,7 +138,7 @@ func TestAPIForTheAdminOfOneGroup(t *testing.T) {
 	plan := func(spec string) fields { return fields{"file": "a", "files": fields{"a": spec}} }
 	callAPI(t, base+"plan", token, plan(shopSpec+"config = { timeout = 321 }\n")).want(t, http.StatusOK, "321")
 	// The engine would have reported an unknown directive.
-	callAPI(t, base+"plan", token, plan(shopSpec+"config = { no-such-thing = 1 }\n")).want(t, http.StatusConflict, "needs the role admin in the whole fleet")
+	callAPI(t, base+"plan", token, plan(shopSpec+"config = { no-such-thing = 1 }\n")).want(t, http.StatusConflict, "requires the admin role for the whole fleet")
 	callAPI(t, base+"plan", token, plan(strings.Replace(shopSpec, `"main"`, `"b"`, 1))).want(t, http.StatusForbidden, "needs the role admin")
-	callAPI(t, base+"credentials/rotate", token, fields{"group": "main"}).want(t, http.StatusConflict, "name the new one with --password-file")
+	callAPI(t, base+"credentials/rotate", token, fields{"group": "main"}).want(t, http.StatusConflict, "pass the new password with --password-file")
 }

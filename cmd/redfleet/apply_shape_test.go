@@ -22,19 +22,19 @@ func TestApplyChangesMembers(t *testing.T) {
 	}
 	open := func() []fleet.Request { return operation.Open(s.editor().now) }
 	less, saved, before := spec(`"n2", "n3"`, ""), file(t, "less.plan", ""), s.raw()
-	s.run("plan", less, "--out", saved).want(t, exitGood, "the master moves", "saved")
-	s.run("apply", less).want(t, exitPending, "~ main", "on n1: a replica less")
-	s.run("apply", spec(`"n1"`, ""), "--yes").want(t, exitOther, "", "its last replica")
-	s.run("apply", spec(`"n1", "n2", "n9"`, ""), "--yes").want(t, exitOther, "", "no agent reports from n9")
+	s.run("plan", less, "--out", saved).want(t, exitGood, "switch over the master", "saved")
+	s.run("apply", less).want(t, exitPending, "~ main", "on n1: remove a replica")
+	s.run("apply", spec(`"n1"`, ""), "--yes").want(t, exitOther, "", "the last replica")
+	s.run("apply", spec(`"n1", "n2", "n9"`, ""), "--yes").want(t, exitOther, "", "no agent is reporting from n9")
 	if diff := cmp.Diff(before, s.raw()); diff != "" {
 		t.Fatalf("something was written: %s", diff)
 	}
 
 	s.run("apply", spec(`"n1", "n2", "n3"`, "down_after = \"9s\"\n")).want(t, exitGood, `sentinel.down_after: "5s" → "9s"`, "") // no prompt
 	s.run("apply", saved).want(t, exitLocked, "", "the spec of group main was changed")
-	s.run("apply", less, "--yes").want(t, exitGood, "a replica less", "")
+	s.run("apply", less, "--yes").want(t, exitGood, "remove a replica", "")
 	s.run("apply", less).want(t, exitGood, "nothing to change", "")
-	s.run("node", "remove", "n3", "--yes").want(t, exitLocked, "", "take n3 out of the spec and apply that")
+	s.run("node", "remove", "n3", "--yes").want(t, exitLocked, "", "applying a spec without n3")
 	asked := open()
 	if len(asked) != 2 || asked[0].Kind != fleet.RequestReshape {
 		t.Fatalf("%+v", asked)

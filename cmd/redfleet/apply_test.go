@@ -54,16 +54,16 @@ func TestApplyRefuses(t *testing.T) {
 		want   string
 	}{
 		"a bad spec":  {nil, strings.Replace(shopSpec, "nodes", "noods", 1), nil, exitOther, "spec.toml:6"},
-		"a change":    {serving, shopSpec + "[group.sentinel]\nmaster_name = \"m\"\n", nil, exitOther, "sentinel.master_name is main, not m: clients ask"},
+		"a change":    {serving, shopSpec + "[group.sentinel]\nmaster_name = \"m\"\n", nil, exitOther, "sentinel.master_name is main, not m: clients look up"},
 		"a removal":   {serving, strings.Replace(shopSpec, `"main"`, `"new"`, 1), nil, exitOther, "redfleet group remove main"},
 		"a port":      {serving, shopSpec + "port = 7000\n", nil, exitOther, "redfleet group remove, then apply"},
-		"a lost spec": {elected, shopSpec, nil, exitOther, "no spec for it"},
+		"a lost spec": {elected, shopSpec, nil, exitOther, "a record of this group but no spec"},
 		"no node of the group": {
-			nil, shopSpec, []string{"--initial-master", "n9"}, exitUsage, `"n9" is none of them`},
+			nil, shopSpec, []string{"--initial-master", "n9"}, exitUsage, `not on "n9"`},
 		"no such group": {
 			nil, shopSpec, []string{"--initial-master", "other=n1"}, exitUsage, `no group "other"`},
 		"elected already": {
-			func(s *site) { applied(s); elected(s) }, shopSpec, []string{"--initial-master", "n2"}, exitUsage, "elected its first master already"},
+			func(s *site) { applied(s); elected(s) }, shopSpec, []string{"--initial-master", "n2"}, exitUsage, "already elected its initial master"},
 		"a mistyped group to set again": {serving, shopSpec, []string{"--settings", "mian"}, exitUsage, "did you mean"},
 		"a mistyped group to recreate":  {applied, shopSpec, []string{"--remake", "mian"}, exitUsage, "did you mean"},
 		"another fleet":                 {nil, shopSpec, []string{"--fleet", "store"}, exitUsage, `spec of fleet "shop"`},
@@ -124,7 +124,7 @@ func TestApplyComparesAGeneratedPassword(t *testing.T) {
 	generated(s)
 	from := file(t, "password", "another-one\n")
 	spec := file(t, "spec.toml", shopSpec+"password = { file = \""+from+"\" }\n")
-	s.run("apply", spec).want(t, exitOther, "", "another password than the one in use")
+	s.run("apply", spec).want(t, exitOther, "", "does not match the current password")
 	must(t, os.WriteFile(from, []byte(planted), 0o600))
 	s.run("apply", spec).want(t, exitGood, "applied", "")
 	s.run("apply", spec).want(t, exitGood, "nothing to change", "")
@@ -154,9 +154,9 @@ func TestApplySealsThePassword(t *testing.T) {
 	}
 	elected(s)
 	must(t, os.WriteFile(password, []byte("a-third-one"), 0o600))
-	s.run("apply", spec).want(t, exitOther, "", "another password than the one in use")
+	s.run("apply", spec).want(t, exitOther, "", "does not match the current password")
 	changed := file(t, "spec.toml", shopSpec+"password = { file = \""+password+"\" }\n[group.config]\nmaxmemory = \"1gb\"\n")
-	s.run("apply", changed).want(t, exitOther, "", "another password than the one in use")
+	s.run("apply", changed).want(t, exitOther, "", "does not match the current password")
 
 	s.keyFile = filepath.Join(t.TempDir(), "other.key")
 	other, err := secret.GenerateKey()
@@ -166,7 +166,7 @@ func TestApplySealsThePassword(t *testing.T) {
 	s.keyFile = filepath.Join(t.TempDir(), "shop2.key")
 	must(t, other.ForFleet("shop2").WriteKey(s.keyFile))
 	third := file(t, "spec.toml", strings.Replace(shopSpec, "shop", "shop3", 1)+"password = { file = \""+password+"\" }\n")
-	s.run("apply", third).want(t, exitOther, "", `the key is of fleet "shop2", and this is fleet "shop3"`)
+	s.run("apply", third).want(t, exitOther, "", `the key belongs to fleet "shop2", not "shop3"`)
 }
 
 // TestInitialMasterAfterAnElectionThatStopped covers an election blocked by newly found data.
@@ -248,7 +248,7 @@ func TestACorrectionLosesTheRace(t *testing.T) {
 	if err := e.writeIf(t.Context(), next, seen, asked...); exitCode(err) != exitLocked {
 		t.Errorf("it served when the spec was written: %v", err)
 	}
-	if err := e.writeWhileForming(t.Context(), next, asked); exitCode(err) != exitLocked || !strings.Contains(err.Error(), "began to serve") {
+	if err := e.writeWhileForming(t.Context(), next, asked); exitCode(err) != exitLocked || !strings.Contains(err.Error(), "has just started serving") {
 		t.Errorf("it serves: %v", err)
 	}
 	s.put(s.keys.Group("main"), forms)
@@ -293,7 +293,7 @@ func TestSpecCheck(t *testing.T) {
 func TestSpecCheckWithoutAnEngine(t *testing.T) {
 	spec := file(t, "spec.toml", shopSpec+"[group.config]\nmaxmemory = \"1gb\"\n")
 	redfleet(t, "spec", "check", spec, "--redis-server", "/no/such/redis-server").
-		want(t, exitGood, "is good", `not checked: the directives of group "main"`)
+		want(t, exitGood, "is valid", `not checked: the directives of group "main"`)
 	redfleet(t, "spec", "check", "/no/such/spec.toml").want(t, exitOther, "", "/no/such/spec.toml")
 }
 
@@ -306,10 +306,10 @@ func TestApplyWhatRuns(t *testing.T) {
 	rec.Spec.Groups[0].Config = fleet.Directives{"maxmemory": {"512mb", "1gb"}}
 	s.put(s.keys.Spec(), rec)
 	old := file(t, "spec.toml", shopSpec+twice)
-	s.run("apply", old).want(t, exitGood, "nothing to change", "the group was made with it")
-	redfleet(t, "spec", "check", old).want(t, exitOther, "", "only the last item would count")
+	s.run("apply", old).want(t, exitGood, "nothing to change", "the group already has this setting")
+	redfleet(t, "spec", "check", old).want(t, exitOther, "", "only the last item of this list would apply")
 	redfleet(t, "spec", "check", file(t, "spec.toml", shopSpec+"[group.config]\nsave = [\"900 1\", \"\"]\n")).
-		want(t, exitGood, "is good", "the empty value takes back those before it")
+		want(t, exitGood, "is valid", "the empty value cancels the values before it")
 	more := shopSpec + twice + "\n[[group]]\nname = \"other\"\nnodes = [\"n1\"]\nport = 7000\ntopology = \"replication\"\n"
 	s.run("apply", file(t, "spec.toml", more+twice)).want(t, exitOther, "", "1 error")
 	s.run("apply", file(t, "spec.toml", more)).want(t, exitGood, "+ other", "")

@@ -115,15 +115,15 @@ func TestClusterChoicesLong(t *testing.T) {
 	c.run("cluster repair main").want(t, exitGood, "each slot of main has one owner", "")
 	c.run("cluster repair main --give-up 7").want(t, exitUsage, "", "it has 1, 2, 3")
 	c.run("cluster repair main --promote n9").want(t, exitUsage, "", "NODE:PORT")
-	c.run("cluster repair main --forget abc").want(t, exitUsage, "", "without a seat")
+	c.run("cluster repair main --forget abc").want(t, exitUsage, "", "non-member instances")
 
 	for keep, value := range map[int]string{1: "owner", 2: "other"} {
 		c.do(s[0].Master, "SET {b}twice owner", "SET {b}own 1")
 		c.do(s[1].Master, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", fleet.SlotOf("b"), s[0].Master.ID), "ASKING", "SET {b}twice other", "ASKING", "SET {b}"+value+" 1")
 		c.offers("--keep 1", "--keep 2")
-		c.run("cluster repair main --keep 3 --yes").want(t, exitOther, "", "--keep 3 is no way out")
+		c.run("cluster repair main --keep 3 --yes").want(t, exitOther, "", "--keep 3 does not apply")
 		c.run(fmt.Sprint("cluster repair main --keep ", keep)).want(t, exitPending, "", "--yes")
-		c.run(fmt.Sprint("cluster repair main --yes --keep ", keep)).want(t, exitGood, "are kept", "loses the values")
+		c.run(fmt.Sprint("cluster repair main --yes --keep ", keep)).want(t, exitGood, "and stored them on", "loses the values")
 		c.has(s[0].Master, "{b}twice", value)
 		c.has(s[0].Master, "{b}own", "1")
 		c.has(s[0].Master, "{b}"+value, "1")
@@ -135,7 +135,7 @@ func TestClusterChoicesLong(t *testing.T) {
 	c.do(s[0].Master, fmt.Sprintf("CLUSTER MEET %s %d", stranger.Host, stranger.Port))
 	c.offers("--forget " + id)
 	c.WaitFor(time.Minute, "the stranger reported", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded })
-	c.run("cluster repair main --yes --forget "+id).want(t, exitGood, "all forget it", "")
+	c.run("cluster repair main --yes --forget "+id).want(t, exitGood, "removed it from all node tables", "")
 	c.well()
 
 	c.do(s[0].Master, "SET b 1", "WAIT 1 2000")
@@ -143,8 +143,8 @@ func TestClusterChoicesLong(t *testing.T) {
 	c.off(s[0].Master, s[1].Master)
 	promote := []string{"--promote " + name(s[0].Servers[1]), "--promote " + name(s[1].Servers[1])}
 	c.offers(promote...)
-	c.run("cluster repair main --give-up 1 --yes").want(t, exitOther, "", "no way out")
-	c.run("cluster repair main --yes "+strings.Join(promote, " ")).want(t, exitGood, "took over without votes", "")
+	c.run("cluster repair main --give-up 1 --yes").want(t, exitOther, "", "does not apply to any current problem")
+	c.run("cluster repair main --yes "+strings.Join(promote, " ")).want(t, exitGood, "was promoted without an election", "")
 	c.has(s[0].Servers[1], "b", "1")
 	c.has(s[1].Servers[1], "c", "2")
 
@@ -177,15 +177,17 @@ func TestClusterMaintenanceLong(t *testing.T) {
 	c.run("failover main --shard 4").want(t, exitUsage, "", "it has 1, 2, 3")
 	c.run("failover main --shard 1 --all").want(t, exitUsage, "", "not both")
 	c.run("failover main --shard 1 --to n3 --yes").want(t, exitOther, "", "it has no replica at n3")
-	c.run("failover main --shard 1 --to n1").want(t, exitGood, "nothing was done", "")
+	c.run("failover main --shard 1 --to n1").want(t, exitGood, "no master needs to move", "")
 	c.run("failover main --shard 1").want(t, exitPending, "", "shard 1: from n1:6379 to n2:6380")
 
-	c.run("drain n1").want(t, exitGood, "n1 may go down; masters moved: those of main", "")
-	c.run("drain n2").want(t, exitOther, "", "drained already: n1")
+	c.run("drain n1").want(t, exitGood, "n1 is safe to shut down; masters moved: shards of main", "")
+	c.run("drain n2").want(t, exitOther, "", "already drained: n1")
 	c.run("failover main --shard 1 --to n1 --yes").want(t, exitOther, "", "n1 is drained")
-	c.run("undrain n1").want(t, exitGood, "can count on it", "")
+	c.run("undrain n1").want(t, exitGood, "is back in service", "")
 	c.well()
-	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool { return !strings.Contains(c.run("operations").stdout, "fails over") })
+	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool {
+		return !strings.Contains(c.run("operations").stdout, "switchover of shard")
+	})
 
 	c.run("drill kill main --key", c.KeyFile()).want(t, exitUsage, "", "--shard N")
 	asked := filepath.Join(t.TempDir(), "asked")
@@ -208,9 +210,11 @@ func TestClusterMaintenanceLong(t *testing.T) {
 			t.Errorf("%s: %v", said, err)
 		}
 	})
-	c.run("drill kill main --shard 2 --yes --key", c.KeyFile(), "--via", "sh "+asked+".sh {node}").want(t, exitGood, "whole again", "")
+	c.run("drill kill main --shard 2 --yes --key", c.KeyFile(), "--via", "sh "+asked+".sh {node}").want(t, exitGood, "healthy again", "")
 	hand.Wait()
-	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool { return !strings.Contains(c.run("operations").stdout, "fails over") })
+	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool {
+		return !strings.Contains(c.run("operations").stdout, "switchover of shard")
+	})
 
 	var report drill.Report
 	o := c.run("drill failover main --shard 3 --yes -o json --key", c.KeyFile())

@@ -38,22 +38,22 @@ func scalingSite(t *testing.T) *site {
 func TestScalingCommandsThatWriteNothing(t *testing.T) {
 	s := scalingSite(t)
 	before := s.raw()
-	s.run("cluster", "scale", "main", "--shards", "5").want(t, exitPending, "+n5:6380", "Do this?")
+	s.run("cluster", "scale", "main", "--shards", "5").want(t, exitPending, "+n5:6380", "Continue?")
 	s.run("cluster", "scale", "main", "--shards", "5", "--dry-run", "-o", "json").want(t, exitGood, `"come": [`, "")
-	s.run("cluster", "scale", "main", "--shards", "4").want(t, exitGood, "has 4 shards with 1 replica each already", "")
-	s.run("cluster", "scale", "main", "--shards", "5", "-o", "json").want(t, exitUsage, "", "give --yes or --dry-run")
+	s.run("cluster", "scale", "main", "--shards", "4").want(t, exitGood, "already has 4 shards with 1 replica each", "")
+	s.run("cluster", "scale", "main", "--shards", "5", "-o", "json").want(t, exitUsage, "", "add --yes or --dry-run")
 	s.run("cluster", "scale", "mian", "--shards", "5").want(t, exitUsage, "", "main")
-	s.run("cluster", "scale", "main", "--shards", "17", "--yes").want(t, exitOther, "", "has room for 4")
+	s.run("cluster", "scale", "main", "--shards", "17", "--yes").want(t, exitOther, "", "its limit is 4")
 	s.run("cluster", "scale", "main", "--nodes", "n1,n2,n3,n3,n4", "--yes").want(t, exitOther, "", "n3")
 	s.run("cluster", "scale", "main", "--keys-per-second", "-1").want(t, exitUsage, "", "above 0")
 	s.run("cluster", "remove", "main", "3", "--yes").want(t, exitOther, "", "still owns 8192 slots")
-	s.run("cluster", "remove", "main", "x").want(t, exitUsage, "", "is no shard")
-	s.run("cluster", "move", "main", "--slots", "5-3", "--to", "1").want(t, exitUsage, "", "no range")
+	s.run("cluster", "remove", "main", "x").want(t, exitUsage, "", "is not a shard number")
+	s.run("cluster", "move", "main", "--slots", "5-3", "--to", "1").want(t, exitUsage, "", "not a slot or slot range")
 	s.run("cluster", "move", "main", "--slots", "3").want(t, exitUsage, "", "--to 3")
-	s.run("cluster", "move", "main", "--slots", "3", "--to", "1").want(t, exitGood, "owns 3 already", "")
+	s.run("cluster", "move", "main", "--slots", "3", "--to", "1").want(t, exitGood, "already owns 3", "")
 	s.run("cluster", "rebalance", "main", "--by", "luck").want(t, exitUsage, "", "slots, memory or load")
 	s.run("cluster", "rebalance", "main", "--dry-run").want(t, exitGood, "4096 slots from shard 3 to shard 4", "")
-	s.run("node", "remove", "n1", "--replace-with", "n2", "--yes").want(t, exitOther, "", "n2 is in it already")
+	s.run("node", "remove", "n1", "--replace-with", "n2", "--yes").want(t, exitOther, "", "n2 is already a member")
 	if s.raw() != before {
 		t.Error("something was written")
 	}
@@ -69,18 +69,18 @@ func TestScalingCommandsPrompt(t *testing.T) {
 		if len(open) != 1 || open[0].Kind != kind {
 			t.Fatalf("%+v", open)
 		}
-		s.run("cluster", "rebalance", "main", "--yes").want(t, exitOther, "", "wait for its end")
+		s.run("cluster", "rebalance", "main", "--yes").want(t, exitOther, "", "wait for it to complete")
 		s.run("operations", "abort", open[0].ID).want(t, exitGood, "", "")
 		if was := s.spec().Spec.Groups[0]; was.Shards != 4 || was.Copies() != 2 || was.Nodes[0] != "n1" {
 			t.Fatalf("after the abort: %+v", was)
 		}
 		return open[0].Cluster, g
 	}
-	s.run("cluster", "scale", "main", "--replicas", "0", "--instances", "2", "--nodes", "n2, n3,n4,n5", "--keys-per-second", "9", "--yes").want(t, exitGood, "is made", "")
+	s.run("cluster", "scale", "main", "--replicas", "0", "--instances", "2", "--nodes", "n2, n3,n4,n5", "--keys-per-second", "9", "--yes").want(t, exitGood, "submitted", "")
 	if c, g := asked(fleet.RequestScale); c.KeysPerSecond != 9 || g.Copies() != 1 || g.Instances != 2 || len(g.Nodes) != 4 || g.Shards != 4 {
 		t.Errorf("%+v %+v", c, g)
 	}
-	s.run("cluster", "remove", "main", "4", "--yes").want(t, exitGood, "leaves", "")
+	s.run("cluster", "remove", "main", "4", "--yes").want(t, exitGood, "to be removed", "")
 	if c, g := asked(fleet.RequestScale); !slices.Equal(c.Shards, []int{4}) || g.Shards != 3 {
 		t.Errorf("%+v %+v", c, g)
 	}

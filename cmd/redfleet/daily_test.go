@@ -24,14 +24,14 @@ import (
 
 func TestNodes(t *testing.T) {
 	s := newSite(t)
-	s.run("nodes").want(t, exitGood, "has no node yet", "")
+	s.run("nodes").want(t, exitGood, "has no nodes yet", "")
 	s.put(s.keys.Spec(), shopRecord())
 	s.put(s.keys.Report("n1"), fleet.Report{Format: fleet.Format, Node: "n1", Address: "10.0.0.11", Zone: "a", At: time.Now(),
 		Engines: []fleet.EngineReport{{Name: "redis", Version: "7.0.15"}}})
-	s.run("nodes").want(t, exitGood, "10.0.0.11  a     redis 7.0.15  its agent is gone", "")
+	s.run("nodes").want(t, exitGood, "10.0.0.11  a     redis 7.0.15  its agent is offline", "")
 	s.run("nodes").want(t, exitGood, "no agent has reported", "")
 	out := s.run("nodes", "-o", "json")
-	out.want(t, exitGood, `"problem": "its agent is gone"`, "")
+	out.want(t, exitGood, `"problem": "its agent is offline"`, "")
 	if strings.Contains(out.stdout, "null") {
 		t.Errorf("a list is null: %s", out.stdout)
 	}
@@ -125,8 +125,8 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 		after time.Duration
 		want  string
 	}{
-		"a request that is done late": {3 * time.Minute, "checks fail after 5m0s"},
-		"a request that is not done":  {time.Hour, "is not done after 5m0s"},
+		"a request that is done late": {3 * time.Minute, "checks still fail after 5m0s"},
+		"a request that is not done":  {time.Hour, "has not completed after 5m0s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestApplyWaitsForItsRequests(t *testing.T) {
 				a := application{conn: &connection{opened: client}, editor: &editor{client: client}, out: io.Discard, ask: io.Discard, patience: patience{true, 5 * time.Minute}}
 				began := time.Now()
 				err = a.await(t.Context(), shopRecord().Spec, r)
-				if exitCode(err) != exitCheckFailed || !strings.HasPrefix(err.Error(), "the spec is applied, and not verified: ") || !strings.Contains(err.Error(), tc.want) {
+				if exitCode(err) != exitCheckFailed || !strings.HasPrefix(err.Error(), "the spec was applied but not verified: ") || !strings.Contains(err.Error(), tc.want) {
 					t.Errorf("exit code %d, error %v; want %q", exitCode(err), err, tc.want)
 				}
 				if took := time.Since(began); took != 5*time.Minute {
@@ -166,12 +166,12 @@ func TestOnAMachineOfAFleet(t *testing.T) {
 	redfleet(t, "status").want(t, exitGood, "shop/main", "")
 	redfleet(t, "status", "--fleet", "other").want(t, exitGood, "fleet other has no group", "")
 	slip := file(t, "spec.toml", strings.Replace(shopSpec, "shop", "shopp", 1))
-	redfleet(t, "apply", slip).want(t, exitGood, "+ main", `warning: this makes a new fleet, "shopp", while `+os.Getenv("REDFLEET_AGENT_CONFIG")+` names "shop"`)
+	redfleet(t, "apply", slip).want(t, exitGood, "+ main", `warning: this creates a new fleet, "shopp", but `+os.Getenv("REDFLEET_AGENT_CONFIG")+` specifies "shop"`)
 	if got := redfleet(t, "apply", slip); got.code != exitGood || got.stderr != "" {
 		t.Errorf("a fleet that is there is no news: %+v", got)
 	}
 	t.Setenv("REDFLEET_AGENT_CONFIG", "/no/such/file")
-	redfleet(t, "status").want(t, exitUsage, "", "which fleet is not known")
+	redfleet(t, "status").want(t, exitUsage, "", "no fleet is specified")
 }
 
 // TestTheAgentsConsulByName checks that agent.toml's certificates apply if its address is given
@@ -208,8 +208,8 @@ func TestOnAMachineWithABadAgentFile(t *testing.T) {
 		"a typo":                           {config: typo, code: exitOther, stderr: "agent.toml:3: consul.adddress"},
 		"a typo, and the fleet is given":   {config: typo, args: []string{"--fleet", "shop"}, code: exitOther, stderr: "agent.toml:3: consul.adddress"},
 		"a typo, and both are given":       {config: typo, args: []string{"--fleet", "shop", "--consul", s.address}, stdout: "shop/main"},
-		"it cannot be read":                {config: t.TempDir(), code: exitOther, stderr: "is a folder"},
-		"a key that it names":              {config: certificates, code: exitOther, stderr: "open /no/such/key: no such file or directory; " + certificates + " names that file: run this as root"},
+		"it cannot be read":                {config: t.TempDir(), code: exitOther, stderr: "is a directory"},
+		"a key that it names":              {config: certificates, code: exitOther, stderr: "open /no/such/key: no such file or directory; that file is set in " + certificates + ": run this as root"},
 		"another key in the environment":   {config: certificates, env: "CONSUL_CLIENT_KEY", code: exitOther, stderr: "open /no/such/own: no such file or directory\n"},
 		"its certificates, another Consul": {config: certificates, args: []string{"--consul", s.address}, stdout: "shop/main"},
 	} {

@@ -44,10 +44,10 @@ func TestMaintenanceLong(t *testing.T) {
 	whole("drain", "n1", "--skip", "scrach").want(t, exitUsage, "", `did you mean "scratch"?`)
 	whole("drain", "n1", "--deadline", "0s").want(t, exitUsage, "", "--deadline")
 	whole("drain", "n1").want(t, exitOther, "", "scratch: no copy of its data would be left")
-	whole("drain", "n1", "--skip", "scratch").want(t, exitGood, "n1 may go down; masters moved: main to n", "")
+	whole("drain", "n1", "--skip", "scratch").want(t, exitGood, "n1 is safe to shut down; masters moved: main to n", "")
 	whole("status").want(t, exitGood, "n1 is drained", "")
 	whole("nodes").want(t, exitGood, "ok, drained", "")
-	whole("verify", "--wait").want(t, exitGood, "n1 is drained, by ", "")
+	whole("verify", "--wait").want(t, exitGood, "n1 was drained by ", "")
 	var refused drainReport
 	if o := whole("drain", "n2", "-o", "json"); json.Unmarshal([]byte(o.stdout), &refused) != nil || o.code != exitOther || refused.Done || refused.Operation != "" {
 		t.Errorf("a second node: %+v", o)
@@ -55,18 +55,18 @@ func TestMaintenanceLong(t *testing.T) {
 	to("n1").want(t, exitOther, "", "n1 is drained")
 	team("verify", "main", "--wait").want(t, exitGood, "", "") // the per-group copy lags slightly
 	team("failover", "main", "--to", "n1", "--yes").want(t, exitOther, "", "n1 is drained")
-	whole("undrain", "n1").want(t, exitGood, "its groups can count on it", "")
+	whole("undrain", "n1").want(t, exitGood, "is back in service", "")
 
-	to("n9").want(t, exitUsage, "", "it has them on n1, n2, n3")
+	to("n9").want(t, exitUsage, "", "its servers are on n1, n2, n3")
 	to("").want(t, exitUsage, "", "--to is empty")
 	whole("failover", "main", "--from", "n2", "--to", "n1").want(t, exitUsage, "", "not both")
-	team("failover", "main", "--to", "n1", "--yes").want(t, exitGood, "and is on n1", "")
+	team("failover", "main", "--to", "n1", "--yes").want(t, exitGood, "and is now on n1", "")
 	team("verify", "main", "--wait").want(t, exitGood, "", "")
-	team("failover", "main", "--to", "n1").want(t, exitGood, "the master is on n1 already", "")
-	to("n1").want(t, exitGood, "the master is on n1 already", "")
-	to("n3").want(t, exitGood, "the master was on n1 and is on n3", "")
+	team("failover", "main", "--to", "n1").want(t, exitGood, "the master is already on n1", "")
+	to("n1").want(t, exitGood, "the master is already on n1", "")
+	to("n3").want(t, exitGood, "the master was on n1 and is now on n3", "")
 
 	must(t, coordinator.Stop())
-	to("n2").want(t, exitOther, "", "only a coordinator can have n2 preferred")
-	whole("drain", "n2", "--deadline", "1s").want(t, exitUnreachable, "", "it was taken back")
+	to("n2").want(t, exitOther, "", "a switchover to n2 needs a coordinator")
+	whole("drain", "n2", "--deadline", "1s").want(t, exitUnreachable, "", "it was withdrawn")
 }

@@ -25,9 +25,9 @@ func TestDrill(t *testing.T) {
 	if mine, err := l.client().Acquire(t.Context(), fleet.KeysOf("lab").Drill(), []byte("somebody"), session); !mine || err != nil {
 		t.Fatalf("acquired %v, %v", mine, err)
 	}
-	l.drill("failover").want(t, exitLocked, "", "redfleet drill failover: a drill or failover of this fleet is under way (somebody)")
+	l.drill("failover").want(t, exitLocked, "", "redfleet drill failover: another drill or switchover is in progress in this fleet (somebody)")
 	must(t, l.client().DestroySession(t.Context(), session))
-	l.command("drill", "failover", "main", "--key", l.keyFile()).want(t, exitPending, "", "Do this? [y/N]")
+	l.command("drill", "failover", "main", "--key", l.keyFile()).want(t, exitPending, "", "Continue? [y/N]")
 
 	svg, all := filepath.Join(t.TempDir(), "drill.svg"), filepath.Join(t.TempDir(), "drill.json")
 	r := l.drilled(l.drill("failover", "--svg", svg, "--history", all))

@@ -26,8 +26,8 @@ import (
 // an isolated master.
 func TestForetold(t *testing.T) {
 	t.Parallel()
-	const wait = "get no write through"
-	for kind, want := range map[drill.Kind]string{drill.Failover: wait, drill.Kill: wait, drill.Isolate: "for 20s. Clients still reach it, and what it takes from then on is lost"} {
+	const wait = "Clients cannot write"
+	for kind, want := range map[drill.Kind]string{drill.Failover: wait, drill.Kill: wait, drill.Isolate: "for 20s. Clients can still reach it, and the writes that it accepts are lost"} {
 		got := foretold(rehearsal.Options{Kind: kind, Cut: 20 * time.Second}, "n2")
 		if !strings.Contains(got, want) || kind == drill.Isolate && strings.Contains(got, wait) {
 			t.Errorf("%s: %q", kind, got)
@@ -39,18 +39,18 @@ func TestForetold(t *testing.T) {
 func (l *labSite) removeMaster() {
 	l.t.Helper()
 	old := l.master()
-	l.command("node", "remove", old, "--yes").want(l.t, exitOther, "", "let another server take over first (redfleet failover main)")
+	l.command("node", "remove", old, "--yes").want(l.t, exitOther, "", "switch over first (redfleet failover main)")
 	l.command("node", "remove", old, "--failover", "--yes", "--key", l.keyFile()).
-		want(l.t, exitGood, "is made", "the master was on "+old+" and is on ")
+		want(l.t, exitGood, "submitted", "the master was on "+old+" and is now on ")
 }
 
 // failover performs and checks a switchover.
 func (l *labSite) failover() {
 	l.t.Helper()
 	key := l.keyFile()
-	l.command("failover", "main", "--key", key).want(l.t, exitPending, "", "Its writes are held")
+	l.command("failover", "main", "--key", key).want(l.t, exitPending, "", "Writes will be paused")
 	old := l.master()
-	l.command("failover", "main", "--key", key, "--from", "n9", "--yes").want(l.t, exitUsage, "", "no server on a node of that name")
+	l.command("failover", "main", "--key", key, "--from", "n9", "--yes").want(l.t, exitUsage, "", "no server on that node")
 	o := l.command("failover", "main", "--key", key, "--from", old, "--yes", "-o", "json", "--timeout", "40s")
 	var d drill.Switched
 	if err := json.Unmarshal([]byte(o.stdout), &d); err != nil || o.code != exitGood {
@@ -64,7 +64,7 @@ func (l *labSite) failover() {
 		l.t.Errorf("status shows the master on %s, want %s", now, d.MasterAfter)
 	}
 	// Repeating the command succeeds without effect, and a stale From is refused.
-	l.command("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is on "+d.MasterAfter+" already; nothing was done", "")
+	l.command("failover", "main", "--key", key, "--from", old, "--yes").want(l.t, exitGood, "the master is already on "+d.MasterAfter+"; nothing was changed", "")
 	open, err := secret.LoadKey(key)
 	must(l.t, err)
 	_, err = rehearsal.Failover(l.t.Context(), rehearsal.Options{Client: l.client(), Fleet: "lab", Group: "main", From: old, Key: open, Timeout: time.Minute, Effects: effect.New(nil)})
@@ -140,11 +140,11 @@ func TestDrillRefuses(t *testing.T) {
 	}
 	run("failover", "main", "-o", "json").want(t, exitUsage, "", "--yes")
 	run("failover", "mian", "--yes").want(t, exitUsage, "", `did you mean "main"?`)
-	run("isolate", "main", "--for", "10m").want(t, exitUsage, "", "it may be 1s to 5m0s")
-	run("failover", "main", "--force", drill.ReasonMajority).want(t, exitUsage, "", "nothing passes over that")
-	run("failover", "main", "--yes").want(t, exitOther, "", "nothing was done: group \"main\" has no sentinels")
+	run("isolate", "main", "--for", "10m").want(t, exitUsage, "", "it must be 1s to 5m0s")
+	run("failover", "main", "--force", drill.ReasonMajority).want(t, exitUsage, "", "cannot be overridden")
+	run("failover", "main", "--yes").want(t, exitOther, "", "nothing was changed: group \"main\" cannot fail over because it has no sentinels")
 	redfleet(t, "drill", "failvoer").want(t, exitUsage, "", `did you mean "failover"?`)
-	redfleet(t, "drill", "act", "failover", "main").want(t, exitUsage, "", "known are kill and isolate")
+	redfleet(t, "drill", "act", "failover", "main").want(t, exitUsage, "", "use kill or isolate")
 	if _, found, err := s.client.Get(t.Context(), s.keys.Drill()); found || err != nil {
 		t.Errorf("a refused drill took the lock (%v)", err)
 	}
@@ -170,7 +170,7 @@ func TestDrillLock(t *testing.T) {
 	if first.Error() != own.Error() {
 		t.Errorf("%q, want %q", first, own)
 	}
-	if !errors.Is(second, rehearsal.ErrLocked) || second.Error() != "a drill or failover of this fleet is under way (me); if it was killed, its lock ends by itself" {
+	if !errors.Is(second, rehearsal.ErrLocked) || second.Error() != "another drill or switchover is in progress in this fleet (me); if it was killed, its lock expires automatically" {
 		t.Errorf("the second: %v", second)
 	}
 	if err := under(func(context.Context) error { return nil }); err != nil {

@@ -136,7 +136,7 @@ func (f *drillFlags) unwell(w world, group string) string {
 	var lines []string
 	for _, c := range verdict.New(w.world, w.groups, group).Failed() {
 		if c.Name != cluster.CheckMasters && !slices.Contains(rehearsal.Tolerated(w.world, group, f.force), c.Name) {
-			lines = append(lines, fmt.Sprintf("%s: %s; wanted: %s", c.Name, c.Seen, c.Want))
+			lines = append(lines, fmt.Sprintf("%s: %s; expected: %s", c.Name, c.Seen, c.Want))
 		}
 	}
 	return strings.Join(lines, "\n  ")

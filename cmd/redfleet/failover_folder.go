@@ -59,7 +59,7 @@ func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w wo
 func (f *drillFlags) idle(cmd *cobra.Command, o rehearsal.Options, w world) error {
 	for _, c := range verdict.New(w.world, w.groups).Failed() {
 		if !slices.Contains(f.force, c.Name) {
-			return fmt.Errorf("%w: group %q is not healthy:\n  %s: %s; wanted: %s", rehearsal.ErrRefused, o.Group, c.Name, c.Seen, c.Want)
+			return fmt.Errorf("%w: group %q is not healthy:\n  %s: %s; expected: %s", rehearsal.ErrRefused, o.Group, c.Name, c.Seen, c.Want)
 		}
 	}
 	return f.show(cmd, drill.Switched{Whole: true, Warnings: []string{},

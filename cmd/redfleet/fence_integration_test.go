@@ -29,7 +29,7 @@ func TestFenceForce(t *testing.T) {
 		return under(t, acl, policy.OfFleet("shop", r), append([]string{"fence", id, "--config", config, "--force"}, args...)...)
 	}
 	force(role.Admin, "data-wins").want(t, exitUsage, "", "only these rules can be overridden")
-	force(role.Operator, "no-majority", "--yes").want(t, exitOther, "", "this needs the role admin")
+	force(role.Operator, "no-majority", "--yes").want(t, exitOther, "", "this command needs the role admin")
 	force(role.Admin, "sync-loop", "--yes").want(t, exitOther, "", "is not held by the rule sync-loop")
 	force(role.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
 

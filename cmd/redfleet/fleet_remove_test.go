@@ -23,7 +23,7 @@ func TestFleetRemove(t *testing.T) {
 	if got, err := s.client.Acquire(t.Context(), s.keys.Lease(), []byte("c1"), session); err != nil || !got {
 		t.Fatal(got, err)
 	}
-	remove("--yes").want(t, exitOther, "n1 at 10.0.0.1", "the coordinator c1 is still there")
+	remove("--yes").want(t, exitOther, "n1 at 10.0.0.1", "still running: the coordinator c1")
 	must(t, s.client.DestroySession(t.Context(), session))
 
 	remove().want(t, exitPending, "groups    main", "nothing was removed")

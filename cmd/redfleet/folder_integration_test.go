@@ -49,14 +49,14 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 		}
 		return errors.New(o.stdout + o.stderr)
 	})
-	whole("fleet", "migrate", "shop", "--yes").want(t, exitGood, "is kept by group now", "")
+	whole("fleet", "migrate", "shop", "--yes").want(t, exitGood, "is stored per group now", "")
 	if own, all := viewer("status", "main", "-o", "json"), whole("status", "main", "-o", "json"); own != all || masterIn(own) != master || strings.Contains(own.stdout, "main-b") {
 		t.Errorf("status says\n%+v\nand with a token for the fleet\n%+v", own, all)
 	}
 	viewer("events", "main").want(t, exitGood, "main", "")
 	for _, args := range [][]string{{"status"}, {"status", "main-b"}, {"verify", "main-b"}, {"events", "main-b"}, {"nodes"}, {"spec", "history"},
 		{"failover", "main-b", "--yes", "--key", f.KeyFile()}, {"credentials", "show", "main", "--key", f.KeyFile()}, {"group", "remove", "main", "--yes"}} {
-		operator(args...).want(t, exitOther, "", "missing right")
+		operator(args...).want(t, exitOther, "", "missing permission")
 	}
 	viewer("failover", "main", "--yes").want(t, exitOther, "", "role policy operator --group main")
 
@@ -67,14 +67,14 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 		t.Fatalf("failover: %+v", got)
 	}
 	viewer("verify", "main", "--wait").want(t, exitGood, "", "")
-	operator("failover", "main", "--from", master).want(t, exitGood, "the master is on "+moved.MasterAfter+" already", "")
+	operator("failover", "main", "--from", master).want(t, exitGood, "the master is already on "+moved.MasterAfter, "")
 
 	with(policy.Viewer("shop").HCL()+fmt.Sprintf(rule, "write"))("failover", "main").want(t, exitPending, "", "The master of main is on "+moved.MasterAfter)
 
 	shipped := with(whole("group", "policy", "main", "--operator").stdout)
 	shipped("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitGood, f.Password(), "")
 	shipped("verify", "main", "--wait").want(t, exitGood, "services", "") // includes Consul's health checks
-	with(whole("group", "policy", "main").stdout)("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitOther, "", "missing right")
+	with(whole("group", "policy", "main").stdout)("credentials", "show", "main", "--key", f.KeyFile()).want(t, exitOther, "", "missing permission")
 
 	must(t, coordinator.Stop())
 	token := acl.TokenFile(t, fmt.Sprintf(rule, "read"))
@@ -84,7 +84,7 @@ func TestOneRuleOpensOneGroup(t *testing.T) {
 	stderr := &cancellingWriter{cancel: cancel} // status reports the problem, and would then wait for a new leader
 	code := run(ctx, []string{"status", "main", "--consul", acl.Addr, "--token-file", token, "--fleet", "shop"}, &stdout, stderr)
 	got = outcome{code, stdout.String(), stderr.text}
-	if got.want(t, exitUnreachable, "", "no coordinator keeps the folder"); got.stdout != "" {
+	if got.want(t, exitUnreachable, "", "no coordinator is updating the key prefix"); got.stdout != "" {
 		t.Errorf("without a coordinator it says %s", got.stdout)
 	}
 }
@@ -112,7 +112,7 @@ func TestASpecTooLargeForOneRecord(t *testing.T) {
 		fmt.Fprintf(&text, "[[group]]\nname = \"g%d\"\nnodes = [\"a%[1]d\", \"b%[1]d\", \"c%[1]d\"]\n", i)
 	}
 	spec := file(t, "spec.toml", text.String())
-	s.run("apply", spec).want(t, exitOther, "", "has to be kept by group: redfleet fleet migrate shop")
+	s.run("apply", spec).want(t, exitOther, "", "must be stored as one record per group: redfleet fleet migrate shop")
 	keepsFolders(t, s.client, "c1", s.keys.Lease(), s.keys.Folders())
 	s.run("fleet", "migrate", "shop", "--yes").want(t, exitGood, "", "")
 	s.run("apply", spec).want(t, exitGood, "applied", "")

@@ -28,13 +28,13 @@ func TestFleetMigrate(t *testing.T) {
 	s := newSite(t)
 	s.put(s.keys.Spec(), shopRecord())
 	was := s.run("spec", "show").stdout
-	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "no coordinator of fleet")
+	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "no coordinator is leader")
 	keepsFolders(t, s.client, "old", s.keys.Lease())
 	s.run("fleet", "migrate", "shop", "--yes").want(t, exitOther, "", "upgrade all coordinators")
 	keepsFolders(t, s.client, "new", s.keys.Lease(), s.keys.Folders())
-	s.run("fleet", "migrate", "shop").want(t, exitPending, "is one record as before", "--back undoes it")
+	s.run("fleet", "migrate", "shop").want(t, exitPending, "is stored as a single record as before", "--back reverts this")
 	s.run("fleet", "migrate", "shop", "--yes", "-o", "json").want(t, exitGood, `"changed": true`, "")
-	s.run("fleet", "migrate", "shop").want(t, exitGood, "is kept by group already", "")
+	s.run("fleet", "migrate", "shop").want(t, exitGood, "is stored per group already", "")
 	s.run("spec", "show").want(t, exitGood, was, "")
 
 	s.run("apply", moreGroups(t, "shop")).want(t, exitGood, "applied", "")
@@ -43,7 +43,7 @@ func TestFleetMigrate(t *testing.T) {
 		t.Errorf("after apply and group remove Consul has\n%s", raw)
 	}
 	s.run("operations", "abort").want(t, exitGood, "aborted", "")
-	s.run("fleet", "migrate", "shop", "--back", "--yes").want(t, exitGood, "is one record now", "")
+	s.run("fleet", "migrate", "shop", "--back", "--yes").want(t, exitGood, "is stored as a single record now", "")
 	if groups := s.spec().Spec.Groups; len(groups) != 2 || strings.Contains(s.raw(), s.keys.SpecPart("")) {
 		t.Errorf("%d groups, and Consul has\n%s", len(groups), s.raw())
 	}

@@ -18,9 +18,9 @@ func TestGroupPurge(t *testing.T) {
 	if held, _ := s.client.Acquire(t.Context(), s.keys.Report("n4"), value, session); err != nil || !held {
 		t.Fatal(err)
 	}
-	s.run("group", "purge", "main", "--yes").want(t, exitOther, "", "first: redfleet group remove main")
+	s.run("group", "purge", "main", "--yes").want(t, exitOther, "", "first run: redfleet group remove main")
 	s.run("group", "purge", "olde", "--yes").want(t, exitGood, "nothing to delete", "")
-	s.run("group", "purge", "old").want(t, exitPending, "", "on n4 is deleted for good")
+	s.run("group", "purge", "old").want(t, exitPending, "", "on n4 will be permanently deleted")
 	asked := func() bool {
 		entries, err := s.client.List(t.Context(), s.keys.Request(""))
 		return err == nil && len(entries) == 1 && strings.Contains(string(entries[0].Value), "purge-group")

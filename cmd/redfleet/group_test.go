@@ -32,8 +32,8 @@ func TestGroupRemove(t *testing.T) {
 	if n := len(s.spec().Spec.Groups); n != 0 {
 		t.Errorf("the spec has %d groups", n)
 	}
-	s.run("status").want(t, exitGood, "main is removed: made", "")
-	s.run("group", "remove", "main", "--yes").want(t, exitOther, "", "takes it down already")
+	s.run("status").want(t, exitGood, "removal of group main: made", "")
+	s.run("group", "remove", "main", "--yes").want(t, exitOther, "", "is already removing it")
 }
 
 // forming writes the records that the coordinator creates for the new groups in spec.
@@ -136,10 +136,10 @@ func TestApplySettings(t *testing.T) {
 		"more memory":                        {from: `"64mb"`, to: `"128mb"`, stdout: "maxmemory 134217728, was 67108864", request: true},
 		"other words for the same":           {from: `"64mb"`, to: `"65536KB"`, stdout: "nothing to change"},
 		"the engine's own words":             {from: `"Ex"`, to: `"xE"`, stdout: "nothing to change"},
-		"less memory":                        {from: `"64mb"`, to: `"32mb"`, code: exitPending, stderr: "evicted at once"},
+		"less memory":                        {from: `"64mb"`, to: `"32mb"`, code: exitPending, stderr: "evicted immediately"},
 		"less memory, agreed to":             {from: `"64mb"`, to: `"32mb"`, args: []string{"--yes"}, request: true},
-		"a limit taken out":                  {from: "maxmemory = \"64mb\"\n", to: "", stdout: "maxmemory as on a new server, was 67108864", request: true},
-		"what needs a restart":               {more: "databases = 32\n", code: exitOther, stderr: "databases cannot be changed while a server runs, and the agent on n1 is of the first release"},
+		"a limit taken out":                  {from: "maxmemory = \"64mb\"\n", to: "", stdout: "maxmemory reset to default, was 67108864", request: true},
+		"what needs a restart":               {more: "databases = 32\n", code: exitOther, stderr: "databases cannot be changed without a restart, and the agent on n1 runs version 0.1.0"},
 		"a directive more":                   {more: "hz = 20\n", stdout: "hz 20", request: true},
 		"the same once more, for the asking": {args: []string{"--settings", "main"}, request: true},
 		"beside something else":              {from: "[group.config]", to: "port = 7000\n[group.config]", code: exitOther, stderr: "port is 6379, not 7000"},

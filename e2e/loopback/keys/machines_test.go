@@ -131,7 +131,7 @@ func TestMachinesLong(t *testing.T) {
 	}
 	s.apply(twoGroups)
 	s.opened("other", "n1 n2 n3 n4")
-	s.Fails("needs the fleet's key", "credentials", "show", "main", "--key", "n3.key")
+	s.Fails("the fleet key is required", "credentials", "show", "main", "--key", "n3.key")
 
 	s.Run("key", "machine", "n1", "n2")
 	for node := 1; node <= 2; node++ {
@@ -166,7 +166,7 @@ func TestMachinesLong(t *testing.T) {
 		}
 	}
 	s.Run("key", "new", "both.key")
-	s.Fails("what redfleet key machine makes", "key", "rotate", "--key", "both.key", "--yes")
+	s.Fails("must get a machine key instead", "key", "rotate", "--key", "both.key", "--yes")
 	newKey("both.key", "both")
 	s.Run("key", "rotate", "--yes", "--wait")
 	s.Run("key", "drop", "new.key")

@@ -49,7 +49,7 @@ func TestProxyLong(t *testing.T) {
 	s.apply(group)
 	stop := s.proxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
 	s.write(group + `tls = "both"`)
-	s.Fails("proxy p1 could not reach the group", "apply", "spec.toml", "--yes")
+	s.Fails("proxy p1 would lose access to the group", "apply", "spec.toml", "--yes")
 	stop()
 
 	s.Run("key", "proxy", "main.key", "--group", "main")

@@ -74,14 +74,14 @@ func TestVaultLong(t *testing.T) {
 	if s.Run("credentials", "show", "main") != s.Password() {
 		t.Error("credentials show prints the wrong password")
 	}
-	if _, err := keystore.Node(t.Context(), s.KeyFile(), "n1"); err == nil || !strings.Contains(err.Error(), "while Vault is away") {
+	if _, err := keystore.Node(t.Context(), s.KeyFile(), "n1"); err == nil || !strings.Contains(err.Error(), "while Vault is unreachable") {
 		t.Errorf("an agent: %v", err)
 	}
 	for _, c := range [][2]string{
-		{`path = "redfleet/other"`, "it has no such secret"},
-		{`path = "elsewhere"`, "may not read secret/data/elsewhere"},
+		{`path = "redfleet/other"`, "no such secret"},
+		{`path = "elsewhere"`, "lacks permission to read secret/data/elsewhere"},
 		{"path = \"redfleet/test\"\nfield = \"nothing\"", `has no field "nothing"`},
-		{"path = \"redfleet/test\"\nfield = \"note\"", "is no age key"},
+		{"path = \"redfleet/test\"\nfield = \"note\"", "is not an age key"},
 	} {
 		point(c[0])
 		s.Fails(c[1], "credentials", "show", "main")
@@ -109,7 +109,7 @@ func TestCredentialOfSystemdLong(t *testing.T) {
 		t.Errorf("got %v, %v", key, err)
 	}
 	t.Setenv("SYSTEMD_CREDENTIAL_SECRET", filepath.Join(f.Dir, "another.secret"))
-	if _, err := keystore.Fleet(t.Context(), path); err == nil || !strings.Contains(err.Error(), "the machine that encrypted it") {
+	if _, err := keystore.Fleet(t.Context(), path); err == nil || !strings.Contains(err.Error(), "must be encrypted on this host") {
 		t.Errorf("with another host key: %v", err)
 	}
 }

@@ -35,7 +35,7 @@ func (s *site) ownSpec(directive string) string {
 func (s *site) ownGroup() {
 	admin, operator := s.person("admin", "main"), s.person("operator", "shards")
 	s.wants(admin, 0, "admin of group main: status,", "role", "show")
-	s.wants(admin, 1, "config.maxmemory needs the role admin in the whole fleet", "apply", s.WriteFile("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
+	s.wants(admin, 1, "config.maxmemory requires the admin role for the whole fleet", "apply", s.WriteFile("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
 	s.wants(admin, 0, "is verified: main", "apply", s.WriteFile("own.toml", s.ownSpec(`timeout = "66"`)), "--yes", "--wait")
 	if got, err := s.Redis(1).ConfigGet(s.t.Context(), "timeout"); err != nil || got["timeout"] != "66" {
 		s.t.Errorf("the server on n1 has %v: %v", got, err)

@@ -170,7 +170,7 @@ func (s *site) rest() {
 	waittest.NoError(s.t, time.Minute, func() error {
 		w, err := s.World(s.t.Context())
 		for _, r := range operation.Open(w) {
-			waits := r.Paused != "" && strings.HasSuffix(r.Waits, "paused it") || r.Paused == "" && strings.HasPrefix(r.Waits, "waits for 0")
+			waits := r.Paused != "" && strings.HasPrefix(r.Waits, "paused by ") || r.Paused == "" && strings.HasPrefix(r.Waits, "waiting for 0")
 			if !waits && (r.Phase != fleet.RequestGrace || !strings.HasPrefix(r.Waits, "two passwords")) {
 				return fmt.Errorf("%s is %s: %s", r.Kind, r.Phase, r.Waits)
 			}

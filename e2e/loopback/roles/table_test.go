@@ -103,7 +103,7 @@ func (tb *table) each(trials ...trial) {
 }
 
 var (
-	denied = regexp.MustCompile(`missing right|does not know this token`)
+	denied = regexp.MustCompile(`missing permission|unknown token|token is unknown to Consul`)
 	wayOn  = regexp.MustCompile(`redfleet role policy|--token-file`)
 )
 
@@ -113,7 +113,7 @@ func (tb *table) past(h holder, tr trial, exit int, said string) bool {
 	tb.t.Helper()
 	// For a fleet-wide role, a single-group spec omits the other groups.
 	if (tr.command == "plan" || tr.command == "apply") && !strings.HasSuffix(h.name, " of main") {
-		tr.refused = "leaves it out"
+		tr.refused = "missing from the new spec"
 	}
 	if tr.refused == "" && exit != 0 || tr.refused != "" && (exit != 1 || !strings.Contains(said, tr.refused)) {
 		tb.t.Errorf("%s, %s: exit code %d\n%s", tr.command, h.name, exit, said)
@@ -182,7 +182,7 @@ func (tb *table) byPage(h holder, tr trial) bool {
 	if tr.command == "restart" { // the web UI follows the operation, which is blocked
 		p.Ask(tr.button)
 		p.Answer("yes")
-		p.Await(pagetest.Says("dialog", "is made"))
+		p.Await(pagetest.Says("dialog", "submitted"))
 		p.Close()
 		return true
 	}

@@ -189,7 +189,7 @@ func TestCertificatesLong(t *testing.T) {
 		for says, c := range map[string]struct {
 			config *tls.Config
 			file   string
-		}{"was revoked at": {revoked, revokedFile}, "has ended, at": {ended, endedFile}, "is of another group": {stranger, strangerFile}} {
+		}{"was revoked at": {revoked, revokedFile}, "expired at": {ended, endedFile}, "belongs to another group": {stranger, strangerFile}} {
 			out := r.Try("verify", "main", "--certificate", c.file, "-o", "json")
 			if n := r.taken(c.config); n > 0 || out.Code == 0 || !out.Contains(says) {
 				t.Errorf("one that %s: %d instances take it; %s", says, n, out)
@@ -249,7 +249,7 @@ func (r *rig) foreign(former *pki.Issuer) {
 		}
 		r.Agents[node] = r.StartAgent(node, nil)
 	}
-	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "is of another group": r.issuerOf("other"), "is of another fleet": r.farIssuer()} {
+	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "belongs to another group": r.issuerOf("other"), "belongs to another fleet": r.farIssuer()} {
 		show(by, time.Now())
 		r.WaitState("verify says that it "+says, func(fleet.World) bool {
 			out := r.Try("verify", "main", "-o", "json").Stdout

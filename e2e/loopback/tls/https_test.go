@@ -58,7 +58,7 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 			})
 		}
 	}
-	for says, given := range map[string][2]string{"test/main": {ca, page}, "is not trusted, and was sent nothing": {"", "https://" + page}, "speaks TLS": {"", page}, "asks for TLS": {ca, "http://" + page}} {
+	for says, given := range map[string][2]string{"test/main": {ca, page}, "is not trusted, so nothing was sent": {"", "https://" + page}, "this address requires TLS": {"", page}, "REDFLEET_API_CA requires TLS": {ca, "http://" + page}} {
 		status := exec.CommandContext(t.Context(), r.Binary, "status", "--api", given[1])
 		status.Env = append(os.Environ(), "REDFLEET_API_CA="+given[0])
 		if out, _ := status.CombinedOutput(); !strings.Contains(string(out), says) {

@@ -118,7 +118,7 @@ func (r *rig) plaintextEnds() {
 	r.apply(fleet.TLSBoth, "--wait")
 	app := r.application(fleet.TLSBoth)
 	r.apply(fleet.TLSOn)
-	r.waitsFor("clients are connected in clear")
+	r.waitsFor("plaintext clients would be locked out")
 	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
 	master, _ := r.master()
 	if err := r.At(master).Ping(r.t.Context()); err != nil { // this client stays connected
@@ -184,7 +184,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.resume()
 	r.WaitState("the others wait for the master", func(w fleet.World) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
-		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master goes first" })
+		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master must switch first" })
 	})
 	time.Sleep(4 * time.Second) // more than down-after
 	now, _ := r.master()

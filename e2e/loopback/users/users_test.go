@@ -142,7 +142,7 @@ func TestUsersChangeLong(t *testing.T) {
 	s.Fails("no server was changed", "apply", s.spec(), "--wait", "--redis-server", filepath.Join(cache, "redfleet", "engines", "redis-8.8.0", "bin", "redis-server"))
 	s.says(all, s.root(), "redis: nil", "ACL", "GETUSER", "audit")
 	s.says(servers, s.root(), "OK", "ACL", "DRYRUN", "shop", "SET", "cart:1", "x")
-	s.Fails("its users are not those of the spec", "verify")
+	s.Fails("users differ from the spec", "verify")
 	s.users["shop"] = shop
 	s.apply()
 	s.alike("refused")
@@ -161,10 +161,10 @@ func TestUsersChangeLong(t *testing.T) {
 	s.says(all[5:], s.root(), "1", "ACL", "DELUSER", "audit")
 	s.says(servers[:1], s.root(), "OK", "ACL", "SETUSER", "guest")
 	waittest.For(s.t, patience, "status tells all three", func() bool {
-		return strings.Count(strings.Join(strings.Fields(s.Run("status")), " "), "by hand on") == 3
+		return strings.Count(strings.Join(strings.Fields(s.Run("status")), " "), "users changed manually in") == 3
 	})
 	t.Log(s.Run("status"))
-	for _, words := range []string{"on n2: user shop was changed to", "on n3: user audit was taken away", `on n1: user "guest" is not in the spec`} {
+	for _, words := range []string{"on n2: user shop was changed to", "on n3: user audit was deleted", `on n1: user "guest" is not in the spec`} {
 		s.Fails(words, "verify")
 	}
 	s.says(servers[:1], s.root(), "1", "ACL", "DELUSER", "guest")
@@ -190,13 +190,15 @@ func TestUsersChangeLong(t *testing.T) {
 	others := slices.DeleteFunc(slices.Clone(all), func(at fleet.Addr) bool { return at.Host == away.Host })
 	s.says(others, audit, "PONG", "PING")
 	s.Run("apply", s.spec(), "--yes", "--without", node)
-	waittest.For(s.t, patience, "the operation continues", func() bool { return strings.Contains(s.Run("operations", "--all"), "left out") })
+	waittest.For(s.t, patience, "the operation continues", func() bool {
+		return strings.Contains(s.Run("operations", "--all"), "skipped until their agents reach Consul")
+	})
 	s.says(others, audit, "WRONGPASS", "PING")
 	s.Agents[s.node(away)] = s.StartAgent(s.node(away), nil)
 	s.alike("node-away")
 
 	s.users = nil
-	s.Fails("loses its user shop", "apply", s.spec())
+	s.Fails("user shop will be removed", "apply", s.spec())
 	s.apply()
 	s.says(all, s.root(), "[default]", "ACL", "USERS")
 	if log := s.Log.String() + s.Run("events"); strings.Contains(log, next.password) || strings.Contains(log, as.password) {
