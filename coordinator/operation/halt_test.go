@@ -29,7 +29,7 @@ func TestHalt(t *testing.T) {
 		t.Errorf("the next one: %+v", s)
 	}
 	delete(w.Requests, "2")
-	if _, err := k.Pause(halted, "me"); err == nil || !strings.Contains(err.Error(), "it halted: it broke") {
+	if _, err := k.Pause(halted, "me"); err == nil || !strings.Contains(err.Error(), "is already halted: it broke") {
 		t.Errorf("pause: %v", err)
 	}
 	if _, _, err := k.Abort(w, halted, "me"); err == nil || !strings.Contains(err.Error(), "redfleet spec revert") {

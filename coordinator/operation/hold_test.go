@@ -21,7 +21,7 @@ func TestPasswordsGoWithTheirGroup(t *testing.T) {
 // unless its operation is done.
 func TestRefusalsForAnOperationOfACommand(t *testing.T) {
 	k := Kinds{{Name: "copy", KeepsSpec: true, Words: func(fleet.Request) string { return "a copy" }}}
-	for phase, want := range map[fleet.RequestPhase]string{fleet.RequestDone: "a is done", fleet.RequestBegun: "stop that command"} {
+	for phase, want := range map[fleet.RequestPhase]string{fleet.RequestDone: "a has already finished", fleet.RequestBegun: "stop that command"} {
 		r := fleet.Request{ID: "a", Kind: "copy", Into: "g", Phase: phase, Paused: "ann", Halted: true}
 		_, paused := k.Pause(r, "me")
 		_, _, aborted := k.Abort(fleet.World{}, r, "me")

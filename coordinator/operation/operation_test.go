@@ -24,7 +24,7 @@ func toy(crier map[fleet.RequestPhase]bool) operation.Kind {
 			next := map[fleet.RequestPhase]fleet.RequestPhase{fleet.RequestMade: "one", "one": "two"}[r.Phase]
 			switch {
 			case !crier[r.Phase]:
-				return operation.Wait(r, "waits for the crier")
+				return operation.Wait(r, "waiting for the crier")
 			case next == "":
 				return operation.Finish(w, r, false, "done")
 			}
@@ -90,28 +90,28 @@ func TestNext(t *testing.T) {
 		"one goes on":                        {[]string{"a toy one g"}, all, "a two"},
 		"one ends":                           {[]string{"a toy two g"}, all, "a done done"},
 		"what is done stays so":              {[]string{"a toy done g"}, all, ""},
-		"one waits":                          {[]string{"a toy one g"}, nil, "a one waits for the crier"},
+		"one waits":                          {[]string{"a toy one g"}, nil, "a one waiting for the crier"},
 		"the oldest begins":                  {[]string{"b toy made g", "a toy made g"}, all, "a one"},
-		"the other one waits":                {[]string{"b toy made g", "a toy made g"}, said("one"), "a made waits for the crier"},
-		"one that has begun goes first":      {[]string{"b toy one g", "a toy made g"}, said("made"), "a made waits for b (a toy goes through g)"},
+		"the other one waits":                {[]string{"b toy made g", "a toy made g"}, said("one"), "a made waiting for the crier"},
+		"one that has begun goes first":      {[]string{"b toy one g", "a toy made g"}, said("made"), "a made waiting for b (a toy goes through g)"},
 		"in other groups both go on":         {[]string{"b toy one h", "a toy made g"}, said("made"), "a one"},
-		"one group of several is enough":     {[]string{"b toy one h g", "a toy made f g"}, said("made"), "a made waits for b (a toy goes through h, g)"},
+		"one group of several is enough":     {[]string{"b toy one h g", "a toy made f g"}, said("made"), "a made waiting for b (a toy goes through h, g)"},
 		"a brief one goes before":            {[]string{"a toy one g", "b brief made g"}, said("made", "one"), "b one"},
-		"it has others stand still":          {[]string{"a toy one g", "b brief two g"}, said("one"), "b two waits for the crier"},
-		"and not in other groups":            {[]string{"a toy one g", "b brief two h"}, said("one"), "b two waits for the crier"},
+		"it has others stand still":          {[]string{"a toy one g", "b brief two g"}, said("one"), "b two waiting for the crier"},
+		"and not in other groups":            {[]string{"a toy one g", "b brief two h"}, said("one"), "b two waiting for the crier"},
 		"of two brief ones the older":        {[]string{"b brief made g", "a brief made g"}, all, "a one"},
-		"of two brief ones who has begun":    {[]string{"b brief one g", "a brief made g"}, said("made"), "a made waits for b (a toy goes through g)"},
+		"of two brief ones who has begun":    {[]string{"b brief one g", "a brief made g"}, said("made"), "a made waiting for b (a toy goes through g)"},
 		"an heir does not wait":              {[]string{"a heir one g", "b heir made g"}, all, "b one"},
-		"but for one that is paused":         {[]string{"a heir one g paused", "b heir made g"}, all, "b made waits for a (a toy goes through g), which is paused: redfleet operations resume a"},
+		"but for one that is paused":         {[]string{"a heir one g paused", "b heir made g"}, all, "b made waiting for a (a toy goes through g), which is paused: redfleet operations resume a"},
 		"nor does an older one":              {[]string{"b heir one g", "a heir made g"}, all, "a one"},
-		"until it can begin, the other does": {[]string{"a heir one g", "b heir made g"}, said("one"), "b made waits for the crier"},
-		"what is left is the newer one's":    {[]string{"a heir one g", "b heir one g"}, said("one"), "a one waits for b (a toy goes through g)"},
-		"others wait for an heir":            {[]string{"a heir one g", "b toy made g"}, said("made"), "b made waits for a (a toy goes through g)"},
+		"until it can begin, the other does": {[]string{"a heir one g", "b heir made g"}, said("one"), "b made waiting for the crier"},
+		"what is left is the newer one's":    {[]string{"a heir one g", "b heir one g"}, said("one"), "a one waiting for b (a toy goes through g)"},
+		"others wait for an heir":            {[]string{"a heir one g", "b toy made g"}, said("made"), "b made waiting for a (a toy goes through g)"},
 		"of those that go on the oldest":     {[]string{"b toy one h", "c toy one i", "a toy one g"}, all, "a two"},
-		"an unknown kind that has begun":     {[]string{"a rotate one g"}, all, `a done operations of the kind "rotate" are not known to this coordinator`},
-		"an heir waits for other kinds":      {[]string{"a toy one g", "b heir made g"}, said("made"), "b made waits for a (a toy goes through g)"},
-		"an unknown kind":                    {[]string{"a rotate made g"}, all, `a done operations of the kind "rotate" are not known to this coordinator`},
-		"an unknown phase":                   {[]string{"a toy three g"}, all, `a done its phase "three" is not known to this coordinator`},
+		"an unknown kind that has begun":     {[]string{"a rotate one g"}, all, `a done this coordinator does not support operations of kind "rotate"`},
+		"an heir waits for other kinds":      {[]string{"a toy one g", "b heir made g"}, said("made"), "b made waiting for a (a toy goes through g)"},
+		"an unknown kind":                    {[]string{"a rotate made g"}, all, `a done this coordinator does not support operations of kind "rotate"`},
+		"an unknown phase":                   {[]string{"a toy three g"}, all, `a done this coordinator does not support phase "three"`},
 	} {
 		s, due := kinds(tc.crier).Next(world(tc.open...), operation.Options{})
 		if got := tell(s); got != tc.want || due != (tc.want != "") {
@@ -147,12 +147,12 @@ func TestRepairTakesOver(t *testing.T) {
 			}
 			if s.Requests[0].ID == "b" { // keep b in its initial phase
 				b := world(tc.open...).Requests["b"]
-				b.Paused, b.Waits = "me", "me paused it"
+				b.Paused, b.Waits = "me", "paused by me"
 				w.Requests["b"] = b
 			}
 		}
 		c := w.Requests["c"]
-		if tc.waits == "" && c.Phase != "one" || tc.waits != "" && !strings.HasPrefix(c.Waits, "waits for "+tc.waits+" ") {
+		if tc.waits == "" && c.Phase != "one" || tc.waits != "" && !strings.HasPrefix(c.Waits, "waiting for "+tc.waits+" ") {
 			t.Errorf("%s: it is %s, and %q", name, c.Phase, c.Waits)
 		}
 	}
@@ -169,10 +169,10 @@ func TestPatience(t *testing.T) {
 		want     string
 	}{
 		"in time":                     {phase: "made", patience: time.Minute, known: knownFor(time.Minute), want: "a one"},
-		"too late":                    {phase: "made", patience: time.Minute, known: knownFor(time.Minute + 1), want: "a done its turn did not come within 1m0s; nothing was changed"},
-		"too late, and paused":        {phase: "made", patience: time.Minute, known: knownFor(time.Hour), paused: "me", want: "a made me paused it"},
+		"too late":                    {phase: "made", patience: time.Minute, known: knownFor(time.Minute + 1), want: "a done timed out after 1m0s in the queue; nothing was changed"},
+		"too late, and paused":        {phase: "made", patience: time.Minute, known: knownFor(time.Hour), paused: "me", want: "a made paused by me"},
 		"it has begun":                {phase: "one", patience: time.Minute, known: knownFor(time.Hour), want: "a two"},
-		"paused, in an unknown phase": {phase: "three", paused: "me", want: `a done its phase "three" is not known to this coordinator`},
+		"paused, in an unknown phase": {phase: "three", paused: "me", want: `a done this coordinator does not support phase "three"`},
 		"it has all the time":         {phase: "made", known: knownFor(time.Hour), want: "a one"},
 		"nobody knows":                {phase: "made", patience: time.Minute, want: "a one"},
 	} {
@@ -248,7 +248,7 @@ func TestOwn(t *testing.T) {
 		other.Name = "other"
 		w := world(tc.open...)
 		for id, r := range w.Requests {
-			r.Waits = "waits for the crier" // already recorded
+			r.Waits = "waiting for the crier" // already recorded
 			w.Requests[id] = r
 		}
 		s, some := operation.Kinds{k, other}.Next(w, operation.Options{})
@@ -324,10 +324,10 @@ func TestPause(t *testing.T) {
 	if acted := carry(t, w, k); acted != "" {
 		t.Errorf("%s acted while it was paused", acted)
 	}
-	if a, b := w.Requests["a"].Waits, w.Requests["b"].Waits; a != "me paused it" || b != "waits for a (a toy goes through g), which is paused: redfleet operations resume a" {
+	if a, b := w.Requests["a"].Waits, w.Requests["b"].Waits; a != "paused by me" || b != "waiting for a (a toy goes through g), which is paused: redfleet operations resume a" {
 		t.Errorf("they say %q and %q", a, b)
 	}
-	if _, err := k.Pause(w.Requests["a"], "you"); err == nil || !strings.Contains(err.Error(), "paused already, by me") {
+	if _, err := k.Pause(w.Requests["a"], "you"); err == nil || !strings.Contains(err.Error(), "already paused by me") {
 		t.Errorf("paused twice: %v", err)
 	}
 	if w.Requests["a"], err = operation.Resume(w.Requests["a"]); err != nil {
@@ -336,7 +336,7 @@ func TestPause(t *testing.T) {
 	if acted := carry(t, w, k); acted != "a a b b b" {
 		t.Errorf("after it was resumed acted %s", acted)
 	}
-	for line, want := range map[string]string{"a brief one g": "has begun, and ends by itself soon", "a brief made g": ""} {
+	for line, want := range map[string]string{"a brief one g": "has already started and will finish shortly", "a brief made g": ""} {
 		if _, err := k.Pause(world(line).Requests["a"], "me"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
@@ -346,16 +346,16 @@ func TestPause(t *testing.T) {
 	}
 	soon := world("a brief one g").Requests["a"]
 	soon.Paused = "me"
-	if _, err := k.Pause(soon, "you"); err == nil || !strings.Contains(err.Error(), "paused already") {
+	if _, err := k.Pause(soon, "you"); err == nil || !strings.Contains(err.Error(), "already paused") {
 		t.Errorf("of one that was paused before it began: %v", err)
 	}
 	done := w.Requests["a"]
 	done.Paused = "me"
-	if _, err := k.Pause(done, "me"); err == nil || !strings.Contains(err.Error(), "is done") {
+	if _, err := k.Pause(done, "me"); err == nil || !strings.Contains(err.Error(), "has already finished") {
 		t.Errorf("of one that was paused and is done: %v", err)
 	}
 	for _, f := range []func(fleet.Request) (fleet.Request, error){operation.Resume, func(r fleet.Request) (fleet.Request, error) { return k.Pause(r, "me") }} {
-		if _, err := f(w.Requests["a"]); err == nil || !strings.Contains(err.Error(), "a is done: done") {
+		if _, err := f(w.Requests["a"]); err == nil || !strings.Contains(err.Error(), "a has already finished: done") {
 			t.Errorf("of one that is done: %v", err)
 		}
 	}
@@ -386,21 +386,21 @@ func TestAbort(t *testing.T) {
 		"it is paused":                  {"a toy made g", paused(nil), ""},
 		"it is paused, and has begun":   {"a toy one g", paused(nil), "redfleet operations resume a"},
 		"it is paused after the first":  {"a brief made g", paused(settings), "redfleet operations resume a"},
-		"it is done, and was paused":    {"a toy done g", paused(members), "a is done"},
-		"an unknown one that has begun": {"a rotate one g", nil, "has begun"},
+		"it is done, and was paused":    {"a toy done g", paused(members), "a has already finished"},
+		"an unknown one that has begun": {"a rotate one g", nil, "has already started"},
 		"it has not begun":              {"a toy made g", others, ""},
-		"it has begun":                  {"a toy one g", nil, "has begun"},
-		"the first members are changed": {"a toy made g", members, "has begun"},
-		"the first settings are":        {"a toy made g", settings, "has begun"},
-		"it is done":                    {"a toy done g", nil, "a is done"},
+		"it has begun":                  {"a toy one g", nil, "has already started"},
+		"the first members are changed": {"a toy made g", members, "has already started"},
+		"the first settings are":        {"a toy made g", settings, "has already started"},
+		"it is done":                    {"a toy done g", nil, "a has already finished"},
 		"another one rests upon it": {"a toy made g", func(w fleet.World) { w.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f", "g"}) },
-			"b (a toy goes through f, g) was asked for since; abort that first"},
+			"b (a toy goes through f, g) was requested later; abort that first"},
 		"another one was there before":      {"a toy made g", func(w fleet.World) { w.Requests["B"] = operation.New("B", "me", now, "toy", []string{"g"}) }, ""},
 		"another one is about others":       {"a toy made g", func(w fleet.World) { w.Requests["b"] = operation.New("b", "me", now, "toy", []string{"f"}) }, ""},
 		"it cannot be taken back":           {"a brief made g", nil, "cannot be aborted"},
-		"nor can it now":                    {"a brief one g", nil, "has begun, and ends by itself soon"},
-		"it is done, and changed the group": {"a toy done g", members, "a is done"},
-		"an unknown one that is done":       {"a rotate done g", nil, "a is done"},
+		"nor can it now":                    {"a brief one g", nil, "has already started and will finish shortly"},
+		"it is done, and changed the group": {"a toy done g", members, "a has already finished"},
+		"an unknown one that is done":       {"a rotate done g", nil, "a has already finished"},
 		"nobody knows the kind":             {"a rotate made g", nil, "cannot be aborted"},
 	} {
 		w := world(tc.open)
@@ -468,7 +468,7 @@ func TestTakenBackBesideOthers(t *testing.T) {
 		"a group is renamed": {kind: fleet.RequestRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
 			now: record(group("orders", "1gb", "n1", "n2", "n3")), after: was},
 		"a group is renamed, and the other one is elected": {kind: fleet.RequestRemake, next: record(group("orders", "1gb", "n1", "n2", "n3")),
-			now: record(group("orders", "1gb", "n1", "n2", "n3")), after: record(group("orders", "1gb", "n1", "n2", "n3")), elected: "orders", refused: "is no valid spec"},
+			now: record(group("orders", "1gb", "n1", "n2", "n3")), after: record(group("orders", "1gb", "n1", "n2", "n3")), elected: "orders", refused: "previous spec conflicts"},
 	} {
 		w := world()
 		w.Spec = &tc.now
@@ -504,10 +504,10 @@ func TestMarksTakenBack(t *testing.T) {
 
 func TestInWords(t *testing.T) {
 	for want, r := range map[string]fleet.Request{
-		"a toy goes through g: one":               {Kind: "toy", Phase: "one"},
-		"a toy goes through g: one; for rain":     {Kind: "toy", Phase: "one", Waits: "for rain"},
-		"a toy goes through g: done; it rained":   {Kind: "toy", Phase: fleet.RequestDone, Outcome: "it rained"},
-		"rotate: made; waits for a newer release": {Kind: "rotate", Phase: fleet.RequestMade, Waits: "waits for a newer release"},
+		"a toy goes through g: one":                 {Kind: "toy", Phase: "one"},
+		"a toy goes through g: one; for rain":       {Kind: "toy", Phase: "one", Waits: "for rain"},
+		"a toy goes through g: done; it rained":     {Kind: "toy", Phase: fleet.RequestDone, Outcome: "it rained"},
+		"rotate: made; waiting for a newer release": {Kind: "rotate", Phase: fleet.RequestMade, Waits: "waiting for a newer release"},
 	} {
 		r.Groups = []string{"g"}
 		if got := kinds(nil).InWords(r); got != want {

@@ -24,7 +24,7 @@ func waiting(w fleet.World) map[string]string {
 	}
 	waits := map[string]string{}
 	for id, r := range w.Requests {
-		if rest, found := strings.CutPrefix(r.Waits, "waits for "); found {
+		if rest, found := strings.CutPrefix(r.Waits, "waiting for "); found {
 			waits[id] = rest[:1]
 		}
 	}

@@ -71,7 +71,7 @@ func TestNoElectionBesideADrainedNode(t *testing.T) {
 	w := assesstest.Fresh(fleet.Sentinel, 3)
 	w.Goals["n2"] = fleet.Goal{Node: "n2", Drained: &fleet.Drain{}}
 	p, a := plan.Next(w, func() string { return "new" }), assess.Group(w, assesstest.Group)
-	if len(p.Create) > 0 || !strings.Contains(a.Reason, "it is drained; redfleet undrain n2") {
+	if len(p.Create) > 0 || !strings.Contains(a.Reason, "it is drained; run redfleet undrain n2") {
 		t.Errorf("%+v: %s", p.Create, a.Reason)
 	}
 }

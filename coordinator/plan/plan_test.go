@@ -159,7 +159,7 @@ func TestHalts(t *testing.T) {
 		}, "Consul is empty or was rebuilt"},
 		"another fleet's agents": {func(w *fleet.World) {
 			assesstest.Edit(*w, "n2", func(r *fleet.ReportRecord) { r.Report.FleetID = "other" })
-		}, "two fleets share this prefix"},
+		}, "two fleets share this key prefix"},
 		"another fleet's agent on a node that is in no group": {func(w *fleet.World) { addForeign(w, true) }, "systemctl disable --now redfleet-agent"},
 		"it is gone": {func(w *fleet.World) { addForeign(w, false) }, ""},
 		"it is gone, and a group names its node": {func(w *fleet.World) {

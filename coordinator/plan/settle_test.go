@@ -56,7 +56,7 @@ func TestSettle(t *testing.T) {
 		"nothing new":             {func(fleet.World) {}, "", "n1", true},
 		"a backup since":          {func(w fleet.World) { edit(w, "n2", data) }, "", "n2", false},
 		"another one was as good": {func(w fleet.World) { elected(w, "n2") }, "", "n2", true},
-		"two backups":             {func(w fleet.World) { edit(w, "n2", data); edit(w, "n3", data) }, "nothing tells whether it is of one origin", "n1", false},
+		"two backups":             {func(w fleet.World) { edit(w, "n2", data); edit(w, "n3", data) }, "data that may be unrelated", "n1", false},
 		"the master's address changed since": {func(w fleet.World) {
 			assesstest.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Report.Address = "10.0.9.1" })
 		}, "", "n1", true},
@@ -64,8 +64,8 @@ func TestSettle(t *testing.T) {
 			r := w.Reports["n3"]
 			r.Report.Epoch = 0
 			w.Reports["n3"] = r
-		}, "looks at its disk", "n1", true},
-		"a node lacks the password": {func(w fleet.World) { edit(w, "n3", func(in *fleet.InstanceReport) { in.State = fleet.Absent }) }, "looks at its disk", "n1", true},
+		}, "rechecking its disk", "n1", true},
+		"a node lacks the password": {func(w fleet.World) { edit(w, "n3", func(in *fleet.InstanceReport) { in.State = fleet.Absent }) }, "rechecking its disk", "n1", true},
 		"a machine failed its preflight": {func(w fleet.World) {
 			edit(w, "n3", func(in *fleet.InstanceReport) { in.State, in.Reason = fleet.Absent, fleet.Unfit+", so nothing" })
 		}, "", "n1", true},
@@ -80,7 +80,7 @@ func TestSettle(t *testing.T) {
 		"an engine was removed since": {func(w fleet.World) {
 			assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Engines = []fleet.EngineReport{{Name: fleet.EngineValkey}} })
 			edit(w, "n2", data)
-		}, "looks at its disk", "n1", true},
+		}, "rechecking its disk", "n1", true},
 		"an older coordinator let them start": {func(w fleet.World) {
 			for _, g := range w.Goals {
 				for i := range g.Instances {
@@ -94,7 +94,7 @@ func TestSettle(t *testing.T) {
 		"goals of a plan that was cut do not count": {func(w fleet.World) {
 			w.Control.Committed = 0
 			edit(w, "n2", data)
-		}, "looks at its disk", "n1", true},
+		}, "rechecking its disk", "n1", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := looked(t)

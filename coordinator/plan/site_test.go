@@ -21,7 +21,7 @@ func TestAGroupIsMadeAtASite(t *testing.T) {
 		then    fleet.Phase
 	}{
 		"the active one": {false, fleet.Site{Epoch: 1, State: fleet.SiteActive}, "initial master is n1", fleet.PhaseStarting},
-		"the standby":    {true, fleet.Site{State: fleet.SiteStandby}, "group main is made as a standby", fleet.PhaseServing},
+		"the standby":    {true, fleet.Site{State: fleet.SiteStandby}, "group main was created as a standby", fleet.PhaseServing},
 	} {
 		w := assesstest.Fresh(fleet.Sentinel, 3)
 		spec := fleet.SiteSpec{Servers: []string{"10.1.0.1"}, Standby: tc.standby}

@@ -154,9 +154,9 @@ func TestPart(t *testing.T) {
 		{"a: a=0-2 c=20", "b: a=0 b=2-3", "{0-1 2 3 4-5 1}"},
 		{"a: a=0-2 A=3 B=4 x=5", "b: a=0-2 b=", "{0-2   3-5 }"},
 		{"a: a=0-2", "b: b= c=5", "slots 5 belong to shard 3"},
-		{"a: a~A", "b: b=", "not two masters"},
-		{"a: a=", "b: b~B", "not two masters"},
-		{"a: a=", "a: a=", "not two masters"},
+		{"a: a~A", "b: b=", "not two distinct masters"},
+		{"a: a=", "b: b~B", "not two distinct masters"},
+		{"a: a=", "a: a=", "not two distinct masters"},
 	} {
 		p, err := Part(layout(), slots("0-5"), view(c[0]), view(c[1]))
 		got := fmt.Sprint(p)

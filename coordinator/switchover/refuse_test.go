@@ -60,7 +60,7 @@ func TestUnchanged(t *testing.T) {
 		{"down-after is too short", func(o *Options, _ func()) { o.Target.DownAfter = switchover.ShortestDownAfter - 1 }, false, ""},
 		{"an unknown master", func(o *Options, _ func()) { o.Master.Addr.Port++ }, false, ""},
 		{"canceled at the start", func(_ *Options, cancel func()) { cancel() }, true, ""},
-		{"a short delay", func(o *Options, _ func()) { o.Effects = delay(askIn + 50*time.Millisecond) }, true, "held up right before it asked"},
+		{"a short delay", func(o *Options, _ func()) { o.Effects = delay(askIn + 50*time.Millisecond) }, true, "stalled just before requesting"},
 		{"a delay beyond the pause", func(o *Options, _ func()) { o.Effects = delay(switchover.Pause(downAfter) + 100*time.Millisecond) }, true, ""},
 		{"blocked output", func(o *Options, _ func()) {
 			o.Tell = func(string, ...any) { time.Sleep(switchover.Pause(downAfter)) }
@@ -68,7 +68,7 @@ func TestUnchanged(t *testing.T) {
 		{"canceled while waiting for a replica", func(o *Options, cancel func()) {
 			g.signal("n2", syscall.SIGSTOP)
 			o.Tell = func(string, ...any) { cancel() }
-		}, false, "told to stop; the replica on n2 does not answer"},
+		}, false, "was cancelled; the replica on n2 is not responding"},
 	} {
 		g.ready()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -112,7 +112,7 @@ func TestToldToEnd(t *testing.T) {
 		return nil
 	}))
 	g.thaw("n2")
-	if !errors.Is(err, ErrUnchanged) || !strings.Contains(err.Error(), "told to end") || out.To.Node != "" {
+	if !errors.Is(err, ErrUnchanged) || !strings.Contains(err.Error(), "is shutting down") || out.To.Node != "" {
 		t.Errorf("%+v, %v", out, err)
 	}
 }

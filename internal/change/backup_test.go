@@ -18,10 +18,10 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 	was := fleet.BackupSpec{To: "/a", Every: every}
 	for next, want := range map[fleet.BackupSpec]string{
 		was:                               "",
-		{To: "/a", Every: every, Keep: 8}: `backup.keep: not set → 8 live: the coordinator goes by it`,
+		{To: "/a", Every: every, Keep: 8}: `backup.keep: not set → 8 live: the coordinator applies it`,
 		{To: "/a", Every: every, Keep: 6}: `backup.keep: not set → 6 live: ` + RemovesBackups,
-		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: ` + RemovesBackups + "; those in the old store stay",
-		{}:                                `backup.every: "1h" → not set live: no more backups`,
+		{To: "/b", Every: every}:          `backup.to: "/a" → "/b" live: ` + RemovesBackups + "; backups in the old store are kept",
+		{}:                                `backup.every: "1h" → not set live: scheduled backups stop`,
 	} {
 		for _, phase := range []fleet.Phase{fleet.PhaseServing, fleet.PhaseStarting} {
 			w := assesstest.Healthy(fleet.Sentinel, 3)

@@ -17,10 +17,10 @@ func TestOnDrift(t *testing.T) {
 		again        []string
 		line, then   string
 	}{
-		"as it is":        {fleet.OnDriftLeave, "a:1", nil, "", "left; --settings main takes it back|left; --settings main takes it back|left until the sentinel's next start"},
-		"revert":          {fleet.OnDriftRevert, "a:1", nil, "main n1,n2,n3 on_drift: leave → revert (live)", "left: why|its agent sets it back|its agent sets it back"},
-		"settings, again": {"", "a:1", []string{"main"}, "its settings once more", "taken back with the settings of this plan|taken back with the settings of this plan|left until the sentinel's next start"},
-		"an old agent":    {fleet.OnDriftRevert, "", nil, "main (refused)", "left; --settings main takes it back|left; --settings main takes it back|left until the sentinel's next start"},
+		"as it is":        {fleet.OnDriftLeave, "a:1", nil, "", "kept; use --settings main to revert it|kept; use --settings main to revert it|kept until the sentinel restarts"},
+		"revert":          {fleet.OnDriftRevert, "a:1", nil, "main n1,n2,n3 on_drift: leave → revert (live)", "kept: why|the agent will revert it|the agent will revert it"},
+		"settings, again": {"", "a:1", []string{"main"}, "reapply settings", "reverted by this plan|reverted by this plan|kept until the sentinel restarts"},
+		"an old agent":    {fleet.OnDriftRevert, "", nil, "main (refused)", "kept; use --settings main to revert it|kept; use --settings main to revert it|kept until the sentinel restarts"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		for _, g := range w.Goals {

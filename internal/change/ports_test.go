@@ -15,8 +15,8 @@ func TestAgentsPort(t *testing.T) {
 		refused    string
 	}{
 		{"another port", "10.0.0.1:6480", 6481, ""},
-		{"the agent's", "10.0.0.1:6480", 6480, "port 6480 is the agent's own on node n1"},
-		{"the agent's on all addresses", "0.0.0.0:7000", 7000, "port 7000 is the agent's own on node n1"},
+		{"the agent's", "10.0.0.1:6480", 6480, "port 6480 is used by the agent on node n1"},
+		{"the agent's on all addresses", "0.0.0.0:7000", 7000, "port 7000 is used by the agent on node n1"},
 		{"the agent's on another address", "127.0.0.1:6480", 6480, ""},
 		{"an agent that does not say", "", 6480, ""},
 	} {

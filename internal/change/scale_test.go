@@ -14,16 +14,16 @@ func TestScales(t *testing.T) {
 		return shaped("n1 n2 n3", "", append(edits, func(g *fleet.GroupSpec) { g.Topology, g.Shards = fleet.Cluster, shards })...)
 	}
 	three, five := sized(3), sized(5)
-	const does = " (moves data) new: n1:1; 9 slots move with their keys; planned failovers: 1; stopped, their folders kept: n2:1"
+	const does = " (moves data) new: n1:1; 9 slots move with their keys; switchovers: 1; stopped (directories kept): n2:1"
 	for want, c := range map[string]struct {
 		is, old, next fleet.GroupSpec
 		open, leaves  bool
 	}{
-		"shards: 3 → 5" + does:                                       {is: three, old: three, next: five},
-		`nodes: ["n1","n2","n3"] → ["n1","n2","n4"]` + does:          {is: three, old: five, next: sized(3, func(g *fleet.GroupSpec) { g.Nodes[2] = "n4" }), open: true},
-		"a change that had begun comes to its end" + does:            {is: five, old: five, next: five, leaves: true},
-		"instances: not set → 2 (live) no instance comes or goes":    {is: three, old: three, next: sized(3, func(g *fleet.GroupSpec) { g.Instances = 2 })},
-		"shards: 5 → 3 (live) only the spec changes: the group runs": {is: three, old: five, next: three},
+		"shards: 3 → 5" + does:                                                          {is: three, old: three, next: five},
+		`nodes: ["n1","n2","n3"] → ["n1","n2","n4"]` + does:                             {is: three, old: five, next: sized(3, func(g *fleet.GroupSpec) { g.Nodes[2] = "n4" }), open: true},
+		"complete the change in progress" + does:                                        {is: five, old: five, next: five, leaves: true},
+		"instances: not set → 2 (live) no instances are added or removed":               {is: three, old: three, next: sized(3, func(g *fleet.GroupSpec) { g.Instances = 2 })},
+		"shards: 5 → 3 (live) only the spec changes: the running group already matches": {is: three, old: five, next: three},
 		"[]":                        {is: three, old: five, next: five, open: true},
 		"(refused) too few":         {is: three, old: three, next: sized(2)},
 		"not 1; " + recreateCluster: {is: three, old: three, next: sized(5, func(g *fleet.GroupSpec) { g.Port = 1 })},

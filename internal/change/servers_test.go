@@ -25,19 +25,19 @@ func TestPlanOfARunningCluster(t *testing.T) {
 		edit            func(fleet.World, *fleet.GroupSpec, *fleet.Rollout)
 		want            []string
 	}{
-		"an upgrade":       {3, 1, redis8, []string{"n1,n2,n3 engine: redis 7.0.15 → redis 8.0 (restart)", "n1,n2,n3 the masters move (failover) the point of no return"}},
-		"a node is spare":  {7, 1, redis8, []string{"main n1,n2,n3,n4,n5,n6 engine:", "main n1,n2,n3 the masters move"}},
-		"without replicas": {3, 0, redis8, []string{"its shards have no replica that can take a master's place"}},
+		"an upgrade":       {3, 1, redis8, []string{"n1,n2,n3 engine: redis 7.0.15 → redis 8.0 (restart)", "n1,n2,n3 switch over the masters (failover) the point of no return"}},
+		"a node is spare":  {7, 1, redis8, []string{"main n1,n2,n3,n4,n5,n6 engine:", "main n1,n2,n3 switch over the masters"}},
+		"without replicas": {3, 0, redis8, []string{"its shards have no replica to take over"}},
 		"the node timeout": {3, 0, timeout, []string{"n1,n2,n3 cluster.node_timeout: 5s → 1m"}},
 		"while it forms": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
 			timeout(w, g, r)
-		}, []string{"made anew"}},
-		"in one window": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) { redis8(w, g, r); timeout(w, g, r) }, []string{"leave out --masters-together"}},
+		}, []string{"recreate"}},
+		"in one window": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) { redis8(w, g, r); timeout(w, g, r) }, []string{"omit --masters-together"}},
 		"a shard has no master": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
 			assesstest.StopSeat(w, assesstest.Seat(w, 3, 0))
 			redis8(w, g, r)
-		}, []string{"no server is known to be its master"}},
+		}, []string{"the group has no known master"}},
 		"one master is too new": {3, 1, func(w fleet.World, g *fleet.GroupSpec, r *fleet.Rollout) {
 			assesstest.At(w, assesstest.Seat(w, 3, 0)).Redis.Version = "8.8.0"
 			redis8(w, g, r)
@@ -47,7 +47,7 @@ func TestPlanOfARunningCluster(t *testing.T) {
 			w.Spec.Spec.Groups[0].Config = g.Config
 			assesstest.EditGroup(w, func(rec *fleet.Group) { rec.Settings = &fleet.Settings{Config: g.Config} })
 			redis8(w, g, r)
-		}, []string{"refuses writes while a replica restarts"}},
+		}, []string{"would refuse writes while a replica restarts"}},
 	} {
 		w := assesstest.HealthyCluster(tc.nodes, 3, tc.replicas)
 		for node := range w.Reports {

@@ -30,14 +30,14 @@ func TestCompareSettings(t *testing.T) {
 	}{
 		{"the same", verdict(live("maxmemory", "1")), verdict(live("maxmemory", "1")), "", ""},
 		{"another value", verdict(live("maxmemory", "1")), verdict(live("maxmemory", "2")), "maxmemory 2, was 1", ""},
-		{"taken out", verdict(live("maxmemory", "1")), verdict(), "maxmemory as on a new server, was 1", ""},
-		{"taken out, with several lines", verdict(live("save", "1 1")), verdict(), "", "save is taken out"},
-		{"taken out, and fixed at the start", verdict(fixed("databases", "32")), verdict(), "databases as on a new server, was 32 by a start", ""},
+		{"taken out", verdict(live("maxmemory", "1")), verdict(), "maxmemory reset to default, was 1", ""},
+		{"taken out, with several lines", verdict(live("save", "1 1")), verdict(), "", "save was removed"},
+		{"taken out, and fixed at the start", verdict(fixed("databases", "32")), verdict(), "databases reset to default, was 32 by a start", ""},
 		{"fixed at the start", verdict(fixed("databases", "16")), verdict(fixed("databases", "32")), "databases 32, was 16 by a start", ""},
 		{"fixed, and emptied", verdict(fixed("server_cpulist", "0")), verdict(fixed("server_cpulist", "")), `server_cpulist "", was 0 by a start`, ""},
 		{"ignored, and taken out", verdict(fixed("lua-replicate-commands", "")), verdict(), "", ""},
 		{"ignored, and new", verdict(), verdict(fixed("list-max-ziplist-entries", "")), "", ""},
-		{"an old and a new name", verdict(live("replica-lazy-flush", "no")), twins, "replica-lazy-flush yes, was no", "replica-lazy-flush and slave-lazy-flush are one directive"},
+		{"an old and a new name", verdict(live("replica-lazy-flush", "no")), twins, "replica-lazy-flush yes, was no", "replica-lazy-flush and slave-lazy-flush are the same directive"},
 		{"emptied while it runs", verdict(live("notify-keyspace-events", "Ex")), verdict(live("notify-keyspace-events", "")), `notify-keyspace-events "", was Ex`, ""},
 	} {
 		changes, refused := compareSettings(tc.was, tc.is, false, nil)

@@ -18,11 +18,11 @@ func TestChangesOfTheSite(t *testing.T) {
 		http, refused string
 	}{
 		"it gets one":           {assesstest.Healthy(fleet.Sentinel, 3), other, "a:1", ""},
-		"an old agent":          {assesstest.Healthy(fleet.Sentinel, 3), other, "", "first release"},
-		"it becomes a standby":  {assesstest.Healthy(fleet.Sentinel, 3), &fleet.SiteSpec{Servers: other.Servers, Standby: true}, "a:1", "a standby is made as one"},
+		"an old agent":          {assesstest.Healthy(fleet.Sentinel, 3), other, "", "version 0.1.0"},
+		"it becomes a standby":  {assesstest.Healthy(fleet.Sentinel, 3), &fleet.SiteSpec{Servers: other.Servers, Standby: true}, "a:1", "recreated to become a standby"},
 		"other servers":         {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), other, "a:1", ""},
 		"the active one leaves": {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteActive}), nil, "a:1", ""},
-		"the standby leaves":    {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), nil, "a:1", "only the active site"},
+		"the standby leaves":    {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), nil, "a:1", "only at the active site"},
 	} {
 		w := tc.w
 		for node, g := range w.Goals {

@@ -30,13 +30,13 @@ func TestChangesOfTLS(t *testing.T) {
 	}{
 		"none":                   {next: fleet.TLSOff},
 		"on":                     {next: fleet.TLSOn, moves: true},
-		"an older agent":         {next: fleet.TLSBoth, edit: older, refused: "on n2 are of a release"},
+		"an older agent":         {next: fleet.TLSBoth, edit: older, refused: "on n2 are too old"},
 		"that, on the way back":  {is: fleet.TLSOn, spec: fleet.TLSOn, edit: older, moves: true},
 		"Redis 6":                {next: fleet.TLSBoth, edit: six, refused: "Redis 6 is on n3"},
 		"under way":              {is: fleet.TLSReady, spec: fleet.TLSOn, next: fleet.TLSOn, edit: moving},
 		"it is turned round":     {is: fleet.TLSBoth, spec: fleet.TLSOn, next: fleet.TLSBoth, edit: moving, moves: true},
 		"its operation was lost": {is: fleet.TLSReady, spec: fleet.TLSOn, next: fleet.TLSOn, moves: true},
-		"a port that is open":    {is: fleet.TLSBoth, spec: fleet.TLSBoth, next: fleet.TLSBoth, port: 7000, refused: "at port 6879"},
+		"a port that is open":    {is: fleet.TLSBoth, spec: fleet.TLSBoth, next: fleet.TLSBoth, port: 7000, refused: "on port 6879"},
 		"one that is not":        {is: fleet.TLSOn, spec: fleet.TLSOn, next: fleet.TLSOn, port: 7000},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)

@@ -32,22 +32,22 @@ func TestPlanOfAnUpgrade(t *testing.T) {
 		edit func(fleet.World)
 		want []string
 	}{
-		"forward": {redis8, runs(""), []string{"n1,n2,n3 engine: redis 7.0.15 → redis 8.0 (restart)", "n1,n2,n3 the sentinels get redis 8.0 (restart)",
-			"n1 the master moves (failover) the point of no return: redis 7.0.15 cannot read the data of redis 8.0.2"}},
-		"within a format":    {fleet.EngineSpec{Name: "redis", Version: "7.0"}, runs(""), []string{"engine:", "the sentinels", "it restarts last"}},
+		"forward": {redis8, runs(""), []string{"n1,n2,n3 engine: redis 7.0.15 → redis 8.0 (restart)", "n1,n2,n3 switch the sentinels to redis 8.0 (restart)",
+			"n1 switch over the master (failover) the point of no return: redis 7.0.15 cannot read the data of redis 8.0.2"}},
+		"within a format":    {fleet.EngineSpec{Name: "redis", Version: "7.0"}, runs(""), []string{"engine:", "the sentinels", "the master restarts last"}},
 		"by apt":             {valkey, runs(""), []string{"n1,n2,n3 apt fetches valkey 8.1 (live)", "engine:", "the sentinels", "the point of no return"}},
 		"a canary goes back": {fleet.EngineSpec{Name: "redis"}, runs("8.0.2", "n2"), []string{"main n2 engine: redis 8.0.2 → redis (restart)", "main n2 a full sync"}},
 		"too late":           {fleet.EngineSpec{Name: "redis"}, runs("8.0.2", "n1", "n2"), []string{"its master on n1 runs redis 8.0.2, whose data redis 7.0.15 cannot read"}},
 		"too new for Valkey": {valkey, runs("7.4.0", "n1", "n2", "n3"), []string{"runs redis 7.4.0, whose data valkey 8.1 cannot read"}},
 		"a node lacks it": {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Beside = nil }) },
-			[]string{"on n3 redis 8.0 is not installed (put it at /opt/redfleet/engines/redis-8.0/bin/redis-server"}},
-		"an old agent":            {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, []string{"first release"}},
-		"no master":               {redis8, func(w fleet.World) { assesstest.Redis(w, "n1").Redis = nil }, []string{"no server is known to be its master"}},
+			[]string{"on n3 redis 8.0 is not installed (install it at /opt/redfleet/engines/redis-8.0/bin/redis-server"}},
+		"an old agent":            {redis8, func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, []string{"version 0.1.0"}},
+		"no master":               {redis8, func(w fleet.World) { assesstest.Redis(w, "n1").Redis = nil }, []string{"the group has no known master"}},
 		"no master, in a rollout": {redis8, rolling, []string{"engine:", "the sentinels"}},
-		"and an older engine":     {fleet.EngineSpec{Name: "redis", Version: "7.0"}, rolling, []string{"no server is known to be its master"}},
+		"and an older engine":     {fleet.EngineSpec{Name: "redis", Version: "7.0"}, rolling, []string{"the group has no known master"}},
 		"a member more": {redis8, func(w fleet.World) {
 			w.InstanceGoal("n3", "main", fleet.KindSentinel).Assigned = fleet.Held
-		}, []string{"it gets a new member on n3 too"}},
+		}, []string{"the spec also adds a member on n3"}},
 		"an adopted sentinel": {redis8, func(w fleet.World) {
 			r := w.Reports["n2"].Report
 			r.Instance("sentinel-main-26379").Under = "redis-sentinel.service"

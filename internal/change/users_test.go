@@ -42,10 +42,10 @@ func TestUsersAreHeldAgainstTheServers(t *testing.T) {
 		lines           string
 	}{
 		"in another order":    {users{a, b}, users{a, b}, users{b, a}, false, ""},
-		"one comes":           {users{a}, users{a}, users{a, b}, true, "user.b: not set → +set (ACL"},
+		"one comes":           {users{a}, users{a}, users{a, b}, true, "user.b: not set → +set (applied with ACL"},
 		"one goes":            {users{a, b}, users{a, b}, users{a}, true, "user.b: +set → not set (" + EndsUser},
-		"other rights":        {users{a}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (ACL`},
-		"refused, once more":  {users{other}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (ACL`},
+		"other rights":        {users{a}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
+		"refused, once more":  {users{other}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
 		"refused, taken back": {users{other}, users{a}, users{a}, false, `user.a.commands: ["+del"] → ["+get"] (only the spec`},
 	} {
 		w := withUsers(c.spec, c.has)

@@ -151,13 +151,13 @@ func TestInTheWay(t *testing.T) {
 func TestSummary(t *testing.T) {
 	t.Parallel()
 	text := strings.Join(Report{Kind: Isolate, Done: true, Move: Move{MasterBefore: "n1"}, Why: "roles: two masters"}.Summary(), "\n")
-	for _, want := range []string{"nothing is known of lost writes", "not whole in the time given: roles: two masters", "no node that most sentinels name", "after the cut"} {
+	for _, want := range []string{"number of lost writes is unknown", "not become healthy before the timeout: roles: two masters", "an unknown node (no sentinel majority)", "into the partition"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
 		}
 	}
-	if text := strings.Join(Report{Done: true, Looked: true, Whole: true, WholeMS: 7}.Summary(), "\n"); !strings.Contains(text, "0 of the acknowledged writes were lost") ||
-		!strings.Contains(text, "whole again after 7 ms") {
+	if text := strings.Join(Report{Done: true, Looked: true, Whole: true, WholeMS: 7}.Summary(), "\n"); !strings.Contains(text, "0 acknowledged writes were lost") ||
+		!strings.Contains(text, "healthy again after 7 ms") {
 		t.Error(text)
 	}
 }
@@ -168,12 +168,12 @@ func TestNothingDone(t *testing.T) {
 	t.Parallel()
 	h := history.History{Groups: []history.Group{{Name: "main"}}, Length: time.Second}
 	r := Report{Kind: Failover, Move: Move{MasterBefore: "n1", MasterAfter: "n1"}}.Fill(h, history.Check(h))
-	if text := r.Summary(); r.Done || len(text) != 1 || text[0] != "nothing was done to the group; its master is on n1" {
+	if text := r.Summary(); r.Done || len(text) != 1 || text[0] != "nothing was changed; the master is on n1" {
 		t.Errorf("%+v: %q", r, text)
 	}
 	for text, s := range map[string]Switched{
-		"the master is on n1 already; nothing was done":            {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, Whole: true},
-		"the master is on n1 as before; writes were held for 7 ms": {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, HeldMS: 7},
+		"the master is already on n1; nothing was changed":       {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, Whole: true},
+		"the master is still on n1; writes were paused for 7 ms": {Move: Move{MasterBefore: "n1", MasterAfter: "n1"}, HeldMS: 7},
 	} {
 		if got := s.Summary(); len(got) != 1 || got[0] != text {
 			t.Errorf("%q, want %q", got, text)

@@ -57,11 +57,11 @@ func TestClaims(t *testing.T) {
 func TestSwitchedSummary(t *testing.T) {
 	t.Parallel()
 	s := Switched{Move: Move{MasterBefore: "n1", MasterAfter: "n2"}, HeldMS: 900, Why: "links"}
-	if text := strings.Join(s.Summary(), "\n"); !strings.Contains(text, "was on n1 and is on n2") || !strings.Contains(text, "is not whole: links") {
+	if text := strings.Join(s.Summary(), "\n"); !strings.Contains(text, "was on n1 and is now on n2") || !strings.Contains(text, "is not healthy: links") {
 		t.Error(text)
 	}
 	s.Whole, s.WholeMS = true, 1200
-	if text := strings.Join(s.Summary(), "\n"); !strings.Contains(text, "whole again after 1200 ms") {
+	if text := strings.Join(s.Summary(), "\n"); !strings.Contains(text, "healthy again after 1200 ms") {
 		t.Error(text)
 	}
 }
@@ -70,7 +70,7 @@ func TestViews(t *testing.T) {
 	t.Parallel()
 	all := sound().Sentinels[:2]
 	all[1] = switchover.Sentinel{Member: all[1].Member, Error: "refused"}
-	if text := views(all); text != "n1 names "+addr(1).String()+" (master); n2 does not answer (refused)" {
+	if text := views(all); text != "n1 reports master "+addr(1).String()+" (master); n2 is not responding (refused)" {
 		t.Error(text)
 	}
 }

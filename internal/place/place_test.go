@@ -72,11 +72,11 @@ func TestSpec(t *testing.T) {
 		"one more":               {was: []string{has}, asked: []string{by(4)}, want: []string{"[a2 a1 b2 c1] [a2 a1 b2]"}},
 		"one less":               {was: []string{has}, asked: []string{by(2)}, want: []string{"[a2 b2] [a2 b2]"}, says: "a1 goes: count is 2, and its zone has 2"},
 		"never the master":       {was: []string{has}, asked: []string{by(2)}, master: "a1", want: []string{"[a1 b2] [a1 b2]"}},
-		"first who is away":      {was: []string{has}, asked: []string{by(2)}, since: change("b2", away), want: []string{"[a2 a1] [a2 a1]"}, says: "does not report"},
+		"first who is away":      {was: []string{has}, asked: []string{by(2)}, since: change("b2", away), want: []string{"[a2 a1] [a2 a1]"}, says: "is not reporting"},
 		"a label is lost":        {was: []string{has}, asked: []string{by(3)}, since: change("a1", unlabelled), want: []string{"[a2 b2 c1] [a2 b2 c1]"}, says: `a1 goes: it has no label role = "redis"`},
-		"too few":                {asked: []string{by(6)}, since: change("c1", unlabelled), says: `on 6 nodes, and 5 can take it: c1 has no label role = "redis"`},
-		"no engine":              {asked: []string{by(3) + "\nengine = \"valkey\""}, says: "0 can take it: a1 has no valkey (and 5 more)"},
-		"no port":                {asked: []string{by(4), by(3) + "\nport = 7000"}, says: "2 can take it: a1 has port 26379 in use (and 3 more)"},
+		"too few":                {asked: []string{by(6)}, since: change("c1", unlabelled), says: `needs 6 nodes, but only 5 can host it: c1 has no label role = "redis"`},
+		"no engine":              {asked: []string{by(3) + "\nengine = \"valkey\""}, says: "0 can host it: a1 has no valkey (and 5 more)"},
+		"no port":                {asked: []string{by(4), by(3) + "\nport = 7000"}, says: "2 can host it: a1 has port 26379 in use (and 3 more)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := site("a1 a2 b1 b2 c1 c2")

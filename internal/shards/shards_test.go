@@ -31,7 +31,7 @@ func TestMasterOfAGroup(t *testing.T) {
 		"replica master silent": "{h:1 [h:0] 0-16383",
 		"master master":         "both h:0 and h:1",
 		"replica silent":        "not reachable",
-		"replica replica":       "all servers say",
+		"replica replica":       "all servers report",
 	} {
 		var answers []answer[redis.Role]
 		for i, role := range strings.Fields(roles) {

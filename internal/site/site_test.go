@@ -72,23 +72,23 @@ func TestNext(t *testing.T) {
 		"never a later fellow":     {0, func(c *Case) { parked(&c.Own[0]); c.Own[1].Follows = at("h3") }, "follow h2|"},
 		"its upstream is promoted": {0, func(c *Case) { master(&c.Others[1]); silent(&c.Others[0]) }, "park|"},
 		"its fellow is lost":       {1, func(c *Case) { silent(&c.Own[0]) }, "park|"},
-		"home is silent":           {0, func(c *Case) { each(c.Others, silent) }, "|nothing comes from h2:6379: no server of the other site answers (timeout)"},
+		"home is silent":           {0, func(c *Case) { each(c.Others, silent) }, "|no data is arriving from h2:6379: no server at the other site is responding (timeout)"},
 		"home sends its last":      {0, func(c *Case) { each(c.Others, marked(2, fleet.SiteFenced)); parked(&c.Others[0]) }, "|"},
 		"no link for long":         {0, func(c *Case) { c.Own[0].Link = false }, "park|"},
-		"no link yet":              {0, func(c *Case) { c.Own[0].Link, c.Same = false, 0 }, "|it has no link"},
-		"ahead of its upstream":    {0, func(c *Case) { each(c.Own, parked); c.Own[0].Offset++ }, "|h2:6379 has not come as far"},
-		"home knows no standby":    {0, func(c *Case) { each(c.Own, parked); each(c.Others, marked(0, "")) }, "|the other site does not know"},
-		"home was recreated":       {0, func(c *Case) { c.is(3, fleet.SiteStandby); each(c.Own, parked) }, "|the other site is active under epoch 1"},
+		"no link yet":              {0, func(c *Case) { c.Own[0].Link, c.Same = false, 0 }, "|no replication link"},
+		"ahead of its upstream":    {0, func(c *Case) { each(c.Own, parked); c.Own[0].Offset++ }, "|h2:6379 has not caught up"},
+		"home knows no standby":    {0, func(c *Case) { each(c.Own, parked); each(c.Others, marked(0, "")) }, "|the other site is not configured"},
+		"home was recreated":       {0, func(c *Case) { c.is(3, fleet.SiteStandby); each(c.Own, parked) }, "|the other site was recreated: it is active at epoch 1"},
 		"home started again":       {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 50)) }, "follow h2|"},
 		"home lost its data":       {0, func(c *Case) { each(c.Own, parked); each(c.Others, history("b", 49)) }, "stop h2|"},
 		"an empty one sees it too": {0, func(c *Case) { each(c.Own, parked); history("c", 0)(&c.Own[0]); each(c.Others, history("b", 1)) }, "stop h2|"},
 		"keys deleted at home":     {0, func(c *Case) { each(c.Own, parked); each(c.Others, func(s *Server) { s.Keys = 0 }) }, "follow h2|"},
-		"the data crosses once":    {1, func(c *Case) { each(c.Own, parked, history("b", 0)); c.Own[0].Syncing = true }, "|a fellow fetches"},
+		"the data crosses once":    {1, func(c *Case) { each(c.Own, parked, history("b", 0)); c.Own[0].Syncing = true }, "|waiting for another local server"},
 		"demoted": {0, func(c *Case) {
 			c.is(1, fleet.SiteDemoting)
 			c.Memory.Own = true
 			each(c.Own, parked, history("b", 100))
-		}, "keep h2|its data"},
+		}, "keep h2|saving its data"},
 		"demoted, and kept": {0, func(c *Case) {
 			c.is(1, fleet.SiteDemoting)
 			each(c.Own, parked, history("b", 900))
@@ -98,20 +98,20 @@ func TestNext(t *testing.T) {
 		"a fenced master":            {0, func(c *Case) { c.is(2, fleet.SiteFenced); master(&c.Own[0]) }, "yield|"},
 		"a fenced replica":           {1, func(c *Case) { c.is(2, fleet.SiteFenced); c.Own[1].Hidden = false }, "hide|"},
 		"it passes the last on":      {1, func(c *Case) { c.is(2, fleet.SiteFenced) }, "|"},
-		"a claim stops nobody":       {0, func(c *Case) { c.is(2, fleet.SiteClaiming) }, "fence h1,fence h2,fence h3|it takes"},
-		"later it does":              {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(2, fleet.SiteFenced)) }, "park,depose h1|the coordinator"},
-		"no stranger is touched":     {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(0, "")) }, "park|the coordinator"},
+		"a claim stops nobody":       {0, func(c *Case) { c.is(2, fleet.SiteClaiming) }, "fence h1,fence h2,fence h3|receiving the other site's"},
+		"later it does":              {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(2, fleet.SiteFenced)) }, "park,depose h1|waiting for the coordinator"},
+		"no stranger is touched":     {0, func(c *Case) { c.is(2, fleet.SiteChoosing); each(c.Others, marked(0, "")) }, "park|waiting for the coordinator"},
 		"the chosen one":             {0, (*Case).promoted, "attach|"},
-		"another waits for it":       {1, (*Case).promoted, "|0 of its fellows"},
+		"another waits for it":       {1, (*Case).promoted, "|0 other local servers"},
 		"and follows it":             {1, func(c *Case) { c.promoted(); master(&c.Own[0]) }, "attach n1|"},
-		"not an old master":          {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 of its fellows"},
+		"not an old master":          {1, func(c *Case) { c.promoted(); master(&c.Own[2]); c.Own[2].Mark = Mark{1, fleet.SiteActive} }, "|0 other local servers"},
 		"the chosen one comes late":  {0, func(c *Case) { c.promoted(); master(&c.Own[1]) }, "attach n2|"},
 		"it has lost its data":       {0, func(c *Case) { c.promoted(); c.Own[0].Keys, c.Own[0].Silent = 0, -1 }, "|it was chosen"},
 		"or the last of it":          {0, func(c *Case) { c.promoted(); c.Own[0].Offset, c.Own[0].Silent = 900, -1 }, "|it was chosen"},
 		"restarted with all":         {0, func(c *Case) { c.promoted(); c.Own[0].Silent = -1 }, "attach|"},
 		"no master that counts":      {0, func(c *Case) { each(c.Own, parked); each(c.Others[1:], silent); c.Others[0].Counts = true }, "|the other site has no server"},
 		"such a one is left":         {0, func(c *Case) { c.Own[0].Follows = at("h1"); each(c.Others[1:], silent); c.Others[0].Counts = true }, "park|"},
-		"one that had more":          {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|its data"},
+		"one that had more":          {1, func(c *Case) { c.promoted(); master(&c.Own[0]); c.Own[1].Offset++ }, "keep n1|saving its data"},
 		"attached":                   {1, func(c *Case) { c.promoted(); c.Memory.Detached = false }, "|"},
 	} {
 		c := standby()
@@ -197,16 +197,16 @@ func TestForecasts(t *testing.T) {
 		edit            func(*Case)
 		promote, demote string
 	}{
-		"in sync":          {func(c *Case) { c.Others[0].Offset += 7 }, "2 Nothing is lost. The other site's master is 7 bytes ahead", "the standby already"},
-		"home is gone":     {func(c *Case) { each(c.Others, silent); c.Own[2].Offset++ }, "2 n3 is the furthest, at offset 1001", "the standby already"},
-		"no link":          {func(c *Case) { each(c.Own, parked); c.Others[0].Offset += 7 }, "have 7 bytes more", "the standby already"},
+		"in sync":          {func(c *Case) { c.Others[0].Offset += 7 }, "2 Nothing is lost. The other site's master is 7 bytes ahead", "already the standby"},
+		"home is gone":     {func(c *Case) { each(c.Others, silent); c.Own[2].Offset++ }, "2 n3 is the most up to date, at offset 1001", "already the standby"},
+		"no link":          {func(c *Case) { each(c.Own, parked); c.Others[0].Offset += 7 }, "are 7 bytes ahead", "already the standby"},
 		"stuck":            {func(c *Case) { c.is(2, fleet.SiteClaiming); each(c.Others, silent) }, "2 n1", "promote the other site first"},
-		"active":           {func(c *Case) { c.is(1, fleet.SiteActive) }, "the active site already", "promote the other site first"},
+		"active":           {func(c *Case) { c.is(1, fleet.SiteActive) }, "already the active site", "promote the other site first"},
 		"after a switch":   {func(c *Case) { forked(c); each(c.Own, parked) }, "3 n1", "false Nothing is lost"},
-		"past the fork":    {func(c *Case) { forked(c); c.Own[1].Offset += 30 }, "3 n2", "true n2 has 30 bytes past the fork at offset 1000"},
-		"started since":    {func(c *Case) { forked(c); history("c", 5)(&c.Own[1]) }, "3 n1", "true n2 has 5 keys of a history"},
-		"one is silent":    {func(c *Case) { forked(c); silent(&c.Own[1]) }, "3 n1", "true n2 does not tell"},
-		"nobody to follow": {func(c *Case) { forked(c); each(c.Others, silent) }, "3 n1", "no master to follow"},
+		"past the fork":    {func(c *Case) { forked(c); c.Own[1].Offset += 30 }, "3 n2", "true n2 has 30 bytes written after the sites diverged at offset 1000"},
+		"started since":    {func(c *Case) { forked(c); history("c", 5)(&c.Own[1]) }, "3 n1", "true n2 has 5 keys whose replication history"},
+		"one is silent":    {func(c *Case) { forked(c); silent(&c.Own[1]) }, "3 n1", "true n2 is not reporting"},
+		"nobody to follow": {func(c *Case) { forked(c); each(c.Others, silent) }, "3 n1", "no master to replicate from"},
 	} {
 		c := standby()
 		tc.edit(&c)
@@ -238,12 +238,12 @@ func TestWhoseDataIsKeptBeforeASync(t *testing.T) {
 func TestAPromotionPromisesNoMoreThanItKeeps(t *testing.T) {
 	c := standby()
 	p, err := Promote(c.Memory.Site, c.Own, c.Others)
-	if lossy := p.Lossy(); err != nil || !p.Planned || lossy.Planned || !strings.Contains(lossy.Says, "waited for 5s: what has not crossed by then is lost") {
+	if lossy := p.Lossy(); err != nil || !p.Planned || lossy.Planned || !strings.Contains(lossy.Says, "waits up to 5s: writes not replicated by then are lost") {
 		t.Errorf("%+v, %v", lossy, err)
 	}
 	each(c.Own, parked)
 	each(c.Others, silent)
-	if p, err = Promote(c.Memory.Site, c.Own, c.Others); err != nil || !strings.Contains(p.Says, "silent for repl-timeout") {
+	if p, err = Promote(c.Memory.Site, c.Own, c.Others); err != nil || !strings.Contains(p.Says, "stalled before that for up to repl-timeout") {
 		t.Errorf("%+v, %v", p, err)
 	}
 }

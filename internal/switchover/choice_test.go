@@ -25,9 +25,9 @@ func TestLedToANode(t *testing.T) {
 		"a rival is reconnecting":      {func(f *Facts) { r := read(f, 2); r.Priority, r.Promotable = 1, false }, "does not prefer"},
 		"a rival is down":              {func(f *Facts) { r := read(f, 2); r.Priority, r.Promotable, r.Flags = 1, false, "s_down,slave" }, ""},
 		"it does not reach it":         {func(f *Facts) { read(f, 3).Promotable = false }, "does not prefer"},
-		"it was taken back since":      {func(f *Facts) { f.Servers[2].Priority = 100 }, "n3 has replica-priority 100, and that on n2 100"},
-		"it follows another":           {func(f *Facts) { f.Servers[2].Master = at(2).Addr }, "n3 has no replica that could be promoted"},
-		"it must not be promoted":      {func(f *Facts) { f.Servers[2].Priority, read(f, 3).Promotable = 0, false }, "n3 has no replica"},
+		"it was taken back since":      {func(f *Facts) { f.Servers[2].Priority = 100 }, "n3 is not preferred: it has replica-priority 100, and the replica on n2 has 100"},
+		"it follows another":           {func(f *Facts) { f.Servers[2].Master = at(2).Addr }, "n3 has no promotable replica"},
+		"it must not be promoted":      {func(f *Facts) { f.Servers[2].Priority, read(f, 3).Promotable = 0, false }, "n3 has no promotable replica"},
 		"the other lags":               {func(f *Facts) { f.Servers[1].Offset-- }, "the replica on n2 is at offset"},
 	} {
 		c, f := course(), inSync()

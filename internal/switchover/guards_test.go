@@ -20,17 +20,17 @@ func TestWhichReasonIsTold(t *testing.T) {
 			c.Ask = at(1)
 			f.Sentinels[2].Error = "timeout"
 		}, Ask, "offset 1000"},
-		"told to stop, and no master any more":      {func(_ *Course, f *Facts) { f.Stop, f.Servers[0].ReplID = true, "new" }, Back, "told to stop"},
-		"no master any more, and held up":           {func(_ *Course, f *Facts) { late(f); f.Servers[0].ReplID = "new" }, Back, "not the master any more"},
-		"held up, and the pause is over":            {func(_ *Course, f *Facts) { late(f); f.Left = 0 }, Back, "held up"},
-		"no master any more, and the pause is over": {func(_ *Course, f *Facts) { f.Servers[0].ReplID, f.Left = "new", 0 }, Back, "not the master any more"},
-		"the pause is over, and TILT":               {func(_ *Course, f *Facts) { f.Left, f.Sentinels[1].Report.Tilt = 0, true }, Back, "the pause"},
+		"told to stop, and no master any more":      {func(_ *Course, f *Facts) { f.Stop, f.Servers[0].ReplID = true, "new" }, Back, "was cancelled"},
+		"no master any more, and held up":           {func(_ *Course, f *Facts) { late(f); f.Servers[0].ReplID = "new" }, Back, "no longer the master"},
+		"held up, and the pause is over":            {func(_ *Course, f *Facts) { late(f); f.Left = 0 }, Back, "stalled"},
+		"no master any more, and the pause is over": {func(_ *Course, f *Facts) { f.Servers[0].ReplID, f.Left = "new", 0 }, Back, "no longer the master"},
+		"the pause is over, and TILT":               {func(_ *Course, f *Facts) { f.Left, f.Sentinels[1].Report.Tilt = 0, true }, Back, "the write pause"},
 		"the master and the sentinel are silent": {func(_ *Course, f *Facts) {
 			f.Servers[0].Error, f.Sentinels[1].Error = "timeout", "timeout"
-		}, Wait, "the master on n1 does not answer"},
+		}, Wait, "the master on n1 is not responding"},
 		"a silent replica has no priority": {func(_ *Course, f *Facts) {
 			f.Servers[2] = Server{Member: at(3), Error: "timeout"}
-		}, Wait, "the replica on n3 does not answer"},
+		}, Wait, "the replica on n3 is not responding"},
 	} {
 		c, f := course(), inSync()
 		tt.edit(&c, &f)

@@ -123,8 +123,8 @@ func same(t *testing.T, got []string, want ...string) {
 }
 
 const (
-	forTheOperator = "sharing: give its clients the sentinels on port 26380, then: redfleet adopt main --leave-shared"
-	joins, leaves  = "joining: its own sentinel on %s joins the shared ones", "parting: the shared sentinel on %s is to watch it no more"
+	forTheOperator = "sharing: point clients at the sentinels on port 26380, then run redfleet adopt main --leave-shared"
+	joins, leaves  = "joining: adding a dedicated sentinel on %s alongside the shared ones", "parting: detaching the shared sentinel on %s"
 )
 
 // TestUnshare checks that voters change one at a time, that the master's node joins last and leaves
@@ -132,52 +132,52 @@ const (
 func TestUnshare(t *testing.T) {
 	to := adopted()
 	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n3"), fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), "sharing: ", forTheOperator)
-	if r, open := adoption.Unsharing(to.World, "main"); !open || !r.Lasts() || kinds.All().Words(r) != "group main leaves the shared sentinels" {
+	if r, open := adoption.Unsharing(to.World, "main"); !open || !r.Lasts() || kinds.All().Words(r) != "migration of group main to dedicated sentinels" {
 		t.Errorf("%+v", r)
 	}
 	if r, open := adoption.Unsharing(to.World, "other"); open {
 		t.Errorf("of another group: %+v", r)
 	}
 	to.agree()
-	same(t, to.run(""), "parting: ", fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"), fmt.Sprintf(leaves, "n3"), "done: its own sentinels alone watch it")
+	same(t, to.run(""), "parting: ", fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"), fmt.Sprintf(leaves, "n3"), "done: now monitored only by dedicated sentinels")
 	if g := to.Goals["n1"].Instances[1]; g.Shared != nil || len(g.Voters()) != 3 || to.Requests["op"].Refused || len(to.Groups["main"].Adopted.Instances) != 3 {
 		t.Errorf("in the end: %+v\n%+v", g, to.Requests["op"])
 	}
 }
 
 func TestUnshareWaits(t *testing.T) {
-	const joined, left = "on n3 joins", "on n2 is to watch"
+	const joined, left = "adding a dedicated sentinel on n3", "detaching the shared sentinel on n2"
 	for name, tc := range map[string]struct {
 		after string
 		edit  func(to *town) // if nil, the agents have not applied their goals
 		want  string
 	}{
-		"the new one does not run": {joined, nil, "waits for its own sentinel on n3: not yet"},
-		"nor says why":             {joined, func(to *town) { to.own("n3").Sentinel, to.own("n3").Reason = nil, "" }, "waits for its own sentinel on n3"},
-		"one has not heard of it":  {joined, func(to *town) { s := to.own("n2").Shared; s.Peers = s.Peers[1:] }, "waits until the shared sentinel on n2 reaches its own sentinel on n3, at 192.0.2.3:26380"},
-		"it has no answer yet":     {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Reached = false }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
-		"it has none any more":     {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Flags = "disconnected" }, "waits until its own sentinel on n3 reaches the shared sentinel on n1, at 192.0.2.1:26379"},
-		"it knows no replica":      {joined, func(to *town) { to.own("n3").Sentinel.Replicas = nil }, "waits until its own sentinel on n3 could promote a replica"},
-		"TILT":                     {joined, func(to *town) { s := to.own("n1").Shared; s.Tilt, s.MasterFlags = true, "s_down,master" }, "waits until the shared sentinel on n1 is out of TILT"},
+		"the new one does not run": {joined, nil, "waiting for the dedicated sentinel on n3: not yet"},
+		"nor says why":             {joined, func(to *town) { to.own("n3").Sentinel, to.own("n3").Reason = nil, "" }, "waiting for the dedicated sentinel on n3"},
+		"one has not heard of it":  {joined, func(to *town) { s := to.own("n2").Shared; s.Peers = s.Peers[1:] }, "waiting for the shared sentinel on n2 to reach the dedicated sentinel on n3 at 192.0.2.3:26380"},
+		"it has no answer yet":     {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Reached = false }, "waiting for the dedicated sentinel on n3 to reach the shared sentinel on n1 at 192.0.2.1:26379"},
+		"it has none any more":     {joined, func(to *town) { to.own("n3").Sentinel.Peers[0].Flags = "disconnected" }, "waiting for the dedicated sentinel on n3 to reach the shared sentinel on n1 at 192.0.2.1:26379"},
+		"it knows no replica":      {joined, func(to *town) { to.own("n3").Sentinel.Replicas = nil }, "waiting for the dedicated sentinel on n3 to see a promotable replica"},
+		"TILT":                     {joined, func(to *town) { s := to.own("n1").Shared; s.Tilt, s.MasterFlags = true, "s_down,master" }, "waiting for the shared sentinel on n1 to leave TILT mode"},
 		"a failover": {joined, func(to *town) {
 			s := to.own("n1").Shared
 			s.MasterFlags, s.Master.Host = "master,failover_in_progress", "x"
-		}, "waits until the shared sentinel on n1 sees the master well"},
-		"two masters":               {joined, func(to *town) { to.own("n1").Shared.Master.Host = "x" }, "waits until the shared sentinel on n1 names the same master as its own sentinel on n3"},
-		"a shared one is not heard": {joined, func(to *town) { to.own("n1").Shared = nil }, "waits for the shared sentinel on n1"},
-		"an agent alone is gone":    {joined, func(to *town) { to.Reports["n3"] = fleet.ReportRecord{Report: to.Reports["n3"].Report} }, "waits for its own sentinel on n3"},
-		"no agent has its goal":     {"joining: ", func(to *town) { to.each(func(r *fleet.ReportRecord) { r.Report.Instances = nil }) }, "waits until most of the sentinels' machines are heard"},
-		"there are no goals":        {left, func(to *town) { clear(to.Goals) }, "waits for the group's goals"},
-		"an own one names another":  {left, func(to *town) { s := to.own("n2").Sentinel; s.Master.Host, s.Replicas = "x", nil }, "waits until its own sentinel on n2 names the same master as its own sentinel on n1"},
-		"it watches still":          {left, nil, "waits until the shared sentinel on n2 watches the group no more"},
+		}, "waiting for the shared sentinel on n1 to see a healthy master"},
+		"two masters":               {joined, func(to *town) { to.own("n1").Shared.Master.Host = "x" }, "waiting for the shared sentinel on n1 to report the same master as the dedicated sentinel on n3"},
+		"a shared one is not heard": {joined, func(to *town) { to.own("n1").Shared = nil }, "waiting for the shared sentinel on n1"},
+		"an agent alone is gone":    {joined, func(to *town) { to.Reports["n3"] = fleet.ReportRecord{Report: to.Reports["n3"].Report} }, "waiting for the dedicated sentinel on n3"},
+		"no agent has its goal":     {"joining: ", func(to *town) { to.each(func(r *fleet.ReportRecord) { r.Report.Instances = nil }) }, "waiting for a majority of the sentinel nodes to report"},
+		"there are no goals":        {left, func(to *town) { clear(to.Goals) }, "waiting for the group's goals"},
+		"an own one names another":  {left, func(to *town) { s := to.own("n2").Sentinel; s.Master.Host, s.Replicas = "x", nil }, "waiting for the dedicated sentinel on n2 to report the same master as the dedicated sentinel on n1"},
+		"it watches still":          {left, nil, "waiting for the shared sentinel on n2 to stop monitoring the group"},
 		"it is counted still": {left, func(to *town) {
 			s := to.own("n3").Shared
 			s.Peers = append(s.Peers, fleet.SeenInstance{Addr: adopttest.Addr("2", 26379), ID: "x"})
-		}, "waits until the shared sentinel on n3 has forgotten the sentinel at 192.0.2.2:26379"},
+		}, "waiting for the shared sentinel on n3 to forget the sentinel at 192.0.2.2:26379"},
 		"two machines are gone": {left, func(to *town) {
 			to.each(func(r *fleet.ReportRecord) { r.Alive = r.Report.Node == "n2" })
 			to.own("n2").Sentinel.Peers = nil
-		}, "waits until most of the sentinels' machines are heard"},
+		}, "waiting for a majority of the sentinel nodes to report"},
 	} {
 		to := adopted()
 		if tc.after == left {
@@ -209,7 +209,7 @@ func TestUnshareWithADeadMachine(t *testing.T) {
 	same(t, to.run(""), "joining: ", fmt.Sprintf(joins, "n1"), fmt.Sprintf(joins, "n2"), fmt.Sprintf(joins, "n3"), "sharing: ", forTheOperator)
 	to.agree()
 	same(t, to.run(""), "parting: ", fmt.Sprintf(leaves, "n3"), fmt.Sprintf(leaves, "n2"), fmt.Sprintf(leaves, "n1"),
-		"done: its own sentinels alone watch main; the shared one on n3 does not answer, and is told when it is back")
+		"done: only dedicated sentinels now monitor main; the shared sentinel on n3 is not responding and will be detached when it returns")
 	if shared := to.Goals["n3"].Instances[1].Shared; shared == nil || len(shared.Left) != 3 || to.Requests["op"].Refused {
 		t.Errorf("%+v", shared)
 	}
@@ -217,9 +217,9 @@ func TestUnshareWithADeadMachine(t *testing.T) {
 
 // TestUnshareWithOneServer checks that a single-server group needs no promotable replica.
 func TestUnshareWithOneServer(t *testing.T) {
-	for servers, want := range map[int]string{1: "joins", 2: "could promote"} {
+	for servers, want := range map[int]string{1: "adding", 2: "promotable replica"} {
 		to := adopted()
-		to.run("on n3 joins")
+		to.run("adding a dedicated sentinel on n3")
 		to.follow()
 		for _, goal := range to.Goals {
 			goal.Instances[0].Servers = goal.Instances[0].Servers[:servers]
@@ -239,11 +239,11 @@ func TestUnshareBeginsAgain(t *testing.T) {
 	to.Requests = map[string]fleet.Request{"a": {ID: "a", Kind: fleet.RequestRollout, Groups: []string{"main"}, Phase: fleet.RequestCanary, Halted: true}}
 	same(t, to.run(""), "joining: ", "sharing: ", forTheOperator)
 	to.agree()
-	to.run("is to watch")
+	to.run("detaching")
 	clear(to.Requests)
-	same(t, to.run("is to watch"), "parting: ", fmt.Sprintf(leaves, "n1"))
+	same(t, to.run("detaching"), "parting: ", fmt.Sprintf(leaves, "n1"))
 	clear(to.Groups)
-	if got := to.step(); !strings.HasPrefix(got, "done: the group is no more") || !to.Requests["op"].Refused {
+	if got := to.step(); !strings.HasPrefix(got, "done: the group no longer exists") || !to.Requests["op"].Refused {
 		t.Errorf("without the group: %s", got)
 	}
 }

@@ -16,8 +16,8 @@ func TestObstacles(t *testing.T) {
 		want  string
 	}{
 		"scaling":        {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}}, "redfleet operations pause a"},
-		"moving slots":   {fleet.Request{Kind: fleet.RequestReshard, Groups: []string{"g"}}, "moves slots of g"},
-		"a removal":      {fleet.Request{Kind: fleet.RequestRemove, Groups: []string{"g"}}, "removes group g"},
+		"moving slots":   {fleet.Request{Kind: fleet.RequestReshard, Groups: []string{"g"}}, "is moving slots of g"},
+		"a removal":      {fleet.Request{Kind: fleet.RequestRemove, Groups: []string{"g"}}, "is removing group g"},
 		"paused scaling": {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}, Paused: "me"}, ""},
 		"halted scaling": {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"g"}, Halted: true}, ""},
 		"another group":  {fleet.Request{Kind: fleet.RequestScale, Groups: []string{"h"}}, ""},

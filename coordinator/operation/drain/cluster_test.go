@@ -28,7 +28,7 @@ func TestClusterRefusals(t *testing.T) {
 		want string
 	}{
 		{func(w fleet.World) { unlink(w, 3); at.StopSeat(w, at.Seat(w, 2, 0)) }, ""},
-		{func(w fleet.World) { unlink(w, 1) }, "shard 1 has no replica in step that could take the place of its master on n1"},
+		{func(w fleet.World) { unlink(w, 1) }, "shard 1 has no in-sync replica to replace its master on n1"},
 		{func(w fleet.World) { unlink(w, 1); at.MoveSlots(w, at.Says(w, at.Seat(w, 1, 0)).Slots, 2) }, ""},
 		{func(w fleet.World) { at.StopSeat(w, at.Seat(w, 3, 0)) }, "shard 3 has no master"},
 		{func(w fleet.World) {
@@ -36,18 +36,18 @@ func TestClusterRefusals(t *testing.T) {
 			at.Relayout(w, at.Layout(w))
 			at.StopSeat(w, at.Seat(w, 3, 0))
 		}, ""},
-		{func(w fleet.World) { goal := w.Goals["n3"]; goal.Drained = &fleet.Drain{}; w.Goals["n3"] = goal }, "of its master on n3"},
+		{func(w fleet.World) { goal := w.Goals["n3"]; goal.Drained = &fleet.Drain{}; w.Goals["n3"] = goal }, "replace its master on n3"},
 		{func(w fleet.World) {
 			for i := range w.Goals["n1"].Instances {
 				w.Goals["n1"].Instances[i].Config = fleet.Directives{"min-replicas-to-write": {"1"}}
 			}
-		}, "shard 1: its master would refuse writes"},
+		}, "shard 1: the master would refuse writes"},
 		{func(w fleet.World) {
 			s := &at.Layout(w).Shards[0]
 			s.Leaves, s.Seats[0].Leaves, s.Seats[1].Leaves = true, true, true
 			at.Relayout(w, at.Layout(w))
 		}, ""},
-		{func(w fleet.World) { w.Spec.Spec.Groups = nil }, "it is not in the spec any more"},
+		{func(w fleet.World) { w.Spec.Spec.Groups = nil }, "the group is no longer in the spec"},
 		{func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying }) }, ""},
 		{upgrade, "point of no return"},
 		{func(w fleet.World) { upgrade(w); at.MoveMaster(w, at.Seat(w, 1, 1)) }, ""},
@@ -74,7 +74,7 @@ func TestClusterIsDrainedAndUndrained(t *testing.T) {
 	}
 	other := fleet.Request{ID: "o", Kind: fleet.RequestScale, Phase: fleet.RequestParting, Groups: []string{at.Group}}
 	w.Requests["o"] = other
-	step(fleet.RequestDrain, "main: waits for operation o")
+	step(fleet.RequestDrain, "main: waiting for operation o")
 	for _, idle := range []fleet.Request{{Kind: fleet.RequestScale, Paused: "ann"}, {Kind: fleet.RequestRotate}, {Kind: fleet.RequestRollout},
 		{Kind: fleet.RequestScale, Phase: fleet.RequestMoving}, {Kind: fleet.RequestReshard, Phase: fleet.RequestMoving}} {
 		other.Kind, other.Paused, other.Phase = idle.Kind, idle.Paused, cmp.Or(idle.Phase, other.Phase)
@@ -84,10 +84,10 @@ func TestClusterIsDrainedAndUndrained(t *testing.T) {
 			t.Fatalf("%+v", ask)
 		}
 	}
-	step(fleet.RequestUndrain, "n1 is not drained, and its groups can count on it")
+	step(fleet.RequestUndrain, "n1 is back in service")
 	w.Requests["f"] = fleet.Request{ID: "f", By: "operation d", Phase: fleet.RequestDone, Groups: other.Groups}
 	at.MoveMaster(w, at.Seat(w, 1, 1))
-	step(fleet.RequestDrain, "n1 may go down; masters moved: those of main")
+	step(fleet.RequestDrain, "n1 is safe to shut down; masters moved: shards of main")
 	at.At(w, at.Seat(w, 3, 1)).Redis.Link = "down"
-	step(fleet.RequestUndrain, "main: the server of shard 3 on n1 is not in step yet")
+	step(fleet.RequestUndrain, "main: the server of shard 3 on n1 is not in sync yet")
 }

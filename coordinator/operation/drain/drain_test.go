@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-const stays = "; it stays drained until redfleet undrain n1"
+const stays = "; the node stays drained until you run redfleet undrain n1"
 
 // TestDrainOfAMaster checks that a drain retries a refused switchover, and completes once the node
 // cannot be promoted again.
@@ -24,31 +24,31 @@ func TestDrainOfAMaster(t *testing.T) {
 	if move := to.W.Requests["r02"]; !to.W.Drained("n1") || move.Kind != fleet.RequestFailover || move.Node != "n1" || move.Within == 0 || len(move.Force) == 0 {
 		t.Fatalf("%+v", move)
 	}
-	want(t, to.says(id), "begun: main: its master moves")
+	want(t, to.says(id), "begun: main: switchover in progress")
 	to.end("r02", true, "")
 	to.wait(5*time.Second - 1)
-	want(t, to.says(id), "begun: main: its master is on n1 still (so it went)")
+	want(t, to.says(id), "begun: main: the master is still on n1 (so it went)")
 	to.wait(1)
 	to.step(id)
-	want(t, to.says(id), "begun: main: its master moves")
+	want(t, to.says(id), "begun: main: switchover in progress")
 	to.end("r03", false, "")
-	want(t, to.says(id), "begun: main: its master is on n1 still") // the reports lag
+	want(t, to.says(id), "begun: main: the master is still on n1") // the reports lag
 	to.Master = "n2"
 	to.Report()
-	want(t, to.says(id), "begun: main: the server on n1 could still be promoted")
+	want(t, to.says(id), "begun: main: waiting for the replica on n1 to become ineligible for promotion")
 	to.redis("n1").ReplicaPriority = 0
-	want(t, to.says(id), "begun: main: waits until the sentinels know that n1 is not to be promoted, which takes up to 10 s")
+	want(t, to.says(id), "begun: main: waiting up to 10 s for the sentinels to see that n1 is ineligible for promotion")
 	to.follow("n2")
 	to.sentinel("n1").MasterFlags = "master,failover_in_progress"
 	assesstest.Seen(to.sentinel("n1").Replicas, assesstest.Server("n1")).Promotable = true
-	want(t, to.says(id), "begun: main: the sentinel on n1 names 10.0.0.2:6379 (master,failover_in_progress)")
+	want(t, to.says(id), "begun: main: the sentinel on n1 reports master 10.0.0.2:6379 (master,failover_in_progress)")
 	to.follow("n2")
 	to.sentinel("n3").Master = assesstest.Server("n1")
-	want(t, to.says(id), "begun: main: the sentinel on n3 names 10.0.0.1:6379 (master)")
+	want(t, to.says(id), "begun: main: the sentinel on n3 reports master 10.0.0.1:6379 (master)")
 	to.follow("n2")
 	to.wait(deadline)
-	want(t, to.says(id), "done: n1 may go down; masters moved: main to n2")
-	want(t, to.says(to.ask(fleet.RequestDrain, "n1")), "done: n1 may go down")
+	want(t, to.says(id), "done: n1 is safe to shut down; masters moved: main to n2")
+	want(t, to.says(to.ask(fleet.RequestDrain, "n1")), "done: n1 is safe to shut down")
 	want(t, fmt.Sprint(len(to.Told), to.Told[0].Group, ": ", to.Told[0].What), "1main: n1 is drained")
 }
 
@@ -57,7 +57,7 @@ func TestDrainBesideARemoval(t *testing.T) {
 		to := newTown(t, topology, 3, 0)
 		spec := operation.Without(*to.W.Spec, assesstest.Group)
 		to.W.Spec = &spec
-		if got := drain.Refusals(to.W, "n1", nil); len(got) != 1 || !strings.Contains(got[0], "not in the spec") {
+		if got := drain.Refusals(to.W, "n1", nil); len(got) != 1 || !strings.Contains(got[0], "no longer in the spec") {
 			t.Errorf("%s: %q", topology, got)
 		}
 	}
@@ -73,18 +73,18 @@ func TestDrainEndsBadly(t *testing.T) {
 	const why = "main: 1 of 3 sentinels would be left, and a failover needs 2"
 	want(t, to.says(id), "begun: "+why)
 	to.wait(1)
-	want(t, to.says(id), "refused: after 1m n1 must not go down yet: "+why+stays+`{"late":true}`)
+	want(t, to.says(id), "refused: after 1m, n1 is still not safe to shut down: "+why+stays+`{"late":true}`)
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
 	id = to.ask(fleet.RequestDrain, "n1")
 	to.wait(deadline) // as if no coordinator ran; no master may move after the deadline
-	want(t, to.says(id), "refused: after 1m n1 must not go down yet: main: its master is on n1 still"+stays+`{"late":true}`)
+	want(t, to.says(id), "refused: after 1m, n1 is still not safe to shut down: main: the master is still on n1"+stays+`{"late":true}`)
 
 	to = newTown(t, fleet.Sentinel, 3, 0)
 	id = to.ask(fleet.RequestDrain, "n1")
 	to.step(id)
 	to.end("r02", true, `{"lossy":true}`)
-	want(t, to.says(id), "refused: a failover of main may have lost writes (so it went)"+stays+`{"lossy":true}`)
+	want(t, to.says(id), "refused: a switchover of main may have lost writes (so it went)"+stays+`{"lossy":true}`)
 }
 
 // TestDrainOfManyGroups checks that at most five masters move concurrently, and messages list at
@@ -103,19 +103,19 @@ func TestDrainOfManyGroups(t *testing.T) {
 		return groups
 	}
 	want(t, fmt.Sprint(moving()), "[g0 g2 g3 g4 g5]")
-	if says := to.says(id); !strings.HasSuffix(says, "g5: its master moves; and 1 more") {
+	if says := to.says(id); !strings.HasSuffix(says, "g5: switchover in progress; and 1 more") {
 		t.Error(says)
 	}
 	to.end("r02", false, "")
 	want(t, fmt.Sprint(moving()), "[g2 g3 g4 g5 main]")
 	to.follow("n2")
-	if says := to.says(id); !strings.HasSuffix(says, "; main: its master moves") {
+	if says := to.says(id); !strings.HasSuffix(says, "; main: switchover in progress") {
 		t.Error(says)
 	}
 	for _, r := range operation.Open(to.W)[1:] {
 		to.end(r.ID, false, "")
 	}
-	want(t, to.says(id), "done: n1 may go down; masters moved: g0 to n2, g2 to n2, g3 to n2, g4 to n2, g5 to n2, and 1 more; not looked after: g1")
+	want(t, to.says(id), "done: n1 is safe to shut down; masters moved: g0 to n2, g2 to n2, g3 to n2, g4 to n2, g5 to n2, and 1 more; skipped: g1")
 }
 
 func TestTheLastFailoverCounts(t *testing.T) {
@@ -123,7 +123,7 @@ func TestTheLastFailoverCounts(t *testing.T) {
 	id := to.ask(fleet.RequestDrain, "n1")
 	for range 10 {
 		to.step(id)
-		want(t, to.says(id), "begun: main: its master moves")
+		want(t, to.says(id), "begun: main: switchover in progress")
 		to.end(fmt.Sprintf("r%02d", to.ids), true, "")
 		to.wait(5 * time.Second)
 	}
@@ -137,14 +137,14 @@ func TestDrainWithoutAMove(t *testing.T) {
 	}{
 		"dead":             {fleet.Sentinel, func(to *town) { to.Dead["n3"] = true; to.follow("n1") }, ""},
 		"a sentinel alone": {fleet.Sentinel, func(to *town) { to.without("n3", fleet.KindRedis) }, ""},
-		"the last heir":    {fleet.Sentinel, func(to *town) { to.follow("n1"); to.redis("n2").ReplicaPriority = 0 }, "; no replica could take over meanwhile in main"},
+		"the last heir":    {fleet.Sentinel, func(to *town) { to.follow("n1"); to.redis("n2").ReplicaPriority = 0 }, "; groups that cannot fail over until it returns: main"},
 		"no sentinels":     {fleet.Replication, func(to *town) { to.follow("n1"); to.redis("n2").ReplicaPriority = 0 }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := newTown(t, tc.topology, 3, 0)
 			id := to.ask(fleet.RequestDrain, "n3")
 			tc.edit(to)
-			want(t, to.says(id), "done: n3 may go down"+tc.want)
+			want(t, to.says(id), "done: n3 is safe to shut down"+tc.want)
 		})
 	}
 }
@@ -207,7 +207,7 @@ func TestDrainBesideOtherOperations(t *testing.T) {
 		other := fleet.Request{ID: "other", Kind: tc.kind, Phase: fleet.RequestBegun, Groups: []string{assesstest.Group}}
 		tc.edit(to, &other)
 		to.W.Requests["other"] = other
-		if says := to.says(id); (says == "begun: main: waits for operation other") != tc.waits || !tc.waits && !strings.HasPrefix(says, "done") {
+		if says := to.says(id); (says == "begun: main: waiting for operation other") != tc.waits || !tc.waits && !strings.HasPrefix(says, "done") {
 			t.Errorf("%s: %s", name, says)
 		}
 	}
@@ -232,7 +232,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		"a stranger":      {3, "n9", func(*town) {}, "the fleet has no node n9"},
 		"drained already": {3, "n2", func(to *town) { to.mark("n2") }, ""},
-		"a second of 3":   {3, "n2", func(to *town) { to.mark("n2"); to.mark("n3") }, "main: 1 of 3 sentinels would be left, and a failover needs 2 (drained already: n3)"},
+		"a second of 3":   {3, "n2", func(to *town) { to.mark("n2"); to.mark("n3") }, "main: 1 of 3 sentinels would be left, and a failover needs 2 (already drained: n3)"},
 		"a second of 5":   {5, "n1", func(to *town) { to.mark("n3") }, ""},
 		"a high quorum":   {5, "n1", func(to *town) { to.mark("n3"); to.quorum(4) }, "main: 3 of 5 sentinels would be left, and a failover needs 4"},
 		"a low quorum":    {3, "n2", func(to *town) { dead(to); to.quorum(1) }, "main: 1 of 3 sentinels would be left, and a failover needs 2"},
@@ -240,24 +240,24 @@ func TestRefusals(t *testing.T) {
 		"not serving": {3, "n2", func(to *town) {
 			assesstest.Redis(to.W, "n1").State = fleet.Held
 			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
-		}, "main: it does not serve yet"},
-		"no master":        {5, "n2", func(to *town) { assesstest.Redis(to.W, "n1").State = fleet.Held }, "main: no server is known to be its master"},
+		}, "main: the group is not serving yet"},
+		"no master":        {5, "n2", func(to *town) { assesstest.Redis(to.W, "n1").State = fleet.Held }, "main: the group has no known master"},
 		"the last copy":    {3, "n1", func(to *town) { to.redis("n2").Link, to.redis("n3").Link = "down", "down" }, "main: no copy of its data would be left"},
 		"one more is left": {3, "n1", func(to *town) { to.redis("n2").Link = "down" }, ""},
 		"the last one that stays": {5, "n2", func(to *town) {
 			to.mark("n1")
 			to.redis("n3").Link, to.redis("n4").Link, to.redis("n5").Link = "down", "down", "down"
-		}, "main: no copy of its data would be left (drained already: n1)"},
+		}, "main: no copy of its data would be left (already drained: n1)"},
 		"no heir": {3, "n1", func(to *town) {
 			downAfter(time.Second)(to)
 			to.redis("n2").ReplicaPriority, to.redis("n3").ReplicaPriority = 0, 0
-		}, "main: no replica that stays can be promoted yet"},
-		"down_after 2s":       {3, "n1", downAfter(2 * time.Second), "main: its master cannot be moved without loss"},
+		}, "main: no remaining replica can be promoted yet"},
+		"down_after 2s":       {3, "n1", downAfter(2 * time.Second), "main: a switchover could lose writes"},
 		"down_after 3s":       {3, "n1", downAfter(3 * time.Second), ""},
 		"a replica's, 2s":     {3, "n2", downAfter(2 * time.Second), ""},
 		"it wants 1 replica":  {3, "n1", wants("min-replicas-to-write", "1"), ""},
-		"it wants 2 replicas": {3, "n1", wants("min-replicas-to-write", "2"), "main: its master would refuse writes: 1 replicas would be left"},
-		"by the old name":     {3, "n2", wants("min-slaves-to-write", "2"), "main: its master would refuse writes"},
+		"it wants 2 replicas": {3, "n1", wants("min-replicas-to-write", "2"), "main: the master would refuse writes: 1 replicas would be left"},
+		"by the old name":     {3, "n2", wants("min-slaves-to-write", "2"), "main: the master would refuse writes"},
 		"adopted":             {3, "n2", func(to *town) { assesstest.Redis(to.W, "n2").Under = "redis.service" }, "main: the server on n2 was adopted"},
 	} {
 		to := newTown(t, fleet.Sentinel, tc.nodes, 0)
@@ -270,8 +270,8 @@ func TestRefusals(t *testing.T) {
 	to := newTown(t, fleet.Replication, 2, 0)
 	to.redis("n2").ReplicaPriority = 0
 	r := to.W.Requests[to.ask(fleet.RequestDrain, "n1")]
-	want(t, fmt.Sprint(r.Refused, to.W.Drained("n1"), " ", r.Outcome), "true false main: it has no sentinels, so no replica can take the place of its master on n1; nothing was changed")
-	want(t, to.says(to.ask(fleet.RequestDrain, "n1", "main")), "done: n1 may go down; not looked after: main")
+	want(t, fmt.Sprint(r.Refused, to.W.Drained("n1"), " ", r.Outcome), "true false main: the group has no sentinels, so no replica can replace the master on n1; nothing was changed")
+	want(t, to.says(to.ask(fleet.RequestDrain, "n1", "main")), "done: n1 is safe to shut down; skipped: main")
 }
 
 // TestUndrain checks that undrain clears the flag immediately, and completes once the node is back
@@ -281,29 +281,29 @@ func TestUndrain(t *testing.T) {
 	to.step(to.ask(fleet.RequestDrain, "n3"))
 	to.follow("n1")
 	id := to.ask(fleet.RequestUndrain, "n3")
-	want(t, fmt.Sprint(to.W.Drained("n3"), " ", to.W.Requests["r01"].Outcome), "false operation r02 came after it: n3 is not drained any more")
-	want(t, to.says(id), "begun: main: the server on n3 is not in step yet")
+	want(t, fmt.Sprint(to.W.Drained("n3"), " ", to.W.Requests["r01"].Outcome), "false operation r02 superseded it: n3 is no longer drained")
+	want(t, to.says(id), "begun: main: the server on n3 is not in sync yet")
 	to.redis("n3").ReplicaPriority = 100
-	want(t, to.says(id), "begun: main: waits until the sentinels know that n3 can be promoted, which takes up to 10 s")
+	want(t, to.says(id), "begun: main: waiting up to 10 s for the sentinels to see that n3 is eligible for promotion")
 	to.follow("n1")
 	assesstest.Redis(to.W, "n1").State = fleet.Held
-	want(t, to.says(id), "begun: main: no server is known to be its master")
+	want(t, to.says(id), "begun: main: the group has no known master")
 	to.Dead["n3"] = true
 	to.follow("n1")
 	to.wait(deadline)
-	want(t, to.says(id), `refused: n3 is not drained any more, and after 1m not back yet: main: the sentinel on n3 does not run, or is not reached{"late":true}`)
+	want(t, to.says(id), `refused: n3 is no longer drained, but has not rejoined its groups after 1m: main: the sentinel on n3 is down or unreachable{"late":true}`)
 	for _, node := range []string{"n1", "n2"} { // while n3 is dead
-		want(t, to.says(to.ask(fleet.RequestUndrain, node)), "done: "+node+" is not drained, and its groups can count on it")
+		want(t, to.says(to.ask(fleet.RequestUndrain, node)), "done: "+node+" is back in service")
 	}
 	id = to.ask(fleet.RequestUndrain, "n2")
 	to.without("n2", fleet.KindRedis)
 	assesstest.Redis(to.W, "n1").State = fleet.Held
 	to.wait(deadline)
-	want(t, to.says(id), "done: n2 is not drained, and its groups can count on it")
+	want(t, to.says(id), "done: n2 is back in service")
 	id = to.ask(fleet.RequestUndrain, "n3")
 	to.without("n3", fleet.KindRedis)
-	want(t, to.says(id), "begun: main: the sentinel on n3 does not run, or is not reached")
-	want(t, fmt.Sprint(len(to.Told), " ", to.Told[1].What), "2 n3 is not drained any more")
+	want(t, to.says(id), "begun: main: the sentinel on n3 is down or unreachable")
+	want(t, fmt.Sprint(len(to.Told), " ", to.Told[1].What), "2 n3 is no longer drained")
 }
 
 // TestTheLastWordCounts checks that a drain cancels only a running undrain of the same node.
@@ -320,5 +320,5 @@ func TestTheLastWordCounts(t *testing.T) {
 	if !slices.Equal(open, []string{other, first, second, "x"}) {
 		t.Errorf("open are %v", open)
 	}
-	want(t, drain.Kinds().Words(to.W.Requests[first])+", "+drain.Kinds().Words(to.W.Requests[other]), "n3 is made fit to go down, n2 is taken back into service")
+	want(t, drain.Kinds().Words(to.W.Requests[first])+", "+drain.Kinds().Words(to.W.Requests[other]), "drain of n3, undrain of n2")
 }

@@ -36,7 +36,7 @@ func (g group) objection() string {
 	case g.w.Groups[g.name].Phase != fleet.PhaseServing:
 		return "the group is not serving yet"
 	case g.w.Site(g.name).Dormant():
-		return "this site is not active, so there is no master to move; the other servers keep running without this node"
+		return "this is not the active site, so there is no master to move; the other servers keep running without this node"
 	case g.a.Master == nil:
 		return "the group has no known master"
 	}

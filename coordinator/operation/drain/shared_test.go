@@ -12,7 +12,7 @@ import (
 // TestDrainBesideSharedSentinels checks that all other shared sentinels must be able to vote,
 // because a node has two of the six votes.
 func TestDrainBesideSharedSentinels(t *testing.T) {
-	const lost = "main: 3 of its 6 own and shared sentinels would be left, and a failover needs 4"
+	const lost = "main: 3 of 6 dedicated and shared sentinels would be left, and a failover needs 4"
 	for name, tc := range map[string]struct {
 		edit func(to *town, third *fleet.InstanceReport)
 		says string

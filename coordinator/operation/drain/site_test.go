@@ -12,8 +12,8 @@ import (
 
 func TestNoDrainAtAStandby(t *testing.T) {
 	for phase, why := range map[fleet.Phase]string{
-		fleet.PhaseServing:  "main: it is not the active site, and has no master to move; its other servers go on without this node",
-		fleet.PhaseStarting: "main: it does not serve yet",
+		fleet.PhaseServing:  "main: this is not the active site, so there is no master to move; the other servers keep running without this node",
+		fleet.PhaseStarting: "main: the group is not serving yet",
 	} {
 		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: fleet.SiteStandby})
 		assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = phase })
@@ -24,14 +24,14 @@ func TestNoDrainAtAStandby(t *testing.T) {
 // TestUndrainAtAStandby checks that undrain waits only for the node's own server, and only if the
 // other site is streaming.
 func TestUndrainAtAStandby(t *testing.T) {
-	const back = "n2 is not drained, and its groups can count on it"
+	const back = "n2 is back in service"
 	for name, tc := range map[string]struct {
 		cut    string
 		server fleet.State
 		want   string
 	}{
 		"all are in sync":        {"", fleet.Running, back},
-		"its server is not":      {"n2", fleet.Running, "main: the server on n2 is not in step yet"},
+		"its server is not":      {"n2", fleet.Running, "main: the server on n2 is not in sync yet"},
 		"another one is not":     {"n3", fleet.Running, back},
 		"the other site is gone": {"n1 n2 n3", fleet.Running, back},
 		"it is to run no server": {"n2", fleet.Held, back},

@@ -29,22 +29,22 @@ func TestAPlannedFailover(t *testing.T) {
 		want string
 	}{
 		"it begins":                         {phase: fleet.RequestMade, known: minute, want: "move begun"},
-		"its turn comes late":               {phase: fleet.RequestMade, known: minute + 1, want: "done refused its turn did not come within 1m0s; nothing was changed"},
+		"its turn comes late":               {phase: fleet.RequestMade, known: minute + 1, want: "done refused timed out after 1m0s in the queue; nothing was changed"},
 		"its operator's clock is slow":      {phase: fleet.RequestMade, since: time.Hour, want: "move begun"},
 		"it is under way, and not noted":    {phase: fleet.RequestMade, moved: &operation.Moved{Says: "asking n2"}, want: "made asking n2"},
 		"it is under way":                   {phase: fleet.RequestBegun, moved: &operation.Moved{Says: "asking n2"}, want: "begun asking n2"},
 		"it is done":                        {phase: fleet.RequestBegun, moved: &operation.Moved{Over: true, Says: "on n2", Result: result}, want: `done on n2 {"a":1}`},
 		"it is done, and another one waits": {phase: fleet.RequestBegun, busy: true, moved: &operation.Moved{Over: true, Says: "on n2"}, want: "done on n2"},
 		"it failed":                         {phase: fleet.RequestBegun, moved: &operation.Moved{Over: true, Failed: true, Says: "no"}, want: "done refused no"},
-		"another master is on its way":      {phase: fleet.RequestMade, busy: true, want: "made waits until the master of another group has moved"},
+		"another master is on its way":      {phase: fleet.RequestMade, busy: true, want: "made waiting for the switchover of another group"},
 		"its coordinator died too soon":     {phase: fleet.RequestBegun, since: 3*minute - 1, want: "move"},
-		"and the next one came late":        {phase: fleet.RequestBegun, since: 3 * minute, want: "done refused the coordinator that began it is gone, and the master was not moved"},
+		"and the next one came late":        {phase: fleet.RequestBegun, since: 3 * minute, want: "done refused the coordinator leader changed during the switchover, and the master was not moved"},
 		"its coordinator died after it": {phase: fleet.RequestBegun, edit: func(to *operationtest.Town) { to.Master = "n2" },
-			want: `done the master is on n2; the coordinator that began it is gone: for how long writes were held is not known {"switched":{"fleet":"shop","group":"main","master_before":"n1","master_after":"n2"`},
+			want: `done the master is on n2; the coordinator leader changed during the switchover, so the length of the write pause is unknown {"switched":{"fleet":"shop","group":"main","master_before":"n1","master_after":"n2"`},
 		"its coordinator died in the midst": {phase: fleet.RequestBegun, since: 3*minute - 1, edit: func(to *operationtest.Town) { to.Dead["n1"] = true },
-			want: "begun the coordinator that began it is gone; waits until"},
+			want: "begun the coordinator leader changed during the switchover; waiting for"},
 		"and nobody is master for long": {phase: fleet.RequestBegun, since: 3 * minute, edit: func(to *operationtest.Town) { to.Dead["n1"] = true },
-			want: "done refused the coordinator that began it is gone, and no server is known to be the master"},
+			want: "done refused the coordinator leader changed during the switchover, and the group has no known master"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
@@ -91,7 +91,7 @@ func told(s operation.Step) string {
 
 func TestInWords(t *testing.T) {
 	k := failover.Kind()
-	if got := k.Words(fleet.Request{Node: "n1", Groups: []string{"main"}}); got != "the master of main moves away from n1" {
+	if got := k.Words(fleet.Request{Node: "n1", Groups: []string{"main"}}); got != "switchover of main from n1" {
 		t.Error(got)
 	}
 }

@@ -21,7 +21,7 @@ func readBy(w fleet.World, nodes ...string) {
 // TestAFailoverToANode checks that the master moves once every reporting sentinel prefers the
 // target.
 func TestAFailoverToANode(t *testing.T) {
-	const made, steering, waits = fleet.RequestMade, fleet.RequestSteering, "steering waits until the sentinels prefer n3"
+	const made, steering, waits = fleet.RequestMade, fleet.RequestSteering, "steering waiting up to 10 s for the sentinels to prefer n3"
 	all := func(w fleet.World) { readBy(w, "n1", "n2", "n3") }
 	for name, tc := range map[string]struct {
 		phase        fleet.RequestPhase
@@ -34,19 +34,19 @@ func TestAFailoverToANode(t *testing.T) {
 		"it begins":               {phase: made, busy: true, want: "steering"},
 		"from where it is":        {phase: made, from: "n1", want: "steering"},
 		"the master is there":     {phase: made, master: "n3", want: `done the master is on n3; this operation did not move it {"switched":{"fleet":"shop","group":"main","master_before":"n3"`},
-		"the master is elsewhere": {phase: steering, from: "n1", master: "n2", want: "done refused the master is on n2, and not on n3; this operation did not move it"},
-		"there is none":           {phase: made, edit: func(w fleet.World) { assesstest.Redis(w, "n1").State = fleet.Held }, want: "done refused no server is known to be the master"},
+		"the master is elsewhere": {phase: steering, from: "n1", master: "n2", want: "done refused the master is on n2, not n3; this operation did not move it"},
+		"there is none":           {phase: made, edit: func(w fleet.World) { assesstest.Redis(w, "n1").State = fleet.Held }, want: "done refused the group has no known master"},
 		"one has not read it":     {phase: steering, from: "n1", since: 30*time.Second - 1, edit: func(w fleet.World) { readBy(w, "n1", "n3") }, want: waits},
 		"and never does": {phase: steering, from: "n1", since: 30 * time.Second, edit: func(w fleet.World) { readBy(w, "n1", "n3") },
-			want: "done refused after 30s the sentinel on n2 does not prefer n3; the master was not moved"},
+			want: "done refused after 30s, the sentinel on n2 still does not prefer n3; the master was not moved"},
 		"or is not heard": {phase: steering, from: "n1", edit: func(w fleet.World) { readBy(w, "n1", "n3"); assesstest.SentinelOn(w, "n2").State = fleet.Held },
 			want: "move begun"},
 		"all have":               {phase: steering, from: "n1", since: time.Hour, edit: all, want: "move begun"},
-		"others move":            {phase: steering, from: "n1", busy: true, edit: all, want: "steering waits until the master of another group"},
-		"others move for long":   {phase: steering, from: "n1", busy: true, since: time.Hour, edit: all, want: "done refused its turn did not come"},
+		"others move":            {phase: steering, from: "n1", busy: true, edit: all, want: "steering waiting for the switchover of another group"},
+		"others move for long":   {phase: steering, from: "n1", busy: true, since: time.Hour, edit: all, want: "done refused timed out waiting for another switchover"},
 		"taken over before":      {phase: fleet.RequestBegun, from: "n1", want: "move"},
-		"taken over after":       {phase: fleet.RequestBegun, from: "n1", master: "n3", want: "done the master is on n3; the coordinator that began it is gone"},
-		"taken over, led astray": {phase: fleet.RequestBegun, from: "n1", master: "n2", want: "done refused the master is on n2, and not on n3"},
+		"taken over after":       {phase: fleet.RequestBegun, from: "n1", master: "n3", want: "done the master is on n3; the coordinator leader changed during the switchover"},
+		"taken over, led astray": {phase: fleet.RequestBegun, from: "n1", master: "n2", want: "done refused the master is on n2, not n3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
@@ -66,7 +66,7 @@ func TestAFailoverToANode(t *testing.T) {
 			}
 		})
 	}
-	if got := failover.Kind().Words(fleet.Request{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "the master of main moves to n3" {
+	if got := failover.Kind().Words(fleet.Request{Node: "n1", To: "n3", Groups: []string{"main"}}); got != "switchover of main to n3" {
 		t.Error(got)
 	}
 }
@@ -86,15 +86,15 @@ func TestWhereAFailoverCannotLead(t *testing.T) {
 		"it has left":          {func(w fleet.World) { w.Goals["n3"].Instances[0].Assigned = fleet.Held }, "group main has no server on n3"},
 		"of another group":     {func(w fleet.World) { w.Goals["n3"].Instances[0].Group = "other" }, "has no server on n3"},
 		"a sentinel alone":     {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Instances = g.Instances[1:] }) }, "has no server on n3"},
-		"drained":              {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} }) }, "n3 is drained; redfleet undrain n3"},
-		"dead":                 {func(w fleet.World) { assesstest.Kill(w, "n3") }, "not in step"},
-		"its agent is gone":    {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false }) }, "does not run, or its agent is not heard"},
-		"silent":               {func(w fleet.World) { assesstest.Silence(w, "n3") }, "is not heard"},
-		"never reported":       {func(w fleet.World) { delete(w.Reports, "n3") }, "is not heard"},
-		"no link":              {func(w fleet.World) { redis(w, "n3").Link = "down" }, "not in step"},
-		"follows another":      {func(w fleet.World) { redis(w, "n3").Master = assesstest.Server("n2") }, "not in step"},
-		"flushed":              {func(w fleet.World) { redis(w, "n3").LacksKeys = true }, "not in step"},
-		"catching up":          {func(w fleet.World) { redis(w, "n3").ReplicaPriority = 0 }, "not in step"},
+		"drained":              {func(w fleet.World) { goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} }) }, "n3 is drained; run redfleet undrain n3"},
+		"dead":                 {func(w fleet.World) { assesstest.Kill(w, "n3") }, "not in sync"},
+		"its agent is gone":    {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false }) }, "is not running, or its agent is not reporting"},
+		"silent":               {func(w fleet.World) { assesstest.Silence(w, "n3") }, "is not reporting"},
+		"never reported":       {func(w fleet.World) { delete(w.Reports, "n3") }, "is not reporting"},
+		"no link":              {func(w fleet.World) { redis(w, "n3").Link = "down" }, "not in sync"},
+		"follows another":      {func(w fleet.World) { redis(w, "n3").Master = assesstest.Server("n2") }, "not in sync"},
+		"flushed":              {func(w fleet.World) { redis(w, "n3").LacksKeys = true }, "not in sync"},
+		"catching up":          {func(w fleet.World) { redis(w, "n3").ReplicaPriority = 0 }, "not in sync"},
 		"another is first":     {func(w fleet.World) { redis(w, "n2").ReplicaPriority = 1 }, "the replica on n2 has replica-priority 1"},
 		"another is second":    {func(w fleet.World) { redis(w, "n2").ReplicaPriority = 2 }, ""},
 		"adopted":              {adopted, "still runs under redis-server.service"},
@@ -103,7 +103,7 @@ func TestWhereAFailoverCannotLead(t *testing.T) {
 		"an old agent, adopted": {func(w fleet.World) {
 			adopted(w)
 			assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
-		}, "of the first release"},
+		}, "version 0.1.0"},
 		"drained, and away": {func(w fleet.World) {
 			delete(w.Reports, "n3")
 			goal(w, func(g *fleet.Goal) { g.Drained = &fleet.Drain{} })
@@ -111,7 +111,7 @@ func TestWhereAFailoverCannotLead(t *testing.T) {
 		"no member, and no master": {func(w fleet.World) {
 			w.Goals["n3"].Instances[0].Group, assesstest.Redis(w, "n1").State = "other", fleet.Held
 		}, "has no server on n3"},
-		"an old agent": {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "of the first release"},
+		"an old agent": {func(w fleet.World) { assesstest.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.HTTP = "" }) }, "version 0.1.0"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		tc.edit(w)
@@ -141,7 +141,7 @@ func TestInstancesAreInOrder(t *testing.T) {
 // not a running one.
 func TestAWindowThatHasClosed(t *testing.T) {
 	for want, moved := range map[string]*operation.Moved{
-		"done refused the window closed before its turn; nothing was changed": nil,
+		"done refused the window closed before the switchover could start; nothing was changed": nil,
 		"done on n3": {Over: true, Says: "on n3"},
 	} {
 		r := operation.New("r0", "test", assesstest.Now(), fleet.RequestFailover, []string{assesstest.Group})

@@ -23,9 +23,9 @@ func TestInAWindow(t *testing.T) {
 	}{
 		"it is open":                 {left: 1, phase: fleet.RequestMade},
 		"it is open for the heir":    {left: 1, phase: fleet.RequestBegun},
-		"it has closed":              {phase: fleet.RequestMade, want: "the window closed before its turn"},
-		"also for one to a node":     {phase: fleet.RequestMade, to: "n2", want: "the window closed before its turn"},
-		"it has closed for the heir": {phase: fleet.RequestBegun, want: "is gone, and the master was not moved"},
+		"it has closed":              {phase: fleet.RequestMade, want: "the window closed before the switchover could start"},
+		"also for one to a node":     {phase: fleet.RequestMade, to: "n2", want: "the window closed before the switchover could start"},
+		"it has closed for the heir": {phase: fleet.RequestBegun, want: "changed during the switchover, and the master was not moved"},
 		"the master has moved":       {phase: fleet.RequestMade, moved: &operation.Moved{Over: true, Says: "on n2"}, want: "on n2"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)

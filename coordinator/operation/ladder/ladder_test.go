@@ -84,7 +84,7 @@ func TestWhatHoldsAStage(t *testing.T) {
 		waits    string
 	}{
 		"no issuer":          {fleet.TLSOff, fleet.TLSOn, func(tw town) { assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Certified = nil }) }, "issuer"},
-		"an older secret":    {fleet.TLSOff, fleet.TLSOn, func(tw town) { n2(tw).SecretVersion = 0 }, "on n2 has the group's issuer"},
+		"an older secret":    {fleet.TLSOff, fleet.TLSOn, func(tw town) { n2(tw).SecretVersion = 0 }, "on n2 to receive the group's issuer"},
 		"a plaintext client": {fleet.TLSReady, fleet.TLSOn, plaintext, "on n2 from 10.0.0.57"},
 		"that, going back":   {fleet.TLSReady, fleet.TLSOff, plaintext, ""},
 		"that, and told": {fleet.TLSReady, fleet.TLSOn, func(tw town) {
@@ -93,7 +93,7 @@ func TestWhatHoldsAStage(t *testing.T) {
 			tw.W.Requests["r1"] = r
 			plaintext(tw)
 		}, ""},
-		"a machine is dead":      {fleet.TLSReady, fleet.TLSOn, func(tw town) { assesstest.Kill(tw.W, "n3") }, "when it is whole"},
+		"a machine is dead":      {fleet.TLSReady, fleet.TLSOn, func(tw town) { assesstest.Kill(tw.W, "n3") }, "to become healthy"},
 		"one has not switched":   {fleet.TLSSwitched, fleet.TLSOn, stayed, "on n2: it cannot"},
 		"that, and it turns":     {fleet.TLSSwitched, fleet.TLSOff, stayed, ""},
 		"a rollout":              {fleet.TLSSwitched, fleet.TLSOff, other(fleet.RequestRollout, ""), "operation r2"},
@@ -151,7 +151,7 @@ func TestAGroupThatWaitsHoldsUpNoOther(t *testing.T) {
 }
 
 func TestAClusterReconnectsAtTheLastTwoStages(t *testing.T) {
-	for err, events := range map[string]int{"": 0, "n1:6379 does not answer": 1} {
+	for err, events := range map[string]int{"": 0, "n1:6379 is not responding": 1} {
 		tw := moving(t, fleet.TLSBoth, fleet.TLSOn)
 		next := func(done *operation.Done, busy bool) operation.Step {
 			assesstest.EditGroup(tw.W, func(g *fleet.Group) { g.Cluster = &fleet.Layout{} })

@@ -78,7 +78,7 @@ func TestSwitchPassesOtherOperations(t *testing.T) {
 					to.Take(s)
 				}
 				removes := kind.Name == fleet.RequestRemove || kind.Name == fleet.RequestRemake
-				if got := to.W.Requests[r.ID]; operation.Begun(got) == removes || removes && !strings.Contains(got.Outcome, "removes the group") {
+				if got := to.W.Requests[r.ID]; operation.Begun(got) == removes || removes && !strings.Contains(got.Outcome, "is removing the group") {
 					t.Errorf("with a %s %s: %s", state, kind.Name, all.InWords(got))
 				}
 			}
@@ -98,14 +98,14 @@ func TestOperationsAfterASwitch(t *testing.T) {
 		"a queued rollout":     {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestMade}, "done; " + inactive},
 		"a running rollout":    {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: rollout}, "waves; main: " + inactive},
 		"a resumed rollout":    {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: rollout, Resumed: true}, "waves; main: " + inactive},
-		"an overdue rollout":   {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: fleet.Rollout{MaxUnavailable: 1}}, "waves; halted: main: after 0s " + inactive},
+		"an overdue rollout":   {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestRollout, Phase: fleet.RequestWaves, Rollout: fleet.Rollout{MaxUnavailable: 1}}, "waves; halted: main: timed out after 0s: " + inactive},
 		"a queued reshape":     {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestMade}, "done; " + inactive},
 		"a running reshape":    {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReshape, Phase: fleet.RequestBegun}, "begun; " + inactive},
 		"a queued replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestMade}, "done; " + inactive},
-		"a fenced replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "settling; waits until group main"},
-		"a standby's":          {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "done; done: n4 leaves"},
-		"a running switchover": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n2"}, "done; no server is known to be the master (it is fenced"},
-		"settings":             {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestMade}, "begun; waits until redis-main"},
+		"a fenced replacement": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "settling; waiting for group main"},
+		"a standby's":          {fleet.SiteStandby, fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestLeaving, Node: "n4"}, "done; removal of n4 completed"},
+		"a running switchover": {fleet.SiteFenced, fleet.Request{Kind: fleet.RequestFailover, Phase: fleet.RequestSteering, To: "n2"}, "done; the group has no known master (this site is fenced"},
+		"settings":             {fleet.SiteClaiming, fleet.Request{Kind: fleet.RequestSettings, Phase: fleet.RequestMade}, "begun; waiting for redis-main"},
 	} {
 		tc.other.ID = "1"
 		to := townAt(t, tc.site, tc.other)
@@ -127,11 +127,11 @@ func TestLostSwitchContinues(t *testing.T) {
 		reported []string
 		want     string
 	}{
-		"claiming":           {fleet.SiteClaiming, nil, "claiming; waits until the other site's master has stopped"},
-		"a server is silent": {fleet.SiteChoosing, []string{"n1", "n2"}, "choosing; waits until every server has reported"},
-		"choosing":           {fleet.SiteChoosing, []string{"n1", "n2", "n3"}, "starting; waits until n1 is the master"},
-		"starting":           {fleet.SiteStarting, nil, "done; done: n1 is the master"},
-		"demoting":           {fleet.SiteDemoting, nil, "done; done: n1 follows the other site"},
+		"claiming":           {fleet.SiteClaiming, nil, "claiming; waiting for the other site's master to stop"},
+		"a server is silent": {fleet.SiteChoosing, []string{"n1", "n2"}, "choosing; waiting for every server to report"},
+		"choosing":           {fleet.SiteChoosing, []string{"n1", "n2", "n3"}, "starting; waiting for n1 to become master"},
+		"starting":           {fleet.SiteStarting, nil, "done; n1 is the master"},
+		"demoting":           {fleet.SiteDemoting, nil, "done; n1 is replicating from the other site"},
 		"active":             {fleet.SiteActive, nil, ""},
 		"standby":            {fleet.SiteStandby, nil, ""},
 		"fenced":             {fleet.SiteFenced, nil, ""},

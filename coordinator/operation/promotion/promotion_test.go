@@ -38,7 +38,7 @@ func TestPromotion(t *testing.T) {
 			}
 		}
 		other edit = func(w *fleet.World, _ *fleet.Request) {
-			w.Requests["00"] = fleet.Request{ID: "00", Kind: fleet.RequestSettings, Groups: []string{"main"}, Phase: fleet.RequestBegun, Paused: "x", Waits: "x paused it"}
+			w.Requests["00"] = fleet.Request{ID: "00", Kind: fleet.RequestSettings, Groups: []string{"main"}, Phase: fleet.RequestBegun, Paused: "x", Waits: "paused by x"}
 		}
 	)
 	for name, tc := range map[string]struct {
@@ -48,26 +48,26 @@ func TestPromotion(t *testing.T) {
 	}{
 		"it begins":           {fleet.SiteStandby, []edit{made}, "claiming : claiming"},
 		"beside another":      {fleet.SiteStandby, []edit{made, other}, "claiming : claiming"},
-		"things have changed": {fleet.SiteStandby, []edit{made, func(_ *fleet.World, r *fleet.Request) { r.Site.From.Epoch = 1 }}, " : done; the group is standby under epoch 2 by now"},
-		"no loss was agreed":  {fleet.SiteClaiming, []edit{late, gone}, " : claiming; waits until the other site's master has stopped"},
+		"things have changed": {fleet.SiteStandby, []edit{made, func(_ *fleet.World, r *fleet.Request) { r.Site.From.Epoch = 1 }}, " : done; the group is now standby at epoch 2"},
+		"no loss was agreed":  {fleet.SiteClaiming, []edit{late, gone}, " : claiming; waiting for the other site's master to stop"},
 		"all is here":         {fleet.SiteClaiming, []edit{holds(9), func(w *fleet.World, _ *fleet.Request) { site(w, "n1").Whole = true }}, "choosing : choosing"},
-		"home answers":        {fleet.SiteClaiming, []edit{loss}, " : claiming; waits a moment"},
+		"home answers":        {fleet.SiteClaiming, []edit{loss}, " : claiming; waiting briefly"},
 		"but sends nothing":   {fleet.SiteClaiming, []edit{loss, late}, "choosing : choosing"},
 		"home is gone":        {fleet.SiteClaiming, []edit{loss, gone}, "choosing : choosing"},
 		"the furthest":        {fleet.SiteChoosing, []edit{holds(8, 9, 9)}, "starting n2: starting"},
 		"the preferred":       {fleet.SiteChoosing, []edit{holds(9, 9, 9), func(w *fleet.World, _ *fleet.Request) { w.Spec.Spec.Groups[0].Prefer = "n3" }}, "starting n3"},
-		"one has not told":    {fleet.SiteChoosing, []edit{holds(8, 9)}, " : choosing; waits until n3 tells"},
+		"one has not told":    {fleet.SiteChoosing, []edit{holds(8, 9)}, " : choosing; waiting for n3 to report"},
 		"for long":            {fleet.SiteChoosing, []edit{holds(8, 9), late}, "starting n2"},
-		"less than announced": {fleet.SiteChoosing, []edit{holds(7, 7), late}, " : choosing; no server that is heard holds what was announced"},
-		"it serves":           {fleet.SiteStarting, nil, "active : done; done: n1 is the master, from offset 8; what the other site took"},
-		"no master yet":       {fleet.SiteStarting, []edit{late, func(w *fleet.World, _ *fleet.Request) { site(w, "n1").Detached = true }}, " : starting; waits until"},
+		"less than announced": {fleet.SiteChoosing, []edit{holds(7, 7), late}, " : choosing; no reporting server has the confirmed data"},
+		"it serves":           {fleet.SiteStarting, nil, "active : done; n1 is the master, from offset 8; any later writes at the other site"},
+		"no master yet":       {fleet.SiteStarting, []edit{late, func(w *fleet.World, _ *fleet.Request) { site(w, "n1").Detached = true }}, " : starting; waiting for"},
 		"too few sentinels": {fleet.SiteStarting, []edit{late, func(w *fleet.World, _ *fleet.Request) {
 			assesstest.SentinelOn(*w, "n1").Sentinel, assesstest.SentinelOn(*w, "n2").Site.Detached = nil, true
-		}}, " : starting; waits until most sentinels run"},
-		"fenced meanwhile": {fleet.SiteFenced, nil, " : done; the group is fenced"},
+		}}, " : starting; waiting for a majority of sentinels to start"},
+		"fenced meanwhile": {fleet.SiteFenced, nil, " : done; the group is now fenced"},
 		"taken over":       {fleet.SiteClaiming, []edit{func(_ *fleet.World, r *fleet.Request) { r.Site.To.Turn = 0 }}, " : done; a later promote"},
 		"it follows":       {fleet.SiteDemoting, nil, "standby : done"},
-		"not yet":          {fleet.SiteDemoting, []edit{gone}, " : demoting; waits until a server follows"},
+		"not yet":          {fleet.SiteDemoting, []edit{gone}, " : demoting; waiting for a server to replicate"},
 		"a failover":       {fleet.SiteStandby, []edit{made, func(_ *fleet.World, r *fleet.Request) { r.Kind = fleet.RequestFailover }}, " : done; group main is not the active site"},
 	} {
 		w := assesstest.AtSite(stands(tc.state))

@@ -19,12 +19,12 @@ func TestPurge(t *testing.T) {
 		want       string
 	}{
 		"it begins":              {group: "old", phase: fleet.RequestMade, left: true, want: "begun "},
-		"a group that is there":  {group: assesstest.Group, phase: fleet.RequestMade, want: "refused the fleet has a group main, and no more of its data is deleted"},
-		"or is there again":      {group: assesstest.Group, phase: fleet.RequestBegun, want: "refused the fleet has a group main, and no more of its data is deleted"},
-		"it waits":               {group: "old", phase: fleet.RequestBegun, left: true, want: "begun waits for n2"},
-		"not for ever":           {group: "old", phase: fleet.RequestBegun, left: true, late: true, want: "refused data is still on n2; redfleet events says why, or the agent there is of the first release"},
-		"nor for one that's off": {group: "old", phase: fleet.RequestBegun, left: true, away: true, want: "done done: the data of group old is deleted, but not on n2, whose agent does not report; run it again when that is back"},
-		"all is gone":            {group: "old", phase: fleet.RequestBegun, late: true, want: "done done: the data of group old is deleted"},
+		"a group that is there":  {group: assesstest.Group, phase: fleet.RequestMade, want: "refused group mainexists in the fleet, so no more of its data will be deleted"},
+		"or is there again":      {group: assesstest.Group, phase: fleet.RequestBegun, want: "refused group mainexists in the fleet, so no more of its data will be deleted"},
+		"it waits":               {group: "old", phase: fleet.RequestBegun, left: true, want: "begun waiting for n2"},
+		"not for ever":           {group: "old", phase: fleet.RequestBegun, left: true, late: true, want: "refused data is still on n2; see redfleet events, and check that the agent there is newer than version 0.1.0"},
+		"nor for one that's off": {group: "old", phase: fleet.RequestBegun, left: true, away: true, want: "done done: deleted the data of group old, except on n2, where the agent is not reporting; run the purge again when it returns"},
+		"all is gone":            {group: "old", phase: fleet.RequestBegun, late: true, want: "done done: deleted the data of group old"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) {

@@ -60,9 +60,9 @@ func TestWhatARemovalStops(t *testing.T) {
 			assesstest.Edit(to.W, "n2", func(r *fleet.ReportRecord) {
 				r.Report.Instances = append(r.Report.Instances, fleet.InstanceReport{ID: "redis-new-7000", Group: "new", State: fleet.Held, Dataset: &fleet.Dataset{Present: true}})
 			})
-		}, group: "new", warns: "data that lies there for it stays in the folders redis-new-7000 on n2"},
+		}, group: "new", warns: "existing data is kept in the directories redis-new-7000 on n2"},
 		"nobody knows it":                    {edit: func(*operationtest.Town) {}, group: "new", refused: `the fleet has no group "new"; it has ["main"]`},
-		"it is removed now":                  {edit: func(to *operationtest.Town) { to.W.Requests["r0"] = asked(to, fleet.RequestRemove) }, stops: all, refused: "operation r0 takes it down already"},
+		"it is removed now":                  {edit: func(to *operationtest.Town) { to.W.Requests["r0"] = asked(to, fleet.RequestRemove) }, stops: all, refused: "operation r0 is already removing it"},
 		"another group runs beside it":       {edit: func(to *operationtest.Town) { to.Besides(neighbour()) }, stops: all},
 		"a former group of the name is left": {edit: func(to *operationtest.Town) { to.Besides(former()) }, stops: all},
 		"a node left it": {edit: func(to *operationtest.Town) {
@@ -75,7 +75,7 @@ func TestWhatARemovalStops(t *testing.T) {
 		"a node is away": {edit: func(to *operationtest.Town) {
 			assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
 		}, stops: down("n3"),
-			warns: "n3 does not report; what it runs of the group is stopped as soon as its agent reaches Consul"},
+			warns: "n3 is not reporting; its instances of the group will stop as soon as its agent reaches Consul"},
 		"a node that is away left it before": {edit: func(to *operationtest.Town) {
 			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Assigned = fleet.Held }, "n3")
 			assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
@@ -83,9 +83,9 @@ func TestWhatARemovalStops(t *testing.T) {
 		"the machine of an adopted server is gone": {edit: func(to *operationtest.Town) {
 			assesstest.Redis(to.W, "n3").Under = "redis-server.service"
 			assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
-		}, stops: down("n3"), warns: "n3 does not report; what it runs of the group is stopped as soon as its agent reaches Consul"},
+		}, stops: down("n3"), warns: "n3 is not reporting; its instances of the group will stop as soon as its agent reaches Consul"},
 		"an adopted server has not moved yet": {edit: func(to *operationtest.Town) { assesstest.Redis(to.W, "n3").Under = "redis-server.service" }, stops: all,
-			refused: "redis-main-6379 on n3 runs under redis-server.service still"},
+			refused: "redis-main-6379 on n3 was adopted and still runs under redis-server.service"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
@@ -136,7 +136,7 @@ func asked(to *operationtest.Town, kind fleet.RequestKind) fleet.Request {
 // TestARemovalBegins checks that a removal waits for the group's settings change, and that a remake
 // is refused once the group is serving.
 func TestARemovalBegins(t *testing.T) {
-	const removed, remade = "group main is removed, and its data is kept", "group main, which never served, is taken down"
+	const removed, remade = "removing group main and keeping its data", "tearing down group main, which never served"
 	forming := func(to *operationtest.Town) {
 		assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting })
 	}
@@ -158,10 +158,10 @@ func TestARemovalBegins(t *testing.T) {
 		"to be recreated, it forms":      {kind: fleet.RequestRemake, edit: forming, says: remade},
 		"to be recreated, never elected": {kind: fleet.RequestRemake, edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
 		"to be recreated, it serves": {kind: fleet.RequestRemake, edit: func(*operationtest.Town) {}, stays: true,
-			says: "main began to serve meanwhile, and keeps what it was made with; nothing was changed on the nodes"},
+			says: "main has since started serving and keeps its original configuration; nothing was changed on the nodes"},
 		"those of another group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "other"), says: removed},
 		"those of the group are": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestSettings, fleet.RequestBegun, "main"),
-			waits: "waits for a (the servers of main get their new settings)"},
+			waits: "waiting for a (new settings for main)"},
 		// The group's goals are frozen during removal, so the replacement could never finish.
 		"a node is being taken out": {kind: fleet.RequestRemove, edit: other("a", fleet.RequestReplace, fleet.RequestForgetting, "main"), says: removed},
 	} {
@@ -237,7 +237,7 @@ func TestARemovalEnds(t *testing.T) {
 			assesstest.Redis(to.W, node).Dataset = &fleet.Dataset{Present: true}
 		}
 	}
-	const nobody = "; n3 did not report: what it runs is stopped when its agent is back, and its data is kept too"
+	const nobody = "; n3 did not report: the instances there will stop when the agent returns, and their data is also kept"
 	for name, tc := range map[string]struct {
 		edit    func(to *operationtest.Town)
 		waits   string
@@ -246,23 +246,23 @@ func TestARemovalEnds(t *testing.T) {
 		"all is down":                {edit: func(*operationtest.Town) {}},
 		"a server ran without a key": {edit: func(to *operationtest.Town) { assesstest.Redis(to.W, "n1").Dataset = &fleet.Dataset{} }},
 		"two hold data": {edit: func(to *operationtest.Town) { data(to, "n1", "n2") },
-			outcome: "; data is kept in the folders redis-main-6379 on n1, redis-main-6379 on n2"},
+			outcome: "; data is kept in the directories redis-main-6379 on n1, redis-main-6379 on n2"},
 		"a folder is gone": {edit: func(to *operationtest.Town) {
 			assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
 		}},
-		"one has not stopped yet": {edit: func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Retired = false }, waits: "waits until redis-main-6379 is stopped on n2"},
-		"one has not been told":   {edit: func(to *operationtest.Town) { to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Removed = false }, "n2") }, waits: "waits until redis-main-6379 is stopped on n2"},
+		"one has not stopped yet": {edit: func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Retired = false }, waits: "waiting for redis-main-6379 to stop on n2"},
+		"one has not been told":   {edit: func(to *operationtest.Town) { to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Removed = false }, "n2") }, waits: "waiting for redis-main-6379 to stop on n2"},
 		"a node is away":          {edit: func(to *operationtest.Town) { data(to, "n3"); away(to) }, outcome: nobody},
 		"a node that is away has not been told": {edit: func(to *operationtest.Town) {
 			away(to)
 			to.OnEachGoal(func(g *fleet.InstanceGoal) { g.Removed = false }, "n3")
-		}, waits: "waits until redis-main-6379 is stopped on n3"},
+		}, waits: "waiting for redis-main-6379 to stop on n3"},
 		"another group runs beside it":       {edit: func(to *operationtest.Town) { to.Besides(neighbour()) }},
 		"a former group of the name is left": {edit: func(to *operationtest.Town) { to.Besides(former()) }},
 		"it was never elected":               {edit: func(to *operationtest.Town) { clear(to.W.Groups); clear(to.W.Goals) }},
 		"its record was lost":                {edit: func(to *operationtest.Town) { clear(to.W.Groups) }},
 		"its record was lost, and one has not stopped yet": {edit: func(to *operationtest.Town) { clear(to.W.Groups); assesstest.Redis(to.W, "n2").Retired = false },
-			waits: "waits until redis-main-6379 is stopped on n2"},
+			waits: "waiting for redis-main-6379 to stop on n2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := operationtest.New(t, fleet.Sentinel, 3)
@@ -285,7 +285,7 @@ func TestARemovalEnds(t *testing.T) {
 				}
 				return
 			}
-			if want := "done: main taken down" + tc.outcome; r.Phase != fleet.RequestDone || r.Refused || r.Outcome != want {
+			if want := "done: main stopped" + tc.outcome; r.Phase != fleet.RequestDone || r.Refused || r.Outcome != want {
 				t.Errorf("the request is %+v, want the outcome %q", r, want)
 			}
 			// The password is deleted even if the group record is missing.
@@ -317,8 +317,8 @@ func TestARemovalHaltsIfAnInstanceDoesNotStop(t *testing.T) {
 		known time.Duration
 		want  string
 	}{
-		{false, time.Hour, "waits until"},
-		{true, 10*time.Minute - 1, "waits until"},
+		{false, time.Hour, "waiting for"},
+		{true, 10*time.Minute - 1, "waiting for"},
 		{true, 10 * time.Minute, "halted: redis-main-6379 on n2 has not stopped within 10m0s (the disk is full). Stop it there"},
 	} {
 		s, _ := removal.Kinds()[0].Next(to.W, r, operation.Options{Late: tc.late, Known: func(string) time.Duration { return tc.known }})

@@ -27,7 +27,7 @@ func TestSteps(t *testing.T) {
 		return kinds.Next(w, options(done, busy, 0))
 	}
 	r := New("r", "ann", w.Now, at.Group, fleet.RepairChoice{Keep: 2})
-	if s, _ := step(r, nil, true); s.Job != nil || s.Requests[0].Waits == "" || kinds.Words(r) != "the cluster main is repaired" || !Kind().Brief || !Kind().KeepsSpec {
+	if s, _ := step(r, nil, true); s.Job != nil || s.Requests[0].Waits == "" || kinds.Words(r) != "repair of cluster main" || !Kind().Brief || !Kind().KeepsSpec {
 		t.Errorf("beside another job: %+v", s)
 	}
 	s, _ := step(r, nil, false)
@@ -44,9 +44,9 @@ func TestSteps(t *testing.T) {
 		result Result
 		err    string
 	}{
-		"false 0 nothing was wrong":    {},
+		"false 0 no problems found":    {},
 		"false 1 x: y":                 {result: Result{Mended: []Finding{{What: "x", Mend: "y"}}, Retire: []string{"z"}}},
-		"true 0 not mended: x":         {result: Result{Left: []Finding{{What: "x"}}}},
+		"true 0 not repaired: x":       {result: Result{Left: []Finding{{What: "x"}}}},
 		"true 1 x: y; does not answer": {Result{Mended: []Finding{{What: "x", Mend: "y"}}}, "does not answer"},
 	} {
 		b, _ := json.Marshal(c.result)

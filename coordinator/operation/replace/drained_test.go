@@ -36,7 +36,7 @@ func TestNobodyComesToADrainedNode(t *testing.T) {
 	for with, want := range map[string]bool{"n4": true, "n5": false, "n3": false} {
 		refused, _ := replace.Foresee(v.W, v.is(), on("n1 n2 "+with, three))
 		for _, refused := range [][]string{refused, replace.Replace(v.W, "n3", with).Refused} {
-			if strings.Contains(strings.Join(refused, "; "), "nothing new starts there") != want {
+			if strings.Contains(strings.Join(refused, "; "), "accepts no new instances") != want {
 				t.Errorf("%s: %q", with, refused)
 			}
 		}

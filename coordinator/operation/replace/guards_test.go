@@ -71,11 +71,11 @@ func TestWhichWaitIsTold(t *testing.T) {
 	}{
 		"TILT before the flags, which it makes stale": {func(_, n2 *fleet.SentinelReport) {
 			n2.Tilt, n2.MasterFlags = true, "master,s_down"
-		}, "out of TILT"},
+		}, "leave TILT"},
 		"a failover before two names, which it explains": {func(_, n2 *fleet.SentinelReport) {
 			n2.MasterFlags, n2.Master = "master,failover_in_progress", assesstest.Server("n2")
-		}, "sees the master well"},
-		"a link that is gone": {func(n1, _ *fleet.SentinelReport) { n1.MasterFlags = "master,disconnected" }, "sees the master well"},
+		}, "to see a healthy master"},
+		"a link that is gone": {func(n1, _ *fleet.SentinelReport) { n1.MasterFlags = "master,disconnected" }, "to see a healthy master"},
 	}
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestOneNameTwoMachines(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
 	to.Known["n1"] = append(to.Known["n1"], "old") // not a member's address
 	to.Report()
-	if p := replace.Replace(to.W, "n9", ""); len(p.Groups) > 0 || !strings.Contains(strings.Join(p.Refused, ";"), "is in no group") {
+	if p := replace.Replace(to.W, "n9", ""); len(p.Groups) > 0 || !strings.Contains(strings.Join(p.Refused, ";"), "is not in any group") {
 		t.Errorf("a stranger's plan is %+v", p)
 	}
 	p := to.Ask("n3", "n3")
@@ -133,7 +133,7 @@ func TestAGhostIsTheOperatorsToRemoveToo(t *testing.T) {
 		t.Errorf("the plan is %+v", p)
 	}
 	to.Join("n5")
-	if p := replace.Replace(to.W, "n3", "n5"); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "n3 has left it already") {
+	if p := replace.Replace(to.W, "n3", "n5"); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "n3 was already removed") {
 		t.Errorf("the plan to replace it is %+v", p)
 	}
 }
@@ -144,7 +144,7 @@ func TestLeavingWaitsForTheGoals(t *testing.T) {
 	s, _ := to.Next(knownFor(time.Hour))
 	to.Take(s)
 	s, _ = to.Next(knownFor(time.Hour))
-	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "until the goals of group "+assesstest.Group+" are written") {
+	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "for the goals of group "+assesstest.Group+" to be written") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -163,7 +163,7 @@ func TestALivingNodeIsWaitedFor(t *testing.T) {
 		}
 	})
 	s, _ := to.Next(knownFor(time.Hour))
-	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "is stopped on n3") {
+	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to stop on n3") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -178,7 +178,7 @@ func TestTheMastersListTells(t *testing.T) {
 	m := assesstest.Redis(to.W, "n1").Redis
 	m.Replicas = append(m.Replicas, assesstest.Server("n3"))
 	s, _ := to.Next(knownFor(time.Hour))
-	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "it still follows n1") {
+	if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "it is still replicating from n1") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -204,7 +204,7 @@ func TestSettling(t *testing.T) {
 		to := settling(t)
 		assesstest.Redis(to.W, "n2").Redis.Link = "down"
 		s, _ := to.Next(knownFor(time.Hour))
-		if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "is as it should be") {
+		if len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to become healthy") {
 			t.Errorf("the step is %+v", s)
 		}
 		to.W.Spec.Spec.Groups = nil
@@ -251,18 +251,18 @@ func TestWhatIsSaidOfNodes(t *testing.T) {
 		t.Errorf("of the last server: %s", got)
 	}
 	to = operationtest.New(t, fleet.Sentinel, 4)
-	if got := said(replace.Replace(to.W, "n4", "")); strings.Contains(got, "outvote") || !strings.Contains(got, "n4 is alive") {
+	if got := said(replace.Replace(to.W, "n4", "")); strings.Contains(got, "cannot tolerate") || !strings.Contains(got, "n4 is online") {
 		t.Errorf("of three that are left, and one that is alive: %s", got)
 	}
-	if got := said(replace.Replace(to.W, "n9", "n8")); !strings.Contains(got, "no agent reports from n8") || strings.Contains(got, "is in no group") {
+	if got := said(replace.Replace(to.W, "n9", "n8")); !strings.Contains(got, "no agent is reporting from n8") || strings.Contains(got, "is not in any group") {
 		t.Errorf("of two strangers: %s", got)
 	}
-	if got := said(replace.Replace(to.W, "n9", "n9")); !strings.Contains(got, "no agent reports from n9") {
+	if got := said(replace.Replace(to.W, "n9", "n9")); !strings.Contains(got, "no agent is reporting from n9") {
 		t.Errorf("of a stranger and its own name: %s", got)
 	}
 	to.Dead["n4"] = true
 	to.Pass()
-	if got := said(replace.Replace(to.W, "n4", "")); !strings.Contains(got, "n4 does not report") || strings.Contains(got, "is alive") {
+	if got := said(replace.Replace(to.W, "n4", "")); !strings.Contains(got, "n4 is not reporting") || strings.Contains(got, "is online") {
 		t.Errorf("of one that is gone: %s", got)
 	}
 }
@@ -274,11 +274,11 @@ func TestOneThatIsBehindMayGo(t *testing.T) {
 	for _, node := range []string{"n2", "n3"} {
 		assesstest.Redis(to.W, node).Redis.Link = "down"
 	}
-	if got := strings.Join(replace.Replace(to.W, "n3", "").Refused, "\n"); strings.Contains(got, "only replica in step") {
+	if got := strings.Join(replace.Replace(to.W, "n3", "").Refused, "\n"); strings.Contains(got, "only in-sync replica") {
 		t.Errorf("refused: %s", got)
 	}
 	assesstest.Redis(to.W, "n3").Redis.Link = "up"
-	if got := strings.Join(replace.Replace(to.W, "n3", "").Refused, "\n"); !strings.Contains(got, "only replica in step") {
+	if got := strings.Join(replace.Replace(to.W, "n3", "").Refused, "\n"); !strings.Contains(got, "only in-sync replica") {
 		t.Errorf("refused: %s", got)
 	}
 }
@@ -307,7 +307,7 @@ func TestARequestThatWaitsHoldsUpNothing(t *testing.T) {
 func TestThoseWhoLeftStillCount(t *testing.T) {
 	to := forgetting(t) // n1, n2 and the newcomer n4; n3 is dead and known
 	for _, node := range []string{"n2", "n4"} {
-		if p := replace.Replace(to.W, node, ""); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "2 of its other sentinels can be reached and 3 must agree") ||
+		if p := replace.Replace(to.W, node, ""); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "2 of its other sentinels can be reached, but a failover needs 3") ||
 			!strings.Contains(p.Refused[0], "until they are forgotten") {
 			t.Errorf("taking out %s is refused with %q", node, p.Refused)
 		}
@@ -318,7 +318,7 @@ func TestThoseWhoLeftStillCount(t *testing.T) {
 	if p := replace.Replace(to.W, "n4", ""); len(p.Refused) > 0 {
 		t.Errorf("taking out the dead n4 is refused: %q", p.Refused)
 	}
-	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "bring their nodes back first; where they are gone for good, make the group again") {
+	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "bring their nodes back first; if the nodes are permanently lost, recreate the group") {
 		t.Errorf("taking out n2 beside a dead n4 is refused with %q", p.Refused)
 	}
 	to.Dead["n4"] = false
@@ -332,13 +332,13 @@ func TestThoseWhoLeftStillCount(t *testing.T) {
 // missing vote for a dead node.
 func TestOneOfTwoSentinels(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 2)
-	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "it has 2 sentinels, and without one of them the rest can agree on no failover") {
+	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "it has 2 sentinels, and removing one would leave no majority for a failover") {
 		t.Errorf("taking out one that lives is refused with %q", p.Refused)
 	}
 	to.Dead["n2"] = true
 	to.Report()
 	assesstest.Kill(to.W, "n2")
-	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "1 of its other sentinels can be reached and 2 must agree on a failover meanwhile: bring their nodes back") {
+	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Refused, "\n"), "1 of its other sentinels can be reached, but a failover needs 2: bring their nodes back") {
 		t.Errorf("taking out one that is dead is refused with %q", p.Refused)
 	}
 }
@@ -365,7 +365,7 @@ func TestNobodyLeavesDuringAFailover(t *testing.T) {
 			assesstest.SentinelOn(to.W, tc.leads).Sentinel.MasterFlags = tc.flags
 			assesstest.Edit(to.W, "n3", func(r *fleet.ReportRecord) { r.Alive = tc.alive })
 			s, _ := to.Next(operation.Options{})
-			if len(s.Requests) != 1 || (len(s.Groups) > 0) != tc.begun || strings.Contains(s.Requests[0].Waits, "n2 is carrying a failover out") == tc.begun {
+			if len(s.Requests) != 1 || (len(s.Groups) > 0) != tc.begun || strings.Contains(s.Requests[0].Waits, "n2 is running a failover") == tc.begun {
 				t.Errorf("the step is %+v", s)
 			}
 		})
@@ -385,7 +385,7 @@ func TestTheMasterMovesFirst(t *testing.T) {
 	}
 	to.Take(s)
 	under := func(string) (*operation.Moved, bool) { return &operation.Moved{}, false }
-	if s, _ = to.Next(operation.Options{Moved: under}); len(s.Requests) != 1 || s.Requests[0].Waits != "waits for r1 (the master of main moves away from n1)" {
+	if s, _ = to.Next(operation.Options{Moved: under}); len(s.Requests) != 1 || s.Requests[0].Waits != "waiting for r1 (switchover of main from n1)" {
 		t.Errorf("meanwhile the step is %+v", s)
 	}
 	to.Take(s)

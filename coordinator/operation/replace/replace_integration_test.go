@@ -35,7 +35,7 @@ func TestANodeInManyGroups(t *testing.T) {
 	}
 	told := 0
 	for _, e := range to.Told {
-		if strings.HasPrefix(e.What, "n4 takes the place of n3") {
+		if strings.HasPrefix(e.What, "replacement of n3 with n4") {
 			told++
 		}
 	}

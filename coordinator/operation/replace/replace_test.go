@@ -76,7 +76,7 @@ func TestAReturningNodeHoldsTheOthersBack(t *testing.T) {
 	r := assesstest.SentinelOn(to.W, "n2").Sentinel
 	assesstest.Seen(r.Peers, assesstest.SentinelAddr("n3")).Flags = "sentinel"
 	s, _ := to.Next(operation.Options{Known: func(string) time.Duration { return time.Hour }})
-	if len(s.Groups) != 0 || len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "which is no member any more") {
+	if len(s.Groups) != 0 || len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "former member") {
 		t.Errorf("the step is %+v", s)
 	}
 }
@@ -90,35 +90,35 @@ func TestWhatHoldsForgettingBack(t *testing.T) {
 		edit func(to *operationtest.Town)
 		want string
 	}{
-		"a failover":            {func(to *operationtest.Town) { sentinel(to, "n2").MasterFlags = "master,failover_in_progress" }, "sees the master well"},
-		"the master is down":    {func(to *operationtest.Town) { sentinel(to, "n1").MasterFlags = "master,s_down" }, "sees the master well"},
-		"TILT":                  {func(to *operationtest.Town) { sentinel(to, "n2").Tilt = true }, "out of TILT"},
-		"two masters are named": {func(to *operationtest.Town) { sentinel(to, "n2").Master = assesstest.Server("n2") }, "name one master"},
-		"the master loads":      {func(to *operationtest.Town) { assesstest.Redis(to.W, "n1").Redis.Loading = true }, "is the master and a member"},
-		"the master is none":    {func(to *operationtest.Town) { assesstest.Redis(to.W, "n1").Redis.Role = fleet.RoleReplica }, "is the master and a member"},
-		"a sentinel is down":    {func(to *operationtest.Town) { assesstest.SentinelOn(to.W, "n2").State = fleet.Held }, "which does not run"},
+		"a failover":            {func(to *operationtest.Town) { sentinel(to, "n2").MasterFlags = "master,failover_in_progress" }, "to see a healthy master"},
+		"the master is down":    {func(to *operationtest.Town) { sentinel(to, "n1").MasterFlags = "master,s_down" }, "to see a healthy master"},
+		"TILT":                  {func(to *operationtest.Town) { sentinel(to, "n2").Tilt = true }, "leave TILT"},
+		"two masters are named": {func(to *operationtest.Town) { sentinel(to, "n2").Master = assesstest.Server("n2") }, "agree on the master"},
+		"the master loads":      {func(to *operationtest.Town) { assesstest.Redis(to.W, "n1").Redis.Loading = true }, "both master and a group member"},
+		"the master is none":    {func(to *operationtest.Town) { assesstest.Redis(to.W, "n1").Redis.Role = fleet.RoleReplica }, "both master and a group member"},
+		"a sentinel is down":    {func(to *operationtest.Town) { assesstest.SentinelOn(to.W, "n2").State = fleet.Held }, "which is down"},
 		"an agent is gone": {func(to *operationtest.Town) {
 			assesstest.Edit(to.W, "n2", func(r *fleet.ReportRecord) { r.Alive = false })
-		}, "which does not run"},
+		}, "which is down"},
 		"a peer is not reached": {func(to *operationtest.Town) {
 			assesstest.Seen(sentinel(to, "n1").Peers, assesstest.SentinelAddr("n2")).Reached = false
-		}, "reaches the one on n2"},
+		}, "to reach the sentinel on n2"},
 		"a peer is not known": {func(to *operationtest.Town) {
 			s := sentinel(to, "n1")
 			s.Peers = slices.DeleteFunc(s.Peers, func(p fleet.SeenInstance) bool { return p.Addr == assesstest.SentinelAddr("n2") })
-		}, "reaches the one on n2"},
+		}, "to reach the sentinel on n2"},
 		"a replica is not reached": {func(to *operationtest.Town) {
 			assesstest.Seen(sentinel(to, "n1").Replicas, assesstest.Server("n2")).Flags = "slave,disconnected"
-		}, "reaches the replica on n2"},
+		}, "to reach the replica on n2"},
 		"the others could promote nobody": {func(to *operationtest.Town) {
 			for i := range sentinel(to, "n2").Replicas {
 				sentinel(to, "n2").Replicas[i].Promotable = false
 			}
-		}, "on n2 could promote a replica"},
+		}, "on n2 to see a promotable replica"},
 		"the master still lists it": {func(to *operationtest.Town) {
 			m := assesstest.Redis(to.W, "n1").Redis
 			m.Replicas = append(m.Replicas, assesstest.Server("n3"))
-		}, "gives up its replica"},
+		}, "to drop removed replica"},
 		"nothing":                    {func(*operationtest.Town) {}, ""},
 		"the others have no replica": {func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.Link = "down"; noReplica(to) }, ""},
 		"the newcomer's may be down": {func(to *operationtest.Town) {
@@ -188,7 +188,7 @@ func TestRemoveALiveNode(t *testing.T) {
 		rep := to.W.Reports["n4"].Report
 		rep.Instance(inst.ID).Retired = false
 	}
-	if s, _ := to.Next(operation.Options{}); len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "is stopped on n4") {
+	if s, _ := to.Next(operation.Options{}); len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to stop on n4") {
 		t.Errorf("while it runs the step is %+v", s)
 	}
 	to.Until("removed", 400, to.Done)
@@ -235,7 +235,7 @@ func TestTheNextRequestTakesOver(t *testing.T) {
 	to.Join("n5")
 	to.Ask("n4", "n5")
 	to.Until("both", 300, to.Done)
-	if out := to.W.Requests["r0"].Outcome; !strings.Contains(out, "goes on as r1") {
+	if out := to.W.Requests["r0"].Outcome; !strings.Contains(out, "continues in operation r1") {
 		t.Errorf("the first request ended as %q", out)
 	}
 	m := to.W.Groups[assesstest.Group].Members
@@ -265,7 +265,7 @@ func TestADeadNodeWhoseSessionLives(t *testing.T) {
 		t.Fatalf("the step is %+v", s)
 	}
 	assesstest.Seen(assesstest.SentinelOn(to.W, "n1").Sentinel.Peers, assesstest.SentinelAddr("n3")).Flags = "sentinel"
-	if s, _ := to.Next(operation.Options{}); len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "is stopped on n3") {
+	if s, _ := to.Next(operation.Options{}); len(s.Requests) != 1 || !strings.Contains(s.Requests[0].Waits, "to stop on n3") {
 		t.Errorf("one sentinel still reaches it, and the step is %+v", s)
 	}
 }
@@ -368,13 +368,13 @@ func TestRefusals(t *testing.T) {
 		node, with string
 		want       string
 	}{
-		"the master":       {nil, "n1", "", "n1 is its master; let another server take over first (redfleet failover "},
-		"nobody":           {nil, "n9", "", "is in no group"},
+		"the master":       {nil, "n1", "", "n1 is its master; switch over first (redfleet failover "},
+		"nobody":           {nil, "n9", "", "is not in any group"},
 		"capitals":         {nil, "N1", "", "did you mean n1?"},
-		"a silent machine": {nil, "n3", "n4", "no agent reports from n4"},
-		"a member":         {nil, "n3", "n2", "is in it already"},
-		"no master":        {func(to *operationtest.Town) { to.Dead["n1"] = true; to.Report(); assesstest.Kill(to.W, "n1") }, "n3", "", "no server is its master"},
-		"no majority":      {func(to *operationtest.Town) { to.Dead["n3"] = true; to.Report(); assesstest.Kill(to.W, "n3") }, "n2", "", "must agree on a failover"},
+		"a silent machine": {nil, "n3", "n4", "no agent is reporting from n4"},
+		"a member":         {nil, "n3", "n2", "is already a member"},
+		"no master":        {func(to *operationtest.Town) { to.Dead["n1"] = true; to.Report(); assesstest.Kill(to.W, "n1") }, "n3", "", "it has no master"},
+		"no majority":      {func(to *operationtest.Town) { to.Dead["n3"] = true; to.Report(); assesstest.Kill(to.W, "n3") }, "n2", "", "but a failover needs"},
 		"it forms": {func(to *operationtest.Town) {
 			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
 		}, "n3", "", "still forming"},
@@ -385,14 +385,14 @@ func TestRefusals(t *testing.T) {
 		"an agent without TLS": {func(to *operationtest.Town) {
 			to.Join("n4")
 			assesstest.EditGroup(to.W, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn })
-		}, "n3", "n4", "has TLS, and the agent on n4 is of an older release"},
+		}, "n3", "n4", "has TLS, and the agent on n4 runs an older version"},
 		"another group's folder": {func(to *operationtest.Town) {
 			to.Join("n4")
 			assesstest.Edit(to.W, "n4", func(r *fleet.ReportRecord) {
 				r.Report.Instances = []fleet.InstanceReport{{ID: assesstest.ServerID(), Group: assesstest.Group, GroupID: "other"}}
 			})
-		}, "n3", "n4", "a folder of another group"},
-		"the only replica in sync": {func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.Link = "down" }, "n3", "", "only replica in step"},
+		}, "n3", "n4", "a directory of another group"},
+		"the only replica in sync": {func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.Link = "down" }, "n3", "", "only in-sync replica"},
 		"no write would be taken": {func(to *operationtest.Town) {
 			to.W.Spec.Spec.Groups[0].Config = fleet.Directives{"min-replicas-to-write": {"2"}}
 			for node := range to.W.Goals {
@@ -400,11 +400,11 @@ func TestRefusals(t *testing.T) {
 					to.W.Goals[node].Instances[i].Config = to.W.Spec.Spec.Groups[0].Config
 				}
 			}
-		}, "n3", "", "would take no write"},
+		}, "n3", "", "would refuse writes"},
 		"another group's port": {func(to *operationtest.Town) {
 			to.Join("n4")
 			to.W.Spec.Spec.Groups = append(to.W.Spec.Spec.Groups, fleet.GroupSpec{Name: "other", Topology: fleet.Replication, Nodes: []string{"n4"}, Port: 6379})
-		}, "n3", "n4", "with n4 in the place of n3 the spec would be wrong"},
+		}, "n3", "n4", "using n4 in place of n3 would make the spec invalid"},
 		"the same name and nothing to forget": {nil, "n3", "n3", "there is nothing to do"},
 	}
 	for name, tc := range cases {
@@ -435,7 +435,7 @@ func TestWhatASmallGroupCosts(t *testing.T) {
 	}
 	wants("1")
 	said := strings.Join(replace.Replace(to.W, "n3", "").Warnings, "\n")
-	for _, want := range []string{"stops all writes until it is back", "none of its nodes can be replaced then"} {
+	for _, want := range []string{"blocks all writes until it is back", "no node could then be replaced"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("%q is not in %q", want, said)
 		}
@@ -443,7 +443,7 @@ func TestWhatASmallGroupCosts(t *testing.T) {
 	to.Join("n4")
 	to.Report()
 	wants("2")
-	if said := strings.Join(replace.Replace(to.W, "n3", "n4").Warnings, "\n"); strings.Contains(said, "stops all writes") {
+	if said := strings.Join(replace.Replace(to.W, "n3", "n4").Warnings, "\n"); strings.Contains(said, "blocks all writes") {
 		t.Errorf("as many replicas as before: %s", said)
 	}
 	to = operationtest.New(t, fleet.Sentinel, 2)
@@ -452,7 +452,7 @@ func TestWhatASmallGroupCosts(t *testing.T) {
 	}
 	to.Join("n3")
 	to.Report()
-	if p := replace.Replace(to.W, "n2", "n3"); !strings.Contains(strings.Join(p.Refused, "\n"), "name them under sentinel.nodes") {
+	if p := replace.Replace(to.W, "n2", "n3"); !strings.Contains(strings.Join(p.Refused, "\n"), "add more to sentinel.nodes") {
 		t.Errorf("refused: %q", p.Refused)
 	}
 }
@@ -471,7 +471,7 @@ func TestMoves(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 	to = operationtest.New(t, fleet.Replication, 3)
-	if p := replace.Replace(to.W, "n1", ""); len(p.Refused) != 1 || len(p.Moves) > 0 || !strings.Contains(p.Refused[0], "nobody takes over") {
+	if p := replace.Replace(to.W, "n1", ""); len(p.Refused) != 1 || len(p.Moves) > 0 || !strings.Contains(p.Refused[0], "has no automatic failover") {
 		t.Errorf("%+v", p)
 	}
 }
@@ -479,15 +479,15 @@ func TestMoves(t *testing.T) {
 // TestWarnings checks the warnings about member counts (hazard S17).
 func TestWarnings(t *testing.T) {
 	to := operationtest.New(t, fleet.Sentinel, 3)
-	if p := replace.Replace(to.W, "n3", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "2 sentinels cannot outvote") || len(p.Refused) > 0 {
+	if p := replace.Replace(to.W, "n3", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "2 sentinels cannot tolerate") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 	to = operationtest.New(t, fleet.Sentinel, 5)
-	if p := replace.Replace(to.W, "n4", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "4 sentinels survive no more") || len(p.Refused) > 0 {
+	if p := replace.Replace(to.W, "n4", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "4 sentinels tolerate no more") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 	to = operationtest.New(t, fleet.Replication, 2)
-	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "n1 is left alone") || len(p.Refused) > 0 {
+	if p := replace.Replace(to.W, "n2", ""); !strings.Contains(strings.Join(p.Warnings, "\n"), "n1 will be the only server") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 }
@@ -499,7 +499,7 @@ func TestTheSpecSaysOtherwise(t *testing.T) {
 	to.Ask("n3", "")
 	to.W.Spec = &before
 	to.Until("ended", 5, to.Done)
-	if r := to.W.Requests["r0"]; !r.Refused || !strings.Contains(r.Outcome, "says otherwise") {
+	if r := to.W.Requests["r0"]; !r.Refused || !strings.Contains(r.Outcome, "no longer matches") {
 		t.Errorf("%+v", r)
 	}
 	if to.W.Groups[assesstest.Group].Members != nil {
@@ -592,7 +592,7 @@ func TestLastReplicaInSync(t *testing.T) {
 				node = "n2"
 			}
 			got := strings.Join(replace.Replace(to.W, node, "").Refused, "\n")
-			if strings.Contains(got, "only replica in step") != tc.refused {
+			if strings.Contains(got, "only in-sync replica") != tc.refused {
 				t.Errorf("refused for %q", got)
 			}
 		})
@@ -648,7 +648,7 @@ func TestANewcomerCounts(t *testing.T) {
 			to := forgetting(t) // n1, n2 and the newcomer n4; n3 is dead and known
 			tc.edit(to)
 			got := strings.Join(replace.Replace(to.W, "n4", "").Refused, "\n")
-			if strings.Contains(got, "2 of its other sentinels can be reached and 3 must agree") != tc.refused || !tc.refused && got != "" {
+			if strings.Contains(got, "2 of its other sentinels can be reached, but a failover needs 3") != tc.refused || !tc.refused && got != "" {
 				t.Errorf("refused with %q", got)
 			}
 		})

@@ -31,7 +31,7 @@ func TestResetsAreBounded(t *testing.T) {
 			for _, want := range []int{12, 24} {
 				v.until("the halt", func() bool { return v.W.Requests[id].Halted })
 				r := v.W.Requests[id]
-				if n := strings.Count(v.story(), "is to forget"); n != want || !strings.Contains(r.Waits, "after 12 resets the sentinels have discovered 10.0.0.5:") {
+				if n := strings.Count(v.story(), "to forget"); n != want || !strings.Contains(r.Waits, "after 12 resets the sentinels have discovered 10.0.0.5:") {
 					t.Fatalf("after %d resets, want %d, it says %q", n, want, r.Waits)
 				}
 				v.W.Requests[id], _ = operation.Resume(r)
@@ -48,7 +48,7 @@ func TestRemovalHaltsForAFailingAgent(t *testing.T) {
 			v, failure := newVillage(t, fleet.Sentinel, 5), fleet.Failure{Action: "raise-priority", Error: "no permission"}
 			v.after = func() { r := at.Redis(v.W, "n5"); r.Retired, r.Failure = false, failure }
 			id := remove(v)
-			v.waits(id, "is stopped on n5")
+			v.waits(id, "to stop on n5")
 			failure.Action = "retire"
 			v.waits(id, "on n5: no permission. Fix that, then run redfleet operations resume "+id)
 		})

@@ -34,12 +34,12 @@ func quorumOf(n int) func(*fleet.GroupSpec) {
 func TestReshape(t *testing.T) {
 	forget := func(nodes string) (out string) {
 		for _, node := range strings.Fields(nodes) {
-			out += "the sentinel on " + node + " is to forget who left\n"
+			out += "resetting the sentinel on " + node + " to forget removed members\n"
 		}
 		return out
 	}
-	const out, settings = " is taken out; its files are kept\n", "its sentinels get changed settings\n"
-	const known, inSync = "its new sentinels are known to the others\n", "its new replicas are in step\n"
+	const out, settings = "; the files are kept\n", "updating the sentinel settings\n"
+	const known, inSync = "the new sentinels have joined\n", "the new replicas are in sync\n"
 	for name, c := range map[string]struct {
 		topology fleet.Topology
 		nodes    int
@@ -49,23 +49,23 @@ func TestReshape(t *testing.T) {
 		moves    int
 	}{
 		"settings": {fleet.Sentinel, 3, "", on(three, three, retuned, quorumOf(3), func(g *fleet.GroupSpec) { g.Service = "other" }),
-			"its service is other from now on\n" + settings, 0},
-		"a replica more":                 {fleet.Sentinel, 3, "", on(four, three), "a replica comes on n4\n" + inSync, 0},
-		"sentinels alone on their nodes": {fleet.Sentinel, 3, "", on(three, five), "a sentinel comes on n4, n5\n" + known + settings, 0},
+			"service renamed to other\n" + settings, 0},
+		"a replica more":                 {fleet.Sentinel, 3, "", on(four, three), "adding a replica on n4\n" + inSync, 0},
+		"sentinels alone on their nodes": {fleet.Sentinel, 3, "", on(three, five), "adding a sentinel on n4, n5\n" + known + settings, 0},
 		"members keep their replicas": {fleet.Sentinel, 5, "", on(five, three),
-			"the sentinel on n4" + out + "the sentinel on n5" + out + forget(three), 0},
-		"the master keeps its server": {fleet.Sentinel, 5, "", on(five, "n2 n3 n4 n5"), "the sentinel on n1" + out + forget("n2 n3 n4 n5"), 0},
+			"removing the sentinel on n4" + out + "removing the sentinel on n5" + out + forget(three), 0},
+		"the master keeps its server": {fleet.Sentinel, 5, "", on(five, "n2 n3 n4 n5"), "removing the sentinel on n1" + out + forget("n2 n3 n4 n5"), 0},
 		"the master goes last": {fleet.Sentinel, 3, "", on("n3 n4", "n3 n4 n5", retuned),
-			settings + "a sentinel comes on n4, n5\n" + known + "a replica comes on n4\n" + inSync + "the server with the sentinel on n2" + out + forget("n1 n3 n4 n5") +
-				"the server with the sentinel on n1" + out + forget("n3 n4 n5"), 1},
+			settings + "adding a sentinel on n4, n5\n" + known + "adding a replica on n4\n" + inSync + "removing the server and the sentinel on n2" + out + forget("n1 n3 n4 n5") +
+				"removing the server and the sentinel on n1" + out + forget("n3 n4 n5"), 1},
 		"the dead go first": {fleet.Sentinel, 5, "n5", on(three, three),
-			"the server with the sentinel on n5" + out + "the server with the sentinel on n4" + out + forget(three), 0},
+			"removing the server and the sentinel on n5" + out + "removing the server and the sentinel on n4" + out + forget(three), 0},
 		"who left counts until it is forgotten": {fleet.Sentinel, 7, "", on("n1 n2 n3 n4 n5 n6 n7", three),
-			"the sentinel on n4" + out + "the sentinel on n5" + out + "the sentinel on n6" + out + forget("n1 n2 n3 n7") + "the sentinel on n7" + out + forget(three), 0},
-		"without sentinels": {fleet.Replication, 3, "", on("n1 n2 n4", ""), "a replica comes on n4\n" + inSync + "the server on n3" + out, 0},
-		"it grows":          {fleet.Replication, 3, "", on(three, three, retuned), "a sentinel comes on n1, n2, n3\nits sentinels start\n" + known, 0},
+			"removing the sentinel on n4" + out + "removing the sentinel on n5" + out + "removing the sentinel on n6" + out + forget("n1 n2 n3 n7") + "removing the sentinel on n7" + out + forget(three), 0},
+		"without sentinels": {fleet.Replication, 3, "", on("n1 n2 n4", ""), "adding a replica on n4\n" + inSync + "removing the server on n3" + out, 0},
+		"it grows":          {fleet.Replication, 3, "", on(three, three, retuned), "adding a sentinel on n1, n2, n3\nstarting the sentinels\n" + known, 0},
 		"it grows past a dead node": {fleet.Replication, 3, "n3", on("n1 n2 n4", "n1 n2 n4"),
-			"a sentinel comes on n1, n2, n4\nits sentinels start\n" + known + "a replica comes on n4\n" + inSync + "the server on n3" + out, 0},
+			"adding a sentinel on n1, n2, n4\nstarting the sentinels\n" + known + "adding a replica on n4\n" + inSync + "removing the server on n3" + out, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := newVillage(t, c.topology, c.nodes)
@@ -73,10 +73,10 @@ func TestReshape(t *testing.T) {
 			v.report()
 			id := v.apply(c.want)
 			v.becomes(c.want)
-			if d := cmp.Diff(c.story+"operation r00 is done\n", v.story()); d != "" || v.moves != c.moves {
+			if d := cmp.Diff(c.story+"change of members and sentinels completed (operation r00)\n", v.story()); d != "" || v.moves != c.moves {
 				t.Errorf("after %d failovers:\n%s", v.moves, d)
 			}
-			if r, a := v.W.Requests[id], assess.Group(v.W, at.Group); r.Refused || r.Outcome != "done: members and sentinels of main are as the spec says" || !assess.Verified(a) {
+			if r, a := v.W.Requests[id], assess.Group(v.W, at.Group); r.Refused || r.Outcome != "done: members and sentinels of main match the spec" || !assess.Verified(a) {
 				t.Errorf("%+v; %s", r, a.Reason)
 			}
 		})
@@ -89,11 +89,11 @@ func TestTheQuorumOnTheWay(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.stuck[at.SentinelAddr("n5")] = true
 	id := v.apply(on(three, five))
-	if v.waits(id, "waits for the new sentinel on n5 (it is stuck)"); v.is().Sentinel.Quorum != 2 || v.W.Groups[at.Group].Members.Monitor != nil {
+	if v.waits(id, "waiting for the new sentinel on n5 (it is stuck)"); v.is().Sentinel.Quorum != 2 || v.W.Groups[at.Group].Members.Monitor != nil {
 		t.Errorf("the group is %+v", v.is())
 	}
 	v.stuck, v.after = nil, func() { at.SentinelOn(v.W, "n2").Sentinel.Peers[2].Reached = false }
-	v.waits(id, "waits until the sentinel on n2 reaches the one on n4")
+	v.waits(id, "waiting for the sentinel on n2 to reach the sentinel on n4")
 	v.Dead["n3"], v.after = true, nil // an existing member is not waited for
 	v.becomes(on(three, five))
 	v.Dead["n3"] = false
@@ -117,13 +117,13 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	if s := v.step(); s.Requests[0].Phase != fleet.RequestBegun || s.Requests[0].Since != v.W.Now {
 		t.Errorf("the first step is %+v", s)
 	}
-	if v.step(); v.W.Requests[id].Waits != "group main: waits until its goals are written" {
+	if v.step(); v.W.Requests[id].Waits != "group main: waiting for the group's goals to be written" {
 		t.Errorf("%+v", v.W.Requests[id])
 	}
-	v.waits(id, "waits until the sentinel on n2 has the new settings")
+	v.waits(id, "waiting for the sentinel on n2 to apply the new settings")
 	v.after = func() { at.SentinelOn(v.W, "n4").Sentinel.Change = 0 }
 	v.becomes(on(five, five, retuned))
-	if got := v.W.Requests[id].Outcome; !strings.HasSuffix(got, "when they are back: the sentinel of main on n3, the sentinel of main on n4") {
+	if got := v.W.Requests[id].Outcome; !strings.HasSuffix(got, "on return: the sentinel of main on n3, the sentinel of main on n4") {
 		t.Error(got)
 	}
 	if m := v.W.Goals["n3"].Instances[1].Monitor; m.Change != 7 || m.DownAfter.Std() != 9*time.Second {
@@ -133,26 +133,26 @@ func TestSettingsAndSentinelsThatAreAway(t *testing.T) {
 	v = newVillage(t, fleet.Sentinel, 3)
 	v.Dead["n3"] = true
 	id = v.apply(on(four, three))
-	if v.becomes(on(four, three)); strings.Contains(v.W.Requests[id].Outcome, "back") {
+	if v.becomes(on(four, three)); strings.Contains(v.W.Requests[id].Outcome, "on return") {
 		t.Errorf("there are no settings to get: %s", v.W.Requests[id].Outcome)
 	}
 }
 
 func TestNobodyGoesBeforeTheNewcomerIsFit(t *testing.T) {
-	const late = "waits until the server on n4 is in step"
+	const late = "waiting for the server on n4 to sync"
 	for name, c := range map[string]struct {
 		edit func(fleet.World, *fleet.InstanceReport)
 		want string
 	}{
-		"it is down":         {func(_ fleet.World, r *fleet.InstanceReport) { r.State = fleet.Held }, "waits for the server on n4"},
-		"it is not reported": {func(_ fleet.World, r *fleet.InstanceReport) { r.ID = "other" }, "waits for the server on n4"},
+		"it is down":         {func(_ fleet.World, r *fleet.InstanceReport) { r.State = fleet.Held }, "waiting for the server on n4"},
+		"it is not reported": {func(_ fleet.World, r *fleet.InstanceReport) { r.ID = "other" }, "waiting for the server on n4"},
 		"it has no link":     {func(_ fleet.World, r *fleet.InstanceReport) { r.Redis.Link = "down" }, late},
 		"it has to catch up": {func(_ fleet.World, r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, late},
 		"it follows another": {func(_ fleet.World, r *fleet.InstanceReport) { r.Redis.Master = at.Server("n2") }, late},
-		"there is no master": {func(w fleet.World, _ *fleet.InstanceReport) { at.Redis(w, "n1").Redis.Role = fleet.RoleReplica }, "waits until a server is its master"},
+		"there is no master": {func(w fleet.World, _ *fleet.InstanceReport) { at.Redis(w, "n1").Redis.Role = fleet.RoleReplica }, "waiting for the group to have a master"},
 		"a sentinel lacks it": {func(w fleet.World, _ *fleet.InstanceReport) {
 			at.SentinelOn(w, "n2").Sentinel.Replicas[2].Reached = false
-		}, "on n2 reaches the replica on n4"},
+		}, "on n2 to reach the replica on n4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := newVillage(t, fleet.Sentinel, 3)
@@ -177,12 +177,12 @@ func TestGrowingWaits(t *testing.T) {
 	v.stuck[at.Server("n2")] = true
 	v.report()
 	id := v.apply(on(three, three))
-	v.waits(id, "waits for the server on n2 (it is stuck)")
+	v.waits(id, "waiting for the server on n2 (it is stuck)")
 	if _, spec, err := kinds.All().Abort(v.W, v.W.Requests[id], "test"); err != nil || !spec.Spec.Groups[0].SameShape(on(three, "")) {
 		t.Errorf("%+v, %v", spec, err)
 	}
 	v.stuck, v.after = nil, func() { at.Edit(v.W, "n3", func(r *fleet.ReportRecord) { r.Report.Epoch-- }) }
-	v.waits(id, "waits until the agent on n3 knows of the sentinels")
+	v.waits(id, "waiting for the agent on n3 to learn about the sentinels")
 	if _, _, err := kinds.All().Abort(v.W, v.W.Requests[id], "test"); err == nil || v.W.Requests[id].Since.Equal(v.W.Now) {
 		t.Error("it has begun, and is aborted")
 	}
@@ -198,7 +198,7 @@ func TestGrowingWaits(t *testing.T) {
 	}
 	v.apply(on(three, ""))
 	v.until("it halts", func() bool { return v.W.Requests["r01"].Halted })
-	if got := v.W.Requests["r01"].Waits; !strings.Contains(got, "keeps them") || len(v.is().Sentinel.Nodes) != 3 {
+	if got := v.W.Requests["r01"].Waits; !strings.Contains(got, "cannot be removed") || len(v.is().Sentinel.Nodes) != 3 {
 		t.Error(got)
 	}
 }
@@ -214,10 +214,10 @@ func TestTakingBack(t *testing.T) {
 		}
 	}
 	first := v.apply(on("n1", three))
-	v.waits(first, "waits for the new sentinel on n2 (it is stuck)")
+	v.waits(first, "waiting for the new sentinel on n2 (it is stuck)")
 	v.apply(on("n1", "n1"))
 	v.becomes(on("n1", "n1"))
-	if r := v.W.Requests[first]; !r.Refused || r.Outcome != "operation r01 took over what was left of it" || !slices.Equal(v.W.Groups[at.Group].Members.Retired, []string{"n2", "n3"}) {
+	if r := v.W.Requests[first]; !r.Refused || r.Outcome != "operation r01 took over the remaining work" || !slices.Equal(v.W.Groups[at.Group].Members.Retired, []string{"n2", "n3"}) {
 		t.Errorf("%+v", r)
 	}
 
@@ -227,9 +227,9 @@ func TestTakingBack(t *testing.T) {
 			r.Redis.Link = "down"
 		}
 	}
-	v.waits(v.apply(on(five, three)), "waits for the server on n4")
+	v.waits(v.apply(on(five, three)), "waiting for the server on n4")
 	v.apply(on(three, three))
-	if v.becomes(on(three, three)); !strings.Contains(v.story(), "any more, are taken out\nits new replicas are in step\nthe server on n5 is taken out") {
+	if v.becomes(on(three, three)); !strings.Contains(v.story(), "no longer in the spec\nthe new replicas are in sync\nremoving the server on n5") {
 		t.Errorf("n4 never ran, n5 did:\n%s", v.story())
 	}
 
@@ -248,7 +248,7 @@ func TestGrowingOnOtherNodes(t *testing.T) {
 	v.waits(v.apply(on("n1 n2", "n4 n5")), "on n4 (it is stuck)")
 	v.apply(on("n1 n2", "n1"))
 	v.until("the others are out", func() bool { return slices.Equal(v.is().Sentinel.Nodes, []string{"n1"}) })
-	if q := v.is().Sentinel.Quorum; q != 1 || strings.Index(v.story(), "comes on n1") > strings.Index(v.story(), "never came") {
+	if q := v.is().Sentinel.Quorum; q != 1 || strings.Index(v.story(), "adding a sentinel on n1") > strings.Index(v.story(), "never started") {
 		t.Errorf("the quorum is %d:\n%s", q, v.story())
 	}
 	v.becomes(on("n1 n2", "n1"))
@@ -267,7 +267,7 @@ func TestTwoOperators(t *testing.T) {
 	}
 	paused, _ := kinds.All().Pause(v.W.Requests[second], "test")
 	v.W.Requests[second] = paused
-	v.waits(first, "waits for r01, which is to take over")
+	v.waits(first, "waiting for r01to take over")
 	v.W.Requests[second], _ = operation.Resume(paused)
 	v.becomes(on("n1 n2 n3 n5", three))
 	if r := v.W.Requests[first]; r.Refused || !slices.Equal(r.Groups, []string{"other"}) || strings.Contains(v.story(), "n4") {
@@ -276,14 +276,14 @@ func TestTwoOperators(t *testing.T) {
 
 	id := v.apply(on(five, three), on(three, three, other))
 	v.until("the other one has its settings", func() bool { return v.W.Groups["other"].Members.Monitor.ParallelSyncs == 1 })
-	v.waits(id, "group main: waits for the server on n4 (it is stuck)")
+	v.waits(id, "group main: waiting for the server on n4 (it is stuck)")
 	delete(v.W.Groups, at.Group)
-	if v.step(); v.W.Requests[id].Outcome != "done: members and sentinels of other are as the spec says; left out, not serving by now: main" {
+	if v.step(); v.W.Requests[id].Outcome != "done: members and sentinels of other match the spec; skipped, no longer serving: main" {
 		t.Errorf("%+v", v.W.Requests[id])
 	}
 	id = v.apply(on(three, three, other, retuned))
 	v.W.Spec.Spec.Groups = v.W.Spec.Spec.Groups[:1]
-	if v.step(); !v.W.Requests[id].Refused || kinds.All().InWords(v.W.Requests[id]) != "members and sentinels of other become as the spec says: done; not serving by now: other" {
+	if v.step(); !v.W.Requests[id].Refused || kinds.All().InWords(v.W.Requests[id]) != "change of members and sentinels of other: done; no longer serving: other" {
 		t.Errorf("%+v", v.W.Requests[id])
 	}
 }
@@ -295,17 +295,17 @@ func TestWhoCannotLeaveYet(t *testing.T) {
 	v.after = func() { at.Redis(v.W, "n2").Redis.Link = "down" }
 	v.report()
 	id := v.apply(on("n1 n2", three))
-	v.waits(id, "group main: the server on n3 cannot leave yet: n3 is its only replica in step with the master; wait until one of the others is (n2)")
+	v.waits(id, "group main: the server on n3 cannot be removed yet: n3 is the only in-sync replica; wait for another to catch up (n2)")
 	v.after = func() { at.SentinelOn(v.W, "n2").Sentinel.MasterFlags = "master,failover_in_progress" }
 	v.report()
-	v.waits(id, "is carrying a failover out, which may make n3 the master")
+	v.waits(id, "is running a failover that may promote n3")
 	v.after = func() { at.Redis(v.W, "n3").Retired = false }
-	v.waits(id, "waits until redis-main-6379 is stopped on n3")
+	v.waits(id, "waiting for redis-main-6379 to stop on n3")
 
 	v = newVillage(t, fleet.Sentinel, 5)
 	v.stuck[at.Server("n5")], v.after = true, func() { at.Redis(v.W, "n2").Redis.Link, at.Redis(v.W, "n3").Redis.Link = "down", "down" }
 	v.report()
-	v.waits(v.apply(on(three, five)), "the server on n4 cannot leave yet: n4 is its only replica in step with the master; wait until one of the others is (n2, n3)")
+	v.waits(v.apply(on(three, five)), "the server on n4 cannot be removed yet: n4 is the only in-sync replica; wait for another to catch up (n2, n3)")
 }
 
 // TestMovingTheMaster checks that a switchover needs a healthy group, and that retries are delayed
@@ -316,11 +316,11 @@ func TestMovingTheMaster(t *testing.T) {
 	v.after = func() { at.Redis(v.W, "n2").Redis.MasterAuthOK = false }
 	v.report()
 	id := v.apply(want)
-	v.waits(id, "its master cannot be moved away from n1 yet: the check credentials fails")
+	v.waits(id, "its master cannot be moved away from n1 yet: check credentials is failing")
 	v.after, v.moved = func() { at.Redis(v.W, "n2").Redis.Drift = []string{"hz"} }, &operation.Moved{Over: true, Failed: true, Says: "no luck"}
 	v.W.Requests["q"] = fleet.Request{ID: "q", By: "operation " + id, At: v.Now.Add(time.Hour), Groups: []string{"other"}, Phase: fleet.RequestDone}
 	v.until("it halts", func() bool { return v.W.Requests[id].Halted })
-	if got := v.W.Requests[id].Waits; v.moves != 3 || !strings.Contains(got, "after 3 tries the master has not moved away from n1 (no luck)") {
+	if got := v.W.Requests[id].Waits; v.moves != 3 || !strings.Contains(got, "after 3 attempts, the master has not moved away from n1 (no luck)") {
 		t.Errorf("%d tries: %s", v.moves, got)
 	}
 	first, second := v.W.Requests["r02"], v.W.Requests["r03"]
@@ -344,7 +344,7 @@ func TestForgettingBesideOtherOperations(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 5)
 	v.Dead["n3"] = true
 	id := v.apply(on(four, five))
-	if v.waits(id, "waits for the sentinel on n3, which does not run or does not report"); len(v.W.Requests) != 1 {
+	if v.waits(id, "waiting for the sentinel on n3, which is down or not reporting"); len(v.W.Requests) != 1 {
 		t.Errorf("%+v", v.W.Requests)
 	}
 	v.Ask("n3", "")
@@ -354,7 +354,7 @@ func TestForgettingBesideOtherOperations(t *testing.T) {
 	id = v.apply(on("n2 n3 n4", five))
 	v.W.Requests["s"] = fleet.Request{ID: "s", Kind: fleet.RequestReplace, Node: "n9", Groups: []string{at.Group}, Phase: fleet.RequestMade}
 	v.until("it ends", func() bool { return v.W.Requests[id].Phase == fleet.RequestDone })
-	if !strings.Contains(v.story(), "is to forget who left\nthe server on n1") {
+	if !strings.Contains(v.story(), "to forget removed members\nremoving the server on n1") {
 		t.Errorf("the master cannot move before they have forgotten:\n%s", v.story())
 	}
 }
@@ -367,7 +367,7 @@ func TestASentinelThatLeftAMemberComesBack(t *testing.T) {
 	v.becomes(on(five, four))
 	v.knows["n2 main"] = append(v.knows["n2 main"], at.SentinelAddr("n5"))
 	v.report()
-	if v.step(); !strings.HasSuffix(v.story(), "n5 came back and is to be forgotten again\n") {
+	if v.step(); !strings.HasSuffix(v.story(), "n5 reappeared after its removal; resetting the sentinels again\n") {
 		t.Error(v.story())
 	}
 }
@@ -389,29 +389,29 @@ func TestForesee(t *testing.T) {
 		"more of both":            {is: on(three, three), want: on(four, five)},
 		"the master leaves":       {is: on(three, three), want: on("n2 n3", three, downAfter(3*time.Second)), moves: "n1"},
 		"too hasty for that":      {is: on(three, three), want: on("n2 n3", three, downAfter(2*time.Second)), refused: "down_after is below 3s"},
-		"nobody takes over":       {is: on(three, ""), want: on("n2 n3", ""), refused: "nobody takes over"},
+		"nobody takes over":       {is: on(three, ""), want: on("n2 n3", ""), refused: "has no automatic failover"},
 		"somebody will":           {is: on(three, ""), want: on("n2 n3", three), moves: "n1"},
-		"the last replica":        {is: on("n1 n2", ""), want: on("n1", ""), refused: "its last replica, and n1 would"},
+		"the last replica":        {is: on("n1 n2", ""), want: on("n1", ""), refused: "the last replica and leaves the only copy of the data on n1"},
 		"it never had one":        {is: on("n1", ""), want: on("n1", three)},
-		"two sentinels":           {is: on(three, three), want: on(three, "n1 n2"), refused: "with 2 left the loss of one machine leaves no quorum"},
+		"two sentinels":           {is: on(three, three), want: on(three, "n1 n2"), refused: "to 2, so losing one node would leave no quorum"},
 		"three are enough":        {is: on(five, five), want: on(five, three)},
 		"two, as before":          {is: on("n1 n2", "n1 n2"), want: on(three, "n1 n2")},
 		"a quorum of all":         {is: on(three, three), want: on(three, three, quorumOf(3))},
-		"one of which is down":    {is: on(three, three), want: on(three, three, quorumOf(3)), before: dead("n3"), refused: "quorum 3 of 3 could not be met while the sentinel on n3 is down"},
+		"one of which is down":    {is: on(three, three), want: on(three, three, quorumOf(3)), before: dead("n3"), refused: "quorum 3 of 3 cannot be met while the sentinel on n3 is down"},
 		"that one goes":           {is: on(five, five), want: on(five, three, quorumOf(3)), before: dead("n5")},
 		"just enough are up":      {is: on(five, five), want: on(five, five, quorumOf(4)), before: dead("n5")},
 		"no worse than it is":     {is: on("n1 n2", "n1 n2"), want: on("n1 n2", "n1 n2", retuned), before: dead("n2")},
-		"an unknown server":       {is: on(three, three), want: on(three+" n9", three), refused: "no agent reports from n9"},
-		"an unknown sentinel":     {is: on(three, three), want: on(three, three+" n9"), refused: "no agent reports from n9"},
+		"an unknown server":       {is: on(three, three), want: on(three+" n9", three), refused: "no agent is reporting from n9"},
+		"an unknown sentinel":     {is: on(three, three), want: on(three, three+" n9"), refused: "no agent is reporting from n9"},
 		"a member's report lacks": {is: on(three, three), want: on(three, three, retuned), before: func(v *village) { delete(v.W.Reports, "n3") }},
 		"no engine":               {is: on(three, three), want: on(four, three), before: report("n4", func(r *fleet.Report) { r.Engines = nil }), refused: "n4 has no usable redis"},
 		"a member's engine":       {is: on(three, three), want: on(four, three), before: report("n2", func(r *fleet.Report) { r.Engines = nil })},
-		"an old agent":            {is: on(three, three), want: on(four, three), before: report("n2", func(r *fleet.Report) { r.HTTP = "" }), refused: "the agent on n2 is of the first release"},
+		"an old agent":            {is: on(three, three), want: on(four, three), before: report("n2", func(r *fleet.Report) { r.HTTP = "" }), refused: "the agent on n2 runs version 0.1.0"},
 		"it has not moved": {is: on(three, three), want: on(four, three), refused: "redis-main-6379 on n2 was adopted and still runs under redis.service",
 			before: report("n2", func(r *fleet.Report) {
 				r.Instances[0].Under, r.Instances[1].Under = "redis.service", "sentinel.service"
 			})},
-		"no master":                 {is: on(three, three), want: on(four, three), before: noMaster, refused: "no server is its master now"},
+		"no master":                 {is: on(three, three), want: on(four, three), before: noMaster, refused: "it has no master"},
 		"settings without a master": {is: on(three, three), want: on(three, three, retuned), before: noMaster},
 		"a replica that never came": {is: on("n1", ""), want: on("n1", ""), before: func(v *village) {
 			v.stuck[at.Server("n2")] = true

@@ -21,7 +21,7 @@ func TestARolloutBetweenTwoShapes(t *testing.T) {
 	v := newVillage(t, fleet.Sentinel, 3)
 	v.stuck[at.Server("n4")] = true
 	first := v.apply(on(four, three))
-	v.waits(first, "waits for the server on n4 (it is stuck)")
+	v.waits(first, "waiting for the server on n4 (it is stuck)")
 	v.askRollout()
 	v.apply(on(three, three))
 	v.until("the first one ends", func() bool { return v.W.Requests[first].Phase == fleet.RequestDone })

@@ -22,7 +22,7 @@ func TestResetsAreCountedPerChange(t *testing.T) {
 func TestHeldSentinelNeedsALiveAgent(t *testing.T) {
 	w := at.Healthy(fleet.Sentinel, 3)
 	at.SentinelOn(w, "n2").State = fleet.Prepared
-	if got := heldSentinel(w, at.Group); !strings.Contains(got, "on n2: redfleet fence sentinel-main-26379 --force") {
+	if got := heldSentinel(w, at.Group); !strings.Contains(got, "on n2 to start: redfleet fence sentinel-main-26379 --force") {
 		t.Errorf("with a live agent: %q", got)
 	}
 	at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Alive = false })

@@ -131,7 +131,7 @@ func TestAClusterGoesNodeByNode(t *testing.T) {
 	c := newShards(t, 3, 1, func(g *fleet.GroupSpec, r *fleet.Rollout) {
 		g.Cluster.NodeTimeout, r.Again, r.MastersTogether = fleet.Duration(time.Minute), true, fleet.Duration(time.Minute)
 	})
-	c.says("r", "the server on n1 has to stay well", firstNode)
+	c.says("r", "the server on n1 must stay healthy", firstNode)
 	c.says("r", ended, allNodes)
 	if got := assesstest.Layout(c.w).Cluster.NodeTimeout.Std(); got != time.Minute {
 		t.Errorf("the node timeout is %s", got)
@@ -148,15 +148,15 @@ func TestEachServerOfANodeCounts(t *testing.T) {
 		edit      func(*fleet.InstanceReport)
 		says, did string
 	}{
-		"it saves":             {"n1:6380", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n1:6380 writes a snapshot", ""},
-		"its master saves":     {"n3:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n3:6379 writes a snapshot", ""},
-		"another master saves": {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n1 has to stay well", firstNode},
-		"it is slow":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Fsync = fleet.Duration(time.Second) }, "the gate fsync is closed: the server on n1:6380", firstNode},
-		"a master fails":       {"n3:6379", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the gate errors is closed: the server on n3:6379", firstNode},
-		"it failed before":     {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the server on n1 has to stay well", firstNode},
-		"it is not in sync":    {"n1:6379", 2, func(r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, "the server on n1:6379 is not in step yet", firstNode},
-		"it refuses":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.SettingsError = "no" }, halted + "the server on n1:6380 refuses a setting", firstNode},
-		"a slot is open":       {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Cluster.Open = fleet.AllSlots() }, "the check slots fails", ""},
+		"it saves":             {"n1:6380", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n1:6380 is saving a snapshot", ""},
+		"its master saves":     {"n3:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n3:6379 is saving a snapshot", ""},
+		"another master saves": {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Saving = true }, "the server on n1 must stay healthy", firstNode},
+		"it is slow":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Fsync = fleet.Duration(time.Second) }, "the fsync gate is closed: the server on n1:6380", firstNode},
+		"a master fails":       {"n3:6379", 3, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the errors gate is closed: the server on n3:6379", firstNode},
+		"it failed before":     {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Vitals.Errors = 50 }, "the server on n1 must stay healthy", firstNode},
+		"it is not in sync":    {"n1:6379", 2, func(r *fleet.InstanceReport) { r.Redis.ReplicaPriority = 0 }, "the server on n1:6379 is not in sync yet", firstNode},
+		"it refuses":           {"n1:6380", 3, func(r *fleet.InstanceReport) { r.Redis.SettingsError = "no" }, halted + "the server on n1:6380 rejected a setting", firstNode},
+		"a slot is open":       {"n2:6379", 0, func(r *fleet.InstanceReport) { r.Redis.Cluster.Open = fleet.AllSlots() }, "check slots is failing", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newShards(t, 3, 1, again)
@@ -178,9 +178,9 @@ func seatAt(w fleet.World, name string) fleet.Seat {
 func TestTheCanaryIsANode(t *testing.T) {
 	for _, name := range []string{"n1:6379", "n1:6380"} {
 		c := newShards(t, 3, 1, again)
-		c.says("r", "has to stay well", firstNode)
+		c.says("r", "must stay healthy", firstNode)
 		assesstest.At(c.w, seatAt(c.w, name)).Unit.Invocation = "another"
-		c.says("r", "the server on n1 has ended once more", firstNode)
+		c.says("r", "the server on n1 restarted unexpectedly", firstNode)
 	}
 }
 
@@ -189,10 +189,10 @@ func TestTheCanaryIsANode(t *testing.T) {
 func TestAServerIsPromotedInItsNodesTurn(t *testing.T) {
 	c := newShards(t, 3, 1, again)
 	c.deaf = "n1:6380"
-	c.says("r", "the server on n1:6380 does not run with the new settings yet", "from n1, n1:6379")
+	c.says("r", "the server on n1:6380 is not running with the new settings yet", "from n1, n1:6379")
 	assesstest.MoveMaster(c.w, seatAt(c.w, c.deaf))
 	c.deaf = ""
-	c.says("r", "has to stay well", "from n1, n1:6379, from n1, n1:6380")
+	c.says("r", "must stay healthy", "from n1, n1:6379, from n1, n1:6380")
 }
 
 // TestUpgradeOfACluster checks that the point of no return is the second switchover, because the
@@ -214,7 +214,7 @@ func TestUpgradeOfACluster(t *testing.T) {
 func TestAShardOvertakesTheUpgrade(t *testing.T) {
 	overtaken := func() *shards {
 		c := newShards(t, 3, 1, toRedis8)
-		c.says("r", "has to stay well", firstNode)
+		c.says("r", "must stay healthy", firstNode)
 		assesstest.MoveMaster(c.w, seatAt(c.w, "n1:6379"))
 		assesstest.At(c.w, seatAt(c.w, "n2:6380")).Redis.Link = "down"
 		return c
@@ -227,7 +227,7 @@ func TestAShardOvertakesTheUpgrade(t *testing.T) {
 
 	c = overtaken()
 	c.ask("s", func(g *fleet.GroupSpec, _ *fleet.Rollout) { g.EngineVersion = "7.0" })
-	c.says("s", "its master on n1 runs redis 8.0.2 by now", firstNode)
+	c.says("s", "the master on n1 now runs redis 8.0.2", firstNode)
 }
 
 // TestANodeWithTwoEnginesTakesItsTurn checks that a server that joined with the new engine does not

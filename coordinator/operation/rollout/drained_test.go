@@ -17,7 +17,7 @@ func (to *town) drain(node string) {
 func TestNoTurnBesideADrainedNode(t *testing.T) {
 	to := newTown(t)
 	to.drain("n3")
-	to.halts(to.ask(threads("2"), nil), "after 1m n3 is drained (redfleet undrain n3)")
+	to.halts(to.ask(threads("2"), nil), "timed out after 1m: n3 is drained (redfleet undrain n3)")
 	to.started()
 
 	up := newEngineTown(t)

@@ -47,10 +47,10 @@ func TestGatesBefore(t *testing.T) {
 		edit func(*fleet.Vitals)
 		why  string
 	}{
-		"a save":      {fleet.GateSave, func(v *fleet.Vitals) { v.Saving = true }, "writes a snapshot, or its append-only file anew"},
-		"a full disk": {fleet.GateDisk, func(v *fleet.Vitals) { v.FreeDisk-- }, "has 399 MiB free on its disk, and needs 400 MiB for a copy of its data"},
-		"no memory":   {fleet.GateMemory, func(v *fleet.Vitals) { v.FreeMemory-- }, "has 99 MiB of memory left, and needs 100 MiB for a fork"},
-		"a slow disk": {fleet.GateFsync, func(v *fleet.Vitals) { v.Fsync = ms(1024) }, "has a disk that takes up to 1.024s for an fsync; 512ms is the most"},
+		"a save":      {fleet.GateSave, func(v *fleet.Vitals) { v.Saving = true }, "is saving a snapshot or rewriting its append-only file"},
+		"a full disk": {fleet.GateDisk, func(v *fleet.Vitals) { v.FreeDisk-- }, "has 399 MiB of free disk space, but needs 400 MiB for a copy of its data"},
+		"no memory":   {fleet.GateMemory, func(v *fleet.Vitals) { v.FreeMemory-- }, "has 99 MiB of free memory, but needs 100 MiB for a fork"},
+		"a slow disk": {fleet.GateFsync, func(v *fleet.Vitals) { v.Fsync = ms(1024) }, "has an fsync latency of up to 1.024s; the limit is 512ms"},
 		"unknown":     {fleet.GateMemory, func(v *fleet.Vitals) { v.Unknown = map[fleet.Gate]string{fleet.GateMemory: "no /proc"} }, "cannot be measured (no /proc)"},
 	} {
 		for _, node := range []string{"n1", "n2"} {
@@ -59,9 +59,9 @@ func TestGatesBefore(t *testing.T) {
 				to.measures(node, tc.edit)
 				id := to.ask(threads("2"), nil)
 				to.wait(10 * time.Second)
-				why := "the gate " + string(tc.gate) + " is closed: the server on " + node + " " + tc.why
+				why := "the " + string(tc.gate) + " gate is closed: the server on " + node + " " + tc.why
 				to.says(id, "main: "+why)
-				to.halts(id, "after 1m "+why)
+				to.halts(id, "timed out after 1m: "+why)
 				to.started()
 				to.skip(id, tc.gate)
 				to.phase(id, fleet.RequestDone)
@@ -80,7 +80,7 @@ func TestAMasterIsNotMovedBeforeItMayRestart(t *testing.T) {
 	to.edit = nil
 	to.until("both replicas", func() bool { return len(to.starts) == 2 })
 	to.measures("n1", func(v *fleet.Vitals) { v.FreeDisk = 0 })
-	if to.halts(id, "the gate disk is closed: the server on n1"); len(to.moves) > 0 {
+	if to.halts(id, "the disk gate is closed: the server on n1"); len(to.moves) > 0 {
 		t.Errorf("moved from %q", to.moves)
 	}
 }
@@ -93,7 +93,7 @@ func TestNothingIsMeasured(t *testing.T) {
 	id := to.ask(threads("2"), nil)
 	for _, gate := range fleet.Gates() {
 		to.wait(5 * time.Second)
-		to.says(id, "main: the server on n2 is not measured yet")
+		to.says(id, "main: the server on n2 has not been measured yet")
 		to.skip(id, gate)
 	}
 	to.phase(id, fleet.RequestDone)
@@ -109,13 +109,13 @@ func TestGatesAfter(t *testing.T) {
 		"noise":            {"n2", fleet.Pace{}, fleet.Pace{Errors: 1, Latency: ms(16), Fsync: ms(64)}, ""},
 		"as bad as before": {"n2", fleet.Pace{Errors: 10, Latency: ms(32), Fsync: ms(512)}, fleet.Pace{Errors: 21, Latency: ms(128), Fsync: ms(2048)}, ""},
 		"a slow disk": {"n2", fleet.Pace{}, fleet.Pace{Fsync: ms(128)},
-			"fsync is closed: the server on n2 has a disk that takes up to 128ms for an fsync, and took up to 16ms before"},
+			"fsync gate is closed: the server on n2 has an fsync latency of up to 128ms, compared with 16ms before"},
 		"errors": {"n2", fleet.Pace{Errors: 10}, fleet.Pace{Errors: 22},
-			"errors is closed: the server on n2 answers 22% of its commands with an error, and it was 10% before"},
+			"errors gate is closed: the server on n2 has an error rate of 22%, compared with 10% before"},
 		"latency": {"n2", fleet.Pace{}, fleet.Pace{Latency: ms(32)},
-			"latency is closed: the server on n2 takes up to 32ms to answer, and it was up to 4ms before"},
-		"the master's errors":  {"n1", fleet.Pace{}, fleet.Pace{Errors: 2}, "errors is closed: the server on n1"},
-		"the master's latency": {"n1", fleet.Pace{Latency: ms(8)}, fleet.Pace{Latency: ms(64)}, "latency is closed: the server on n1"},
+			"latency gate is closed: the server on n2 has a response time of up to 32ms, compared with 4ms before"},
+		"the master's errors":  {"n1", fleet.Pace{}, fleet.Pace{Errors: 2}, "errors gate is closed: the server on n1"},
+		"the master's latency": {"n1", fleet.Pace{Latency: ms(8)}, fleet.Pace{Latency: ms(64)}, "latency gate is closed: the server on n1"},
 		"the master as before": {"n1", fleet.Pace{Errors: 30}, fleet.Pace{Errors: 30, Fsync: ms(256)}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -128,7 +128,7 @@ func TestGatesAfter(t *testing.T) {
 				to.phase(id, fleet.RequestWaves)
 				return
 			}
-			to.halts(id, "main: after 1m the gate "+tc.why)
+			to.halts(id, "main: timed out after 1m: the "+tc.why)
 			to.started("main n2")
 		})
 	}
@@ -143,7 +143,7 @@ func TestTheNewMasterIsHeldToTheOldOne(t *testing.T) {
 			r.Redis.Vitals.Errors = 40
 		}
 	}
-	to.halts(to.ask(threads("2"), nil), "the server on n2 answers 40% of its commands with an error, and it was 0% before")
+	to.halts(to.ask(threads("2"), nil), "the server on n2 has an error rate of 40%, compared with 0% before")
 }
 
 // TestWorseInTheSoak checks that a brief regression is tolerated, but the soak cannot end during
@@ -164,7 +164,7 @@ func TestWorseInTheSoak(t *testing.T) {
 			to.measures("n2", slow)
 			to.wait(14 * time.Second)
 		}
-		if r := to.W.Requests[id]; r.Phase != fleet.RequestSoak || r.Halted || !strings.HasPrefix(r.Waits, "main: the gate fsync is closed") {
+		if r := to.W.Requests[id]; r.Phase != fleet.RequestSoak || r.Halted || !strings.HasPrefix(r.Waits, "main: the fsync gate is closed") {
 			t.Errorf("%+v", r)
 		}
 		to.edit = nil
@@ -175,7 +175,7 @@ func TestWorseInTheSoak(t *testing.T) {
 		to.measures("n2", slow)
 		to.pass()
 		for range 2 {
-			if took := to.halts(id, "main: the gate fsync is closed: the server on n2"); took != 16*time.Second {
+			if took := to.halts(id, "main: the fsync gate is closed: the server on n2"); took != 16*time.Second {
 				t.Errorf("it took %s", took)
 			}
 			to.wait(deadline)
@@ -188,14 +188,14 @@ func TestWorseInTheSoak(t *testing.T) {
 	t.Run("a save may take until the deadline", func(t *testing.T) {
 		to, id := soaking(t)
 		to.measures("n2", func(v *fleet.Vitals) { v.Saving = true; slow(v) })
-		if took := to.halts(id, "the gate save is closed"); took != soak+deadline {
+		if took := to.halts(id, "the save gate is closed"); took != soak+deadline {
 			t.Errorf("it took %s", took)
 		}
 	})
 	t.Run("the master is not heard of", func(t *testing.T) {
 		to, id := soaking(t)
 		to.Dead["n1"] = true
-		to.halts(id, "main: no server is known to be the master")
+		to.halts(id, "main: the group has no known master")
 	})
 }
 
@@ -209,7 +209,7 @@ func TestGoingBackPastAGate(t *testing.T) {
 	to.halts(id, "fsync")
 	to.phase(to.ask(nil, nil), fleet.RequestDone)
 	to.started("main n2", "main n2")
-	to.halts(to.ask(threads("2"), nil), "the gate memory is closed")
+	to.halts(to.ask(threads("2"), nil), "the memory gate is closed")
 }
 
 func TestOnlyWhatIsAtWorkIsMeasured(t *testing.T) {
@@ -253,8 +253,8 @@ func TestResume(t *testing.T) {
 		"it runs":            {fleet.Request{Kind: fleet.RequestRollout}, nil, "is not paused"},
 		"it runs, with skip": {fleet.Request{Kind: fleet.RequestRollout, Rollout: fleet.Rollout{SkipGates: disk}}, disk, ""},
 		"it is paused":       {fleet.Request{Kind: fleet.RequestRollout, Paused: "me"}, disk, ""},
-		"it is done":         {fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestDone}, disk, "is done"},
-		"another kind":       {fleet.Request{Kind: fleet.RequestReplace, Paused: "me"}, disk, "is no rollout"},
+		"it is done":         {fleet.Request{Kind: fleet.RequestReplace, Phase: fleet.RequestDone}, disk, "has already finished"},
+		"another kind":       {fleet.Request{Kind: fleet.RequestReplace, Paused: "me"}, disk, "is not a rollout"},
 	} {
 		r, err := rollout.Resume(tc.r, tc.skip)
 		if tc.err != "" && (err == nil || !strings.Contains(err.Error(), tc.err)) || tc.err == "" && (err != nil || r.Paused != "" || !slices.Equal(r.Rollout.SkipGates, disk)) {

@@ -25,16 +25,16 @@ func TestRollout(t *testing.T) {
 		t.Error("it is verified without its settings")
 	}
 	to.pass()
-	to.says(id, "main: rests between two servers")
+	to.says(id, "main: waiting before the next server")
 	to.phase(id, fleet.RequestSoak)
 	to.wait(soak - time.Second)
-	to.says(id, "main: the server on n2 has to stay well for 20s")
+	to.says(id, "main: the server on n2 must stay healthy for 20s")
 	to.started("main n2")
 	to.pass()
 	to.started("main n2", "main n3")
 	to.phase(id, fleet.RequestDone)
 	to.started("main n2", "main n3", "main n1")
-	to.says(id, "done: the servers of main run with the settings of the spec")
+	to.says(id, "done: the servers of main are running with the settings in the spec")
 	if a := assess.Group(to.W, "main"); !assess.Verified(a) || !slices.Equal(to.moves, []string{"n1"}) || to.W.Requests[id].Refused {
 		t.Errorf("moved from %q; the group is %s", to.moves, a.Reason)
 	}
@@ -60,7 +60,7 @@ func TestRestBetweenServers(t *testing.T) {
 func TestACanaryThatFails(t *testing.T) {
 	to := newTown(t, "b")
 	id := to.ask(fleet.Directives{fatal: {"main"}}, func(r *fleet.Rollout) { r.MaxFailures = 5 })
-	if took := to.halts(id, "main: the server on n2 does not serve (it ends at each start, and so on); redfleet spec revert takes the change back"); took >= deadline {
+	if took := to.halts(id, "main: the server on n2 is not serving (it ends at each start, and so on); roll back with redfleet spec revert"); took >= deadline {
 		t.Errorf("it took %s", took)
 	}
 	to.wait(2 * deadline)
@@ -71,7 +71,7 @@ func TestACanaryThatFails(t *testing.T) {
 	back := to.ask(nil, nil)
 	to.phase(back, fleet.RequestDone)
 	to.started("main n2", "main n2")
-	to.says(id, "operation "+back+" took over what was left of it")
+	to.says(id, "operation "+back+" took over the remaining work")
 	if r := to.W.Requests[id]; r.Halted || !r.Refused || len(to.moves) > 0 || !assess.Verified(assess.Group(to.W, "main")) {
 		t.Errorf("%+v, moved from %q", r, to.moves)
 	}
@@ -94,16 +94,16 @@ func TestWhatHalts(t *testing.T) {
 		trouble      func(*town)
 		why          string
 	}{
-		"it is cut off": {false, true, func(to *town) { to.Dead["n2"] = true }, "after 1m nothing is heard of the server on n2;"},
+		"it is cut off": {false, true, func(to *town) { to.Dead["n2"] = true }, "timed out after 1m: there is no report for the server on n2;"},
 		"Consul misses it": {false, true, func(to *town) {
 			to.W.Silent = map[string]fleet.Silence{"n2-redis-main-6379": {Why: "is silent", Index: 1 << 40}}
-		}, "nothing is heard"},
-		"its link stays down":   {false, true, canary(func(r *fleet.RedisReport) { r.Link = "down" }), "not in step"},
-		"it does not catch up":  {false, true, canary(func(r *fleet.RedisReport) { r.ReplicaPriority = 0 }), "not in step"},
-		"it has old settings":   {false, true, canary(func(r *fleet.RedisReport) { r.Settings, r.SettingsError = 0, "of before" }), "does not run with the new settings"},
-		"it refuses a value":    {false, false, canary(func(r *fleet.RedisReport) { r.SettingsError, r.Link = "ERR no", "down" }), "refuses a setting (ERR no)"},
-		"it crashes in soak":    {true, false, func(to *town) { to.servers["main n2"].starts++ }, "has ended once more"},
-		"it is cut off in soak": {true, false, func(to *town) { to.Dead["n2"] = true }, "nothing is heard"},
+		}, "there is no report"},
+		"its link stays down":   {false, true, canary(func(r *fleet.RedisReport) { r.Link = "down" }), "not in sync"},
+		"it does not catch up":  {false, true, canary(func(r *fleet.RedisReport) { r.ReplicaPriority = 0 }), "not in sync"},
+		"it has old settings":   {false, true, canary(func(r *fleet.RedisReport) { r.Settings, r.SettingsError = 0, "of before" }), "is not running with the new settings"},
+		"it refuses a value":    {false, false, canary(func(r *fleet.RedisReport) { r.SettingsError, r.Link = "ERR no", "down" }), "rejected a setting (ERR no)"},
+		"it crashes in soak":    {true, false, func(to *town) { to.servers["main n2"].starts++ }, "restarted unexpectedly"},
+		"it is cut off in soak": {true, false, func(to *town) { to.Dead["n2"] = true }, "there is no report"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := newTown(t)
@@ -136,8 +136,8 @@ func TestTheGate(t *testing.T) {
 	}
 	id := to.ask(nil, func(r *fleet.Rollout) { r.Again = true })
 	to.wait(5 * time.Second)
-	to.says(id, "main: the check persistence fails")
-	to.halts(id, "after 1m the check persistence fails (")
+	to.says(id, "main: check persistence is failing")
+	to.halts(id, "timed out after 1m: check persistence is failing (")
 	if strings.Contains(to.W.Requests[id].Waits, "revert") {
 		t.Error("no spec was changed: " + to.W.Requests[id].Waits)
 	}
@@ -151,18 +151,18 @@ func TestTheGate(t *testing.T) {
 func TestWaves(t *testing.T) {
 	to := newTown(t, "b", "c", "d", "e", "f")
 	id := to.ask(threads("2"), nil)
-	if words := kinds.All().Words(to.W.Requests[id]); !strings.Contains(words, "of 6 groups get") {
+	if words := kinds.All().Words(to.W.Requests[id]); !strings.Contains(words, "new settings to 6 groups") {
 		t.Error(words)
 	}
 	to.pass()
-	to.says(id, "0 of 6 groups are done, 0 failed; main: rests between two servers")
+	to.says(id, "0 of 6 groups are done, 0 failed; main: waiting before the next server")
 	to.phase(id, fleet.RequestSoak)
 	to.wait(soak - time.Second)
 	to.started("main n2")
 	delete(to.W.Groups, "f")
 	to.W.Spec.Spec.Groups = to.W.Spec.Spec.Groups[:5]
 	to.phase(id, fleet.RequestDone)
-	to.says(id, "done: the servers of main, b, c, d, e run with the settings of the spec; left out, not serving by now: f")
+	to.says(id, "done: the servers of main, b, c, d, e are running with the settings in the spec; skipped, no longer serving: f")
 	if once := slices.Compact(slices.Sorted(slices.Values(to.starts))); len(to.starts) != 15 || len(once) != 15 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("started %q, %d at once in %d groups", to.starts, to.mostDown, to.mostActive)
 	}
@@ -253,7 +253,7 @@ func TestAServerThatIsPromotedInItsTurn(t *testing.T) {
 	to.Dead["the ear of main n2"] = true
 	id := to.ask(threads("2"), nil)
 	to.wait(10 * time.Second)
-	to.says(id, "main: the server on n2 does not run with the new settings yet")
+	to.says(id, "main: the server on n2 is not running with the new settings yet")
 	to.Master, to.Dead["the ear of main n2"] = "n2", false
 	to.phase(id, fleet.RequestDone)
 	to.started("main n2", "main n3", "main n1")
@@ -267,8 +267,8 @@ func TestAMasterThatDoesNotMove(t *testing.T) {
 		result, why string
 		tries       int
 	}{
-		"refused":   {`{}`, "after 1m the master has not moved away from n1 (no)", 6},
-		"with loss": {`{"lossy":true}`, "a failover may have lost writes (no)", 1},
+		"refused":   {`{}`, "timed out after 1m: the master has not moved away from n1 (no)", 6},
+		"with loss": {`{"lossy":true}`, "a switchover may have lost writes (no)", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := newTown(t)
@@ -294,7 +294,7 @@ func TestBesideOtherOperations(t *testing.T) {
 	to.W.Requests[live.ID] = live
 	id := to.ask(threads("2"), nil, "main")
 	to.until("the first start", func() bool { return len(to.starts) > 0 })
-	to.says(live.ID, "left to the rollout that has main too")
+	to.says(live.ID, "the rollout of main will apply these settings")
 	to.Dead["n2"] = true
 	to.Join("n4")
 	to.Ask("n2", "n4")
@@ -314,7 +314,7 @@ func TestNoGroupIsLeft(t *testing.T) {
 		s, _ := to.Next(operation.Options{})
 		to.Take(s)
 	}
-	if r := to.W.Requests[id]; !r.Refused || !strings.HasSuffix(r.Outcome, "not serving by now: b") {
+	if r := to.W.Requests[id]; !r.Refused || !strings.HasSuffix(r.Outcome, "no longer serving: b") {
 		t.Errorf("%+v", r)
 	}
 }
@@ -323,7 +323,7 @@ func TestNoGroupIsLeft(t *testing.T) {
 func TestAMasterThatNeedsNoStart(t *testing.T) {
 	to := newTown(t)
 	to.edit = func(_ string, r *fleet.InstanceReport) { r.Redis.Settings = 0 }
-	to.halts(to.ask(nil, nil), "the server on n1 does not run with the new settings")
+	to.halts(to.ask(nil, nil), "the server on n1 is not running with the new settings")
 	if len(to.moves) > 0 {
 		t.Errorf("moved from %q", to.moves)
 	}

@@ -37,7 +37,7 @@ func (to *town) pause(id string) {
 func TestMastersTogether(t *testing.T) {
 	to := newTown(t, "b", "c")
 	id := to.ask(threads("2"), inAWindow)
-	if words := kinds.All().Words(to.W.Requests[id]); !strings.HasSuffix(words, "one at a time, all masters in a window of 10s") {
+	if words := kinds.All().Words(to.W.Requests[id]); !strings.HasSuffix(words, ", all masters in a window of 10s") {
 		t.Error(words)
 	}
 	to.until("two groups wait", func() bool {
@@ -53,13 +53,13 @@ func TestMastersTogether(t *testing.T) {
 			t.Errorf("%+v", e)
 		}
 	}
-	to.says(id, "the masters of main, b, c switch within 10s from "+at+" UTC")
+	to.says(id, "the masters of main, b, c will switch within 10s from "+at+" UTC")
 	to.mostDown, to.mostActive = 0, 0
 	to.phase(id, fleet.RequestDone)
 	if !slices.EqualFunc(to.movedAt, slices.Repeat([]time.Time{win.Opens}, 3), time.Time.Equal) || len(to.starts) != 9 || to.mostDown != 2 || to.mostActive != 2 {
 		t.Errorf("moved at %v; started %q, %d at once in %d groups", to.movedAt, to.starts, to.mostDown, to.mostActive)
 	}
-	to.says(id, "done: the servers of main, b, c run with the settings of the spec; 3 masters switched in the window of "+at+" UTC, the last one 0s after the first")
+	to.says(id, "done: the servers of main, b, c are running with the settings in the spec; 3 masters switched in the window of "+at+" UTC, the last one 0s after the first")
 }
 
 // TestAMasterThatMissesItsWindow checks that switchovers are retried only within the window, and
@@ -70,9 +70,9 @@ func TestAMasterThatMissesItsWindow(t *testing.T) {
 	id := to.ask(threads("2"), inAWindow)
 	win := to.announced(id, 1)
 	to.wait(notice + time.Second)
-	why := "b: its master has not switched in the window (stuck)"
+	why := "b: the master did not switch within the window (stuck)"
 	to.says(id, "1 of 2 masters have switched; "+why)
-	to.halts(id, "halted: "+why+"; redfleet spec revert")
+	to.halts(id, "halted: "+why+"; roll back with redfleet spec revert")
 	var tries []time.Duration
 	for _, at := range to.movedAt {
 		tries = append(tries, at.Sub(win.Opens))
@@ -84,7 +84,7 @@ func TestAMasterThatMissesItsWindow(t *testing.T) {
 	second := to.announced(id, 2)
 	to.stuck, to.Master = nil, "n1"
 	to.phase(id, fleet.RequestDone)
-	to.says(id, "done: the servers of main, b run with the settings of the spec; 1 master switched in the window of "+win.Opens.Format(time.DateTime)+
+	to.says(id, "done: the servers of main, b are running with the settings in the spec; 1 master switched in the window of "+win.Opens.Format(time.DateTime)+
 		" UTC; 1 master switched in the window of "+second.Opens.Format(time.DateTime)+" UTC")
 }
 
@@ -116,8 +116,8 @@ func TestAWindowThatPassesUnused(t *testing.T) {
 		to.announced(id, 1)
 		to.Dead["n3"] = true
 		to.wait(notice)
-		to.says(id, "0 of 1 masters have switched; main: its master has not switched in the window (the check reports fails)")
-		if to.halts(id, "after 1m the check reports fails"); len(to.moves) > 0 || len(to.W.Requests[id].Windows) != 1 {
+		to.says(id, "0 of 1 masters have switched; main: the master did not switch within the window (check reports is failing)")
+		if to.halts(id, "timed out after 1m: check reports is failing"); len(to.moves) > 0 || len(to.W.Requests[id].Windows) != 1 {
 			t.Errorf("moved at %v; %+v", to.movedAt, to.W.Requests[id].Windows)
 		}
 	})
@@ -172,7 +172,7 @@ func TestALossInTheWindowHalts(t *testing.T) {
 		}
 	})
 	to.Now = to.Now.Add(5 * time.Second)
-	if to.halts(id, "halted: b: a failover may have lost writes (no);"); len(to.moves) > 0 {
+	if to.halts(id, "halted: b: a switchover may have lost writes (no);"); len(to.moves) > 0 {
 		t.Errorf("moved from %q", to.moves)
 	}
 	to.resume(id)
@@ -186,7 +186,7 @@ func TestAFailoverAfterItsWindow(t *testing.T) {
 		to, id := opened(t)
 		to.answers(func(_ int, r *fleet.Request) { r.Phase = phase })
 		to.Now = to.Now.Add(window - time.Second)
-		if to.halts(id, "its master has not switched in the window (the "); len(to.moves) > 0 {
+		if to.halts(id, "the master did not switch within the window (the "); len(to.moves) > 0 {
 			t.Errorf("%s: moved from %q", phase, to.moves)
 		}
 	}
@@ -195,7 +195,7 @@ func TestAFailoverAfterItsWindow(t *testing.T) {
 // TestAWindowOfManyGroups checks that each step fits in a transaction and a halt lists at most five
 // groups.
 func TestAWindowOfManyGroups(t *testing.T) {
-	for groups, want := range map[int]string{5: "5 0 5 5 ", operation.AtOnce + 1: "50 1 5 51 46 more, which redfleet events names"} {
+	for groups, want := range map[int]string{5: "5 0 5 5 ", operation.AtOnce + 1: "50 1 5 51 46 more (see redfleet events)"} {
 		if got := missedBy(t, groups); got != want+"\n" {
 			t.Errorf("of %d groups the failovers of two steps, the groups named, the events and the rest: %q", groups, got)
 		}
@@ -218,9 +218,9 @@ func missedBy(t *testing.T, groups int) string {
 	first, second := to.answers(done), to.answers(done)
 	to.W.Now = to.Now.Add(2 * window)
 	s, _ := to.Next(operation.Options{})
-	waits, _, _ := strings.Cut(s.Requests[0].Waits, "; redfleet spec revert")
+	waits, _, _ := strings.Cut(s.Requests[0].Waits, "; roll back with redfleet spec revert")
 	_, rest, _ := strings.Cut(waits, "; and ")
-	return fmt.Sprintln(first, second, strings.Count(waits, "its master"), len(s.Events), rest)
+	return fmt.Sprintln(first, second, strings.Count(waits, "the master did not switch"), len(s.Events), rest)
 }
 
 // TestAWindowBesideAFailure checks that up to MaxFailures, other groups still switch over, unless a

@@ -92,7 +92,7 @@ func (to *engineTown) wait(d time.Duration) {
 
 func (to *engineTown) told() (n int) {
 	for _, e := range to.Told {
-		n += strings.Count(e.What, "passes its point of no return in 20s")
+		n += strings.Count(e.What, "will pass its point of no return in 20s")
 	}
 	return n
 }
@@ -124,12 +124,12 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("moved from %q", to.moves)
 	}
 	to.sentinelsStarted()
-	to.says(id, "the sentinel on n1 does not run with redis 8.0 yet")
+	to.says(id, "the sentinel on n1 is not running redis 8.0 yet")
 	to.started("main n2", "main n3", "main n1")
-	if took := to.says(id, "the sentinel on n2 does not run with redis 8.0 yet"); took < 3*time.Second {
+	if took := to.says(id, "the sentinel on n2 is not running redis 8.0 yet"); took < 3*time.Second {
 		t.Errorf("the next sentinel came after %s", took)
 	}
-	if took := to.says(id, "after 1m the sentinel on n2 does not run with redis 8.0 yet;"); took != deadline {
+	if took := to.says(id, "timed out after 1m: the sentinel on n2 is not running redis 8.0 yet;"); took != deadline {
 		t.Errorf("it halted after %s", took)
 	}
 	to.sentinelsStarted("n1")
@@ -162,7 +162,7 @@ func TestUpgradeWaitsForTheEngine(t *testing.T) {
 	to := newEngineTown(t)
 	to.has("n1")
 	id := to.upgrade(fleet.EngineSpec{Name: "redis", Version: "8.0", Install: fleet.InstallApt})
-	to.says(id, "after 1m n1 does not have redis 8.0 yet: redis 8.0 is not installed")
+	to.says(id, "timed out after 1m: n1 does not have redis 8.0 yet: redis 8.0 is not installed")
 	to.started()
 	to.has("n1", "8.0.2")
 	to.resume(id)
@@ -178,7 +178,7 @@ func TestUpgradeIsTakenBack(t *testing.T) {
 	to.sentinelsStarted()
 	to.says(to.upgrade(redis("8.0")), ended)
 	to.starts = nil
-	to.says(to.upgrade(redis("")), "its master on n2 runs redis 8.0.2 by now, whose data redis 7.0.15 cannot read")
+	to.says(to.upgrade(redis("")), "the master on n2 now runs redis 8.0.2, whose data redis 7.0.15 cannot read")
 	to.started()
 }
 
@@ -194,7 +194,7 @@ func TestUpgradeOvertaken(t *testing.T) {
 		"the master is the same": {"8.0", "n1", "n3", 1},
 	} {
 		to := newEngineTown(t)
-		to.says(to.upgrade(redis(tc.version)), "has to stay well")
+		to.says(to.upgrade(redis(tc.version)), "must stay healthy")
 		to.Master = tc.master
 		to.after = func(node string, r *fleet.InstanceReport) {
 			if node == tc.cut && r.Redis != nil {
@@ -235,7 +235,7 @@ func TestUpgradeThatDoesNotTake(t *testing.T) {
 				r.Sentinel.Version = "7.0.15"
 			}
 		}
-		to.says(to.upgrade(redis("8.0")), instance+" on n2 was started anew and runs 7.0.15, not redis 8.0")
+		to.says(to.upgrade(redis("8.0")), instance+" on n2 was restarted but runs 7.0.15, not redis 8.0")
 	}
 }
 
@@ -246,9 +246,9 @@ func TestASentinelThatIsLeftDown(t *testing.T) {
 		down, dead, why string
 		want            []string
 	}{
-		"it is down":      {down: "n1", why: "after 1m the sentinel on n1 does not run with redis 7.0.16 yet (it ends)", want: []string{"n1"}},
-		"it is cut off":   {dead: "n1", why: "yet (nothing is heard of it)"},
-		"another is down": {down: "n3", why: "the check instances fails"},
+		"it is down":      {down: "n1", why: "timed out after 1m: the sentinel on n1 is not running redis 7.0.16 yet (it ends)", want: []string{"n1"}},
+		"it is cut off":   {dead: "n1", why: "yet (no report received)"},
+		"another is down": {down: "n3", why: "check instances is failing"},
 	} {
 		to := newEngineTown(t)
 		id := to.upgrade(redis("7.0.16"))
@@ -277,7 +277,7 @@ func TestUpgradeWithoutAMaster(t *testing.T) {
 	id := to.upgrade(redis("7.0.16"))
 	to.says(id, "the sentinel on n1")
 	to.Dead[to.Master] = true
-	to.says(id, "after 1m the check")
+	to.says(id, "timed out after 1m: check")
 	to.sentinelsStarted("n1")
 }
 
@@ -287,8 +287,10 @@ func TestUpgradeInAWindow(t *testing.T) {
 	to := newEngineTown(t)
 	to.W.Spec.Spec.Groups[0].EngineVersion = "8.0"
 	id := to.ask(nil, inAWindow)
-	to.says(id, "the masters of main switch")
-	i := slices.IndexFunc(to.Told, func(e fleet.Event) bool { return strings.Contains(e.What, "point of no return in the window") })
+	to.says(id, "the masters of main will switch")
+	i := slices.IndexFunc(to.Told, func(e fleet.Event) bool {
+		return strings.Contains(e.What, "point of no return in the switchover window")
+	})
 	if i < 0 || to.told() > 0 || len(to.moves) > 0 || to.Now.Sub(to.Told[i].At) >= soak {
 		t.Fatalf("at %s it has moved from %q, and told %+v", to.Now, to.moves, to.Told)
 	}

@@ -59,7 +59,7 @@ func (*signer) Summary(sec fleet.Secret) (*fleet.Certified, error) {
 	return &fleet.Certified{CertificatesSpec: c.CertificatesSpec, Authority: c.Authority.Chain, Changed: c.Changed, TwoIssuers: len(c.Issuers()) > 1}, nil
 }
 
-const asSpec = "gets certificates as its spec and the fleet's CA say"
+const asSpec = "certificate update for group main"
 
 // certified returns a town whose group has its first issuer.
 func certified(t *testing.T) *town {
@@ -131,23 +131,23 @@ func TestClientsComeAndGo(t *testing.T) {
 	add := func(id string, life time.Duration) fleet.Certify {
 		return fleet.Certify{Add: fleet.ClientCertificate{ID: id, Name: "shop", PEM: id, Ends: to.Now.Add(life)}}
 	}
-	to.rest(to.certify(add("a", time.Hour)), fleet.RequestDone, "in its spec; nothing was changed")
+	to.rest(to.certify(add("a", time.Hour)), fleet.RequestDone, "in its spec to create them; nothing was changed")
 	to = certified(t)
 	to.rest(to.certify(add("damaged", time.Hour)), fleet.RequestDone, "damaged; nothing was changed")
-	to.rest(to.certify(add("brief", time.Second)), fleet.RequestDone, "trusts a new certificate of shop")
-	to.rest(to.certify(add("a", time.Hour)), fleet.RequestDone, "of shop")
-	to.rest(to.certify(add("b", time.Hour)), fleet.RequestDone, "of shop")
+	to.rest(to.certify(add("brief", time.Second)), fleet.RequestDone, "new client certificate in group main for shop")
+	to.rest(to.certify(add("a", time.Hour)), fleet.RequestDone, "for shop")
+	to.rest(to.certify(add("b", time.Hour)), fleet.RequestDone, "for shop")
 	to.holds("1 by own, 5/2")
 	to.shows("n2", fleet.KindSentinel, fleet.CertificateReport{Has: 5, Due: true})
 	id := to.certify(fleet.Certify{Revoke: []string{"a"}})
-	to.rest(id, fleet.RequestBegun, "no other operation is at work in the group")
+	to.rest(id, fleet.RequestBegun, "no other operation in the group")
 	to.holds("1 by own, 6/6")
 	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 5, Due: true})
-	to.rest(id, fleet.RequestBegun, "waits for n2")
+	to.rest(id, fleet.RequestBegun, "waiting for n2")
 	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 5, Problem: "no room"})
-	to.rest(id, fleet.RequestBegun, "waits for n2: no room")
+	to.rest(id, fleet.RequestBegun, "waiting for n2: no room")
 	to.Dead["n2"] = true
-	to.rest(id, fleet.RequestDone, "refuses the certificate a; but not yet where the agent is not heard: n2")
+	to.rest(id, fleet.RequestDone, "certificate revocation in group main for a; still pending on nodes that are not reporting: n2")
 	sec := to.secrets["main"]
 	if c := sec.TLS.Clients; len(c) != 2 || c[0].Revoked.IsZero() || c[0].PEM != "" || !c[1].Revoked.IsZero() || c[1].PEM != "b" {
 		t.Fatalf("%+v", c)
@@ -173,14 +173,14 @@ func TestAnotherCA(t *testing.T) {
 	if to.step(); !strings.Contains(to.W.Requests[id].Waits, "to sign the issuer of group main") {
 		t.Errorf("%+v", to.W.Requests[id])
 	}
-	to.rest(id, fleet.RequestDone, "done: the fleet gets another CA")
+	to.rest(id, fleet.RequestDone, "done: replacement of the fleet CA")
 	to.holds("1 by yours, 3/3")
 }
 
 func TestANewIssuerStepByStep(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
-	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "in its spec")
+	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "in its spec to create them")
 	to = certified(t)
 	to.stuck["n2"], to.signer.ca = true, ""
 	id := to.ask(fleet.RequestNewIssuer, fleet.Rotation{Grace: fleet.Duration(80 * time.Second)})
@@ -190,16 +190,16 @@ func TestANewIssuerStepByStep(t *testing.T) {
 		phase fleet.RequestPhase
 		holds string
 	}{{fleet.RequestAccepting, "1+2 by own, 3/2"}, {fleet.RequestSwitching, "2-1 by own, 4/4"}} {
-		to.rest(id, step.phase, "waits for n2")
+		to.rest(id, step.phase, "waiting for n2")
 		to.has["n2"] = to.secrets["main"]
 		to.rest(id, step.phase, " UTC")
 		to.holds(step.holds)
 		to.Now = to.Now.Add(time.Minute)
 	}
-	to.rest(id, fleet.RequestClosing, "waits for n2")
+	to.rest(id, fleet.RequestClosing, "waiting for n2")
 	to.holds("2 by own, 5/5")
 	to.stuck["n2"] = false
-	if r := to.rest(id, fleet.RequestDone, "trusts its new issuer alone"); r.Refused || kinds.All().Words(r) != "group main gets a new issuer" {
+	if r := to.rest(id, fleet.RequestDone, "now trusts only the new issuer"); r.Refused || kinds.All().Words(r) != "issuer rotation for group main" {
 		t.Errorf("%+v", r)
 	}
 }
@@ -212,11 +212,11 @@ func TestANewIssuerWithoutANode(t *testing.T) {
 	first := to.ask(fleet.RequestNewIssuer, fleet.Rotation{})
 	to.rest(first, fleet.RequestAccepting, "redfleet tls new-issuer main --without n3")
 	second := to.ask(fleet.RequestNewIssuer, fleet.Rotation{Without: []string{"n3"}})
-	to.rest(second, fleet.RequestAccepting, "start that, or stop them")
+	to.rest(second, fleet.RequestAccepting, "start the agent or stop the instances")
 	to.rest(first, fleet.RequestDone, "took over")
 	to.holds("1+2 by own, 3/2")
 	to.Dead["n3"] = true
-	to.rest(second, fleet.RequestDone, "trusts its new issuer alone")
+	to.rest(second, fleet.RequestDone, "now trusts only the new issuer")
 	to.holds("2 by own, 5/5")
 }
 
@@ -270,8 +270,8 @@ func TestCertificatesOfAGroupThatDoesNotServe(t *testing.T) {
 	to := certified(t)
 	to.W.Spec.Spec.Groups[0].Name = "other"
 	id := to.certify(fleet.Certify{Revoke: []string{"a"}})
-	to.rest(id, fleet.RequestMade, "waits for group main to serve")
-	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "does not serve")
+	to.rest(id, fleet.RequestMade, "waiting for group main to start serving")
+	to.rest(to.ask(fleet.RequestNewIssuer, fleet.Rotation{}), fleet.RequestDone, "is not serving")
 	delete(to.W.Groups, "main")
 	to.rest(id, fleet.RequestDone, "has no group main")
 }
@@ -280,7 +280,7 @@ func TestWhoHasTheNewestCertificatesIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	to := certified(t)
 	to.shows("n2", fleet.KindRedis, fleet.CertificateReport{Has: 3})
-	to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), fleet.RequestDone, "refuses the certificate a")
+	to.rest(to.certify(fleet.Certify{Revoke: []string{"a"}}), fleet.RequestDone, "certificate revocation in group main for a")
 	to.holds("1 by own, 3/3")
 }
 

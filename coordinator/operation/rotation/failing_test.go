@@ -23,7 +23,7 @@ func TestRotationHaltsForAFailingAgent(t *testing.T) {
 	to.stuck["n3"] = true
 	id := to.rotate(0)
 	to.failsOn("n2")
-	to.rest(id, fleet.RequestAccepting, "waits for n3")
+	to.rest(id, fleet.RequestAccepting, "waiting for n3")
 	to.failsOn("n3")
 	r := to.rest(id, fleet.RequestAccepting, "on n3: disk full. Fix that, then run redfleet operations resume "+id)
 	to.stuck["n3"], to.edit = false, func(*fleet.Report) {}

@@ -31,9 +31,9 @@ func TestSecretsFollowTheMachines(t *testing.T) {
 	if got := rotation.Machines(to.W, "main"); !slices.Equal(got, []string{"n2"}) {
 		t.Errorf("a new group is sealed for %v", got)
 	}
-	to.rest("r0", fleet.RequestBegun, "waits for n3")
+	to.rest("r0", fleet.RequestBegun, "waiting for n3")
 	to.stuck["n3"] = false
-	to.rest("r0", fleet.RequestDone, "the machines that their groups have now")
+	to.rest("r0", fleet.RequestDone, "the current nodes of each group")
 
 	to.edit = func(r *fleet.Report) { r.OwnKey = false } // as if Consul had lost the reports
 	rec := to.W.Groups["main"]
@@ -59,9 +59,9 @@ func TestANodeIsPreparedForItsOwnKey(t *testing.T) {
 	}
 	to.stuck["n1"] = true
 	id := to.ask(fleet.RequestMachineKeys, fleet.Rotation{Machines: nodes})
-	to.rest(id, fleet.RequestBegun, "waits for n1")
+	to.rest(id, fleet.RequestBegun, "waiting for n1")
 	to.stuck["n1"] = false
-	to.rest(id, fleet.RequestDone, "the own keys of n1, n9")
+	to.rest(id, fleet.RequestDone, "the machine keys of n1, n9")
 	to.sealedFor(2, "n1")
 	if got := rotation.Unready(to.W, nodes); len(got) > 0 {
 		t.Errorf("unready: %v", got)

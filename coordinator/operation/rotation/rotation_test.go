@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	clean = "has one password; no login has failed since"
+	clean = "has one password; no failed logins since the change"
 	hour  = fleet.Duration(time.Hour)
 )
 
@@ -32,7 +32,7 @@ func TestSteps(t *testing.T) {
 		t.Error(got)
 	}
 	to.wants(4, "new@k1", "", "")
-	if r := to.rest(id, fleet.RequestDone, clean); r.Refused || r.Rotation.Sealed != "" || len(to.Told) != 3 || kinds.All().Words(r) != "group main gets a new password" {
+	if r := to.rest(id, fleet.RequestDone, clean); r.Refused || r.Rotation.Sealed != "" || len(to.Told) != 3 || kinds.All().Words(r) != "password rotation for group main" {
 		t.Errorf("%+v\n%+v", r, to.Told)
 	}
 }
@@ -43,11 +43,11 @@ func TestEachStepWaits(t *testing.T) {
 	to.stuck["n2"] = true
 	id := to.rotate(0)
 	for _, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
-		to.rest(id, phase, "waits for n2")
+		to.rest(id, phase, "waiting for n2")
 		to.has["n2"] = to.secrets["main"]
 	}
 	to.edit = func(r *fleet.Report) { r.Instances[0].FailedLogins = []string{"10.0.0.9", "10.0.0.8"} }
-	to.rest(id, fleet.RequestDone, "logins have failed since from 10.0.0.8, 10.0.0.9")
+	to.rest(id, fleet.RequestDone, "logins have since failed from 10.0.0.8, 10.0.0.9")
 }
 
 func TestWhomItWaitsFor(t *testing.T) {
@@ -68,7 +68,7 @@ func TestWhomItWaitsFor(t *testing.T) {
 			to.W.Requests["f"] = fleet.Request{ID: "f", Kind: kind, Phase: phase, Groups: []string{group}, Paused: "somebody"}
 		}
 	}
-	const notHeard = "not heard; to go on without it: redfleet credentials finish main --without n3 --grace 1h"
+	const notHeard = "not reporting; to continue without it: redfleet credentials finish main --without n3 --grace 1h"
 	for name, c := range map[string]struct {
 		then    func(*town)
 		without []string
@@ -76,18 +76,18 @@ func TestWhomItWaitsFor(t *testing.T) {
 	}{
 		"a machine that is off":            {func(to *town) { to.Dead["n3"] = true }, nil, notHeard},
 		"an agent that is silent":          {silent, nil, notHeard},
-		"and named":                        {silent, []string{"n3"}, "start that, or stop them"},
-		"one that is named and runs":       {func(to *town) { to.stuck["n3"] = true }, []string{"n3"}, "waits for n3"},
+		"and named":                        {silent, []string{"n3"}, "start the agent or stop the instances"},
+		"one that is named and runs":       {func(to *town) { to.stuck["n3"] = true }, []string{"n3"}, "waiting for n3"},
 		"one that is named and off":        {func(to *town) { to.Dead["n3"] = true }, []string{"n3"}, ""},
 		"an agent that was downgraded":     {first, nil, "upgrade redfleet there"},
 		"a node without a report":          {func(to *town) { to.Dead["n3"] = true; delete(to.W.Reports, "n3") }, nil, notHeard},
-		"a failover":                       {failover(fleet.RequestBegun, fleet.RequestFailover, "main"), nil, "waits for the failover f"},
-		"that of a shard":                  {failover(fleet.RequestBegun, fleet.RequestShardFailover, "main"), nil, "waits for the failover f"},
+		"a failover":                       {failover(fleet.RequestBegun, fleet.RequestFailover, "main"), nil, "waiting for switchover f"},
+		"that of a shard":                  {failover(fleet.RequestBegun, fleet.RequestShardFailover, "main"), nil, "waiting for switchover f"},
 		"a failover that has not begun":    {failover(fleet.RequestMade, fleet.RequestFailover, "main"), nil, ""},
 		"a failover elsewhere":             {failover(fleet.RequestBegun, fleet.RequestFailover, "more"), nil, ""},
 		"a rollout":                        {failover(fleet.RequestWaves, fleet.RequestRollout, "main"), nil, ""},
 		"a secret that cannot be read":     {func(to *town) { clear(to.secrets) }, nil, "no secret"},
-		"a node with more than Consul has": {func(to *town) { to.stuck["n3"], to.has["n3"] = true, fleet.Secret{Version: 9, Sealed: "old"} }, nil, "that n3 has, and Consul has lost"},
+		"a node with more than Consul has": {func(to *town) { to.stuck["n3"], to.has["n3"] = true, fleet.Secret{Version: 9, Sealed: "old"} }, nil, "from n3 that Consul has lost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -150,9 +150,9 @@ func TestTakingOver(t *testing.T) {
 	if r := to.rest(to.rotate(0), fleet.RequestDone, "finish main; nothing was changed"); !r.Refused || r.Rotation.Sealed != "" {
 		t.Errorf("%+v", r)
 	}
-	to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{}), fleet.RequestDone, clean+"; left out until the agent there reaches Consul: n3")
+	to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{}), fleet.RequestDone, clean+"; skipped until their agents reach Consul: n3")
 	to.wants(4, "new@k1", "", "")
-	to.rest(other.ID, fleet.RequestGrace, "paused it")
+	to.rest(other.ID, fleet.RequestGrace, "paused by somebody")
 }
 
 func TestBack(t *testing.T) {
@@ -170,12 +170,12 @@ func TestBack(t *testing.T) {
 		to.stuck["n2"] = false
 		to.rest(id, fleet.RequestGrace, "UTC")
 		to.wants(version, "old@k1", "", "new@k1")
-		to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{Back: true}), fleet.RequestDone, "takes the other one away; nothing was changed")
+		to.rest(to.ask(fleet.RequestRotate, fleet.Rotation{Back: true}), fleet.RequestDone, "to remove the other one; nothing was changed")
 		id = to.ask(fleet.RequestRotate, fleet.Rotation{})
 		if to.step(); to.W.Requests[id].Phase != fleet.RequestSwitching {
 			t.Error(to.W.Requests[id].Phase)
 		}
-		if r := to.rest(id, fleet.RequestDone, clean); kinds.All().Words(r) != "group main gets its old password back" || to.secrets["main"].Back {
+		if r := to.rest(id, fleet.RequestDone, clean); kinds.All().Words(r) != "password rollback for group main" || to.secrets["main"].Back {
 			t.Errorf("%+v", r)
 		}
 		to.wants(version+1, "old@k1", "", "")
@@ -209,9 +209,9 @@ func TestRefused(t *testing.T) {
 		how  fleet.Rotation
 		says string
 	}{
-		"back after the end": {first, fleet.Rotation{Back: true}, "is kept nowhere"},
-		"nothing to finish":  {open(fleet.RequestRekey, fleet.RequestBegun), fleet.Rotation{}, "no rotation is under way"},
-		"nothing has begun":  {open(fleet.RequestRotate, fleet.RequestMade), fleet.Rotation{}, "no rotation is under way"},
+		"back after the end": {first, fleet.Rotation{Back: true}, "are not stored"},
+		"nothing to finish":  {open(fleet.RequestRekey, fleet.RequestBegun), fleet.Rotation{}, "no rotation is in progress"},
+		"nothing has begun":  {open(fleet.RequestRotate, fleet.RequestMade), fleet.Rotation{}, "no rotation is in progress"},
 		"the last step":      {open(fleet.RequestRotate, fleet.RequestClosing), fleet.Rotation{}, ""},
 		"the first release":  {first, next, "has reported from n2;"},
 		"which is left out":  {first, fleet.Rotation{Sealed: "new@k1", Without: []string{"n2"}}, ""},
@@ -329,9 +329,9 @@ func TestKey(t *testing.T) {
 	to.rest(id, fleet.RequestMade, "missing on n1, n2, n3; copy the key file there, and restart the agent")
 	to.edit = func(*fleet.Report) {}
 	to.rest(id, fleet.RequestBegun, "no key k1")
-	needed("first: redfleet key rotate")
+	needed("first run redfleet key rotate")
 	to.keys = []string{"k1", "k2"}
-	to.rest(id, fleet.RequestBegun, "waits for n2")
+	to.rest(id, fleet.RequestBegun, "waiting for n2")
 	to.Dead["n2"] = true
 	to.rest(id, fleet.RequestBegun, "redfleet key rotate --without n2")
 	needed("the disk of n2 may")
@@ -351,7 +351,7 @@ func TestKey(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	to.W.Control.Recipient = "k1"
-	needed("first: redfleet key rotate", "n2")
+	needed("first run redfleet key rotate", "n2")
 }
 
 // TestAPasswordFromBeforeTheKey checks that a password encrypted for an old key is re-encrypted for
@@ -359,7 +359,7 @@ func TestKey(t *testing.T) {
 func TestAPasswordFromBeforeTheKey(t *testing.T) {
 	t.Parallel()
 	to := newTown(t)
-	to.rest(to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"}), fleet.RequestDone, "out of the file")
+	to.rest(to.ask(fleet.RequestRekey, fleet.Rotation{Recipient: "k2"}), fleet.RequestDone, "from the file")
 	to.keys = []string{"k2"}
 	id := to.rotate(0)
 	to.rest(id, fleet.RequestMade, "no key k1")
@@ -410,7 +410,7 @@ func TestANewcomerInTheGrace(t *testing.T) {
 	rec, nodes := to.W.Groups["main"], []string{"n1", "n2", "n3", "n4"}
 	rec.Members = &fleet.Membership{Change: 1, Servers: nodes, Sentinels: nodes, Quorum: 3}
 	to.W.Groups["main"], to.stuck["n4"] = rec, true
-	to.rest(id, fleet.RequestGrace, "waits for n4")
+	to.rest(id, fleet.RequestGrace, "waiting for n4")
 	if got := to.W.Goals["n4"].Instances; len(got) != 2 || got[0].SecretVersion != 3 || got[1].SecretVersion != 3 {
 		t.Errorf("%+v", got)
 	}

@@ -45,7 +45,7 @@ func TestUsersComeAndGo(t *testing.T) {
 	to, _ := withUsers(t)
 	filed, certified := user("filed"), user("certified")
 	filed.Password.File, certified.Certificate = "/f", true
-	to.rest(to.apply(nil, filed), fleet.RequestDone, "was not sealed with the spec; apply that again; no server was changed")
+	to.rest(to.apply(nil, filed), fleet.RequestDone, "was not stored with the spec; apply the spec again; no server was changed")
 	to.W.Spec.Passwords = map[string]string{"main/filed": "given@k1"}
 	to.rest(to.apply(nil, user("a"), filed, certified), fleet.RequestDone, "has the users a, filed, certified")
 	first := to.hasUsers([]string{"a", "filed", "certified"}, nil)
@@ -58,16 +58,16 @@ func TestUsersComeAndGo(t *testing.T) {
 	}
 	to.rest(to.apply(nil, user("filed")), fleet.RequestDone, "has the users filed")
 	to.hasUsers([]string{"filed"}, []string{"certified", "a"})
-	to.rest(to.apply(nil), fleet.RequestDone, "has no users of applications")
+	to.rest(to.apply(nil), fleet.RequestDone, "has no application users")
 }
 
 func TestUsersAreOnAllOrNone(t *testing.T) {
 	to, refuses := withUsers(t)
 	refuses["n3"] = "silent"
 	id := to.apply(nil, user("a"))
-	to.rest(id, fleet.RequestJudging, "waits until the engine on n3 has judged them")
+	to.rest(id, fleet.RequestJudging, "waiting for the engine on n3 to validate the users")
 	refuses["n2"] = "no such command"
-	if r := to.rest(id, fleet.RequestDone, "refused by n2 (n2: no such command); no server was changed"); !r.Refused || to.secrets["main"].Changed != 0 {
+	if r := to.rest(id, fleet.RequestDone, "rejected by n2 (n2: no such command); no server was changed"); !r.Refused || to.secrets["main"].Changed != 0 {
 		t.Errorf("refused: %v; the secret: %+v", r.Refused, to.secrets["main"])
 	}
 	to.hasUsers(nil, nil)
@@ -76,7 +76,7 @@ func TestUsersAreOnAllOrNone(t *testing.T) {
 	id = to.apply(nil, user("a"))
 	to.step()
 	to.stuck["n2"] = true
-	to.rest(id, fleet.RequestSetting, "waits for n2")
+	to.rest(id, fleet.RequestSetting, "waiting for n2")
 	to.stuck["n2"] = false
 	to.rest(id, fleet.RequestDone, "has the users a")
 }
@@ -84,17 +84,17 @@ func TestUsersAreOnAllOrNone(t *testing.T) {
 func TestUsersWaitForANodeThatIsAway(t *testing.T) {
 	to, _ := withUsers(t)
 	to.Dead["n3"] = true
-	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestDone, "left out until the agent there reaches Consul: n3")
+	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestDone, "skipped until their agents reach Consul: n3")
 	waiting := to.apply(nil, user("b"))
 	to.rest(waiting, fleet.RequestMade, "apply the spec with --without n3")
 	to.hasUsers([]string{"a"}, nil)
-	to.rest(to.apply([]string{"n3"}, user("b")), fleet.RequestDone, "reaches Consul: n3")
+	to.rest(to.apply([]string{"n3"}, user("b")), fleet.RequestDone, "reach Consul: n3")
 	to.rest(waiting, fleet.RequestDone, "took over")
 }
 
 func TestUsersNeedNewAgents(t *testing.T) {
 	to := newTown(t)
-	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "that on n1, n2, n3 is of an older release: upgrade it first; nothing was changed")
+	to.rest(to.apply(nil, user("a")), fleet.RequestDone, "on n1, n2, n3 runs an older version: upgrade it first; nothing was changed")
 	to.wants(1, "old@k1", "", "")
 
 	to, _ = withUsers(t) // once it has begun, "nothing was changed" would be untrue
@@ -109,7 +109,7 @@ func TestUsersLeaveOutNoNodeThatRuns(t *testing.T) {
 	to, _ := withUsers(t)
 	to.stuck["n3"] = true
 	to.W.Silent = map[string]fleet.Silence{fleet.Placed("n3", "redis-main-6379"): {Why: "no answer", Index: 1 << 40}}
-	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestJudging, "start that, or stop them")
+	to.rest(to.apply([]string{"n3"}, user("a")), fleet.RequestJudging, "start the agent or stop the instances")
 }
 
 func TestAUserIsRotatedAlone(t *testing.T) {
@@ -129,7 +129,7 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 	to.rest(ask(fleet.Rotation{User: "c"}), fleet.RequestDone, "has no user c with a password; nothing was changed")
 	first := ask(fleet.Rotation{User: "a", Sealed: "new@k1", Grace: hour})
 	to.rest(first, fleet.RequestGrace, "UTC")
-	to.rest(ask(fleet.Rotation{User: "b", Sealed: "other@k1"}), fleet.RequestDone, "user b of group main has one password; no login has failed since")
+	to.rest(ask(fleet.Rotation{User: "b", Sealed: "other@k1"}), fleet.RequestDone, "user b of group main has one password; no failed logins since the change")
 	to.rest(first, fleet.RequestGrace, "UTC")
 	has("new@k1", old)
 	back := ask(fleet.Rotation{User: "a", Back: true, Grace: hour})
@@ -142,7 +142,7 @@ func TestAUserIsRotatedAlone(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	to.rest(to.apply(nil, user("b")), fleet.RequestDone, "has the users b")
-	to.rest("r0", fleet.RequestDone, "user a of group main has no password any more")
+	to.rest("r0", fleet.RequestDone, "user a of group main no longer has a password")
 }
 
 // TestOwnUsersGoStepByStep checks that no node authenticates as a user that another node lacks.
@@ -152,12 +152,12 @@ func TestOwnUsersGoStepByStep(t *testing.T) {
 		own  bool
 		end  fleet.OwnUsers
 		says string
-	}{{true, fleet.OwnUsersUsed, "redfleet logs in with users of its own"}, {false, fleet.NoOwnUsers, "has no users of applications"}} {
+	}{{true, fleet.OwnUsersUsed, "redfleet logs in with its own users"}, {false, fleet.NoOwnUsers, "has no application users"}} {
 		id := to.apply(nil)
 		to.W.Spec.Spec.Groups[0].OwnUsers = &c.own
 		to.step()
 		to.stuck["n2"] = true
-		to.rest(id, fleet.RequestSetting, "waits for n2")
+		to.rest(id, fleet.RequestSetting, "waiting for n2")
 		if own := to.secrets["main"].OwnUsers(); own != fleet.OwnUsersMade {
 			t.Fatalf("step %d while a node has %d", own, to.has["n2"].OwnUsers())
 		}
@@ -187,7 +187,7 @@ func TestSentinelsRestartForTheFirstUserByCertificate(t *testing.T) {
 	shop := user("shop")
 	shop.Certificate = true
 	id := to.apply(nil, user("a"), shop)
-	to.rest(id, fleet.RequestSetting, "waits for n1")
+	to.rest(id, fleet.RequestSetting, "waiting for n1")
 	if sec := to.secrets["main"]; withdrawn() != sec.Users.Change || to.W.Groups["main"].Certified.Changed != sec.Users.Change {
 		t.Fatalf("%+v, with the users of version %d", sec.TLS, sec.Users.Change)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-const awaitsReports = "moving: waits until the masters report the slots that have moved"
+const awaitsReports = "moving: waiting for the masters to report the moved slots"
 
 // crowded returns a four-node scale-out whose new master shares n1 with the master of shard 1. n4
 // has only replicas.
@@ -28,7 +28,7 @@ func crowded(t *testing.T) *town {
 func TestMastersAreSeparatedBeforeSlotsMove(t *testing.T) {
 	to := crowded(t)
 	to.says(1, 1).Stood = true
-	to.is("a", "moving: waits until shard 1 can fail over to n4, so that no node has half of the masters")
+	to.is("a", "moving: waiting until shard 1 can switch over to n4, so that no node has half of the masters")
 	to.says(1, 1).Stood = false
 	to.is("s1", "begun:  [failover n4:6379]")
 	to.end("", nil)
@@ -113,7 +113,7 @@ func TestRetriesEndInAHalt(t *testing.T) {
 		to.follow()
 		to.ask("a", fleet.RequestScale, fleet.ClusterRequest{})
 		to.edit("a", func(r *fleet.Request) { r.Phase = fleet.RequestParting })
-		to.is("a", "parting: n4:6379 takes over…")
+		to.is("a", "parting: n4:6379 is taking over…")
 		return to
 	}
 	for _, c := range []struct {
@@ -139,6 +139,6 @@ func TestOutcomeCountsEvictions(t *testing.T) {
 		to := moving(t)
 		to.end("", fleet.SlotProgress{Slots: 4096, Of: 4096, Evicted: evicted})
 		to.showMoves()
-		to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 1s (keys: 0); the receiving shards evicted "+want+" meanwhile")
+		to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 1s (keys: 0); the receiving shards evicted "+want+" during the move")
 	}
 }

@@ -64,11 +64,11 @@ func TestPlans(t *testing.T) {
 			replicas(to, 0)
 			at.MoveMaster(to.w, at.Seat(to.w, 1, 1))
 			at.StopSeat(to.w, at.Seat(to.w, 2, 0))
-		}, "no master that runs has the slots 5461-10921; the slots that move are chosen anew when that is over, without replicas nothing can fail over: the loss of any one machine stops the cluster until it is back, 5461>5461 -n1:6379, 0>0 -n2:6379, 5462>5462 -n6:6379"},
+		}, "no running master owns slots 5461-10921; the slots to move will be recalculated once that is resolved, without replicas there is no failover: losing any node stops the cluster until the node is back, 5461>5461 -n1:6379, 0>0 -n2:6379, 5462>5462 -n6:6379"},
 		"forming":   {func(to *town) { at.EditGroup(to.w, func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }) }, "cluster main is still forming…"},
 		"no layout": {func(to *town) { at.EditGroup(to.w, func(g *fleet.Group) { g.Cluster = nil }) }, "cluster main is still forming…"},
 		"too few":   {func(to *town) { to.spec().Shards = 2 }, "2 is too few…"},
-		"one core":  {func(to *town) { cores(to, 1) }, full + "n4 would run 2, and has room for 1; each server needs a core and its maxmemory, on a node that reports and is not drained; add nodes, or say how many each may run: instances = 2 (--instances 2)"},
+		"one core":  {func(to *town) { cores(to, 1) }, full + "n4 would run 2, but its limit is 1; each server needs a core and its maxmemory on a node that is reporting and not drained; add nodes, or set the number per node: instances = 2 (--instances 2)"},
 		"two cores": {func(to *town) {
 			cores(to, 2)
 			beside(to, fleet.InstanceGoal{Kind: fleet.KindSentinel})
@@ -90,7 +90,7 @@ func TestPlans(t *testing.T) {
 			for n := range to.w.Goals {
 				to.drain(n)
 			}
-		}, full + "n4 would run 2, and has room for 1; a node that is drained or does not report gets no more; bring it back, add nodes, or raise instances"},
+		}, full + "n4 would run 2, but its limit is 1; a node that is drained or not reporting gets no new instances; bring it back, add nodes, or raise instances"},
 		"memory for two": {func(to *town) { to.spec().Config = config("maxmemory", "4gb") }, four + "…"},
 		"memory for one": {func(to *town) {
 			to.spec().Config = config("maxmemory", "4gb")
@@ -103,13 +103,13 @@ func TestPlans(t *testing.T) {
 		"an agent without TLS": {func(to *town) {
 			newcomer(to, func(*fleet.Report) {})
 			to.spec().TLS = fleet.TLSOn
-		}, "the group has TLS, and the agent on n7 is of an older release…"},
+		}, "the group has TLS, and the agent on n7 runs an older version…"},
 		"Redis 6 and users": {func(to *town) {
 			newcomer(to, func(r *fleet.Report) {
 				r.KnowsTLS, r.Engines = true, []fleet.EngineReport{{Name: "redis", Version: "6.2.6"}}
 			})
 			to.spec().Users = []fleet.UserSpec{{Name: "shop"}}
-		}, "the group has users, for which it needs Redis 7.0 or Valkey, and Redis 6 is on n7…"},
+		}, "the group has users, so it needs Redis 7.0 or Valkey, but Redis 6 is on n7…"},
 		"a newcomer with TLS": {func(to *town) {
 			newcomer(to, func(r *fleet.Report) { r.KnowsTLS = true })
 			to.spec().TLS = fleet.TLSOn
@@ -135,8 +135,8 @@ func TestPlans(t *testing.T) {
 			to.w.Spec.Spec.Groups = append(to.w.Spec.Spec.Groups, fleet.GroupSpec{Name: "other", Topology: fleet.Replication, Nodes: []string{"n4"}, Port: 6385})
 		}, four + " +n4:6386 +n5:6385"},
 		"wants a replica":   {func(to *town) { to.spec().Config = config("min-replicas-to-write", "1") }, four + "…"},
-		"and loses it":      {func(to *town) { to.spec().Config = config("min-replicas-to-write", "1"); replicas(to, 0) }, "min-replicas-to-write is 1, and with 0 replicas a master would take no write…"},
-		"or has it not yet": {func(to *town) { to.spec().Config = config("min-replicas-to-write", "2"); replicas(to, 2) }, "min-replicas-to-write is 2, and with 1 replica a master…"},
+		"and loses it":      {func(to *town) { to.spec().Config = config("min-replicas-to-write", "1"); replicas(to, 0) }, "min-replicas-to-write is 1, so a master with 0 replicas would refuse writes…"},
+		"or has it not yet": {func(to *town) { to.spec().Config = config("min-replicas-to-write", "2"); replicas(to, 2) }, "min-replicas-to-write is 2, so a master with 1 replica…"},
 		"a newcomer": {func(to *town) {
 			newcomer(to, func(r *fleet.Report) {
 				data := &fleet.Dataset{Present: true}
@@ -148,13 +148,13 @@ func TestPlans(t *testing.T) {
 			newcomer(to, func(r *fleet.Report) {
 				r.Instances = []fleet.InstanceReport{{ID: "x", Group: at.Group, Dataset: &fleet.Dataset{Present: true}}}
 			})
-		}, "n7 holds data of another group of that name, in the folder x: move it away first"},
-		"an old agent": {func(to *town) { newcomer(to, func(r *fleet.Report) { r.Cores = 0 }) }, "the agent on n7 is of an older release: it runs no cluster; upgrade it"},
+		}, "n7 has data of another group with the same name in directory x: move it away first"},
+		"an old agent": {func(to *town) { newcomer(to, func(r *fleet.Report) { r.Cores = 0 }) }, "the agent on n7 runs an older version: it does not support clusters; upgrade it"},
 		"another engine": {func(to *town) {
 			newcomer(to, func(r *fleet.Report) { r.Engines = []fleet.EngineReport{{Name: fleet.EngineRedis, Version: "9.9.9"}} })
-		}, "n7 has redis 9.9.9, and n6 has…"},
-		"a silent newcomer":  {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7"); to.silence("n7") }, "no agent reports from n7…"},
-		"a drained newcomer": {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7") }, "n7 is drained, and nothing new starts there; redfleet undrain n7 first"},
+		}, "n7 has redis 9.9.9, but n6 has…"},
+		"a silent newcomer":  {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7"); to.silence("n7") }, "no agent is reporting from n7…"},
+		"a drained newcomer": {func(to *town) { newcomer(to, func(*fleet.Report) {}); to.drain("n7") }, "n7 is drained and accepts no new instances; run redfleet undrain n7 first"},
 	} {
 		to := newTown(t, 6, 3, 1)
 		to.spec().Shards = 4
@@ -174,15 +174,15 @@ func TestWhichShardsLeave(t *testing.T) {
 		leave  []int
 	}{
 		"all keys have to fit 4 shards with maxmemory 1 each; if they do not, the operation halts before it evicts any, 3276>4096, 3277>4096, 3277>4096, 3277>4096, 3277>0 -n5:6379 leaves": {func(to *town) { to.spec().Config = config("maxmemory", "1") }, 4, nil},
-		"no master that runs has the slots 6553-9829; the slots that move are chosen anew when that is over, 3276>4096, 3277>4096, 0>1638, 3277>3277, 3277>0 -n5:6379 leaves":               {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 3, 0)) }, 4, nil},
+		"no running master owns slots 6553-9829; the slots to move will be recalculated once that is resolved, 3276>4096, 3277>4096, 0>1638, 3277>3277, 3277>0 -n5:6379 leaves":             {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 3, 0)) }, 4, nil},
 		"9830>9830, 0>0, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, nil},
 		"9830>9830, 0>0 -n2:6379 leaves, 0>0, 3277>3277, 3277>3277":                 {func(to *town) { to.empty(2); to.empty(3) }, 4, []int{2}},
 		"9830>9830, 0>0 -n2:6379 leaves, 0>0 -n3:6379 leaves, 3277>3277, 3277>3277": {func(to *town) { to.empty(2); to.empty(3) }, 3, []int{3}},
 		"6553>3277, 0>3276, 3277>3277, 3277>3277, 3277>3277":                        {func(to *town) { to.empty(2); at.Layout(to.w).Shards[1].Leaves = true }, 5, nil},
 		"cluster main has no shard 9; its shards are 1, 2, 3, 4 and 5":              {func(to *town) { to.says(1, 0).Map = "other" }, 4, []int{9}},
-		"shard 2 may still own slots: no master that runs has the slots 3276-6552":  {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 2, 0)) }, 4, []int{2}},
-		"shard 2 may still own slots: n1:6379 has the open slots 1":                 {func(to *town) { to.says(1, 0).Open = slotsOf("1") }, 4, []int{2}},
-		"shard 2 still owns 3277 slots; move them first (redfleet cluster move main --slots 3276-6552 --to SHARD), or have the last shard emptied and taken out: redfleet cluster scale main --shards N": {func(*town) {}, 4, []int{2}},
+		"shard 2 may still own slots: no running master owns slots 3276-6552":       {func(to *town) { at.StopSeat(to.w, at.Seat(to.w, 2, 0)) }, 4, []int{2}},
+		"shard 2 may still own slots: n1:6379 has open slots 1":                     {func(to *town) { to.says(1, 0).Open = slotsOf("1") }, 4, []int{2}},
+		"shard 2 still owns 3277 slots; move them first (redfleet cluster move main --slots 3276-6552 --to SHARD), or empty and remove the last shard: redfleet cluster scale main --shards N": {func(*town) {}, 4, []int{2}},
 	} {
 		to := newTown(t, 5, 5, 0)
 		to.spec().Shards = c.shards
@@ -215,13 +215,13 @@ func TestReshard(t *testing.T) {
 		to    int
 		edit  func(*town)
 	}{
-		"5461>5460, 5461>5464, 5462>5460":                    {"5460-5462,16382-16383", 2, nil},
-		"5461>1, 5461>10921, 5462>5462":                      {"1-5460", 2, nil},
-		"fewer than 3 masters would own slots…":              {"0-5460", 2, nil},
-		"10922>10922, 0>0, 5462>5462":                        {"0", 1, func(to *town) { to.empty(2) }},
-		"cluster main has no shard 9…":                       {"0", 9, nil},
-		"group main is no cluster…":                          {"0", 2, func(to *town) { to.spec().Topology = fleet.Sentinel }},
-		"it is being scaled; wait for that, or bring it to…": {"0", 2, func(to *town) { at.Layout(to.w).Shards[2].Seats[1].Leaves = true }},
+		"5461>5460, 5461>5464, 5462>5460":                             {"5460-5462,16382-16383", 2, nil},
+		"5461>1, 5461>10921, 5462>5462":                               {"1-5460", 2, nil},
+		"fewer than 3 masters would own slots…":                       {"0-5460", 2, nil},
+		"10922>10922, 0>0, 5462>5462":                                 {"0", 1, func(to *town) { to.empty(2) }},
+		"cluster main has no shard 9…":                                {"0", 9, nil},
+		"group main is not a cluster…":                                {"0", 2, func(to *town) { to.spec().Topology = fleet.Sentinel }},
+		"the cluster is being scaled; wait for that, or complete it…": {"0", 2, func(to *town) { at.Layout(to.w).Shards[2].Seats[1].Leaves = true }},
 	} {
 		to := newTown(t, 6, 3, 1)
 		if c.edit != nil {

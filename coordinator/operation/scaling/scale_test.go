@@ -17,7 +17,7 @@ const onSix = " with 1 replica each, on n1, n2, n3, n4, n5, n6"
 func moving(t *testing.T) *town {
 	to := newTown(t, 6, 3, 1)
 	to.scale("a", 4)
-	to.is("a", "joining: waits until n4:6380 runs")
+	to.is("a", "joining: waiting for n4:6380 to start")
 	to.follow()
 	to.is("a", "moving: 0 of 4096 slots [move]")
 	return to
@@ -27,7 +27,7 @@ func TestScaleOut(t *testing.T) {
 	to := moving(t)
 	to.end("", fleet.SlotProgress{Slots: 100, Of: 4096, Keys: 50, KeysOf: 900, Bytes: 3 << 19, Took: 1, Left: fleet.Duration(61400 * time.Millisecond)})
 	to.edit("a", func(r *fleet.Request) { r.Paused = "kim" })
-	to.is("a", "moving: kim paused it")
+	to.is("a", "moving: paused by kim")
 	to.edit("a", func(r *fleet.Request) { r.Paused = "" })
 	to.is("a", "moving: 100 of 4096 slots, 50 of 900 keys, 1.5 MiB, about 1m1s left [move]")
 	if c := to.job.For.Cluster; c.Round != 1 || c.Progress.Slots != 100 {
@@ -35,35 +35,35 @@ func TestScaleOut(t *testing.T) {
 	}
 	to.endMoves()
 	to.is("a", "done: done: cluster main has 4 shards"+onSix+"; 4096 slots moved in 2s (keys: 7)")
-	to.tells("the cluster is to have 4 shards"+onSix, "operation a is done")
-	if r := to.w.Requests["a"]; r.Refused || at.Layout(to.w).Request != "a" || scaling.Kinds().Words(r) != "cluster main gets the shards, replicas and nodes of the spec" {
+	to.tells("scaling the cluster to 4 shards"+onSix, "cluster change completed (operation a)")
+	if r := to.w.Requests["a"]; r.Refused || at.Layout(to.w).Request != "a" || scaling.Kinds().Words(r) != "scaling of cluster main" {
 		t.Errorf("%+v", r)
 	}
 }
 
 func TestJoiningWaits(t *testing.T) {
 	for want, harm := range map[string]func(*town){
-		"waits until n5:6380 runs: no disk": func(to *town) {
+		"waiting for n5:6380 to start: no disk": func(to *town) {
 			at.StopSeat(to.w, at.Seat(to.w, 4, 1))
 			at.At(to.w, at.Seat(to.w, 4, 1)).Reason = "no disk"
 		},
-		"waits until n6:6379 runs: its node does not report; where it is gone for good: redfleet node remove n6": func(to *town) {
+		"waiting for n6:6379 to start: its node is not reporting; if it is permanently lost, run redfleet node remove n6": func(to *town) {
 			at.KillNode(to.w, "n6")
 			to.silence("n6")
 			at.At(to.w, at.Seat(to.w, 3, 1)).Reason = "of long ago"
 		},
-		"waits until the agent on n2 has its goal": func(to *town) {
+		"waiting for the agent on n2 to receive its goal": func(to *town) {
 			to.report("n2", func(r *fleet.Report) { r.Epoch-- })
 			to.says(2, 0).Missing = []string{at.Seat(to.w, 1, 0).ID}
 		},
-		"waits until the agent on n1 has its goal":                               func(to *town) { at.Layout(to.w).Change++ },
-		"waits until n2:6379 has met n1:6379 on the bus, at the port plus 10000": func(to *town) { to.says(2, 0).Missing = []string{at.Seat(to.w, 1, 0).ID} },
-		"waits until n2:6379 has met n5:6380 on the bus, at the port plus 10000": func(to *town) { to.says(2, 0).Unreached, to.says(2, 0).OK = []string{at.Seat(to.w, 4, 1).ID}, false },
-		"waits until n5:6380 takes commands":                                     func(to *town) { to.says(4, 1).OK, to.says(4, 1).Follows = false, "" },
-		"waits until n5:6380 is a replica in step with the master of shard 4":    func(to *town) { at.At(to.w, at.Seat(to.w, 4, 1)).Redis.Link = "down" },
-		"n2:6379 has the open slots 7":                                           func(to *town) { to.says(2, 0).Open = slotsOf("7") },
-		"the masters do not agree on who owns the slots":                         func(to *town) { to.says(2, 0).Map = "other" },
-		"no master that runs has the slots 5461":                                 func(to *town) { to.says(2, 0).Slots = slotsOf("5462-10921") },
+		"waiting for the agent on n1 to receive its goal":                        func(to *town) { at.Layout(to.w).Change++ },
+		"waiting for n2:6379 to reach n1:6379 on the cluster bus (port + 10000)": func(to *town) { to.says(2, 0).Missing = []string{at.Seat(to.w, 1, 0).ID} },
+		"waiting for n2:6379 to reach n5:6380 on the cluster bus (port + 10000)": func(to *town) { to.says(2, 0).Unreached, to.says(2, 0).OK = []string{at.Seat(to.w, 4, 1).ID}, false },
+		"waiting for n5:6380 to accept commands":                                 func(to *town) { to.says(4, 1).OK, to.says(4, 1).Follows = false, "" },
+		"waiting for n5:6380 to sync with the master of shard 4":                 func(to *town) { at.At(to.w, at.Seat(to.w, 4, 1)).Redis.Link = "down" },
+		"n2:6379 has open slots 7":                                               func(to *town) { to.says(2, 0).Open = slotsOf("7") },
+		"the masters disagree on slot ownership":                                 func(to *town) { to.says(2, 0).Map = "other" },
+		"no running master owns slots 5461":                                      func(to *town) { to.says(2, 0).Slots = slotsOf("5462-10921") },
 	} {
 		to := newTown(t, 6, 3, 1)
 		to.scale("a", 4)
@@ -137,7 +137,7 @@ func TestJobsThatFail(t *testing.T) {
 }
 
 func TestReportsHaveToShowTheMoves(t *testing.T) {
-	const waits = "moving: 4096 of 4096 slots; waits until all masters report that"
+	const waits = "moving: 4096 of 4096 slots; waiting for all masters to confirm"
 	to := moving(t)
 	to.end("", fleet.SlotProgress{Slots: 4096, Of: 4096})
 	to.is("a", waits)
@@ -165,24 +165,24 @@ func TestScaleIn(t *testing.T) {
 	to.follow()
 	to.is("a", "moving: 0 of 4096 slots [move]")
 	to.endMoves()
-	to.is("a", "parting: those that leave send their last clients on")
+	to.is("a", "parting: departing instances are redirecting their remaining clients")
 	to.later(10*time.Second - 1)
-	to.is("a", "parting: those that leave send their last clients on")
+	to.is("a", "parting: departing instances are redirecting their remaining clients")
 	to.later(1)
-	to.is("a", "parting: the shards that leave are shown to be empty [prove-empty]")
+	to.is("a", "parting: verifying that the departing shards are empty [prove-empty]")
 	to.end("it has keys", fleet.SlotProgress{Of: 1})
 	to.is("a", "parting: it has keys (attempt 1 of 300)")
 	at.MoveSlots(to.w, slotsOf("5"), 4)
 	to.is("a", "moving: 0 of 1 slots [move]")
 	to.endMoves()
-	to.is("a", "parting: those that leave send their last clients on")
+	to.is("a", "parting: departing instances are redirecting their remaining clients")
 	to.later(10*time.Second - 1)
-	to.is("a", "parting: those that leave send their last clients on")
+	to.is("a", "parting: departing instances are redirecting their remaining clients")
 	to.later(1)
-	to.is("a", "parting: the shards that leave are shown to be empty [prove-empty]")
+	to.is("a", "parting: verifying that the departing shards are empty [prove-empty]")
 	left, before := at.Layout(to.w).Shards[3].Seats, at.Layout(to.w).Change
 	to.end("", nil)
-	to.is("a", "parting: waits until n1:6379 has forgotten those that left")
+	to.is("a", "parting: waiting for n1:6379 to forget the removed instances")
 	l := at.Layout(to.w)
 	if len(l.Shards) != 3 || l.Numbered != 4 || l.Change != before+1 || len(l.Retired) != 64 || l.Retired[0] != "1" || l.Retired[63] != left[1].ID {
 		t.Fatalf("%+v", l)
@@ -193,13 +193,13 @@ func TestScaleIn(t *testing.T) {
 		r.Instances = append(r.Instances, fleet.InstanceReport{GroupID: at.GroupID}, fleet.InstanceReport{GroupID: at.GroupID, Redis: &fleet.RedisReport{}}, stays)
 	})
 	at.Says(to.w, left[0]).Strangers = []string{left[1].ID}
-	to.is("a", "parting: waits until "+left[0].Name()+" is stopped")
+	to.is("a", "parting: waiting for "+left[0].Name()+" to stop")
 	at.At(to.w, left[0]).GroupID = "another"
 	to.says(2, 0).Strangers, to.says(3, 0).Strangers = []string{left[1].ID}, []string{"no business of it"}
-	to.is("a", "parting: waits until n2:6379 has forgotten those that left")
+	to.is("a", "parting: waiting for n2:6379 to forget the removed instances")
 	to.silence("n2")
 	to.is("a", "done: done: cluster main has 3 shards"+onSix+"; 1 slot moved in 2s (keys: 7)")
-	if want := "out of the cluster: " + left[0].Name() + " and " + left[1].Name(); !slices.Contains(to.told, want) {
+	if want := "removed from the cluster: " + left[0].Name() + " and " + left[1].Name(); !slices.Contains(to.told, want) {
 		t.Error(to.told)
 	}
 }
@@ -221,16 +221,16 @@ func TestMastersLeaveByFailover(t *testing.T) {
 		for _, recent := range []*bool{&to.says(1, 0).Replaced, &to.says(1, 1).Stood} {
 			was, stood := *recent, to.says(1, 2).Stood
 			*recent, to.says(1, 2).Stood = true, true
-			to.is("a", "parting: shard 1 failed over a moment ago, and the engine allows no other election yet")
+			to.is("a", "parting: shard 1 failed over recently, and the engine does not allow another election yet")
 			*recent, to.says(1, 2).Stood = was, stood
 		}
-		says := "parting: " + heir + ":7000 takes over from n1:6379, the master of shard 1"
+		says := "parting: " + heir + ":7000 is taking over from n1:6379 as master of shard 1"
 		to.is("a", says+" [failover "+heir+":7000]")
 		to.end("", nil)
 		to.is("a", says)
 		at.MoveMaster(to.w, at.Seat(to.w, 1, 2))
 		to.says(1, 1).OK = false
-		to.is("a", "parting: waits until n2:7000 takes commands")
+		to.is("a", "parting: waiting for n2:7000 to accept commands")
 		to.says(1, 1).OK = true
 		to.later(10 * time.Second)
 		to.step()
@@ -248,9 +248,9 @@ func TestADeadMachineIsReplacedAndNoSlotMoves(t *testing.T) {
 	at.KillNode(to.w, "n6")
 	to.silence("n6")
 	to.scale("a", 3, "n1", "n2", "n3", "n4", "n5", "n7")
-	to.is("a", "joining: waits until n7:6379 runs")
+	to.is("a", "joining: waiting for n7:6379 to start")
 	to.follow()
-	to.is("a", "parting: waits until n1:6379 has forgotten those that left")
+	to.is("a", "parting: waiting for n1:6379 to forget the removed instances")
 	to.follow()
 	to.is("a", "done: done: cluster main has 3 shards with 1 replica each, on n1, n2, n3, n4, n5, n7")
 }
@@ -266,7 +266,7 @@ func TestANewShardLosesItsMaster(t *testing.T) {
 		to.follow()
 		dead := at.Seat(to.w, 4, 0)
 		at.StopSeat(to.w, dead)
-		to.is("a", "joining: waits until n7:6379 runs")
+		to.is("a", "joining: waiting for n7:6379 to start")
 		to.scale("b", shards, "n1", "n2", "n3", "n4", "n5", "n6")
 		to.says(1, 0).Open = slotsOf("1")
 		to.is("a", "done: operation b took over")
@@ -278,7 +278,7 @@ func TestANewShardLosesItsMaster(t *testing.T) {
 			t.Fatal("it was taken out while it may have keys of an open slot")
 		}
 		to.says(1, 0).Open = nil
-		if to.is("b", map[int]string{4: "joining: waits…", 3: "parting: waits…"}[shards]); !slices.Contains(at.Layout(to.w).Retired, dead.ID) {
+		if to.is("b", map[int]string{4: "joining: waiting…", 3: "parting: waiting…"}[shards]); !slices.Contains(at.Layout(to.w).Retired, dead.ID) {
 			t.Fatal("it is still there")
 		}
 		if shards == 4 {
@@ -312,21 +312,21 @@ func TestTakingOverPastAnother(t *testing.T) {
 	to.step()
 	to.ask("b", fleet.RequestReshard, fleet.ClusterRequest{})
 	to.scale("c", 2)
-	to.is("a", "joining: waits until n4:6380 runs")
+	to.is("a", "joining: waiting for n4:6380 to start")
 	to.spec().Shards = 3
 	to.edit("c", func(r *fleet.Request) { r.Paused = "kim" })
-	to.is("a", "joining: waits until n4:6380 runs")
+	to.is("a", "joining: waiting for n4:6380 to start")
 	to.edit("c", func(r *fleet.Request) { r.Paused, r.Groups = "", []string{"other"} })
 	to.is("c", `done: the fleet has no group "other"`)
 	to.scale("d", 3)
 	to.is("a", "done: operation d took over")
-	to.is("b", "made: waits for d…")
+	to.is("b", "made: waiting for d…")
 }
 
 func TestItWaitsToBegin(t *testing.T) {
 	to := newTown(t, 6, 3, 1)
 	to.scale("a", 4, "n1", "n2", "n3", "n9")
-	to.is("a", "made: no agent reports from n9…")
+	to.is("a", "made: no agent is reporting from n9…")
 	r, spec, err := func() (fleet.Request, fleet.SpecRecord, error) {
 		r := to.w.Requests["a"]
 		r.Before = newTown(t, 6, 3, 1).w.Spec.Spec.Groups
@@ -336,7 +336,7 @@ func TestItWaitsToBegin(t *testing.T) {
 		t.Errorf("%+v, %v", g, err)
 	}
 	to.spec().Topology = fleet.Sentinel
-	if to.is("a", "done: group main is no cluster…"); !to.w.Requests["a"].Refused {
+	if to.is("a", "done: group main is not a cluster…"); !to.w.Requests["a"].Refused {
 		t.Error("it is not refused")
 	}
 }
@@ -348,7 +348,7 @@ func TestAShardWithoutSlotsIsTakenOut(t *testing.T) {
 	to.ask("a", fleet.RequestScale, fleet.ClusterRequest{Shards: []int{2}})
 	to.step()
 	to.follow()
-	to.is("a", "parting: the shards that leave are shown to be empty [prove-empty]")
+	to.is("a", "parting: verifying that the departing shards are empty [prove-empty]")
 	to.end("", nil)
 	to.step()
 	to.follow()
@@ -362,8 +362,8 @@ func TestMoveSlots(t *testing.T) {
 	to := newTown(t, 6, 3, 1)
 	to.ask("a", fleet.RequestReshard, moves)
 	to.says(1, 0).Open = slotsOf("1")
-	to.is("a", "made: n1:6379 has the open slots 1")
-	if _, _, err := scaling.Kinds().Abort(to.w, to.w.Requests["a"], "kim"); err != nil || scaling.Kinds().Words(to.w.Requests["a"]) != "cluster main moves 11 slots" {
+	to.is("a", "made: n1:6379 has open slots 1")
+	if _, _, err := scaling.Kinds().Abort(to.w, to.w.Requests["a"], "kim"); err != nil || scaling.Kinds().Words(to.w.Requests["a"]) != "resharding of cluster main (11 slots)" {
 		t.Error(err)
 	}
 	to.says(1, 0).Open = nil
@@ -379,16 +379,16 @@ func TestMoveSlots(t *testing.T) {
 	to.showMoves()
 	to.is("a", "done: operation b took over [move]")
 	to.endMoves()
-	to.is("b", "done: done: cluster main has its slots as asked; 11 slots moved in 2s (keys: 7)")
+	to.is("b", "done: done: cluster main has the requested slot assignment; 11 slots moved in 2s (keys: 7)")
 	at.MoveSlots(to.w, slotsOf("3"), 3)
 	to.ask("c", fleet.RequestReshard, moves)
-	if to.is("c", "done: the slots 3 have another owner by now; ask again"); !to.w.Requests["c"].Refused {
+	if to.is("c", "done: slots 3 have changed owner; run the command again"); !to.w.Requests["c"].Refused {
 		t.Error("it is not refused")
 	}
 }
 
 func TestMovesThatAreStuckGiveWay(t *testing.T) {
-	const gave = "done: it did not get on, and gave way to operation b"
+	const gave = "done: made no progress and was superseded by operation b"
 	moves := fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: slotsOf("0-9"), From: 1, To: 2}}}
 	to := newTown(t, 6, 3, 1)
 	to.ask("a", fleet.RequestReshard, moves)
@@ -407,7 +407,7 @@ func TestMovesThatAreStuckGiveWay(t *testing.T) {
 	to.ask("0", fleet.RequestScale, fleet.ClusterRequest{})
 	to.edit("0", func(r *fleet.Request) { r.Phase, r.Halted = fleet.RequestMoving, true })
 	to.ask("a", fleet.RequestReshard, moves)
-	to.is("a", "made: n1:6379 has the open slots 1")
+	to.is("a", "made: n1:6379 has open slots 1")
 	to.scale("b", 4)
 	to.is("a", gave)
 }

@@ -88,9 +88,9 @@ func TestSettingsAreAskedFor(t *testing.T) {
 func TestWhoHasTheSettings(t *testing.T) {
 	const (
 		n2      = "redis-main-6379 on n2"
-		isLate  = "; late, and get them while they run: " + n2
-		isAway  = "; not heard of, and get them when they are back: " + n2
-		atStart = "; get them with their next start: " + n2
+		isLate  = "; delayed, to be updated while running: " + n2
+		isAway  = "; not reporting, to be updated on return: " + n2
+		atStart = "; to be updated at the next start: " + n2
 	)
 	late := func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.Settings = 0 }
 	gone := func(to *operationtest.Town) {
@@ -111,35 +111,35 @@ func TestWhoHasTheSettings(t *testing.T) {
 		refused bool
 	}{
 		"each has them":                       {edit: func(*operationtest.Town) {}},
-		"another group was removed meanwhile": {edit: withOneThatIsGone, outcome: "; left out, not serving by now: gone"},
-		"one has them later":                  {edit: late, waits: "waits until " + n2 + " has them"},
+		"another group was removed meanwhile": {edit: withOneThatIsGone, outcome: "; skipped, no longer serving: gone"},
+		"one has them later":                  {edit: late, waits: "waiting for " + n2 + " to apply the new settings"},
 		"the goal of one is not written yet": {edit: func(to *operationtest.Town) { inGoal(to, "n2", func(g *fleet.InstanceGoal) { g.Settings = 0 }) },
-			waits: "waits until " + n2 + " has them"},
+			waits: "waiting for " + n2 + " to apply the new settings"},
 		"one waits for another": {edit: func(to *operationtest.Town) {
 			late(to)
 			inGoal(to, "n1", func(g *fleet.InstanceGoal) { g.Settings = 0 })
 			assesstest.Redis(to.W, "n1").Redis.Settings = 0
-		}, waits: "waits until " + n2 + " has them"},
+		}, waits: "waiting for " + n2 + " to apply the new settings"},
 		"the agent of one is gone, and its goal not written yet": {edit: func(to *operationtest.Town) {
 			assesstest.Edit(to.W, "n2", func(r *fleet.ReportRecord) { r.Alive = false })
 			inGoal(to, "n2", func(g *fleet.InstanceGoal) { g.Settings = 0 })
-		}, waits: "waits until " + n2 + " has them"},
-		"just before it was waited for long enough": {edit: after(30*time.Second-1, late), waits: "waits until " + n2 + " has them"},
+		}, waits: "waiting for " + n2 + " to apply the new settings"},
+		"just before it was waited for long enough": {edit: after(30*time.Second-1, late), waits: "waiting for " + n2 + " to apply the new settings"},
 		"it was waited for long enough":             {edit: after(30*time.Second, late), outcome: isLate},
 		"no goal was written in that time": {edit: after(30*time.Second, func(to *operationtest.Town) {
 			for _, node := range []string{"n1", "n2", "n3"} {
 				inGoal(to, node, func(g *fleet.InstanceGoal) { g.Settings = 0 })
 				assesstest.Redis(to.W, node).Redis.Settings = 0
 			}
-		}), outcome: "; late, and get them while they run: redis-main-6379 on n1, " + n2 + ", redis-main-6379 on n3"},
+		}), outcome: "; delayed, to be updated while running: redis-main-6379 on n1, " + n2 + ", redis-main-6379 on n3"},
 		"one is frozen": {edit: func(to *operationtest.Town) { r := assesstest.Redis(to.W, "n2"); r.State, r.Redis = fleet.Held, nil }, outcome: isLate},
 		"one refuses them": {edit: func(to *operationtest.Town) { assesstest.Redis(to.W, "n2").Redis.SettingsError = "no such directive" },
-			outcome: "; refused by " + n2 + ": no such directive", refused: true},
+			outcome: "; rejected by " + n2 + ": no such directive", refused: true},
 		"the agent of one is gone":               {edit: func(to *operationtest.Town) { late(to); gone(to) }, outcome: isAway},
 		"the agent of one went when it had them": {edit: gone},
 		"the agent of one is not heard": {edit: after(30*time.Second, func(to *operationtest.Town) {
 			late(to)
-			to.W.Silent = map[string]fleet.Silence{fleet.Placed("n2", assesstest.ServerID()): {Index: 1, Why: "does not answer"}}
+			to.W.Silent = map[string]fleet.Silence{fleet.Placed("n2", assesstest.ServerID()): {Index: 1, Why: "is not responding"}}
 		}), outcome: isAway},
 		"one was never started": {edit: func(to *operationtest.Town) {
 			assesstest.Edit(to.W, "n2", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
@@ -195,8 +195,8 @@ func TestWhoHasTheSettings(t *testing.T) {
 				return
 			}
 			word := "have"
-			if strings.Contains(tc.outcome, "get them") {
-				word = "get"
+			if strings.Contains(tc.outcome, "to be updated") {
+				word = "will get"
 			}
 			want := "done: the servers of " + assesstest.Group + " " + word + " their new settings" + tc.outcome
 			if r.Phase != fleet.RequestDone || r.Outcome != want || r.Refused != tc.refused {

@@ -72,13 +72,13 @@ func TestPlan(t *testing.T) {
 	}{
 		{1, func(*town, *fleet.Request) {}, "n1:6379>n2:6380"},
 		{1, func(_ *town, r *fleet.Request) { r.Cluster.Shards[0] = 4 }, "no such shard"},
-		{1, func(to *town, _ *fleet.Request) { at.StopSeat(to.World, to.seat(1, 0)) }, "no master"},
+		{1, func(to *town, _ *fleet.Request) { at.StopSeat(to.World, to.seat(1, 0)) }, "no running master"},
 		{1, func(to *town, _ *fleet.Request) { at.MoveSlots(to.World, to.says(1, 0).Slots, 2) }, "owns no slots"},
 		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Open = fleet.SlotsOf(7) }, "open slots: 7"},
 		{1, func(to *town, _ *fleet.Request) { to.upgrade() }, "no return"},
 		{1, func(to *town, r *fleet.Request) { to.upgrade(); r.Force = []string{fleet.ForceNoReturn} }, ">n2"},
-		{1, func(to *town, _ *fleet.Request) { to.at(1, 1).Redis.Link = "down" }, "no replica that is in step"},
-		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Redis.Link, r.To = "down", "n2" }, "n2:6380 is not in step"},
+		{1, func(to *town, _ *fleet.Request) { to.at(1, 1).Redis.Link = "down" }, "no available in-sync replica"},
+		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Redis.Link, r.To = "down", "n2" }, "n2:6380 is not in sync"},
 		{1, func(to *town, r *fleet.Request) { to.at(1, 1).Unit.Stopping, r.To = true, "n2" }, "being stopped"},
 		{1, func(to *town, r *fleet.Request) { to.drain("n2"); r.To = "n2" }, "n2 is drained"},
 		{1, func(to *town, r *fleet.Request) {
@@ -87,7 +87,7 @@ func TestPlan(t *testing.T) {
 		}, "n2 is drained"},
 		{1, func(to *town, r *fleet.Request) {
 			r.To, to.at(1, 1).Redis.Link, to.at(1, 1).Unit.Stopping = "n2", "down", true
-		}, "not in step"},
+		}, "not in sync"},
 		{1, func(to *town, _ *fleet.Request) { to.says(1, 0).Slots, to.says(1, 0).Open = nil, fleet.SlotsOf(7) }, "owns no slots"},
 		{1, func(_ *town, r *fleet.Request) { r.To = "n3" }, "no replica at n3"},
 		{1, func(to *town, _ *fleet.Request) { to.says(1, 1).Stood = true }, "election yet 20s"},
@@ -119,10 +119,10 @@ func TestDue(t *testing.T) {
 		return fmt.Sprint(Look(to.World, at.Group).Due(r), " ", words(r))
 	}
 	for got, want := range map[string]string{
-		due("n2", "n1", ""):                 "[1 2] the masters of main move away from n2",
-		due("n3", "", "", 2, 3, 4):          "[3 4] shard 2, 3 and 4 of main fails over",
-		due("", "n3", "", 2, 3):             "[2] shard 2 and 3 of main fails over to n3",
-		due("", "", to.seat(1, 1).ID, 1, 2): "[2] shard 1 and 2 of main fails over",
+		due("n2", "n1", ""):                 "[1 2] switchover of the masters of main from n2",
+		due("n3", "", "", 2, 3, 4):          "[3 4] switchover of shard 2, 3 and 4 of main",
+		due("", "n3", "", 2, 3):             "[2] switchover of shard 2 and 3 of main to n3",
+		due("", "", to.seat(1, 1).ID, 1, 2): "[2] switchover of shard 1 and 2 of main",
 	} {
 		if got != want {
 			t.Errorf("%s, want %s", got, want)
@@ -142,7 +142,7 @@ func TestOneAfterTheOther(t *testing.T) {
 		}
 	}
 	to.busy = true
-	want("beside another job", to.step(&r, 0), "", "waits for the end")
+	want("beside another job", to.step(&r, 0), "", "waiting for the current cluster job")
 	to.busy = false
 	want("the first", to.step(&r, 0), to.seat(1, 1).ID, "")
 	to.busy = true
@@ -180,7 +180,7 @@ func TestWaitsForTheEngineAndGoesOn(t *testing.T) {
 	if to.step(&r, 0); r.Phase != fleet.RequestBegun {
 		t.Fatalf("its wait has no beginning: %+v", r)
 	}
-	if to.step(&r, 25*time.Second-1); !strings.Contains(r.Waits, "shard 1: it failed over a moment ago") {
+	if to.step(&r, 25*time.Second-1); !strings.Contains(r.Waits, "shard 1: it failed over recently") {
 		t.Fatalf("%+v", r)
 	}
 	if s := to.step(&r, 25*time.Second); s.Job != nil || to.step(&r, 0).Job.To != to.seat(2, 1).ID {
@@ -201,8 +201,8 @@ func TestNothingToDo(t *testing.T) {
 		want string
 	}{
 		{func(*fleet.Group) {}, "false no master had to move"},
-		{func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }, "true it is about no cluster"},
-		{func(g *fleet.Group) { g.Phase, g.Cluster = fleet.PhaseServing, nil }, "true it is about no cluster"},
+		{func(g *fleet.Group) { g.Phase = fleet.PhaseStarting }, "true the group is not a serving cluster"},
+		{func(g *fleet.Group) { g.Phase, g.Cluster = fleet.PhaseServing, nil }, "true the group is not a serving cluster"},
 	} {
 		at.EditGroup(to.World, c.edit)
 		r := New("r", "ann", to.Now, at.Group)

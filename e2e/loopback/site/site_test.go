@@ -102,7 +102,7 @@ func TestSiteLostLong(t *testing.T) {
 	p.step("demoted", len(home.lacks(old, writes)), 0, 3, fmt.Sprintf("kept_in_a_file=%d", len(lost)))
 
 	p.planned("home-again", away, home)
-	home.Fails("active site already", "site", "promote", "main", "--yes")
+	home.Fails("already the active site", "site", "promote", "main", "--yes")
 	home.Fails("promote the other site first", "site", "demote", "main", "--yes")
 
 	// The new sentinels must be able to fail over.
@@ -150,7 +150,7 @@ func (p *pair) promotedByHand(upstream int) {
 // standbyRefuses checks that a standby refuses only commands that need a master.
 func (p *pair) standbyRefuses() {
 	s := p.away
-	s.prints("standby it follows the other site", "status")
+	s.prints("standby replicating from the other site", "status")
 	s.prints("site", "verify")
 	s.prints("Nothing is lost", "site", "status", "main")
 	for _, command := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
@@ -279,7 +279,7 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	waittest.For(p.t, patience, "the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
 	away.start(1)
 	away.is(fleet.SiteStopped)
-	away.Fails("has lost most of its data", "verify")
+	away.Fails("lost most of its data", "verify")
 	away.switches("promote", "--accept-loss")
 	away.is(fleet.SiteActive)
 	p.step("home-comes-back-empty", len(away.lacks(1, writes)), 0, 0, "")
