@@ -10,7 +10,7 @@ func adoptionUnderFaults(t *testing.T) {
 		begins  = `on "coordinator: carry out a request" before 1: `
 		begun   = `on "coordinator: carry out a request" after 1: `
 		records = `on "coordinator: record the decision" before 1: `
-		done    = "group main is adopted: done; done"
+		done    = "adoption of group main: done; each instance"
 		nobody  = "at 9s: freeze-coordinator target=c1 for=4s\nat 9s: freeze-coordinator target=c2 for=4s\n"
 	)
 	for name, c := range map[string]adoptionCase{
@@ -27,7 +27,7 @@ func adoptionUnderFaults(t *testing.T) {
 		"aborted and asked for again":        {nobody + "at 11s: abort-operation\nat 15s: adopt-group for=10s", "aborted it before"},
 		"asked for a failover meanwhile":     {begun + "freeze-self target=self for=1s\n" + begun + "failover target=master for=19s", "+switch-master"},
 		"a failover is first":                {nobody + "at 11s: failover target=master for=19s", "+switch-master"},
-		"its settings are changed":           {"at 10s: change-settings for=15s", "get them with their next start"},
+		"its settings are changed":           {"at 10s: change-settings for=15s", "to be updated at the next start"},
 	} {
 		t.Run(name, func(t *testing.T) { c.holds(t) })
 	}

@@ -53,9 +53,9 @@ var withoutMaster = regexp.MustCompile("^group main is (down|starting|verifying)
 // heldBack returns the nodes whose replicas status lists as ineligible for promotion, provided it
 // also reports that main's last master cannot supply their missing writes.
 func heldBack(says string) (nodes []string, found bool) {
-	head, tail, kept := strings.Cut(says, " had not caught up and would lose what was written since; to have ")
-	lost := strings.Contains(head, "its data is gone") || strings.Contains(head, "its own data is gone") || strings.Contains(head, "keeps snapshots only") ||
-		strings.Contains(head, "its files lack what came since")
+	head, tail, kept := strings.Cut(says, " had not caught up, so promotion would lose the missing writes; to promote ")
+	lost := strings.Contains(head, "its data is missing") || strings.Contains(head, "its data is now missing") || strings.Contains(head, "has only snapshots") ||
+		strings.Contains(head, "its files lack the writes since")
 	if !kept || !lost || !withoutMaster.MatchString(head) || !strings.Contains(tail, "redis-cli CONFIG SET replica-priority 100") {
 		return nil, false
 	}

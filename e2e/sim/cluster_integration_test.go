@@ -13,7 +13,7 @@ import (
 // scenario.
 func TestClusterSchedules(t *testing.T) {
 	for name, c := range map[string]struct{ schedule, shows string }{
-		"both masters of a move fail over, and the scale is reversed": {shows: "has keys that no client reaches", schedule: `seed 520049 plain=true persist=true evidence=true
+		"both masters of a move fail over, and the scale is reversed": {shows: "has keys that clients cannot reach", schedule: `seed 520049 plain=true persist=true evidence=true
 			cluster nodes=6
 			on "slots.export" after 14: freeze-redis target=source other= for=3.632630803s
 			on "coordinator: carry out a request" before 11: lose-disk target=source other= for=2.227s
@@ -22,13 +22,13 @@ func TestClusterSchedules(t *testing.T) {
 			at 14.236566137s: kill-and-restart-redis target=replica other=1 for=2.987s
 			at 15.829163593s: power-off target=replica other=1 for=2.834s
 			at 16.5s: scale-cluster target=3 other=0 for=15s`},
-		"proxies wait for their first route during a Consul outage": {shows: "n1/proxy         leads to", schedule: `seed 540251 plain=false persist=true evidence=true
+		"proxies wait for their first route during a Consul outage": {shows: "n1/proxy         routing updated", schedule: `seed 540251 plain=false persist=true evidence=true
 			cluster nodes=3
 			proxies first=n1
 			on "agent: register a service" after 3: freeze-self target=self other= for=21.411759466s
 			at 1.423987437s: apply target=main other= for=0s
 			at 20.230557184s: consul-out-for-all target=n1 other=n2 for=14.447464064s`},
-		"a master without an AOF reboots while its replica is partitioned": {shows: "waiting a while for a replica", schedule: `seed 550510 plain=false persist=false evidence=true
+		"a master without an AOF reboots while its replica is partitioned": {shows: "waiting a limited time for a replica", schedule: `seed 550510 plain=false persist=false evidence=true
 			cluster nodes=6
 			on "coordinator: carry out a request" after 8: kill-redis target=source other= for=3.792s
 			at 1.301913937s: apply target=main other= for=0s
@@ -81,14 +81,14 @@ func TestClusterSchedules(t *testing.T) {
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
 			at 1.224914807s: apply target=main other= for=0s`},
-		"a master ends before its files are whole, beside the one before it": {shows: "lack what came since its last full sync", schedule: `seed 100 plain=true persist=true evidence=true
+		"a master ends before its files are whole, beside the one before it": {shows: "lack the writes since its last full sync", schedule: `seed 100 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
 			at 1.427568152s: apply target=main other= for=0s
 			at 12.724895699s: kill-redis target=master other=1 for=3.963s
 			at 16.517663721s: lose-nodes-conf target=replica other=1 for=3.505s
 			at 17.133262091s: kill-redis target=master other=1 for=3.296s`},
-		"so, while the one before it starts anew": {shows: "waiting a while for a replica", schedule: `seed 100 plain=true persist=true evidence=true
+		"so, while the one before it restarts": {shows: "waiting a limited time for a replica", schedule: `seed 100 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write the identity of an instance" before 3: consul-late target=self other= for=2.33s
 			at 1.427568152s: apply target=main other= for=0s
@@ -119,7 +119,7 @@ func TestClusterSchedules(t *testing.T) {
 			at 1.130672633s: apply target=main other= for=0s
 			at 13.262226559s: consul-refused target=n1 other=n2 for=5.062213288s
 			at 13.458220842s: scale-cluster target=4 other=20 for=15s`},
-		"a master loses its disk while the cluster forms": {shows: "which may still hold it", schedule: `seed 300215 plain=false persist=true evidence=true
+		"a master loses its disk while the cluster forms": {shows: "which may still have it", schedule: `seed 300215 plain=false persist=true evidence=true
 			cluster nodes=3
 			on "agent: keep an instance of a cluster in its seat" after 2: kill-self target=self other= for=0s
 			on "agent: have a replica take over from a master that is down" before 2: consul-rollback target=self other= for=2.458073599s
@@ -130,7 +130,7 @@ func TestClusterSchedules(t *testing.T) {
 			at 4.623005538s: lose-data target=master other=1 for=10.406061952s
 			at 8.588656294s: lose-disk target=master other=1 for=1.448184596s
 			at 9.425154465s: freeze-redis target=master other=1 for=5.454082079s`},
-		"a frozen target returns after its replica has taken over": {shows: "open on n4:6380 alone", schedule: `seed 410661 plain=false persist=true evidence=false
+		"a frozen target returns after its replica has taken over": {shows: "open only on n4:6380", schedule: `seed 410661 plain=false persist=true evidence=false
 			cluster nodes=6
 			on "agent: keep who it is" after 1: consul-late target=self other= for=4.106699533s
 			on "recover: write spec and control" before 1: consul-answers-lost target=self other= for=6.554824898s
@@ -140,7 +140,7 @@ func TestClusterSchedules(t *testing.T) {
 			at 10.39453902s: lose-nodes-conf target=master other=1 for=0s
 			at 14.22184141s: scale-cluster target=4 other=0 for=15s
 			at 16.484030365s: kill-and-restart-redis target=master other=1 for=50ms`},
-		"a scale takes over from one that was cut with open slots": {shows: "the cluster main is repaired", schedule: `seed 12 plain=false persist=true evidence=false
+		"a scale takes over from one that was cut with open slots": {shows: "repair of cluster main", schedule: `seed 12 plain=false persist=true evidence=false
 			cluster nodes=3
 			on "slots.export" after 2: kill-self target=self other= for=0s
 			at 1.3s: apply target=main other= for=0s

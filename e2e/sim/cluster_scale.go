@@ -60,7 +60,7 @@ func drawInMove(r *rand.Rand) Event {
 }
 
 // scale returns the command that resizes the cluster.
-func (w *World) scale(e Event) verb {
+func (w *World) scale(e Event) requestFunc {
 	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
 		r := operation.New(id, operatorName, time.Now(), fleet.RequestScale, []string{"main"})
 		if now.Spec == nil {

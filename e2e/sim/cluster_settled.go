@@ -62,8 +62,8 @@ func (w *World) keepOwners() {
 	if len(requests) == 0 || w.now() < w.schedule.end()+10*time.Second {
 		return
 	}
-	if last := requests[len(requests)-1]; last.Kind != fleet.RequestRepair || !strings.Contains(kinds.All().InWords(last), "not mended") ||
-		!strings.Contains(kinds.All().InWords(last), "keys of the same names") {
+	if last := requests[len(requests)-1]; last.Kind != fleet.RequestRepair || !strings.Contains(kinds.All().InWords(last), "not repaired") ||
+		!strings.Contains(kinds.All().InWords(last), "duplicate keys") {
 		return
 	}
 	seats := w.seated()
@@ -71,7 +71,7 @@ func (w *World) keepOwners() {
 		if !slices.ContainsFunc(seats, func(s seated) bool { return s.id != owner.id && len(s.is.Open.Common(owner.is.Slots)) > 0 }) {
 			continue
 		}
-		err := w.runVerb(func(_ fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
+		err := w.runRequest(func(_ fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
 			return repair.New(id, operatorName, time.Now(), "main", fleet.RepairChoice{Keep: owner.shard}), nil, nil
 		})
 		w.trace(operatorName, "cluster repair --keep %d: %v", owner.shard, err)

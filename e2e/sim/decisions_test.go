@@ -31,8 +31,8 @@ func TestTwoDecisions(t *testing.T) {
 	}
 }
 
-// TestDecidedAnew checks that a disk loss clears the node's recorded decision.
-func TestDecidedAnew(t *testing.T) {
+// TestDecidedAgain checks that a disk loss clears the node's recorded decision.
+func TestDecidedAgain(t *testing.T) {
 	w := court(t)
 	n := w.nodes[0]
 	w.judge.acted.follows("main", n.name, "g1")

@@ -14,7 +14,7 @@
 //	packaged.go    distribution units that run a manually built group
 //	adopt.go       operator: adoption
 //	hold.go        operator: pause, resume and abort
-//	verb.go        atomic writes of an operation and the spec
+//	command.go     atomic writes of an operation and the spec
 //	faults.go      execution of events
 //	restore.go     RDB files copied into a data directory
 //	resync.go      save durations, and exits during a save

@@ -62,7 +62,7 @@ func (w *World) carryOut(e Event, self *process) {
 	left := min(e.For, w.schedule.end()-w.now())
 	w.waits.Go(func() {
 		pause(w.judge.ctx, left)
-		w.trace("mended", "%s", e)
+		w.trace("healed", "%s", e)
 		undo()
 	})
 }

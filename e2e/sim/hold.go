@@ -38,7 +38,7 @@ func (w *World) hold(e Event) {
 	}))
 }
 
-func onOldest(change func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)) verb {
+func onOldest(change func(fleet.World, fleet.Request) (fleet.Request, *fleet.SpecRecord, error)) requestFunc {
 	return func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 		open := operation.Open(now)
 		if len(open) == 0 {

@@ -69,7 +69,7 @@ func newJudge(ctx context.Context, w *World) *judge {
 // secrets checks that text contains no plaintext password (secrets-stay-secret).
 func (j *judge) secrets(where string, text []byte) {
 	if p := j.w.clients.known(); p != "" && bytes.Contains(text, []byte(p)) || j.w.clients.logins.leaked(text) {
-		j.w.fail("secrets-stay-secret", "the password is in clear in %s", where)
+		j.w.fail("secrets-stay-secret", "the password is in plaintext in %s", where)
 	}
 }
 

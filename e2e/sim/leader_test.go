@@ -6,10 +6,10 @@ import "testing"
 // names.
 func TestLeaderToRestart(t *testing.T) {
 	const (
-		held = "redis-main-6379 on n3, the last master, is held (it was the master and keeps snapshots only; 10.0.0.2:6379 answers and is " +
-			"further than its last one: waiting until that one is master"
-		hint = "; the sentinel on n4 promoted this one and waits for it: where no other one promotes a replica within failover_timeout, restart the sentinel on n4"
-		next = "); the sentinels are to promote a replica."
+		held = "redis-main-6379 on n3, the last master, is held (it was the master and has only snapshots; 10.0.0.2:6379 is " +
+			"ahead of the last snapshot: waiting for that replica to become master"
+		hint = "; the sentinel on n4 promoted this server and is waiting for it: if no other sentinel promotes a replica within failover_timeout, restart the sentinel on n4"
+		next = "); waiting for the sentinels to promote a replica."
 	)
 	for says, want := range map[string]string{
 		"group main is down: " + held + hint + next:     "n4",

@@ -20,7 +20,7 @@ func (w *World) askAble(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	for _, n := range w.members() {
-		if !withoutMaster.MatchString(says) || !strings.Contains(says, "give SENTINEL FAILOVER to the sentinel on "+n.name) {
+		if !withoutMaster.MatchString(says) || !strings.Contains(says, "send SENTINEL FAILOVER to the sentinel on "+n.name) {
 			continue
 		}
 		w.askedAble = true

@@ -87,7 +87,7 @@ func (w *World) unmaintained(ctx context.Context) string {
 	open := operation.Open(now)
 	for _, r := range open {
 		if r.Halted {
-			w.trace(operatorName, "resumes %s: %v", kinds.All().InWords(r), w.runVerb(resume(r.ID)))
+			w.trace(operatorName, "resumes %s: %v", kinds.All().InWords(r), w.runRequest(resume(r.ID)))
 		}
 	}
 	if slices.ContainsFunc(open, advisesFailover) {
@@ -110,7 +110,7 @@ func (w *World) unmaintained(ctx context.Context) string {
 }
 
 // resume is `redfleet operations resume`.
-func resume(id string) verb {
+func resume(id string) requestFunc {
 	return func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 		r, err := operation.Resume(now.Requests[id])
 		return r, nil, err

@@ -132,8 +132,8 @@ func (w *World) nodeRemove(node, with string, failover bool) (refused string, er
 // class reduces a refusal to its constant part.
 func class(why string) string {
 	for _, words := range []string{
-		"still forming", "no data", "no server is its master", "is its master", "must agree on a failover", "is in it already", "holds a folder",
-		"no usable", "no agent reports", "knows anything of it", "has not begun", "changed just now", "there is no spec",
+		"still forming", "no server would be left", "it has no master", "is its master", "but a failover needs", "is already a member", "has a directory",
+		"no usable", "no agent is reporting", "no sentinel lists it", "has not begun", "changed just now", "there is no spec",
 	} {
 		if strings.Contains(why, words) {
 			return words

@@ -170,7 +170,7 @@ func (o *overlap) hold(ctx context.Context, a action, r fleet.Request) {
 	case Paused:
 		var err error
 		for range 5 { // the coordinator writes the same record
-			if err = o.runVerb(func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
+			if err = o.runRequest(func(now fleet.World, _ string) (fleet.Request, *fleet.SpecRecord, error) {
 				r, err := kinds.All().Pause(now.Requests[r.ID], operatorName)
 				return r, nil, err
 			}); err == nil {
@@ -280,7 +280,7 @@ func (o *overlap) finish(ctx context.Context) {
 		now, _ := o.records()
 		open := operation.Open(now)
 		for _, r := range open {
-			if (r.Paused != "" || r.Halted) && o.runVerb(resume(r.ID)) == nil {
+			if (r.Paused != "" || r.Halted) && o.runRequest(resume(r.ID)) == nil {
 				o.trace(operatorName, "resumes %s", kinds.All().InWords(r))
 				if o.resumes++; o.resumes > mostResumes {
 					o.end(Stuck, "it halts again after each resume: "+kinds.All().InWords(r))
@@ -302,7 +302,7 @@ func (o *overlap) finish(ctx context.Context) {
 }
 
 // advisesForce matches the advice to override the fence, with the node, the instance and the rule.
-var advisesForce = regexp.MustCompile(`on (\w+): redfleet fence (\S+) --force ([\w-]+)`)
+var advisesForce = regexp.MustCompile(`on (\w+) to start: redfleet fence (\S+) --force ([\w-]+)`)
 
 // forcesAsAdvised runs `redfleet fence --force` if a refusal advises it, and reports whether it did.
 func (o *overlap) forcesAsAdvised(ctx context.Context, refusal error) bool {
@@ -382,7 +382,7 @@ func (o *overlap) requireRefusal(ctx context.Context, adoption, second *submissi
 		if o.cell.Second != deadNodeAction { // a group with a dead node does not pass verification
 			o.await(ctx, settleMost, o.unadopted)
 		}
-		if why := o.incomplete(o.submit(second)); !strings.Contains(why, "was adopted") {
+		if why := o.incomplete(o.submit(second)); !strings.Contains(why, "was adopted") && !strings.Contains(why, "an adopted group cannot") {
 			o.end(Stuck, "it is not refused until the instances have moved: "+why)
 		}
 	}

@@ -32,7 +32,7 @@ func killCopy(w *World, r fleet.Request) { w.killedCopy.Store(r.ID) }
 func (o *overlap) copyKeys(ctx context.Context, r fleet.Request) {
 	harmful := []fleet.RequestKind{fleet.RequestScale, fleet.RequestReshard, fleet.RequestRemove, fleet.RequestRotate, fleet.RequestTLS}
 	record := func() { // the next renewal may get through, or the record expires
-		_ = o.runVerb(func(fleet.World, string) (fleet.Request, *fleet.SpecRecord, error) { return r, nil, nil })
+		_ = o.runRequest(func(fleet.World, string) (fleet.Request, *fleet.SpecRecord, error) { return r, nil, nil })
 	}
 	for n := 1; n <= copiedKeys; n++ {
 		if pause(ctx, time.Second); ctx.Err() != nil || o.killedCopy.Load() == r.ID {

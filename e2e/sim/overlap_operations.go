@@ -114,7 +114,7 @@ func (w *World) unusedNode() string {
 	return "n" + strconv.Itoa(nodeCount+w.sparesUsed)
 }
 
-func adoptGroup(w *World) command { return verb(w.adoption).command() }
+func adoptGroup(w *World) command { return requestFunc(w.adoption).command() }
 
 // raise increases a numeric directive.
 func raise(directive string) func(*World) command {

@@ -14,12 +14,12 @@ import (
 // overtakenFor is how long the operator waits before intervening.
 const overtakenFor = 20 * time.Second
 
-// mendOvertaken applies the manual fix for hazard S22, once per run. A sentinel whose failover was
+// repairOvertaken applies the manual fix for hazard S22, once per run. A sentinel whose failover was
 // overtaken names a former master under the current epoch, so its peers never correct it. verify
 // reports this, and a failover through a correct sentinel fixes it. Unless a partition or freeze
 // explains the state, the overlap must have been observed, as when the new master is killed during
 // the first failover. All checks still apply.
-func (w *World) mendOvertaken(ctx context.Context) {
+func (w *World) repairOvertaken(ctx context.Context) {
 	if w.overtaken.Load() || w.now() < w.schedule.end()+overtakenFor {
 		return
 	}

@@ -24,7 +24,7 @@ func TestOvertook(t *testing.T) {
 		"each overtakes the other":            {[]told{elected(two), elected(one), elected(two)}, true, true},
 		"its own next one":                    {[]told{elected(two), elected(two)}, false, false},
 		"two gave up before":                  {[]told{elected(two), {two, "-failover-abort-no-good-slave master main 10.0.0.1 6379"}, elected(one)}, false, false},
-		"two was started anew":                {[]told{elected(two), {two, "sentinel 87e09d08 starts at epoch 0"}, elected(one)}, false, false},
+		"two was restarted":                   {[]told{elected(two), {two, "sentinel 87e09d08 starts at epoch 0"}, elected(one)}, false, false},
 		"another group":                       {[]told{elected(two), {one, "+elected-leader master more 10.0.0.1 6380"}}, false, false},
 		"a try that was not elected":          {[]told{elected(two), {one, "+try-failover master main 10.0.0.1 6379"}}, false, false},
 		"the end of reconfiguring one server": {[]told{elected(two), {two, "+slave-reconf-done slave 10.0.0.3:6379 10.0.0.3 6379 @ main 10.0.0.1 6379"}, elected(one)}, false, true},

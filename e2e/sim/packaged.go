@@ -167,7 +167,7 @@ func (h *hand) Nudge(_ context.Context, name string) error { return h.noMove("st
 // MaskOrigin fails the run, because masking is not modelled.
 func (h *hand) MaskOrigin(_ context.Context, name string) error { return h.noMove("mask", name) }
 
-func (h *hand) noMove(verb, name string) error {
-	h.s.w.fail("fail-static", "%s is to %s %s: %v", h.p.name, verb, name, errNoMove)
+func (h *hand) noMove(action, name string) error {
+	h.s.w.fail("fail-static", "%s is to %s %s: %v", h.p.name, action, name, errNoMove)
 	return errNoMove
 }

@@ -16,7 +16,7 @@ const (
 // required only with at least seedsForAll seeds.
 func Rare() map[string]string {
 	const takenUp = "a failover that was asked for must come to nothing: about one in 150 seeds"
-	const stranded = "a promoted server must go down for good before its failover is over, and its sentinel with it"
+	const stranded = "a promoted server must go down permanently before its failover is over, and its sentinel with it"
 	const deposed = "a master must be frozen or cut off over a failover, and be reached again before Sentinel makes it a replica"
 	return map[string]string{
 		"label before " + string(agent.LabelDepose): deposed,

@@ -77,7 +77,7 @@ func (w *World) recoverWhereTold(ctx context.Context) {
 
 // inTheWay matches a refusal that names a record to delete, left by restoring a snapshot of an
 // unfinished recovery.
-var inTheWay = regexp.MustCompile(`^Consul is not empty: (\S+) is there and .* remove it if it is not wanted$`)
+var inTheWay = regexp.MustCompile(`^Consul is not empty: (\S+) exists\b.* delete it if it is not needed$`)
 
 // remove deletes a record directly from Consul.
 func (w *World) remove(key string) {

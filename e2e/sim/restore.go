@@ -141,13 +141,13 @@ func (w *World) restoreAgain(n *node) {
 // heldOverRestored reports whether status shows the node's server as held because its master is
 // empty.
 func heldOverRestored(says, node string) bool {
-	return heldSince(says, node, "while this node holds data") || heldSince(says, node, "this one holds some by now")
+	return heldSince(says, node, "is empty and has an unrelated replication ID") || heldSince(says, node, "this node now has data")
 }
 
 // heldWithoutRestored reports whether status shows that the node's server lost the data it was
 // elected for.
 func heldWithoutRestored(says, node string) bool {
-	return heldSince(says, node, "its own data is gone since: bring its data folder back")
+	return heldSince(says, node, "its data is now missing: restore its data directory")
 }
 
 func heldSince(says, node, reason string) bool {

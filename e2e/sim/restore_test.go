@@ -3,10 +3,10 @@ package sim
 import "testing"
 
 func TestHeldOverRestored(t *testing.T) {
-	const held = "redis-main-6379 on n2 is held (its master would be 10.0.0.1:6379, which is empty and of another lineage, while this node holds data; save it)"
+	const held = "redis-main-6379 on n2 is held (it has data, but its master 10.0.0.1:6379 is empty and has an unrelated replication ID, so a sync would wipe it)"
 	for says, want := range map[string]bool{
 		"group main is starting: waiting for " + held: true,
-		"group main is starting: waiting for redis-main-6379 on n2 is held (the elected initial master is 10.0.0.1:6379, of a group in which no node held data; this one holds some by now)": true,
+		"group main is starting: waiting for redis-main-6379 on n2 is held (10.0.0.1:6379 was elected initial master when no node had data, but this node now has data that a sync would wipe)": true,
 		"group more is starting: waiting for " + held:                                   false,
 		"group main is starting: waiting for redis-main-6379 on n1 is held (no master)": false,
 		"": false,
@@ -18,7 +18,7 @@ func TestHeldOverRestored(t *testing.T) {
 }
 
 func TestHeldWithoutRestored(t *testing.T) {
-	const gone = " (it was elected as the initial master of a group with data, and its own data is gone since: bring its data folder back)"
+	const gone = " (it was elected initial master of a group with data, but its data is now missing: restore its data directory)"
 	for says, want := range map[string]bool{
 		"group main is starting: waiting for redis-main-6379 on n2" + gone + ".":                                        true,
 		"group main is starting: waiting for redis-main-6379 on n2 is held" + gone + ".":                                true,

@@ -23,7 +23,7 @@ const (
 const finishRotation, revertRotation = "finish", "revert"
 
 // rotate returns the command for RotatePassword and RotateUser.
-func (w *World) rotate(e Event) verb {
+func (w *World) rotate(e Event) requestFunc {
 	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) (err error) {
 		how := fleet.Rotation{Back: e.Target == revertRotation}
 		if how.Grace, err = graceOf(e); err != nil {
@@ -57,7 +57,7 @@ func graceOf(e Event) (fleet.Duration, error) {
 
 // withSecret returns a command that requires group main to be serving and reads its secret. fill
 // completes the request.
-func (w *World) withSecret(fill func(now fleet.World, sec fleet.Secret, r *fleet.Request) error) verb {
+func (w *World) withSecret(fill func(now fleet.World, sec fleet.Secret, r *fleet.Request) error) requestFunc {
 	return func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error) {
 		r := operation.New(id, operatorName, time.Now(), "", []string{"main"})
 		var sec fleet.Secret

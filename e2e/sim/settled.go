@@ -41,7 +41,7 @@ func (w *World) settle(ctx context.Context) {
 			break
 		}
 		if data != "" {
-			w.mendOvertaken(ctx)
+			w.repairOvertaken(ctx)
 			w.recoverWhereTold(ctx)
 			w.promoteBehind(ctx)
 			w.restartLeader()

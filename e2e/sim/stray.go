@@ -56,5 +56,5 @@ func (w *World) takeOff(ctx context.Context, n *node, ids ...fleet.InstanceID) {
 
 // stray reports whether status lists a foreign sentinel on host.
 func stray(says, host string) bool {
-	return strings.HasPrefix(says, "group main is ") && strings.Contains(says, " knows a foreign one, "+host+":26379 ")
+	return strings.HasPrefix(says, "group main is ") && strings.Contains(says, " lists a sentinel outside the group, "+host+":26379 ")
 }

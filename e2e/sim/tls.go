@@ -34,14 +34,14 @@ func (w *World) finishTLS() {
 	if !w.schedule.has(ChangeTLS) {
 		return
 	}
-	if now, _ := w.records(); now.Spec != nil && strings.Contains(assess.Group(now, "main").Reason, "redfleet apply moves it") {
+	if now, _ := w.records(); now.Spec != nil && strings.Contains(assess.Group(now, "main").Reason, "run redfleet apply to change it") {
 		_, err := w.runCommand(w.applyEdit(func(*fleet.GroupSpec) {}))
 		w.trace(operatorName, "applies the spec again: %v", err)
 	}
 }
 
 // certify returns the command for RotateIssuer, IssueCertificate and RevokeCertificate.
-func (w *World) certify(e Event) verb {
+func (w *World) certify(e Event) requestFunc {
 	return w.withSecret(func(now fleet.World, sec fleet.Secret, r *fleet.Request) error {
 		trust, err := pki.Read(sec)
 		if err != nil {

@@ -43,7 +43,7 @@ func (w *World) forgetTwin(ctx context.Context, says string) {
 // returns the group and port.
 func listsTwin(says, node string) (group, port string, lists bool) {
 	group, _, named := strings.Cut(strings.TrimPrefix(says, "group "), " is ")
-	_, tail, found := strings.Cut(says, "the sentinel on "+node+" lists a foreign server, 10.0.0.2")
+	_, tail, found := strings.Cut(says, "the sentinel on "+node+" lists a server outside the group, 10.0.0.2")
 	number, tail, ends := strings.Cut(tail, ":")
 	if len(tail) < len("6379") || !named || !found || !ends || len(number) != 1 {
 		return "", "", false

@@ -42,9 +42,9 @@ func (w *World) flushUnwritten(says string) {
 // according to the status text, or "".
 func heldWithData(says string) string {
 	_, tail, found := strings.Cut(says, "redis-more-6380 on ")
-	node, why, held := strings.Cut(tail, " is held (its master would be ")
+	node, why, held := strings.Cut(tail, " is held (it has data, but its master ")
 	if !strings.HasPrefix(says, "group more is ") || !found || !held || strings.Contains(node, " ") ||
-		!strings.Contains(why, "which is empty and of another lineage, while this node holds data") {
+		!strings.Contains(why, "is empty and has an unrelated replication ID") {
 		return ""
 	}
 	return node

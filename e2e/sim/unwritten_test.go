@@ -13,8 +13,8 @@ import (
 // TestFlushUnwritten checks that the simulated operator deletes data only in the group without
 // clients, on the node that status names, once, and only after a power loss and a delay.
 func TestFlushUnwritten(t *testing.T) {
-	const why = "redis-more-6380 on b is held (its master would be 10.0.0.1:6380, which is empty and of another lineage, while this node holds data; it will not be wiped: copy this node's data folder now)"
-	const says = "group more is degraded: a serves, but " + why
+	const why = "redis-more-6380 on b is held (it has data, but its master 10.0.0.1:6380 is empty and has an unrelated replication ID, so a sync would wipe it. Copy this node's data directory now)"
+	const says = "group more is degraded: a is master, but " + why
 	for name, tc := range map[string]struct {
 		says    string
 		kind    Kind
@@ -25,8 +25,8 @@ func TestFlushUnwritten(t *testing.T) {
 		"all lost power":       {says, PowerOffAll, time.Minute, true},
 		"nobody lost power":    {says, KillRedis, time.Minute, false},
 		"too soon":             {says, PowerOff, unwrittenFor - 5*time.Second, false},
-		"the group of clients": {"group main is degraded: a serves, but " + why, PowerOff, time.Minute, false},
-		"held for another reason": {"group more is degraded: a serves, but redis-more-6380 on b is held (the sentinel on a is failing over)",
+		"the group of clients": {"group main is degraded: a is master, but " + why, PowerOff, time.Minute, false},
+		"held for another reason": {"group more is degraded: a is master, but redis-more-6380 on b is held (the sentinel on a is failing over)",
 			PowerOff, time.Minute, false},
 		"it serves": {"", PowerOff, time.Minute, false},
 	} {

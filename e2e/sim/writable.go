@@ -17,7 +17,7 @@ const lookForMasters = 50*time.Millisecond + 17*time.Nanosecond
 // watchMasters fails the run if two servers accept writes at the same time
 // (docs/operations/guarantees.md, "Two masters"). It skips schedules with faults that allow this,
 // such as partitions, freezes and read-only disks. It stops after a manual SENTINEL FAILOVER
-// (mendOvertaken), and ignores a server whose sentinel exited before announcing the promotion.
+// (repairOvertaken), and ignores a server whose sentinel exited before announcing the promotion.
 func (w *World) watchMasters(ctx context.Context) {
 	if !w.schedule.oneMaster() {
 		return

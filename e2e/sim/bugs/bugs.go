@@ -45,7 +45,7 @@ func All() []Bug {
 		{"an agent follows an older goal", "resumable", "", []Edit{
 			{"agent/state/accept.go", "case g.Epoch < n.Epoch:", "case g.Epoch < n.Epoch && false:"},
 		}},
-		{"a file is rendered anew instead of merged", "sentinel-state-kept", "", []Edit{
+		{"a file is regenerated instead of merged", "sentinel-state-kept", "", []Edit{
 			{"agent/apply/start.go", "merged, _ := redisconf.Merge(onDisk, fresh, owned)", "merged, _ := redisconf.Merge(nil, fresh, owned)"},
 		}},
 		{"an agent logs the password", "secrets-stay-secret", "", []Edit{
@@ -62,7 +62,7 @@ func All() []Bug {
 		{"a step that failed is not tried again", "resumable", "read-only", []Edit{
 			{"agent/loop.go", "err.Error(), now.Add(retryFailed)", "err.Error(), now.Add(1000 * 3600 * retryFailed)"},
 		}},
-		{"a session that was lost is not made anew", "resumable", "expire-agent-session", []Edit{
+		{"a session that was lost is not recreated", "resumable", "expire-agent-session", []Edit{
 			{"agent/publish/report.go", "\tif !found || e.Session != p.session {\n\t\tp.forgetSession()\n", "\tif !found || e.Session != p.session {\n"},
 			{"agent/publish/publish.go", "errors.Is(err, consul.ErrSessionGone):\n\t\tp.forgetSession()\n", "errors.Is(err, consul.ErrSessionGone):\n"},
 		}},
@@ -134,7 +134,7 @@ func (b Bug) Overlay(root, dir string) (string, error) {
 			text = string(raw)
 		}
 		if n := strings.Count(text, e.Old); n != 1 {
-			return "", fmt.Errorf("bug %q: the text %q is %d times in %s, want once: write the edit anew for the code as it is", b.Name, e.Old, n, e.File)
+			return "", fmt.Errorf("bug %q: the text %q is %d times in %s, want once: rewrite the edit for the code as it is", b.Name, e.Old, n, e.File)
 		}
 		texts[path] = strings.Replace(text, e.Old, e.New, 1)
 	}

@@ -357,7 +357,7 @@ func promotedAndGone(s *stage) {
 	s.see("long after failover-timeout 1 goes on: %t, and 3 is the %s", strings.Contains(s.entry(1, "flags"), "failover_in_progress"), strings.Fields(s.role(3))[0])
 	s.end(s.sentinel(1), syscall.SIGTERM)
 	s.up(s.sentinel(1))
-	s.see("started anew, it names %s", s.named(1))
+	s.see("restarted, it names %s", s.named(1))
 	s.await("3 is promoted", 30*time.Second, func() bool { return s.role(3) == "master" })
 	s.await("both name it", 10*time.Second, func() bool { return s.named(1) == "h3:6379" && s.named(3) == "h3:6379" })
 }

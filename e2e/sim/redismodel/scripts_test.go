@@ -54,7 +54,7 @@ func longScripts() []script {
 		{name: "one identity twice", why: "S4", run: clonedIdentity},
 		{name: "a promotion that is told early", why: "the other sentinels hear of it a second sooner", run: toldEarly},
 		{name: "a promotion that is told, and its sentinel ends", why: "nobody else is promoted", run: toldAndEnded},
-		{name: "a promoted server that is gone", why: "S22: its sentinel has no vote until it is started anew", run: promotedAndGone},
+		{name: "a promoted server that is gone", why: "S22: its sentinel has no vote until it is restarted", run: promotedAndGone},
 		{name: "a failover that is overtaken", why: "S22: its sentinel ends on the wrong address, until the next one", run: overtaken},
 	}...)
 }

@@ -37,7 +37,7 @@ const pkg = "./e2e/sim"
 func main() {
 	seeds := flag.Int("seeds", 300, "how many seeds")
 	first := flag.Uint64("first", 1, "the first of them")
-	known := flag.String("known", "", "seeds that break a promise and are not mended: they are printed and counted, and do not fail the run; as 1,2")
+	known := flag.String("known", "", "seeds that break a promise and are not fixed yet: they are printed and counted, and do not fail the run; as 1,2")
 	seed := flag.Uint64("seed", 0, "this one alone, with all that happens")
 	schedule := flag.String("schedule", "", "this schedule alone, with all that happens")
 	withBugs := flag.Bool("bugs", false, "plant each bug and look for it")

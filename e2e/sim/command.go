@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/records"
 )
 
-// verb computes an operation, and optionally a new spec, from the current records. id is the ID for
+// requestFunc computes an operation, and optionally a new spec, from the current records. id is the ID for
 // a new operation.
-type verb func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error)
+type requestFunc func(now fleet.World, id string) (fleet.Request, *fleet.SpecRecord, error)
 
-// command is like [verb] but may request several operations, as apply does.
+// command is like [requestFunc] but may request several operations, as apply does.
 type command func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error)
 
-func (v verb) command() command {
+func (v requestFunc) command() command {
 	return func(now fleet.World, create admin.NewRequest) ([]fleet.Request, *fleet.SpecRecord, error) {
 		r, spec, err := v(now, create("", nil).ID)
 		return []fleet.Request{r}, spec, err
@@ -29,7 +29,7 @@ func (v verb) command() command {
 }
 
 // insist retries v for up to e.For and reports whether it was accepted.
-func (w *World) insist(e Event, v verb) bool { return w.insistOn(e, v.command()) }
+func (w *World) insist(e Event, v requestFunc) bool { return w.insistOn(e, v.command()) }
 
 func (w *World) insistOn(e Event, c command) bool {
 	for until := w.now() + e.For; w.now() <= until && w.judge.ctx.Err() == nil; pause(w.judge.ctx, time.Second) {
@@ -44,7 +44,7 @@ func (w *World) insistOn(e Event, c command) bool {
 	return false
 }
 
-func (w *World) runVerb(v verb) error {
+func (w *World) runRequest(v requestFunc) error {
 	_, err := w.runCommand(v.command())
 	return err
 }
