@@ -307,9 +307,9 @@ func TestAPasswordForAnotherKey(t *testing.T) {
 	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(2, 3)}, Passwords: map[string]string{"g0": sealed}})
 	s.start(nil)
 	s.waitFor("the other group formed", func() bool { return s.formed(1, 3) })
-	s.waitFor("the refusal told", func() bool { return s.events("the group is not formed") > 0 })
+	s.waitFor("the refusal told", func() bool { return s.events("cannot be created yet") > 0 })
 	time.Sleep(time.Second) // allow time for a duplicate
-	if n, logged := s.events("the group is not formed"), s.log.count("start the coordinators with the key that sealed it"); n != 1 || logged != 1 {
+	if n, logged := s.events("cannot be created yet"), s.log.count("start the coordinators with the key that encrypted it"); n != 1 || logged != 1 {
 		t.Errorf("told %d times, logged %d times, want once", n, logged)
 	}
 	if n := s.log.count("a write to Consul failed"); n != 0 {

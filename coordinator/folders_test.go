@@ -37,7 +37,7 @@ func TestFoldersEndWithTheRightToThem(t *testing.T) {
 	s.waitFor("nobody keeps its folder", func() bool { return errors.Is(folder(), consul.ErrOut) })
 	s.apply(fleet.SpecRecord{Spec: fleet.Spec{Groups: groups(3, 3)}})
 	s.waitFor("it forms groups all the same", func() bool { return s.formed(3, 3) })
-	if terms := s.log.count("this coordinator holds the lease"); terms != 2 {
+	if terms := s.log.count("this coordinator is now the leader"); terms != 2 {
 		t.Errorf("%d terms", terms)
 	}
 }

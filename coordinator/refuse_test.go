@@ -16,10 +16,10 @@ func TestElectionAfterARestore(t *testing.T) {
 		reports  map[string]fleet.ReportRecord
 		waits    string
 	}{
-		"Consul was not restored":            {0, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 1}}, ""},
-		"all reported since":                 {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Alive: true, Index: 60}}, ""},
-		"one has not":                        {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Alive: true, Index: 50}}, "n2"},
-		"one has not, and its agent is gone": {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Index: 50}}, ""},
+		"Consul was not restored":               {0, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 1}}, ""},
+		"all reported since":                    {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Alive: true, Index: 60}}, ""},
+		"one has not":                           {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Alive: true, Index: 50}}, "n2"},
+		"one has not, and its agent is offline": {restored, map[string]fleet.ReportRecord{"n1": {Alive: true, Index: 51}, "n2": {Index: 50}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			term := &term{daemon: &daemon{horizon: horizon{restored: tc.restored}}}

@@ -507,7 +507,7 @@ func TestWritesOfManyEvents(t *testing.T) {
 		}
 		return nil
 	})
-	if done := s.world().Requests[r.ID]; done.Phase != fleet.RequestDone || s.events("operation r is done") != len(r.Groups) {
-		t.Errorf("%d events tell of %d groups; the request is %+v", s.events("operation r is done"), len(r.Groups), done)
+	if done := s.world().Requests[r.ID]; done.Phase != fleet.RequestDone || s.events("completed (operation r)") != len(r.Groups) {
+		t.Errorf("%d events tell of %d groups; the request is %+v", s.events("completed (operation r)"), len(r.Groups), done)
 	}
 }

@@ -59,47 +59,47 @@ func TestRefused(t *testing.T) {
 		ask  Ask
 		want string
 	}{
-		"another password":      {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password, r.Redis.MasterAuth = "other", "other" }, want: "is not that of the other servers"},
-		"not the operator's":    {ask: Ask{Passwords: []string{"other"}}, want: "is not the one that was given"},
-		"no password":           {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password = "" }, want: "asks for no password"},
+		"another password":      {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password, r.Redis.MasterAuth = "other", "other" }, want: "differs from the other servers"},
+		"not the operator's":    {ask: Ask{Passwords: []string{"other"}}, want: "does not match the given password"},
+		"no password":           {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Password = "" }, want: "has no password"},
 		"no masterauth":         {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.MasterAuth = "" }, want: "masterauth of redis-server.service on n1"},
-		"another auth-pass":     {node: "n3", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].AuthPass = "old" }, want: "another auth-pass"},
-		"sentinel with another": {node: "n1", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Password = "third" }, want: "some sentinels ask for a password"},
+		"another auth-pass":     {node: "n3", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].AuthPass = "old" }, want: "has an auth-pass for"},
+		"sentinel with another": {node: "n1", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Password = "third" }, want: "some sentinels require a password"},
 		"two masters watched": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.ForeignMaster{Name: "other"})
 		}, ask: Ask{MasterName: "mymaster"}, want: "the agent on n2 is too old"},
 		"which master": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters = append(s.Sentinel.Masters, fleet.ForeignMaster{Name: "other"})
 		}, want: "--master-name"},
-		"no such master":          {ask: Ask{MasterName: "nobody"}, want: "they watch: mymaster"},
-		"a machine without agent": {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Report.Foreign = nil }, want: "no agent reports one there"},
+		"no such master":          {ask: Ask{MasterName: "nobody"}, want: "monitored masters: mymaster"},
+		"a machine without agent": {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Report.Foreign = nil }, want: "that no agent reports"},
 		"a password that its agent cannot use": {node: "n1", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
 			*r = fleet.Foreign{Unit: r.Unit, Kind: r.Kind, Refused: []string{"its requirepass cannot be used"}}
 		}, want: "redis-server.service on n1: its requirepass cannot be used"},
 		"a sentinel that its agent cannot ask": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			*s = fleet.Foreign{Unit: s.Unit, Kind: s.Kind, Refused: []string{"its requirepass cannot be used"}}
 		}, want: "redis-sentinel.service on n2: its requirepass cannot be used"},
-		"an agent that is gone":  {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Alive = false }, want: "the agent on n3 is gone"},
+		"an agent that is gone":  {node: "n3", edit: func(rec *fleet.ReportRecord, _, _ *fleet.Foreign) { rec.Alive = false }, want: "the agent on n3 is offline"},
 		"a directive of its own": {node: "n3", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Refused = []string{"aclfile is set"} }, want: "redis-server.service on n3: aclfile is set"},
-		"two masters":            {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Role = fleet.RoleMaster }, want: "says that it is a master beside"},
-		"the wrong master":       {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Master = adopttest.Addr("3", 6379) }, want: "follows 192.0.2.3:6379"},
+		"two masters":            {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Role = fleet.RoleMaster }, want: "is a second master alongside"},
+		"the wrong master":       {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.Master = adopttest.Addr("3", 6379) }, want: "replicates from 192.0.2.3:6379"},
 		"a link that is down":    {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.LinkUp = false }, want: "link of redis-server.service on n2"},
 		"another history":        {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) { r.Redis.ReplID = "b" }, want: "different replication histories"},
 		"sentinels that differ":  {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Quorum = 1 }, want: "settings differ"},
 		"sentinels that disagree": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters[0].Addr = adopttest.Addr("2", 6379)
 		}, want: "wait until they agree"},
-		"a master that is down": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Flags = "s_down,master" }, want: "adopt a group that is whole"},
+		"a master that is down": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) { s.Sentinel.Masters[0].Flags = "s_down,master" }, want: "only a healthy group can be adopted"},
 		"a peer that is unknown": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters[0].Peers = []fleet.Addr{adopttest.Addr("1", 26379)}
-		}, want: "does not know the one at"},
+		}, want: "does not know the sentinel at"},
 		"a ghost": {node: "n2", edit: func(_ *fleet.ReportRecord, _, s *fleet.Foreign) {
 			s.Sentinel.Masters[0].Peers = append(s.Sentinel.Masters[0].Peers, adopttest.Addr("9", 26379))
 		}, want: "lists a peer at 192.0.2.9:26379"},
 		"persistence that differs": {node: "n2", edit: func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
 			r.Redis.Config = fleet.Directives{"appendonly": {"yes"}}
 		}, want: "appendonly differs"},
-		"a name that cannot be one": {ask: Ask{Group: "Shop!"}, want: "cannot be the name of a group"},
+		"a name that cannot be one": {ask: Ask{Group: "Shop!"}, want: "is not a valid group name"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := byHand()
@@ -128,7 +128,7 @@ func TestWarned(t *testing.T) {
 	f := Find(with("n2", func(_ *fleet.ReportRecord, r, _ *fleet.Foreign) {
 		r.Version, r.Redis.Config = "7.2.0", fleet.Directives{"appendonly": {"no"}, "maxmemory": {"2gb"}}
 	}), ask)
-	for _, want := range []string{"different versions", "maxmemory differs", "ask for no password"} {
+	for _, want := range []string{"different versions", "maxmemory differs", "have no password"} {
 		if !slices.ContainsFunc(f.Warnings, func(r string) bool { return strings.Contains(r, want) }) {
 			t.Errorf("want a warning with %q, got %q", want, f.Warnings)
 		}
@@ -144,13 +144,13 @@ func TestWarnedOfNumbers(t *testing.T) {
 		want string
 	}{
 		"one server":     {adopttest.Group("1"), "the group has no replica"},
-		"two sentinels":  {adopttest.Group("1", "2"), "2 sentinels: the loss of one"},
-		"four sentinels": {adopttest.Group("1", "2", "3", "4"), "4 sentinels survive no more losses than 3"},
+		"two sentinels":  {adopttest.Group("1", "2"), "2 sentinels: losing one"},
+		"four sentinels": {adopttest.Group("1", "2", "3", "4"), "4 sentinels tolerate no more failures than 3"},
 		"three":          {adopttest.Group("1", "2", "3"), ""},
 	} {
 		f := Find(tc.w, ask)
 		numbers := slices.DeleteFunc(slices.Clone(f.Warnings), func(r string) bool {
-			return !strings.Contains(r, "sentinels: ") && !strings.Contains(r, "survive") && !strings.Contains(r, "no replica") && !strings.Contains(r, "versions")
+			return !strings.Contains(r, "sentinels: ") && !strings.Contains(r, "tolerate") && !strings.Contains(r, "no replica") && !strings.Contains(r, "versions")
 		})
 		if tc.want == "" && len(numbers) > 0 || !strings.Contains(strings.Join(numbers, "\n"), tc.want) || len(f.Refused) > 0 {
 			t.Errorf("%s: warned of %q, refused %q", name, numbers, f.Refused)
@@ -168,11 +168,11 @@ func TestTheFirstReasonIsTold(t *testing.T) {
 		want     string
 	}{
 		"it follows another, without a link": {func(r *fleet.Foreign) { r.Redis.Master, r.Redis.LinkUp = adopttest.Addr("3", 6379), false }, "",
-			"redis-server.service on n2 follows 192.0.2.3:6379, not the master 192.0.2.1:6379"},
+			"redis-server.service on n2 replicates from 192.0.2.3:6379 instead of the master 192.0.2.1:6379"},
 		"no password, and one was given": {func(r *fleet.Foreign) { r.Password = "" }, "digest",
-			"redis-server.service on n2 asks for no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)"},
+			"redis-server.service on n2 has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)"},
 		"another password, and masterauth": {func(r *fleet.Foreign) { r.Password = "other" }, "",
-			"the password of redis-server.service on n2 is not that of the other servers; make it one (CONFIG SET requirepass and masterauth, CONFIG REWRITE)"},
+			"the password of redis-server.service on n2 differs from the other servers; make it the same (CONFIG SET requirepass and masterauth, CONFIG REWRITE)"},
 	} {
 		a := ask
 		a.Passwords = strings.Fields(tc.password)
@@ -196,7 +196,7 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 		rec.Report.Foreign = slices.Delete(rec.Report.Foreign, what, what+1)
 		w.Reports[node] = rec
 	}
-	const none = "the sentinels list a server at 192.0.2.%s:6379, and no agent reports one there"
+	const none = "the sentinels list a server at 192.0.2.%s:6379 that no agent reports"
 	for name, tc := range map[string]struct {
 		edit func(w fleet.World)
 		want []string // prefix of each refusal
@@ -221,7 +221,7 @@ func TestWhatNobodyCouldRead(t *testing.T) {
 			for node := range w.Reports {
 				gone(w, node, sentinel)
 			}
-		}, []string{"no agent reports a sentinel"}},
+		}, []string{"no agent reports a responding sentinel"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := byHand()
@@ -333,7 +333,7 @@ func TestRecord(t *testing.T) {
 func TestAMachineWithItsOwnKey(t *testing.T) {
 	a := ask
 	a.Passwords = []string{"digest"}
-	for password, want := range map[string]string{"": "on n2 asks for no password", "other": "n2 has a key of its own"} {
+	for password, want := range map[string]string{"": "on n2 has no password", "other": "n2 uses a machine key"} {
 		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Foreign) { rec.Report.OwnKey, r.Password = true, password }), a)
 		if len(f.Refused) != 1 || !strings.Contains(f.Refused[0], want) {
 			t.Errorf("want a refusal with %q, got %q", want, f.Refused)

@@ -64,7 +64,7 @@ func TestAll(t *testing.T) {
 		"servers that nobody watches": {edit: func(w *fleet.World) {
 			add(*w, "n2", fleet.Foreign{Unit: "a.service", Addr: adopttest.Addr("2", 7000)}, fleet.Foreign{Unit: "b.service", Refused: []string{"no"}},
 				fleet.Foreign{Unit: "c.service", Addr: adopttest.Addr("2", 7001), Sentinel: &fleet.ForeignSentinel{}})
-		}, want: []string{first, second, "[] [a.service on n2: no sentinel is reported to watch it b.service on n2: no]"}},
+		}, want: []string{first, second, "[] [a.service on n2: no known sentinel monitors it b.service on n2: no]"}},
 		"a master without an agent": {edit: func(w *fleet.World) {
 			eachForeign(*w, func(node string, f *fleet.Foreign) {
 				if node == "n1" && f.Addr.Port == 6380 {

@@ -75,39 +75,39 @@ func TestClusterIsFound(t *testing.T) {
 func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
 	says := func(w fleet.World, i int) *fleet.ForeignCluster { return unitOf(w, "n2", i).Redis.Cluster }
 	for want, change := range map[string]func(w fleet.World){
-		"refused: redis-server@7000.service on n2 runs redis 6.2.6, and a cluster of redfleet's needs 7.0": func(w fleet.World) { unitOf(w, "n2", 0).Version = "6.2.6" },
-		"refused: redis-server@7000.service on n2 runs redis 7.2.4, and redis-server@7000.service on n1":   func(w fleet.World) { unitOf(w, "n2", 0).Version = "7.2.4" },
-		"refused: redis-server@7000.service on n2 runs valkey":                                             func(w fleet.World) { unitOf(w, "n2", 0).Engine = "valkey" },
-		"refused: cluster-node-timeout differs":                                                            func(w fleet.World) { says(w, 0).NodeTimeout++ },
-		"refused: redis-server@7000.service on n2 has open slots (7): let the move end, or close them":     func(w fleet.World) { says(w, 0).Open = fleet.SlotsOf(7) },
-		"refused: redis-server@7000.service on n2 refuses commands":                                        func(w fleet.World) { says(w, 0).OK = false },
-		"refused: redis-server@7000.service on n2 is a master without slots":                               func(w fleet.World) { says(w, 0).Slots = nil },
-		"refused: redis-server@7001.service on n2 has no link":                                             func(w fleet.World) { unitOf(w, "n2", 1).Redis.LinkUp = false },
-		"refused: redis-server@7001.service on n2 has no link to a master":                                 func(w fleet.World) { says(w, 1).Follows = adopttest.ID("1", 7001) },
-		"refused: redis-server@7001.service on n2 has no link to a master of":                              func(w fleet.World) { says(w, 1).Follows = "" },
-		"refused: the cluster has an instance at 192.0.2.3:7001, and no agent reports one there":           func(w fleet.World) { drop(w, "n3", 1, false) },
+		"refused: redis-server@7000.service on n2 runs redis 6.2.6, but redfleet needs 7.0":                         func(w fleet.World) { unitOf(w, "n2", 0).Version = "6.2.6" },
+		"refused: redis-server@7000.service on n2 runs redis 7.2.4, but redis-server@7000.service on n1":            func(w fleet.World) { unitOf(w, "n2", 0).Version = "7.2.4" },
+		"refused: redis-server@7000.service on n2 runs valkey":                                                      func(w fleet.World) { unitOf(w, "n2", 0).Engine = "valkey" },
+		"refused: cluster-node-timeout differs":                                                                     func(w fleet.World) { says(w, 0).NodeTimeout++ },
+		"refused: redis-server@7000.service on n2 has open slots (7): wait for the move to complete, or close them": func(w fleet.World) { says(w, 0).Open = fleet.SlotsOf(7) },
+		"refused: redis-server@7000.service on n2 refuses commands":                                                 func(w fleet.World) { says(w, 0).OK = false },
+		"refused: redis-server@7000.service on n2 is a master without slots":                                        func(w fleet.World) { says(w, 0).Slots = nil },
+		"refused: redis-server@7001.service on n2 has no link":                                                      func(w fleet.World) { unitOf(w, "n2", 1).Redis.LinkUp = false },
+		"refused: redis-server@7001.service on n2 has no link to a master":                                          func(w fleet.World) { says(w, 1).Follows = adopttest.ID("1", 7001) },
+		"refused: redis-server@7001.service on n2 has no link to a master of":                                       func(w fleet.World) { says(w, 1).Follows = "" },
+		"refused: the cluster has an instance at 192.0.2.3:7001 that no agent reports":                              func(w fleet.World) { drop(w, "n3", 1, false) },
 		"refused: redis-server@7001.service on n3: it does not answer": func(w fleet.World) {
 			unitOf(w, "n3", 1).Redis, unitOf(w, "n3", 1).Refused = nil, []string{"it does not answer"}
 		},
-		"refused: the cluster knows redis-server@7000.service on n1 as 127.0.0.1:7000, and its agent as 192.0.2.1:7000": func(w fleet.World) { says(w, 0).Peers[0].Addr.Host = "127.0.0.1" },
-		"refused: redis-server@7000.service on n1 does not answer all others on the cluster bus, at port 17000":         func(w fleet.World) { says(w, 0).Peers[0].Silent = true },
-		"refused: redis-server@7000.service on n2 does not know the instance at 192.0.2.1:7000; there: CLUSTER MEET":    func(w fleet.World) { says(w, 0).Peers = says(w, 0).Peers[1:] },
+		"refused: the cluster knows redis-server@7000.service on n1 as 127.0.0.1:7000, but its agent reports 192.0.2.1:7000":    func(w fleet.World) { says(w, 0).Peers[0].Addr.Host = "127.0.0.1" },
+		"refused: some instances cannot reach redis-server@7000.service on n1 on cluster bus port 17000":                        func(w fleet.World) { says(w, 0).Peers[0].Silent = true },
+		"refused: redis-server@7000.service on n2 does not know the instance at 192.0.2.1:7000; introduce it with CLUSTER MEET": func(w fleet.World) { says(w, 0).Peers = says(w, 0).Peers[1:] },
 		"refused: redis-server@7000.service on n1 does not know the instance at 192.0.2.1:7001": func(w fleet.World) {
 			c := unitOf(w, "n1", 0).Redis.Cluster
 			c.Peers = c.Peers[1:]
 		},
-		"refused: the instances do not agree":                       func(w fleet.World) { says(w, 0).Map = "map-2" },
-		"refused: n2 has two copies of the slots 0-5460":            func(w fleet.World) { says(w, 1).Follows = says(w, 0).ID },
-		"refused: nobody owns the slots 0: redis-cli --cluster fix": func(w fleet.World) { says(w, 0).Slots[0].First++ },
-		"refused: redis-server@7000.service on n2 asks for no":      func(w fleet.World) { unitOf(w, "n2", 0).Password = "" },
-		"refused: as a spec of redfleet": func(w fleet.World) {
+		"refused: the instances disagree":                             func(w fleet.World) { says(w, 0).Map = "map-2" },
+		"refused: n2 has two copies of slots 0-5460":                  func(w fleet.World) { says(w, 1).Follows = says(w, 0).ID },
+		"refused: slots 0 have no owner: run redis-cli --cluster fix": func(w fleet.World) { says(w, 0).Slots[0].First++ },
+		"refused: redis-server@7000.service on n2 has no password":    func(w fleet.World) { unitOf(w, "n2", 0).Password = "" },
+		"refused: the resulting spec is invalid": func(w fleet.World) {
 			for _, p := range foreigners(w) {
 				p.Redis.Cluster.NodeTimeout = 1
 			}
 		},
-		"warning: the shards have 0 to 1 replicas, and the spec says 0: those beyond it stay until the cluster is scaled\nwarning: not every shard": func(w fleet.World) { drop(w, "n3", 1, true) },
+		"warning: the shards have 0 to 1 replicas, and the spec will have 0: extra replicas are kept until the cluster is scaled\nwarning: not every shard": func(w fleet.World) { drop(w, "n3", 1, true) },
 		"warning: n2 has 2 of the 3 masters": failOver,
-		"warning: the shards have 0 to 1 replicas, and the spec says 0: those beyond it stay until the cluster is scaled\nwarning: not every shard has a replica, so not every master can fail over\nwarning: n2 has 2 of the 4": func(w fleet.World) {
+		"warning: the shards have 0 to 1 replicas, and the spec will have 0: extra replicas are kept until the cluster is scaled\nwarning: not every shard has a replica, so not every master can fail over\nwarning: n2 has 2 of the 4": func(w fleet.World) {
 			r := unitOf(w, "n2", 1).Redis
 			r.Role, r.Cluster.Follows, r.Cluster.Slots, says(w, 0).Slots[0].First = fleet.RoleMaster, "", fleet.SlotsOf(0), 1
 			last := w.Reports["n1"]
@@ -125,7 +125,7 @@ func TestClusterIsRefusedOrWarnedOf(t *testing.T) {
 		for _, text := range f.Warnings {
 			got += "warning: " + text + "\n"
 		}
-		if !strings.HasPrefix(got, want) || strings.Contains(got, "nobody owns") != strings.Contains(want, "nobody owns") || f.Spec.Topology != fleet.Cluster {
+		if !strings.HasPrefix(got, want) || strings.Contains(got, "have no owner") != strings.Contains(want, "have no owner") || f.Spec.Topology != fleet.Cluster {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}
 	}
@@ -165,11 +165,11 @@ func TestWhichGroupIsMeant(t *testing.T) {
 		server, port int
 		refused      string
 	}{
-		{w: two(), refused: "as in --server 192.0.2.1:7000, or take each with --all"},
+		{w: two(), refused: "as in --server 192.0.2.1:7000, or adopt them all with --all"},
 		{w: two(), server: 8001, port: 8000},
 		{w: two(), server: 9000, refused: "no agent reports a server at 192.0.2.1:9000"},
-		{w: two(), master: "other", refused: `no sentinel watches a master "other"`},
-		{w: mixed(), master: "mymaster", server: 9000, refused: `no sentinel watches a master "mymaster"`},
+		{w: two(), master: "other", refused: `no sentinel monitors a master named "other"`},
+		{w: mixed(), master: "mymaster", server: 9000, refused: `no sentinel monitors a master named "mymaster"`},
 		{w: mixed(), port: 6379},
 		{w: mixed(), server: 6379, port: 6379},
 		{w: mixed(), server: 7000, port: 7000},

@@ -50,11 +50,11 @@ func TestHowFarAnAdoptedGroupHasMoved(t *testing.T) {
 func TestWritePathOfAnAdoptedGroup(t *testing.T) {
 	t.Parallel()
 	w := adoptedOn("n1")
-	if c := check(t, assess.Fleet(w)[0], assess.CheckWritePath); !c.OK || !strings.Contains(c.Seen, "served already") {
+	if c := check(t, assess.Fleet(w)[0], assess.CheckWritePath); !c.OK || !strings.Contains(c.Seen, "already serving") {
 		t.Errorf("adopted: %+v", c)
 	}
 	at.EditGroup(w, func(g *fleet.Group) { g.WriteProved = true })
-	if c := check(t, assess.Fleet(w)[0], assess.CheckWritePath); !c.OK || !strings.Contains(c.Seen, "proved when") {
+	if c := check(t, assess.Fleet(w)[0], assess.CheckWritePath); !c.OK || !strings.Contains(c.Seen, "verified when") {
 		t.Errorf("adopted and proved: %+v", c)
 	}
 }
@@ -70,7 +70,7 @@ func TestAdoptedBeforeTheAgentsFollow(t *testing.T) {
 		"it answers":         {func(fleet.World, *fleet.Foreign) {}, true},
 		"it does not answer": {func(_ fleet.World, f *fleet.Foreign) { f.Redis = nil }, false},
 		"it is another one":  {func(_ fleet.World, f *fleet.Foreign) { f.Addr.Port++ }, false},
-		"its agent is gone": {func(w fleet.World, _ *fleet.Foreign) {
+		"its agent is offline": {func(w fleet.World, _ *fleet.Foreign) {
 			at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Alive = false })
 		}, false},
 		"another one is down": {func(w fleet.World, _ *fleet.Foreign) {
@@ -96,7 +96,7 @@ func TestAdoptionThatIsNotTakenUp(t *testing.T) {
 	w := at.Fresh(fleet.Sentinel, 3)
 	w.Spec.Adopt = map[string]fleet.Adoption{"main": {Instances: []fleet.AdoptedInstance{{Node: "n1", Kind: fleet.KindRedis}}}}
 	a := assess.Fleet(w)[0]
-	if a.State != fleet.GroupForming || !strings.Contains(a.Reason, "it is not adopted while it is not as it was shown: ") {
+	if a.State != fleet.GroupForming || !strings.Contains(a.Reason, "adoption is blocked because the deployment has changed since it was requested: ") {
 		t.Errorf("nothing runs: %s: %s", a.State, a.Reason)
 	}
 }

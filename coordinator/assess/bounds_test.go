@@ -28,10 +28,10 @@ func TestBoundsOfChecks(t *testing.T) {
 	}{
 		{"a report of four minutes", assess.CheckReports, func(w fleet.World) { reported(w, "n2", 4*time.Minute) }, "3 nodes reporting"},
 		{"a report older than four minutes", assess.CheckReports, func(w fleet.World) { reported(w, "n2", 4*time.Minute+1) },
-			"n2: its agent is connected, but its report is 4m0s old: look at the agent, or at the clocks"},
+			"n2: its agent is connected, but its report is 4m0s old; check the agent and the clocks"},
 		{"a clock half a minute ahead", assess.CheckReports, func(w fleet.World) { reported(w, "n2", -30*time.Second) }, "3 nodes reporting"},
 		{"a clock more than half a minute ahead", assess.CheckReports, func(w fleet.World) { reported(w, "n2", -30*time.Second-1) },
-			"n2: its clock is 30s ahead of this machine's"},
+			"n2: its clock is 30s ahead of this host's"},
 		{"16 MiB behind follow", assess.CheckOffsets, behind(map[string]int64{"n2": 16 << 20}), "at most 16 MiB behind"},
 		{"16 MiB and a byte do not", assess.CheckOffsets, behind(map[string]int64{"n2": 16<<20 + 1}), "n2 is 16 MiB behind"},
 		{"the one that is furthest behind counts", assess.CheckOffsets, behind(map[string]int64{"n2": 2 << 20, "n3": 64 << 10}),
@@ -62,9 +62,9 @@ func TestTheLargerOfQuorumAndMajorityCounts(t *testing.T) {
 		ok     bool
 		says   string
 	}{
-		{"a quorum below the majority", 1, true, "redis-main-6379 on n1, the last master, is held; the sentinels are to promote a replica."},
+		{"a quorum below the majority", 1, true, "redis-main-6379 on n1, the last master, is held; waiting for the sentinels to promote a replica."},
 		{"a quorum above it", 3, false, "redis-main-6379 on n1, the last master, is held; " +
-			"no failover can be agreed on: 2 of 3 sentinels reachable, 3 needed: bring their nodes back."},
+			"failover is not possible (2 of 3 sentinels reachable, 3 needed): bring the missing sentinels' nodes back."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -84,12 +84,12 @@ func TestTheLargerOfQuorumAndMajorityCounts(t *testing.T) {
 	}
 	at.Redis(w, "n1").State = fleet.Held
 	a := assess.Group(w, at.Group)
-	want := "redis-main-6379 on n1, the last master, is held; no failover can be agreed on: 1 of 3 sentinels reachable, 2 needed: bring their nodes back."
+	want := "redis-main-6379 on n1, the last master, is held; failover is not possible (1 of 3 sentinels reachable, 2 needed): bring the missing sentinels' nodes back."
 	if a.Quorum.OK || a.Reason != want {
 		t.Errorf("quorum 1 without a majority: %+v: %s", *a.Quorum, a.Reason)
 	}
 	at.SentinelOn(w, "n2").Reason = "it refuses a directive"
-	want = strings.Replace(want, "bring their nodes back", "sentinel-main-26379 on n2 is held (it refuses a directive)", 1)
+	want = strings.Replace(want, "bring the missing sentinels' nodes back", "sentinel-main-26379 on n2 is held (it refuses a directive)", 1)
 	if a := assess.Group(w, at.Group); a.Reason != want {
 		t.Errorf("with the machines up: %s", a.Reason)
 	}
@@ -99,8 +99,8 @@ func TestTheLargerOfQuorumAndMajorityCounts(t *testing.T) {
 func TestPlacement(t *testing.T) {
 	t.Parallel()
 	for nodes, want := range map[int]string{
-		1: "1 of 1 reachable (note: 1 sentinel cannot outvote the loss of one; use 3)",
-		2: "2 of 2 reachable (note: 2 sentinels cannot outvote the loss of one; use 3)",
+		1: "1 of 1 reachable (note: 1 sentinel cannot keep a majority if one fails; use 3)",
+		2: "2 of 2 reachable (note: 2 sentinels cannot keep a majority if one fails; use 3)",
 		3: "3 of 3 reachable",
 	} {
 		if got := check(t, assess.Group(at.Healthy(fleet.Sentinel, nodes), at.Group), sentinel.CheckMajority).Seen; got != want {

@@ -26,19 +26,19 @@ func TestCertificates(t *testing.T) {
 		edit       func(fleet.World)
 		says, soon string
 	}{
-		"well":               {func(fleet.World) {}, "true the group's on 6 instances", ""},
+		"well":               {func(fleet.World) {}, "true valid on 6 instances", ""},
 		"refused":            {own(func(c *fleet.CertificateReport) { c.Refused = "is of another group" }), "false the certificate of redis-main-6379 on n2 is of another group", ""},
-		"not renewed":        {own(func(c *fleet.CertificateReport) { c.Problem = "no room" }), "false the certificate of redis-main-6379 on n2 is not renewed: no room", ""},
+		"not renewed":        {own(func(c *fleet.CertificateReport) { c.Problem = "no room" }), "false the certificate of redis-main-6379 on n2 cannot be renewed: no room", ""},
 		"half of its life":   {ends(7 * day), "true", ""},
 		"less":               {ends(7*day - 1), "true", "redis-main-6379 on n2"},
-		"ended":              {ends(-1), "false the certificate of redis-main-6379 on n2 has ended", "redis-main-6379 on n2"},
-		"with its machine":   {func(w fleet.World) { ends(-1)(w); at.Kill(w, "n2") }, "true the group's on 4 instances", ""},
+		"ended":              {ends(-1), "false the certificate of redis-main-6379 on n2 expired", "redis-main-6379 on n2"},
+		"with its machine":   {func(w fleet.World) { ends(-1)(w); at.Kill(w, "n2") }, "true valid on 4 instances", ""},
 		"its agent alone":    {func(w fleet.World) { ends(-1)(w); at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Alive = false }) }, "false", "redis-main-6379 on n2"},
 		"a sentinel's":       {func(w fleet.World) { at.SentinelOn(w, "n1").Certificate.Ends = left(100 * day) }, "true", "sentinel-main-26379 on n1"},
-		"one speaks clear":   {func(w fleet.World) { at.SentinelOn(w, "n1").Certificate = nil }, "true the group's on 5 instances", ""},
-		"one is not told of": {func(w fleet.World) { at.SentinelOn(w, "n1").ID = "other" }, "true the group's on 5 instances", ""},
+		"one speaks clear":   {func(w fleet.World) { at.SentinelOn(w, "n1").Certificate = nil }, "true valid on 5 instances", ""},
+		"one is not told of": {func(w fleet.World) { at.SentinelOn(w, "n1").ID = "other" }, "true valid on 5 instances", ""},
 		"the CA's":           {func(w fleet.World) { w.Groups[at.Group].Certified.Ends = left(29 * day) }, "true", "ca"},
-		"the CA has ended":   {func(w fleet.World) { w.Groups[at.Group].Certified.Ends = left(-1) }, "false the fleet's CA", "ca"},
+		"the CA has ended":   {func(w fleet.World) { w.Groups[at.Group].Certified.Ends = left(-1) }, "false the fleet CA", "ca"},
 		"clients'": {func(w fleet.World) {
 			w.Groups[at.Group].Certified.Clients = map[string]time.Time{"a": left(6 * day), "b": left(day), "gone": left(-1), "well": left(8 * day)}
 		}, "true", "b, a"},

@@ -43,16 +43,16 @@ func breaks() []struct {
 		check, name, says string
 		do                func(w fleet.World)
 	}{
-		{assess.CheckReports, "agent gone, its peers vouch", "n3: its agent is gone", func(w fleet.World) {
+		{assess.CheckReports, "agent gone, its peers vouch", "n3: its agent is offline", func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive = false })
 		}},
-		{assess.CheckReports, "Consul restored from an older snapshot", "up to epoch 9, Consul's records end at 3", func(w fleet.World) {
+		{assess.CheckReports, "Consul restored from an older snapshot", "at epoch 9, but Consul's records end at epoch 3", func(w fleet.World) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.Epoch = 9 })
 		}},
 		{assess.CheckReports, "node of another fleet", "belongs to fleet other", func(w fleet.World) {
 			at.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.FleetID = "other" })
 		}},
-		{assess.CheckReports, "group identity of another group", "carries the identity of group other", func(w fleet.World) {
+		{assess.CheckReports, "group identity of another group", "has group ID other", func(w fleet.World) {
 			at.Redis(w, "n2").GroupID = "other"
 		}},
 		{assess.CheckReports, "goal refused", "n2: its goal cannot be read", func(w fleet.World) {
@@ -72,29 +72,29 @@ func breaks() []struct {
 			at.SentinelOn(w, "n3").State, at.SentinelOn(w, "n3").Reason = fleet.Prepared, "redis-sentinel not found"
 			at.Critical(w, at.SentinelAddr("n3"))
 		}},
-		{assess.CheckRoles, "replica of somebody else", "n2 follows n3, not n1", func(w fleet.World) {
+		{assess.CheckRoles, "replica of somebody else", "n2 replicates from n3 instead of n1", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.Master = at.Server("n3")
 		}},
-		{assess.CheckRoles, "second master", "n1 and n2 each say they are master", func(w fleet.World) {
+		{assess.CheckRoles, "second master", "n1 and n2 each claim to be master", func(w fleet.World) {
 			r := at.Redis(w, "n2").Redis
 			r.Role, r.Master, r.Link = fleet.RoleMaster, fleet.Addr{}, ""
 		}},
-		{assess.CheckLinks, "link down", "n2's link to n1 is down", func(w fleet.World) {
+		{assess.CheckLinks, "link down", "n2's replication link to n1 is down", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.Link = "down"
 		}},
-		{assess.CheckLinks, "not online at the master", "n1 does not list n3", func(w fleet.World) {
+		{assess.CheckLinks, "not online at the master", "n1 does not list replica n3", func(w fleet.World) {
 			at.Redis(w, "n1").Redis.Replicas = []fleet.Addr{at.Server("n2")}
 		}},
 		{assess.CheckOffsets, "far behind", "n3 is 32 MiB behind", func(w fleet.World) {
 			at.Redis(w, "n1").Redis.Behind = map[string]int64{at.Server("n3").String(): 32 << 20}
 		}},
-		{assess.CheckOffsets, "emptied by hand", "n3 is in step with n1 and lacks most of its keys", func(w fleet.World) {
+		{assess.CheckOffsets, "emptied by hand", "n3 is in sync with n1 but is missing most keys", func(w fleet.World) {
 			at.Redis(w, "n3").Redis.LacksKeys = true
 		}},
 		{assess.CheckLineage, "another history", "on n3", func(w fleet.World) {
 			at.Redis(w, "n3").Redis.ReplID = strings.Repeat("b", 40)
 		}},
-		{assess.CheckConfigRewrite, "file not writable", "n2 answers ERR Rewriting config file: Permission denied", func(w fleet.World) {
+		{assess.CheckConfigRewrite, "file not writable", "CONFIG REWRITE failed on n2: ERR Rewriting config file: Permission denied", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.RewriteError = "ERR Rewriting config file: Permission denied"
 		}},
 		{assess.CheckCredentials, "masterauth", "masterauth of redis-main-6379 on n2", func(w fleet.World) {
@@ -106,25 +106,25 @@ func breaks() []struct {
 		{assess.CheckCredentials, "sentinel", "requirepass of sentinel-main-26379 on n3", func(w fleet.World) {
 			at.SentinelOn(w, "n3").Sentinel.PasswordOK = false
 		}},
-		{assess.CheckCredentials, "older secret", "has version 7", func(w fleet.World) {
+		{assess.CheckCredentials, "older secret", "has credentials version 7", func(w fleet.World) {
 			at.SentinelOn(w, "n3").SecretVersion = 7
 		}},
-		{assess.CheckPeerAuth, "refused", "n3 at n1: WRONGPASS", func(w fleet.World) {
+		{assess.CheckPeerAuth, "refused", "n3 cannot log in to n1: WRONGPASS", func(w fleet.World) {
 			at.Redis(w, "n3").Redis.Peers[0].Error = "WRONGPASS"
 		}},
-		{assess.CheckPeerAuth, "not tried", "n3 has not tried n2", func(w fleet.World) {
+		{assess.CheckPeerAuth, "not tried", "n3 has not yet checked its connection to n2", func(w fleet.World) {
 			at.Redis(w, "n3").Redis.Peers = at.Redis(w, "n3").Redis.Peers[:1]
 		}},
-		{assess.CheckReadOnly, "writable replica", "n2 takes writes", func(w fleet.World) {
+		{assess.CheckReadOnly, "writable replica", "n2 is a replica and accepts writes", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.ReadOnly = false
 		}},
-		{assess.CheckWritePath, "never proved", "never proved", func(w fleet.World) {
+		{assess.CheckWritePath, "never verified", "never verified", func(w fleet.World) {
 			at.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false })
 		}},
-		{assess.CheckWritable, "too few good replicas", "n1 refuses writes (NOREPLICAS): 0 replicas answered in time and min-replicas-to-write wants 1", func(w fleet.World) {
+		{assess.CheckWritable, "too few good replicas", "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1", func(w fleet.World) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 		}},
-		{assess.CheckWritable, "by the durability", `durability = "bounded" wants 2`, func(w fleet.World) {
+		{assess.CheckWritable, "by the durability", `durability = "bounded" requires 2`, func(w fleet.World) {
 			w.Spec.Spec.Groups[0].Durability = fleet.Bounded
 			at.Redis(w, "n1").Redis.MinReplicas, at.Redis(w, "n1").Redis.GoodReplicas = 2, 1
 		}},
@@ -134,7 +134,7 @@ func breaks() []struct {
 		{assess.CheckPersistence, "append-only file", "n2 cannot write its append-only file", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.AOFError = true
 		}},
-		{assess.CheckPersistence, "snapshot", "n2 cannot write its snapshot: look at its disk", func(w fleet.World) {
+		{assess.CheckPersistence, "snapshot", "n2 cannot write its snapshot: check its log for a disk error", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.SaveError = true
 		}},
 		{assess.CheckServices, "wrong tag", "is tagged replica, not master", func(w fleet.World) {
@@ -149,19 +149,19 @@ func breaks() []struct {
 		{assess.CheckServices, "not registered", "redis-main-6379 on n2 is not registered", func(w fleet.World) {
 			w.Services[2].Service = "other"
 		}},
-		{assess.CheckServices, "registered twice", "on n2 is registered 2 times", func(w fleet.World) {
+		{assess.CheckServices, "registered twice", "on n2 is registered in Consul 2 times", func(w fleet.World) {
 			w.Services[3] = w.Services[2]
 		}},
-		{assess.CheckServices, "registered elsewhere", "10.0.0.9:6379 is no instance of the group", func(w fleet.World) {
+		{assess.CheckServices, "registered elsewhere", "10.0.0.9:6379 does not belong to the group", func(w fleet.World) {
 			w.Services[0].Addr = at.Server("n9")
 		}},
-		{assess.CheckDrift, "changed by hand", "n2 differs in masterauth, port from its settings", func(w fleet.World) {
+		{assess.CheckDrift, "changed by hand", "n2 has configuration drift in masterauth, port", func(w fleet.World) {
 			at.Redis(w, "n2").Redis.Drift = []string{"masterauth", "port"}
 		}},
-		{assess.CheckDrift, "a sentinel's by hand", "by the spec: SENTINEL SET main down-after-milliseconds 5000 failover-timeout 60000 on n2", func(w fleet.World) {
+		{assess.CheckDrift, "a sentinel's by hand", "to match the spec, run SENTINEL SET main down-after-milliseconds 5000 failover-timeout 60000 on n2", func(w fleet.World) {
 			at.SentinelOn(w, "n2").Sentinel.Drift = []string{"down-after-milliseconds 5000", "failover-timeout 60000"}
 		}},
-		{sentinel.CheckMaster, "names another", "the sentinel on n3 names n2", func(w fleet.World) {
+		{sentinel.CheckMaster, "names another", "the sentinel on n3 names n2 as master", func(w fleet.World) {
 			s := at.SentinelOn(w, "n3").Sentinel
 			s.Master, s.Replicas[0].Addr = at.Server("n2"), at.Server("n1")
 		}},
@@ -170,38 +170,38 @@ func breaks() []struct {
 			s.Master = at.Server("n9")
 			s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: at.Server("n1"), Flags: "slave", Reached: true})
 		}},
-		{sentinel.CheckMaster, "watches two", "watches main and other", func(w fleet.World) {
+		{sentinel.CheckMaster, "watches two", "monitors main and other", func(w fleet.World) {
 			at.SentinelOn(w, "n3").Sentinel.Monitored = []string{"main", "other"}
 		}},
-		{sentinel.CheckPeers, "missing", "the sentinel on n1 does not know the one on n3", func(w fleet.World) {
+		{sentinel.CheckPeers, "missing", "the sentinel on n1 does not know the sentinel on n3", func(w fleet.World) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Peers = s.Peers[:1]
 		}},
-		{sentinel.CheckPeers, "extra", "knows a foreign one, 10.0.0.9:26379", func(w fleet.World) {
+		{sentinel.CheckPeers, "extra", "lists a sentinel outside the group, 10.0.0.9:26379", func(w fleet.World) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Peers = append(s.Peers, fleet.SeenInstance{Addr: at.SentinelAddr("n9"), ID: at.MyID("n9"), Flags: "sentinel", Reached: true})
 		}},
-		{sentinel.CheckPeers, "wrong id", "knows the one on n2 as " + at.MyID("n9"), func(w fleet.World) {
+		{sentinel.CheckPeers, "wrong id", "lists the sentinel on n2 as " + at.MyID("n9"), func(w fleet.World) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].ID = at.MyID("n9")
 		}},
-		{sentinel.CheckPeers, "cloned id", "the sentinel on n2 has id " + at.MyID("n1"), func(w fleet.World) {
+		{sentinel.CheckPeers, "cloned id", "the sentinel on n2 has ID " + at.MyID("n1"), func(w fleet.World) {
 			at.SentinelOn(w, "n2").Sentinel.MyID = at.MyID("n1")
 		}},
-		{sentinel.CheckReplicas, "missing", "the sentinel on n1 does not list n3", func(w fleet.World) {
+		{sentinel.CheckReplicas, "missing", "the sentinel on n1 does not list replica n3", func(w fleet.World) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Replicas = s.Replicas[:1]
 		}},
-		{sentinel.CheckReplicas, "foreign", "lists a foreign server, 10.0.0.9:6379", func(w fleet.World) {
+		{sentinel.CheckReplicas, "foreign", "lists a server outside the group, 10.0.0.9:6379", func(w fleet.World) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: at.Server("n9"), Flags: "slave"})
 		}},
-		{sentinel.CheckReach, "never answered", "n1 has no answer from n2 yet", func(w fleet.World) {
+		{sentinel.CheckReach, "never answered", "n1 has had no reply from the sentinel on n2 yet", func(w fleet.World) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].Reached = false
 		}},
-		{sentinel.CheckReach, "lost", "n1 does not reach n2 (sentinel,s_down)", func(w fleet.World) {
+		{sentinel.CheckReach, "lost", "n1 cannot reach the sentinel on n2 (sentinel,s_down)", func(w fleet.World) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].Flags = "sentinel,s_down"
 		}},
-		{sentinel.CheckQuorum, "no quorum", "the sentinel on n2 says NOQUORUM", func(w fleet.World) {
+		{sentinel.CheckQuorum, "no quorum", "the sentinel on n2 reports NOQUORUM", func(w fleet.World) {
 			at.SentinelOn(w, "n2").Sentinel.CKQuorum = "NOQUORUM 1 usable Sentinels"
 		}},
 		{sentinel.CheckQuorum, "another quorum", "the sentinel on n2 has quorum 1", func(w fleet.World) {
@@ -210,23 +210,23 @@ func breaks() []struct {
 		{sentinel.CheckQuorum, "tilt", "n2 is in TILT", func(w fleet.World) {
 			at.SentinelOn(w, "n2").Sentinel.Tilt = true
 		}},
-		{assess.CheckInstances, "told to stop", "redis-main-6379 on n2 was told to stop and has not ended", func(w fleet.World) {
+		{assess.CheckInstances, "told to stop", "redis-main-6379 on n2 is stopping but has not exited", func(w fleet.World) {
 			at.Redis(w, "n2").Unit.Stopping = true
 		}},
-		{sentinel.CheckReplicas, "foreign master", "10.0.0.9:6379, which says it is a master", func(w fleet.World) {
+		{sentinel.CheckReplicas, "foreign master", "10.0.0.9:6379, which is a master", func(w fleet.World) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Replicas = append(s.Replicas, fleet.SeenInstance{Addr: at.Server("n9"), Flags: "slave", SaysMaster: true})
 		}},
-		{assess.CheckSpread, "no replica in another zone can go on", "every copy that can go on is in zone a (n1 and n2), whose loss would take them all; look at n3", func(w fleet.World) {
+		{assess.CheckSpread, "no replica in another zone can go on", "all usable copies are in zone a (n1 and n2) and would be lost with it; check n3", func(w fleet.World) {
 			for node, zone := range map[string]string{"n1": "a", "n2": "a", "n3": "b"} {
 				at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.Zone = zone })
 			}
 			at.Redis(w, "n3").Redis.ReplicaPriority = 0
 		}},
-		{sentinel.CheckFailover, "under way", "the sentinel on n2 is carrying a failover out", func(w fleet.World) {
+		{sentinel.CheckFailover, "under way", "the sentinel on n2 is performing a failover", func(w fleet.World) {
 			at.SentinelOn(w, "n2").Sentinel.MasterFlags = "master,failover_in_progress"
 		}},
-		{sentinel.CheckPromotable, "no sentinel could promote", "only 1 of 3 sentinels see a promotable replica, none on n1 and n2", func(w fleet.World) {
+		{sentinel.CheckPromotable, "no sentinel could promote", "only 1 of 3 sentinels see a promotable replica; none is seen from n1 and n2", func(w fleet.World) {
 			for _, n := range []string{"n1", "n2"} {
 				for i := range at.SentinelOn(w, n).Sentinel.Replicas {
 					at.SentinelOn(w, n).Sentinel.Replicas[i].Promotable = false
@@ -282,38 +282,38 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			at.Edit(w, n, func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
 		}
 	}
-	const yet = " the settings of the last apply yet"
+	const yet = " the latest settings yet"
 	for name, c := range map[string]struct {
 		do   func(w fleet.World)
 		seen string
 	}{
-		"just asked for": {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group) }, "n1, n2 and n3 do not have" + yet},
+		"just asked for": {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group) }, "n1, n2 and n3 have not received" + yet},
 		"asked for once more": {func(w fleet.World) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2", "n3")
 			ask(w, fleet.RequestMade, fleet.RequestSettings, at.Group)
-		}, "n1, n2 and n3 do not have" + yet},
+		}, "n1, n2 and n3 have not received" + yet},
 		"for another group":          {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestSettings, "other") }, "none"},
 		"something else is asked":    {func(w fleet.World) { ask(w, fleet.RequestMade, fleet.RequestReplace, at.Group) }, "none"},
 		"refused by the coordinator": {func(w fleet.World) { ask(w, fleet.RequestDone, fleet.RequestSettings, at.Group) }, "none"},
 		"no goal has them": {func(w fleet.World) {
 			changed(w)
 			has(w, 1, "n1", "n2", "n3")
-		}, "n1, n2 and n3 do not have" + yet},
+		}, "n1, n2 and n3 have not received" + yet},
 		"one has them": {func(w fleet.World) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n2")
-		}, "n1 and n3 do not have" + yet},
+		}, "n1 and n3 have not received" + yet},
 		"one lacks them, and its agent compares with them": {func(w fleet.World) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2")
 			at.Redis(w, "n3").Redis.Drift = []string{"maxmemory"}
-		}, "n3 does not have" + yet},
+		}, "n3 has not received" + yet},
 		"one refused them": {func(w fleet.World) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2", "n3")
 			at.Redis(w, "n3").Redis.Drift = []string{"maxmemory"}
-		}, "n3 differs in maxmemory from its settings"},
+		}, "n3 has configuration drift in maxmemory"},
 		"each has them": {func(w fleet.World) {
 			changed(w, "n1", "n2", "n3")
 			has(w, 2, "n1", "n2", "n3")
@@ -324,12 +324,12 @@ func TestWhoLacksTheLastSettings(t *testing.T) {
 			has(w, 2, "n1", "n2")
 			at.Redis(w, "n3").State = fleet.Held
 		}, "none"},
-		"first release: no goal has them": {func(w fleet.World) { firstRelease(w); changed(w, "n2") }, "n1 and n3 do not have" + yet},
+		"first release: no goal has them": {func(w fleet.World) { firstRelease(w); changed(w, "n2") }, "n1 and n3 have not received" + yet},
 		"first release: the values differ": {func(w fleet.World) {
 			firstRelease(w)
 			changed(w, "n1", "n2", "n3")
 			at.Redis(w, "n2").Redis.Drift = []string{"maxmemory"}
-		}, "n2 differs in maxmemory from its settings"},
+		}, "n2 has configuration drift in maxmemory"},
 		"first release: each was restarted": {func(w fleet.World) { firstRelease(w); changed(w, "n1", "n2", "n3") }, "none"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -367,11 +367,11 @@ func TestIDsWithoutGoals(t *testing.T) {
 	}{
 		{"all agree", func(fleet.World) {}, "3 complete lists"},
 		{"a peer knows another id", func(w fleet.World) { at.SentinelOn(w, "n1").Sentinel.Peers[0].ID = at.MyID("n9") },
-			"the sentinel on n1 knows the one on n2 as " + at.MyID("n9") + ", not " + at.MyID("n2")},
+			"the sentinel on n1 lists the sentinel on n2 as " + at.MyID("n9") + ", not " + at.MyID("n2")},
 		{"one is down", func(w fleet.World) {
 			at.SentinelOn(w, "n3").State, at.SentinelOn(w, "n3").Sentinel = fleet.Held, nil
 		}, "2 complete lists"},
-		{"one is not reported", func(w fleet.World) {
+		{"one is missing from its agent's report", func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Instances = r.Report.Instances[:1] })
 		}, "2 complete lists"},
 	} {
@@ -484,7 +484,7 @@ func TestPlacementIsSaidBesideTheMajority(t *testing.T) {
 		at.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.MachineID = "one" })
 	}
 	c := check(t, assess.Group(w, at.Group), sentinel.CheckMajority)
-	for _, want := range []string{"4 sentinels survive no more losses than 3", "all sentinels are on one machine"} {
+	for _, want := range []string{"4 sentinels tolerate no more failures than 3", "all sentinels are on one host"} {
 		if !c.OK || !strings.Contains(c.Seen, want) {
 			t.Errorf("%+v does not say %q", c, want)
 		}
@@ -501,7 +501,7 @@ func TestDriftIsNotComparedWithAnotherEngine(t *testing.T) {
 		seen    string
 	}{
 		"the same":                  {[]fleet.EngineReport{{Name: "redis", Version: "7.0.15"}}, "7.0.15", "none"},
-		"an upgraded one":           {[]fleet.EngineReport{{Name: "valkey", Version: "9.0.0"}, {Name: "redis", Version: "8.0.0"}}, "7.0.15", "none; not compared on n2, which runs 7.0.15 until its next start, and has 8.0.0 installed"},
+		"an upgraded one":           {[]fleet.EngineReport{{Name: "valkey", Version: "9.0.0"}, {Name: "redis", Version: "8.0.0"}}, "7.0.15", "none; not compared on n2, which runs 7.0.15 until its next restart but has 8.0.0 installed"},
 		"one with a problem":        {[]fleet.EngineReport{{Name: "redis", Version: "6.0.0", Problem: "too old"}}, "7.0.15", "none"},
 		"another engine alone":      {[]fleet.EngineReport{{Name: "valkey", Version: "9.0.0"}}, "7.0.15", "none"},
 		"it does not say what runs": {[]fleet.EngineReport{{Name: "redis", Version: "8.0.0"}}, "", "none"},
@@ -524,7 +524,7 @@ func TestSentinelTimesByHand(t *testing.T) {
 		at.SentinelOn(w, node).Sentinel.Drift = []string{"down-after-milliseconds 5000"}
 	}
 	got := check(t, assess.Group(w, at.Group), assess.CheckDrift)
-	if !got.OK || got.Seen != "none; all sentinels have other values than the spec, which says down-after-milliseconds 5000" {
+	if !got.OK || got.Seen != "none; all sentinels differ from the spec, which sets down-after-milliseconds 5000" {
 		t.Errorf("the check is %+v", got)
 	}
 }

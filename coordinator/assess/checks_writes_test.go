@@ -26,15 +26,15 @@ func TestRefusedWrites(t *testing.T) {
 		says   string
 	}{
 		{"full, and nothing is evicted", full(fleet.FullMemory{Limit: 48 << 20, Policy: "noeviction"}), writable,
-			"(OOM): its memory is full (maxmemory 48 MiB) and maxmemory-policy noeviction removes no key; raise maxmemory in the spec, or remove keys"},
+			"(OOM): its memory is full (maxmemory 48 MiB) and maxmemory-policy is noeviction; raise maxmemory in the spec, or delete keys"},
 		{"no key may be evicted", full(fleet.FullMemory{Limit: 48 << 20, Policy: "volatile-lru"}), writable,
-			"no key with an expiry is left, which volatile-lru could remove; raise"},
+			"no keys with an expiry are left for volatile-lru to evict; raise"},
 		{"the backlog takes it all", full(fleet.FullMemory{Limit: 48 << 20, Policy: "allkeys-lru", Backlog: 64 << 20}), writable,
-			"no key is left to remove; 64 MiB of it are replication backlog: on each server CONFIG SET repl-backlog-size 3145728, then CONFIG REWRITE"},
+			"no keys are left to evict; the replication backlog uses 64 MiB: on each server, run CONFIG SET repl-backlog-size 3145728, then CONFIG REWRITE"},
 		{"the append-only file", func(r *fleet.RedisReport) { r.AOFError = true }, both, "(MISCONF): it cannot write its append-only file"},
 		{"a snapshot", func(r *fleet.RedisReport) { r.SaveError, r.SaveStops = true, true }, both, "(MISCONF): it cannot write its snapshot"},
 		{"a backlog that takes half of it", full(fleet.FullMemory{Limit: 48 << 20, Policy: "noeviction", Backlog: 24 << 20}), writable,
-			"noeviction removes no key; raise maxmemory in the spec, or remove keys"},
+			"is noeviction; raise maxmemory in the spec, or delete keys"},
 		{"full before a disk that fails", func(r *fleet.RedisReport) {
 			r.Full, r.AOFError = &fleet.FullMemory{Limit: 48 << 20, Policy: "noeviction"}, true
 		}, both, "(OOM)"},
@@ -44,9 +44,9 @@ func TestRefusedWrites(t *testing.T) {
 			"(MISCONF): it cannot write its snapshot"},
 		{"a snapshot that stops no write", func(r *fleet.RedisReport) { r.SaveError = true }, both[1:], ""},
 		{"an ACL, before all else", func(r *fleet.RedisReport) { r.Barred, r.Full = "~app:*", &fleet.FullMemory{} }, writable,
-			"(NOPERM): its ACL leaves clients only ~app:*; to let them write again, there: ACL SETUSER default allkeys +@all"},
+			"(NOPERM): its ACL limits clients to ~app:*; to allow writes again, send it ACL SETUSER default allkeys +@all"},
 		{"no replica, and no room for clients", func(r *fleet.RedisReport) { r.MinReplicas, r.NoClients = 3, true }, writable, "NOREPLICAS"},
-		{"no room for clients", func(r *fleet.RedisReport) { r.NoClients = true }, writable, "of new clients (max number of clients reached): end clients"},
+		{"no room for clients", func(r *fleet.RedisReport) { r.NoClients = true }, writable, "from new clients (max number of clients reached): close unneeded connections"},
 		{"too few replicas", func(r *fleet.RedisReport) { r.MinReplicas = 3 }, writable, "(NOREPLICAS)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -101,9 +101,9 @@ func TestUnelectable(t *testing.T) {
 }
 
 func TestClusterVerdicts(t *testing.T) {
-	const repair = "bring a machine back; redfleet cluster repair main says what else can be done."
-	const takeOver = "a replica is to take over. If none does, run redfleet cluster repair main."
-	const unprotected = " No replica is in step in shard 1. It would not survive the loss of n1."
+	const repair = "bring a node back, or run redfleet cluster repair main for other options."
+	const takeOver = "waiting for a replica to take over. If none does, run redfleet cluster repair main."
+	const unprotected = " No replica is in sync in shard 1. It would not survive the loss of n1."
 	restarted := func(w fleet.World) {
 		at.StopSeat(w, at.Seat(w, 1, 0))
 		at.Says(w, at.Seat(w, 1, 1)).Unelectable = true
@@ -114,104 +114,104 @@ func TestClusterVerdicts(t *testing.T) {
 		change func(w fleet.World)
 		want   string
 	}{
-		"whole":          {crossed, func(fleet.World) {}, "serving: 3 shards serve with 1 replica each."},
-		"whole on six":   {six, func(fleet.World) {}, "serving: 3 shards serve with 1 replica each."},
-		"no replicas":    {func() fleet.World { return at.HealthyCluster(3, 3, 0) }, func(fleet.World) {}, "serving: 3 shards serve with 0 replicas each. It would not survive the loss of n1, n2 or n3."},
-		"three zones":    {crossed, func(w fleet.World) { inZones(w, "a", "b", "c") }, "serving: 3 shards serve with 1 replica each."},
-		"one zone":       {crossed, func(w fleet.World) { inZones(w, "a", "a", "a") }, "serving: 3 shards serve with 1 replica each."},
-		"two zones":      {crossed, func(w fleet.World) { inZones(w, "a", "b", "a") }, "serving: 3 shards serve with 1 replica each. It would not survive the loss of zone a."},
-		"a zone unnamed": {crossed, func(w fleet.World) { inZones(w, "", "b", "") }, "serving: 3 shards serve with 1 replica each."},
+		"whole":          {crossed, func(fleet.World) {}, "serving: 3 shards serving with 1 replica each."},
+		"whole on six":   {six, func(fleet.World) {}, "serving: 3 shards serving with 1 replica each."},
+		"no replicas":    {func() fleet.World { return at.HealthyCluster(3, 3, 0) }, func(fleet.World) {}, "serving: 3 shards serving with 0 replicas each. It would not survive the loss of n1, n2 or n3."},
+		"three zones":    {crossed, func(w fleet.World) { inZones(w, "a", "b", "c") }, "serving: 3 shards serving with 1 replica each."},
+		"one zone":       {crossed, func(w fleet.World) { inZones(w, "a", "a", "a") }, "serving: 3 shards serving with 1 replica each."},
+		"two zones":      {crossed, func(w fleet.World) { inZones(w, "a", "b", "a") }, "serving: 3 shards serving with 1 replica each. It would not survive the loss of zone a."},
+		"a zone unnamed": {crossed, func(w fleet.World) { inZones(w, "", "b", "") }, "serving: 3 shards serving with 1 replica each."},
 		"a machine is lost": {crossed, func(w fleet.World) { at.KillNode(w, "n1") },
-			"down: the slots 0-5460 are not served: no master runs in shard 1; " + takeOver},
+			"down: slots 0-5460 are not served: no master is running in shard 1; " + takeOver},
 		"the only replica has not synced since its start": {six, restarted,
-			"down: the slots 0-5460 are not served: no master runs in shard 1, and no replica will be elected in shard 1, because none has synced since it started or recently enough; " + repair},
-		"another replica has synced": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, restarted, "no master runs in shard 1; " + takeOver},
+			"down: slots 0-5460 are not served: no master is running in shard 1, and no replica will be elected in shard 1, because none has synced since it started or recently enough; " + repair},
+		"another replica has synced": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, restarted, "no master is running in shard 1; " + takeOver},
 		"the other replica is down": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, func(w fleet.World) { restarted(w); at.StopSeat(w, at.Seat(w, 1, 2)) },
 			"or recently enough; " + repair},
 		"and its replica has taken over": {crossed, func(w fleet.World) { at.KillNode(w, "n1"); at.MoveMaster(w, at.Seat(w, 1, 1)) },
-			"degraded: every slot is served, but n1 with its 2 instances is gone (seen down by n2, n3) (also failing: masters). No replica is in step in shards 1 and 3. It would not survive the loss of n2 or n3."},
+			"degraded: every slot is served, but n1 (2 instances) is considered down (unreachable from n2, n3) (also failing: masters). No replica is in sync in shards 1 and 3. It would not survive the loss of n2 or n3."},
 		"and it is back": {crossed, func(w fleet.World) { at.MoveMaster(w, at.Seat(w, 1, 1)) },
 			"degraded: every slot is served, but n2 has 2 of the 3 masters. It would not survive the loss of n2."},
 		"two masters of different slots": {six, func(w fleet.World) { gap(w); secondMaster(w, 7) }, "run redfleet cluster repair main." + unprotected},
 		"two masters of the same slot":   {six, func(w fleet.World) { secondMaster(w, 7) }, "becomes a replica (also failing: slots)." + unprotected},
 		"a second master without slots":  {six, func(w fleet.World) { secondMaster(w) }, "becomes a replica." + unprotected},
 		"a replica's machine is lost": {six, func(w fleet.World) { at.KillNode(w, at.Seat(w, 1, 1).Node) },
-			"degraded: every slot is served, but redis-main-6379 on n4 is gone (seen down by n1, n2, n3, n5, n6). No replica is in step in shard 1. It would not survive the loss of n1."},
+			"degraded: every slot is served, but redis-main-6379 on n4 is considered down (unreachable from n1, n2, n3, n5, n6). No replica is in sync in shard 1. It would not survive the loss of n1."},
 		"one of two instances is seen down": {crossed, func(w fleet.World) {
 			wrote(w, "n3", time.Second)
 			at.Says(w, at.Seat(w, 2, 1)).Failing = []string{at.Seat(w, 1, 1).ID}
 			at.Says(w, at.Seat(w, 3, 0)).Unreached = []string{at.Seat(w, 1, 1).ID}
-		}, "degraded: every slot is served, but redis-main-6380 on n2 is gone (seen down by n3). No replica is in step in shard 1. It would not survive the loss of n1."},
-		"a replica lacks keys": {crossed, func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.LacksKeys = true }, "No replica is in step in shard 2. It would not survive the loss of n2."},
+		}, "degraded: every slot is served, but redis-main-6380 on n2 is considered down (unreachable from n3). No replica is in sync in shard 1. It would not survive the loss of n1."},
+		"a replica lacks keys": {crossed, func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.LacksKeys = true }, "No replica is in sync in shard 2. It would not survive the loss of n2."},
 		"a link is down": {crossed, func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.Link = "down" },
-			"degraded: every slot is served, but shard 2: n3's link to n2 is down. No replica is in step in shard 2. It would not survive the loss of n2."},
+			"degraded: every slot is served, but shard 2: n3's replication link to n2 is down. No replica is in sync in shard 2. It would not survive the loss of n2."},
 		"a shard is dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 2, 0)); at.StopSeat(w, at.Seat(w, 2, 1)) },
-			"down: the slots 5461-10921 are not served, and no server runs in shard 2: " + repair},
-		"two machines are lost": {crossed, func(w fleet.World) { at.KillNode(w, "n1", "n2") }, "down: the slots 0-10921 are not served, and no server runs in shard 1: " + repair},
+			"down: slots 5461-10921 are not served: no server is running in shard 2; " + repair},
+		"two machines are lost": {crossed, func(w fleet.World) { at.KillNode(w, "n1", "n2") }, "down: slots 0-10921 are not served: no server is running in shard 1; " + repair},
 		"a machine with three is lost": {func() fleet.World { return at.HealthyCluster(3, 3, 2) }, func(w fleet.World) { at.KillNode(w, "n1"); at.MoveMaster(w, at.Seat(w, 1, 1)) },
-			"but n1 with its 3 instances is gone (seen down by n2, n3) (also failing: masters). It would not survive the loss of n2."},
-		"a first shard is not reported": {six, func(w fleet.World) { delete(w.Reports, "n1"); delete(w.Reports, "n4") }, "and no server runs in shard 1: " + repair},
+			"but n1 (3 instances) is considered down (unreachable from n2, n3) (also failing: masters). It would not survive the loss of n2."},
+		"a first shard is missing from its agent's report": {six, func(w fleet.World) { delete(w.Reports, "n1"); delete(w.Reports, "n4") }, "no server is running in shard 1; " + repair},
 		"two masters are dead": {crossed, func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) },
-			"down: the slots 0-10921 are not served: no master runs in shards 1 and 2, and too few are left to vote for a replica; " + repair},
+			"down: slots 0-10921 are not served: no master is running in shards 1 and 2, and too few masters are left to elect a replica; " + repair},
 		"a lost majority comes before a replica that has not synced": {six, func(w fleet.World) { restarted(w); at.StopSeat(w, at.Seat(w, 2, 0)) },
-			"too few are left to vote for a replica; " + repair},
+			"too few masters are left to elect a replica; " + repair},
 		"half of the masters are dead": {func() fleet.World { return at.HealthyCluster(4, 4, 1) },
-			func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) }, "too few are left to vote for a replica; " + repair},
+			func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 2, 0)) }, "too few masters are left to elect a replica; " + repair},
 		"a master refuses": {crossed, func(w fleet.World) { at.Says(w, at.Seat(w, 1, 0)).OK = false },
-			"down: n1:6379, the master of shard 1, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters."},
-		"a machine that is cut off condemns nobody": {crossed, cutOffN1, "down: n1:6379, the master of shard 1, refuses commands (CLUSTERDOWN): it has just started, or does not reach the other masters."},
-		"nobody owns a slot":                        {crossed, gap, "down: nobody owns the slots 7; the coordinator gives them to a shard."},
-		"a slot is between two reports":             {crossed, func(w fleet.World) { gap(w); slotsMove(w) }, "serving: 3 shards serve with 1 replica each."},
+			"down: n1:6379, the master of shard 1, refuses commands (CLUSTERDOWN): it has just started, or cannot reach the other masters."},
+		"a machine that is cut off condemns nobody": {crossed, cutOffN1, "down: n1:6379, the master of shard 1, refuses commands (CLUSTERDOWN): it has just started, or cannot reach the other masters."},
+		"nobody owns a slot":                        {crossed, gap, "down: slots 7 have no owner; waiting for the coordinator to assign them to a shard."},
+		"a slot is between two reports":             {crossed, func(w fleet.World) { gap(w); slotsMove(w) }, "serving: 3 shards serving with 1 replica each."},
 		"a master dies while slots move": {crossed, func(w fleet.World) { slotsMove(w); at.StopSeat(w, at.Seat(w, 1, 0)) },
-			"down: the slots 0-5460 are not served: no master runs in shard 1; " + takeOver},
+			"down: slots 0-5460 are not served: no master is running in shard 1; " + takeOver},
 		"a new shard has not started": {crossed, func(w fleet.World) { notStarted(w); gap(w); slotsMove(w) },
-			"degraded: every slot is served, but redis-main-6379 on n4 is not reported; redis-main-6379 on n5 is prepared (also failing: roles, offsets, writable)."},
-		"and is not blamed": {crossed, func(w fleet.World) { notStarted(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "no master runs in shard 1; " + takeOver},
+			"degraded: every slot is served, but redis-main-6379 on n4 is missing from its agent's report; redis-main-6379 on n5 is prepared (also failing: roles, offsets, writable)."},
+		"and is not blamed": {crossed, func(w fleet.World) { notStarted(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "no master is running in shard 1; " + takeOver},
 		"a later shard is held": {crossed, func(w fleet.World) {
 			master, replica := fourth(w, false)
 			at.MoveSlots(w, fleet.SlotsOf(7), 4)
 			at.StopSeat(w, master)
 			at.StopSeat(w, replica)
-		}, "down: the slots 7 are not served, and no server runs in shard 4: " + repair},
+		}, "down: slots 7 are not served: no server is running in shard 4; " + repair},
 		"the machines of a later shard are lost": {crossed, func(w fleet.World) {
 			fourth(w, false)
 			at.MoveSlots(w, fleet.SlotsOf(7), 4)
 			at.KillNode(w, "n4", "n5")
-		}, "and no server runs in shard 4: " + repair},
-		"a shard that leaves is empty": {crossed, func(w fleet.World) { emptied(w); gap(w); slotsMove(w) }, "serving: 3 shards serve with 1 replica each."},
+		}, "no server is running in shard 4; " + repair},
+		"a shard that leaves is empty": {crossed, func(w fleet.World) { emptied(w); gap(w); slotsMove(w) }, "serving: 3 shards serving with 1 replica each."},
 		"one that stays has replicas only": {crossed, func(w fleet.World) {
 			at.At(w, at.Seat(w, 1, 0)).Redis.Role, at.Says(w, at.Seat(w, 1, 0)).Slots = fleet.RoleReplica, nil
-		}, "no master runs in shard 1; " + takeOver},
+		}, "no master is running in shard 1; " + takeOver},
 		"the master of a shard that leaves dies with slots": {crossed, func(w fleet.World) {
 			master, _ := fourth(w, true)
 			at.MoveSlots(w, fleet.SlotsOf(7), 4)
 			slotsMove(w)
 			at.StopSeat(w, master)
-		}, "down: the slots 7 are not served: no master runs in shard 4; " + takeOver},
+		}, "down: slots 7 are not served: no master is running in shard 4; " + takeOver},
 		"a shard that leaves is checked": {crossed, func(w fleet.World) {
 			_, replica := fourth(w, true)
 			at.At(w, replica).Redis.Link = "down"
-		}, "degraded: every slot is served, but shard 4: n5's link to n4 is down."},
+		}, "degraded: every slot is served, but shard 4: n5's replication link to n4 is down."},
 		"no agent reports": {crossed, func(w fleet.World) {
 			for node := range w.Reports {
 				at.Edit(w, node, func(r *fleet.ReportRecord) { r.Alive = false })
 			}
-		}, "down: no agent of the group reports, so nothing is known of its servers: look at the nodes' agents and their way to Consul."},
+		}, "down: no agent of the group is reporting, so the state of its servers is unknown: check the agents and their connection to Consul."},
 		"a master's agent is silent, and nobody vouches": {six, func(w fleet.World) {
 			at.Silence(w, "n1")
 			for _, seat := range at.Layout(w).Seats() {
 				at.Says(w, seat).Unreached = []string{at.Seat(w, 1, 0).ID}
 			}
-		}, "down: the slots 0-5460 are not served: no master runs in shard 1; " + takeOver},
+		}, "down: slots 0-5460 are not served: no master is running in shard 1; " + takeOver},
 		"nor do those that do not know it": {six, func(w fleet.World) {
 			at.Silence(w, "n1")
 			for _, seat := range at.Layout(w).Seats() {
 				at.Says(w, seat).Missing = []string{at.Seat(w, 1, 0).ID}
 			}
-		}, "no master runs in shard 1; " + takeOver},
-		"the bus vouches": {six, func(w fleet.World) { at.Silence(w, "n1") }, "degraded: every slot is served, but n1: its agent does not answer Consul's check, the last report is 10s old."},
+		}, "no master is running in shard 1; " + takeOver},
+		"the bus vouches": {six, func(w fleet.World) { at.Silence(w, "n1") }, "degraded: every slot is served, but n1: its agent does not answer Consul's check; the last report is 10s old."},
 		"an older coordinator made it": {crossed, func(w fleet.World) { at.EditGroup(w, func(g *fleet.Group) { g.Cluster = nil }) },
-			"degraded: a coordinator of an older release made its record, without shards, and agents of this release take no goal that names it: upgrade all coordinators, then redfleet group remove main, and apply again."},
+			"degraded: an older coordinator recorded this cluster without shards, so current agents reject any goal that includes it: upgrade all coordinators, run redfleet group remove main, and apply again."},
 	} {
 		w := tc.world()
 		tc.change(w)
@@ -234,25 +234,25 @@ func TestClusterChecks(t *testing.T) {
 		want   string
 	}{
 		{"slots", nil, "ok 16384 on 3 masters"},
-		{"slots", gap, "no master that runs has the slots 7"},
+		{"slots", gap, "no running master owns slots 7"},
 		{"slots", func(w fleet.World) { seat(w).Open = fleet.SlotsOf(9) }, "n2:6379 has open slots: 9"},
-		{"slots", func(w fleet.World) { seat(w).Slots = seat(w).Slots.With(fleet.SlotsOf(9)) }, "n2:6379 claims slots that another master claims too: 9"},
+		{"slots", func(w fleet.World) { seat(w).Slots = seat(w).Slots.With(fleet.SlotsOf(9)) }, "n2:6379 claims slots that another master also claims: 9"},
 		{"slots", func(w fleet.World) { seat(w).Open = fleet.SlotsOf(9); slotsMove(w) }, "ok 16384 on 3 masters; some are moving"},
 		{"cluster-state", nil, "ok ok on 6 servers"},
 		{"cluster-state", func(w fleet.World) { at.Says(w, at.Seat(w, 1, 0)).OK = false }, "commands are refused (CLUSTERDOWN) by n1:6379"},
 		{"agreement", nil, "ok 6 servers agree"},
-		{"agreement", func(w fleet.World) { seat(w).ID, seat(w).Map = "other", "map-2" }, "n2:6379 has another id than its seat"},
-		{"agreement", func(w fleet.World) { at.At(w, at.Seat(w, 2, 0)).Redis.Cluster = nil }, "n2:6379 has another id than its seat"},
+		{"agreement", func(w fleet.World) { seat(w).ID, seat(w).Map = "other", "map-2" }, "n2:6379 does not have its assigned cluster node ID"},
+		{"agreement", func(w fleet.World) { at.At(w, at.Seat(w, 2, 0)).Redis.Cluster = nil }, "n2:6379 does not have its assigned cluster node ID"},
 		{"agreement", func(w fleet.World) { seat(w).Missing = first(w) }, "n2:6379 does not know n1:6379"},
 		{"agreement", func(w fleet.World) { seat(w).Missing = first(w); at.StopSeat(w, at.Seat(w, 1, 0)) }, "ok 5 servers agree"},
-		{"agreement", func(w fleet.World) { seat(w).Strangers = []string{"0123456789abc"} }, "n2:6379 knows 01234567, without a seat in this cluster"},
-		{"agreement", func(w fleet.World) { seat(w).Map = "map-2" }, "the owners of the slots are seen differently by n1:6379, n2:6380, n3:6380, n3:6379 and n1:6380, and by n2:6379"},
+		{"agreement", func(w fleet.World) { seat(w).Strangers = []string{"0123456789abc"} }, "n2:6379 knows 01234567 from outside this cluster's layout"},
+		{"agreement", func(w fleet.World) { seat(w).Map = "map-2" }, "servers disagree on slot ownership: n1:6379, n2:6380, n3:6380, n3:6379 and n1:6380 versus n2:6379"},
 		{"agreement", func(w fleet.World) { seat(w).Map = "map-2"; slotsMove(w) }, "ok 6 servers agree"},
-		{"bus", nil, "ok 30 pairs answered"},
-		{"bus", func(w fleet.World) { seat(w).Unreached = first(w) }, "n2:6379 gets no answer from n1:6379 on the bus, at the port plus 10000"},
-		{"bus", func(w fleet.World) { seat(w).Failing = first(w) }, "n2:6379 gets no answer from n1:6379 on the bus, at the port plus 10000"},
-		{"masters", nil, "ok 3 masters on 3 machines"},
-		{"masters", func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)) }, "ok 2 masters on 2 machines"},
+		{"bus", nil, "ok 30 pairs connected"},
+		{"bus", func(w fleet.World) { seat(w).Unreached = first(w) }, "n2:6379 cannot reach n1:6379 on the cluster bus (server port + 10000)"},
+		{"bus", func(w fleet.World) { seat(w).Failing = first(w) }, "n2:6379 cannot reach n1:6379 on the cluster bus (server port + 10000)"},
+		{"masters", nil, "ok 3 masters on 3 nodes"},
+		{"masters", func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)) }, "ok 2 masters on 2 nodes"},
 		{"masters", func(w fleet.World) {
 			fourth(w, false)
 			at.MoveSlots(w, fleet.SlotsOf(7), 4)
@@ -263,8 +263,8 @@ func TestClusterChecks(t *testing.T) {
 			l.Shards[0].Seats[1].Node, l.Shards[0].Seats[1].Port = "n1", 6381
 			at.Relayout(w, l)
 		}, "n1 has two copies of shard 1"},
-		{"roles", nil, "ok so in each of 3 shards"},
-		{"roles", func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.Role = fleet.RoleMaster }, "shard 2: n2 and n3 each say they are master"},
+		{"roles", nil, "ok passed in 3 shards"},
+		{"roles", func(w fleet.World) { at.At(w, at.Seat(w, 2, 1)).Redis.Role = fleet.RoleMaster }, "shard 2: n2 and n3 each claim to be master"},
 		{"instances", func(w fleet.World) { at.StopSeat(w, at.Seat(w, 1, 0)); at.StopSeat(w, at.Seat(w, 3, 1)) }, "redis-main-6379 on n1 is held; redis-main-6380 on n1 is held"},
 	} {
 		w := crossed()
@@ -351,7 +351,7 @@ func TestClusterWithoutARecord(t *testing.T) {
 		return w
 	}
 	for want, w := range map[string]fleet.World{
-		"electing: all nodes are in; its 3 shards are due to be placed.": fresh(func(*fleet.ReportRecord) {}),
+		"electing: all nodes are ready; waiting for the coordinator to place 3 shards.": fresh(func(*fleet.ReportRecord) {}),
 		"forming: ":  fresh(func(r *fleet.ReportRecord) { r.Alive = false }),
 		"electing: ": fresh(func(r *fleet.ReportRecord) { r.Report.Cores = 0 }),
 		"degraded: ": lost(func(fleet.World) {}),
@@ -362,7 +362,7 @@ func TestClusterWithoutARecord(t *testing.T) {
 		}),
 	} {
 		a := assess.Group(w, at.Group)
-		if got := string(a.State) + ": " + a.Reason; !strings.HasPrefix(got, want) || strings.Contains(got, "due to") != strings.Contains(want, "due to") || a.Indispensable != nil {
+		if got := string(a.State) + ": " + a.Reason; !strings.HasPrefix(got, want) || strings.Contains(got, "coordinator to place") != strings.Contains(want, "coordinator to place") || a.Indispensable != nil {
 			t.Errorf("%s, and would not survive %v; want %s", got, a.Indispensable, want)
 		}
 	}
@@ -371,7 +371,7 @@ func TestClusterWithoutARecord(t *testing.T) {
 // TestInstancesOfAClusterThatIsNotPlaced checks that the expected instances come from the spec
 // until there is a layout.
 func TestInstancesOfAClusterThatIsNotPlaced(t *testing.T) {
-	if seen := assess.Group(at.FreshCluster(3, 3, 1), at.Group).Checks[1].Seen; strings.Count(seen, "is not reported") != 6 || !strings.Contains(seen, "redis-main-6380 on n3") {
+	if seen := assess.Group(at.FreshCluster(3, 3, 1), at.Group).Checks[1].Seen; strings.Count(seen, "is missing from its agent's report") != 6 || !strings.Contains(seen, "redis-main-6380 on n3") {
 		t.Error(seen)
 	}
 }

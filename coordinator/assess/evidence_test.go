@@ -55,22 +55,22 @@ func TestVerdicts(t *testing.T) {
 		says     string
 	}{
 		{"healthy", fleet.Sentinel, 3, func(fleet.World) {}, fleet.GroupServing, "n1",
-			"n1 serves with 2 replicas and 3 of 3 sentinels."},
+			"n1 is master with 2 replicas and 3 of 3 sentinels."},
 		{"healthy replication", fleet.Replication, 3, func(fleet.World) {}, fleet.GroupServing, "n1",
-			"n1 serves with 2 replicas; this topology has no automatic failover."},
+			"n1 is master with 2 replicas; this topology has no automatic failover."},
 		{"drift is told and does not degrade", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Redis(w, "n2").Redis.Drift = []string{"port"}
-		}, fleet.GroupServing, "n1", "n2 differs in port from its settings"},
+		}, fleet.GroupServing, "n1", "n2 has configuration drift in port"},
 		{"wrong tags do not degrade", fleet.Sentinel, 3, func(w fleet.World) {
 			w.Services[0].Passing = false
-		}, fleet.GroupServing, "n1", "n1 serves"},
+		}, fleet.GroupServing, "n1", "n1 is master"},
 		{"master's machine killed, failover under way", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Kill(w, "n1")
-		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is gone (seen down by n2, n3); the sentinels are to promote"},
+		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is considered down (unreachable from n2, n3); waiting for the sentinels to promote"},
 		{"master's machine killed, failover done", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Kill(w, "n1")
 			at.Promote(w, "n2", "n1")
-		}, fleet.GroupDegraded, "n2", "n2 serves, but redis-main-6379 on n1 is gone"},
+		}, fleet.GroupDegraded, "n2", "n2 is master, but redis-main-6379 on n1 is considered down"},
 		{"the failover's leader names the new master and still has the flags of the old one", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Kill(w, "n1")
 			at.Promote(w, "n2", "n1")
@@ -78,27 +78,27 @@ func TestVerdicts(t *testing.T) {
 			leader.MasterFlags = "s_down,o_down,master,disconnected,failover_in_progress"
 			leader.Replicas = []fleet.SeenInstance{{Addr: at.Server("n2"), Flags: "slave,promoted", Reached: true}, {Addr: at.Server("n3"), Flags: "slave", Reached: true}}
 			reported(w, "n3", time.Second)
-		}, fleet.GroupDegraded, "n2", "n2 serves, but redis-main-6379 on n1 is gone"},
+		}, fleet.GroupDegraded, "n2", "n2 is master, but redis-main-6379 on n1 is considered down"},
 		{"the new master is flagged down after the failover", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2")
 			at.Kill(w, "n2")
 			reported(w, "n2", time.Minute)
-		}, fleet.GroupDown, "", "redis-main-6379 on n2, the last master, is gone (seen down by n1, n3)"},
+		}, fleet.GroupDown, "", "redis-main-6379 on n2, the last master, is considered down (unreachable from n1, n3)"},
 		{"failover reported by the sentinels before they flag the old master", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			for _, n := range []string{"n2", "n3"} {
 				seen := at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1"))
 				seen.Flags, seen.Reached = "slave", false
 			}
-		}, fleet.GroupDegraded, "n2", "the sentinels name n2"},
+		}, fleet.GroupDegraded, "n2", "the sentinels now name n2"},
 		{"the old master was frozen and is awake, which its agent sees no change in", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			for _, n := range []string{"n2", "n3"} {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1")).Flags = "slave"
 				at.Seen(at.SentinelOn(w, n).Sentinel.Peers, at.SentinelAddr("n1")).Flags = "sentinel"
 			}
-		}, fleet.GroupDegraded, "n2", "n1 and n2 each say they are master, and n2 counts: most sentinels name it. What clients write to n1 (10.0.0.1:6379) " +
-			"since the failover is lost"},
+		}, fleet.GroupDegraded, "n2", "n1 and n2 each claim to be master; n2 wins because most sentinels name it. Writes to n1 (10.0.0.1:6379) " +
+			"since the failover will be lost"},
 		{"awake, and its agent had three seconds to tell of another role", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n2", 3*time.Second)
@@ -106,7 +106,7 @@ func TestVerdicts(t *testing.T) {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1")).Flags = "slave"
 				at.Seen(at.SentinelOn(w, n).Sentinel.Peers, at.SentinelAddr("n1")).Flags = "sentinel"
 			}
-		}, fleet.GroupDegraded, "n2", "n1 and n2 each say they are master"},
+		}, fleet.GroupDegraded, "n2", "n1 and n2 each claim to be master"},
 		{"awake, and it had less", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n2", 3*time.Second-1)
@@ -114,42 +114,42 @@ func TestVerdicts(t *testing.T) {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1")).Flags = "slave"
 				at.Seen(at.SentinelOn(w, n).Sentinel.Peers, at.SentinelAddr("n1")).Flags = "sentinel"
 			}
-		}, fleet.GroupDegraded, "n2", "its report from before the failover says master"},
+		}, fleet.GroupDegraded, "n2", "it last reported as master before the failover"},
 		{"a report as new as the evidence against it is believed", fleet.Sentinel, 3, func(w fleet.World) {
 			killAgain(w, "n3", "n1", "n2")
 			reported(w, "n3", 5*time.Second)
 			at.Redis(w, "n2").Redis.Link = "up"
-		}, fleet.GroupDegraded, "n1", "n1 serves, but n1 does not reach n3"},
+		}, fleet.GroupDegraded, "n1", "n1 is master, but n1 cannot reach the sentinel on n3"},
 		{"old master claims on in a fresh report: split, sentinels decide", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n1", time.Second)
-		}, fleet.GroupDegraded, "n2", "n1 and n2 each say they are master"},
+		}, fleet.GroupDegraded, "n2", "n1 and n2 each claim to be master"},
 		{"split that the sentinels do not decide", fleet.Sentinel, 3, func(w fleet.World) {
 			demoteNobody(w, "n2")
 			at.SentinelOn(w, "n2").Sentinel.Master = at.Server("n2")
 			at.SentinelOn(w, "n3").Sentinel.Master = at.Server("n3")
-		}, fleet.GroupDown, "", "n1 and n2 each say they are master and no majority"},
+		}, fleet.GroupDown, "", "n1 and n2 each claim to be master, and none has a majority"},
 		{"split without sentinels", fleet.Replication, 3, func(w fleet.World) {
 			demoteNobody(w, "n2")
-		}, fleet.GroupDegraded, "", "n1 and n2 both take writes: make one a replica of the other with REPLICAOF. What only that one has is lost then."},
+		}, fleet.GroupDegraded, "", "n1 and n2 both accept writes: use REPLICAOF to make one a replica of the other. Data that exists only on the demoted server will be lost."},
 		{"three without sentinels", fleet.Replication, 3, func(w fleet.World) {
 			demoteNobody(w, "n2")
 			demoteNobody(w, "n3")
-		}, fleet.GroupDegraded, "", "n1, n2 and n3 all take writes: make all but one its replicas with REPLICAOF"},
+		}, fleet.GroupDegraded, "", "n1, n2 and n3 all accept writes: choose one master and use REPLICAOF on the others"},
 		{"replica's machine killed", fleet.Sentinel, 3, func(w fleet.World) { at.Kill(w, "n3") },
-			fleet.GroupDegraded, "n1", "redis-main-6379 on n3 is gone (seen down by n1, n2)"},
+			fleet.GroupDegraded, "n1", "redis-main-6379 on n3 is considered down (unreachable from n1, n2)"},
 		{"a sentinel whose peers refuse it does not condemn them", fleet.Sentinel, 3, func(w fleet.World) {
 			for _, peer := range []string{"n1", "n3"} {
 				at.Seen(at.SentinelOn(w, "n2").Sentinel.Peers, at.SentinelAddr(peer)).Flags = "sentinel,s_down"
 			}
 			reported(w, "n2", time.Second)
-		}, fleet.GroupDegraded, "n1", "n1 serves, but n2 does not reach n1"},
+		}, fleet.GroupDegraded, "n1", "n1 is master, but n2 cannot reach the sentinel on n1"},
 		{"two of three machines killed at once", fleet.Sentinel, 3, func(w fleet.World) {
 			reported(w, "n3", 7*time.Second)
 			at.Kill(w, "n1")
 			reported(w, "n3", 7*time.Second)
 			killAgain(w, "n3", "n2")
-		}, fleet.GroupDown, "", "no failover can be agreed on: 1 of 3 sentinels reachable, 2 needed"},
+		}, fleet.GroupDown, "", "failover is not possible (1 of 3 sentinels reachable, 2 needed)"},
 		{"four of seven machines killed at once", fleet.Sentinel, 7, func(w fleet.World) {
 			for i, dead := range []string{"n1", "n3", "n5", "n7"} {
 				reported(w, dead, time.Duration(60-10*i)*time.Second)
@@ -159,58 +159,58 @@ func TestVerdicts(t *testing.T) {
 		{"restarted machine reports later than its peers", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Kill(w, "n3")
 			reported(w, "n3", time.Second)
-		}, fleet.GroupDegraded, "n1", "n1 does not list n3"},
+		}, fleet.GroupDegraded, "n1", "n1 does not list replica n3"},
 		{"one node is cut off from the others, not from Consul", fleet.Sentinel, 3, func(w fleet.World) {
 			cutOff(w, "n2", "n1", "n3")
 			reported(w, "n2", time.Second)
-		}, fleet.GroupDegraded, "n1", "n2's link to n1 is down"},
+		}, fleet.GroupDegraded, "n1", "n2's replication link to n1 is down"},
 		{"master's agent gone, peers vouch", fleet.Sentinel, 3, func(w fleet.World) { agentGone(w, "n1") },
-			fleet.GroupDegraded, "n1", "n1 serves, but n1: its agent is gone"},
+			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent is offline"},
 		{"master's agent gone, replicas vouch", fleet.Replication, 3, func(w fleet.World) { agentGone(w, "n1") },
-			fleet.GroupDegraded, "n1", "n1: its agent is gone"},
+			fleet.GroupDegraded, "n1", "n1: its agent is offline"},
 		{"replication: master's machine lost, which its replica's link has not noticed", fleet.Replication, 2, func(w fleet.World) {
 			at.Silence(w, "n1")
 			unreached(w, "n1", "n2")
-		}, fleet.GroupDegraded, "", "n1 was the master by its last report"},
+		}, fleet.GroupDegraded, "", "n1 was master in its last report"},
 		{"replication: master's agent silent, and one replica does not reach it", fleet.Replication, 3, func(w fleet.World) {
 			at.Silence(w, "n1")
 			unreached(w, "n1", "n2")
-		}, fleet.GroupDegraded, "n1", "n1 serves, but"},
+		}, fleet.GroupDegraded, "n1", "n1 is master, but"},
 		{"master's machine lost, with a down_after of 30 s", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Silence(w, "n1")
 			unreached(w, "n1", "n2", "n3")
-		}, fleet.GroupDegraded, "", "n1 was the master by its last report"},
+		}, fleet.GroupDegraded, "", "n1 was master in its last report"},
 		{"a probe that failed says nothing against an agent that is heard", fleet.Replication, 2, func(w fleet.World) {
 			unreached(w, "n1", "n2")
-		}, fleet.GroupDegraded, "n1", "n1 serves, but n2 at n1: PING on"},
+		}, fleet.GroupDegraded, "n1", "n1 is master, but n2 cannot log in to n1: PING on"},
 		{"all agents gone", fleet.Sentinel, 3, func(w fleet.World) { agentGone(w, "n1", "n2", "n3") },
-			fleet.GroupDown, "", "no agent of the group reports"},
+			fleet.GroupDown, "", "no agent of the group is reporting"},
 		{"only node's agent gone", fleet.Replication, 1, func(w fleet.World) { agentGone(w, "n1") },
-			fleet.GroupDown, "", "no agent of the group reports"},
+			fleet.GroupDown, "", "no agent of the group is reporting"},
 		{"replication: master's machine killed", fleet.Replication, 3, func(w fleet.World) { at.Kill(w, "n1") },
-			fleet.GroupDown, "", "is gone (seen down by n2, n3); this topology has no automatic failover"},
+			fleet.GroupDown, "", "is considered down (unreachable from n2, n3); this topology has no automatic failover"},
 		{"replication: a link that just broke is not evidence yet", fleet.Replication, 2, func(w fleet.World) {
 			at.Kill(w, "n1")
 			reported(w, "n2", time.Second)
-		}, fleet.GroupDegraded, "n1", "n2's link to n1 is down"},
+		}, fleet.GroupDegraded, "n1", "n2's replication link to n1 is down"},
 		{"replication: a link that broke three seconds ago is evidence", fleet.Replication, 2, func(w fleet.World) {
 			at.Kill(w, "n1")
 			reported(w, "n2", 3*time.Second)
-		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is gone (seen down by n2)"},
+		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is considered down (unreachable from n2)"},
 		{"replication: a master that lists its replicas vouches for them", fleet.Replication, 3, func(w fleet.World) {
 			reported(w, "n1", 5*time.Second)
-		}, fleet.GroupServing, "n1", "n1 serves with 2 replicas"},
+		}, fleet.GroupServing, "n1", "n1 is master with 2 replicas"},
 		{"replication: a replica resyncs", fleet.Replication, 2, func(w fleet.World) {
 			at.Redis(w, "n1").Redis.Replicas = nil
 			at.Redis(w, "n2").Redis.Link = "down"
 			reported(w, "n2", 5*time.Second)
-		}, fleet.GroupDegraded, "n1", "n2's link to n1 is down"},
+		}, fleet.GroupDegraded, "n1", "n2's replication link to n1 is down"},
 		{"replication: replica's machine killed", fleet.Replication, 3, func(w fleet.World) { at.Kill(w, "n3") },
-			fleet.GroupDegraded, "n1", "redis-main-6379 on n3 is gone (seen down by n1)"},
+			fleet.GroupDegraded, "n1", "redis-main-6379 on n3 is considered down (unreachable from n1)"},
 		{"master stopped, agent tells", fleet.Sentinel, 3, func(w fleet.World) {
 			i := at.Redis(w, "n1")
 			i.State, i.Reason, i.Redis = fleet.Held, "waits for a failover", nil
-		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is held (waits for a failover); the sentinels"},
+		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is held (waits for a failover); waiting for the sentinels"},
 		{"master down and nothing to promote", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Redis(w, "n1").State = fleet.Held
 			for _, n := range []string{"n1", "n2", "n3"} {
@@ -221,14 +221,14 @@ func TestVerdicts(t *testing.T) {
 		}, fleet.GroupDown, "", "no replica can be promoted"},
 		{"master loads its data", fleet.Sentinel, 3, func(w fleet.World) {
 			loads(w, "n1")
-		}, fleet.GroupDown, "", "n1, the last master, is loading its data; writes are taken when it is done"},
+		}, fleet.GroupDown, "", "n1, the last master, is loading its data; writes resume when loading completes"},
 		{"a master that loaded when its machine was lost", fleet.Sentinel, 3, func(w fleet.World) {
 			loads(w, "n1")
 			at.Silence(w, "n1")
 		}, fleet.GroupDown, "", "redis-main-6379 on n1, the last master, is held (it is loading its data)"},
 		{"instance runs but shows nothing", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Redis(w, "n2").Redis = nil
-		}, fleet.GroupDegraded, "n1", "runs but does not answer"},
+		}, fleet.GroupDegraded, "n1", "is running but not responding"},
 		{"unreadable report", fleet.Sentinel, 3, func(w fleet.World) {
 			w.Reports["n2"] = fleet.ReportRecord{Alive: true, Problem: "unexpected end of JSON input"}
 		}, fleet.GroupDegraded, "n1", "n2: its report cannot be read: unexpected end"},
@@ -289,7 +289,7 @@ func cutOff(w fleet.World, node string, others ...string) {
 // reports of n1 and n2 are always newer.
 func TestVouching(t *testing.T) {
 	t.Parallel()
-	const unvouched = "its agent is gone and no peer vouches for it"
+	const unvouched = "its agent is offline and no peer confirms that it is up"
 	peer := func(w fleet.World, on, of string) *fleet.SeenInstance {
 		return at.Seen(at.SentinelOn(w, on).Sentinel.Peers, at.SentinelAddr(of))
 	}
@@ -310,12 +310,12 @@ func TestVouching(t *testing.T) {
 			for _, n := range []string{"n1", "n2"} {
 				peer(w, n, "n3").Flags, peer(w, n, "n3").Reached = "sentinel,s_down", false
 			}
-		}, "seen down by n1, n2"},
+		}, "unreachable from n1, n2"},
 		{"its peers disagree", func(w fleet.World) { peer(w, "n2", "n3").Flags = "sentinel,s_down" },
-			"its agent is gone and its peers disagree about it"},
+			"its agent is offline and its peers disagree on whether it is up"},
 		{"one that nobody reaches and nobody misses is heard", func(w fleet.World) {
 			peer(w, "n2", "n3").Flags, peer(w, "n1", "n2").Flags = "sentinel,s_down", "sentinel,disconnected"
-		}, "its agent is gone and its peers disagree about it"},
+		}, "its agent is offline and its peers disagree on whether it is up"},
 		{"one that is cut off itself is not heard", func(w fleet.World) {
 			peer(w, "n2", "n3").Flags, peer(w, "n1", "n2").Flags = "sentinel,s_down", "sentinel,s_down"
 		}, ""},
@@ -327,7 +327,7 @@ func TestVouching(t *testing.T) {
 			reported(w, "n1", time.Second)
 			reported(w, "n2", time.Second)
 			c.do(w)
-			seen, told := check(t, assess.Group(w, at.Group), assess.CheckInstances).Seen, "sentinel-main-26379 on n3 is gone ("+c.gone+")"
+			seen, told := check(t, assess.Group(w, at.Group), assess.CheckInstances).Seen, "sentinel-main-26379 on n3 is considered down ("+c.gone+")"
 			if strings.Contains(seen, told) != (c.gone != "") || c.gone == "" && strings.Contains(seen, "sentinel-main-26379 on n3") {
 				t.Errorf("seen is %q, want %q", seen, c.gone)
 			}
@@ -407,7 +407,7 @@ func TestClocksDoNotOrderReports(t *testing.T) {
 				at.Seen(at.SentinelOn(w, node).Sentinel.Peers, at.SentinelAddr("n1")).Flags = "sentinel"
 			}
 			a := assess.Group(w, at.Group)
-			if a.Master == nil || a.Master.Node != "n2" || strings.Contains(a.Reason, "each say they are master") {
+			if a.Master == nil || a.Master.Node != "n2" || strings.Contains(a.Reason, "each claim to be master") {
 				t.Errorf("after it: %s with master %v: %s", a.State, a.Master, a.Reason)
 			}
 		})
@@ -422,8 +422,8 @@ func TestEverythingDied(t *testing.T) {
 		w := at.Healthy(topology, 3)
 		at.Silence(w, "n1", "n2", "n3")
 		a := assess.Group(w, at.Group)
-		if want := "nobody of the group has been heard since the last report 10s ago"; a.State != fleet.GroupDegraded || a.Master != nil ||
-			!strings.HasPrefix(a.Reason, want) || !strings.Contains(a.Reason, "n1 was the master then") {
+		if want := "no node of the group has reported for 10s"; a.State != fleet.GroupDegraded || a.Master != nil ||
+			!strings.HasPrefix(a.Reason, want) || !strings.Contains(a.Reason, "n1 was the last known master") {
 			t.Errorf("%s with master %v: %s", a.State, a.Master, a.Reason)
 		}
 		if !slices.Equal(a.Unheard, []string{"n1", "n2", "n3"}) {
@@ -435,7 +435,7 @@ func TestEverythingDied(t *testing.T) {
 			}
 		}
 		agentGone(w, "n1", "n2", "n3")
-		if a = assess.Group(w, at.Group); a.State != fleet.GroupDown || !strings.Contains(a.Reason, "no agent of the group reports") {
+		if a = assess.Group(w, at.Group); a.State != fleet.GroupDown || !strings.Contains(a.Reason, "no agent of the group is reporting") {
 			t.Errorf("when the sessions have ended: %s: %s", a.State, a.Reason)
 		}
 	}
@@ -455,16 +455,16 @@ func TestSilentAgents(t *testing.T) {
 		says     string
 	}{
 		{"the master's agent is frozen, its peers vouch", fleet.Sentinel, 3, func(w fleet.World) { at.Silence(w, "n1") },
-			fleet.GroupDegraded, "n1", "n1 serves, but n1: its agent does not answer Consul's check, the last report is 10s old"},
+			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent does not answer Consul's check; the last report is 10s old"},
 		{"the same without sentinels", fleet.Replication, 2, func(w fleet.World) { at.Silence(w, "n1") },
-			fleet.GroupDegraded, "n1", "n1 serves, but n1: its agent"},
+			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent"},
 		{"an older report of a peer that is heard is what it sees now", fleet.Sentinel, 3, func(w fleet.World) {
 			reported(w, "n2", time.Minute)
 			reported(w, "n3", time.Minute)
 			at.Silence(w, "n1")
-		}, fleet.GroupDegraded, "n1", "n1 serves, but n1: its agent"},
+		}, fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent"},
 		{"two of three agents are frozen, the third vouches", fleet.Sentinel, 3, func(w fleet.World) { at.Silence(w, "n1", "n2") },
-			fleet.GroupDegraded, "n1", "n1 serves, but n1: its agent"},
+			fleet.GroupDegraded, "n1", "n1 is master, but n1: its agent"},
 		{"the old master's agent told of itself last, and fell silent", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Promote(w, "n2", "n1")
 			reported(w, "n1", time.Second)
@@ -472,30 +472,30 @@ func TestSilentAgents(t *testing.T) {
 				at.Seen(at.SentinelOn(w, n).Sentinel.Replicas, at.Server("n1")).Flags = "slave"
 			}
 			at.Silence(w, "n1")
-		}, fleet.GroupDegraded, "n2", "its report from before the failover says master, the sentinels name n2"},
+		}, fleet.GroupDegraded, "n2", "it last reported as master before the failover; the sentinels now name n2"},
 		{"nobody can tell of the master", fleet.Replication, 2, func(w fleet.World) {
 			at.Redis(w, "n2").State, at.Redis(w, "n2").Redis = fleet.Held, nil
 			at.Silence(w, "n1")
-		}, fleet.GroupDegraded, "", "n1 was the master by its last report, 10s old, and nobody can tell whether it is now"},
+		}, fleet.GroupDegraded, "", "n1 was master in its last report (10s old), but its current state is unknown"},
 		{"the master's machine lost its power, the sentinels tell", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Kill(w, "n1")
 			at.Silence(w, "n1")
-		}, fleet.GroupDown, "", "the last master, is gone (seen down by n2, n3)"},
+		}, fleet.GroupDown, "", "the last master, is considered down (unreachable from n2, n3)"},
 		{"a replica's machine is gone, which says more than its agent's silence", fleet.Sentinel, 3, func(w fleet.World) {
 			at.Kill(w, "n3")
 			at.Silence(w, "n3")
-		}, fleet.GroupDegraded, "n1", "n1 serves, but redis-main-6379 on n3 is gone (seen down by n1, n2)"},
+		}, fleet.GroupDegraded, "n1", "n1 is master, but redis-main-6379 on n3 is considered down (unreachable from n1, n2)"},
 		{"a report after the finding is the newer word", fleet.Sentinel, 3, func(w fleet.World) {
 			for _, node := range []string{"n1", "n2", "n3"} {
 				at.Edit(w, node, func(r *fleet.ReportRecord) { r.Index = 2 })
 			}
 			at.Silence(w, "n1", "n2", "n3")
-		}, fleet.GroupServing, "n1", "n1 serves with 2 replicas"},
+		}, fleet.GroupServing, "n1", "n1 is master with 2 replicas"},
 		{"checks that fail because an agent says so are no silence", fleet.Sentinel, 3, func(w fleet.World) {
 			for i := range w.Services {
 				w.Services[i].Passing = false
 			}
-		}, fleet.GroupServing, "n1", "n1 serves with 2 replicas"},
+		}, fleet.GroupServing, "n1", "n1 is master with 2 replicas"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -524,7 +524,7 @@ func TestTheLastWord(t *testing.T) {
 		at.Promote(w, next, old) // old's last report predates the promotion
 		reported(w, next, 3*time.Second)
 		at.Silence(w, "n1", "n2", "n3")
-		want := "nobody of the group has been heard since the last report 3s ago (" + next + ": its agent does not answer Consul's check); " + next + " was the master then."
+		want := "no node of the group has reported for 3s (" + next + ": its agent does not answer Consul's check); " + next + " was the last known master."
 		if a := assess.Group(w, at.Group); !strings.HasPrefix(a.Reason, want) {
 			t.Errorf("the reason is %q,\nwant %q", a.Reason, want)
 		}
@@ -540,12 +540,12 @@ func TestNotKnownToRun(t *testing.T) {
 		do             func(w *fleet.World)
 		says, services string
 	}{
-		{"it is silent", func(*fleet.World) {}, "redis-main-6379 on n1 is not known to run (its agent does not answer Consul's check and no peer vouches for it)",
+		{"it is silent", func(*fleet.World) {}, "redis-main-6379 on n1 is in an unknown state (its agent does not answer Consul's check and no peer confirms that it is up)",
 			"redis-main-6379 on n1 is critical"},
-		{"its session has ended", func(w *fleet.World) { agentGone(*w, "n1") }, "redis-main-6379 on n1 is gone (its agent is gone and no peer vouches for it)",
+		{"its session has ended", func(w *fleet.World) { agentGone(*w, "n1") }, "redis-main-6379 on n1 is considered down (its agent is offline and no peer confirms that it is up)",
 			"redis-main-6379 on n1 is critical"},
-		{"it has no entry", func(w *fleet.World) { w.Services = w.Services[1:] }, "redis-main-6379 on n1 is not known to run (its agent does not answer Consul's check and no peer vouches for it)",
-			"2 entries right"},
+		{"it has no entry", func(w *fleet.World) { w.Services = w.Services[1:] }, "redis-main-6379 on n1 is in an unknown state (its agent does not answer Consul's check and no peer confirms that it is up)",
+			"2 entries correct"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -573,7 +573,7 @@ func TestChecksTellTheirAge(t *testing.T) {
 		t.Error("the group is verified while an agent is silent")
 	}
 	for _, name := range []string{assess.CheckWritable, assess.CheckPersistence, assess.CheckCredentials, sentinel.CheckQuorum} {
-		if c := check(t, a, name); !c.OK || !strings.HasSuffix(c.Seen, "(n1 as it was 10s ago)") {
+		if c := check(t, a, name); !c.OK || !strings.HasSuffix(c.Seen, "(n1 last reported 10s ago)") {
 			t.Errorf("%s holds: %v: %s", name, c.OK, c.Seen)
 		}
 	}

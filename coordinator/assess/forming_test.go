@@ -40,14 +40,14 @@ func TestBringUp(t *testing.T) {
 		says  string
 	}{
 		{"a node never reported", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) { delete(w.Reports, "n2") },
-			fleet.GroupForming, "2 of 3 nodes of main are in: missing: n2 (no agent has reported)"},
+			fleet.GroupForming, "2 of 3 nodes of main are ready: waiting for n2 (no agent has reported)"},
 		{"an agent is gone", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) { agentGone(w, "n3") },
-			fleet.GroupForming, "n3 (its agent is gone)"},
+			fleet.GroupForming, "n3 (its agent is offline)"},
 		{"an engine is missing", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Engines[0].Problem = "redis-server is not installed" })
 		}, fleet.GroupForming, "n3 (redis-server is not installed)"},
 		{"all in", at.Fresh(fleet.Sentinel, 3), func(fleet.World) {},
-			fleet.GroupElecting, "n1 is due to become the initial master"},
+			fleet.GroupElecting, "n1 will be the initial master"},
 		{"two lineages", at.Fresh(fleet.Sentinel, 3), func(w fleet.World) {
 			for i, n := range []string{"n1", "n2"} {
 				data := fleet.Dataset{Present: true, ReplID: strings.Repeat(string(rune('a'+i)), 40)}
@@ -62,16 +62,16 @@ func TestBringUp(t *testing.T) {
 		{"starting", inPhase(fleet.PhaseStarting), func(w fleet.World) { at.Redis(w, "n2").State = fleet.Prepared },
 			fleet.GroupStarting, "waiting for redis-main-6379 on n2."},
 		{"started", inPhase(fleet.PhaseStarting), func(w fleet.World) { at.Redis(w, "n2").Redis.Link = "down" },
-			fleet.GroupVerifying, "n2's link to n1 is down"},
+			fleet.GroupVerifying, "n2's replication link to n1 is down"},
 		{"verifying", inPhase(fleet.PhaseVerifying), func(w fleet.World) {
 			at.SentinelOn(w, "n1").Sentinel.Peers[0].Reached = false
 			at.Redis(w, "n3").Redis.ProbeSeen = ""
-		}, fleet.GroupVerifying, "the probe is not seen on n3 (also failing: sentinel-reach)."},
+		}, fleet.GroupVerifying, "the test write has not reached n3 (also failing: sentinel-reach)."},
 		{"no write refused", inPhase(fleet.PhaseVerifying), func(w fleet.World) { at.Redis(w, "n3").Redis.WriteRefused = false },
-			fleet.GroupVerifying, "no write was refused on n3"},
-		{"verified", inPhase(fleet.PhaseVerifying), func(fleet.World) {}, fleet.GroupVerifying, "every check holds"},
+			fleet.GroupVerifying, "a test write has not been refused by replica n3"},
+		{"verified", inPhase(fleet.PhaseVerifying), func(fleet.World) {}, fleet.GroupVerifying, "all checks pass"},
 		{"Consul emptied after serving", lostRecords(), func(fleet.World) {},
-			fleet.GroupDegraded, "Consul was emptied or rebuilt; nothing is changed on the nodes"},
+			fleet.GroupDegraded, "Consul was emptied or rebuilt; nothing was changed on the nodes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -94,7 +94,7 @@ func TestLostGroupRecord(t *testing.T) {
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Groups = nil
 	a := assess.Group(w, at.Group)
-	if a.State != fleet.GroupDegraded || a.Master == nil || !strings.Contains(a.Reason, "never formed anew") {
+	if a.State != fleet.GroupDegraded || a.Master == nil || !strings.Contains(a.Reason, "never recreated automatically") {
 		t.Errorf("%s: %s", a.State, a.Reason)
 	}
 	w.Control.FleetID = "rebuilt"
@@ -125,8 +125,8 @@ func TestGroupsThatTheSpecDoesNotName(t *testing.T) {
 		t.Fatalf("%d assessments, want 1", len(all))
 	}
 	a := all[0]
-	want := "Consul holds no spec for group main, but Consul holds its record, and 3 agents report it (n1, n2 and n3); " +
-		"nothing is changed on the nodes; apply a spec that names it as it runs, or have it removed: redfleet group remove main."
+	want := "Consul has no spec for group main, but its record is still in Consul, and 3 agents report it (n1, n2 and n3); " +
+		"nothing was changed on the nodes. Apply a spec that matches the running group, or run redfleet group remove main."
 	if a.State != fleet.GroupDegraded || a.Reason != want || a.Master == nil || a.Master.Node != "n1" {
 		t.Errorf("%s: %s, master %v", a.State, a.Reason, a.Master)
 	}
@@ -135,8 +135,8 @@ func TestGroupsThatTheSpecDoesNotName(t *testing.T) {
 	}
 	w.Groups, w.Control = nil, nil
 	a = assess.Fleet(w)[0]
-	want = "Consul holds no spec for group main, but 3 agents report it (n1, n2 and n3); " +
-		"nothing is changed on the nodes; restore Consul's data, or have it rebuilt from what the agents keep: redfleet recover."
+	want = "Consul has no spec for group main, but 3 agents report it (n1, n2 and n3); " +
+		"nothing was changed on the nodes. Restore Consul's data, or rebuild it from the agents with redfleet recover."
 	if a.Reason != want || assess.Verified(a) {
 		t.Errorf("reason is %s", a.Reason)
 	}

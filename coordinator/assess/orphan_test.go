@@ -48,12 +48,12 @@ func TestOrphanReasons(t *testing.T) {
 		nodes int
 		want  string
 	}{
-		{"nobody", 0, "the spec does not name group main, but Consul holds its record, and nothing reports it; " +
-			"nothing is changed on the nodes; apply a spec that names it as it runs, or have it removed: redfleet group remove main."},
-		{"one agent", 1, "the spec does not name group main, but Consul holds its record, and 1 agent reports it (n1); " +
-			"nothing is changed on the nodes; apply a spec that names it as it runs, or have it removed: redfleet group remove main."},
-		{"two agents", 2, "the spec does not name group main, but Consul holds its record, and 2 agents report it (n1 and n2); " +
-			"nothing is changed on the nodes; apply a spec that names it as it runs, or have it removed: redfleet group remove main."},
+		{"nobody", 0, "the spec does not include group main, but its record is still in Consul, and no agent reports it; " +
+			"nothing was changed on the nodes. Apply a spec that matches the running group, or run redfleet group remove main."},
+		{"one agent", 1, "the spec does not include group main, but its record is still in Consul, and 1 agent reports it (n1); " +
+			"nothing was changed on the nodes. Apply a spec that matches the running group, or run redfleet group remove main."},
+		{"two agents", 2, "the spec does not include group main, but its record is still in Consul, and 2 agents report it (n1 and n2); " +
+			"nothing was changed on the nodes. Apply a spec that matches the running group, or run redfleet group remove main."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -70,14 +70,14 @@ func TestOrphanReasons(t *testing.T) {
 // TestAGroupThatIsTakenDown checks that a removal is shown until its operation completes.
 func TestAGroupThatIsTakenDown(t *testing.T) {
 	t.Parallel()
-	const removed, unnamed = "the group is being removed, and its data is kept; ", "the spec does not name group main"
+	const removed, unnamed = "the group is being removed, and its data is kept; ", "the spec does not include group main"
 	for _, c := range []struct {
 		name string
 		r    fleet.Request
 		says string
 	}{
-		{"it is removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestBegun}, removed + "the coordinator is at it."},
-		{"it never served, and the spec leaves it out", fleet.Request{Kind: fleet.RequestRemake, Groups: []string{at.Group}, Phase: fleet.RequestBegun}, removed + "the coordinator is at it."},
+		{"it is removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestBegun}, removed + "the removal is in progress."},
+		{"it never served, and the spec leaves it out", fleet.Request{Kind: fleet.RequestRemake, Groups: []string{at.Group}, Phase: fleet.RequestBegun}, removed + "the removal is in progress."},
 		{"it waits", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestBegun, Waits: "waits for n3"}, removed + "waits for n3."},
 		{"it was removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{at.Group}, Phase: fleet.RequestDone}, unnamed},
 		{"another one is removed", fleet.Request{Kind: fleet.RequestRemove, Groups: []string{"other"}, Phase: fleet.RequestBegun}, unnamed},

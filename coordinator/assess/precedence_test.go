@@ -22,11 +22,11 @@ func TestWhatIsNamedFirst(t *testing.T) {
 		}, "n3: its report cannot be read: no JSON"},
 		{"an agent that is gone before its own last problem", assess.CheckReports, func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Alive, r.Report.Problem = false, "its goal cannot be read" })
-		}, "n3: its agent is gone, the last report is 10s old"},
+		}, "n3: its agent is offline; the last report is 10s old"},
 		{"an agent that is silent before its own last problem", assess.CheckReports, func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Problem = "its goal cannot be read" })
 			at.Silence(w, "n3")
-		}, "n3: its agent does not answer Consul's check, the last report is 10s old"},
+		}, "n3: its agent does not answer Consul's check; the last report is 10s old"},
 		{"the agent's own problem before the age of its report", assess.CheckReports, func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) {
 				r.Report.Problem, r.Report.At = "its goal cannot be read", at.Now().Add(-time.Hour)
@@ -34,26 +34,26 @@ func TestWhatIsNamedFirst(t *testing.T) {
 		}, "n3: its goal cannot be read"},
 		{"a node that took no goal yet", assess.CheckReports, func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.FleetID = "" })
-		}, "n3: it has not taken a goal of this fleet yet"},
+		}, "n3: its agent has not accepted a goal from this fleet yet"},
 		{"another fleet before its epoch", assess.CheckReports, func(w fleet.World) {
 			at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.FleetID, r.Report.Epoch = "other", 9 })
-		}, "n3: it belongs to fleet other, Consul's records to fleet fleet-1"},
+		}, "n3: it belongs to fleet other, but Consul's records belong to fleet fleet-1"},
 		{"a stop that does not end before the agent's reason", assess.CheckInstances, func(w fleet.World) {
 			at.Redis(w, "n2").Unit.Stopping, at.Redis(w, "n2").Reason = true, "its files are not ours"
-		}, "redis-main-6379 on n2 was told to stop and has not ended"},
+		}, "redis-main-6379 on n2 is stopping but has not exited"},
 		{"another master's name before its flags", sentinel.CheckMaster, func(w fleet.World) {
 			s := at.SentinelOn(w, "n3").Sentinel
 			s.Master, s.MasterFlags, s.Replicas[0].Addr = at.Server("n2"), "master,s_down", at.Server("n1")
-		}, "the sentinel on n3 names n2"},
+		}, "the sentinel on n3 names n2 as master"},
 		{"a peer listed twice before its id", sentinel.CheckPeers, func(w fleet.World) {
 			s := at.SentinelOn(w, "n1").Sentinel
 			s.Peers[0].ID = at.MyID("n9")
 			s.Peers = append(s.Peers, s.Peers[0])
-		}, "the sentinel on n1 knows the one on n2 2 times"},
+		}, "the sentinel on n1 lists the sentinel on n2 2 times"},
 		{"a peer that is lost before one that never answered", sentinel.CheckReach, func(w fleet.World) {
 			p := &at.SentinelOn(w, "n1").Sentinel.Peers[0]
 			p.Flags, p.Reached = "sentinel,s_down", false
-		}, "n1 does not reach n2 (sentinel,s_down)"},
+		}, "n1 cannot reach the sentinel on n2 (sentinel,s_down)"},
 		{"a member of the group is not foreign, whatever it says of itself", sentinel.CheckReplicas, func(w fleet.World) {
 			at.SentinelOn(w, "n1").Sentinel.Replicas[0].SaysMaster = true
 		}, "3 complete lists"},
@@ -75,7 +75,7 @@ func TestWhatIsNamedFirst(t *testing.T) {
 		{"what peers saw before an agent that is gone", assess.CheckInstances, func(w fleet.World) {
 			at.Kill(w, "n3")
 			agentGone(w, "n3")
-		}, "redis-main-6379 on n3 is gone (seen down by n1, n2); sentinel-main-26379 on n3 is gone (seen down by n1, n2)"},
+		}, "redis-main-6379 on n3 is considered down (unreachable from n1, n2); sentinel-main-26379 on n3 is considered down (unreachable from n1, n2)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -89,8 +89,8 @@ func TestWhatIsNamedFirst(t *testing.T) {
 }
 
 const (
-	lookAtDisk = "look at its disk, and do not stop it before it can write again: it would refuse to end"
-	lookAtSave = "look at its disk and at its memory (a save needs a fork); its log says which. Do not stop it before it can write again: it would refuse to end"
+	lookAtDisk = "check its disk. Do not stop the server until it can write again: it would refuse to exit"
+	lookAtSave = "check its log for a disk error or too little memory to fork. Do not stop the server until it can write again: it would refuse to exit"
 )
 
 // TestWithoutAControlRecord checks that the missing record is reported once, not for every node
@@ -100,7 +100,7 @@ func TestWithoutAControlRecord(t *testing.T) {
 	w := at.Healthy(fleet.Sentinel, 3)
 	w.Control = nil
 	at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.FleetID = "" })
-	if got := check(t, assess.Group(w, at.Group), assess.CheckReports).Seen; got != "Consul has no control record of the fleet" {
+	if got := check(t, assess.Group(w, at.Group), assess.CheckReports).Seen; got != "Consul has no control record for the fleet" {
 		t.Errorf("seen is %q", got)
 	}
 }
@@ -118,7 +118,7 @@ func TestANewGroupHasNoGoals(t *testing.T) {
 // write its data (hazard D2). Sentinels have no data.
 func TestWhyAStopDoesNotEnd(t *testing.T) {
 	t.Parallel()
-	const refuses = " (it refuses to, since it cannot write its data: "
+	const refuses = " (it cannot save its data: "
 	for _, c := range []struct {
 		name string
 		do   func(w fleet.World) *fleet.InstanceReport
@@ -144,7 +144,7 @@ func TestWhyAStopDoesNotEnd(t *testing.T) {
 			w := at.Healthy(fleet.Sentinel, 3)
 			i := c.do(w)
 			i.Unit.Stopping = true
-			want := string(i.ID) + " on n2 was told to stop and has not ended" + c.why
+			want := string(i.ID) + " on n2 is stopping but has not exited" + c.why
 			if got := check(t, assess.Group(w, at.Group), assess.CheckInstances).Seen; got != want {
 				t.Errorf("seen is %q,\nwant    %q", got, want)
 			}

@@ -20,23 +20,23 @@ func TestReasonsInFull(t *testing.T) {
 	}{
 		{"writes refused, every replica follows", fleet.Sentinel, func(w fleet.World) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
-		}, "n1 refuses writes (NOREPLICAS): 0 replicas answered in time and min-replicas-to-write wants 1."},
+		}, "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1."},
 		{"writes refused, and who is to come back: down, without a link, at another master", fleet.Sentinel, func(w fleet.World) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 			at.Redis(w, "n2").Redis.Link = "down"
 			at.Redis(w, "n3").Redis.Master = at.Server("n2")
 			at.Redis(w, "n4").State, at.Redis(w, "n4").Redis = fleet.Held, nil
-		}, "n1 refuses writes (NOREPLICAS): 0 replicas answered in time and min-replicas-to-write wants 1; bring back n2, n3 and n4 " +
+		}, "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1; bring back n2, n3 and n4 " +
 			"(also failing: instances, roles, links)."},
 		{"writes refused: what is aside is not named too", fleet.Sentinel, func(w fleet.World) {
 			at.Redis(w, "n1").Redis.MinReplicas = 1
 			at.Redis(w, "n2").Redis.Drift = []string{"port"}
 			at.Redis(w, "n3").Redis.ReadOnly = false
-		}, "n1 refuses writes (NOREPLICAS): 0 replicas answered in time and min-replicas-to-write wants 1 (also failing: read-only)."},
+		}, "n1 refuses writes (NOREPLICAS): 0 replicas responded in time, but min-replicas-to-write requires 1 (also failing: read-only)."},
 		{"nothing to promote, and nothing is kept from it", fleet.Sentinel, func(w fleet.World) {
 			promoteNobody(w)
-		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring the last master or a replica with its data back; " +
-			"where these are gone for good, make the group again over the data that is left: redfleet group remove, then apply."},
+		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data; " +
+			"if they are permanently lost, recreate the group from the remaining data: redfleet group remove, then apply."},
 		{"nothing to promote but what is kept from it with data (S19)", fleet.Sentinel, func(w fleet.World) {
 			promoteNobody(w)
 			for _, node := range []string{"n2", "n3", "n4"} {
@@ -44,54 +44,54 @@ func TestReasonsInFull(t *testing.T) {
 			}
 			at.Redis(w, "n3").Dataset.Present = false
 			at.Redis(w, "n4").Dataset = nil
-		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring the last master or a replica with its data back " +
-			"(n2 had not caught up and would lose what was written since; to have it promoted all the same: redis-cli CONFIG SET replica-priority 100 there)."},
+		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data " +
+			"(n2 had not caught up, so promotion would lose the missing writes; to promote it anyway, run redis-cli CONFIG SET replica-priority 100 on it)."},
 		{"several are kept from it: Sentinel is to choose among all of them", fleet.Sentinel, func(w fleet.World) {
 			promoteNobody(w)
 			for _, node := range []string{"n2", "n3"} {
 				at.Redis(w, node).Redis.ReplicaPriority = 0
 			}
-		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring the last master or a replica with its data back " +
-			"(n2 and n3 had not caught up and would lose what was written since; to have the one promoted that is furthest: redis-cli CONFIG SET replica-priority 100 on all of them)."},
+		}, "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data " +
+			"(n2 and n3 had not caught up, so promotion would lose the missing writes; to promote the most advanced one anyway, run redis-cli CONFIG SET replica-priority 100 on all of them)."},
 		{"a master without sentinels loads", fleet.Replication, func(w fleet.World) {
 			loads(w, "n1")
-		}, "n1, the last master, is loading its data; writes are taken when it is done."},
+		}, "n1, the last master, is loading its data; writes resume when loading completes."},
 		{"the server that the sentinels name is a replica", fleet.Sentinel, func(w fleet.World) {
 			r := at.Redis(w, "n1").Redis
 			r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n2"), "down", nil
-		}, "n1, which was to be master, is a replica now; the sentinels are to promote a replica."},
+		}, "n1, the expected master, is now a replica; waiting for the sentinels to promote a replica."},
 		{"the last master by what its replicas follow", fleet.Replication, func(w fleet.World) {
 			at.Redis(w, "n2").State, at.Redis(w, "n2").Redis = fleet.Held, nil
 			at.Edit(w, "n1", func(r *fleet.ReportRecord) { r.Report.Instances = nil })
-		}, "redis-main-6379 on n1, the last master, is not reported; this topology has no automatic failover: it serves again when that server is back, or, if it is gone for good, when another one is given REPLICAOF NO ONE."},
+		}, "redis-main-6379 on n1, the last master, is missing from its agent's report; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
 		{"the last master by its own last word", fleet.Replication, func(w fleet.World) {
 			for node := range w.Reports {
 				at.Redis(w, node).Redis.Master = fleet.Addr{}
 			}
 			at.Redis(w, "n1").State = fleet.Held
-		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: it serves again when that server is back, or, if it is gone for good, when another one is given REPLICAOF NO ONE."},
+		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
 		{"no server runs", fleet.Replication, func(w fleet.World) {
 			for node := range w.Reports {
 				at.Redis(w, node).State = fleet.Held
 			}
-		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: it serves again when that server is back; where no server starts, " +
-			"make the group again over its data: redfleet group remove, then apply."},
+		}, "redis-main-6379 on n1, the last master, is held; this topology has no automatic failover: bring that server back. If no server can start, " +
+			"recreate the group from its data: redfleet group remove, then apply."},
 		{"its master moves, and nobody says master", fleet.Sentinel, func(w fleet.World) {
 			r := at.Redis(w, "n1").Redis
 			r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n2"), "down", nil
 			w.Requests["r1"] = fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now}
-		}, "its master moves away from n1: a planned failover."},
+		}, "a switchover from n1 is in progress."},
 		{"it moves, and two do", fleet.Sentinel, func(w fleet.World) {
 			r := at.Redis(w, "n2").Redis
 			r.Role, r.Master, r.Link = fleet.RoleMaster, fleet.Addr{}, ""
 			w.Requests["r1"] = fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now}
-		}, "its master moves away from n1: a planned failover."},
+		}, "a switchover from n1 is in progress."},
 		{"nothing tells who was master", fleet.Replication, func(w fleet.World) {
 			for node := range w.Reports {
 				r := at.Redis(w, node).Redis
 				r.Role, r.Master, r.Link, r.Replicas = fleet.RoleReplica, at.Server("n9"), "down", nil
 			}
-		}, "no server is master; this topology has no automatic failover: it serves again when that server is back, or, if it is gone for good, when another one is given REPLICAOF NO ONE."},
+		}, "no server is master; this topology has no automatic failover: bring that server back or, if it is permanently lost, send REPLICAOF NO ONE to another server."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -120,7 +120,7 @@ func TestPlannedFailover(t *testing.T) {
 			r.State = fleet.Held
 		}
 		w.Requests["r1"] = fleet.Request{Kind: fleet.RequestFailover, Groups: []string{at.Group}, Node: "n1", Phase: fleet.RequestBegun, Since: w.Now.Add(-c.ago)}
-		if a := assess.Group(w, at.Group); strings.Contains(a.Reason, "a planned failover") != c.want {
+		if a := assess.Group(w, at.Group); strings.Contains(a.Reason, "a switchover from") != c.want {
 			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
 		}
 	}
@@ -147,7 +147,7 @@ func TestFailoverOfADrill(t *testing.T) {
 			edit(w, &r)
 		}
 		w.Requests["r1"] = r
-		if a := assess.Group(w, at.Group); strings.Contains(a.Reason, "a planned failover") != (edit == nil) {
+		if a := assess.Group(w, at.Group); strings.Contains(a.Reason, "a switchover from") != (edit == nil) {
 			t.Errorf("%s: %s: %s", name, a.State, a.Reason)
 		}
 	}
@@ -182,7 +182,7 @@ func TestWaitingForOneThing(t *testing.T) {
 	for _, node := range []string{"n1", "n2"} {
 		at.Redis(w, node).State, at.Redis(w, node).Reason = fleet.Prepared, "the data needs more memory"
 	}
-	if a := assess.Group(w, at.Group); a.Reason != "nobody starts yet: the data needs more memory." {
+	if a := assess.Group(w, at.Group); a.Reason != "no instance can start yet: the data needs more memory." {
 		t.Error(a.Reason)
 	}
 	at.Redis(w, "n2").Reason = "the port is taken"
@@ -200,8 +200,8 @@ func TestWaitingForOneThing(t *testing.T) {
 // replicas that could be promoted.
 func TestFirstMasterIsLost(t *testing.T) {
 	t.Parallel()
-	const kept = "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring the last master or a replica with its data back " +
-		"(n2 had not caught up and would lose what was written since; to have it promoted all the same: redis-cli CONFIG SET replica-priority 100 there)."
+	const kept = "redis-main-6379 on n1, the last master, is held; no replica can be promoted: bring back the last master or a replica that has its data " +
+		"(n2 had not caught up, so promotion would lose the missing writes; to promote it anyway, run redis-cli CONFIG SET replica-priority 100 on it)."
 	for _, c := range []struct {
 		name  string
 		phase fleet.Phase

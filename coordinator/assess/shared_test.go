@@ -27,8 +27,8 @@ func TestBesideSharedSentinels(t *testing.T) {
 	}{
 		"both watch":                     {joined: "n1", want: "serving"},
 		"it has left, and is listed":     {joined: "n1", left: "n1", want: "degraded"},
-		"the own ones join":              {want: "forming it is adopted as it runs, and its own"},
-		"an agent has not taken it up":   {edit: notTakenUp, want: "forming it is adopted as it runs; waiting for n2"},
+		"the own ones join":              {want: "forming adoption is in progress: the group's own"},
+		"an agent has not taken it up":   {edit: notTakenUp, want: "forming adoption is in progress; waiting for n2"},
 		"that, and an own one is missed": {joined: "n1", edit: notTakenUp, want: "degraded"},
 		"a server is down meanwhile":     {edit: func(w fleet.World) { nobody(w, "n2") }, want: "degraded"},
 	} {

@@ -25,19 +25,19 @@ func TestVerdictsOnSites(t *testing.T) {
 		edit  func(fleet.World)
 		want  string
 	}{
-		"in sync":               {fleet.SiteStandby, on(nil), "standby [] 2 up 0: it follows the other site with 3 servers, less than 64 KiB behind"},
-		"a little behind":       {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = assess.MaxLag }, all...), "standby [] 2 up 16777216: it follows the other site with 3 servers, 16 MiB behind"},
-		"one far behind":        {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = 32 << 20 }, "n2"), "degraded [CheckFails] 2 up 0: it is the standby, but n2 is 32 MiB behind the other site"},
-		"two have no link":      {fleet.SiteStandby, on(cut, "n1", "n3"), "degraded [CheckFails] 2 up 0: it is the standby, but n1 does not follow the other site (why); n3 does"},
-		"none has":              {fleet.SiteStandby, on(cut, all...), "degraded [CheckFails] 0 down 0: it is the standby, but n1 does not follow the other site (why)."},
-		"an old agent":          {fleet.SiteStandby, func(w fleet.World) { assesstest.Redis(w, "n2").Site = nil }, "the agent on n2 tells nothing of the sites"},
-		"fenced":                {fleet.SiteFenced, on(nil), "down [NoMaster] 2  0: it is fenced, since the other site was promoted under epoch 2"},
-		"stopped":               {fleet.SiteStopped, on(nil), "down [NoMaster] 2  0: it follows no more"},
-		"being promoted":        {fleet.SiteChoosing, on(nil), "down [NoMaster] 2  0: it is being promoted"},
-		"active, alone":         {fleet.SiteActive, on(cut, all...), "serving [] 0  0: n1 serves"},
-		"one has no role":       {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Detached = true }, "n2"), "degraded [CheckFails] 2  0: n1 serves, but n2 has no role"},
-		"both are active":       {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Rival = true }, all...), "n1 serves, but the other site is active under the same epoch"},
-		"an agent knows first":  {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Site = fleet.Site{Epoch: 3, State: fleet.SiteFenced} }, "n3"), "fenced, since the other site was promoted under epoch 3"},
+		"in sync":               {fleet.SiteStandby, on(nil), "standby [] 2 up 0: replicating from the other site on 3 servers, less than 64 KiB behind"},
+		"a little behind":       {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = assess.MaxLag }, all...), "standby [] 2 up 16777216: replicating from the other site on 3 servers, 16 MiB behind"},
+		"one far behind":        {fleet.SiteStandby, on(func(r *fleet.SiteReport) { r.Behind = 32 << 20 }, "n2"), "degraded [CheckFails] 2 up 0: this site is the standby, but n2 is 32 MiB behind the other site"},
+		"two have no link":      {fleet.SiteStandby, on(cut, "n1", "n3"), "degraded [CheckFails] 2 up 0: this site is the standby, but n1 is not replicating from the other site (why); n3 is not"},
+		"none has":              {fleet.SiteStandby, on(cut, all...), "degraded [CheckFails] 0 down 0: this site is the standby, but n1 is not replicating from the other site (why)."},
+		"an old agent":          {fleet.SiteStandby, func(w fleet.World) { assesstest.Redis(w, "n2").Site = nil }, "the agent on n2 reports no site state"},
+		"fenced":                {fleet.SiteFenced, on(nil), "down [NoMaster] 2  0: this site is fenced because the other site was promoted at epoch 2"},
+		"stopped":               {fleet.SiteStopped, on(nil), "down [NoMaster] 2  0: replication stopped"},
+		"being promoted":        {fleet.SiteChoosing, on(nil), "down [NoMaster] 2  0: this site is being promoted"},
+		"active, alone":         {fleet.SiteActive, on(cut, all...), "serving [] 0  0: n1 is master"},
+		"one has no role":       {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Detached = true }, "n2"), "degraded [CheckFails] 2  0: n1 is master, but n2 has no role"},
+		"both are active":       {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Rival = true }, all...), "n1 is master, but both sites are active at the same epoch"},
+		"an agent knows first":  {fleet.SiteActive, on(func(r *fleet.SiteReport) { r.Site = fleet.Site{Epoch: 3, State: fleet.SiteFenced} }, "n3"), "fenced because the other site was promoted at epoch 3"},
 		"it began as a standby": {fleet.SiteActive, func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false }) }, "serving []"},
 	} {
 		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: tc.state})
@@ -112,9 +112,9 @@ func TestLinksAtASite(t *testing.T) {
 // TestWritePathAtASite checks that the test write is skipped only if the group never had a probe.
 func TestWritePathAtASite(t *testing.T) {
 	for want, edit := range map[string]func(*fleet.Group){
-		"not tried: the group began as a standby": func(*fleet.Group) {},
-		"not tried: the group served already":     func(g *fleet.Group) { g.Adopted = &fleet.Adoption{} },
-		"the probe is not seen on n1":             func(g *fleet.Group) { g.Probe = assesstest.Probe },
+		"not tested: the group was created as a standby": func(*fleet.Group) {},
+		"not tested: the group was already serving":      func(g *fleet.Group) { g.Adopted = &fleet.Adoption{} },
+		"the test write has not reached n1":              func(g *fleet.Group) { g.Probe = assesstest.Probe },
 	} {
 		w := assesstest.AtSite(fleet.Site{Epoch: 2, State: fleet.SiteActive})
 		assesstest.EditGroup(w, func(g *fleet.Group) { g.WriteProved = false; edit(g) })
@@ -125,7 +125,7 @@ func TestWritePathAtASite(t *testing.T) {
 }
 
 func TestAStandbyIsPromisedNoMaster(t *testing.T) {
-	for standby, want := range map[bool]string{true: "it is due to be made as a standby", false: "n1 is due to become the initial master"} {
+	for standby, want := range map[bool]string{true: "the group will be created as a standby", false: "n1 will be the initial master"} {
 		w := assesstest.Fresh(fleet.Sentinel, 3)
 		w.Spec.Spec.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.1.0.1"}, Standby: standby}
 		if a := assess.Group(w, "main"); a.State != fleet.GroupElecting || !strings.Contains(a.Reason, want) {

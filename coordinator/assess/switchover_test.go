@@ -15,7 +15,7 @@ func wantSplit(t *testing.T, w fleet.World, split bool) {
 	t.Helper()
 	a := assess.Group(w, at.Group)
 	for _, text := range []string{a.Reason, check(t, a, assess.CheckRoles).Seen} {
-		if strings.Contains(text, "is lost") != split || strings.Contains(text, "has not reported its new role yet") == split || a.State != fleet.GroupDegraded {
+		if strings.Contains(text, "will be lost") != split || strings.Contains(text, "has not reported its new role yet") == split || a.State != fleet.GroupDegraded {
 			t.Errorf("split is %v, and the group is %s: %s", split, a.State, text)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 func TestTLSThatIsNotTheSpecs(t *testing.T) {
-	const differs = "its TLS is at the stage off, and the spec says on"
-	const keep = ", and the stored spec has no tls (an older redfleet drops keys that it does not know; see redfleet spec history); to keep TLS, apply a spec with tls = "
+	const differs = "TLS is at stage off, but the spec requires on"
+	const keep = ", but the stored spec has no tls (an older redfleet drops keys that it does not know; see redfleet spec history); to keep TLS, apply a spec with tls = "
 	dropped := func(stage fleet.Stage) func(fleet.World) {
 		return func(w fleet.World) {
 			w.Spec.Spec.Groups[0].TLS = ""
@@ -35,10 +35,10 @@ func TestTLSThatIsNotTheSpecs(t *testing.T) {
 		"another operation":   {request(fleet.RequestFailover, fleet.RequestBegun, "main"), differs},
 		"forming":             {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying }) }, "none"},
 		"there":               {func(w fleet.World) { assesstest.EditGroup(w, func(g *fleet.Group) { g.TLS.Stage = fleet.TLSOn }) }, "none"},
-		"dropped at on":       {dropped(fleet.TLSOn), "its TLS is at the stage on" + keep + `"on"; one without it turns TLS off`},
-		"dropped at both":     {dropped(fleet.TLSBoth), "its TLS is at the stage both" + keep + `"both"`},
+		"dropped at on":       {dropped(fleet.TLSOn), "TLS is at stage on" + keep + `"on"; a spec without it turns TLS off`},
+		"dropped at both":     {dropped(fleet.TLSBoth), "TLS is at stage both" + keep + `"both"`},
 		"an instance is further": {func(w fleet.World) { assesstest.Redis(w, "n2").TLS.Way = fleet.Way{Stage: fleet.TLSBoth, Step: 1} },
-			"redis-main-6379 on n2 has gone to the stage both"},
+			"redis-main-6379 on n2 is at TLS stage both"},
 	} {
 		w := assesstest.Healthy(fleet.Sentinel, 3)
 		w.Spec.Spec.Groups[0].TLS, w.Requests = fleet.TLSOn, map[string]fleet.Request{}

@@ -20,18 +20,18 @@ func knows(w fleet.World, node string, users bool) {
 func TestVerdictsOnUsers(t *testing.T) {
 	other := func(w fleet.World) { w.Spec.Spec.Groups[0].Users = nil }
 	for want, edit := range map[string]func(fleet.World){
-		"serving true none; users alike on 6 instances":                     func(fleet.World) {},
-		"serving false it has the users shop, and the stored spec has none": other,
-		"serving false its users are not those of the spec":                 func(w fleet.World) { w.Spec.Spec.Groups[0].Users = []fleet.UserSpec{{Name: "audit"}} },
-		"serving false redis-main-6379 on n3 has none of the group's users": func(w fleet.World) { knows(w, "n3", false) },
-		"verifying true none; users alike": func(w fleet.World) {
+		"serving true none; users match on 6 instances":                            func(fleet.World) {},
+		"serving false the group has the users shop, but the stored spec has none": other,
+		"serving false the group's users differ from the spec":                     func(w fleet.World) { w.Spec.Spec.Groups[0].Users = []fleet.UserSpec{{Name: "audit"}} },
+		"serving false redis-main-6379 on n3 has none of the group's users":        func(w fleet.World) { knows(w, "n3", false) },
+		"verifying true none; users match": func(w fleet.World) {
 			other(w)
 			assesstest.EditGroup(w, func(g *fleet.Group) { g.Phase = fleet.PhaseVerifying })
 		},
-		"serving false the users of the last apply are not on each instance yet.": func(w fleet.World) {
+		"serving false the latest user changes have not reached every instance yet.": func(w fleet.World) {
 			w.Requests["r"] = fleet.Request{Kind: fleet.RequestUsers, Groups: []string{"main"}, Phase: fleet.RequestSetting}
 		},
-		"serving false by hand on redis-main-6379 on n2: one, two (redfleet apply --settings main": func(w fleet.World) {
+		"serving false users changed manually in redis-main-6379 on n2: one, two (redfleet apply --settings main": func(w fleet.World) {
 			assesstest.Redis(w, "n1").Users = &fleet.UsersReport{Judged: 2}
 			assesstest.Redis(w, "n2").Users = &fleet.UsersReport{ByHand: []string{"one", "two"}}
 		},

@@ -137,7 +137,7 @@ func TestTheRecordIsSeldomWritten(t *testing.T) {
 			t.Fatalf("after %d s the record says %+v", second, b.written)
 		}
 	}
-	if got := strings.Join(told, ", "); writes > 15 || got != "0 it has a backup, 0 it has a proven backup, 1230 its backups fail, 1920 its backups work again" {
+	if got := strings.Join(told, ", "); writes > 15 || got != "0 first backup available, 0 first backup verified, 1230 backups are failing, 1920 backups are working again" {
 		t.Errorf("%d writes, and these events: %s", writes, got)
 	}
 }
@@ -157,7 +157,7 @@ func TestANewLeaderGoesOnFromTheRecord(t *testing.T) {
 	if s.Count != 2 || s.Proven == nil || !s.Since.Equal(noon()) || !s.Failing.Equal(noon()) || len(s.Error) > 3*longestError || len(events) > 0 {
 		t.Errorf("without the store the record says %+v, with the events %v", s, events)
 	}
-	g.Record.Backups = &fleet.Backups{To: "/b", Every: hour, Error: "making a backup: no room", Failing: noon()}
+	g.Record.Backups = &fleet.Backups{To: "/b", Every: hour, Error: "creating a backup: no room", Failing: noon()}
 	third := openBook(g, noon())
 	if s, events := third.note(rested(), nil, noon()); s != nil || len(events) > 0 {
 		t.Errorf("before it has tried, the record says %+v, with the events %v", s, events)

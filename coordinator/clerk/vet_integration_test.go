@@ -37,7 +37,7 @@ func TestAGroupHoldsItsOwnOperations(t *testing.T) {
 			o.w.Requests = w.Requests
 		}
 		restart := fleet.Ask{Request: &fleet.Request{Kind: fleet.RequestRollout, Groups: []string{"main1"}, Rollout: fleet.Rollout{Deadline: 1, MaxUnavailable: 1}}}
-		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "among others") {
+		if answer, _ := o.asked(own, restart); !strings.Contains(answer.Refused, "covers several groups") {
 			t.Errorf("a restart during the fleet's rollout: %+v", answer)
 		}
 		o.w.Requests = map[string]fleet.Request{}

@@ -123,15 +123,15 @@ func TestTheSettingsOfAGroupsAdmin(t *testing.T) {
 	}{
 		"a directive":       {directive("Maxmemory-Policy", "allkeys-lru"), ""},
 		"its durability":    {func(s *fleet.AskedSettings) { s.Next.Durability = fleet.Fast; s.Next.MaxLag = 0 }, ""},
-		"its memory":        {directive("maxmemory", "1tb"), "config.maxmemory needs the role admin"},
-		"code":              {directive("enable-module-command", "yes"), "needs the role admin"},
+		"its memory":        {directive("maxmemory", "1tb"), "config.maxmemory requires the admin role"},
+		"code":              {directive("enable-module-command", "yes"), "requires the admin role"},
 		"a second line":     {directive("timeout", "1\nloadmodule x"), "one word"},
 		"a second value":    {directive("timeout", "1", "2"), "one word"},
 		"no value":          {directive("timeout", []string{}...), "empty list"},
-		"a node":            {func(s *fleet.AskedSettings) { s.Next.Nodes = []string{"m2n1"} }, "nodes needs the role admin"},
-		"another group":     {func(s *fleet.AskedSettings) { s.Next.Name = "main2" }, "name needs the role admin"},
-		"its engine":        {func(s *fleet.AskedSettings) { s.Next.EngineVersion = "9.0" }, "engine needs the role admin"},
-		"its store":         {func(s *fleet.AskedSettings) { s.Next.Backup.To = "/tmp" }, "backup.to needs the role admin"},
+		"a node":            {func(s *fleet.AskedSettings) { s.Next.Nodes = []string{"m2n1"} }, "nodes requires the admin role"},
+		"another group":     {func(s *fleet.AskedSettings) { s.Next.Name = "main2" }, "name requires the admin role"},
+		"its engine":        {func(s *fleet.AskedSettings) { s.Next.EngineVersion = "9.0" }, "engine requires the admin role"},
+		"its store":         {func(s *fleet.AskedSettings) { s.Next.Backup.To = "/tmp" }, "backup.to requires the admin role"},
 		"upon another spec": {func(s *fleet.AskedSettings) { s.Was.Port++ }, "plan again"},
 	} {
 		t.Run(name, func(t *testing.T) {

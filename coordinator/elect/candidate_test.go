@@ -58,11 +58,11 @@ func TestWhyANodeIsOut(t *testing.T) {
 	}{
 		{"in", func(*fleet.ReportRecord) {}, ""},
 		{"unreadable", func(r *fleet.ReportRecord) { r.Problem = "no JSON" }, "its report cannot be read: no JSON"},
-		{"agent gone", func(r *fleet.ReportRecord) { r.Alive = false }, "its agent is gone"},
+		{"agent gone", func(r *fleet.ReportRecord) { r.Alive = false }, "its agent is offline"},
 		{"refuses its goal", func(r *fleet.ReportRecord) { r.Report.Problem = "its name is taken" }, "its name is taken"},
-		{"no address", func(r *fleet.ReportRecord) { r.Report.Address = "" }, "its report names no address"},
+		{"no address", func(r *fleet.ReportRecord) { r.Report.Address = "" }, "its report has no address"},
 		{"unreadable and gone", func(r *fleet.ReportRecord) { r.Problem, r.Alive = "no JSON", false }, "its report cannot be read: no JSON"},
-		{"gone after it refused its goal", func(r *fleet.ReportRecord) { r.Alive, r.Report.Problem = false, "its name is taken" }, "its agent is gone"},
+		{"gone after it refused its goal", func(r *fleet.ReportRecord) { r.Alive, r.Report.Problem = false, "its name is taken" }, "its agent is offline"},
 		{"refuses its goal and has no address", func(r *fleet.ReportRecord) { r.Report.Problem, r.Report.Address = "its name is taken", "" }, "its name is taken"},
 		{"engine too old", func(r *fleet.ReportRecord) { r.Report.Engines[0].Problem = "redis 6.0 is too old" }, "redis 6.0 is too old"},
 		{"another engine", func(r *fleet.ReportRecord) { r.Report.Engines[0].Name = fleet.EngineValkey }, "redis is not installed"},
@@ -90,9 +90,9 @@ func TestAnAgentThatKnowsNoSites(t *testing.T) {
 		want string
 	}{
 		"in a group without sites": {nil, func(*fleet.Report) {}, ""},
-		"in one of a pair":         {pair, func(*fleet.Report) {}, "its agent is of the first release, which knows no second site: upgrade it"},
+		"in one of a pair":         {pair, func(*fleet.Report) {}, "its agent runs version 0.1.0, which does not support standby sites: upgrade it"},
 		"after its upgrade":        {pair, func(r *fleet.Report) { r.HTTP = r.Address + ":6480" }, ""},
-		"without any address":      {pair, func(r *fleet.Report) { r.Address = "" }, "its report names no address"},
+		"without any address":      {pair, func(r *fleet.Report) { r.Address = "" }, "its report has no address"},
 	} {
 		g, r := group(), report("n1")
 		g.Site = c.site

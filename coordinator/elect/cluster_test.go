@@ -18,7 +18,7 @@ func TestClusterIsPlaced(t *testing.T) {
 	if err != nil || len(l.Seats()) != 6 {
 		t.Fatal(l, err)
 	}
-	want := fleet.Decision{Node: "n1", Master: at.Server("n1"), Rule: elect.RulePlacement, Reason: "The first masters are n1:6379, n2:6379, n3:6379; no shard has two copies on a machine."}
+	want := fleet.Decision{Node: "n1", Master: at.Server("n1"), Rule: elect.RulePlacement, Reason: "The initial masters are n1:6379, n2:6379, n3:6379; no shard has two copies on one node."}
 	if d := elect.Placed(w, g, l); d != want {
 		t.Errorf("the decision is %+v", d)
 	}
@@ -47,23 +47,23 @@ func TestClusterIsRefused(t *testing.T) {
 		"another engine":   {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Engines[0].Name = fleet.EngineValkey }, elect.ErrMissing, "n2", "redis is not installed"},
 		"data": {func(r *fleet.Report, _ *fleet.GroupSpec) {
 			r.Instances = []fleet.InstanceReport{{Group: at.Group, Kind: fleet.KindRedis, Dataset: &fleet.Dataset{Present: true}}}
-		}, elect.ErrUnfit, "there is data of a group main on n2", "redfleet group purge main"},
-		"an old agent":  {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Cores = 0 }, elect.ErrUnfit, "the agent on n2 is of an older release", "upgrade it"},
+		}, elect.ErrUnfit, "found existing data for group main on n2", "redfleet group purge main"},
+		"an old agent":  {func(r *fleet.Report, _ *fleet.GroupSpec) { r.Cores = 0 }, elect.ErrUnfit, "the agent on n2 runs an older version", "upgrade it"},
 		"an old engine": {version("6.2.14"), elect.ErrUnfit, "n2 has redis 6.2.14", "needs 7.0 or later"},
-		"mixed engines": {version("7.2.4"), elect.ErrUnfit, "n2 has redis 7.2.4, and n1 has 7.0.15", "install the same on all"},
+		"mixed engines": {version("7.2.4"), elect.ErrUnfit, "n2 has redis 7.2.4, but n1 has 7.0.15", "install the same version on all"},
 		"another patch": {change: version("7.0.9")},
 		"no name": {func(_ *fleet.Report, g *fleet.GroupSpec) { g.Cluster.Announce = fleet.AnnounceHostname }, elect.ErrUnfit,
 			"n3 has no announce_hostname", "set it in agent.toml"},
-		"another cluster":              {unit(6380, member), elect.ErrUnfit, "on n2 theirs.service runs an instance of another cluster at port 6380", "redfleet adopt"},
-		"another cluster at the first": {unit(6379, member), elect.ErrUnfit, "at port 6379", "another port"},
+		"another cluster":              {unit(6380, member), elect.ErrUnfit, "on n2, theirs.service runs an instance of another cluster on port 6380", "redfleet adopt"},
+		"another cluster at the first": {unit(6379, member), elect.ErrUnfit, "on port 6379", "another port"},
 		"another cluster's bus": {func(r *fleet.Report, g *fleet.GroupSpec) { unit(7000, member)(r, g); g.Port = 17000 }, elect.ErrUnfit,
-			"another cluster at port 7000", "another port"},
+			"another cluster on port 7000", "another port"},
 		"another cluster above":  {change: unit(6381, member)},
 		"another cluster below":  {change: unit(6378, member)},
 		"the package's server":   {change: unit(6379, &fleet.ForeignRedis{})},
 		"one that is not read":   {change: unit(6379, nil)},
-		"the bus port is taken":  {unit(16380, nil), elect.ErrUnfit, "on n2 theirs.service has port 16380", "the cluster bus needs that one"},
-		"more copies than nodes": {func(_ *fleet.Report, g *fleet.GroupSpec) { *g.Replicas = 3 }, elect.ErrUnfit, "has no placement", "add nodes"},
+		"the bus port is taken":  {unit(16380, nil), elect.ErrUnfit, "on n2, theirs.service uses port 16380", "the cluster bus needs that port"},
+		"more copies than nodes": {func(_ *fleet.Report, g *fleet.GroupSpec) { *g.Replicas = 3 }, elect.ErrUnfit, "cannot be placed", "add nodes"},
 	} {
 		w := at.FreshCluster(3, 3, 1)
 		g := w.Spec.Spec.Groups[0]
@@ -91,7 +91,7 @@ func TestFirstFaultOfANode(t *testing.T) {
 		{func() { g.Cluster.Announce = fleet.AnnounceHostname }, "announce_hostname"},
 		{func() { r.Engines[0].Version = "7.2.4" }, "an older engine"},
 		{func() { r.Engines[0].Version = "6.2.6" }, "7.0 or later"},
-		{func() { r.Cores = 0 }, "an older release"},
+		{func() { r.Cores = 0 }, "an older version"},
 	} {
 		step.harm()
 		w.Reports["n2"] = fleet.ReportRecord{Report: r}

@@ -15,7 +15,7 @@ func TestAVersionOfTheEngine(t *testing.T) {
 		{"8.0", "", "n1:6480", ""},
 		{"8.2", "", "n1:6480", "redis 8.2 is not installed"},
 		{"8.2", fleet.InstallApt, "n1:6480", ""},
-		{"8.0", fleet.InstallApt, "", "first release"},
+		{"8.0", fleet.InstallApt, "", "version 0.1.0"},
 	} {
 		r := report("n1")
 		r.Report.HTTP, r.Report.Beside = tc.http, []fleet.EngineReport{{Name: "redis", Version: "8.0.2"}}

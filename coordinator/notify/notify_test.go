@@ -27,7 +27,7 @@ import (
 	"github.com/redfleet/redfleet/internal/uninstalled"
 )
 
-const mayBeMissed = "events may have been missed here"
+const mayBeMissed = "events may have been missed"
 
 func TestReceivers(t *testing.T) {
 	t.Parallel()
@@ -161,7 +161,7 @@ func lockLost(s *scene) {
 	h.away()
 	s.tell("waits")
 	s.endSession("chat")
-	s.await("it has the lock again", func() bool { return strings.Count(d.log(), "sends to the receiver") == 2 })
+	s.await("it has the lock again", func() bool { return strings.Count(d.log(), "is now the sender") == 2 })
 	h.back()
 	s.tell("next")
 	h.want("waits", "next")
@@ -173,7 +173,7 @@ func consulAway(s *scene) {
 	d.awaitSending()
 	d.cut()
 	s.tell("meanwhile")
-	s.await("it has noticed", func() bool { return strings.Contains(d.log(), "failed and is tried again") })
+	s.await("it has noticed", func() bool { return strings.Contains(d.log(), "failed and will be retried") })
 	d.lead(s.addr)
 	s.tell("back")
 	h.want("meanwhile", "back")

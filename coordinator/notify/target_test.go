@@ -89,15 +89,15 @@ func TestWebhooksThatFail(t *testing.T) {
 	defer tls.Close()
 	at := strings.Replace(server.URL, "//", "//ann:hunter2@", 1) + "/hunter2?"
 	for want, r := range map[string]specfile.Receiver{
-		"no redirect is followed":    {URL: at + "moved"},
-		"answers 404 Not Found":      {URL: at + "unknown"},
-		"has not answered within":    {URL: at + "mute", Timeout: fleet.Duration(100 * time.Millisecond)},
-		"malformed HTTP":             {URL: at + "echo"},
-		"connection refused":         {URL: "http://" + consultest.FreeAddr(t) + "/hunter2"},
-		"unknown authority":          {URL: tls.URL + "/hunter2"},
-		"no URL of a webhook":        {URLFile: private(t, "hunter2")},
-		"several lines":              {URL: at, AuthorizationFile: private(t, "hunter2\nhunter2")},
-		"16 or more bytes in base64": {URL: at, SecretFile: private(t, "hunter2")},
+		"redirects are not followed":  {URL: at + "moved"},
+		"returned 404 Not Found":      {URL: at + "unknown"},
+		"did not respond within":      {URL: at + "mute", Timeout: fleet.Duration(100 * time.Millisecond)},
+		"malformed HTTP":              {URL: at + "echo"},
+		"connection refused":          {URL: "http://" + consultest.FreeAddr(t) + "/hunter2"},
+		"unknown authority":           {URL: tls.URL + "/hunter2"},
+		"invalid webhook URL":         {URLFile: private(t, "hunter2")},
+		"several lines":               {URL: at, AuthorizationFile: private(t, "hunter2\nhunter2")},
+		"at least 16 bytes in base64": {URL: at, SecretFile: private(t, "hunter2")},
 	} {
 		if err := Try(t.Context(), "shop", "ann", r); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("want %q, got %v", want, err)
@@ -131,7 +131,7 @@ func TestCommand(t *testing.T) {
 func TestCommandLeavesNothing(t *testing.T) {
 	t.Parallel()
 	err := Try(t.Context(), "shop", "ann", specfile.Receiver{Timeout: fleet.Duration(100 * time.Millisecond), Command: []string{"sh", "-c", "sleep 300 & wait"}})
-	if !strings.Contains(fmt.Sprint(err), "has not ended within 100ms") {
+	if !strings.Contains(fmt.Sprint(err), "did not exit within 100ms") {
 		t.Errorf("a command that hangs: %v", err)
 	}
 	for then, cancelled := range map[string]bool{"wait": true, "true": false} {

@@ -25,7 +25,7 @@ func TestCertificatesDoNotDecideBetweenPasswords(t *testing.T) {
 	t.Parallel()
 	f := found()
 	edit(f, "n3", func(o *fleet.Recovery) { o.Secrets[0].Sealed, o.Secrets[0].TLS = "another", &fleet.Certificates{} })
-	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "n1 and n3 keep different passwords") {
+	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "n1 and n3 have different passwords") {
 		t.Errorf("refused %q", p.Refused)
 	}
 }

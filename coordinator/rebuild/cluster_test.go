@@ -37,7 +37,7 @@ func TestClusterIsRebuilt(t *testing.T) {
 		t.Fatal(p.Refused)
 	}
 	rec := p.Groups[0]
-	if d := cmp.Diff(l, rec.Cluster) + cmp.Diff(marks, rec.Adopted); d != "" || rec.Members != nil || !strings.Contains(rec.Decision.Reason, "the cluster itself") {
+	if d := cmp.Diff(l, rec.Cluster) + cmp.Diff(marks, rec.Adopted); d != "" || rec.Members != nil || !strings.Contains(rec.Decision.Reason, "determines its own masters") {
 		t.Errorf("%+v\n%s", rec, d)
 	}
 	if g := p.Spec.Groups[0]; g.Shards != 3 || g.Copies() != 2 || len(g.Nodes) != 7 || p.Shards[at.Group][0].Master.Node != at.Seat(w, 1, 1).Node {

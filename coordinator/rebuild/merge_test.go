@@ -164,7 +164,7 @@ func TestMergeAddedGroup(t *testing.T) {
 	w := at.Fresh(fleet.Sentinel, 3)
 	w.Control, w.Spec = &fleet.Control{FleetID: at.FleetID}, nil
 	at.Edit(w, "n3", func(r *fleet.ReportRecord) { r.Report.Epoch = 99 })
-	if _, undecided := merge(t, &w, map[string]fleet.Recovery{"n1": offers["n1"]}); len(w.Groups) > 0 || !strings.Contains(undecided["n1"], "n3 follows a later goal") {
+	if _, undecided := merge(t, &w, map[string]fleet.Recovery{"n1": offers["n1"]}); len(w.Groups) > 0 || !strings.Contains(undecided["n1"], "n3 has a newer goal") {
 		t.Fatalf("groups %v, undecided %v", w.Groups, undecided)
 	}
 	merge(t, &w, offers)

@@ -269,7 +269,7 @@ func TestRefusals(t *testing.T) {
 		change func(*Found)
 		want   string
 	}{
-		"no offers": {func(f *Found) { f.Offers = nil }, "no agent offers anything yet"},
+		"no offers": {func(f *Found) { f.Offers = nil }, "no agent has sent a recovery record yet"},
 		"two fleets": {func(f *Found) {
 			edit(*f, "n3", func(o *fleet.Recovery) { o.FleetID, o.Goal.FleetID = "G", "G" })
 		}, "two fleets share these records: n1, n2, n3 belong to fleet F, n3 belong to fleet G"},
@@ -278,18 +278,18 @@ func TestRefusals(t *testing.T) {
 		}, "two fleets share these records: n1, n2, n3 belong to fleet F, n9 belong to fleet G"},
 		"a copy of an agent": {func(f *Found) {
 			edit(*f, "n2", func(o *fleet.Recovery) { o.Agent = "agent-n1" })
-		}, "n1 and n2 say that they are the same agent"},
+		}, "n1 and n2 have the same agent ID"},
 		"another node's goal": {func(f *Found) {
 			edit(*f, "n2", func(o *fleet.Recovery) { o.Goal.Node = "n1" })
-		}, `n2 offers the goal of node "n1"`},
+		}, `n2 sent the goal of node "n1"`},
 		"two identities of a group": {func(f *Found) {
 			edit(*f, "n2", func(o *fleet.Recovery) { o.Goal.Instances[0].GroupID = "Y" })
-		}, "group zz has several identities: Y (n2), Z (n1, n2, n3)"},
+		}, "group zz has several IDs: Y (n2), Z (n1, n2, n3)"},
 		"no password": {func(f *Found) {
 			for _, node := range []string{"n1", "n2", "n3"} {
 				edit(*f, node, func(o *fleet.Recovery) { o.Secrets = o.Secrets[:1] })
 			}
-		}, "group aa: none of its nodes keeps its sealed password"},
+		}, "group aa: no node has its encrypted password"},
 		"nobody but a node that left": {func(f *Found) {
 			f.Reports = nil
 			for _, node := range []string{"n1", "n2"} {
@@ -300,24 +300,24 @@ func TestRefusals(t *testing.T) {
 					o.Goal.Instances[i].Assigned = fleet.Held
 				}
 			})
-		}, "group zz: only nodes that left it offer what they keep"},
+		}, "group zz: only former members have sent recovery records"},
 		"an old password": {func(f *Found) {
 			edit(*f, "n2", func(o *fleet.Recovery) { o.Goal.Instances[2].SecretVersion = 3 })
-		}, "group aa: the newest sealed password is version 1 (n1), its goals name version 3"},
+		}, "group aa: the newest encrypted password is version 1 (n1), but its goals require version 3"},
 		"two passwords of one version": {func(f *Found) {
 			edit(*f, "n2", func(o *fleet.Recovery) { o.Secrets[1].Sealed = "other" })
-		}, "group aa: n1 and n2 keep different passwords of the same version 1"},
+		}, "group aa: n1 and n2 have different passwords for version 1"},
 		"a missing node": {func(f *Found) {
 			delete(f.Offers, "n3")
 			delete(f.Reports, "n3")
-		}, "n3 offers nothing, and its agent does not report: bring its agent back, or leave it out with --without n3"},
+		}, "n3 has sent no recovery record, and its agent is offline: bring its agent back, or exclude it with --without n3"},
 		"a node that has not offered yet": {func(f *Found) { delete(f.Offers, "n3") },
-			"n3 offers nothing yet, and its agent reports"},
+			"n3 has sent no recovery record yet, although its agent is reporting"},
 		"a node that lost its state": {func(f *Found) {
 			delete(f.Offers, "n3")
 			f.Reports["n3"] = fleet.ReportRecord{Alive: true}
-		}, "n3 offers nothing, and its agent says that it never followed a goal"},
-		"without a node that is there": {func(f *Found) { f.Without = []string{"n1"} }, "--without n1: it is not missing"},
+		}, "n3 has sent no recovery record, and its agent has never had a goal"},
+		"without a node that is there": {func(f *Found) { f.Without = []string{"n1"} }, "--without n1: that node is not missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := found()
@@ -383,15 +383,15 @@ func TestReasonsOfDecisions(t *testing.T) {
 			f.Reports["n3"] = r
 		}
 		p := Make(f)
-		if forming := p.Groups[0].Decision; forming.Node != "n2" || !strings.Contains(forming.Reason, "the elected master of a group that was forming") {
+		if forming := p.Groups[0].Decision; forming.Node != "n2" || !strings.Contains(forming.Reason, "the group was still forming") {
 			t.Errorf("the group that was forming: %+v", forming)
 		}
 		return p.Groups[1].Decision
 	}
-	if d := with(false); d.Node != "" || !strings.Contains(d.Reason, "nobody could say who is master") {
+	if d := with(false); d.Node != "" || !strings.Contains(d.Reason, "the master was unknown") {
 		t.Errorf("without a master: %+v", d)
 	}
-	if d := with(true); d.Node != "n3" || !strings.Contains(d.Reason, "it was the master then") {
+	if d := with(true); d.Node != "n3" || !strings.Contains(d.Reason, "this node was the master") {
 		t.Errorf("with a master: %+v", d)
 	}
 }

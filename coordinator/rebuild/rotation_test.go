@@ -31,7 +31,7 @@ func TestARotatedGroupWithoutASecret(t *testing.T) {
 	for _, node := range sorted(f.Offers) {
 		edit(f, node, func(o *fleet.Recovery) { o.Goal.Instances[2].SecretVersion, o.Secrets = 4, o.Secrets[:1] })
 	}
-	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "none of its nodes keeps") {
+	if p := Make(f); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "no node has") {
 		t.Errorf("refused %q", p.Refused)
 	}
 }

@@ -20,10 +20,10 @@ func TestUnfinished(t *testing.T) {
 		"an instance left normally": {list{{Removed: true, Cluster: &fleet.ClusterGoal{Left: true}}, withLayout(0)}, ""},
 		"a restart is missing":      {list{{}, {Settings: 1, Restart: 1}}, "a rollout is unfinished"},
 		"a rollout still measures":  {list{{Measure: true}}, "a rollout is unfinished"},
-		"settings differ":           {list{{}, {Settings: 1}}, "a change of settings is unfinished"},
+		"settings differ":           {list{{}, {Settings: 1}}, "a settings change is unfinished"},
 		"joining":                   {list{{Joining: &fleet.Joining{}}}, "new members were joining"},
-		"TLS prepared":              {list{{TLS: fleet.Way{Stage: fleet.TLSPrepared}}}, "a change of TLS stopped at stage " + string(fleet.TLSPrepared)},
-		"TLS ready":                 {list{{TLS: fleet.Way{Stage: fleet.TLSReady}}}, "a change of TLS stopped at stage " + string(fleet.TLSReady)},
+		"TLS prepared":              {list{{TLS: fleet.Way{Stage: fleet.TLSPrepared}}}, "a TLS change stopped at stage " + string(fleet.TLSPrepared)},
+		"TLS ready":                 {list{{TLS: fleet.Way{Stage: fleet.TLSReady}}}, "a TLS change stopped at stage " + string(fleet.TLSReady)},
 		"a changed layout":          {list{withLayout(1)}, "slots may have been moving"},
 	} {
 		for n := range tc.instances {

@@ -22,7 +22,7 @@ func TestAMadeUpSecretIsRefused(t *testing.T) {
 	}
 	refused := func(what string, want bool) {
 		t.Helper()
-		if got := strings.Join(l.look().Refused, "\n"); strings.Contains(got, "that n002 offers is signed by no coordinator") != want || !want && got != "" {
+		if got := strings.Join(l.look().Refused, "\n"); strings.Contains(got, "sent by n002 is not signed by a coordinator") != want || !want && got != "" {
 			t.Errorf("%s: %q", what, got)
 		}
 	}

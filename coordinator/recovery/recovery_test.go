@@ -260,8 +260,8 @@ func TestGivenSpec(t *testing.T) {
 	given.Groups = append(given.Groups, fleet.GroupSpec{Name: "more", Topology: fleet.Replication, Nodes: []string{node(0)}, Port: 7001})
 	f = l.look()
 	if d := cmp.Diff([]string{
-		"the spec that is given does not say what the agents' goals do: group main: port is 6379, not 7000",
-		"the spec that is given does not say what the agents' goals do: group more is in no goal: apply it once the fleet is back, unless all of its nodes are missing",
+		"the given spec does not match the agents' goals: group main: port is 6379, not 7000",
+		"the given spec does not match the agents' goals: group more is not in any goal: apply it after the recovery, unless all of its nodes are missing",
 	}, f.Refused); d != "" {
 		t.Error(d)
 	}

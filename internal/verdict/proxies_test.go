@@ -25,15 +25,15 @@ func TestProxies(t *testing.T) {
 		ok    bool
 		seen  string
 	}{
-		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "a leads, b is idle"},
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "a is routing, b is idle"},
 		{main, fleet.ProxyRecord{Alive: true, Problem: "garbage"}, proxy(true, fleet.ProxyServing, fleet.Idle, ""), true, "b is idle"},
-		{main, leads(one), proxy(false, fleet.ProxyServing, fleet.Leads, "", two), true, "a leads, b is gone (its session in Consul has ended)"},
-		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Astray, "no\x1bmaster"), true, "a leads, b is astray (no master)"},
-		{main, leads(one), leads(two), false, "a leads, b leads to 10.0.0.2:6379, which is no master by the records"},
+		{main, leads(one), proxy(false, fleet.ProxyServing, fleet.Leads, "", two), true, "a is routing, b is gone (its Consul session has ended)"},
+		{main, leads(one), proxy(true, fleet.ProxyServing, fleet.Astray, "no\x1bmaster"), true, "a is routing, b is astray (no master)"},
+		{main, leads(one), leads(two), false, "a is routing, b is routing (its target 10.0.0.2:6379 is not a known master)"},
 		{main, proxy(true, fleet.ProxyLeaving, fleet.Leads, "", one), proxy(false, fleet.ProxyStopped, fleet.Leads, "", one), false, "a is leaving, b is stopped"},
-		{cluster, leads(two, one), leads(one), true, "a leads, b leads"},
-		{cluster, leads(one, three), leads(one, two), false, "a leads to 10.0.0.3:6379, which is no master by the records, b leads"},
-		{fleet.Assessment{Name: "main"}, leads(one), leads(one), true, "a leads, b leads"},
+		{cluster, leads(two, one), leads(one), true, "a is routing, b is routing"},
+		{cluster, leads(one, three), leads(one, two), false, "a is routing (its target 10.0.0.3:6379 is not a known master), b is routing"},
+		{fleet.Assessment{Name: "main"}, leads(one), leads(one), true, "a is routing, b is routing"},
 	} {
 		c.a.Report.Name, c.b.Report.Name = "a", "b"
 		groups := []fleet.Assessment{c.group, {Name: "other"}}

@@ -142,7 +142,7 @@ func told(t *testing.T, f *Fleet) string {
 func refused(log string) []consul.Right {
 	var out []consul.Right
 	for line := range strings.Lines(strings.ReplaceAll(log, `\"`, `"`)) {
-		if _, text, found := strings.Cut(line, "missing right "); found {
+		if _, text, found := strings.Cut(line, "missing permission "); found {
 			resource, rest, _ := strings.Cut(text, ` "`)
 			name, rest, _ := strings.Cut(rest, `" `)
 			access := strings.FieldsFunc(rest, func(r rune) bool { return r < 'a' || r > 'z' })

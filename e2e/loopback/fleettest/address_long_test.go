@@ -236,7 +236,7 @@ func (r *renumbering) cloneStaysOut() {
 	waittest.For(t, servingIn, "the clone reports why it starts nothing", func() bool {
 		w, _ := f.World(t.Context())
 		all := w.Reports[node(r.master)].Report.Instances
-		return len(all) > 0 && strings.Contains(all[0].Reason, "this machine is at "+f.Host(clone))
+		return len(all) > 0 && strings.Contains(all[0].Reason, "this node is at "+f.Host(clone))
 	})
 	time.Sleep(3 * time.Second) // several planning and polling rounds
 	started, _ := f.Units(clone).List()

@@ -40,12 +40,12 @@ func TestBootWithBrokenState(t *testing.T) {
 		"a damaged goal": {func(*testing.T, *specfile.AgentConfig) string { return goal }, "{", redisID,
 			[]string{"goal.json is damaged", "restart redfleet-agent"}},
 		"another machine's goal": {func(_ *testing.T, c *specfile.AgentConfig) string { c.Node = "n9"; return "" }, "", redisID,
-			[]string{"comes from another machine"}},
+			[]string{"comes from another host"}},
 		"another fleet's node": {func(*testing.T, *specfile.AgentConfig) string { return filepath.Join(state, "node.json") }, `{"fleet_id": "other"}`, redisID,
-			[]string{"put together from two"}},
+			[]string{"mixes files of both"}},
 		"an instance that no goal has": {func(*testing.T, *specfile.AgentConfig) string { return "" }, "", "redis-old-6380",
 			[]string{"no redis-old-6380 in goal", "redis-main-6379", "systemctl disable"}},
-		"a sentinel": {func(*testing.T, *specfile.AgentConfig) string { return "" }, "", sentinelID, []string{"waits for nobody"}},
+		"a sentinel": {func(*testing.T, *specfile.AgentConfig) string { return "" }, "", sentinelID, []string{"applies only to redis instances"}},
 		"no sealed password": {func(*testing.T, *specfile.AgentConfig) string { return filepath.Join(state, "secret-main.json") }, "{}", redisID,
 			[]string{"the password of group main", "restart redfleet-agent"}},
 		"a key that is gone": {func(_ *testing.T, c *specfile.AgentConfig) string { c.KeyFile += "-none"; return "" }, "", redisID, []string{"key"}},
@@ -107,7 +107,7 @@ func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	}
 	_, err := fenceOn(t, f, master, 0)
 	heldBy(t, err, "no-majority")
-	if !strings.Contains(err.Error(), "it is new here") {
+	if !strings.Contains(err.Error(), "it is new on this node") {
 		t.Errorf("it was not taken for a new one: %v", err)
 	}
 	startUnit(t, f, 1, sentinelID)

@@ -63,7 +63,7 @@ func TestFullMemory(t *testing.T) {
 			}
 		}
 	}
-	refuses := node(master) + " refuses writes (OOM): its memory is full (maxmemory 16 MiB) and maxmemory-policy noeviction removes no key"
+	refuses := node(master) + " refuses writes (OOM): its memory is full (maxmemory 16 MiB) and maxmemory-policy is noeviction"
 	a := f.WaitFor(noticedIn, "the refusal in the verdict", func(a fleet.Assessment) bool {
 		return strings.HasPrefix(a.Reason, refuses) && seen(a, assess.CheckWritable, []string{refuses})
 	})

@@ -212,7 +212,7 @@ func TestClusterFormsOnceLong(t *testing.T) {
 	goOn.Store(true)
 	f.WaitServing(servingIn)
 	fencedOn(t, f).whole("the first master was wiped")
-	if n := strings.Count(toldEvents(t, f), "the cluster is placed"); n != 1 {
+	if n := strings.Count(toldEvents(t, f), "created the cluster layout"); n != 1 {
 		t.Errorf("it was placed %d times", n)
 	}
 }
@@ -392,7 +392,7 @@ func heldInstances(t *testing.T, c *fenced) {
 	foreign := strings.Repeat("a", 40) + " :0@0 myself,master - 0 0 99 connected 0-16383\nvars currentEpoch 99 lastVoteEpoch 0\n"
 	c.onDisk()
 	c.dark(func(string) error { return os.WriteFile(path, []byte(foreign), 0o600) }, replica)
-	fenceHolds(t, c.Fleet, n, "its nodes.conf is that of aaaa")
+	fenceHolds(t, c.Fleet, n, "its nodes.conf belongs to another instance (aaaa")
 	if now, _ := os.ReadFile(path); string(now) != foreign {
 		t.Errorf("the file was changed to %s", now)
 	}
@@ -400,7 +400,7 @@ func heldInstances(t *testing.T, c *fenced) {
 	stopAgent(t, c.Fleet, n)
 	Must(t, errors.Join(os.Remove(path), os.RemoveAll(c.AgentConfig(n).StateDir)))
 	c.StartAgent(n, nil)
-	fenceHolds(t, c.Fleet, n, "its folder holds data, which a sync would wipe")
+	fenceHolds(t, c.Fleet, n, "has data that a sync would wipe")
 	Must(t, os.Rename(dir, dir+".away"))
 	c.whole("the files were moved away")
 }
@@ -414,7 +414,7 @@ func TestClusterWithoutReplicasLong(t *testing.T) {
 	c.whole("a kill")
 	dir := seatDir(c.Fleet, only)
 	c.dark(func(string) error { return os.Rename(dir, dir+".unmounted") }, only)
-	fenceHolds(t, c.Fleet, seatNode(only), "it is the only server of shard 1, and its folder is gone")
+	fenceHolds(t, c.Fleet, seatNode(only), "it is the only server of shard 1, and its data directory is missing")
 	stopAgent(t, c.Fleet, seatNode(only))
 	Must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".unmounted", dir)))
 	c.StartAgent(seatNode(only), nil)

@@ -171,7 +171,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	say(2, "CLUSTER SETSLOT %d IMPORTING %s", slot(1), ms[0].ID) // as after a failover of the source
 	send(0, 2, keys[1])
 	say(0, "CLUSTER SETSLOT %d MIGRATING %s", slot(2), ms[2].ID)
-	repaired(fmt.Sprintf("%d were left half-way", slot(0)), "has keys that no client reaches", fmt.Sprintf("%d are open on", slot(2)))
+	repaired(fmt.Sprintf("migration of slots %d from", slot(0)), "has keys that clients cannot reach", fmt.Sprintf("%d are open only on", slot(2)))
 	if n, err := clusterClient(t, f).Exists(t.Context(), "{"+keys[0]+"}stays").Result(); n != 1 || !cluster.Says(f.Cluster().Shards[1].Master).Slots.Has(slot(0)) {
 		t.Errorf("the slot has not moved with all its keys: %d, %v", n, err)
 	}
@@ -179,7 +179,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	for shard := range ms {
 		say(2-shard, "CLUSTER DELSLOTS %d 16383", slot(3))
 	}
-	repaired("nobody owns")
+	repaired("no master owns")
 
 	// Gossip corrects a wrong owner within a second, so run the repair job directly, and set the
 	// owner in the same packet as its first query.
@@ -243,7 +243,7 @@ func checkClusterYield(t *testing.T, f *Fleet) {
 		t.Errorf("while nobody moves it: %v", err)
 	}
 	submit(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
-	if said, err := yields(failoverIn); err != nil || said != "it follows "+replica.Addr.String() {
+	if said, err := yields(failoverIn); err != nil || said != "it is a replica of "+replica.Addr.String() {
 		t.Errorf("%q, %v", said, err)
 	}
 }

@@ -160,7 +160,7 @@ func TestLostGroupRecords(t *testing.T) {
 	deleteKeys(t, f, f.Keys.Group("main"))
 	waittest.For(t, toldIn, "verify names the way", func() bool {
 		w, err := f.World(t.Context())
-		return err == nil && holds(w.Problems[f.Keys.Group("main")], "delete that key too (consul kv delete), then redfleet group remove main, then apply")
+		return err == nil && holds(w.Problems[f.Keys.Group("main")], "delete that key too (consul kv delete), run redfleet group remove main, then apply")
 	})
 	deleteKeys(t, f, f.Keys.Secret("main"))
 	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, removeGroup(t, f)))

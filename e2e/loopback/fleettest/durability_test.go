@@ -43,7 +43,7 @@ func TestBoundedMaster(t *testing.T) {
 		}
 	}
 	t.Logf("the last write was accepted after %s", last)
-	refuses := node(master) + ` refuses writes (NOREPLICAS): 0 replicas answered in time and durability = "bounded" wants 1`
+	refuses := node(master) + ` refuses writes (NOREPLICAS): 0 replicas responded in time, but durability = "bounded" requires 1`
 	a := f.WaitFor(noticedIn, "the refusal in the verdict", func(a fleet.Assessment) bool {
 		return strings.HasPrefix(a.Reason, refuses) && seen(a, assess.CheckWritable, []string{refuses})
 	})

@@ -31,7 +31,7 @@ func TestEvidenceCutsLong(t *testing.T) {
 // TestEvidenceLong checks the remaining preconditions of a failover request.
 func TestEvidenceLong(t *testing.T) {
 	t.Parallel()
-	t.Run("Consul is out", func(t *testing.T) {
+	t.Run("cannot reach Consul", func(t *testing.T) {
 		t.Parallel()
 		s := newCrash(t, nil, evident)
 		s.consul.SetError(500)
@@ -154,7 +154,7 @@ func TestQuickRestartLong(t *testing.T) {
 		})
 	}
 	kill(t, s.Fleet, s.old, fleet.KindRedis)
-	s.says("is back before a sentinel can count it as down (on_crash = restart)")
+	s.says("can restart before any sentinel marks it as down (on_crash = restart)")
 	s.notAsked()
 	if master := s.whole(); master != s.old {
 		t.Errorf("n%d is the master, and n%d was", master, s.old)

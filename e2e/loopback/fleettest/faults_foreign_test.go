@@ -24,7 +24,7 @@ func extraFaults() []fault {
 				foreign(t, g.Fleet, 91, sentinelPort, fmt.Sprintf("sentinel monitor main %s 6379 2\nsentinel auth-pass main %s\n"+
 					"sentinel sentinel-pass %s\nsentinel announce-ip %s\n", g.Host(g.master), g.Password(), g.Password(), g.Net+"91"), "--sentinel")
 			},
-			names: func(g *group) []string { return []string{"knows a foreign one, " + g.Net + "91:26379"} },
+			names: func(g *group) []string { return []string{"lists a sentinel outside the group, " + g.Net + "91:26379"} },
 		},
 	}
 }
@@ -41,7 +41,7 @@ func foreignFaults() []fault {
 				foreign(t, g.Fleet, 92, redisPort, fmt.Sprintf("masterauth %s\nreplicaof %s 6379\nreplica-announce-ip %s92\n",
 					g.Password(), g.Host(g.master), g.Net))
 			},
-			names: func(g *group) []string { return []string{"foreign server, " + g.Net + "92:6379"} },
+			names: func(g *group) []string { return []string{"server outside the group, " + g.Net + "92:6379"} },
 		},
 	}
 }
@@ -117,7 +117,7 @@ func stuckFaults() []fault {
 				}
 				cli(t, g.Fleet, g.other, redisPort, "CONFIG SET replica-priority 0")
 			},
-			names: func(g *group) []string { return []string{"is in zone a", "look at " + node(g.other)} },
+			names: func(g *group) []string { return []string{"are in zone a", "check " + node(g.other)} },
 			may:   []string{assess.CheckServices, assess.CheckReports}, // agents were restarted
 			heal:  func(t *testing.T, g *group) { cli(t, g.Fleet, g.other, redisPort, "CONFIG SET replica-priority 100") },
 		},
@@ -132,7 +132,7 @@ func stuckFaults() []fault {
 				})
 			},
 			names: func(g *group) []string {
-				return []string{"the sentinel on " + node(g.one) + " is carrying a failover out"}
+				return []string{"the sentinel on " + node(g.one) + " is performing a failover"}
 			},
 			may: []string{sentinel.CheckQuorum, assess.CheckInstances, assess.CheckServices},
 		},

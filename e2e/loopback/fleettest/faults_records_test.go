@@ -30,9 +30,9 @@ func recordFaults() []fault {
 			},
 		},
 		{
-			check: assess.CheckWritePath, what: "a group that was never proved",
+			check: assess.CheckWritePath, what: "a group that was never verified",
 			do:    func(t *testing.T, g *group) { editGroup(t, g, func(r *fleet.Group) { r.WriteProved = false }) },
-			names: func(*group) []string { return []string{"never proved"} },
+			names: func(*group) []string { return []string{"never verified"} },
 			heal:  func(t *testing.T, g *group) { editGroup(t, g, func(r *fleet.Group) { r.WriteProved = true }) },
 		},
 		{
@@ -45,7 +45,7 @@ func recordFaults() []fault {
 				}
 				Must(t, err)
 			},
-			names: func(g *group) []string { return []string{node(g.one) + ": its agent is gone"} },
+			names: func(g *group) []string { return []string{node(g.one) + ": its agent is offline"} },
 			may:   []string{assess.CheckServices}, // its role checks get no response
 			heal:  func(t *testing.T, g *group) { g.StartAgent(g.one, nil) },
 		},
@@ -97,7 +97,7 @@ func sentinelFaults() []fault {
 		{
 			check: sentinel.CheckPromotable, what: "replicas that may not be promoted",
 			do:    func(t *testing.T, g *group) { priorities(t, g, 0) },
-			names: func(*group) []string { return []string{"none on n1, n2 and n3"} },
+			names: func(*group) []string { return []string{"none is seen from n1, n2 and n3"} },
 			may:   []string{assess.CheckDrift},
 			heal:  func(t *testing.T, g *group) { priorities(t, g, 100) },
 		},
@@ -107,7 +107,7 @@ func sentinelFaults() []fault {
 				cli(t, g.Fleet, g.one, sentinelPort, "SENTINEL CONFIG SET sentinel-pass wrong")
 			},
 			names: func(g *group) []string {
-				return []string{node(g.one) + " does not reach " + node(g.master), node(g.one) + " does not reach " + node(g.other)}
+				return []string{node(g.one) + " cannot reach the sentinel on " + node(g.master), node(g.one) + " cannot reach the sentinel on " + node(g.other)}
 			},
 			may: []string{sentinel.CheckQuorum}, // it cannot receive votes
 			heal: func(t *testing.T, g *group) {

@@ -38,7 +38,7 @@ func settingFaults() []fault {
 				cli(t, g.Fleet, g.master, redisPort, "CONFIG SET min-replicas-to-write 3")
 			},
 			names: func(g *group) []string {
-				return []string{node(g.master) + " refuses writes (NOREPLICAS): 2 replicas answered in time and min-replicas-to-write wants 3"}
+				return []string{node(g.master) + " refuses writes (NOREPLICAS): 2 replicas responded in time, but min-replicas-to-write requires 3"}
 			},
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.master, redisPort, "CONFIG SET min-replicas-to-write 0")
@@ -62,7 +62,7 @@ func settingFaults() []fault {
 			do: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.other, redisPort, "REPLICAOF "+g.Host(g.one)+" 6379")
 			},
-			names: func(g *group) []string { return []string{node(g.other) + " follows " + node(g.one)} },
+			names: func(g *group) []string { return []string{node(g.other) + " replicates from " + node(g.one)} },
 			may:   []string{assess.CheckLinks},
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.other, redisPort, "REPLICAOF "+g.Host(g.master)+" 6379")
@@ -73,7 +73,7 @@ func settingFaults() []fault {
 			do: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, redisPort, "CONFIG SET masterauth wrong", "CLIENT KILL TYPE master")
 			},
-			names: func(g *group) []string { return []string{node(g.one) + "'s link to " + node(g.master)} },
+			names: func(g *group) []string { return []string{node(g.one) + "'s replication link to " + node(g.master)} },
 			may:   []string{assess.CheckCredentials, assess.CheckDrift},
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, redisPort, "CONFIG SET masterauth "+g.Password())
@@ -102,7 +102,7 @@ func settingFaults() []fault {
 				})
 				cli(t, g.Fleet, g.one, redisPort, "CONFIG SET replica-read-only no", "FLUSHALL", "CONFIG SET replica-read-only yes")
 			},
-			names: func(g *group) []string { return []string{node(g.one) + " is in step with", "lacks most of its keys"} },
+			names: func(g *group) []string { return []string{node(g.one) + " is in sync with", "is missing most keys"} },
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.one, redisPort, "REPLICAOF NO ONE", "REPLICAOF "+g.Host(g.master)+" 6379")
 			},
@@ -147,7 +147,7 @@ func slowFaults() []fault {
 				restartAgent(t, g.Fleet, g.other)
 			},
 			names: func(g *group) []string {
-				return []string{node(g.master) + " at " + node(g.one), node(g.other) + " at " + node(g.one)}
+				return []string{node(g.master) + " cannot log in to " + node(g.one), node(g.other) + " cannot log in to " + node(g.one)}
 			},
 			may: []string{assess.CheckCredentials, assess.CheckDrift, assess.CheckServices}, // agents were restarted
 			heal: func(t *testing.T, g *group) {
@@ -168,7 +168,7 @@ func slowFaults() []fault {
 		{
 			check: assess.CheckDrift, what: "a directive of the spec changed by hand",
 			do:    func(t *testing.T, g *group) { cli(t, g.Fleet, g.master, redisPort, "CONFIG SET maxmemory 32mb") },
-			names: func(g *group) []string { return []string{node(g.master) + " differs in maxmemory"} },
+			names: func(g *group) []string { return []string{node(g.master) + " has configuration drift in maxmemory"} },
 			heal: func(t *testing.T, g *group) {
 				cli(t, g.Fleet, g.master, redisPort, "CONFIG SET maxmemory 64mb")
 				restartAgent(t, g.Fleet, g.master)

@@ -56,7 +56,7 @@ func TestFrozenCoordinator(t *testing.T) {
 	Must(t, syscall.Kill(first.pid, syscall.SIGCONT))
 	waittest.For(t, servingIn, "c1 knows that it no longer leads", func() bool {
 		for _, line := range strings.Split(f.Log.String(), "\n") {
-			if strings.Contains(line, "no longer holds the lease") && strings.Contains(line, "coordinator c1") {
+			if strings.Contains(line, "is no longer the leader") && strings.Contains(line, "coordinator c1") {
 				return true
 			}
 		}

@@ -137,7 +137,7 @@ func TestChangeCanarySlowDiskLong(t *testing.T) {
 		}
 		return nil
 	})
-	s.halts(s.ask(20*time.Second), "the gate fsync is closed: the server on n2")
+	s.halts(s.ask(20*time.Second), "the fsync gate is closed: the server on n2")
 	s.reverts("canary-slow-disk")
 }
 
@@ -149,7 +149,7 @@ func TestChangeCanaryCutOffLong(t *testing.T) {
 	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
 	id := s.ask(rolloutIn)
 	waitOperation(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
-		return holds(r.Waits, "the gate save is closed: the server on n1")
+		return holds(r.Waits, "the save gate is closed: the server on n1")
 	})
 	s.started(1)
 	s.done()
@@ -163,7 +163,7 @@ func TestChangeCanaryCutOffLong(t *testing.T) {
 	}
 	stopAgent(t, s.Fleet, 2)
 	send(syscall.SIGSTOP)
-	s.halts(id, "nothing is heard of the server on n2")
+	s.halts(id, "there is no report for the server on n2")
 	send(syscall.SIGCONT)
 	s.StartAgent(2, nil)
 	s.reverts("canary-cut-off")
@@ -189,10 +189,10 @@ func TestChangeCanaryWorseLong(t *testing.T) {
 		})
 		s.halts(id, why)
 	}
-	meanwhile(0, "the gate latency is closed: the server on n2", "CLIENT", "PAUSE", 200)
+	meanwhile(0, "the latency gate is closed: the server on n2", "CLIENT", "PAUSE", 200)
 	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutIn, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
 	Must(t, err)
 	putRecord(t, s.Fleet, s.Keys.Request(id), r)
-	meanwhile(10*time.Millisecond, "the gate errors is closed: the server on n2", "NOSUCHCOMMAND")
+	meanwhile(10*time.Millisecond, "the errors gate is closed: the server on n2", "NOSUCHCOMMAND")
 	t.Log("change kind=canary-worse", s.done())
 }

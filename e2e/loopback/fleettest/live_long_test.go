@@ -177,7 +177,7 @@ func TestChangeDriftLong(t *testing.T) {
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, spec(fleet.OnDriftRevert))})
 	liveAwait(t, server, was)
 	f.WaitServing(servingIn)
-	if _, hz := setting(t, f, replica, "hz"); hz != "10" || eventsOf(t, f, `failover-timeout is set back from \"7000\" to \"5000\"`) != 1 {
+	if _, hz := setting(t, f, replica, "hz"); hz != "10" || eventsOf(t, f, `reverted failover-timeout from \"7000\" to \"5000\"`) != 1 {
 		t.Errorf("its file says hz %s, and the events are\n%s", hz, toldEvents(t, f))
 	}
 
@@ -187,7 +187,7 @@ func TestChangeDriftLong(t *testing.T) {
 		cli(t, f, master, redisPort, "CONFIG SET hz 77")
 		return eventsOf(t, f, `keeps hz \"77\"`) > 0
 	})
-	if n := eventsOf(t, f, `hz is set back from \"77\" to \"10\"`); n != 3 || eventsOf(t, f, "keeps maxmemory") != 1 {
+	if n := eventsOf(t, f, `reverted hz from \"77\" to \"10\"`); n != 3 || eventsOf(t, f, "keeps maxmemory") != 1 {
 		t.Errorf("hz was set back %d times, and the events are\n%s", n, toldEvents(t, f))
 	}
 	if n, err := f.client(t, master).Exists(t.Context(), "large").Result(); n != 1 || changed(before, pids(t, f, 3)) > 0 {

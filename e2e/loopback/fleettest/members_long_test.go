@@ -105,7 +105,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 
 	stopAgent(t, f, away)
 	kill(t, f, away, fleet.KindSentinel)
-	if outcome := s.reshaped(t, reshapeTo(t, f, to(4*time.Second, 2))); !strings.Contains(outcome, fmt.Sprintf("when they are back: the sentinel of main on n%d", away)) {
+	if outcome := s.reshaped(t, reshapeTo(t, f, to(4*time.Second, 2))); !strings.Contains(outcome, fmt.Sprintf("to be updated on return: the sentinel of main on n%d", away)) {
 		t.Errorf("the outcome is %q", outcome)
 	}
 	s.agent(away)

@@ -328,7 +328,7 @@ func TestNewerDump(t *testing.T) {
 	for _, e := range entries { // oldest first
 		switch text := string(e.Value); {
 		case !strings.Contains(text, `"agent n2"`) || !strings.Contains(text, string(id)):
-		case strings.Contains(text, "ends at each start"):
+		case strings.Contains(text, "keeps exiting at startup"):
 			series++
 		case series > 0:
 			after = append(after, text)

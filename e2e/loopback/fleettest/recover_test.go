@@ -117,19 +117,19 @@ func checkLossIsReported(t *testing.T, f *Fleet, same func()) {
 	a := f.WaitFor(toldIn, "all agents report again", func(a fleet.Assessment) bool {
 		return holds(a.Reason, "3 agents report it") && a.Master != nil
 	})
-	if a.State == fleet.GroupServing || !holds(a.Reason, "Consul holds no spec for group main", "nothing is changed on the nodes") {
+	if a.State == fleet.GroupServing || !holds(a.Reason, "Consul has no spec for group main", "nothing was changed on the nodes") {
 		t.Errorf("status says %s: %s", a.State, a.Reason)
 	}
 	same()
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	a = f.WaitFor(toldIn, "told that Consul was emptied", func(a fleet.Assessment) bool {
-		return holds(a.Reason, "Consul was emptied or rebuilt", "nothing is changed on the nodes")
+		return holds(a.Reason, "Consul was emptied or rebuilt", "nothing was changed on the nodes")
 	})
 	if a.State != fleet.GroupDegraded || a.Master == nil {
 		t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 	}
 	waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
-		return holds(f.Log.String(), "nothing is written: node n1 belongs to fleet", "Consul is empty or was rebuilt")
+		return holds(f.Log.String(), "writes to Consul are suspended: node n1 belongs to fleet", "Consul is empty or was rebuilt")
 	})
 	time.Sleep(time.Second) // time for a wrong election
 	for _, key := range []string{f.Keys.Control(), f.Keys.Group("main"), f.Keys.Secret("main"), f.Keys.Goal("n1")} {
@@ -170,7 +170,7 @@ func TestRecoverRefuses(t *testing.T) {
 		deleteKeys(t, f, key)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Quorum = 3 })})
-	refusal("another spec", "the spec in Consul does not say what the agents' goals do: group main: sentinel.quorum")
+	refusal("another spec", "the spec in Consul does not match the agents' goals: group main: sentinel.quorum")
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n3" })})
 	found = offered(t, f, o)
 	if len(found.There) != 1 || found.Spec.Spec.Groups[0].Prefer != "n3" {
@@ -187,7 +187,7 @@ func TestRecoverRefuses(t *testing.T) {
 	Must(t, f.Client.DestroySession(t.Context(), mine))
 	stopAgent(t, f, 3)
 	deleteKeys(t, f, f.Keys.Recovery("n3"))
-	refusal("a node that offers nothing", "n3 offers nothing")
+	refusal("a node that offers nothing", "n3 has sent no recovery record")
 	o.Without = []string{"n3"}
 	found = offered(t, f, o)
 	Must(t, recovery.Write(t.Context(), o, found))

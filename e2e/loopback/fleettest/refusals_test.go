@@ -55,10 +55,10 @@ func TestNodeThatCannotServe(t *testing.T) {
 		says []string
 	}{
 		{"no redis-server", func(_ *Fleet, o *agent.Options) { o.Config.RedisServer = "/nowhere/redis-server" },
-			[]string{"n2", "no program redis-server at /nowhere/redis-server", "apt-get install redis-server"}},
+			[]string{"n2", "redis-server was not found at /nowhere/redis-server", "apt-get install redis-server"}},
 		{"an old redis-server", func(_ *Fleet, o *agent.Options) {
 			o.Config.RedisServer = program(t, `echo "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=1"`)
-		}, []string{"n2", "6.0.16", "6.2 is the least", "sentinel-pass"}},
+		}, []string{"n2", "6.0.16", "6.2 or later is required", "sentinel-pass"}},
 		{"a program that is no Redis", func(_ *Fleet, o *agent.Options) { o.Config.RedisServer = program(t, "echo hello") },
 			[]string{"n2", "neither Redis nor Valkey", "hello"}},
 	} {
@@ -106,7 +106,7 @@ func TestPortInUse(t *testing.T) {
 	before := pids(t, f, 3)
 	f.StartAgent(2, nil)
 	a = f.WaitFor(toldIn, "told that the process is the instance's own", func(a fleet.Assessment) bool {
-		return holds(failing(a), "redis-main-6379 on n2", "an earlier process of this very instance")
+		return holds(failing(a), "redis-main-6379 on n2", "an earlier process of this instance")
 	})
 	t.Log(failing(a))
 	stopAgent(t, f, 2)
@@ -133,7 +133,7 @@ func TestFleetKey(t *testing.T) {
 		file string
 		says []string
 	}{
-		"missing":            {missing, []string{"missing", missing, "copy it from a machine of the fleet"}},
+		"missing":            {missing, []string{"missing", missing, "copy it from a node of the fleet"}},
 		"readable by others": {open, []string{open, "chmod"}},
 	} {
 		d := f.StartAgent(1, func(o *agent.Options) { o.Config.KeyFile = c.file })
@@ -148,7 +148,7 @@ func TestFleetKey(t *testing.T) {
 	Must(t, other.WriteKey(wrong))
 	f = form(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
 	a := f.WaitFor(toldIn, "told that the key is another", func(a fleet.Assessment) bool {
-		return holds(failing(a), "redis-main-6379 on n2", "sealed with another fleet's key", f.Key.Recipient(), other.Recipient())
+		return holds(failing(a), "redis-main-6379 on n2", "encrypted with another fleet key", f.Key.Recipient(), other.Recipient())
 	})
 	t.Log(a.Reason)
 	for name := range pids(t, f, 3) {
@@ -210,7 +210,7 @@ func TestConsulRefuses(t *testing.T) {
 		fault devconsul.Faults
 		says  string
 	}{
-		{"unreachable", devconsul.Faults{Drop: true}, "Consul is out"},
+		{"unreachable", devconsul.Faults{Drop: true}, "cannot reach Consul"},
 		{"refusing the token", devconsul.Faults{Error: http.StatusForbidden}, "Consul refused the token"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -164,7 +164,7 @@ func TestReplayOfAFrozenMaster(t *testing.T) {
 	old := f.master(t)
 	s := newScribe(t, f, "n", threeServers(f))
 	time.Sleep(masterLook)
-	if told := toldEvents(t, f); strings.Contains(told, " says ") || strings.Contains(told, "seen on") {
+	if told := toldEvents(t, f); regexp.MustCompile(`sentinel on \S+ reports `).MatchString(told) || strings.Contains(told, "observed on") {
 		t.Errorf("a bring-up is no news:\n%s", told)
 	}
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)

@@ -35,7 +35,7 @@ func TestFailStatic(t *testing.T) {
 	before, same := confs(t, f), undisturbed(t, f)
 	f.stopDaemons(3)
 	// If Consul's checks have already failed, the reports no longer count.
-	last := fmt.Sprintf("n%d was the master then", master)
+	last := fmt.Sprintf("n%d was the last known master", master)
 	if a, err := f.Assessment(t.Context()); err != nil || a.Master == nil && !strings.Contains(a.Reason, last) {
 		t.Errorf("without daemons the status shows no master: %+v, %v", a, err)
 	}
@@ -231,7 +231,7 @@ func TestNoEmptyMaster(t *testing.T) {
 				}
 				rep := w.Reports[node(master)].Report
 				i := rep.Instance("redis-main-6379")
-				return a.State != fleet.GroupServing && i != nil && strings.Contains(i.Reason, "its data is gone")
+				return a.State != fleet.GroupServing && i != nil && strings.Contains(i.Reason, "its data is missing")
 			})
 			if got, _, err := f.Redis(replica).Get(t.Context(), "kept"); err != nil || got != "yes" {
 				t.Errorf("the replica shows %q, %v (state %s)", got, err, a.State)

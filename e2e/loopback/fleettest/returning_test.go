@@ -106,7 +106,7 @@ func TestForeignDataIsHeld(t *testing.T) {
 	other := bytes.ReplaceAll(before, []byte(info.ReplID), bytes.Repeat([]byte("f"), 40))
 	Must(t, os.WriteFile(dump, other, 0o600))
 	f.StartAgent(one, nil)
-	says := "its data files are of lineage " + strings.Repeat("f", 40)
+	says := "its data files have replication ID " + strings.Repeat("f", 40)
 	f.WaitFor(noticedIn, "held with the reason", func(a fleet.Assessment) bool {
 		return seen(a, assess.CheckInstances, []string{node(one) + " is held", says})
 	})

@@ -207,14 +207,14 @@ func TestYieldWaits(t *testing.T) {
 		t.Errorf("%v, %v", ids, err)
 	}
 	replica := others(master)[0]
-	if said, err := yields(replica, time.Minute); err != nil || said != "it follows "+addrOf(f, master).String() {
+	if said, err := yields(replica, time.Minute); err != nil || said != "it is a replica of "+addrOf(f, master).String() {
 		t.Errorf("a replica: %q, %v", said, err)
 	}
 	if _, err := yields(master, 200*time.Millisecond); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "after 200ms") {
 		t.Errorf("the master: %v", err)
 	}
 	_ = agent.Close()
-	if _, err := yields(master, time.Minute); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "no agent runs here") {
+	if _, err := yields(master, time.Minute); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "no agent is running here") {
 		t.Errorf("without an agent: %v", err)
 	}
 	for _, i := range others(master) {
@@ -222,11 +222,11 @@ func TestYieldWaits(t *testing.T) {
 	}
 	waittest.For(t, failoverIn, "nobody follows the master", func() bool {
 		_, err := yields(master, time.Minute)
-		return errors.Is(err, boot.ErrNotYielded) && strings.Contains(err.Error(), "no replica follows it")
+		return errors.Is(err, boot.ErrNotYielded) && strings.Contains(err.Error(), "has no connected replica")
 	})
 	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
 	waittest.For(t, failoverIn, "it has ended", func() bool {
 		said, err := yields(master, time.Minute)
-		return err == nil && strings.Contains(said, "ended already")
+		return err == nil && strings.Contains(said, "already exited")
 	})
 }

@@ -86,15 +86,15 @@ func TestUnreadableRecords(t *testing.T) {
 		stopCoordinator(f)
 		for name, c := range map[string]struct{ value, says string }{
 			"corrupted":           {"{half a goal", "cannot be read"},
-			"from a newer format": {newer(t, f, "n2"), "upgrade redfleet here"},
+			"from a newer format": {newer(t, f, "n2"), "upgrade redfleet on this host"},
 		} {
 			put(t, f, f.Keys.Goal("n2"), c.value)
 			f.WaitFor(toldIn, name+" goal is reported", func(a fleet.Assessment) bool {
-				return holds(failing(a), "n2: the goal in Consul is refused, the last one goes on", c.says)
+				return holds(failing(a), "n2: rejected the goal in Consul and kept the previous one", c.says)
 			})
 			same()
 		}
-		if n := strings.Count(f.Log.String(), "the goal in Consul is refused"); n != 2 {
+		if n := strings.Count(f.Log.String(), "rejected the goal in Consul"); n != 2 {
 			t.Errorf("the refusal was logged %d times, want once for each goal", n)
 		}
 	})
@@ -108,7 +108,7 @@ func TestUnreadableRecords(t *testing.T) {
 		Must(t, err)
 		put(t, f, f.Keys.Control(), "nonsense")
 		waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
-			return holds(f.Log.String(), "nothing is written: "+f.Keys.Control()+": the record cannot be read")
+			return holds(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Control()+": the record cannot be read")
 		})
 		for _, node := range []string{"n1", "n2", "n3"} { // agents read control when their goal changes
 			goal, _, err := f.Client.Get(t.Context(), f.Keys.Goal(node))
@@ -116,7 +116,7 @@ func TestUnreadableRecords(t *testing.T) {
 			put(t, f, goal.Key, strings.Replace(string(goal.Value), "{", `{"later":true,`, 1))
 		}
 		f.WaitFor(toldIn, "refused by the agents", func(a fleet.Assessment) bool {
-			return holds(failing(a), "n1: the control record in Consul is refused", "n2: the control", "n3: the control")
+			return holds(failing(a), "n1: rejected the control record in Consul", "n2: rejected the control", "n3: rejected the control")
 		})
 		same()
 		put(t, f, f.Keys.Control(), string(e.Value))
@@ -127,13 +127,13 @@ func TestUnreadableRecords(t *testing.T) {
 		Must(t, err)
 		put(t, f, f.Keys.Group("main"), "nonsense")
 		a := f.WaitFor(toldIn, "told by status", func(a fleet.Assessment) bool {
-			return holds(a.Reason, "the group's record "+f.Keys.Group("main")+" cannot be read", "nothing is changed")
+			return holds(a.Reason, "the group's record "+f.Keys.Group("main")+" cannot be read", "nothing will be changed")
 		})
 		if a.State != fleet.GroupDegraded || a.Master == nil {
 			t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 		}
 		waittest.For(t, toldIn, "told by the coordinator", func() bool {
-			return holds(f.Log.String(), "nothing is written: "+f.Keys.Group("main"))
+			return holds(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Group("main"))
 		})
 		same()
 		put(t, f, f.Keys.Group("main"), string(e.Value))
@@ -181,8 +181,8 @@ func TestDamagedFiles(t *testing.T) {
 	kill(t, f, 2, fleet.KindRedis)
 	f.StartAgent(2, nil)
 	f.WaitFor(toldIn, "told that the folder is another group's", func(a fleet.Assessment) bool {
-		return holds(failing(a), "n2: redis-main-6379 carries the identity of group another-group",
-			"the folder of redis-main-6379 belongs to group another-group")
+		return holds(failing(a), "n2: redis-main-6379 has group ID another-group",
+			"the directory of redis-main-6379 belongs to group another-group")
 	})
 	if _, runs := pids(t, f, 3)["n2/redis-main-6379"]; runs {
 		t.Error("the server was started on another group's data")

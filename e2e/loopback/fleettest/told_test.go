@@ -72,7 +72,7 @@ func TestSilentAgents(t *testing.T) {
 			t.Errorf("the session of %s has ended, and that told it", node)
 		}
 	}
-	waitEvent(t, f, servingIn, "nobody of the group has been heard since")
+	waitEvent(t, f, servingIn, "no node of the group has reported for")
 }
 
 // TestTwoMastersAreReported checks that status reports two masters when a frozen master resumes after a
@@ -99,7 +99,7 @@ func TestTwoMastersAreReported(t *testing.T) {
 	renameForSentinels(t, f, "SLAVEOF", "DISABLED")
 	renameForSentinels(t, f, "REPLICAOF", "DISABLED")
 	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
-	warning := fmt.Sprintf("What clients write to n%d (%s) since the failover is lost", old, addrOf(f, old))
+	warning := fmt.Sprintf("Writes to n%d (%s) since the failover will be lost", old, addrOf(f, old))
 	f.WaitFor(failoverIn, "status reports two masters", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, warning) })
 	reported.Store(true)
 	server := f.Redis(old)
@@ -149,10 +149,10 @@ func TestFailoverEvents(t *testing.T) {
 		why string
 		do  func(old int)
 	}{
-		{"SENTINEL FAILOVER, by hand", func(old int) {
+		{"a manual SENTINEL FAILOVER", func(old int) {
 			waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool { return f.Sentinel(old).Failover(t.Context(), "main") == nil })
 		}},
-		{"the sentinels' own decision", func(old int) { _ = f.Redis(old).Shutdown(t.Context(), false) }},
+		{"automatic Sentinel failover", func(old int) { _ = f.Redis(old).Shutdown(t.Context(), false) }},
 	} {
 		old := master
 		c.do(old)

@@ -138,8 +138,8 @@ func TestRelay(t *testing.T) {
 		"a new seat moves first":      {"1: n1 n4, 2: n2 n4:1, 3: n3 n1:1", 4, 4, 1, "", rooms(3), nil, "1: n1 n4, 2: n2 n4:1, 3: n3 n1:1, 4: n2:1 n3:1"},
 		"no master where no room is":  {six, 6, 4, 1, "", rooms(2, 2, 2, 1, 1, 2), nil, six + ", 4: n6:1 n1:1"},
 		"and one that was to go":      {"1: n4 n1, 2: n1:1 n3, 3: n3:1 n2", 4, 3, 0, "", func(m machines) { m[0].Masters = []int{7000, 7001} }, nil, "1: n4 -n1, 2: n1:1 -n3, 3: n3:1 -n2"},
-		"no room":                     {three, 3, 6, 1, "", rooms(3), nil, "the instances do not fit on the nodes: n1 would run 4, and has room for 3"},
-		"half of the masters":         {"1: n1, 2: n2, 3: n3", 4, 4, 0, "", rooms(2, 2, 2, 0), nil, "the instances do not fit on the nodes: one machine would have half of the masters or more, and after its loss nothing could fail over"},
+		"no room":                     {three, 3, 6, 1, "", rooms(3), nil, "the instances do not fit on the nodes: n1 would run 4, but its limit is 3"},
+		"half of the masters":         {"1: n1, 2: n2, 3: n3", 4, 4, 0, "", rooms(2, 2, 2, 0), nil, "the instances do not fit on the nodes: one node would have at least half of the masters, so no failover would be possible after its loss"},
 	} {
 		g, m := placeSite(c.nodes, c.shards, c.replicas, c.zones)
 		if c.edit != nil {

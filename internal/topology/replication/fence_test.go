@@ -56,7 +56,7 @@ func TestDecide(t *testing.T) {
 // TestNobodyKnows checks the reason for blocking a server whose role is unknown.
 func TestNobodyKnows(t *testing.T) {
 	me, other := fleet.Addr{Host: "n1", Port: 6379}, fleet.Addr{Host: "n2", Port: 6379}
-	for answers, want := range map[bool]string{false: "no other server answers", true: "0 of the other servers answer as master"} {
+	for answers, want := range map[bool]string{false: "no other server is responding", true: "0 of the other servers claim to be master"} {
 		d := fence.Return(Topology{}, fence.Case{Self: fence.Self{Addr: me, NoRole: true},
 			Servers: []fence.ServerView{{Addr: other, Answered: answers, Role: fleet.RoleReplica}}})
 		if d.Start || !strings.Contains(d.Reason, want) {
@@ -92,7 +92,7 @@ func TestLossIsTold(t *testing.T) {
 	for offset, told := range map[int64]bool{10: false, 11: true} {
 		d := fence.Return(Topology{}, fence.Case{Self: fence.Self{Addr: me, HasData: true, Volatile: true, ReplID: "L1", Lineage: "L1", Offset: 10},
 			Servers: []fence.ServerView{{Addr: other, Answered: true, Role: fleet.RoleReplica, Keys: 1, ReplID: "L1", Offset: offset}}})
-		if !d.Start || strings.Contains(d.Reason, "n2:6379 had more than its disk has") != told {
+		if !d.Start || strings.Contains(d.Reason, "n2:6379 is ahead of this server's files") != told {
 			t.Errorf("beside a replica at %d: %+v", offset, d)
 		}
 	}

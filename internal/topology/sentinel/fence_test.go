@@ -311,7 +311,7 @@ func TestDecide(t *testing.T) {
 func TestKeysAreToldOfAServerThatLoads(t *testing.T) {
 	d := fence.Return(Topology{}, fence.Case{Self: fence.Self{Addr: addr("n1")}, Sentinels: names(addr("n1"), 3, nil),
 		Servers: []fence.ServerView{{Addr: addr("n2"), Answered: true, Keys: 7, Loading: true}}})
-	if d.Rule != "no-empty-master" || !strings.Contains(d.Reason, "still holds 7 keys") {
+	if d.Rule != "no-empty-master" || !strings.Contains(d.Reason, "still has 7 keys") {
 		t.Errorf("%s: %s", d.Rule, d.Reason)
 	}
 }
@@ -321,7 +321,7 @@ func TestTheFirstOfANewerEpochIsTold(t *testing.T) {
 	me, other := addr("n1"), addr("n2")
 	d := fence.Return(Topology{}, fence.Case{Self: fence.Self{Addr: me, HasData: true}, Sentinels: append(names(me, 3, nil),
 		fence.SentinelView{Node: "x", Answered: true, Names: other, Epoch: 2}, fence.SentinelView{Node: "y", Answered: true, Names: other, Epoch: 2})})
-	if d.Rule != "newer-epoch" || !strings.Contains(d.Reason, "the one on x") {
+	if d.Rule != "newer-epoch" || !strings.Contains(d.Reason, "the sentinel on x") {
 		t.Errorf("%s: %s", d.Rule, d.Reason)
 	}
 }

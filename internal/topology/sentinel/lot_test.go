@@ -32,7 +32,7 @@ func TestAFailoverByLot(t *testing.T) {
 			c.Sentinels[0].Promotable = []fleet.Addr{}
 			tc.edit(&c)
 			d := Topology{}.Return(c)
-			told := strings.HasSuffix(d.Reason, "the one on a can promote none, and chance says who leads each try: to end that, give SENTINEL FAILOVER to the sentinel on b")
+			told := strings.HasSuffix(d.Reason, "the sentinel on a has no replica to promote, and each attempt has a random leader: to fail over now, send SENTINEL FAILOVER to the sentinel on b")
 			if d.Start || d.Rule != "await-failover" || told != tc.told || !told && strings.Contains(d.Reason, "SENTINEL FAILOVER") {
 				t.Errorf("%+v", d)
 			}

@@ -116,7 +116,7 @@ func TestChosen(t *testing.T) {
 		"its machine lost its power":          {func(c *fence.Case) { c.Self.Volatile, c.Self.Rebooted = false, true }, "chosen"},
 		"its data is gone":                    {func(c *fence.Case) { c.Self.Volatile, c.Self.HasData = false, false }, "chosen"},
 		"another one was chosen":              {func(c *fence.Case) { c.Sentinels[0].Chose = false }, "follow"},
-		"no other server answers":             {func(c *fence.Case) { c.Servers[0].Answered = false }, "follow"},
+		"no other server is responding":       {func(c *fence.Case) { c.Servers[0].Answered = false }, "follow"},
 		"the other one is empty":              {func(c *fence.Case) { c.Servers[0].Keys = 0 }, "follow"},
 		"the other one loads its data":        {func(c *fence.Case) { c.Servers[0].Keys, c.Servers[0].Loading = 0, true }, "chosen"},
 		"the other one has no more":           {func(c *fence.Case) { c.Self.Offset = 70 }, "follow"},

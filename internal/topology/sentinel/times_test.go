@@ -23,7 +23,7 @@ func TestAMasterWaitsForTheSlowestSentinel(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 	c.Servers, c.Self.GaveUp, c.Self.Asked = nil, true, "silent"
-	if d := (Topology{}).Return(c); d.Start || !strings.Contains(d.Reason, "2m33s after its end") {
+	if d := (Topology{}).Return(c); d.Start || !strings.Contains(d.Reason, "2m33s after it exited") {
 		t.Errorf("%+v", d)
 	}
 }
