@@ -38,7 +38,7 @@ func TestFollowsALostNodeLong(t *testing.T) {
 
 	s.Click(`[data-group="main"] a`)
 	before, toN3 := s.master("main"), pagetest.Button("failover")+`[data-to="n3"]`
-	if question := s.Ask(toN3); !strings.Contains(question, before) || !strings.Contains(question, "Do this?") {
+	if question := s.Ask(toN3); !strings.Contains(question, before) || !strings.Contains(question, "Continue?") {
 		t.Errorf("the dialog does not have the command's prompt:\n%s", question)
 	}
 	s.Answer("no")
@@ -124,7 +124,7 @@ func TestFollowsARolloutLong(t *testing.T) {
 	if second := s.operations(fleet.RequestRollout)[0]; second.ID == first || second.Phase != fleet.RequestDone || !second.Refused {
 		t.Errorf("the second one is not aborted: %+v", second)
 	}
-	s.press(of+" "+pagetest.Button("operations resume"), "goes on")
+	s.press(of+" "+pagetest.Button("operations resume"), "resumed")
 	s.follows("rollout-waves", pagetest.Has(of+`[data-phase="waves"]`), func() {}, phase("waves"))
 	s.follows("rollout-done", pagetest.Has(of+`[data-state="done"]`), func() {}, phase(fleet.RequestDone))
 	if s.master("main") == before {

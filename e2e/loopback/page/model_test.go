@@ -118,7 +118,7 @@ func TestTenThousandNodesLong(t *testing.T) {
 	top := pagetest.Eval[float64](p, `window.kept = document.querySelector('[data-group="g40"] a'), kept.focus(), kept.getBoundingClientRect().top`)
 	shown, sent := p.Expect(pagetest.Has(`[data-group="g2400"][data-state="down"]:first-child`)), time.Now()
 	m.changes <- api.Picture{Groups: map[string]*api.Group{"g2400": modelGroup("g2400", fleet.GroupDown, "n9600", "n9601"), "g3": nil},
-		Nodes: map[string]*api.Node{"n9600": modelNode("n9600", "g2400", "its agent is gone")}}
+		Nodes: map[string]*api.Node{"n9600": modelNode("n9600", "g2400", "its agent is offline")}}
 	change := shown().Sub(sent)
 	t.Logf("page nodes=10000 api=modelled first_picture_ms=%.0f change_ms=%d", first, change.Milliseconds())
 	if change > time.Second {

@@ -57,7 +57,7 @@ const quorum = (q) => q && h('p.line',
 function proxy(p) {
   const tone = p.ok ? 'good' : { stopped: 'idle', leaving: 'busy' }[p.state] ?? 'bad';
   return h('li.card', { key: p.name, class: tone === 'bad' && 'absent bad', 'data-proxy': p.name },
-    h('p.name', p.name), status(tone, p.state), h('p.addr', p.address), p.why && h('p.dim.fine', p.why));
+    h('p.name', p.name), status(tone, { leads: 'routing', astray: 'not routing' }[p.state] ?? p.state), h('p.addr', p.address), p.why && h('p.dim.fine', p.why));
 }
 
 const shardTone = (s) => (!s.master ? 'bad' : (s.replicas ?? []).some((r) => r.link !== 'up') ? 'warn' : 'good');
