@@ -121,7 +121,7 @@ func TestPlantedWeakTests(t *testing.T) {
 		{"a listed one without a reason", strong, excluded + "\n", options{}, nil, "a mutant without a reason"},
 		{"a test that fails anyhow catches nothing", bad, "", options{}, nil, "without any mutant TestStarts fails"},
 		{"one depth alone tells and does not fail", weak, excluded + reason, options{depth: "unit"}, []string{"missed=2\n"}, ""},
-		{"a depth that nothing has", weak, excluded + reason, options{depth: "deep"}, nil, `no tests are of the depth "deep"`},
+		{"a depth that nothing has", weak, excluded + reason, options{depth: "deep"}, nil, `no tests have depth "deep"`},
 		{"an invalid share", weak, excluded + reason, options{share: "4/3"}, nil, `invalid share "4/3"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
