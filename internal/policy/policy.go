@@ -55,17 +55,17 @@ type Node struct {
 func Agent(name string, node Node) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleAgent, Node: node.Name, Fleet: name, Rules: []Rule{
-		key(k.Goal(node.Name), read, "what the coordinator asks of this node"),
-		key(k.Control(), read, "which goals count"),
-		keys(k.Secret(""), read, "the passwords of its groups, sealed with the fleet's key"),
-		key(k.Report(node.Name), write, "what it saw, under a session that guards the node's name"),
-		key(k.News(node.Name), write, "that its report changed, so that coordinators read no other"),
-		keys(k.Claims(), write, "that one agent at a time asks for a failover of a group"),
-		keys(k.Events(), write, "the fleet's history"),
-		key(k.Recovery(node.Name), write, "what it keeps, offered to a Consul that lost the fleet's records"),
-		{consul.Right{Resource: "session", Name: node.Consul, Access: write}, "the session that guards the node's name"},
-		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: write}, "its instances in Consul's catalog, with their roles"},
-		{consul.Right{Resource: "agent", Name: node.Consul, Access: read}, "the address that Consul advertises, which redfleet join takes"},
+		key(k.Goal(node.Name), read, "this node's goal"),
+		key(k.Control(), read, "the committed epoch"),
+		keys(k.Secret(""), read, "encrypted group passwords"),
+		key(k.Report(node.Name), write, "this node's report"),
+		key(k.News(node.Name), write, "the marker that tells coordinators that the report changed"),
+		keys(k.Claims(), write, "the locks for requesting a failover"),
+		keys(k.Events(), write, "events"),
+		key(k.Recovery(node.Name), write, "the state that this node offers after Consul loses data"),
+		{consul.Right{Resource: "session", Name: node.Consul, Access: write}, "the session that reserves the node name"},
+		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: write}, "service registrations of its instances"},
+		{consul.Right{Resource: "agent", Name: node.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
 	}}
 }
 
@@ -73,24 +73,24 @@ func Agent(name string, node Node) Policy {
 func Coordinator(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleCoordinator, Fleet: name, Rules: []Rule{
-		keys(k.Prefix(), read, "the spec and the reports, to plan on"),
-		key(k.Lease(), write, "the lease: one coordinator leads"),
-		key(k.Control(), write, "which goals count"),
-		keys(k.Groups(), write, "the election of each group and how far it has come"),
-		keys(k.Goals(), write, "what is asked of each node"),
-		keys(k.Secret(""), write, "the groups' passwords, sealed with the fleet's key"),
-		keys(k.Requests(), write, "how far the operators' requests have come"),
-		keys(k.Claims(), write, "the groups' empty claims, which the agents watch"),
-		keys(k.Events(), write, "the fleet's history, which it also keeps short"),
-		keys(k.Recoveries(), write, "to remove what agents offered to an emptied Consul"),
-		key(k.Drill(), write, "planned failovers: one at a time"),
-		keys(k.Folders(), write, "the groups' folders, for tokens that open one group alone, and what operators ask for"),
-		keys(k.Spec(), write, "the settings that the admin of one group asks for"),
+		keys(k.Prefix(), read, "the spec and the reports"),
+		key(k.Lease(), write, "the leader lease"),
+		key(k.Control(), write, "the committed epoch"),
+		keys(k.Groups(), write, "group records"),
+		keys(k.Goals(), write, "node goals"),
+		keys(k.Secret(""), write, "encrypted group passwords"),
+		keys(k.Requests(), write, "operations"),
+		keys(k.Claims(), write, "the failover locks, which agents watch"),
+		keys(k.Events(), write, "recording and pruning events"),
+		keys(k.Recoveries(), write, "deleting recovery offers"),
+		key(k.Drill(), write, "the switchover lock"),
+		keys(k.Folders(), write, "per-group records and submitted operations"),
+		keys(k.Spec(), write, "spec changes submitted by group admins"),
 		keys(k.Audit(), write, "the audit log"),
 	}}
 	p.Rules = append(p.Rules, catalog(name)...)
 	for _, node := range consulNames(nodes) {
-		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lease's session, made on the machine where a coordinator runs"})
+		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lease's session on a coordinator's node"})
 	}
 	return p
 }
@@ -100,13 +100,13 @@ func Coordinator(name string, nodes ...Node) Policy {
 func Proxy(name string, proxy Node) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleProxy, Node: proxy.Name, Fleet: name, Rules: []Rule{
-		keys(k.Routes(), read, "whom to ask for each group's master"),
-		keys(k.Proxies(), read, "the other proxies, to which it sends its clients when it ends"),
-		key(k.Proxy(proxy.Name), write, "its report, under a session that guards its name"),
-		keys(k.Events(), write, "the fleet's history"),
-		{consul.Right{Resource: "session", Name: proxy.Consul, Access: write}, "the session that guards its name"},
-		{consul.Right{Resource: "service", Name: fleet.ProxyService(name), Access: write}, "its ports in Consul's catalog"},
-		{consul.Right{Resource: "agent", Name: proxy.Consul, Access: read}, "the address that Consul advertises, which redfleet join takes"},
+		keys(k.Routes(), read, "group routes"),
+		keys(k.Proxies(), read, "the other proxies, to which it redirects clients on shutdown"),
+		key(k.Proxy(proxy.Name), write, "this proxy's report"),
+		keys(k.Events(), write, "events"),
+		{consul.Right{Resource: "session", Name: proxy.Consul, Access: write}, "the session that reserves the proxy name"},
+		{consul.Right{Resource: "service", Name: fleet.ProxyService(name), Access: write}, "service registrations of its ports"},
+		{consul.Right{Resource: "agent", Name: proxy.Consul, Access: read}, "Consul's advertised address, for redfleet join"},
 	}}
 }
 
@@ -129,13 +129,13 @@ func Operator(name string, nodes ...Node) Policy {
 		keys(k.Revisions(), write, "redfleet spec history and revert"),
 		keys(k.Audit(), read, "redfleet audit"),
 		keys(k.Requests(), write, "redfleet node remove"),
-		key(k.Drill(), write, "redfleet drill: one at a time"),
-		keys(k.Events(), write, "who asked for a failover"),
+		key(k.Drill(), write, "the lock of redfleet drill"),
+		keys(k.Events(), write, "recording who requested a failover"),
 		keys(k.Proxies(), write, "redfleet proxy forget"),
-		key(k.Folders(), read, "redfleet fleet migrate: whether the coordinator that leads knows records by group"),
+		key(k.Folders(), read, "redfleet fleet migrate: checks that the leader supports a per-group spec"),
 	}, catalog(name)...)}
 	for _, node := range consulNames(nodes) {
-		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lock's session of redfleet drill, made on the machine where the command runs"})
+		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the session of redfleet drill, on the node where the command runs"})
 	}
 	return p
 }
@@ -145,17 +145,17 @@ func Operator(name string, nodes ...Node) Policy {
 func Recovery(name string, nodes ...Node) Policy {
 	k := fleet.KeysOf(name)
 	p := Policy{Role: RoleRecovery, Fleet: name, Rules: []Rule{
-		keys(k.Prefix(), read, "what the agents offer, and that nothing else is there"),
-		key(k.Rebuild(), write, "its lock: one recovery at a time"),
-		key(k.Control(), write, "the fleet's identity, and which goals count"),
-		keys(k.Groups(), write, "the groups' identities"),
+		keys(k.Prefix(), read, "the agents' offers, and any remaining records"),
+		key(k.Rebuild(), write, "the recovery lock"),
+		key(k.Control(), write, "the fleet ID and the committed epoch"),
+		keys(k.Groups(), write, "group records"),
 		keys(k.Goals(), write, "each node's last goal"),
-		keys(k.Secret(""), write, "the groups' passwords, sealed with the fleet's key"),
-		keys(k.Spec(), write, "the spec, as far as goals tell it"),
-		keys(k.Events(), write, "the event that tells of it"),
+		keys(k.Secret(""), write, "encrypted group passwords"),
+		keys(k.Spec(), write, "the spec, rebuilt from the goals"),
+		keys(k.Events(), write, "the recovery event"),
 	}}
 	for _, node := range consulNames(nodes) {
-		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lock's session, made on the machine where the command runs"})
+		p.Rules = append(p.Rules, Rule{consul.Right{Resource: "session", Name: node, Access: write}, "the lock's session, on the node where the command runs"})
 	}
 	return p
 }
@@ -165,17 +165,17 @@ func Recovery(name string, nodes ...Node) Policy {
 func Viewer(name string) Policy {
 	k := fleet.KeysOf(name)
 	return Policy{Role: RoleViewer, Fleet: name, Rules: append([]Rule{
-		keys(k.Spec(), read, "what is wanted"),
-		key(k.Control(), read, "which goals count"),
-		key(k.Lease(), read, "whether a coordinator leads"),
-		keys(k.Groups(), read, "the election of each group and how far it has come"),
-		keys(k.Goals(), read, "what is asked of each node"),
-		keys(k.Reports(), read, "what each agent saw"),
-		keys(k.Proxies(), read, "where each proxy leads"),
-		keys(k.Requests(), read, "what operators asked for, and how far it has come"),
-		keys(k.Events(), read, "the fleet's history"),
-		keys(k.Revisions(), read, "what was wanted before"),
-		keys(k.Audit(), read, "who did what"),
+		keys(k.Spec(), read, "the spec"),
+		key(k.Control(), read, "the committed epoch"),
+		key(k.Lease(), read, "the current leader"),
+		keys(k.Groups(), read, "group records"),
+		keys(k.Goals(), read, "node goals"),
+		keys(k.Reports(), read, "agent reports"),
+		keys(k.Proxies(), read, "proxy reports"),
+		keys(k.Requests(), read, "operations"),
+		keys(k.Events(), read, "events"),
+		keys(k.Revisions(), read, "earlier revisions of the spec"),
+		keys(k.Audit(), read, "the audit log"),
 	}, catalog(name)...)}
 }
 
@@ -183,8 +183,8 @@ func Viewer(name string) Policy {
 // the group.
 func GroupViewer(name, group, service string) Policy {
 	return Policy{Role: RoleViewer, Fleet: name, Group: group, Rules: []Rule{
-		keys(fleet.KeysOf(name).Folder(group), read, "the group's folder: status, verify and events"),
-		{consul.Right{Resource: "service", Name: service, Access: read}, "its names in Consul, and whether its agents answer Consul's checks"},
+		keys(fleet.KeysOf(name).Folder(group), read, "the group's records: status, verify and events"),
+		{consul.Right{Resource: "service", Name: service, Access: read}, "the group's service and its health checks"},
 		{consul.Right{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that this service is on"},
 	}}
 }
@@ -192,15 +192,15 @@ func GroupViewer(name, group, service string) Policy {
 // GroupOperator extends GroupViewer to operating the group and reading its encrypted password.
 func GroupOperator(name, group, service string) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
-	p.Role, p.Rules[0] = RoleOperator, keys(k.Folder(group), write, "the group's folder: status, verify, events and failover")
-	p.Rules = append(p.Rules, key(k.Secret(group), read, "redfleet credentials show, which also needs the fleet's key"))
+	p.Role, p.Rules[0] = RoleOperator, keys(k.Folder(group), write, "the group's records: status, verify, events and failover")
+	p.Rules = append(p.Rules, key(k.Secret(group), read, "redfleet credentials show, which also needs the fleet key"))
 	return p
 }
 
 // catalog returns the rules for reading the catalog, which needs both service and node access.
 func catalog(name string) []Rule {
 	return []Rule{
-		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: read}, "the groups' services, and whether their agents answer Consul's checks"},
+		{consul.Right{Resource: "service", Prefix: true, Name: name + "-", Access: read}, "the groups' services and their health checks"},
 		{consul.Right{Resource: "node", Prefix: true, Name: "", Access: read}, "the nodes that these services are on"},
 	}
 }
@@ -248,14 +248,14 @@ func (p Policy) Name() string {
 func (p Policy) Description() string {
 	who := map[string]string{
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
-		RoleOperator: "who runs the fleet", RoleViewer: "who looks at the fleet and changes nothing",
-		RoleRecovery: "redfleet recover, where Consul lost its records", RoleProxy: "the proxy " + p.Node,
+		RoleOperator: "administrators of the fleet", RoleViewer: "read-only access to the fleet",
+		RoleRecovery: "redfleet recover, after Consul loses data", RoleProxy: "the proxy " + p.Node,
 	}
 	if p.Person {
 		who[p.Role] = "the role " + p.Role + " in the fleet"
 	}
 	if p.Group != "" {
-		who[p.Role] = strings.Replace(who[p.Role], "the fleet", "its group "+p.Group, 1)
+		who[p.Role] = strings.Replace(who[p.Role], "the fleet", "group "+p.Group, 1)
 	}
 	return fmt.Sprintf("redfleet, fleet %s: %s", p.Fleet, who[p.Role])
 }

@@ -14,10 +14,10 @@ func OfFleet(name string, r role.Role, nodes ...Node) Policy {
 	case role.Operator:
 		for i, rule := range p.Rules {
 			if rule.Name == k.Events() {
-				p.Rules[i] = keys(k.Events(), write, "the fleet's history")
+				p.Rules[i] = keys(k.Events(), write, "events")
 			}
 		}
-		p.Rules = append(p.Rules, keys(k.Desk(fleet.Desk{}), write, "to ask the coordinator for a failover, a restart, a drain or a pause"))
+		p.Rules = append(p.Rules, keys(k.Desk(fleet.Desk{}), write, "submitting a failover, restart, drain or pause"))
 	}
 	p.Role, p.Person = string(r), true
 	return p
@@ -27,12 +27,12 @@ func OfFleet(name string, r role.Role, nodes ...Node) Policy {
 func OfGroup(name, group, service string, r role.Role) Policy {
 	k, p := fleet.KeysOf(name), GroupViewer(name, group, service)
 	if r.Covers(role.Operator) {
-		p.Rules[0] = keys(k.Folder(group), write, "the group's folder: to look, and to ask for a failover, a restart or a pause")
+		p.Rules[0] = keys(k.Folder(group), write, "reading the group's records, and submitting a failover, restart or pause")
 	}
 	if r == role.Admin {
 		p.Rules = append(p.Rules,
-			keys(k.Desk(fleet.Desk{Group: group, Admin: true}), write, "to ask the coordinator for other settings, or another password"),
-			key(k.Secret(group), read, "redfleet credentials: its password, sealed with the fleet's key"))
+			keys(k.Desk(fleet.Desk{Group: group, Admin: true}), write, "submitting a settings change or password rotation"),
+			key(k.Secret(group), read, "redfleet credentials: the group's encrypted password"))
 	}
 	p.Role, p.Person = string(r), true
 	return p

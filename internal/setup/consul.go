@@ -86,7 +86,7 @@ func (g *Grant) policy(ctx context.Context, c ACL) error {
 		return err
 	}
 	if found {
-		g.Differs = strings.TrimSpace(there.Rules) != strings.TrimSpace(g.Policy.HCL())
+		g.Differs = differs(there.Rules, g.Policy.HCL())
 		return nil
 	}
 	g.NewPolicy = true

@@ -4,13 +4,14 @@
 package setup
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/google/renameio/v2"
@@ -233,11 +234,19 @@ func (p Plan) copies() string {
 	return "# Also copy these Consul credentials. Only root may read keys and passwords (mode 0600):\n" + b.String()
 }
 
+var commentLine = regexp.MustCompile(`(?m)^\s*#.*$`)
+
+// differs compares TOML or HCL text without its comment lines and spacing, which change between versions.
+func differs(a, b string) bool {
+	words := func(text string) []string { return strings.Fields(commentLine.ReplaceAllString(text, "")) }
+	return !slices.Equal(words(a), words(b))
+}
+
 // writeNew creates a file atomically. It never modifies an existing file.
 func writeNew(path string, content []byte, mode fs.FileMode) (Outcome, error) {
 	old, err := os.ReadFile(path) //nolint:gosec // below the operator's directory
 	if err == nil {
-		return Outcome{Path: path, Differs: !bytes.Equal(old, content)}, nil
+		return Outcome{Path: path, Differs: differs(string(old), string(content))}, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return Outcome{}, err
