@@ -43,7 +43,7 @@ func OpenSecret(key secret.Key, sec fleet.Secret) (p Passwords, err error) {
 		p.OfUsers, err = openUsers(key, sec)
 	}
 	if node := key.Machine(); err != nil && node != "" && !slices.Contains(sec.Machines, node) {
-		err = fmt.Errorf("%w; no coordinator has encrypted it for the machine key of %s yet", err, node)
+		err = fmt.Errorf("%w; no coordinator has encrypted it for the node key of %s yet", err, node)
 	}
 	if err != nil {
 		return Passwords{}, fmt.Errorf("the password of group %s: %w", sec.Group, err)

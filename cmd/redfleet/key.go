@@ -97,7 +97,7 @@ func ownKeys(w fleet.World, file string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("for nodes with machine keys, generate new ones instead: redfleet key machine %s --key %s --dir %[2]s.machines\n", strings.Join(nodes, " "), file)
+	return fmt.Sprintf("for nodes with node keys, generate new ones instead: redfleet key machine %s --key %s --dir %[2]s.machines\n", strings.Join(nodes, " "), file)
 }
 
 func newKeyNew() *cobra.Command {

@@ -32,8 +32,8 @@ func newKeyMachine() *cobra.Command {
 	var m machineKeys
 	cmd := &cobra.Command{
 		Use:   "machine NODE...",
-		Short: "Generate machine keys, which decrypt only the secrets of one node's groups",
-		Long: `Writes a machine key (node key), NODE.key, for each node. It replaces the fleet key on that node and decrypts only the
+		Short: "Generate node keys, which decrypt only the secrets of one node's groups",
+		Long: `Writes a node key, NODE.key, for each node. It replaces the fleet key on that node and decrypts only the
 secrets of the node's own groups. A coordinator on the same host still needs the fleet key.
 
 If the node is already serving, the coordinator first encrypts its secrets for the new key too, and the command waits
@@ -136,12 +136,12 @@ func machineAdvice(w fleet.World, written []machineKey) string {
 	var b strings.Builder
 	for _, k := range written {
 		name := filepath.Base(k.File)
-		fmt.Fprintf(&b, "%s is the machine key of %s; copy it to that node and run:\n", k.File, k.Node)
+		fmt.Fprintf(&b, "%s is the node key of %s; copy it to that node and run:\n", k.File, k.Node)
 		if _, joined := w.Reports[k.Node]; joined {
 			fmt.Fprintf(&b, "  install -m 600 %s /etc/redfleet/fleet.key && systemctl restart redfleet-agent\n", name)
 		} else {
 			fmt.Fprintf(&b, "  redfleet join --key %s\n", name)
 		}
 	}
-	return b.String() + "a coordinator still needs the fleet key: on its host, install the machine key at another path and set key_file in agent.toml\n"
+	return b.String() + "a coordinator still needs the fleet key: on its host, install the node key at another path and set key_file in agent.toml\n"
 }

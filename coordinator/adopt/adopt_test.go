@@ -333,7 +333,7 @@ func TestRecord(t *testing.T) {
 func TestAMachineWithItsOwnKey(t *testing.T) {
 	a := ask
 	a.Passwords = []string{"digest"}
-	for password, want := range map[string]string{"": "on n2 has no password", "other": "n2 uses a machine key"} {
+	for password, want := range map[string]string{"": "on n2 has no password", "other": "n2 uses a node key"} {
 		f := Find(with("n2", func(rec *fleet.ReportRecord, r, _ *fleet.Foreign) { rec.Report.OwnKey, r.Password = true, password }), a)
 		if len(f.Refused) != 1 || !strings.Contains(f.Refused[0], want) {
 			t.Errorf("want a refusal with %q, got %q", want, f.Refused)

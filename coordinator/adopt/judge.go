@@ -123,7 +123,7 @@ func (s *search) judgePasswords() {
 		case p.Password == "":
 			s.refuse("%s on %s has no password; set requirepass and masterauth on every server first (CONFIG SET, CONFIG REWRITE)", p.Unit, p.node)
 		case p.ownKey:
-			s.refuse("%s uses a machine key, so the password of %s cannot be compared with the others; give the node the fleet key "+
+			s.refuse("%s uses a node key, so the password of %s cannot be compared with the others; give the node the fleet key "+
 				"until the group is adopted", p.node, p.Unit)
 		case p.Password != want && len(s.ask.Passwords) > 0:
 			s.refuse("the password of %s on %s does not match the given password", p.Unit, p.node)

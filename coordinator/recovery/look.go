@@ -114,7 +114,7 @@ func (f *Finding) open(key secret.Key) {
 		if _, err := key.Open(s.Sealed, s.Recipient); err != nil {
 			f.refuse("the password of group %s: %v; use the fleet key that the nodes have", s.Group, err)
 		} else if nodes := f.unvouched(key, s); len(nodes) > 0 {
-			f.refuse("the secret of group %s sent by %s is not signed by a coordinator, and a node with a machine key could have forged "+
+			f.refuse("the secret of group %s sent by %s is not signed by a coordinator, and a node with a node key could have forged "+
 				"it; stop that node's agent, remove its recovery record, and exclude it with --without", s.Group, strings.Join(nodes, ", "))
 		} else if s.Recipient == key.Newest() { // the newer of two keys is current once any secret uses it
 			f.Plan.Control.Recipient = s.Recipient

@@ -97,7 +97,7 @@ func (m *maker) keyFile(path string, content []byte) error {
 		return err
 	}
 	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would leave a backup of the fleet key
-		return fmt.Errorf("%s contains the fleet key; to replace it with the machine key, run install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
+		return fmt.Errorf("%s contains the fleet key; to replace it with the node key, run install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
 	}
 	return m.want(path, content, 0o600, "it contains another key, "+there.Recipient())
 }

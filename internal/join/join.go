@@ -237,7 +237,7 @@ func (m *maker) tokens() error {
 		return nil
 	}
 	if m.key.Machine() != "" {
-		return fmt.Errorf("%s is a machine key, but a coordinator needs the fleet key; pass the fleet key, or omit --coordinator", m.o.KeyFile)
+		return fmt.Errorf("%s is a node key, but a coordinator needs the fleet key; pass the fleet key, or omit --coordinator", m.o.KeyFile)
 	}
 	c := &specfile.CoordinatorConfig{Fleet: a.Fleet, Name: a.Node, Consul: a.Consul, KeyFile: a.KeyFile}
 	if m.o.CoordinatorToken != "" {

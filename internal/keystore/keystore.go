@@ -23,7 +23,7 @@ const patience = 20 * time.Second
 func Fleet(ctx context.Context, path string) (secret.Key, error) {
 	key, err := load(ctx, path, fromVault)
 	if own := key.Machine(); own != "" {
-		return secret.Key{}, fmt.Errorf("%s is a machine key (%s), but the fleet key is required", path, own)
+		return secret.Key{}, fmt.Errorf("%s is a node key (%s), but the fleet key is required", path, own)
 	}
 	return key, err
 }
@@ -32,7 +32,7 @@ func Fleet(ctx context.Context, path string) (secret.Key, error) {
 func Node(ctx context.Context, path, node string) (secret.Key, error) {
 	key, err := load(ctx, path, func(context.Context, string) ([]byte, error) {
 		return nil, fmt.Errorf("%s refers to Vault, but a node must be able to start its servers while Vault is unreachable; create a "+
-			"machine key with: redfleet key machine NODE", path)
+			"node key with: redfleet key machine NODE", path)
 	})
 	if own := key.Machine(); own != "" && (node != "" || key.Proxy()) && own != node {
 		return secret.Key{}, fmt.Errorf("%s is the key of another node (%s), not of %s; create one with: redfleet key machine %s", path, own, node, node)

@@ -122,7 +122,7 @@ func ParseKey(path string, b []byte) (Key, error) {
 		return Key{}, fmt.Errorf("fleet key %s contains %d keys; expected one AGE-SECRET-KEY-1… line, or two during a key rotation", path, len(found))
 	}
 	if (machine != "" || len(madeFrom) > 0) && (machine == "" || len(madeFrom) != len(found)) {
-		return Key{}, fmt.Errorf("machine key %s is missing comments that identify its owner; recreate it with redfleet key", path)
+		return Key{}, fmt.Errorf("node key %s is missing comments that identify its owner; recreate it with redfleet key", path)
 	}
 	return Key{identity: found[0], all: found, fleet: fleet, machine: machine, madeFrom: madeFrom}, nil
 }

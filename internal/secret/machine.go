@@ -24,7 +24,7 @@ const machineComment, madeFromComment = "# redfleet machine: ", "# made from: "
 // During a rotation the result contains two keys.
 func (k Key) OfMachine(node string) (Key, error) {
 	if k.identity == nil || k.machine != "" {
-		return Key{}, errors.New("a machine key can only be derived from the fleet key")
+		return Key{}, errors.New("a node key can only be derived from the fleet key")
 	}
 	own := Key{fleet: k.fleet, machine: node, madeFrom: k.Recipients()}
 	for _, id := range k.all {

@@ -36,7 +36,7 @@ func Lacking(w fleet.World, recipient string, without []string) string {
 	}
 	how := ""
 	if own := keyed(w, nodes, nil); len(own) > 0 {
-		how = "; " + some(own) + " must get a machine key instead, created from that file with redfleet key machine"
+		how = "; " + some(own) + " must get a node key instead, created from that file with redfleet key machine"
 	}
 	return "the new key is missing on " + some(nodes) + "; copy the key file there, and restart the agent" + how
 }

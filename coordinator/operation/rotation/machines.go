@@ -162,5 +162,5 @@ func machineWords(r fleet.Request) string {
 	if len(r.Rotation.Machines) == 0 {
 		return "encryption of secrets for the current nodes of each group"
 	}
-	return "encryption of secrets for the machine keys of " + some(r.Rotation.Machines)
+	return "encryption of secrets for the node keys of " + some(r.Rotation.Machines)
 }

@@ -61,7 +61,7 @@ func TestANodeIsPreparedForItsOwnKey(t *testing.T) {
 	id := to.ask(fleet.RequestMachineKeys, fleet.Rotation{Machines: nodes})
 	to.rest(id, fleet.RequestBegun, "waiting for n1")
 	to.stuck["n1"] = false
-	to.rest(id, fleet.RequestDone, "the machine keys of n1, n9")
+	to.rest(id, fleet.RequestDone, "the node keys of n1, n9")
 	to.sealedFor(2, "n1")
 	if got := rotation.Unready(to.W, nodes); len(got) > 0 {
 		t.Errorf("unready: %v", got)

@@ -166,7 +166,7 @@ func TestMachinesLong(t *testing.T) {
 		}
 	}
 	s.Run("key", "new", "both.key")
-	s.Fails("must get a machine key instead", "key", "rotate", "--key", "both.key", "--yes")
+	s.Fails("must get a node key instead", "key", "rotate", "--key", "both.key", "--yes")
 	newKey("both.key", "both")
 	s.Run("key", "rotate", "--yes", "--wait")
 	s.Run("key", "drop", "new.key")
