@@ -14,6 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/consul"
 	"github.com/redfleet/redfleet/internal/consul/consultest"
 	"github.com/redfleet/redfleet/internal/waittest"
 )
@@ -154,7 +155,7 @@ func TestJoin(t *testing.T) {
 	t.Run("upgrade", func(t *testing.T) { s.upgradeWithACLs(ctx, t) })
 	for _, n := range s.Nodes {
 		for _, unit := range []string{"redfleet-agent", "redfleet-coordinator"} {
-			if journal, err := n.Journal(ctx, unit); err != nil || strings.Contains(journal, "refused the token") {
+			if journal, err := n.Journal(ctx, unit); err != nil || strings.Contains(journal, consul.ErrDenied.Error()) {
 				t.Errorf("Consul refused something to %s on %s (%v):\n%s", unit, n.Name, err, journal)
 			}
 		}

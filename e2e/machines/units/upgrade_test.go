@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 // withOldRedis installs bookworm's Redis 7.0 on trixie nodes, whose apt offers Redis 8.0 and Valkey
@@ -80,7 +81,7 @@ func TestUpgradeByApt(t *testing.T) {
 	machinetest.SameRuns(t, before, f.Runs(ctx, t))
 
 	spec(`{ name = "redis", version = "8.4" }`, `"redis"`)
-	redfleet(3, "ends at each start", apply)
+	redfleet(3, fleet.EndsAtStart, apply)
 	redfleet(0, "", "spec revert 1 --yes --wait --soak 1s")
 
 	spec(`{ name = "redis", version = "8.0", install = "apt" }`, `{ name = "valkey", version = "8.1", install = "apt" }`)
@@ -90,7 +91,7 @@ func TestUpgradeByApt(t *testing.T) {
 	fmt.Printf("| upgrade to Redis 8.0 by apt | no write for %.2f s | %d errors |\n", writes.Gap.Seconds(), len(writes.Failed))
 	f.KeepsAll(ctx, t, writes)
 	redfleet(0, `engine = { name = "valkey", version = "8.1", install = "apt" }`, "spec show")
-	redfleet(1, "cannot read", "spec revert 1 --yes")
+	redfleet(1, "whose data", "spec revert 1 --yes")
 
 	last := f.Nodes[0]
 	if last == f.Master(ctx, t) {
