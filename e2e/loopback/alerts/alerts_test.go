@@ -184,7 +184,7 @@ func (s *site) byHand(t *testing.T, says, what string, repair func(alert)) remed
 		do := a.Annotations["do"]
 		if strings.HasPrefix(do, "redfleet ") {
 			r := s.shell(t.Context(), do) // exits nonzero because the group is unhealthy
-			do = r.Stdout + r.Stderr
+			do = strings.Join(strings.Fields(r.Stdout+r.Stderr), " ")
 		}
 		if !strings.Contains(do, says) {
 			t.Errorf("%q is missing in: %s", says, do)

@@ -21,7 +21,7 @@ func TestApplyWaitsForTheStoreLong(t *testing.T) {
 	dir, file := filepath.Join(t.TempDir(), "missing"), filepath.Join(s.Dir, "backups.toml")
 	fleettest.Must(s.t, os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n%s[group.backup]\nto = %q\nevery = \"1d\"\n", s.Name, main, dir), 0o600))
 	s.Fails("main: backups: checking the backup store", "apply", file, "--yes", "--wait", "--timeout", "10s")
-	s.Fails("backups", "verify")
+	s.Fails(`"name": "backups", "group": "main", "ok": false`, "verify", "-o", "json")
 	s.shows(s.Run("status"), "main serving")
 	fleettest.Must(s.t, os.Mkdir(dir, 0o700))
 	s.Run("apply", file, "--yes", "--wait", "--timeout", "2m")

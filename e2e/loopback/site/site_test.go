@@ -151,7 +151,7 @@ func (p *pair) promotedByHand(upstream int) {
 func (p *pair) standbyRefuses() {
 	s := p.away
 	s.prints("standby replicating from the other site", "status")
-	s.prints("site", "verify")
+	s.prints(`"name": "site", "group": "main", "ok": true`, "verify", "-o", "json")
 	s.prints("Nothing is lost", "site", "status", "main")
 	for _, command := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
 		s.Fails("not the active site", strings.Fields(command)...)

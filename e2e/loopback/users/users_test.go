@@ -152,7 +152,7 @@ func TestUsersChangeLong(t *testing.T) {
 	s.says(all, as, "PONG", "PING")
 	s.says(all, next, "PONG", "PING")
 	s.recover() // the rotation resumes
-	waittest.For(s.t, patience, "the grace period restarts", func() bool { return strings.Contains(s.Run("operations"), "grace") })
+	waittest.For(s.t, patience, "the grace period restarts", func() bool { return strings.Contains(s.Run("operations", "-o", "json"), `"phase": "grace"`) })
 	s.Run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 	s.says(all, as, "WRONGPASS", "PING")
 	s.alike("rotation")
