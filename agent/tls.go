@@ -24,7 +24,7 @@ func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSRep
 	if g.TLS.Step > 0 && !s.AtStage {
 		r.Waits = firstOf(failed, s.Answer)
 		if s.Facts.TLS.MasterBehind {
-			r.Waits = "its master must switch first"
+			r.Waits = fleet.WaitsForMaster
 		}
 	}
 	return r

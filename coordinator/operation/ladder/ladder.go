@@ -83,16 +83,11 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 // failing lists the running instances whose agents report an error for the group's stage.
 func failing(w fleet.World, rec fleet.Group) (failures []string) {
 	for _, i := range instances(w, rec) {
-		if why := i.report.TLS.Waits; !i.away && i.report.State == fleet.Running && why != "" && !waitsForMaster(why) {
+		if why := i.report.TLS.Waits; !i.away && i.report.State == fleet.Running && why != "" && why != fleet.WaitsForMaster {
 			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", i.name, stage(rec.TLS), why))
 		}
 	}
 	return failures
-}
-
-// waitsForMaster reports whether an instance is only waiting for its master to switch. The second text is from 0.2.0 agents.
-func waitsForMaster(why string) bool {
-	return why == "its master must switch first" || why == "its master goes first"
 }
 
 // superseded ends the halted TLS changes whose groups have all reached their spec through r.

@@ -201,7 +201,7 @@ func TestAStageThatKeepsFailingHalts(t *testing.T) {
 		"just resumed":           {func(town, *fleet.InstanceReport) {}, false, false, time.Minute},
 		"a new coordinator":      {func(town, *fleet.InstanceReport) {}, true, false, time.Minute - 1},
 		"no error":               {func(_ town, i *fleet.InstanceReport) { i.TLS.Waits = "" }, true, false, time.Hour},
-		"its master is behind":   {func(_ town, i *fleet.InstanceReport) { i.TLS.Waits = "its master must switch first" }, true, false, time.Hour},
+		"its master is behind":   {func(_ town, i *fleet.InstanceReport) { i.TLS.Waits = fleet.WaitsForMaster }, true, false, time.Hour},
 		"the same under 0.2.0":   {func(_ town, i *fleet.InstanceReport) { i.TLS.Waits = "its master goes first" }, true, false, time.Hour},
 		"the server is starting": {func(_ town, i *fleet.InstanceReport) { i.State = fleet.Held }, true, false, time.Hour},
 		"the agent is offline": {func(tw town, _ *fleet.InstanceReport) {
