@@ -186,7 +186,7 @@ func TestClusterMaintenanceLong(t *testing.T) {
 	c.run("undrain n1").want(t, exitGood, "is back in service", "")
 	c.well()
 	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool {
-		return !strings.Contains(c.run("operations").stdout, "switchover of shard")
+		return !strings.Contains(c.run("operations -o json").stdout, string(fleet.RequestShardFailover))
 	})
 
 	c.run("drill kill main --key", c.KeyFile()).want(t, exitUsage, "", "--shard N")
@@ -213,7 +213,7 @@ func TestClusterMaintenanceLong(t *testing.T) {
 	c.run("drill kill main --shard 2 --yes --key", c.KeyFile(), "--via", "sh "+asked+".sh {node}").want(t, exitGood, "healthy again", "")
 	hand.Wait()
 	c.WaitFor(time.Minute, "at rest", func(fleet.Assessment) bool {
-		return !strings.Contains(c.run("operations").stdout, "switchover of shard")
+		return !strings.Contains(c.run("operations -o json").stdout, string(fleet.RequestShardFailover))
 	})
 
 	var report drill.Report

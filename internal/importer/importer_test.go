@@ -349,7 +349,7 @@ func TestRefusals(t *testing.T) {
 	_, err := Ask(t.Context(), s.To, usual)
 	refusedWith(t, err, "no import into this group is running")
 	s.new.Set(t.Context(), "own", 1, 0)
-	refusedWith(t, run(func(*Options) {}), "not empty (keys: 1)")
+	refusedWith(t, run(func(*Options) {}), ErrNotEmpty.Error()+" (keys: 1)")
 	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Addr = true, s.To.Addrs[0] }), "the target group itself")
 	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.Password = true, "wrong" }), "--password-file")
 	refusedWith(t, run(func(o *Options) { o.Overwrite, o.From.MasterName = true, "3" }), "is not a sentinel")

@@ -237,7 +237,7 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 				r.must(lower())
 			}
 			err := r.job(t.Context(), request, hook)
-			if t.Log(err); err == nil || !strings.HasPrefix(err.Error(), "cannot be moved: ") || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), r.pw.Reveal()) {
+			if t.Log(err); err == nil || !strings.HasPrefix(err.Error(), slotmove.ErrCannot.Error()+": ") || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), r.pw.Reveal()) {
 				t.Fatalf("%+v: %v", c, err)
 			}
 			r.closed()

@@ -148,7 +148,7 @@ func TestFleetKey(t *testing.T) {
 	Must(t, other.WriteKey(wrong))
 	f = form(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
 	a := f.WaitFor(toldIn, "told that the key is another", func(a fleet.Assessment) bool {
-		return holds(failing(a), "redis-main-6379 on n2", "encrypted with another fleet key", f.Key.Recipient(), other.Recipient())
+		return holds(failing(a), "redis-main-6379 on n2", secret.ErrWrongKey.Error(), f.Key.Recipient(), other.Recipient())
 	})
 	t.Log(a.Reason)
 	for name := range pids(t, f, 3) {

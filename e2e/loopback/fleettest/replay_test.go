@@ -164,8 +164,8 @@ func TestReplayOfAFrozenMaster(t *testing.T) {
 	old := f.master(t)
 	s := newScribe(t, f, "n", threeServers(f))
 	time.Sleep(masterLook)
-	if told := toldEvents(t, f); regexp.MustCompile(`sentinel on \S+ reports `).MatchString(told) || strings.Contains(told, "observed on") {
-		t.Errorf("a bring-up is no news:\n%s", told)
+	if eventsOf(t, f, `"kind":"sentinel"`)+eventsOf(t, f, `"kind":"trace"`) > 0 {
+		t.Errorf("bring-up recorded sentinel or trace events:\n%s", toldEvents(t, f))
 	}
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
 	r := replayed(t, f, "n1 +switch-master", "n2 +switch-master", "n3 +switch-master", "+sdown", "+odown", "+elected-leader", fleet.MarkSilent, fleet.MarkFollows)

@@ -160,8 +160,8 @@ func TestFailoverEvents(t *testing.T) {
 		line := fleet.Moved(node(master), node(old)) + ": " + c.why
 		waitEvent(t, f, failoverIn, line)
 	}
-	if n := strings.Count(toldEvents(t, f), ", was n"); n != 2 {
-		t.Errorf("%d events tell of 2 moves:\n%s", n, toldEvents(t, f))
+	if n := eventsOf(t, f, `"kind":"failover"`); n != 2 {
+		t.Errorf("%d failover events, want 2:\n%s", n, toldEvents(t, f))
 	}
 }
 
