@@ -32,7 +32,7 @@ func judgeConfig(in *Input, f configFacts) Finding {
 	case f.ignoreErr != nil:
 		return fail("fix preflight_ignore in "+in.ConfigFile, "preflight_ignore: %v", f.ignoreErr)
 	case f.keyErr != nil:
-		return fail("copy the fleet key from another node, or its node key, with mode 0600 to "+in.Config.KeyFile, "%v", f.keyErr)
+		return fail("copy the fleet key from another node, or this node's own key, with mode 0600 to "+in.Config.KeyFile, "%v", f.keyErr)
 	}
 	return ok("%s and %s are valid", in.ConfigFile, in.Config.KeyFile)
 }

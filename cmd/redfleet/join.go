@@ -88,7 +88,7 @@ Exit codes: 0 joined · 1 refused · 3 preflight found an error · 5 another hos
 func (j *joinFlags) bind(cmd *cobra.Command) {
 	f, o := cmd.Flags(), &j.options
 	j.proxy.bind(cmd)
-	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet key (redfleet init) or its node key (redfleet key machine)")
+	f.StringVar(&o.KeyFile, "key", "", "`FILE` with the fleet key (redfleet init) or a node key (redfleet key machine)")
 	f.StringVar(&o.Consul, "consul", "", "`ADDRESS` of Consul, host:port or URL (default 127.0.0.1:8500)")
 	f.StringVar(&o.TokenFile, "token-file", "", "`FILE` with the Consul token of this node's agent")
 	f.StringVar(&o.Fleet, "fleet", "", "`NAME` of the fleet (default: from the key file)")
