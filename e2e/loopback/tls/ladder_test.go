@@ -184,7 +184,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.resume()
 	r.WaitState("the others wait for the master", func(w fleet.World) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
-		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != "its master must switch first" })
+		return !slices.ContainsFunc(all, func(i fleet.InstanceReport) bool { return i.TLS.Waits != fleet.WaitsForMaster })
 	})
 	time.Sleep(4 * time.Second) // more than down-after
 	now, _ := r.master()
