@@ -82,8 +82,12 @@ images: consul
 	@.ci/install machines
 	@go run ./e2e/harness/images $(IMAGES)
 
+.PHONY: docs
+docs: ## regenerate the reference pages and the spec schema from the code
+	@.ci/docs -update
+
 .PHONY: check
-check: ## linters, import rules and API compatibility
+check: ## linters, import rules, API compatibility and generated docs
 	@.ci/install check
 	.ci/check
 

@@ -102,6 +102,9 @@ contents:
   - src: packaging/grafana/redfleet.json
     dst: /usr/share/redfleet/grafana/redfleet.json
     file_info: {mode: 0644}
+  - src: packaging/spec.schema.json
+    dst: /usr/share/redfleet/spec.schema.json
+    file_info: {mode: 0644}
   - src: ${STAGE}/copyright
     dst: /usr/share/doc/redfleet/copyright
     expand: true

@@ -91,10 +91,10 @@ func sayLink(out metrics.Samples, info redis.Fields) {
 	}
 	out = out.With("master_host", info["master_host"], "master_port", info["master_port"])
 	out.With("read_only", info["slave_read_only"]).Gauge("redis_slave_info", "Always 1; the labels identify the replica's master.", 1)
-	out.Flag("redis_master_link_up", "1 while a replica's link to its master is up.", info["master_link_status"] == "up")
-	for _, field := range []string{"master_last_io_seconds_ago", "master_sync_in_progress", "slave_repl_offset"} {
-		gauge(out, "redis_"+field, "INFO field "+field+".", info[field])
-	}
+	out.Flag("redis_master_link_up", "1 while a replica's link to its master is up. Only replicas export it, and each new master starts a new series.", info["master_link_status"] == "up")
+	gauge(out, "redis_master_last_io_seconds_ago", "Time since the last traffic from the master.", info["master_last_io_seconds_ago"])
+	gauge(out, "redis_master_sync_in_progress", "1 during a full sync.", info["master_sync_in_progress"])
+	gauge(out, "redis_slave_repl_offset", "Replication offset of the replica.", info["slave_repl_offset"])
 }
 
 // sayErrors emits error counts by prefix. A script can use a key or value as the prefix, so
@@ -110,7 +110,7 @@ func sayErrors(out metrics.Samples, info redis.Fields) {
 		}
 	}
 	for code, count := range counts {
-		out.With("err", code).Counter("redis_errors_total", "Number of error replies.", count)
+		out.With("err", code).Counter("redis_errors_total", "Number of error replies by prefix.", count)
 	}
 }
 
@@ -141,15 +141,16 @@ func sayDatabases(out metrics.Samples, s redis.Stats) {
 }
 
 func sayConfig(out metrics.Samples, config redis.Fields) {
-	for _, name := range []string{"io-threads", "maxclients", "maxmemory", "repl-backlog-size"} {
-		gauge(out, "redis_config_"+strings.ReplaceAll(name, "-", "_"), "The setting "+name+".", config[name])
-	}
-	const name, help = "redis_config_client_output_buffer_limit", "The setting client-output-buffer-limit."
+	gauge(out, "redis_config_io_threads", "The setting io-threads.", config["io-threads"])
+	gauge(out, "redis_config_maxclients", "The setting maxclients.", config["maxclients"])
+	gauge(out, "redis_config_maxmemory", "The setting maxmemory.", config["maxmemory"])
+	gauge(out, "redis_config_repl_backlog_size", "The setting repl-backlog-size.", config["repl-backlog-size"])
+	const name, help = "redis_config_client_output_buffer_limit", "Hard and soft limits of client-output-buffer-limit."
 	for words := strings.Fields(config["client-output-buffer-limit"]); len(words) >= 4; words = words[4:] {
 		hard, soft := out.With("class", words[0], "limit", "hard"), out.With("class", words[0], "limit", "soft")
 		gauge(hard, name+"_bytes", help, words[1])
 		gauge(soft, name+"_bytes", help, words[2])
-		gauge(soft, name+"_overcome_seconds", help, words[3])
+		gauge(soft, name+"_overcome_seconds", "How long the soft output buffer limit may be exceeded.", words[3])
 	}
 }
 

@@ -23,6 +23,11 @@ import (
 	"github.com/redfleet/redfleet/internal/view"
 )
 
+// checkCertificateFile passes when the group accepts the client certificate given with
+// `--certificate`.
+// See: docs/operations/troubleshooting.md#a-certificate-is-refused-or-expiring
+const checkCertificateFile = "certificate-file"
+
 func newTLSIssue() *cobra.Command {
 	var r rotator
 	var dir, life string
@@ -167,7 +172,7 @@ func (c *connection) checkCertificate(ctx context.Context, group, file string) (
 	if err != nil {
 		return check, err
 	}
-	check = fleet.Check{Name: "certificate-file", Group: group, OK: true, Want: "a client certificate that the group accepts",
+	check = fleet.Check{Name: checkCertificateFile, Group: group, OK: true, Want: "a client certificate that the group accepts",
 		Seen: fmt.Sprintf("%s is accepted until %s UTC", file, found[0].NotAfter.UTC().Format(time.DateTime))}
 	if why := trust.Judge(found[0], x509.ExtKeyUsageClientAuth, time.Now()); why != nil {
 		check.OK, check.Seen = false, file+" "+why.Says

@@ -10,7 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// CheckCertificates names the check added for groups with TLS.
+// CheckCertificates passes when every instance of a TLS group presents a certificate that the group
+// accepts.
+// See: docs/operations/troubleshooting.md#a-certificate-is-refused-or-expiring
 const CheckCertificates = "certificates"
 
 // Expiry warning periods for manually renewed certificates.

@@ -13,22 +13,58 @@ import (
 
 // Check names, in the order printed by `redfleet verify`.
 const (
-	CheckReports       = "reports"
-	CheckInstances     = "instances"
-	CheckRoles         = "roles"
-	CheckLinks         = "links"
-	CheckOffsets       = "offsets"
-	CheckLineage       = "lineage"
+	// CheckReports passes when every node has a live report for this fleet.
+	// See: docs/operations/troubleshooting.md#an-agent-is-down
+	CheckReports = "reports"
+	// CheckInstances passes when every server and Sentinel is running.
+	// See: docs/operations/troubleshooting.md#an-instance-does-not-start
+	CheckInstances = "instances"
+	// CheckRoles passes when there is one master, and all other servers are its replicas.
+	// See: docs/operations/troubleshooting.md#no-master
+	// docs/operations/troubleshooting.md#two-masters
+	CheckRoles = "roles"
+	// CheckLinks passes when every replica's link is up, and the master lists the replica as
+	// online.
+	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+	CheckLinks = "links"
+	// CheckOffsets passes when no replica is more than 16 MiB behind.
+	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+	CheckOffsets = "offsets"
+	// CheckLineage passes when all servers have the same replication ID.
+	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+	CheckLineage = "lineage"
+	// CheckConfigRewrite passes when `CONFIG REWRITE` succeeds on every server.
+	// See: docs/operations/troubleshooting.md#a-disk-is-full
 	CheckConfigRewrite = "config-rewrite"
-	CheckCredentials   = "credentials"
-	CheckPeerAuth      = "peer-auth"
-	CheckReadOnly      = "read-only"
-	CheckWritePath     = "write-path"
-	CheckWritable      = "writable"
-	CheckPersistence   = "persistence"
-	CheckServices      = "services"
-	CheckDrift         = "drift"
-	CheckSpread        = "spread"
+	// CheckCredentials passes when every instance has the group's password.
+	// See: docs/operations/troubleshooting.md#configuration-drift
+	CheckCredentials = "credentials"
+	// CheckPeerAuth passes when every server accepts the replication credentials of every other.
+	// See: docs/operations/troubleshooting.md#configuration-drift
+	CheckPeerAuth = "peer-auth"
+	// CheckReadOnly passes when every replica has `replica-read-only` set.
+	// See: docs/operations/troubleshooting.md#configuration-drift
+	CheckReadOnly = "read-only"
+	// CheckWritePath passes when a test write reached every replica, and replicas refused writes.
+	// This is tested when the group forms.
+	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+	CheckWritePath = "write-path"
+	// CheckWritable passes when the master accepts writes.
+	// See: docs/operations/troubleshooting.md#the-master-refuses-writes
+	CheckWritable = "writable"
+	// CheckPersistence passes when no server reports an error writing its data.
+	// See: docs/operations/troubleshooting.md#a-disk-is-full
+	CheckPersistence = "persistence"
+	// CheckServices passes when every instance is registered once in Consul, with its role as a tag
+	// and passing health checks.
+	// See: docs/operations/troubleshooting.md#consul-services-are-out-of-date
+	CheckServices = "services"
+	// CheckDrift passes when servers and Sentinels run with the configured settings.
+	// See: docs/operations/troubleshooting.md#configuration-drift
+	CheckDrift = "drift"
+	// CheckSpread passes when if the nodes span zones, usable copies exist in more than one zone.
+	// See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
+	CheckSpread = "spread"
 )
 
 // test is a topology-independent check. Checks consider only instances that are up, so that a

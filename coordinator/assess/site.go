@@ -9,7 +9,9 @@ import (
 	"github.com/redfleet/redfleet/internal/health"
 )
 
-// CheckSite names the check added for groups with a second site.
+// CheckSite passes when exactly one site is active, and the other site's servers are in sync with
+// it. Listed for groups with two sites.
+// See: docs/guides/standby-site.md
 const CheckSite = "site"
 
 // withSite adds the site check. For a dormant site, it drops the checks that need a master.

@@ -13,17 +13,17 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 	s.With("topology", string(a.Topology)).Gauge("redfleet_group_info", "Always 1, labelled with the group's topology.", 1)
 	for _, state := range []fleet.GroupState{fleet.GroupForming, fleet.GroupElecting, fleet.GroupStarting, fleet.GroupVerifying,
 		fleet.GroupServing, fleet.GroupDegraded, fleet.GroupDown} {
-		s.With("state", string(state)).Flag("redfleet_group_state", "1 if the group is in this state.", a.State == state)
+		s.With("state", string(state)).Flag("redfleet_group_state", "1 if the group is in this state, otherwise 0.", a.State == state)
 	}
 	if a.Site != nil {
-		s.With("state", string(fleet.GroupStandby)).Flag("redfleet_group_state", "1 if the group is in this state.", a.State == fleet.GroupStandby)
+		s.With("state", string(fleet.GroupStandby)).Flag("redfleet_group_state", "1 if the group is in this state, otherwise 0.", a.State == fleet.GroupStandby)
 		s.With("state", string(a.Site.State)).Gauge("redfleet_group_site_epoch", "Site epoch of a group with two sites, labelled with this site's state.", float64(a.Site.Epoch))
 	}
 	failed := 0
 	for _, c := range a.Checks {
 		if !c.OK {
 			failed++
-			s.With("check", c.Name).Gauge("redfleet_group_check_failed", "1 for each failing verify check.", 1)
+			s.With("check", c.Name).Gauge("redfleet_group_check_failed", "1 for each failing verify check; absent otherwise.", 1)
 		}
 	}
 	s.Gauge("redfleet_group_checks_failed", "Number of failing verify checks.", float64(failed))
@@ -58,7 +58,7 @@ func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {
 
 func tellCertificates(s metrics.Samples, now time.Time, all []fleet.CertificateStatus) {
 	for _, c := range all {
-		s.With("of", c.Of, "name", c.Name).Gauge("redfleet_certificate_left_seconds", "Time until the certificate expires.", c.Ends.Sub(now).Seconds())
+		s.With("of", c.Of, "name", c.Name).Gauge("redfleet_certificate_left_seconds", "Time until the certificate expires. The label `of` is instance, client or ca.", c.Ends.Sub(now).Seconds())
 	}
 }
 
@@ -67,11 +67,11 @@ func tellBackups(s metrics.Samples, now time.Time, b fleet.BackupStatus) {
 	s.Flag("redfleet_backup_late", "1 if the newest verified backup is older than the schedule allows.", b.Late)
 	s.Flag("redfleet_backup_failing", "1 if the last attempt to back up, verify, archive the log or apply retention failed.", b.Error != "")
 	if b.Last != nil {
-		s.Gauge("redfleet_backup_age_seconds", "Age of the data in the newest backup.", now.Sub(b.Last.At).Seconds())
+		s.Gauge("redfleet_backup_age_seconds", "Age of the data in the newest backup; absent if there is none.", now.Sub(b.Last.At).Seconds())
 		s.Gauge("redfleet_backup_bytes", "Stored size of the newest backup.", float64(b.Last.Bytes))
 	}
 	if b.Proven != nil {
-		s.Gauge("redfleet_backup_proven_age_seconds", "Age of the data in the newest verified backup.", now.Sub(b.Proven.At).Seconds())
+		s.Gauge("redfleet_backup_proven_age_seconds", "Age of the data in the newest verified backup; absent if there is none.", now.Sub(b.Proven.At).Seconds())
 	}
 	if !b.LogUntil.IsZero() {
 		s.Gauge("redfleet_backup_log_age_seconds", "Age of the last known end of the backup log. Up to 5 minutes is normal.", now.Sub(b.LogUntil).Seconds())

@@ -12,20 +12,29 @@ import (
 // BackupSpec sets the store, schedule and retention of a group's backups. Defaults are not filled
 // in; the methods interpret omitted fields.
 type BackupSpec struct {
-	// To is the store, in the syntax of ParseStore.
+	// To is the backup store: `/directory`, `s3://bucket/prefix` or `ssh://user@host/directory`.
+	// Required.
+	//
+	// ParseStore parses it.
 	To string `toml:"to,omitempty" json:"to,omitempty"`
-	// Every is the backup interval and At the time of day it is aligned to. With neither, there is
-	// no schedule.
+	// Every is the interval between backups, at least 5s. Less than 10m causes a warning. Default:
+	// `"1d"` if `at` is set.
 	Every Period `toml:"every,omitzero" json:"every,omitempty"`
-	At    string `toml:"at,omitempty" json:"at,omitempty"`
-	// A backup is kept while it is among the newest Keep or younger than KeepFor.
-	Keep    int    `toml:"keep,omitzero" json:"keep,omitempty"`
+	// At is the time of day, as `"03:00"` (UTC) or `"03:00+02:00"`. `every` must then be a multiple
+	// or a divisor of one day.
+	At string `toml:"at,omitempty" json:"at,omitempty"`
+	// Keep is the number of most recent backups to retain. Default: `7`, or `1` if `keep_for` is
+	// set.
+	Keep int `toml:"keep,omitzero" json:"keep,omitempty"`
+	// KeepFor also retains every backup younger than this duration.
 	KeepFor Period `toml:"keep_for,omitzero" json:"keep_for,omitempty"`
-	// Rate limits the upload rate; 0 means no limit.
+	// Rate is the maximum upload per second, such as `"50MB"`. Units are powers of 1024. Default:
+	// unlimited.
 	Rate Rate `toml:"rate,omitzero" json:"rate,omitempty"`
-	// Log also archives every write, for point-in-time recovery.
+	// Log archives every write for point-in-time recovery. Requires a schedule. Default: `false`.
 	Log bool `toml:"log,omitempty" json:"log,omitempty"`
-	// Prove is ProveEach (the default), ProveNever, or the interval between verifications.
+	// Prove is how often to verify backups: `"each"`, `"never"` or an interval such as `"7d"`.
+	// Requires a schedule. Default: `"each"`.
 	Prove string `toml:"prove,omitempty" json:"prove,omitempty"`
 }
 

@@ -17,9 +17,10 @@ const (
 
 // CertificatesSpec holds a group's certificate settings.
 type CertificatesSpec struct {
-	// Life is the lifetime; 0 means DefaultCertificateLife.
+	// Life is the lifetime of instance certificates, from 1m to 365d. Default: `"14d"`.
 	Life Period `toml:"life,omitzero" json:"life,omitempty"`
-	// Names lists host names and addresses to include besides the node's own.
+	// Names is the list of additional host names, wildcard names and IP addresses to include in the
+	// certificates.
 	Names []string `toml:"names,omitempty" json:"names,omitempty"`
 }
 

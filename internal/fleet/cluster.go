@@ -13,15 +13,21 @@ const (
 	DefaultNodeTimeout = Duration(5 * time.Second)
 	MostSeats          = 256
 	MostSeatsOnNode    = 8
-	// BusOffset is what the cluster bus adds to an instance's port (hazard R3).
+	// BusOffset gives the port of the cluster bus.
+	// Used by: nodes of the cluster.
+	// Setting: none.
+	//
+	// See hazard R3.
 	BusOffset = 10000
 )
 
 // ClusterSpec configures a cluster's failure detection and announced endpoints.
 type ClusterSpec struct {
-	// NodeTimeout is cluster-node-timeout, after which an unresponsive instance counts as failed.
+	// NodeTimeout is the time after which an unresponsive instance counts as failed
+	// (`cluster-node-timeout`), from 1s to 1h. Default: `"5s"`.
 	NodeTimeout Duration `toml:"node_timeout,omitzero" json:"node_timeout,omitempty"`
-	// Announce is the endpoint type in client redirects. Peers always use IP addresses.
+	// Announce is the endpoint type in client redirects, one of `"address"` or `"hostname"`. Peers
+	// always use IP addresses. Default: `"address"`.
 	Announce string `toml:"announce,omitempty" json:"announce,omitempty"`
 }
 

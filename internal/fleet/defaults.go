@@ -7,7 +7,13 @@ import (
 
 // The defaults of a spec. The ports are those that Redis itself uses.
 const (
-	DefaultPort            = 6379
+	// DefaultPort is the port of Redis or Valkey.
+	// Used by: clients, nodes, proxies, coordinators, the other site.
+	// Setting: `port` in the [spec](docs/reference/spec.md).
+	DefaultPort = 6379
+	// DefaultSentinelPort is the port of Sentinel.
+	// Used by: Sentinel clients, nodes, proxies, coordinators.
+	// Setting: `port` in `[group.sentinel]`.
 	DefaultSentinelPort    = 26379
 	DefaultDownAfter       = Duration(5 * time.Second)
 	DefaultFailoverTimeout = Duration(60 * time.Second)

@@ -14,10 +14,12 @@ const InstallApt = "apt"
 
 // EngineSpec is the engine that a spec requests.
 type EngineSpec struct {
+	// Name is one of `"redis"` or `"valkey"`. Default: `"redis"`.
 	Name string `toml:"name" json:"name"`
-	// Version has two or three components. If it is empty, the node's default engine is used.
+	// Version is the quoted version with two or three components, such as `"8.0"` or `"8.0.2"`.
+	// Default: the node's default binary.
 	Version string `toml:"version" json:"version,omitempty"`
-	// Install is InstallApt, or empty if the operator installs the engine.
+	// Install fetches a missing version automatically if set to `"apt"`. Requires `version`.
 	Install string `toml:"install" json:"install,omitempty"`
 }
 

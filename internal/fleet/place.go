@@ -3,7 +3,10 @@ package fleet
 // Placement selects a group's nodes by label and count. It occurs only in spec files; `plan` and
 // `apply` resolve it to node names before the spec reaches Consul.
 type Placement struct {
-	Count  int               `toml:"count,omitzero"`
+	// Count is the number of nodes, from 1 to 100. Required.
+	Count int `toml:"count,omitzero"`
+	// Labels are the labels that a node must have in its agent.toml, such as `{ tier = "cache" }`.
+	// Default: any node.
 	Labels map[string]string `toml:"labels,omitempty"`
 }
 

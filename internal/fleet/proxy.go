@@ -4,11 +4,19 @@ import "time"
 
 // The default ports of a proxy.
 const (
-	// ProxyOffset and ProxyReadOffset are added to the group's port, which the server occupies on a
-	// fleet node.
-	ProxyOffset     = 1000
+	// ProxyOffset gives the port of the proxy to the master.
+	// Used by: clients.
+	// Setting: `port` in [proxy.toml](docs/reference/settings.md#groupname).
+	//
+	// The proxy cannot use the group's port, which the server occupies on a fleet node.
+	ProxyOffset = 1000
+	// ProxyReadOffset gives the port of the proxy to replicas.
+	// Used by: clients.
+	// Setting: `read_port` in proxy.toml.
 	ProxyReadOffset = 2000
-	// ProxyHTTPPort serves /ready and /metrics.
+	// ProxyHTTPPort is the port of the proxy: `/ready`, `/ready/GROUP`, `/metrics`.
+	// Used by: health checks, Prometheus.
+	// Setting: `http` in proxy.toml.
 	ProxyHTTPPort = 6481
 )
 

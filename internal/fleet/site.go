@@ -11,11 +11,12 @@ import (
 
 // SiteSpec pairs a group with the group of the same name in another fleet.
 type SiteSpec struct {
-	// Servers lists the other site's servers as reached from here. The port defaults to this
-	// group's.
+	// Servers lists all servers of the other site as reached from here, in the form `host` or
+	// `host:port`. The port defaults to this group's port. Required.
 	Servers []string `toml:"servers" json:"servers"`
-	// Standby creates the group as the standby. After that, only promote and demote change its
-	// role.
+	// Standby creates this group as the standby. Requires a password file with the other site's
+	// password. After creation, only `site promote` and `site demote` change the role. Default:
+	// `false`.
 	Standby bool `toml:"standby,omitempty" json:"standby,omitempty"`
 }
 

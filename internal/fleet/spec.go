@@ -11,54 +11,97 @@ import (
 // Spec is the desired configuration of a fleet. Only names are required; WithDefaults fills in the
 // rest and Validate checks it.
 type Spec struct {
-	Fleet  FleetSpec   `toml:"fleet" json:"fleet"`
+	// Fleet identifies the fleet. Required.
+	Fleet FleetSpec `toml:"fleet" json:"fleet"`
+	// Groups lists the groups. Required.
 	Groups []GroupSpec `toml:"group,omitempty" json:"groups"`
 }
 
 // FleetSpec names the fleet; its records live under redfleet/<name>/ in Consul.
 type FleetSpec struct {
+	// Name is the fleet name. The records are stored in Consul under `redfleet/NAME/`. Required.
 	Name string `toml:"name" json:"name"`
 }
 
 // GroupSpec describes a master with its replicas and any sentinels, or a cluster.
 type GroupSpec struct {
-	Name     string       `toml:"name" json:"name"`
-	Topology Topology     `toml:"topology,omitempty" json:"topology"`
-	Engine   string       `toml:"engine,omitempty" json:"engine"`
-	Nodes    []string     `toml:"nodes" json:"nodes"`
-	Place    *Placement   `toml:"place,omitempty" json:"-"`
-	Port     int          `toml:"port,omitzero" json:"port"`
+	// Name is the group name, unique in the fleet. Required.
+	Name string `toml:"name" json:"name"`
+	// Topology is one of `"sentinel"`, `"cluster"` or `"replication"`, which has no automatic
+	// failover. Default: `"sentinel"`.
+	Topology Topology `toml:"topology,omitempty" json:"topology"`
+	// Engine is one of `"redis"` or `"valkey"`, or [a table with a
+	// version](docs/reference/spec.md#groupengine). Default: `"redis"`.
+	Engine string `toml:"engine,omitempty" json:"engine"`
+	// Nodes is the list of the nodes that run the servers. Required without `place`.
+	Nodes []string `toml:"nodes" json:"nodes"`
+	// Place selects the nodes [by label](docs/reference/spec.md#groupplace) instead.
+	Place *Placement `toml:"place,omitempty" json:"-"`
+	// Port is the server port. In a cluster, the port of the first instance on each node. Default:
+	// `6379`.
+	Port int `toml:"port,omitzero" json:"port"`
+	// Password is the [source of the password](docs/reference/spec.md#grouppassword). A group
+	// always has a password. Default: `{ generate = true }`.
 	Password PasswordSpec `toml:"password,omitempty" json:"password"`
-	Service  string       `toml:"service,omitempty" json:"service"`
-	Prefer   string       `toml:"prefer,omitempty" json:"prefer,omitempty"`
-	// TLS is off (stored as ""), both or on. TLSPort is the servers' second port; see SecondPort.
-	TLS     Stage `toml:"tls,omitempty" json:"tls,omitempty"`
-	TLSPort int   `toml:"tls_port,omitzero" json:"tls_port,omitempty"`
-	// OnCrash is what happens when the master's process dies; with sentinels only.
+	// Service is the Consul service name, unique in the fleet. The supplied ACL policies only allow
+	// names that start with the fleet name. Default: `"FLEET-GROUP"`.
+	Service string `toml:"service,omitempty" json:"service"`
+	// Prefer is the node to elect as the first master, unless existing data decides the election.
+	// Not allowed with `place` or in a cluster.
+	Prefer string `toml:"prefer,omitempty" json:"prefer,omitempty"`
+	// TLS is the [TLS mode](docs/security/tls.md), one of `"off"`, `"both"` (plaintext and TLS) or
+	// `"on"` (TLS only). Default: `"off"`.
+	//
+	// "off" is stored as "".
+	TLS Stage `toml:"tls,omitempty" json:"tls,omitempty"`
+	// TLSPort is the TLS port in mode `"both"` and during a change of mode. Default: `port` + 500.
+	//
+	// Read it with SecondPort.
+	TLSPort int `toml:"tls_port,omitzero" json:"tls_port,omitempty"`
+	// OnCrash is the response to a crash of the master process, one of `"failover"` or `"restart"`.
+	// Sentinel groups only. `"failover"` requests a failover immediately if `down_after` is at
+	// least 3s and a replica is in sync. `"restart"` tries to restart the master in place, which
+	// needs a `down_after` of at least 5s to succeed reliably. Default: `"failover"`.
 	OnCrash string `toml:"on_crash,omitempty" json:"on_crash,omitempty"`
-	// OnDrift is the policy for manually changed settings.
+	// OnDrift is the policy for manually changed settings, one of `"leave"` or `"revert"`. Default:
+	// `"leave"`.
 	OnDrift string `toml:"on_drift,omitempty" json:"on_drift,omitempty"`
-	// Durability is the guarantee for acknowledged writes. A partitioned master accepts writes for
-	// at most MaxLag plus one second; Fast has no limit.
-	Durability Durability   `toml:"durability,omitempty" json:"durability,omitempty"`
-	MaxLag     Duration     `toml:"max_lag,omitzero" json:"max_lag,omitempty"`
-	Sentinel   SentinelSpec `toml:"sentinel,omitempty" json:"sentinel"`
-	// Shards and Replicas (per shard) size a cluster. Instances limits the instances per node; 0
-	// means as many as cores and memory allow.
-	Shards    int         `toml:"shards,omitzero" json:"shards,omitempty"`
-	Replicas  *int        `toml:"replicas,omitempty" json:"replicas,omitempty"`
-	Instances int         `toml:"instances,omitzero" json:"instances,omitempty"`
-	Cluster   ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
-	Config    Directives  `toml:"config,omitempty" json:"config,omitempty"`
-	// Users lists the application users. OwnUsers enables redfleet's internal users; see
-	// WantsOwnUsers.
-	Users    []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
-	OwnUsers *bool      `toml:"own_users,omitempty" json:"own_users,omitempty"`
-	// Backup sets the backup store and schedule.
+	// Durability is the guarantee for acknowledged writes, one of `"fast"`, `"bounded"` or
+	// `"acknowledged"`. The last two need a replica. See
+	// [Guarantees](docs/operations/guarantees.md). Default: `"fast"`.
+	Durability Durability `toml:"durability,omitempty" json:"durability,omitempty"`
+	// MaxLag limits the writes to an isolated master, which stops accepting writes within this time
+	// plus one second. Whole seconds from 3s to 1h. Not allowed with `"fast"`. Default: `"10s"`.
+	MaxLag Duration `toml:"max_lag,omitzero" json:"max_lag,omitempty"`
+	// Sentinel configures the [sentinels](docs/reference/spec.md#groupsentinel).
+	Sentinel SentinelSpec `toml:"sentinel,omitempty" json:"sentinel"`
+	// Shards is the number of shards, at least 3. Cluster only. See the [cluster
+	// limits](docs/reference/limits.md#groups). Default: `3`.
+	Shards int `toml:"shards,omitzero" json:"shards,omitempty"`
+	// Replicas is the number of replicas per shard. With 0, no failover is possible. Cluster only.
+	// Default: `1`.
+	Replicas *int `toml:"replicas,omitempty" json:"replicas,omitempty"`
+	// Instances is the maximum number of instances per node, from 1 to 8. Cluster only. Default:
+	// depends on cores and memory.
+	Instances int `toml:"instances,omitzero" json:"instances,omitempty"`
+	// Cluster configures [failure detection and redirects](docs/reference/spec.md#groupcluster) in
+	// a cluster.
+	Cluster ClusterSpec `toml:"cluster,omitempty" json:"cluster,omitzero"`
+	// Config sets [redis.conf directives](docs/reference/spec.md#groupconfig).
+	Config Directives `toml:"config,omitempty" json:"config,omitempty"`
+	// Users lists the [application users](docs/reference/spec.md#groupuser).
+	Users []UserSpec `toml:"user,omitempty" json:"users,omitempty"`
+	// OwnUsers makes redfleet authenticate with [dedicated ACL users](docs/security/users.md).
+	// Cannot be `true` with `site`. Default: `true` if the group has users and no `site`.
+	//
+	// Read it with WantsOwnUsers.
+	OwnUsers *bool `toml:"own_users,omitempty" json:"own_users,omitempty"`
+	// Backup sets the [backup store and schedule](docs/reference/spec.md#groupbackup).
 	Backup BackupSpec `toml:"backup,omitempty" json:"backup,omitzero"`
-	// Certificates applies if the group uses TLS.
+	// Certificates configures the [certificates](docs/reference/spec.md#groupcertificates) of a TLS
+	// group.
 	Certificates CertificatesSpec `toml:"certificates,omitempty" json:"certificates,omitzero"`
-	// Site is set if the group is shared with another fleet.
+	// Site pairs the group with [one in another fleet](docs/reference/spec.md#groupsite).
 	Site *SiteSpec `toml:"site,omitempty" json:"site,omitempty"`
 	// EngineVersion and EngineInstall are the rest of an EngineSpec, which a file writes as a table.
 	EngineVersion string `toml:"-" json:"engine_version,omitempty"`
@@ -75,21 +118,36 @@ type Part struct {
 // PasswordSpec selects the source of a password. The coordinator generates it by default. `redfleet
 // apply` reads File and encrypts it with the fleet key before it leaves the operator's host.
 type PasswordSpec struct {
-	Generate bool   `toml:"generate,omitempty" json:"generate,omitempty"`
-	File     string `toml:"file,omitempty" json:"file,omitempty"`
+	// Generate makes the coordinator generate the password. Default: `true` without `file`.
+	Generate bool `toml:"generate,omitempty" json:"generate,omitempty"`
+	// File is the file with your own password. `apply` reads it and encrypts the password.
+	File string `toml:"file,omitempty" json:"file,omitempty"`
 }
 
 // SentinelSpec sets the sentinels of a group. Times are those of sentinel.conf.
 type SentinelSpec struct {
-	Nodes           []string `toml:"nodes,omitempty" json:"nodes,omitempty"`
-	Port            int      `toml:"port,omitzero" json:"port,omitempty"`
-	MasterName      string   `toml:"master_name,omitempty" json:"master_name,omitempty"`
-	Quorum          int      `toml:"quorum,omitzero" json:"quorum,omitempty"`
-	DownAfter       Duration `toml:"down_after,omitzero" json:"down_after,omitempty"`
+	// Nodes are the nodes that run a sentinel. A count other than 3, 5 or 7 causes a warning.
+	// Default: the first 7, 5 or 3 nodes of the group, or all if there are fewer.
+	Nodes []string `toml:"nodes,omitempty" json:"nodes,omitempty"`
+	// Port is the Sentinel port. Default: `26379`.
+	Port int `toml:"port,omitzero" json:"port,omitempty"`
+	// MasterName is the name that clients look up. May contain letters, digits, `.`, `-` and `_`.
+	// Default: the group name.
+	MasterName string `toml:"master_name,omitempty" json:"master_name,omitempty"`
+	// Quorum is the number of sentinels that must agree that the master is down. Default: a
+	// majority.
+	Quorum int `toml:"quorum,omitzero" json:"quorum,omitempty"`
+	// DownAfter is Sentinel's `down-after-milliseconds`, from 100ms to 1h. Default: `"5s"`.
+	DownAfter Duration `toml:"down_after,omitzero" json:"down_after,omitempty"`
+	// FailoverTimeout is Sentinel's `failover-timeout`, from 1s to 1h. Default: `"60s"`.
 	FailoverTimeout Duration `toml:"failover_timeout,omitzero" json:"failover_timeout,omitempty"`
-	ParallelSyncs   int      `toml:"parallel_syncs,omitzero" json:"parallel_syncs,omitempty"`
-	Announce        string   `toml:"announce,omitempty" json:"announce,omitempty"`
-	// Open disables the sentinels' password, for adopted groups whose clients send none.
+	// ParallelSyncs is Sentinel's `parallel-syncs`. Default: `1`.
+	ParallelSyncs int `toml:"parallel_syncs,omitzero" json:"parallel_syncs,omitempty"`
+	// Announce is one of `"address"` or `"hostname"`, which announces each node's
+	// `announce_hostname`. Default: `"address"`.
+	Announce string `toml:"announce,omitempty" json:"announce,omitempty"`
+	// Open disables the sentinels' password, so anyone who can reach them can reconfigure them.
+	// Intended for [adopted groups](docs/guides/migration.md). Default: `false`.
 	Open bool `toml:"open,omitempty" json:"open,omitempty"`
 }
 

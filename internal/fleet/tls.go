@@ -41,7 +41,9 @@ func (s Stage) Towards(end Stage) Stage {
 	return Stages()[s.rung()+cmp.Compare(end.rung(), s.rung())]
 }
 
-// TLSOffset is the default offset of the second port.
+// TLSOffset gives the port for TLS in mode `both` and during a change of mode.
+// Used by: clients, nodes, proxies, coordinators.
+// Setting: `tls_port`.
 const TLSOffset = 500
 
 // UsesTLS reports whether the spec enables TLS.

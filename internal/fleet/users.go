@@ -8,14 +8,22 @@ import (
 
 // UserSpec is an application's ACL user. Its rules use Redis ACL syntax.
 type UserSpec struct {
+	// Name is the user name: 1 to 63 letters, digits, `.`, `-` and `_`, starting with a letter or
+	// digit. `default` and the prefix `redfleet` are reserved. Required.
 	Name string `toml:"name" json:"name"`
 	// Certificate authenticates the user by a client certificate with its name, instead of a
-	// password.
-	Certificate bool         `toml:"certificate,omitempty" json:"certificate,omitempty"`
-	Password    PasswordSpec `toml:"password,omitempty" json:"password,omitzero"`
-	Commands    []string     `toml:"commands,omitempty" json:"commands,omitempty"`
-	Keys        []string     `toml:"keys,omitempty" json:"keys,omitempty"`
-	Channels    []string     `toml:"channels,omitempty" json:"channels,omitempty"`
+	// password. Requires TLS and a [recent engine](docs/reference/limits.md#supported-versions).
+	// Default: `false`.
+	Certificate bool `toml:"certificate,omitempty" json:"certificate,omitempty"`
+	// Password is the [source of the password](docs/reference/spec.md#grouppassword). Default:
+	// `{ generate = true }`.
+	Password PasswordSpec `toml:"password,omitempty" json:"password,omitzero"`
+	// Commands are the command rules, such as `["+@read", "-keys"]`. Required.
+	Commands []string `toml:"commands,omitempty" json:"commands,omitempty"`
+	// Keys are the key patterns, such as `["~cart:*", "%R~price:*"]`. Default: no keys.
+	Keys []string `toml:"keys,omitempty" json:"keys,omitempty"`
+	// Channels are the Pub/Sub patterns, such as `["&news:*"]`. Default: no channels.
+	Channels []string `toml:"channels,omitempty" json:"channels,omitempty"`
 }
 
 // Rules returns the rule arguments for ACL SETUSER.

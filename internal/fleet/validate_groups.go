@@ -21,12 +21,20 @@ func (v *validator) uniqueAmongGroups(groups []GroupSpec) {
 	}
 }
 
-// AgentPort is the default port on which an agent serves Consul's checks.
+// AgentPort is the port of the agent: `/role/INSTANCE`, `/metrics`, `/clock`.
+// Used by: the local Consul agent, load balancers, Prometheus, `preflight` on other nodes.
+// Setting: `http` in agent.toml.
 const AgentPort = 6480
 
 // A coordinator's default ports for the web UI and API, and for metrics.
 const (
-	PagePort    = 6482
+	// PagePort is the port of the coordinator: web UI and [API](docs/reference/api.md).
+	// Used by: operators.
+	// Setting: `http` in coordinator.toml.
+	PagePort = 6482
+	// MetricsPort is the port of the coordinator: `/metrics`.
+	// Used by: prometheus.
+	// Setting: `metrics` in coordinator.toml.
 	MetricsPort = 6483
 )
 

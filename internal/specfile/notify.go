@@ -17,20 +17,31 @@ import (
 
 // Receiver is a webhook or command that is notified of fleet events.
 type Receiver struct {
-	// Name identifies the receiver across coordinators. Required.
+	// Name is the receiver name. If several coordinators define the same name, only one of them
+	// sends. Required.
 	Name string `toml:"name"`
-	// One of these three is required. URLFile holds a URL that is a secret.
-	URL     string   `toml:"url,omitempty"`
-	URLFile string   `toml:"url_file,omitempty"`
+	// URL is the webhook URL. All local users can read coordinator.toml, so use `url_file` for a
+	// secret URL.
+	URL string `toml:"url,omitempty"`
+	// URLFile is the file with the webhook URL.
+	URLFile string `toml:"url_file,omitempty"`
+	// Command is the executable and its arguments, as a list. No shell is used.
 	Command []string `toml:"command,omitempty"`
-	// AuthorizationFile contains the Authorization header, and SecretFile the request signing key.
+	// AuthorizationFile is the file with the value of the webhook's `Authorization` header, or a
+	// bearer token.
 	AuthorizationFile string `toml:"authorization_file,omitempty"`
-	SecretFile        string `toml:"secret_file,omitempty"`
-	// Groups and Kinds select events; empty means all. ExceptKinds excludes events.
-	Groups      []string `toml:"groups,omitempty"`
-	Kinds       []string `toml:"kinds,omitempty"`
+	// SecretFile is the file with the key that signs webhook requests.
+	SecretFile string `toml:"secret_file,omitempty"`
+	// Groups selects only events that concern these groups, which excludes node and fleet events.
+	// Default: all.
+	Groups []string `toml:"groups,omitempty"`
+	// Kinds selects only these event kinds: `failover`, `audit`, [`sentinel`,
+	// `trace`](docs/guides/web-ui.md#replay-events), or `other` for events without a kind. Default:
+	// all.
+	Kinds []string `toml:"kinds,omitempty"`
+	// ExceptKinds selects all kinds except these. Cannot be combined with `kinds`.
 	ExceptKinds []string `toml:"except_kinds,omitempty"`
-	// Timeout limits one delivery attempt.
+	// Timeout is the timeout for one delivery attempt, from 100ms to 5m. Default: `"10s"`.
 	Timeout fleet.Duration `toml:"timeout,omitzero"`
 }
 

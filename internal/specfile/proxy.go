@@ -13,66 +13,89 @@ import (
 
 // ProxyConfig contains the settings in proxy.toml.
 type ProxyConfig struct {
-	// Fleet and Name are required.
+	// Fleet is the fleet name. Required.
 	Fleet string `toml:"fleet"`
-	Name  string `toml:"name"`
-	// Address is the required IP address that clients connect to. Hostname is for clients that
-	// request a name. OutsideAddress and OutsideHostname are for clients behind a NAT.
-	Address         string `toml:"address"`
-	Hostname        string `toml:"hostname,omitempty"`
-	OutsideAddress  string `toml:"outside_address,omitempty"`
+	// Name is the proxy name, unique in the fleet. Required.
+	Name string `toml:"name"`
+	// Address is the IP address at which clients reach the proxy. Required.
+	Address string `toml:"address"`
+	// Hostname is the host name for clients that request one.
+	Hostname string `toml:"hostname,omitempty"`
+	// OutsideAddress is the address for clients that connect through NAT.
+	OutsideAddress string `toml:"outside_address,omitempty"`
+	// OutsideHostname is the host name for clients that connect through NAT.
 	OutsideHostname string `toml:"outside_hostname,omitempty"`
-	// Bind lists the listen addresses. Default: Address.
+	// Bind is the list of IP addresses to listen on. Default: `address`.
 	Bind []string `toml:"bind,omitempty"`
-	// VirtualAddress is a floating IP address shared by several proxies, which all listen on it.
+	// VirtualAddress is the floating IP address shared by several proxies, which all listen on it.
+	// Not allowed with `local`.
 	VirtualAddress string `toml:"virtual_address,omitempty"`
-	// Local restricts the proxy to its own host: it is left out of the proxies' Consul name, and no
-	// client is redirected to it.
+	// Local serves only this host. The proxy is left out of the shared Consul service, and no
+	// clients are redirected to it. Default: `false`.
 	Local bool `toml:"local,omitempty"`
-	// HTTP is host:port of /ready and /metrics. Default: port 6481 of ListenHost.
+	// HTTP is the listen address for `/ready` and `/metrics`. Default: `address`, port 6481.
 	HTTP string `toml:"http,omitempty"`
-	// HTTPS requires TLS for the metrics on the HTTP address.
+	// HTTPS serves metrics only over TLS, using the fleet CA. Requires a TLS group. Default:
+	// `false`.
 	HTTPS bool `toml:"https,omitempty"`
-	// Groups lists the groups to serve. Default: all.
+	// Groups is the list of groups to serve. Default: all.
 	Groups []string `toml:"groups,omitempty"`
-	// Group contains per-group overrides, by name.
+	// Group overrides settings [per group](docs/reference/settings.md#groupname).
 	Group map[string]ProxyGroupConfig `toml:"group,omitempty"`
-	// TLS is "both" (default) to accept plaintext and TLS clients, or "on" to require TLS.
+	// TLS is the TLS mode. `"both"` accepts plaintext and, for TLS groups, TLS on the same port.
+	// `"on"` requires TLS except on Unix sockets. Default: `"both"`.
 	TLS fleet.Stage `toml:"tls,omitempty"`
-	// KeyFile is the proxy key, for groups with TLS or users. Default: /etc/redfleet/proxy.key.
+	// KeyFile is the proxy key, required for groups with TLS or users. Default:
+	// `"/etc/redfleet/proxy.key"`.
 	KeyFile string `toml:"key_file,omitempty"`
-	// MaxClients limits client connections across all groups. Default: 20,000.
+	// MaxClients is the connection limit across all groups, up to 1,000,000. Further clients
+	// receive `ERR max number of clients reached`. Default: `20000`.
 	MaxClients int `toml:"max_clients,omitzero"`
-	// ClientBufferMB limits one client's buffers, and thus the size of a command or reply (default
-	// 128). GroupBufferMB limits all clients of one group (default 1,024).
+	// ClientBufferMB is the buffer limit per client, which also limits the size of a command or
+	// reply. A larger one causes an error. A client that stops reading is paused, and disconnected
+	// at 1.25 times the limit. Default: `128`.
 	ClientBufferMB int `toml:"client_buffer_mb,omitzero"`
-	GroupBufferMB  int `toml:"group_buffer_mb,omitzero"`
-	// Wait is how long a command waits for a master. Default: 15 s.
+	// GroupBufferMB is the buffer limit for all clients of a group. Must be at least
+	// `client_buffer_mb`. When it is exceeded, the client with the largest buffer is disconnected.
+	// Default: `1024`.
+	GroupBufferMB int `toml:"group_buffer_mb,omitzero"`
+	// Wait is how long a command waits for a master, up to 1h. Default: `"15s"`.
 	Wait fleet.Duration `toml:"wait,omitzero"`
-	// InDoubt is what a client gets for a command that was sent when its server failed. Default: InDoubtError.
+	// InDoubt is the response to a command that was in flight when its server failed. `"error"`
+	// replies `INDOUBT`, and `"close"` closes the connection. `join` writes `"close"` for new
+	// proxies. Default: `"error"`.
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
-	// Notice is how long clients have to move to another proxy at shutdown. Default: 15 s.
+	// Notice is the time that clients get to move to another proxy when this one stops, up to 1m.
+	// Default: `"15s"`.
 	Notice fleet.Duration `toml:"notice,omitzero"`
-	// StateDir contains the last known routes. Default: /var/lib/redfleet-proxy.
-	StateDir  string       `toml:"state_dir,omitempty"`
-	Consul    ConsulConfig `toml:"consul,omitempty"`
-	LogLevel  string       `toml:"log_level,omitempty"`
-	LogFormat string       `toml:"log_format,omitempty"`
+	// StateDir is the route cache for starting without Consul. The supplied unit only permits the
+	// default. Default: `"/var/lib/redfleet-proxy"`.
+	StateDir string `toml:"state_dir,omitempty"`
+	// Consul configures the [connection to Consul](docs/reference/settings.md#consul).
+	Consul ConsulConfig `toml:"consul,omitempty"`
+	// LogLevel is one of `"debug"`, `"info"`, `"warn"` or `"error"`. Default: `"info"`.
+	LogLevel string `toml:"log_level,omitempty"`
+	// LogFormat is one of `"text"` or `"json"`. Default: `"text"`.
+	LogFormat string `toml:"log_format,omitempty"`
 }
 
 // ProxyGroupConfig contains a proxy's settings for one group.
 type ProxyGroupConfig struct {
-	// Port routes to the master and ReadPort to replicas. Default: group port + 1000 and + 2000.
-	Port     int `toml:"port,omitzero"`
+	// Port is the port that routes to the master. Default: group port + 1000.
+	Port int `toml:"port,omitzero"`
+	// ReadPort is the port that routes to replicas. Default: group port + 2000.
 	ReadPort int `toml:"read_port,omitzero"`
-	// Socket and ReadSocket are optional Unix socket equivalents of the ports.
-	Socket     string `toml:"socket,omitempty"`
+	// Socket is the Unix socket equivalent of `port`, with a path of at most 107 bytes. Put it in
+	// `/run/redfleet-proxy`.
+	Socket string `toml:"socket,omitempty"`
+	// ReadSocket is the Unix socket equivalent of `read_port`, with the same rules as `socket`.
 	ReadSocket string `toml:"read_socket,omitempty"`
-	// PasswordFile contains the group password, in case no client authenticates with it.
+	// PasswordFile is the file with the group password, for a proxy whose clients never
+	// authenticate with it. Requires a `LoadCredential` line.
 	PasswordFile string `toml:"password_file,omitempty"`
-	// TLS overrides the proxy's setting.
+	// TLS overrides `tls` for this group. Default: the top-level value.
 	TLS fleet.Stage `toml:"tls,omitempty"`
-	// InDoubt overrides the proxy's setting.
+	// InDoubt overrides `in_doubt` for this group. Default: the top-level value.
 	InDoubt InDoubt `toml:"in_doubt,omitempty"`
 }
 

@@ -12,14 +12,20 @@ import (
 
 // VaultConfig is the [vault] table of a file that replaces the fleet key file.
 type VaultConfig struct {
-	Address   string `toml:"address"`
+	// Address is the Vault URL. `http://` is only allowed for loopback addresses. Required.
+	Address string `toml:"address"`
+	// Namespace is the Vault namespace.
 	Namespace string `toml:"namespace,omitempty"`
-	// Mount is a KV version 2 engine, Path a secret in it, and Field the field with the key.
-	Mount     string `toml:"mount,omitempty"`
-	Path      string `toml:"path"`
-	Field     string `toml:"field,omitempty"`
+	// Mount is the mount point of a KV version 2 secrets engine. Default: `"secret"`.
+	Mount string `toml:"mount,omitempty"`
+	// Path is the path of the secret below the mount point. Required.
+	Path string `toml:"path"`
+	// Field is the field that holds the contents of the key file. Default: `"key"`.
+	Field string `toml:"field,omitempty"`
+	// TokenFile is the file with the Vault token. Default: `"~/.vault-token"`.
 	TokenFile string `toml:"token_file,omitempty"`
-	CAFile    string `toml:"ca_file,omitempty"`
+	// CAFile is the CA that signed Vault's certificate. Default: system trust store.
+	CAFile string `toml:"ca_file,omitempty"`
 }
 
 // ReadVault reads a VaultConfig. If path is a systemd credential, the token is also looked up among

@@ -6,7 +6,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// CheckBackups is present for each group that has a backup schedule.
+// CheckBackups passes when the store has a backup or is writable, backups are not late, and the
+// schedule has no error. Listed for groups with a backup schedule.
+// See: docs/operations/troubleshooting.md#backups-fail-or-are-late
 const CheckBackups = "backups"
 
 // WithBackups adds the check of scheduled backups to each assessment. It is not part of the coordinator's own

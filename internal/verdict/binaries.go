@@ -7,7 +7,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// CheckBinaries belongs to no group, and appears only if a daemon runs a deleted binary.
+// CheckBinaries passes when no daemon runs a deleted or replaced binary. Listed only on failure;
+// blocks no operation.
+// See: docs/operations/troubleshooting.md#a-daemon-runs-an-old-binary
 const CheckBinaries = "binaries"
 
 // WithBinaries adds a failed check if a daemon still runs a binary that was deleted or replaced, as after an upgrade

@@ -10,7 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// CheckProxies is present for each group that a proxy serves.
+// CheckProxies passes when at least one proxy routes to the master, and no running proxy routes
+// elsewhere or is unable to serve named users. Listed for groups that a proxy serves.
+// See: docs/operations/troubleshooting.md#proxy-problems
 const CheckProxies = "proxies"
 
 // WithProxies adds the proxies and their checks to each assessment. The coordinator's own

@@ -14,11 +14,15 @@ import (
 
 // Names of the fleet-wide checks.
 const (
-	// CheckSpec requires a spec with at least one group.
+	// CheckSpec passes when Consul has a spec with at least one group.
+	// See: docs/operations/troubleshooting.md#records-are-missing-or-belong-to-another-fleet
 	CheckSpec = "spec"
-	// CheckRecords requires that all records are readable and all agents belong to this fleet.
+	// CheckRecords passes when all records are readable, and all agents belong to this fleet.
+	// Listed only on failure.
+	// See: docs/operations/troubleshooting.md#records-are-missing-or-belong-to-another-fleet
 	CheckRecords = "records"
-	// CheckDrained appears for each drained node. It passes, because a drain is intentional.
+	// CheckDrained always passes, because a drain is intentional. Listed as a reminder for each
+	// drained node.
 	CheckDrained = "drained"
 )
 

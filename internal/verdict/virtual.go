@@ -9,7 +9,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// CheckVirtualAddress appears once for each virtual address of a group's proxies.
+// CheckVirtualAddress passes when exactly one running proxy has the address. Whether clients reach
+// it is not tested. Listed for each virtual address.
+// See: docs/operations/troubleshooting.md#proxy-problems
 const CheckVirtualAddress = "virtual-address"
 
 func virtualAddressChecks(w fleet.World, a fleet.Assessment) (checks []fleet.Check) {

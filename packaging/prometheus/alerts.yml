@@ -2,7 +2,7 @@
 # and the jobs in scrape.yml. The "do" annotation is a command to paste, and "or" is an alternative.
 #
 # The coordinators identify the cause and suppress conditions that an operation or drain explains, so most
-# rules only set how long a condition must last.
+# rules only set how long a condition must last. The comment below each alert name goes into the manual.
 groups:
   - name: redfleet
     interval: 5s
@@ -14,6 +14,9 @@ groups:
         expr: group by (fleet, trouble, group, node, unit, operation, proxy, by_hand) (redfleet_trouble and on (fleet, coordinator) redfleet:newest)
 
       - alert: RedfleetNoMaster
+        # The group has no known master.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#no-master
         expr: redfleet:trouble{trouble="NoMaster"}
         for: 10s
         labels: {severity: critical}
@@ -24,6 +27,9 @@ groups:
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetSlotsUnserved
+        # A cluster does not serve all slots.
+        # First step: Bring the nodes back, or run `redfleet cluster repair GROUP`.
+        # See: docs/operations/troubleshooting.md#cluster-problems
         expr: redfleet:trouble{trouble="SlotsUnserved"}
         for: 10s
         labels: {severity: critical}
@@ -35,6 +41,9 @@ groups:
           do: 'redfleet cluster repair {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetQuorumLost
+        # Too few Sentinels remain for a failover.
+        # First step: Bring the nodes back, or restart the units named in the alert.
+        # See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
         expr: redfleet:trouble{trouble="QuorumLost"}
         for: 10s
         labels: {severity: critical}
@@ -46,6 +55,9 @@ groups:
           do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetWritesRefused
+        # The master has too few replicas or too many clients, or its ACL denies writes.
+        # First step: Run `redfleet status GROUP`. Revert manual changes as for Drift.
+        # See: docs/operations/troubleshooting.md#the-master-refuses-writes
         expr: redfleet:trouble{trouble="WritesRefused"}
         for: 10s
         labels: {severity: critical}
@@ -58,6 +70,9 @@ groups:
           do: '{{ if $labels.by_hand }}redfleet apply <(redfleet spec show --fleet {{ $labels.fleet }}) --settings {{ $labels.group }} --fleet {{ $labels.fleet }}{{ else }}redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}{{ end }}'
 
       - alert: RedfleetMemoryFull
+        # The master refuses writes for lack of memory, or uses over 95% of `maxmemory` with `noeviction`.
+        # First step: Delete keys, or raise `maxmemory` in the spec.
+        # See: docs/operations/troubleshooting.md#the-master-refuses-writes
         expr: |
           group by (fleet, group, node) (
             redfleet:trouble{trouble="MemoryFull"}
@@ -74,6 +89,9 @@ groups:
           do: 'f=$(mktemp) && redfleet spec show --fleet {{ $labels.fleet }} >$f && ${EDITOR:-vi} $f && redfleet apply $f --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetPersistenceFailing
+        # A server cannot write its data to disk.
+        # First step: Free disk space or memory. Do not stop the server first.
+        # See: docs/operations/troubleshooting.md#a-disk-is-full
         expr: redfleet:trouble{trouble="PersistenceFailing"}
         for: 10s
         labels: {severity: critical}
@@ -85,6 +103,9 @@ groups:
           do: 'ssh root@{{ $labels.node }} "df -h /var/lib/redfleet; free -h"'
 
       - alert: RedfleetNodeGone
+        # A node or its agent is unreachable.
+        # First step: Start it, or run `redfleet node remove NODE` if it is permanently lost.
+        # See: docs/operations/troubleshooting.md#a-node-is-down
         expr: redfleet:trouble{trouble="NodeGone"}
         for: 10s
         labels: {severity: warning}
@@ -97,6 +118,9 @@ groups:
           or: 'redfleet node remove {{ $labels.node }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetServerDown
+        # A server is unresponsive or blocked from starting.
+        # First step: Run `redfleet status GROUP`. Restart the unit if it hangs.
+        # See: docs/operations/troubleshooting.md#an-instance-does-not-start
         expr: redfleet:trouble{trouble="ServerDown"}
         for: 10s
         labels: {severity: warning}
@@ -109,6 +133,9 @@ groups:
           or: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetSentinelDown
+        # A Sentinel is down or partitioned, but failover is still possible.
+        # First step: Restart its unit, or check the network.
+        # See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
         expr: redfleet:trouble{trouble="SentinelDown"}
         for: 10s
         labels: {severity: warning}
@@ -119,6 +146,9 @@ groups:
           do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetReplicaLinkDown
+        # A replica is not connected to the master.
+        # First step: Check its journal. Let a full sync finish before restarting it.
+        # See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
         expr: |
           redfleet:trouble{trouble="ReplicaLinkDown"}
           # Give a recently restarted server time for its full sync.
@@ -133,6 +163,9 @@ groups:
           do: 'ssh root@{{ $labels.node }} systemctl restart {{ $labels.unit }}'
 
       - alert: RedfleetReplicaBehind
+        # A replica lags by more than 16 MiB.
+        # First step: Check its CPU, disk and network, and the write load.
+        # See: docs/operations/troubleshooting.md#a-replica-is-not-in-sync
         expr: redfleet:trouble{trouble="ReplicaBehind"}
         for: 10s
         labels: {severity: warning}
@@ -144,6 +177,9 @@ groups:
           do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetSlotsOpen
+        # Slots are open or claimed twice, and no operation is migrating them.
+        # First step: Run `redfleet cluster repair GROUP`.
+        # See: docs/operations/troubleshooting.md#cluster-problems
         expr: redfleet:trouble{trouble="SlotsOpen"}
         for: 10s
         labels: {severity: warning}
@@ -155,6 +191,9 @@ groups:
           do: 'redfleet cluster repair {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetDrift
+        # A server setting was changed manually.
+        # First step: Update the spec, or revert with `redfleet apply FILE --settings GROUP`.
+        # See: docs/operations/troubleshooting.md#configuration-drift
         expr: redfleet:trouble{trouble="Drift"}
         for: 10s
         labels: {severity: warning}
@@ -165,6 +204,9 @@ groups:
           do: 'redfleet apply <(redfleet spec show --fleet {{ $labels.fleet }}) --settings {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetOperationHalted
+        # An operation halted after a failure.
+        # First step: Fix the cause, then run `redfleet operations resume ID`.
+        # See: docs/operations/troubleshooting.md#an-operation-has-halted
         expr: redfleet:trouble{trouble="OperationHalted"}
         for: 10s
         labels: {severity: warning}
@@ -175,6 +217,9 @@ groups:
           do: 'redfleet operations resume {{ $labels.operation }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetProxyGone
+        # A proxy crashed or is unreachable.
+        # First step: Restart it, or run `redfleet proxy forget NAME` if it is permanently lost.
+        # See: docs/operations/troubleshooting.md#proxy-problems
         expr: |
           group by (fleet, group, proxy) (
             redfleet:trouble{trouble="ProxyGone"}
@@ -192,6 +237,9 @@ groups:
           or: 'redfleet proxy forget {{ $labels.proxy }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetProxyAstray
+        # A proxy does not route to the master.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#proxy-problems
         expr: redfleet:trouble{trouble="ProxyAstray"}
         for: 10s
         labels: {severity: critical}
@@ -203,6 +251,9 @@ groups:
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetMastersTogether
+        # One node has half of a cluster's masters.
+        # First step: Run `redfleet failover GROUP --from NODE`.
+        # See: docs/operations/troubleshooting.md#cluster-problems
         expr: redfleet:trouble{trouble="MastersTogether"}
         for: 5m
         labels: {severity: warning}
@@ -214,6 +265,9 @@ groups:
           do: 'redfleet failover {{ $labels.group }} --from {{ $labels.node }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetCheckFails
+        # A [check](docs/reference/checks.md) fails that no other alert covers.
+        # First step: Run `redfleet verify GROUP`.
+        # See: docs/operations/troubleshooting.md#first-steps
         expr: redfleet:trouble{trouble="CheckFails"}
         for: 1m
         labels: {severity: warning}
@@ -224,6 +278,9 @@ groups:
           do: 'redfleet verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetBackupLate
+        # The last verified backup is [too old](docs/guides/backup.md#monitor-the-schedule).
+        # First step: Run `redfleet status GROUP`, or take and verify a backup manually.
+        # See: docs/operations/troubleshooting.md#backups-fail-or-are-late
         expr: redfleet:trouble{trouble="BackupLate"}
         for: 5m
         labels: {severity: warning}
@@ -236,6 +293,9 @@ groups:
           or: 'redfleet backup {{ $labels.group }} --fleet {{ $labels.fleet }} && redfleet backup verify {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetBackupFailing
+        # A backup, its verification, the backup log or retention is failing.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#backups-fail-or-are-late
         expr: redfleet:trouble{trouble="BackupFailing"}
         for: 15m
         labels: {severity: warning}
@@ -247,6 +307,9 @@ groups:
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetCertificateEnds
+        # A [certificate](docs/security/tls.md) expires soon.
+        # First step: Run `redfleet status GROUP` to identify it.
+        # See: docs/operations/troubleshooting.md#a-certificate-is-refused-or-expiring
         expr: redfleet:trouble{trouble="CertificateEnds"}
         for: 5m
         labels: {severity: warning}
@@ -258,6 +321,9 @@ groups:
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetNotFormed
+        # A new group has not started serving.
+        # First step: Run `redfleet status GROUP` for the cause.
+        # See: docs/operations/troubleshooting.md#a-new-group-does-not-start
         expr: redfleet:trouble{trouble="NotFormed"}
         for: 15m
         labels: {severity: warning}
@@ -268,6 +334,9 @@ groups:
           do: 'redfleet status {{ $labels.group }} --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetRecordsWrong
+        # The records in Consul are missing, damaged, or from another fleet.
+        # First step: Run `redfleet verify`.
+        # See: docs/operations/troubleshooting.md#records-are-missing-or-belong-to-another-fleet
         expr: redfleet:trouble{trouble="RecordsWrong"}
         for: 10s
         labels: {severity: critical}
@@ -279,6 +348,9 @@ groups:
           do: 'redfleet verify --fleet {{ $labels.fleet }}'
 
       - alert: RedfleetNoLeader
+        # Coordinators are running, but none is the leader.
+        # First step: Run `journalctl -u redfleet-coordinator`.
+        # See: docs/operations/troubleshooting.md#no-coordinator-is-the-leader
         expr: redfleet:trouble{trouble="NoLeader"}
         for: 15s
         labels: {severity: warning}
@@ -290,6 +362,9 @@ groups:
           do: 'journalctl -u redfleet-coordinator -n 20'
 
       - alert: RedfleetConsulAway
+        # No coordinator can reach Consul.
+        # First step: Check Consul with `consul operator raft list-peers`.
+        # See: docs/operations/troubleshooting.md#consul-is-unreachable
         expr: max by (fleet) (redfleet_consul_up) == 0
         for: 10s
         labels: {severity: critical}
@@ -301,6 +376,9 @@ groups:
           do: 'consul operator raft list-peers'
 
       - alert: RedfleetNoMetrics
+        # Prometheus cannot scrape any coordinator.
+        # First step: Start the coordinators, and check the scrape targets.
+        # See: docs/operations/troubleshooting.md#no-coordinator-is-the-leader
         expr: |
           group by (fleet) (last_over_time(redfleet_consul_up[1d])) unless group by (fleet) (redfleet_consul_up)
           or absent_over_time(redfleet_consul_up[1d])

@@ -11,8 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 )
 
-// TestAlertRulesLong checks that the rules pass promtool, each trouble kind has a rule, and each
-// rule is documented.
+// TestAlertRulesLong checks that the rules pass promtool and that each trouble kind has a rule.
 //
 //suite:ci
 func TestAlertRulesLong(t *testing.T) {
@@ -21,17 +20,14 @@ func TestAlertRulesLong(t *testing.T) {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
 		}
 	}
-	each := func(pattern, from, in, before, after string) {
-		found, text := regexp.MustCompile(pattern).FindAllStringSubmatch(fleettest.ReadFile(t, from), -1), strings.ReplaceAll(fleettest.ReadFile(t, in), "**", "")
-		if len(found) == 0 {
-			t.Errorf("%s has no %s", from, pattern)
-		}
-		for _, m := range found {
-			if !strings.Contains(text, before+m[1]+after) {
-				t.Errorf("%s lacks %s", in, m[1])
-			}
+	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(fleettest.ReadFile(t, "../../../coordinator/trouble/trouble.go"), -1)
+	if len(kinds) == 0 {
+		t.Error("found no trouble kinds")
+	}
+	text := fleettest.ReadFile(t, rules)
+	for _, kind := range kinds {
+		if !strings.Contains(text, `{trouble="`+kind[1]+`"}`) {
+			t.Errorf("%s lacks %s", rules, kind[1])
 		}
 	}
-	each(`Kind = "(\w+)"`, "../../../coordinator/trouble/trouble.go", rules, `{trouble="`, `"}`)
-	each(`alert: (Redfleet\w+)`, rules, "../../../docs/reference/alerts.md", "\n| ", " |")
 }

@@ -12,11 +12,24 @@ import (
 
 // Names of the cluster-specific checks.
 const (
-	CheckSlots     = "slots"
-	CheckState     = "cluster-state"
+	// CheckSlots passes when every slot has exactly one running master, and none is open unless an
+	// operation is moving slots.
+	// See: docs/operations/troubleshooting.md#cluster-problems
+	CheckSlots = "slots"
+	// CheckState passes when every running server reports `cluster_state:ok`.
+	// See: docs/operations/troubleshooting.md#cluster-problems
+	CheckState = "cluster-state"
+	// CheckAgreement passes when every server has its assigned ID, knows exactly the other members,
+	// and sees the same slot owners.
+	// See: docs/operations/troubleshooting.md#cluster-problems
 	CheckAgreement = "agreement"
-	CheckBus       = "bus"
-	CheckMasters   = "masters"
+	// CheckBus passes when all running servers reach each other on the cluster bus.
+	// See: docs/operations/troubleshooting.md#cluster-problems
+	CheckBus = "bus"
+	// CheckMasters passes when no node has two copies of a shard, or several masters that make up
+	// half of all masters or more.
+	// See: docs/operations/troubleshooting.md#cluster-problems
+	CheckMasters = "masters"
 )
 
 // Checks returns the common per-shard checks followed by the cluster-wide checks.

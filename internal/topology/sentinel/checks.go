@@ -11,14 +11,32 @@ import (
 
 // Names of the Sentinel-specific checks.
 const (
-	CheckMaster     = "sentinel-master"
-	CheckPeers      = "sentinel-peers"
-	CheckReplicas   = "sentinel-replicas"
-	CheckReach      = "sentinel-reach"
-	CheckQuorum     = "quorum"
-	CheckMajority   = "majority"
+	// CheckMaster passes when every Sentinel names the actual master and monitors only this group.
+	// See: docs/operations/troubleshooting.md#sentinels-disagree
+	CheckMaster = "sentinel-master"
+	// CheckPeers passes when every Sentinel knows exactly the other Sentinels, by address and ID.
+	// See: docs/operations/troubleshooting.md#sentinels-disagree
+	CheckPeers = "sentinel-peers"
+	// CheckReplicas passes when every Sentinel lists exactly the group's replicas.
+	// See: docs/operations/troubleshooting.md#sentinels-disagree
+	CheckReplicas = "sentinel-replicas"
+	// CheckReach passes when every Sentinel has had a reply from every other since it started.
+	// See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
+	CheckReach = "sentinel-reach"
+	// CheckQuorum passes when every Sentinel has the configured quorum and passes
+	// `SENTINEL CKQUORUM`.
+	// See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
+	CheckQuorum = "quorum"
+	// CheckMajority passes when a majority of the Sentinels is reachable.
+	// See: docs/operations/troubleshooting.md#sentinels-are-down-or-unreachable
+	CheckMajority = "majority"
+	// CheckPromotable passes when a majority of the Sentinels sees a replica that can be promoted,
+	// or the group has one server.
+	// See: docs/operations/troubleshooting.md#no-master
 	CheckPromotable = "promotable"
-	CheckFailover   = "failover"
+	// CheckFailover passes when no Sentinel is performing a failover.
+	// See: docs/operations/troubleshooting.md#sentinels-disagree
+	CheckFailover = "failover"
 )
 
 // Checks inserts the Sentinel checks before the last common check, and appends CheckFailover.
