@@ -47,18 +47,20 @@ type Finding struct {
 
 // Result is a check with its finding. Its JSON form is documented and stable.
 type Result struct {
-	Name   string `json:"name"`
+	Name string `json:"name"`
+	// Status is `ok`, `warning`, `error`, `ignored` or `not-applicable`.
 	Status Status `json:"status"`
 	// Was is the original status of an ignored check.
 	Was   Status `json:"was,omitempty"`
 	Found string `json:"found"`
-	// Why explains what the check prevents.
+	// Why explains what the check prevents. Found describes the finding. Do describes the action to take, if any.
 	Why string `json:"why"`
 	Do  string `json:"do,omitempty"`
 }
 
 // Document holds a node's results. OK is true if no check has status Error.
 type Document struct {
+	// OK is true if there are no errors. Spec describes where the checked spec came from.
 	OK       bool     `json:"ok"`
 	Fleet    string   `json:"fleet"`
 	Node     string   `json:"node"`

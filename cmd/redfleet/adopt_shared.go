@@ -18,7 +18,7 @@ import (
 type leavingShared struct {
 	Fleet  string        `json:"fleet"`
 	Groups []sharedGroup `json:"groups"`
-	// Clients lists the clients of the shared sentinels.
+	// Clients describes the clients of the shared sentinels.
 	Clients []string `json:"clients"`
 }
 
@@ -26,7 +26,7 @@ type sharedGroup struct {
 	Group      string `json:"group"`
 	MasterName string `json:"master_name"`
 	Operation  string `json:"operation"`
-	// Clients must move from the Shared sentinels to the group's Own.
+	// Shared and Own are the addresses of the shared sentinels and of the group's own, to which clients must move.
 	Shared []fleet.Addr `json:"shared"`
 	Own    []fleet.Addr `json:"own"`
 }

@@ -43,12 +43,13 @@ type clusterChange struct {
 
 // scalingDocument is the JSON output of the scaling commands.
 type scalingDocument struct {
-	// ID is the operation ID, or empty if none was created.
+	// ID is the operation ID. Empty with `--dry-run` or if nothing needs to change.
 	ID string `json:"id"`
 	scaling.Plan
-	// Shares are what rebalance measured.
+	// Shares lists each shard's share of memory or load, if measured.
 	Shares []shardShare `json:"shares,omitempty"`
-	// Phase, Outcome and Progress are the operation's state, which is final with --wait.
+	// Phase and Outcome are the operation's status, which is final with `--wait`. Progress is present with `--wait` if
+	// slots moved.
 	Phase    fleet.RequestPhase `json:"phase"`
 	Outcome  string             `json:"outcome"`
 	Progress fleet.SlotProgress `json:"progress,omitzero"`

@@ -111,10 +111,11 @@ not rebalanced. A single slot cannot be split.`,
 
 // shardShare is a shard's part of the cluster's memory or load, from 0 to 1.
 type shardShare struct {
-	Shard int     `json:"shard"`
-	Of    string  `json:"of"`
-	Now   float64 `json:"now"`
-	Then  float64 `json:"then"`
+	Shard int `json:"shard"`
+	// Of is `memory` or `load`. Now and Then are the current and planned share, from 0 to 1.
+	Of   string  `json:"of"`
+	Now  float64 `json:"now"`
+	Then float64 `json:"then"`
 }
 
 func shareWords(shares []shardShare) func(shard int) string {

@@ -29,8 +29,9 @@ type repairFlags struct {
 
 // repairReport is the JSON output of cluster repair.
 type repairReport struct {
-	Fleet  string           `json:"fleet"`
-	Group  string           `json:"group"`
+	Fleet string `json:"fleet"`
+	Group string `json:"group"`
+	// Mended and Left list the repaired and the remaining problems.
 	Mended []repair.Finding `json:"mended"`
 	Left   []repair.Finding `json:"left"`
 }

@@ -35,7 +35,7 @@ type drainReport struct {
 	Node  string `json:"node"`
 	// Operation is empty if none was created.
 	Operation string `json:"operation"`
-	// Done means the node is safe to shut down or, after undrain, back in service.
+	// Done is true if the node is safe to shut down or, after `undrain`, back in service.
 	Done    bool   `json:"done"`
 	Outcome string `json:"outcome"`
 }

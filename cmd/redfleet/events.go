@@ -26,6 +26,7 @@ type eventsDocument struct {
 
 // shownEvent is an event with the ID that `replay` accepts.
 type shownEvent struct {
+	// ID sorts by the time at which the event was stored.
 	ID string `json:"id"`
 	fleet.Event
 }

@@ -24,7 +24,8 @@ import (
 type shardsSwitched struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Operation is empty if there was nothing to do.
+	// Operation is empty if there was nothing to do. Whole is true if `verify` passed afterwards; otherwise Why has the
+	// reason.
 	Operation string               `json:"operation"`
 	Shards    []shardfailover.Move `json:"shards"`
 	Whole     bool                 `json:"whole"`

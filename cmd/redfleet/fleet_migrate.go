@@ -16,7 +16,7 @@ import (
 type migration struct {
 	Fleet  string `json:"fleet"`
 	Groups int    `json:"groups"`
-	// ByGroup is the spec's current format. Changed is set if this run converted it.
+	// ByGroup is true if the spec is now stored by group. Changed is true if this run converted it.
 	ByGroup bool `json:"by_group"`
 	Changed bool `json:"changed"`
 }

@@ -19,6 +19,8 @@ import (
 
 // purged is what `group purge -o json` writes.
 type purged struct {
+	// ID is the operation ID, or empty if there is nothing to delete. Nodes lists the nodes on which data is deleted.
+	// Away lists the offline nodes that still have data.
 	ID      string             `json:"id"`
 	Group   string             `json:"group"`
 	Nodes   []string           `json:"nodes"`

@@ -124,10 +124,14 @@ func refuseZero(cmd *cobra.Command, asked fleet.Topology) error {
 
 // labUpDocument is the JSON of `lab up`; docs/reference/json.md describes it.
 type labUpDocument struct {
-	Dir     string         `json:"dir"`
-	Env     string         `json:"env"`
-	Fleet   string         `json:"fleet"`
-	Group   string         `json:"group"`
+	// Dir is the lab directory. Env is the environment file to source. Fleet and Group are `lab` and `main`.
+	Dir   string `json:"dir"`
+	Env   string `json:"env"`
+	Fleet string `json:"fleet"`
+	Group string `json:"group"`
+	// Consul is the address of its HTTP API. Page is the URL of the first coordinator's web UI. Started is true if any
+	// process was started. TookS is the seconds from then until `verify` passed, otherwise 0. Proxies is present with
+	// `--proxy`.
 	Consul  string         `json:"consul"`
 	Page    string         `json:"page"`
 	Started bool           `json:"started"`

@@ -136,7 +136,7 @@ func (f *removeFlags) run(cmd *cobra.Command, node string) error {
 // nodeRemoval is what node remove -o json writes.
 type nodeRemoval struct {
 	replace.Document
-	// Clusters lists the clusters scaled for the removal.
+	// Clusters lists the plans for the affected clusters, each of which gets its own operation.
 	Clusters []scaling.Plan `json:"clusters,omitempty"`
 }
 

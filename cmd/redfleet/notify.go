@@ -20,7 +20,8 @@ type triedReceivers struct {
 }
 
 type triedReceiver struct {
-	Name  string `json:"name"`
+	Name string `json:"name"`
+	// Taken is true if the receiver accepted the event.
 	Taken bool   `json:"taken"`
 	Error string `json:"error,omitempty"`
 }

@@ -26,7 +26,7 @@ type siteSwitch struct {
 type siteSwitched struct {
 	Fleet string `json:"fleet"`
 	Group string `json:"group"`
-	// Promote or Demote is the plan that was shown.
+	// Promote and Demote are the preview for the command that was run.
 	Promote *twin.Promotion `json:"promote,omitempty"`
 	Demote  *twin.Demotion  `json:"demote,omitempty"`
 	// Operation is empty if none was created.

@@ -13,7 +13,8 @@ import (
 
 // build identifies this binary. Its JSON form is documented.
 type build struct {
-	Version  string `json:"version"`
+	Version string `json:"version"`
+	// Commit is present in a build from a Git checkout. Modified is true if it had uncommitted changes.
 	Commit   string `json:"commit,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
 	Go       string `json:"go"`

@@ -29,13 +29,15 @@ type Ask struct {
 
 // Finding describes a discovered group and how it would be adopted.
 type Finding struct {
-	Group      string     `json:"group"`
+	Group string `json:"group"`
+	// MasterName is the Sentinel master name, or empty for a cluster.
 	MasterName string     `json:"master_name"`
 	Instances  []Instance `json:"instances"`
-	// Refused lists the problems that block adoption; Warnings lists those that do not.
+	// Refused and Warnings describe the problems that block adoption and those that do not.
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
-	// Spec and Adoption, which identifies the instances, are valid only if Refused is empty.
+	// Spec is the resulting group spec. Adoption identifies the instances. Spec and Adoption are valid only if Refused
+	// is empty.
 	Spec     fleet.GroupSpec `json:"spec"`
 	Adoption fleet.Adoption  `json:"-"`
 	// Layout is a cluster's layout, with its existing IDs and ports.

@@ -14,7 +14,7 @@ import (
 // Survey describes the deployments on a fleet's nodes that redfleet did not create.
 type Survey struct {
 	Fleet string `json:"fleet"`
-	// Groups are not adopted yet; Adopted names those that are.
+	// Groups lists the groups that are not adopted yet. Adopted names the previously adopted groups.
 	Groups  []Finding `json:"groups"`
 	Adopted []string  `json:"adopted"`
 	// Others describes instances outside any group, which are left alone.

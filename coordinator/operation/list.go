@@ -12,8 +12,7 @@ import (
 type List struct {
 	Fleet      string  `json:"fleet"`
 	Operations []Entry `json:"operations"`
-	// Leader names the leading coordinator. It is empty if there is none, and nil if the token
-	// cannot read it.
+	// Leader is the leading coordinator, or empty if there is none. Omitted if the token cannot read the lease.
 	Leader *string `json:"leader,omitempty"`
 }
 
@@ -21,22 +20,22 @@ type List struct {
 type Entry struct {
 	ID   string            `json:"id"`
 	Kind fleet.RequestKind `json:"kind"`
-	// What describes the operation.
+	// What describes the operation. By is who requested it. At is when it was requested.
 	What   string    `json:"what"`
 	Groups []string  `json:"groups"`
 	By     string    `json:"by"`
 	At     time.Time `json:"at"`
-	// Phase is the current phase. Phases lists those of a started operation.
+	// Phase is `made`, one of Phases, or `done`. Phases lists the phases of this kind of operation.
 	Phase  fleet.RequestPhase   `json:"phase"`
 	Phases []fleet.RequestPhase `json:"phases"`
 	// Since is when the phase began, or else the creation time.
 	Since time.Time `json:"since"`
-	// Paused names who paused it; Waits says what it waits for.
+	// Paused is who paused the operation, or empty. Waits is what it is waiting for.
 	Paused string `json:"paused"`
 	Waits  string `json:"waits"`
 	// Halted is set if the failure in Waits has stopped the operation until it is resumed.
 	Halted bool `json:"halted"`
-	// Windows are a rollout's announced switchover windows.
+	// Windows lists the announced switchover windows of `--masters-together`.
 	Windows []fleet.Window `json:"windows,omitempty"`
 	// Outcome is the final result or, if Refused is set, the reason for the refusal.
 	Outcome string `json:"outcome"`

@@ -10,12 +10,15 @@ import (
 
 // Document is the output of `redfleet recover`. See docs/reference/json.md for its JSON form.
 type Document struct {
-	Fleet     string     `json:"fleet"`
-	FleetID   string     `json:"fleet_id"`
+	Fleet   string `json:"fleet"`
+	FleetID string `json:"fleet_id"`
+	// Committed is the highest epoch seen, which becomes the committed epoch. Nodes lists every node that reports or
+	// belongs to a group.
 	Committed uint64     `json:"committed"`
 	Nodes     []NodeDoc  `json:"nodes"`
 	Groups    []GroupDoc `json:"groups"`
-	// Writes lists the missing keys, and Found those written by an interrupted run.
+	// Writes lists the missing Consul keys to write. Found lists the keys already written by an interrupted run.
+	// Refused explains why nothing can be written.
 	Writes  []string `json:"writes"`
 	Found   []string `json:"found"`
 	Refused []string `json:"refused"`
@@ -25,12 +28,13 @@ type Document struct {
 
 // NodeDoc describes a node and its offer, if any.
 type NodeDoc struct {
-	Node      string             `json:"node"`
+	Node string `json:"node"`
+	// Offers is true if the agent has supplied its local state.
 	Offers    bool               `json:"offers"`
 	Alive     bool               `json:"alive"`
 	Epoch     uint64             `json:"epoch"`
 	Instances []fleet.InstanceID `json:"instances"`
-	// Secrets lists groups with their secret version, as in "main 1".
+	// Secrets lists the group and version of each encrypted password on the node, as in `main 1`.
 	Secrets []string `json:"secrets"`
 }
 
@@ -45,7 +49,7 @@ type GroupDoc struct {
 	Sentinels          []string            `json:"sentinels"`
 	Master             *fleet.MasterStatus `json:"master"`
 	CredentialsVersion int                 `json:"credentials_version"`
-	// Shards replaces Master for a cluster.
+	// Shards replaces Master for a cluster. Master is nil if it is unknown or the group is a cluster.
 	Shards []fleet.ShardStatus `json:"shards,omitempty"`
 	// Unfinished describes the lost operations that are known to be incomplete, and how to complete them.
 	Unfinished []string `json:"unfinished,omitempty"`

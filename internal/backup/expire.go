@@ -48,8 +48,9 @@ func (k Keep) goes(backups []Entry, now time.Time) []bool {
 
 // Expired is what retention removes.
 type Expired struct {
+	// Backups lists the IDs of the deleted backups. Size is the total bytes deleted.
 	Backups []string `json:"backups"`
-	// Unfinished lists interrupted backups. LogParts counts the log parts that no backup needs.
+	// Unfinished lists the IDs of the deleted interrupted backups. LogParts counts the deleted write log parts.
 	Unfinished []string `json:"unfinished"`
 	LogParts   int      `json:"log_parts"`
 	Size       int64    `json:"size"`

@@ -22,12 +22,11 @@ type Entry struct {
 	Size     int64     `json:"size"`
 	Manifest *Manifest `json:"manifest,omitempty"`
 	Proof    *Proof    `json:"proof,omitempty"`
-	// Problem is why the backup cannot be restored with this key, as far as is known without
-	// reading its pieces.
+	// Problem is why the backup cannot be restored with this key, as far as is known without reading its data.
 	Problem string `json:"problem,omitempty"`
 	// Unreadable is set if Problem is that the store does not return one of its objects. The backup may be intact.
 	Unreadable bool `json:"unreadable,omitempty"`
-	// ProofProblem is why the verification result cannot be read.
+	// ProofProblem is why the verification result cannot be read. Proof is the verification result.
 	ProofProblem string `json:"proof_problem,omitempty"`
 
 	problem error
@@ -44,10 +43,10 @@ func (e Entry) Proven() bool { return e.Good() && e.Proof != nil }
 type Listing struct {
 	// Backups is sorted oldest first.
 	Backups []Entry `json:"backups"`
-	// Windows are the seconds that can be restored, and Gaps the seconds between two windows, which cannot.
+	// Windows lists the periods that can be restored. Gaps lists the periods between them, which cannot.
 	Windows []Window `json:"windows"`
 	Gaps    []Window `json:"gaps"`
-	// LogProblem is why a log part reachable from a backup cannot be read.
+	// LogProblem is why a part of the write log that follows a backup cannot be read. LogSize is in bytes.
 	LogProblem string `json:"log_problem,omitempty"`
 	LogSize    int64  `json:"log_size"`
 }

@@ -26,7 +26,8 @@ type Manifest struct {
 
 // Position is a place in the replication stream of a shard.
 type Position struct {
-	// Slots covers all slots if the group is not a cluster.
+	// Slots covers all slots if the group is not a cluster. ReplID is the replication ID. Offset is the replication
+	// offset.
 	Slots  fleet.Slots `json:"slots"`
 	ReplID string      `json:"repl_id"`
 	Offset int64       `json:"offset"`
@@ -36,19 +37,20 @@ type Position struct {
 type Shard struct {
 	// Position is the master's at the recovery point.
 	Position
-	// Source is the replica that wrote the snapshot, running Engine and Version. RDB is the format
-	// version, as in rdb.Aux.
+	// Source, Engine and Version identify the server that wrote the snapshot. RDB is the RDB format version.
 	Source  fleet.Addr `json:"source"`
 	Engine  string     `json:"engine"`
 	Version string     `json:"version"`
 	RDB     int        `json:"rdb"`
-	// Keys counts the keys of all databases at the recovery point. Expiring counts those with a TTL
-	// and Fading those with field TTLs; a key can be both. A restore finds Keys-Expiring keys
-	// without a TTL, minus up to Fading.
+	// Keys counts the keys of all databases at the recovery point. Expiring counts keys with a TTL. Fading counts keys
+	// with expiring fields.
+	//
+	// A key can be both. A restore finds Keys-Expiring keys without a TTL, minus up to Fading.
 	Keys     int64 `json:"keys"`
 	Expiring int64 `json:"expiring"`
 	Fading   int64 `json:"fading"`
-	// Base is the snapshot, taken at BaseOffset with DB selected. Tail is the stream after it.
+	// Base lists the stored parts of the snapshot. BaseOffset and DB are its offset and selected database. Tail lists
+	// the stored parts of the replication stream after the snapshot.
 	Base       []Piece `json:"base"`
 	BaseOffset int64   `json:"base_offset"`
 	DB         int     `json:"db"`
@@ -72,7 +74,7 @@ type Proof struct {
 	OK     bool      `json:"ok"`
 	// Problem is why it failed.
 	Problem string `json:"problem,omitempty"`
-	// Keys counts the restored keys.
+	// Keys counts the restored keys. Engine and Version identify the engine that loaded them.
 	Keys    int64  `json:"keys"`
 	Engine  string `json:"engine,omitempty"`
 	Version string `json:"version,omitempty"`

@@ -11,10 +11,11 @@ import (
 // ByHand is a manually changed setting on one instance. It is not a Line, so it never makes a saved
 // plan stale.
 type ByHand struct {
-	Group string     `json:"group"`
-	Node  string     `json:"node"`
-	Kind  fleet.Kind `json:"kind"`
-	// Is and Want are empty if not reported.
+	Group string `json:"group"`
+	Node  string `json:"node"`
+	// Kind is `redis` or `sentinel`.
+	Kind fleet.Kind `json:"kind"`
+	// Name is the setting. Is and Want are the actual and the desired value, both empty if not reported.
 	Name string `json:"name"`
 	Is   string `json:"is"`
 	Want string `json:"want"`

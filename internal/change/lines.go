@@ -32,7 +32,8 @@ const (
 type Line struct {
 	Group string   `json:"group"`
 	Nodes []string `json:"nodes"`
-	// Key is a spec key, or empty for the whole group. From and To are empty if unset.
+	// Key is a spec key, or empty if To describes what happens to the whole group. From and To are empty if unset.
+	// Effect is `live`, `restart`, `failover`, `moves data` or `refused`.
 	Key    string `json:"key"`
 	From   string `json:"from"`
 	To     string `json:"to"`

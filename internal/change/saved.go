@@ -21,11 +21,12 @@ const maxSavedValues = 250_000
 
 // Saved is a plan as `redfleet plan -o json` writes it, and as `redfleet apply` takes it. It holds no secret.
 type Saved struct {
+	// Format is the format version, 1.
 	Format int    `json:"plan_format"`
 	Fleet  string `json:"fleet"`
-	// ID is a hash of the request and the state. It appears in the audit log.
+	// ID is the plan ID, as shown in the audit log. The same change to the same state has the same ID.
 	ID string `json:"id"`
-	// Changes is set if applying would write anything.
+	// Changes is true if applying the plan would change anything. False if any part is refused.
 	Changes bool   `json:"changes"`
 	Lines   []Line `json:"lines"`
 	// ByHand lists manually changed settings.
@@ -34,10 +35,11 @@ type Saved struct {
 	Undoes []string `json:"undoes,omitempty"`
 	// WaitsFor are nodes of new groups whose agent has not reported yet.
 	WaitsFor []string `json:"waits_for"`
-	Asked    Asked    `json:"asked"`
-	// Placement explains the nodes of groups that the spec asks for by label.
+	// Asked is the requested spec and flags. For use by `apply` only.
+	Asked Asked `json:"asked"`
+	// Placement lists the nodes of groups placed by label.
 	Placement []fleet.Choice `json:"placement,omitempty"`
-	// State holds the facts that the plan assumes, keyed by description.
+	// State holds the facts that the plan assumes, keyed by description. For use by `apply` only.
 	State map[string]string `json:"state"`
 }
 

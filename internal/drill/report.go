@@ -13,44 +13,45 @@ type Move struct {
 	Group string `json:"group"`
 	// Shard is set for a cluster.
 	Shard int `json:"shard,omitempty"`
-	// MasterBefore and MasterAfter are node names, equal if nothing changed. MasterAfter is empty
-	// if no majority of sentinels agreed at the end.
+	// MasterBefore is the previous master's node. MasterAfter is the node that most sentinels report at the end, or
+	// empty if none. It equals MasterBefore if nothing changed.
 	MasterBefore string    `json:"master_before"`
 	MasterAfter  string    `json:"master_after"`
 	At           time.Time `json:"at"`
-	// Forced lists the overridden checks.
+	// Forced lists the failed checks that `--force` skipped.
 	Forced []string `json:"forced"`
 }
 
 // Report is the output of `redfleet drill -o json`. Times are in milliseconds.
 type Report struct {
 	Move
+	// Kind is `failover`, `kill` or `isolate`.
 	Kind Kind `json:"kind"`
-	// Done is set if the fault was injected. Otherwise CalmGapMS is the only meaningful
-	// measurement.
+	// Done is true if the fault was injected. Otherwise only CalmGapMS and Cleaned below are meaningful.
 	Done bool `json:"done"`
 	// GapMS is the longest interval without an acknowledged write after the fault. CalmGapMS is the
 	// same before the fault, for comparison.
 	GapMS     int64 `json:"gap_ms"`
 	CalmGapMS int64 `json:"calm_gap_ms"`
-	// Acknowledged and Failed count writes since the fault. Lost counts all acknowledged writes
-	// that a server lacked after the group recovered. Waited counts acknowledged writes that WAIT
-	// confirmed on every replica.
+	// Acknowledged and Failed are the numbers of test writes since the fault. Lost counts acknowledged writes that a
+	// server lacked after the group recovered. Waited and LostWaited are the subsets of Acknowledged and Lost that
+	// `WAIT` confirmed on every replica.
 	Acknowledged int `json:"acknowledged"`
 	Failed       int `json:"failed"`
 	Lost         int `json:"lost"`
 	Waited       int `json:"waited"`
 	LostWaited   int `json:"lost_waited"`
-	// DualMS is how long two servers both accepted writes. AfterCutMS is the time from the
-	// partition to the isolated master's last write.
+	// DualMS is how long two servers both accepted writes. AfterCutMS is the time from the partition to the isolated
+	// master's last write, for `isolate`.
 	DualMS     int64 `json:"dual_ms"`
 	AfterCutMS int64 `json:"after_cut_ms"`
-	// Whole is set if redfleet verify passed and all servers were in sync before the timeout,
-	// WholeMS after the fault. Otherwise WholeMS is 0 and Why has the reason.
+	// Whole is true if `verify` passed and all servers were in sync before the timeout; otherwise Why has the reason.
+	// WholeMS is the time from the fault or switchover request until then, otherwise 0.
 	Whole   bool   `json:"whole"`
 	WholeMS int64  `json:"whole_ms"`
 	Why     string `json:"why"`
-	// Looked is set if the servers' data was compared. Lost is valid only then.
+	// Looked is true if the servers' data was compared. Lost is valid only if Looked is true. Violations describes the
+	// violated guarantees.
 	Looked     bool     `json:"looked"`
 	Violations []string `json:"violations"`
 	// Cleaned is set if all of the drill's keys were deleted.

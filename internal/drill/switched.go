@@ -5,10 +5,10 @@ import "fmt"
 // Switched is the output of `redfleet failover -o json`. Times are in milliseconds.
 type Switched struct {
 	Move
-	// HeldMS is how long writes were paused.
+	// HeldMS is how long writes were paused, or 0 if no switchover was needed.
 	HeldMS int64 `json:"held_ms"`
-	// Whole is set if redfleet verify passed before the timeout, WholeMS after the start. Otherwise
-	// Why has the reason.
+	// Whole is true if `verify` passed before the timeout; otherwise Why has the reason. WholeMS is the time from the
+	// start until it passed.
 	Whole   bool   `json:"whole"`
 	WholeMS int64  `json:"whole_ms"`
 	Why     string `json:"why"`

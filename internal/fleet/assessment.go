@@ -23,19 +23,22 @@ const (
 //
 // Its JSON form, which omits Checks, is the documented output of `status -o json`.
 type Assessment struct {
-	Name               string           `json:"name"`
-	Topology           Topology         `json:"topology"`
-	State              GroupState       `json:"state"`
-	Reason             string           `json:"reason"`
-	Master             *MasterStatus    `json:"master"`
-	Replicas           []ReplicaStatus  `json:"replicas"`
-	Sentinels          []SentinelStatus `json:"sentinels"`
-	Quorum             *QuorumStatus    `json:"quorum"`
-	CredentialsVersion int              `json:"credentials_version"`
+	Name     string     `json:"name"`
+	Topology Topology   `json:"topology"`
+	State    GroupState `json:"state"`
+	Reason   string     `json:"reason"`
+	// Master is nil if there is no master, servers and sentinels disagree, no current report identifies it, or the
+	// group is a cluster. Replicas is empty for a cluster. Quorum is nil without sentinels.
+	Master    *MasterStatus    `json:"master"`
+	Replicas  []ReplicaStatus  `json:"replicas"`
+	Sentinels []SentinelStatus `json:"sentinels"`
+	Quorum    *QuorumStatus    `json:"quorum"`
+	// CredentialsVersion is 0 until the group has a password. Each step of a rotation adds 1.
+	CredentialsVersion int `json:"credentials_version"`
 	// Users lists the names of the application users.
 	Users []string `json:"users,omitempty"`
-	// Shards replaces Master and Replicas for a cluster. Indispensable lists the nodes and zones
-	// whose loss the cluster would not currently survive.
+	// Shards replaces Master and Replicas for a cluster. Indispensable lists the nodes and zones (as `zone a`) whose
+	// loss would leave cluster slots unserved.
 	Shards        []ShardStatus `json:"shards,omitempty"`
 	Indispensable []string      `json:"would_not_survive,omitempty"`
 	// Unheard lists the nodes whose instances neither an agent nor a peer reports on.
@@ -52,16 +55,19 @@ type Assessment struct {
 	TLS *TLSStatus `json:"tls,omitempty"`
 	// Site is set if the group is shared with another fleet.
 	Site *SiteStatus `json:"site,omitempty"`
-	// Proxies lists the group's proxies, for display. The coordinator's own assessment omits it.
+	// Proxies lists the group's proxies, if the token can read their reports.
+	//
+	// The coordinator's own assessment omits it.
 	Proxies []ProxyStatus `json:"proxies,omitempty"`
 	Checks  []Check       `json:"-"`
 }
 
 // AdoptedStatus is an adopted group's progress in migrating to redfleet's units.
 type AdoptedStatus struct {
+	// Moved counts the instances that run under redfleet units. Of counts all instances.
 	Moved int `json:"moved"`
 	Of    int `json:"of"`
-	// Waiting lists the instances that migrate at their next restart.
+	// Waiting lists the instances that migrate at their next restart, with their current units.
 	Waiting []AdoptedWaiting `json:"waiting"`
 	// Shared lists the shared sentinels that still monitor the group.
 	Shared []Addr `json:"shared,omitempty"`
@@ -82,8 +88,10 @@ type MasterStatus struct {
 
 // ReplicaStatus is one replica; Link is "up" or "down".
 type ReplicaStatus struct {
-	Node     string `json:"node"`
-	Addr     Addr   `json:"addr"`
+	Node string `json:"node"`
+	Addr Addr   `json:"addr"`
+	// Link is `up` if the replica is connected and in sync, otherwise `down`. LagBytes is the bytes that the master had
+	// 1.5 seconds ago and the replica has not acknowledged. Rounded to a power of two, and 0 below 64 KiB.
 	Link     string `json:"link"`
 	LagBytes int64  `json:"lag_bytes"`
 }
@@ -92,12 +100,15 @@ type ReplicaStatus struct {
 type SentinelStatus struct {
 	Node string `json:"node"`
 	Addr Addr   `json:"addr"`
-	OK   bool   `json:"ok"`
+	// OK is true if the sentinel is running and reachable by its peers.
+	OK bool `json:"ok"`
 }
 
 // QuorumStatus compares the number of running sentinels that reach each other (Reachable) with the
 // spec's quorum (Required) and the majority that must authorize a failover.
 type QuorumStatus struct {
+	// Required counts the sentinels needed to declare the master down. Reachable counts the reachable sentinels.
+	// Majority counts the sentinels needed to authorise a failover.
 	Required  int  `json:"required"`
 	Reachable int  `json:"reachable"`
 	Majority  int  `json:"majority"`
@@ -106,7 +117,8 @@ type QuorumStatus struct {
 
 // Check is one named test of `redfleet verify`.
 type Check struct {
-	Name  string `json:"name"`
+	Name string `json:"name"`
+	// Group is empty for fleet-wide checks. Seen and Want describe the observed and the expected state.
 	Group string `json:"group"`
 	OK    bool   `json:"ok"`
 	Seen  string `json:"seen"`

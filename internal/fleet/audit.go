@@ -7,23 +7,27 @@ import (
 
 // Audit is an entry of the audit log.
 type Audit struct {
-	// ID sorts by time and is also the event's ID.
+	// ID sorts by time and is also the event's ID. At is the time of the command's first write.
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
-	// Who is the user, if known, and Accessor the Consul token's accessor ID.
+	// Who is the token's description, with the user name for command-line use. Accessor is the token's accessor ID, or
+	// empty without ACLs.
 	Who      string `json:"who"`
 	Accessor string `json:"accessor"`
-	// From is an address or host name. Via is "page", "api" or "command line".
+	// From is the caller's IP address or host name. Via is `page` (the web UI), `api` or `command line`, as reported by
+	// the caller.
 	From string `json:"from"`
 	Via  string `json:"via"`
 	// Witness is the coordinator that served the call. If it is empty, the entry is self-reported.
-	Witness string   `json:"witness"`
-	Verb    string   `json:"verb"`
-	Args    []string `json:"args"`
-	Groups  []string `json:"groups"`
-	// Operations lists the operations created or changed.
+	Witness string `json:"witness"`
+	// Verb is the command. Args omits flags for local files, Consul and the output format. Groups lists up to 40
+	// affected groups.
+	Verb   string   `json:"verb"`
+	Args   []string `json:"args"`
+	Groups []string `json:"groups"`
+	// Operations lists the IDs of the operations created or changed.
 	Operations []string `json:"operations"`
-	// Plan is the id of the plan that was applied, and Changes are its first lines.
+	// Plan is the plan ID, for `apply` and `spec revert`. Changes lists the first 20 lines of the plan.
 	Plan    string   `json:"plan,omitempty"`
 	Changes []string `json:"changes,omitempty"`
 }

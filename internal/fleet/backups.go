@@ -5,29 +5,30 @@ import "time"
 // Backups summarizes a group's store as the leader last read it. It is for display; the store is
 // authoritative.
 type Backups struct {
-	// To is the store. Since is when the store or its schedule was configured.
+	// To is the store. Since is when a coordinator began using this store, or when a schedule was added.
 	To    string    `json:"to"`
 	Since time.Time `json:"since,omitzero"`
-	// Every is the spec's interval, or 0 without a schedule.
+	// Every is the backup interval, if there is a schedule. Count counts the usable backups.
 	Every Period `json:"every,omitempty"`
 	Count int    `json:"count"`
-	// Last is the newest complete backup, and Proven the newest verified one.
+	// Last is the newest complete backup. Proven is the newest verified backup.
 	Last   *BackupNote `json:"last,omitempty"`
 	Proven *BackupNote `json:"proven,omitempty"`
 	// Writable is set while the group has no backup yet, and the coordinator could write a test file to the store.
 	Writable bool `json:"writable,omitempty"`
-	// LogUntil is a time that the write log is known to cover. While Followed is set, it is updated
-	// only every few minutes.
+	// LogUntil is the time up to which writes are archived. While archiving, it can lag by 5 minutes. Followed is true
+	// while writes are being archived.
 	LogUntil time.Time `json:"log_until,omitzero"`
 	Followed bool      `json:"log_followed,omitempty"`
-	// Error is the current failure, which began at Failing.
+	// Error is the current failure. Failing is when the failures began.
 	Error   string    `json:"error,omitempty"`
 	Failing time.Time `json:"failing_since,omitzero"`
 }
 
 // BackupNote is a backup's ID, snapshot time and stored size.
 type BackupNote struct {
-	ID    string    `json:"id"`
+	ID string `json:"id"`
+	// At is the recovery point.
 	At    time.Time `json:"at"`
 	Bytes int64     `json:"bytes"`
 }
@@ -35,8 +36,8 @@ type BackupNote struct {
 // BackupStatus is the current state of a group's backups.
 type BackupStatus struct {
 	Backups
-	// Late is set if the newest verified backup is older than the schedule allows. With ProveNever,
-	// any backup counts.
+	// Late is true if the newest verified backup is older than the schedule allows. If verification is disabled, any
+	// backup counts.
 	Late bool `json:"late"`
 	// Now is the time of the assessment, for displaying ages.
 	Now time.Time `json:"-"`

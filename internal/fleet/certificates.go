@@ -99,7 +99,7 @@ type Issuer struct {
 
 // ClientCertificate is a certificate that the group trusts individually until it is revoked.
 type ClientCertificate struct {
-	// ID is the fingerprint. PEM is dropped on revocation, the whole entry on expiry.
+	// ID is the fingerprint. Ends is the expiry time, after which the entry is dropped. PEM is dropped on revocation.
 	ID      string    `json:"id"`
 	Name    string    `json:"name"`
 	Ends    time.Time `json:"ends"`
@@ -151,8 +151,8 @@ type CertificateReport struct {
 
 // CertificateStatus reports the expiry of one of a group's certificates.
 type CertificateStatus struct {
-	// Of is the kind of holder. Name is the instance and its node, the client, or the CA
-	// fingerprint.
+	// Of is `instance`, `client` or `ca`. Name is the instance and its node, the client, or the CA fingerprint. Ends is
+	// the expiry time.
 	Of   string    `json:"of"`
 	Name string    `json:"name"`
 	Ends time.Time `json:"ends"`

@@ -240,7 +240,7 @@ type ClusterReport struct {
 type ShardStatus struct {
 	Shard int   `json:"shard"`
 	Slots Slots `json:"slots"`
-	// Master is nil if no master is running.
+	// Master is nil if no master is running. Leaves is true while the shard is being removed.
 	Master   *MasterStatus   `json:"master"`
 	Replicas []ReplicaStatus `json:"replicas"`
 	Leaves   bool            `json:"leaves,omitempty"`

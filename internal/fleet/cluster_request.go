@@ -53,19 +53,21 @@ type ClusterRequest struct {
 // SlotMove is a migration of slots between two shards.
 type SlotMove struct {
 	Slots Slots `json:"slots"`
-	From  int   `json:"from"`
-	To    int   `json:"to"`
+	// From and To are shard numbers.
+	From int `json:"from"`
+	To   int `json:"to"`
 }
 
 // SlotProgress is the progress of a slot migration.
 type SlotProgress struct {
+	// Slots and Of are the numbers of moved slots and of all slots to move.
 	Slots int `json:"slots"`
 	Of    int `json:"of"`
-	// Keys and Bytes count what has moved. KeysOf is the slots' initial key count.
+	// Keys counts the moved keys. KeysOf is the initial key count of the slots. Bytes counts the moved bytes.
 	Keys   int64 `json:"keys"`
 	KeysOf int64 `json:"keys_of"`
 	Bytes  int64 `json:"bytes"`
-	// Took is the elapsed time excluding pauses, and Left the estimated remainder.
+	// Took is the elapsed time excluding pauses. Left is the estimated remaining time.
 	Took Duration `json:"took"`
 	Left Duration `json:"left"`
 	// Evicted counts the keys that shards evicted while they received slots.

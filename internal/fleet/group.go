@@ -123,20 +123,21 @@ type Secret struct {
 
 // Event is one entry of the fleet's bounded history.
 type Event struct {
-	At    time.Time `json:"at"`
-	Who   string    `json:"who"`
-	Node  string    `json:"node,omitempty"`
-	Group string    `json:"group,omitempty"`
-	What  string    `json:"what"`
-	Why   string    `json:"why,omitempty"`
+	At time.Time `json:"at"`
+	// Who is the source. Node and Group are the subject. What is the message. Why is the cause.
+	Who   string `json:"who"`
+	Node  string `json:"node,omitempty"`
+	Group string `json:"group,omitempty"`
+	What  string `json:"what"`
+	Why   string `json:"why,omitempty"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
 	SharedWhy bool `json:"shared_why,omitempty"`
-	// Kind lets programs filter events. Most events have none.
+	// Kind is `failover`, `sentinel` or `trace`. Most events have none.
 	Kind EventKind `json:"kind,omitempty"`
-	// Move is set for EventFailover. Marks is the input of `redfleet replay`.
+	// Move is set for `failover` events. Marks is set for `sentinel` and `trace` events, as input for `replay`.
 	Move  *Move  `json:"move,omitempty"`
 	Marks []Mark `json:"marks,omitempty"`
-	// Audit is set for EventAudit.
+	// Audit is set for the additional kind EventAudit.
 	Audit *Audit `json:"audit,omitempty"`
 }
 

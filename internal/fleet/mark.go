@@ -9,11 +9,12 @@ import (
 // marks, and `redfleet replay` merges them into a timeline.
 type Mark struct {
 	At time.Time `json:"at"`
-	// Word is a Sentinel event name, which begins with + or -, or a Mark constant.
+	// Word is the event name. Sentinel's names begin with `+` or `-`.
+	//
+	// The others are the Mark constants.
 	Word string `json:"word"`
-	// Of is the server concerned: its node, or a name such as n1:6380 in a cluster. For a vote it
-	// is the chosen sentinel. Role is Sentinel's type for it: master, replica or sentinel. To is a
-	// second instance.
+	// Of is the server concerned: its node, or a name such as `n1:6380` in a cluster. In a vote it is the chosen
+	// sentinel. Role is Sentinel's type for it: master, replica or sentinel. To is a second instance.
 	Of    string `json:"of,omitempty"`
 	Role  string `json:"role,omitempty"`
 	To    string `json:"to,omitempty"`

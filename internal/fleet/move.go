@@ -28,7 +28,7 @@ const PreferredPriority = 1
 
 // Move is a change of master between nodes, or between a shard's instances (named as in n1:6380).
 type Move struct {
-	// From is empty if unknown.
+	// From is the old master, if known. To is the new master. Shard is set in a cluster.
 	From  string `json:"from,omitempty"`
 	To    string `json:"to"`
 	Shard int    `json:"shard,omitempty"`

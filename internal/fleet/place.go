@@ -15,7 +15,7 @@ type Choice struct {
 	Group string `json:"group"`
 	Node  string `json:"node"`
 	Zone  string `json:"zone,omitempty"`
-	// Does is Stays, Comes or Goes.
+	// Does is `stays`, `comes` or `goes`.
 	Does   string `json:"does"`
 	Reason string `json:"reason"`
 }

@@ -15,17 +15,19 @@ const ProxyGone ProxyState = "gone"
 // ProxyStatus is one proxy of a group in an assessment.
 type ProxyStatus struct {
 	Name string `json:"name"`
-	// Address accepts writes, and ReadAddress reads from replicas. Both are empty while the proxy
-	// has no route.
+	// Address and ReadAddress are the endpoints for writes and for replica reads. Both are empty while the proxy has no
+	// route, as before the group has served.
 	Address     Addr `json:"address"`
 	ReadAddress Addr `json:"read_address"`
-	// State is a Leading value if the proxy is serving, and otherwise a ProxyState.
+	// State is `leads` (routing), `idle` (no client has authenticated yet), `astray` (has no master or cannot listen),
+	// `leaving`, `stopped` or `gone`.
 	State string `json:"state"`
-	// OK is set if the proxy routes to the master in the records. Why explains a failure or an
-	// uncertainty.
+	// OK is true if the proxy routes to the master or is idle, and can serve the group's named users. Why explains a
+	// failure or an uncertainty.
 	OK  bool   `json:"ok"`
 	Why string `json:"why,omitempty"`
-	// Masters lists a live proxy's routing targets.
+	// Masters lists the masters that a live proxy routes to. Local is true for a local proxy. Virtual and Outside are
+	// its virtual and external IP addresses. Version is its redfleet version.
 	Masters []Addr `json:"masters,omitempty"`
 	Local   bool   `json:"local,omitempty"`
 	Virtual string `json:"virtual,omitempty"`

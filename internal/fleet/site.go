@@ -241,10 +241,10 @@ func (w World) NeedsMaster(r Request) (why string) {
 type SiteStatus struct {
 	State SiteState `json:"state"`
 	Epoch int       `json:"epoch"`
-	// Servers counts the other site's servers, and Reached those that respond.
+	// Servers counts the servers at the other site. Reached counts those that respond.
 	Servers int `json:"other_servers"`
 	Reached int `json:"other_servers_reached"`
-	// Link is "up" or "down" for replication from the other site, or empty if none is expected.
+	// Link is `up` or `down` on a standby, otherwise empty. LagBytes is rounded as for replicas.
 	Link     string `json:"link"`
 	LagBytes int64  `json:"lag_bytes"`
 }

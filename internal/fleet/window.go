@@ -4,11 +4,11 @@ import "time"
 
 // Window is a pre-announced period for a rollout's switchovers, by the coordinator's clock.
 type Window struct {
-	// Opens and Closes bound when a switch may begin.
+	// Opens and Closes are the earliest and latest start of a switchover.
 	Opens  time.Time `json:"opens"`
 	Closes time.Time `json:"closes"`
-	// Over is set once the window is finished. Switched counts its switchovers, and Span is the
-	// time from first to last.
+	// Over is true once the window is finished. Switched counts the masters switched in a finished window. Span is the
+	// time from the first switchover to the last.
 	Over     bool     `json:"over"`
 	Switched int      `json:"switched"`
 	Span     Duration `json:"span"`

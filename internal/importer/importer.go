@@ -62,8 +62,8 @@ type CutOver struct {
 // Result describes a completed import.
 type Result struct {
 	From string `json:"from"`
-	// Keys counts the group's keys, Again the recopies of changed keys, and Restarts the import's
-	// restarts.
+	// Keys is the final key count. Again counts the keys copied again after a change. Restarts counts the times that
+	// the import restarted.
 	Keys     int64 `json:"keys"`
 	Again    int64 `json:"copied_again"`
 	Restarts int   `json:"restarts"`

@@ -11,16 +11,15 @@ import (
 
 // Diff is the result of a comparison. A key that changes meanwhile can count as different.
 type Diff struct {
-	// Equal keys have the same type, value and expiry on both sides.
+	// Equal counts keys with the same type, value and expiry on both sides.
 	Equal int64 `json:"equal"`
-	// Missing counts keys only on the first side, Extra keys only on the second, and Other keys
-	// that differ.
+	// Missing counts keys only in the source. Extra counts keys only in the target. Other counts keys that differ.
 	Missing int64 `json:"missing"`
 	Extra   int64 `json:"extra"`
 	Other   int64 `json:"other"`
-	// Uncompared counts keys on both sides whose type this package cannot read.
+	// Uncompared counts keys on both sides whose type cannot be compared.
 	Uncompared int64 `json:"uncompared,omitempty"`
-	// Keys lists the first maxNamed keys not found equal.
+	// Keys lists the first 1,000 keys not found equal.
 	Keys []Difference `json:"keys,omitempty"`
 }
 

@@ -89,7 +89,8 @@ func part(name fleet.InstanceID) Part {
 
 // Process is one process of the lab, running or not.
 type Process struct {
-	// Node is empty for devconsul.
+	// Node is empty for `devconsul`. Part is `redis`, `sentinel`, `agent`, `coordinator`, `proxy` or `devconsul`. State
+	// is `active`, `inactive` or `failed`.
 	Node  string           `json:"node"`
 	Part  Part             `json:"part"`
 	Name  fleet.InstanceID `json:"name"`

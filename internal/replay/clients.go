@@ -27,24 +27,26 @@ type Gap struct {
 	From   time.Time `json:"from"`
 	Until  time.Time `json:"until"`
 	MostMS int64     `json:"most_ms"`
-	// LeastMS spans the first sign of failure to the promotion command, or is 0 if either was
-	// missed.
+	// LeastMS is the lower bound, from the first sign of failure to the promotion command, or 0 if either was missed.
+	// MostMS is the upper bound.
 	LeastMS int64 `json:"least_ms"`
 }
 
 // Lost is the amount of replication stream that the new master lacks. It is a lower bound unless
 // Exact is set.
 type Lost struct {
+	// Bytes is a lower bound unless Exact is true.
 	Bytes int64 `json:"bytes"`
 	Exact bool  `json:"exact"`
 }
 
 // Proxy is the impact on one proxy's clients.
 type Proxy struct {
-	Name      string `json:"name"`
-	Waited    int    `json:"waited"`
-	LongestMS int64  `json:"longest_ms"`
-	Errors    int    `json:"errors"`
+	Name string `json:"name"`
+	// Waited counts the commands that waited in the proxy. LongestMS is the longest wait.
+	Waited    int   `json:"waited"`
+	LongestMS int64 `json:"longest_ms"`
+	Errors    int   `json:"errors"`
 }
 
 func (s *scene) clients() Clients {

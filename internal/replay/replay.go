@@ -15,6 +15,7 @@ import (
 
 // Failover is a change of master, identified by its event.
 type Failover struct {
+	// Event is the ID of the failover event.
 	Event string    `json:"event"`
 	At    time.Time `json:"at"`
 	fleet.Move
@@ -35,7 +36,8 @@ type Replay struct {
 	Began   time.Time `json:"began"`
 	Decided *Decision `json:"decided"`
 	Clients Clients   `json:"clients"`
-	// Summary describes the failover in prose, and Unknown lists the gaps.
+	// Summary describes the failover in prose. Lanes lists the timeline's rows: the nodes, `(clients)` and, for a
+	// switchover, `(operator)`. Unknown describes what could not be determined.
 	Summary []Fact   `json:"summary"`
 	Lanes   []string `json:"lanes"`
 	Steps   []Step   `json:"steps"`
@@ -47,7 +49,7 @@ type Decision struct {
 	Sentinel string   `json:"sentinel"`
 	Epoch    uint64   `json:"epoch"`
 	Votes    []string `json:"votes"`
-	// Asked means SENTINEL FAILOVER forced it without a vote.
+	// Asked is true if `SENTINEL FAILOVER` forced the failover without a vote. Sentinel is the leading sentinel.
 	Asked bool `json:"asked"`
 }
 
@@ -60,7 +62,7 @@ type Fact struct {
 // Step is one timeline entry.
 type Step struct {
 	At time.Time `json:"at"`
-	// MS is the milliseconds since Began.
+	// MS is the milliseconds since the start of the timeline.
 	MS   int64  `json:"ms"`
 	Lane string `json:"lane"`
 	Word string `json:"word"`

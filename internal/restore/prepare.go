@@ -18,22 +18,23 @@ import (
 
 // Plan is what a restore would do.
 type Plan struct {
-	// Source, At and Keys describe the data to restore. Some keys may have expired since.
+	// Source describes the data to restore. At is its recovery point. Keys is its key count. Some keys may have expired
+	// since.
 	Source string    `json:"source"`
 	At     time.Time `json:"at"`
 	Keys   int64     `json:"keys"`
-	// Held is the number of keys that the group has now.
+	// Held counts the keys in the group before the restore.
 	Held int64 `json:"held"`
 	Lost Loss  `json:"would_lose"`
 	// Writes estimates the client writes during the checks.
 	Writes int64 `json:"writes"`
-	// Unfinished describes an interrupted restore into the group, and Partial a restore in progress
-	// when the source was written.
+	// Unfinished describes an interrupted restore into the group. Partial describes a restore that was incomplete when
+	// the source was written.
 	Unfinished string `json:"unfinished,omitempty"`
 	Partial    string `json:"partial,omitempty"`
-	// Files lists the data files, one entry for each shard. It is empty for a backup.
+	// Files lists the data files, one entry for each shard. A backup has none.
 	Files []File `json:"files,omitempty"`
-	// Warnings name newer or larger data that is not used.
+	// Warnings describes newer or larger data that is not used.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -46,8 +47,8 @@ type File struct {
 
 // Loss is the data that a restore would remove.
 type Loss struct {
-	// Absent counts keys missing from the source, and Changed keys with another value or expiry.
-	// Examples samples both.
+	// Absent counts keys missing from the source. Changed counts keys with another value or expiry. Examples lists some
+	// keys of both kinds.
 	Absent   int64         `json:"absent"`
 	Changed  int64         `json:"changed"`
 	Examples []keycopy.Key `json:"examples,omitempty"`

@@ -31,8 +31,7 @@ const mostUnpacked = 64 << 20
 // Revision is one spec, and who wrote it.
 type Revision struct {
 	Number int `json:"revision"`
-	// At, By and Verb are empty for a spec written without a revision, as by version 0.1.0 or
-	// redfleet recover.
+	// At, By and Verb are unset for a spec written without a revision, as by version 0.1.0 or `recover`.
 	At   time.Time `json:"at,omitzero"`
 	By   string    `json:"by"`
 	Verb string    `json:"verb"`

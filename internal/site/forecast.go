@@ -10,7 +10,7 @@ import (
 
 // Promotion is the predicted outcome of promoting a site.
 type Promotion struct {
-	// Node would become the master. Offset is its replication offset.
+	// Node is the future master. Offset is its replication offset.
 	Node   string `json:"node"`
 	Offset int64  `json:"offset"`
 	Keys   int64  `json:"keys"`
@@ -97,7 +97,7 @@ func (p Promotion) Lossy() Promotion {
 
 // Demotion is the predicted outcome of turning a site into the standby.
 type Demotion struct {
-	// Discards is set if a server may have data that the other site lacks.
+	// Discards is true if `--discard` is required, because a server may have data that the other site lacks.
 	Discards bool `json:"discards"`
 	// Past is the most bytes that any server has past the point of divergence, or nil if unknown
 	// for some server.

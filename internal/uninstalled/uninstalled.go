@@ -24,12 +24,12 @@ type Left struct {
 	Groups []string `json:"groups"`
 	// Nodes lists the nodes that have a report.
 	Nodes []Node `json:"nodes"`
-	// Keys lists all records. Services lists the fleet's service IDs on the local Consul agent.
+	// Keys lists all of the fleet's Consul keys. Services lists the fleet's service IDs on the local Consul agent.
 	Keys     []string `json:"keys"`
 	Services []string `json:"services"`
-	// Lives lists the components still running. Remove requires it to be empty.
+	// Lives describes the components that are still running, which block the removal.
 	Lives []string `json:"lives"`
-	// Removed is set once Remove has succeeded.
+	// Removed is true once the keys and services are removed.
 	Removed bool `json:"removed"`
 
 	entries []consul.Entry

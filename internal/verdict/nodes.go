@@ -15,16 +15,18 @@ type Nodes struct {
 
 // Node is a node that has a report or appears in the spec.
 type Node struct {
+	// Name, Address, Zone and Labels are from agent.toml.
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	Zone    string `json:"zone"`
 	// OK is set if the agent is alive and follows its goal. Otherwise Problem explains why not.
-	OK        bool                 `json:"ok"`
-	Problem   string               `json:"problem"`
-	Labels    map[string]string    `json:"labels,omitempty"`
+	OK      bool              `json:"ok"`
+	Problem string            `json:"problem"`
+	Labels  map[string]string `json:"labels,omitempty"`
+	// Engines lists the default engines, then additional versions.
 	Engines   []fleet.EngineReport `json:"engines"`
 	Instances []Runs               `json:"instances"`
-	// Stale is set while its agent is offline. Instances are then from its last report.
+	// Stale is true while the agent is offline. Its last report then supplies Instances, except those removed since.
 	Stale bool `json:"stale,omitempty"`
 	// Drained is set while the node is drained.
 	Drained *fleet.Drain `json:"drained,omitempty"`

@@ -32,17 +32,18 @@ type Status struct {
 	Groups []fleet.Assessment `json:"groups"`
 	// Requests lists the unfinished operations, oldest first.
 	Requests []Request `json:"requests"`
-	// Leader names the leading coordinator. It is empty if there is none, and nil if the token
-	// cannot read it.
+	// Leader is the leading coordinator, or empty if there is none. Omitted if the token cannot read the lease.
 	Leader *string `json:"leader,omitempty"`
-	// Halted, if set, explains why the coordinators have stopped writing.
+	// Halted is why the coordinators have stopped writing.
 	Halted string `json:"halted,omitempty"`
 }
 
 // Request is the progress of an operation.
 type Request struct {
-	ID     string             `json:"id"`
-	Kind   fleet.RequestKind  `json:"kind"`
+	ID   string            `json:"id"`
+	Kind fleet.RequestKind `json:"kind"`
+	// Node is the replaced or drained node, or the previous master. With is the replacement node, or empty. To is the
+	// target of a switchover. Into is the target group of a restore or import.
 	Node   string             `json:"node"`
 	With   string             `json:"with"`
 	To     string             `json:"to,omitempty"`

@@ -26,7 +26,8 @@ type Sites struct {
 
 // SiteServer is a server of either site. An unreachable server has an Error and no Role.
 type SiteServer struct {
-	Here    bool            `json:"here"`
+	Here bool `json:"here"`
+	// Node is empty at the other site. Error is empty if the server reported the fields below.
 	Node    string          `json:"node"`
 	Addr    fleet.Addr      `json:"addr"`
 	Error   string          `json:"error"`

@@ -18,10 +18,10 @@ type Removal struct {
 	Group string `json:"group"`
 	// Instances lists the instances to stop.
 	Instances []Stopped `json:"instances"`
-	// Refused lists blocking problems, and Warnings non-blocking ones.
+	// Refused and Warnings describe the blocking and the non-blocking problems.
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
-	// Phase and Outcome are the operation's status, which is final with --wait.
+	// Phase and Outcome are the operation's status, which is final with `--wait`.
 	Phase   fleet.RequestPhase `json:"phase"`
 	Outcome string             `json:"outcome"`
 }
@@ -32,7 +32,7 @@ type Stopped struct {
 	ID   fleet.InstanceID `json:"id"`
 	Addr fleet.Addr       `json:"address"`
 	Role string           `json:"role"`
-	// Folder is the data directory under the agent's data_dir; empty for a sentinel.
+	// Folder is the retained data directory under the agent's `data_dir`; empty for a sentinel.
 	Folder string `json:"folder"`
 }
 

@@ -27,7 +27,7 @@ type Copy struct{ Keys, Offset int64 }
 // neither, it clears only with time or when a node returns.
 type Finding struct {
 	What string `json:"what"`
-	// Mend describes the effect of Acts.
+	// Mend describes the repair. Acts implements it. What describes the problem. Ways lists the operator's options.
 	Mend string `json:"mend,omitempty"`
 	Ways []Way  `json:"ways,omitempty"`
 	Acts []Act  `json:"-"`
@@ -35,7 +35,7 @@ type Finding struct {
 
 // Way is a fix that can lose data.
 type Way struct {
-	// Flag selects the fix, as in --keep 2.
+	// Flag selects the fix, as in `--keep 2`. Loses describes the data that it loses.
 	Flag  string `json:"flag"`
 	Loses string `json:"loses"`
 }

@@ -6,15 +6,15 @@ import (
 
 // Document is what `redfleet node remove -o json` writes.
 type Document struct {
-	// ID identifies the operation, if one was created.
+	// ID identifies the first operation created, if any. Node and With are the removed node and its replacement.
 	ID   string `json:"id"`
 	Node string `json:"node"`
 	With string `json:"with"`
-	// Groups lists the changes, Refused the blocking problems, and Warnings the others.
+	// Groups lists the membership changes. Refused and Warnings describe the blocking and the non-blocking problems.
 	Groups   []DocumentGroup `json:"groups"`
 	Refused  []string        `json:"refused"`
 	Warnings []string        `json:"warnings"`
-	// Phase and Outcome are the operation's status, which is final with --wait.
+	// Phase and Outcome are the operation's status, which is final with `--wait`.
 	Phase   fleet.RequestPhase `json:"phase"`
 	Outcome string             `json:"outcome"`
 }
@@ -24,7 +24,7 @@ type DocumentGroup struct {
 	Group  string     `json:"group"`
 	Before Membership `json:"before"`
 	After  Membership `json:"after"`
-	// Forget lists the addresses that the sentinels must forget.
+	// Forget lists the addresses that the sentinels know but that are not members.
 	Forget []fleet.Addr `json:"forget"`
 }
 

@@ -18,7 +18,7 @@ type Plan struct {
 	Group  string           `json:"group"`
 	Shards []ShardPlan      `json:"shards"`
 	Moves  []fleet.SlotMove `json:"moves"`
-	// Refused lists the problems that block the plan, and Warnings those that do not.
+	// Refused and Warnings describe the blocking and the non-blocking problems.
 	Refused  []string `json:"refused"`
 	Warnings []string `json:"warnings"`
 
@@ -28,13 +28,13 @@ type Plan struct {
 // ShardPlan describes the changes to one shard. Instance names have the form n1:6380.
 type ShardPlan struct {
 	Shard int `json:"shard"`
-	// Slots and Then are the shard's slots before and after.
+	// Slots and Then are the current and planned slots. Stay, Come and Go list the kept, added and removed instances.
 	Slots fleet.Slots `json:"slots"`
 	Then  fleet.Slots `json:"then"`
 	Stay  []string    `json:"stay"`
 	Come  []string    `json:"come"`
 	Go    []string    `json:"go"`
-	// Failover is set if the master is removed, which needs a switchover first.
+	// Failover is set if the master is removed, which needs a switchover first. Leaves is set if the shard is removed.
 	Failover bool `json:"failover"`
 	Leaves   bool `json:"leaves"`
 }

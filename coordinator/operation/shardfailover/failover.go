@@ -44,7 +44,7 @@ func New(id, by string, now time.Time, group string, shards ...int) fleet.Reques
 // Move is the switchover of one shard. A request's Result lists them in order.
 type Move struct {
 	Shard int `json:"shard"`
-	// From and To are instance names such as n1:6379. ID is the cluster ID of To.
+	// From and To are instance names such as `n1:6379`. ID is the cluster node ID of the new master.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
 	ID   string `json:"id,omitempty"`
