@@ -43,6 +43,9 @@ func Obstacle(l *fleet.Layout, views Views, to string) string {
 		if n.Failed && shard.Has(v.Myself) { // as a replica of to, v would take over again (hazard R4)
 			return "another server of the shard still considers " + seat.Name() + " failed"
 		}
+		if n.Failed && len(v.Self().Slots) > 0 { // v would keep that flag on a master, and reply CLUSTERDOWN meanwhile
+			return "another master still considers " + seat.Name() + " failed"
+		}
 		if len(v.Self().Slots) > 0 && n.Follows == from && n.Reached && v.Map() == own.Map() {
 			votes++
 		}
