@@ -91,7 +91,7 @@ func wordsOf(c fence.Case) (words []nodesconf.Node) {
 
 // tookOver reports whether n replaced the instance even without a higher epoch than the local
 // file's. A master bumps its epoch on receiving a slot, and can exit before its peers learn of
-// that.
+// that. A replica that reuses its votes from an earlier election gets that election's epoch (hazard R4).
 func tookOver(c fence.Case, n nodesconf.Node) bool {
 	was := c.Cluster.Own.Self()
 	_, shard := c.Cluster.Goal.Own()
@@ -100,7 +100,12 @@ func tookOver(c fence.Case, n nodesconf.Node) bool {
 		own, _ := v.Node(was.ID)
 		return own.Epoch > n.Epoch
 	})
-	return n.ID != was.ID && shard.Has(n.ID) && len(n.Slots.Common(was.Slots)) > 0 && !heard && (promoted || n.Epoch == was.Epoch)
+	// A master yields its slots when it learns of a higher claim, so if n knows that epoch, it took them afterwards.
+	view, _ := viewOf(c.Cluster.Peers, n.ID)
+	replaced, _ := view.Node(was.ID)
+	afterwards := replaced.Epoch >= was.Epoch && replaced.Epoch > n.Epoch && len(replaced.Slots) == 0
+	return n.ID != was.ID && shard.Has(n.ID) && len(n.Slots.Common(was.Slots)) > 0 &&
+		(afterwards || !heard && (promoted || n.Epoch == was.Epoch))
 }
 
 func viewOf(views []nodesconf.View, id string) (nodesconf.View, bool) {
