@@ -77,6 +77,11 @@ func TestClusterSchedules(t *testing.T) {
 			at 10.689703224s: scale-cluster target=4 other=0 for=7.5s
 			at 17.137274659s: lose-disk target=replica other=1 for=12.554019976s
 			at 25.855823198s: isolate target=master other=1 for=7.127273579s`},
+		"a replica takes over with the votes of its last election": {shows: "but the slot map differs", schedule: `seed 600106 plain=true persist=true evidence=true
+			cluster nodes=3
+			at 1.2s: apply target=main other= for=0s
+			at 10s: kill-redis target=master other=2 for=1s
+			at 12.2s: power-off target=master other=2 for=9s`},
 		"a failover while it forms leaves masters together": {shows: string(keeper.LabelFailover), schedule: `seed 3 plain=true persist=true evidence=true
 			cluster nodes=3
 			on "agent: write redis.conf" after 3: freeze-self target=self other= for=9.325821486s
