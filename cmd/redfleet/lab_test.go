@@ -145,7 +145,7 @@ func (l *labSite) killsAndStarts() {
 		l.t.Error("the agent of n1 still runs")
 	}
 	l.run("start", "n1").want(l.t, exitGood, "started agent-n1", "")
-	l.run("start", "n1").want(l.t, exitGood, "runs on n1 already", "")
+	l.run("start", "n1").want(l.t, exitGood, "already running on n1", "")
 	l.eventually(holds, "verify")
 
 	l.run("kill", "n1").want(l.t, exitGood, "killed redis-main-6379 on n1", "")
