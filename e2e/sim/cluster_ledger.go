@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +30,9 @@ type ledger struct {
 	twice  lookout
 	// opened are the slots that were ever seen open.
 	opened fleet.Slots
+	// dropped holds the addresses of replaced masters whose keys the engine has deleted (hazard R10), until they have
+	// synced again. The model writes it under its own lock, so mu cannot guard it.
+	dropped sync.Map
 }
 
 type entry struct {
@@ -51,6 +55,13 @@ func (l *ledger) acknowledged(key string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.keys[key] = &entry{slot: fleet.SlotOf(key), taken: map[string]bool{}}
+}
+
+// observeModel receives the trace of the Redis model.
+func (l *ledger) observeModel(addr, event string) {
+	if l != nil && strings.Contains(event, "keys of the slots that") {
+		l.dropped.Store(addr, true)
+	}
 }
 
 func (l *ledger) watch(ctx context.Context) {
@@ -81,6 +92,9 @@ func (l *ledger) look() {
 	for _, s := range seats {
 		if s.runs {
 			l.was[s.name] = s
+		}
+		if s.is.Linked {
+			l.dropped.Delete(s.addr.String())
 		}
 		if len(s.is.Slots) > 0 {
 			l.settle(s, slices.DeleteFunc(slices.Clone(seats), func(o seated) bool { return o.shard != s.shard }))
@@ -229,6 +243,11 @@ func (l *ledger) take(s seated, kept map[string]bool, torn bool, seats []seated)
 	for key := range s.is.Keys {
 		if e := l.keys[key]; e != nil && !kept[key] {
 			e.taken[s.name], e.torn = true, e.torn || torn
+			for _, o := range seats {
+				if _, dropped := l.dropped.Load(o.addr.String()); dropped && o.shard == s.shard && len(o.is.Slots)+len(o.is.Keys) == 0 {
+					e.taken[o.name] = true
+				}
+			}
 		}
 	}
 	maps.DeleteFunc(l.keys, func(key string, e *entry) bool {

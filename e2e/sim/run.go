@@ -103,6 +103,7 @@ func newWorld(ctx context.Context, s Schedule, dir string, keepTrace bool) (*Wor
 			w.failovers.told(who, what)
 			w.unannounced.told(who, what)
 			w.promotions.told(what)
+			w.ledger.observeModel(who, what)
 		},
 	})
 	w.consul = newConsul(w)
