@@ -137,8 +137,9 @@ func (l *ledger) complete(s seated, seats []seated) {
 	for key, e := range l.keys {
 		switch {
 		case !e.settled || !own.Has(e.slot) || s.is.Keys[key] != "":
-		case l.opened.Has(e.slot) && slices.ContainsFunc(seats, func(o seated) bool { return o.shard != s.shard && o.is.Keys[key] != "" }):
-			// Both masters of a migration failed over, and their marks are gone. The key must be readable at the end.
+		case l.opened.Has(e.slot) && slices.ContainsFunc(seats, func(o seated) bool { return o.shard != s.shard && l.was[o.name].is.Keys[key] != "" }):
+			// A migration's source failed over, and its target failed over too or is stopped, so no running server shows
+			// the slot as open (hazard R6). The key must be readable at the end.
 		case e.torn && slices.ContainsFunc([]Kind{Cut, CutOneWay, Isolate, FreezeHost, RollOut}, l.w.schedule.has):
 			delete(l.keys, key) // unsynced at a power loss, and the replica may have been partitioned or restarted
 		default:
