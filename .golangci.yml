@@ -41,7 +41,7 @@ linters:
     rules:
       # Tests and their cleanup may ignore errors that they cannot handle, and may stop
       # what they started without a context.
-      - path: (_test\.go$|^e2e/|^internal/(redistest|rdb/rdbtest|consul/consultest)/)
+      - path: (_test\.go$|^e2e/|^internal/(redis/redistest|redis/rdbtest|dcs/consul/consultest)/)
         linters: [bodyclose, errcheck, noctx]
       - text: comment on exported
         linters: [revive]

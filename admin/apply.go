@@ -12,9 +12,9 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/operation/scaling"
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // GroupsPerRequest is the maximum number of groups in one operation. Each step is one Consul
@@ -23,16 +23,16 @@ const GroupsPerRequest = 25
 
 // Planner holds the dependencies of planning.
 type Planner struct {
-	Judge change.Judge
-	Usual change.Usual
-	Key   change.Key
+	Judge specdiff.Judge
+	Usual specdiff.Usual
+	Key   specdiff.Key
 	Files secret.Files
 }
 
 // Plan compares a spec with the fleet and returns what applying it would do.
-func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, asked change.Asked) (change.Plan, error) {
+func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, asked specdiff.Asked) (specdiff.Plan, error) {
 	made := plan.Made(now)
-	p := change.Compare(next, now, made, asked.Settings...)
+	p := specdiff.Compare(next, now, made, asked.Settings...)
 	if asked.EndClearClients {
 		p.EndClearClients(now, next)
 	}
@@ -43,20 +43,20 @@ func (pl Planner) Plan(ctx context.Context, next fleet.Spec, now fleet.World, as
 		return p, err
 	}
 	p.JudgeShapes(now, made, replace.Foresee)
-	p.JudgeScales(func(want fleet.GroupSpec) change.Scaling { return scalingOf(scaling.Scale(now, want)) })
+	p.JudgeScales(func(want fleet.GroupSpec) specdiff.Scaling { return scalingOf(scaling.Scale(now, want)) })
 	return p, refuseDuringAdoption(p, next, now)
 }
 
 // refuseDuringAdoption refuses the changes that adopted instances accept only after moving to redfleet's units. Package change
 // refuses them too, but only once the agents report those instances.
-func refuseDuringAdoption(p change.Plan, next fleet.Spec, now fleet.World) error {
+func refuseDuringAdoption(p specdiff.Plan, next fleet.Spec, now fleet.World) error {
 	if now.Spec == nil || len(p.Refused) > 0 {
 		return nil
 	}
 	for _, g := range next.Groups {
 		old, _ := now.Spec.Spec.Group(g.Name)
 		needsMove := old.EngineVersion != g.EngineVersion || slices.Contains(p.Users, g.Name) || slices.Contains(ChangedGroups(p, true), g.Name) ||
-			slices.ContainsFunc(p.TLS, func(l change.Line) bool { return l.Group == g.Name })
+			slices.ContainsFunc(p.TLS, func(l specdiff.Line) bool { return l.Group == g.Name })
 		if needsMove && beingAdopted(now, g.Name) {
 			return fmt.Errorf("group %q is still being adopted; this change is possible once its instances have moved to redfleet's units", g.Name)
 		}
@@ -77,8 +77,8 @@ func beingAdopted(now fleet.World, group string) bool {
 }
 
 // scalingOf summarizes a scaling plan for the plan of an apply.
-func scalingOf(p scaling.Plan) change.Scaling {
-	does := change.Scaling{Refused: p.Refused, Slots: scaling.Count(p.Moves)}
+func scalingOf(p scaling.Plan) specdiff.Scaling {
+	does := specdiff.Scaling{Refused: p.Refused, Slots: scaling.Count(p.Moves)}
 	for _, s := range p.Shards {
 		if does.Come, does.Go = append(does.Come, s.Come...), append(does.Go, s.Go...); s.Failover {
 			does.Failovers++
@@ -91,7 +91,7 @@ func scalingOf(p scaling.Plan) change.Scaling {
 type NewRequest func(kind fleet.RequestKind, groups []string) fleet.Request
 
 // Requests returns the operations that carry out a plan, in the order in which they are to run.
-func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet.Request) {
+func Requests(p specdiff.Plan, asked specdiff.Asked, create NewRequest) (out []fleet.Request) {
 	add := func(kind fleet.RequestKind, groups []string, atOnce int) []fleet.Request {
 		first := len(out)
 		for some := range slices.Chunk(groups, max(1, atOnce)) {
@@ -100,8 +100,8 @@ func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet
 		return out[first:]
 	}
 	reshape := func(rolled bool) {
-		add(fleet.RequestReshape, names(p.Reshape, func(r change.Reshape) (string, bool) { return r.Group.Name, r.Rolled == rolled }), GroupsPerRequest)
-		add(fleet.RequestScale, names(p.Scale, func(s change.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
+		add(fleet.RequestReshape, names(p.Reshape, func(r specdiff.Reshape) (string, bool) { return r.Group.Name, r.Rolled == rolled }), GroupsPerRequest)
+		add(fleet.RequestScale, names(p.Scale, func(s specdiff.Scale) (string, bool) { return s.Group.Name, s.Rolled == rolled }), 1)
 	}
 	users := add(fleet.RequestUsers, p.Users, 1)
 	for i := range users {
@@ -115,7 +115,7 @@ func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet
 		rollout[0].Rollout = asked.Rollout
 	}
 	reshape(true)
-	tls := add(fleet.RequestTLS, names(p.TLS, func(l change.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
+	tls := add(fleet.RequestTLS, names(p.TLS, func(l specdiff.Line) (string, bool) { return l.Group, true }), GroupsPerRequest)
 	for i := 0; asked.EndClearClients && i < len(tls); i++ {
 		tls[i].Force = []string{fleet.ForceClearClients}
 	}
@@ -124,8 +124,8 @@ func Requests(p change.Plan, asked change.Asked, create NewRequest) (out []fleet
 
 // ChangedGroups returns the groups with changed directives that need a rollout or, if rolls is
 // false, that need none.
-func ChangedGroups(p change.Plan, rolls bool) []string {
-	return names(p.Set, func(s change.Set) (string, bool) { return s.Group.Name, s.Rolls == rolls })
+func ChangedGroups(p specdiff.Plan, rolls bool) []string {
+	return names(p.Set, func(s specdiff.Set) (string, bool) { return s.Group.Name, s.Rolls == rolls })
 }
 
 func names[T any](list []T, name func(T) (string, bool)) (out []string) {

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/join"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -88,7 +87,7 @@ func (a *agent) fetchEngines(ctx context.Context) {
 	}
 	want, done := lacking[i], make(chan error, 1)
 	b.fetching, b.fetched = want, done
-	a.log.Infof("downloading %s with apt; see journalctl -fu %s", want, join.FetchUnit(want))
+	a.log.Infof("downloading %s with apt; see journalctl -fu %s", want, fetchUnit(want))
 	go func() {
 		done <- a.effects.Do(ctx, LabelFetch, func(ctx context.Context) error { return a.fetch(ctx, want) })
 		a.offers.wakeUp()
@@ -122,7 +121,7 @@ func (a *agent) fetch(ctx context.Context, e fleet.EngineSpec) error {
 		return err
 	}
 	defer units.Close()
-	return join.FetchEngine(ctx, units, e, a.cfg.EnginesDir)
+	return downloadEngine(ctx, units, e, a.cfg.EnginesDir)
 }
 
 // afterFetch records the result of a download. A failure produces one event per reason.

@@ -11,11 +11,11 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // A master that is shutting down stops accepting writes, waits up to ten seconds for its replicas,

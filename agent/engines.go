@@ -7,8 +7,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // enginesAgain is the minimum interval between engine searches.

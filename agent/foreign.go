@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/distro"
-	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/templates"
 )
 

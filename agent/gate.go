@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/agent/preflight"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // preflightAgain is the retry interval of a failed preflight, so that fixes are detected

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/state"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // offer is the latest state of the goal and control watches.

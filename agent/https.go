@@ -5,7 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 
-	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
 // https returns the TLS configuration of the agent's port, or nil if HTTPS is disabled.

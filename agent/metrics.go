@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/agent/export"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/metrics"
-	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 // exported is the state shared by the main loop and metrics scrapes. Neither blocks the other.

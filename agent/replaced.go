@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/observe"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelDepose labels the demotion of a replaced master.

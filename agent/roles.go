@@ -13,7 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // roles serves Consul's HTTP role checks. It responds 200 only while an instance's registered tag

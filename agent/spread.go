@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/herald"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/redis/announce"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // Effect labels for announcing a new master.
@@ -27,8 +27,8 @@ const spreadIn = time.Second
 const lookSoon = 5 * time.Millisecond
 
 // openGroup returns connections to every member of an instance's group.
-func openGroup(via redis.Network, g fleet.InstanceGoal, password secret.Password) *herald.Group {
-	return herald.Open(via, herald.Target{
+func openGroup(via redis.Network, g fleet.InstanceGoal, password secret.Password) *announce.Group {
+	return announce.Open(via, announce.Target{
 		Servers: g.Servers, Sentinels: g.Sentinels, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
 	}, password)
 }
@@ -52,7 +52,7 @@ func (x *succession) spread(ctx context.Context) {
 }
 
 // tellAll performs announcement steps until none remain or ctx is done, and returns why it stopped.
-func (x *succession) tellAll(ctx context.Context, g *herald.Group, asked switchover.Asked) (why string) {
+func (x *succession) tellAll(ctx context.Context, g *announce.Group, asked switchover.Asked) (why string) {
 	for done := switchover.Wait; ; {
 		servers, sentinels := g.Look(ctx)
 		w := g.Decide(ctx, asked, servers, sentinels)

@@ -8,9 +8,9 @@ import (
 	"syscall"
 
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/internal/engine"
-	"github.com/redfleet/redfleet/internal/process"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/process"
 	"github.com/redfleet/redfleet/systemd"
 )
 

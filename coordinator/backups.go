@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/coordinator/backups"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/redis/shards"
 )
 
 // handBackups passes the groups with a backup store to the scheduler. It does nothing while

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/clerk"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestFoldersEndWithTheRightToThem checks that per-group records become invalid if the coordinator

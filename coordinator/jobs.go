@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
 // jobs tracks the cluster jobs of one term. They stop when the term ends.

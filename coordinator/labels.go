@@ -1,6 +1,6 @@
 package coordinator
 
-import "github.com/redfleet/redfleet/internal/effect"
+import "github.com/redfleet/redfleet/internal/sys/effect"
 
 // Labels for the coordinator's side effects.
 const (

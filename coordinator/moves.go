@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // agentTells is how long to wait for the new master's agent to record a failover and its cause.

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // TestMovesAreToldOnce checks that the coordinator records a master change only if the new master's

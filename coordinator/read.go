@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/redfleet/redfleet/coordinator/mirror"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

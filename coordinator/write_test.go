@@ -15,11 +15,11 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // writer is a leadership term that records the labels of its writes.

@@ -51,10 +51,10 @@ contents:
     file_info: {mode: 0644}
   # Transparent hugepages have no sysctl, so systemd-tmpfiles configures them at boot.
   # This avoids an extra unit, and write access to /sys in the Redis unit.
-  - src: internal/kernel/redfleet-kernel.conf
+  - src: internal/sys/kernel/redfleet-kernel.conf
     dst: /usr/lib/tmpfiles.d/redfleet-kernel.conf
     file_info: {mode: 0644}
-  - src: internal/kernel/60-redfleet.conf
+  - src: internal/sys/kernel/60-redfleet.conf
     dst: /usr/lib/sysctl.d/60-redfleet.conf
     file_info: {mode: 0644}
   - src: packaging/needrestart.conf

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/process"
+	"github.com/redfleet/redfleet/internal/sys/process"
 )
 
 // Rewrite updates a unit's drop-in without starting it. All later starts use u, including automatic

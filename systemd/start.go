@@ -10,7 +10,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/process"
+	"github.com/redfleet/redfleet/internal/sys/process"
 )
 
 // Start writes and loads the unit's drop-in, then enables and starts the unit. It does nothing if

@@ -10,7 +10,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/process"
+	"github.com/redfleet/redfleet/internal/sys/process"
 )
 
 // Supervisor errors, for use with errors.Is.

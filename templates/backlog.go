@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"strconv"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // clusterWants returns the directives that redfleet sets on a cluster instance.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // TestOpenSentinels checks that sentinels adopted without a password authenticate only to the

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // Seeds returns the single-valued defaults in the built-in redis.conf that redfleet does not own.

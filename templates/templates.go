@@ -18,7 +18,7 @@ import (
 	"path/filepath"
 	"text/template"
 
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // File names of the embedded templates and their overrides.

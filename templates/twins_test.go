@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // TestTwoNamesOfOneDirective checks that the last of two aliases still wins, because groups from

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/site"
 )
 
 // Made records the users that redfleet set on a process, as pairs of a name and a digest of the

@@ -3,9 +3,9 @@ package apply
 import (
 	"context"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelSetBack labels reverting drift. It is opt-in, and so is not in Labels.

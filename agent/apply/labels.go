@@ -1,6 +1,6 @@
 package apply
 
-import "github.com/redfleet/redfleet/internal/effect"
+import "github.com/redfleet/redfleet/internal/sys/effect"
 
 // The labels of the effects on a node.
 const (

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redisconf"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // ownUsers returns redfleet's internal users to set on the instance, or their names to delete.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelPurge labels a purge. It needs an operator's request, and so is not in Labels.

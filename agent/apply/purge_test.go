@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/agent/apply"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestPurge checks that Purge deletes only the named group's released directories and follows no

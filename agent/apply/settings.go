@@ -11,8 +11,8 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redisconf"
 	"github.com/redfleet/redfleet/templates"
 )
 

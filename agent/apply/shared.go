@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // The labels of the effects by which an adopted group leaves shared sentinels.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // manifestSince is the first Redis major version with a multi-part AOF.

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb"
-	"github.com/redfleet/redfleet/internal/redisconf"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 	"github.com/redfleet/redfleet/templates"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelSyncLoop labels stopping a replica that keeps requesting full syncs.

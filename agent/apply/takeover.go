@@ -15,9 +15,9 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
-	"github.com/redfleet/redfleet/internal/rdb"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // Adopter is the part of the systemd Supervisor that manages an adopted instance's original unit.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/state"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 const oldConf = "port 6379\nrequirepass geheim\nreplicaof 192.0.2.1 6379\nmaxmemory 1gb\n"

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/state"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 const (

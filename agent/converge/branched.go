@@ -3,8 +3,8 @@ package converge
 import (
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // BranchedOff reports whether a disconnected replica, such as a former master, has diverged from

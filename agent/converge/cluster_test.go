@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // seatedGoal returns the goal of n1 in a shard with n2. Cluster node IDs are the node names.

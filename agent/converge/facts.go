@@ -5,9 +5,9 @@ package converge
 import (
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
 // Facts are what the agent observed on its node, at Now.

@@ -3,8 +3,8 @@ package converge
 import (
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // joins lets a sentinel added to a serving group start without a majority, since all sentinels may

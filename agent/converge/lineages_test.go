@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // TestLineageOfTheMaster checks that a start records the master's replication ID. Otherwise files

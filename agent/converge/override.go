@@ -3,7 +3,7 @@ package converge
 import (
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // OverrideFor is how long an override stays valid if the command that set it is killed before it can remove it.

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // TestASnapshotAlone checks how a server that used an AOF starts if only a snapshot is left, or a

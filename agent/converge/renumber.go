@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // Steps for an address change. In both, Master is the master's old address and Follow its new one.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // TestNoted checks that an address in a file is resolved with the goal under which it was written.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/site"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/site"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // ForSite is a step of package site.

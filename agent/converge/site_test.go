@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
 func TestPlanAtASite(t *testing.T) {

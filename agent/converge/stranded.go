@@ -3,8 +3,8 @@ package converge
 import (
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // Replicates reports whether the instance is a replica in a serving Sentinel group, the

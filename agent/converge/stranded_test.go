@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // chained returns n1 as a replica of n2. The sentinels name n3 as master and do not know n1.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // EndSyncLoop stops a replica that keeps requesting full syncs, since its master has to write a snapshot for each.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 func planOne(g fleet.Goal, in Instance, now time.Time) (out Outcome, rule, reason string) {

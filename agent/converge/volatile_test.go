@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // TestVolatile checks when a server's files may lag behind the data it had at exit.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
 // inCluster adds to f the instance's cluster view, and the cluster settings that adoption cannot

@@ -16,10 +16,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/agent/state"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/process"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/process"
 	"github.com/redfleet/redfleet/systemd"
 )
 

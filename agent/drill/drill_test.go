@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // leastLeft is how much of down-after must remain on each sentinel, enough for the request, the

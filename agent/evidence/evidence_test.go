@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 func addr(host string) fleet.Addr { return fleet.Addr{Host: host, Port: 6379} }

@@ -3,8 +3,8 @@ package export
 import (
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 // sayCommands emits per-command call counts and latencies.

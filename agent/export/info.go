@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 // say emits an instance's metrics, or only the scrape status if the query failed.

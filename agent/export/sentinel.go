@@ -3,8 +3,8 @@ package export
 import (
 	"strconv"
 
-	"github.com/redfleet/redfleet/internal/metrics"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 // sayMaster emits the metrics for one master line of a sentinel's INFO.

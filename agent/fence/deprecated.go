@@ -7,9 +7,9 @@ package fence
 import (
 	"time"
 
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // RuleQuickRestart names the rule that restarts a crashed master before Sentinel fails over.

@@ -12,11 +12,11 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb"
-	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/rdbtest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestABackupOverAnEmptyServer checks that a backup placed in a stopped server's directory is

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestOldMasterWaitsForASync checks that a diverged former master cannot be promoted until its slow

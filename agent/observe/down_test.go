@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/ha/topology/replication"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/topology/replication"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/rdbtest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestServerThatLoads checks that the fence does not mistake a loading server, whose INFO shows no

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
+	"github.com/redfleet/redfleet/internal/redis/rdbtest"
 )
 
 // TestEmptied classifies the files of a server last seen empty. An older snapshot does not stop it

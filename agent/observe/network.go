@@ -6,8 +6,8 @@ import (
 	"net/netip"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // Network connects to instances and inspects ports. The simulation replaces it.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // natNetwork fakes a host whose only address is 10.0.0.1.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // addresses adds the facts needed if the node, goal and files disagree on addresses.

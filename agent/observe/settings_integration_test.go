@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/engine"
-	"github.com/redfleet/redfleet/internal/engine/enginetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
 )
 
 // TestEverySetting tries several spellings of every directive that CONFIG GET * lists and a spec

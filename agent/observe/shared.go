@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // shared queries an adopted group's local shared sentinel, and returns nil on error or if its ID

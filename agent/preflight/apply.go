@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/kernel"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // Labels for the side effects of a fix.

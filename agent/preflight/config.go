@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/keystore"
+	"github.com/redfleet/redfleet/internal/config/keystore"
 )
 
 // configFacts holds errors in the agent's configuration and key.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
 )
 
 // TestRightsOfARealConsul checks that each missing agent permission is detected under default-deny

@@ -3,7 +3,7 @@ package preflight
 import (
 	"cmp"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 )
 
 // tokenFileReader creates the client for the deprecated Options.TokenFile.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // engineFact is the result of locating a required engine.

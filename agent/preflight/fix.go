@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/kernel"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
 
 // Files written by a fix. They are named so as not to mask the packaged files, and to apply after

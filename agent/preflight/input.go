@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // Input is what the checks inspect. If an optional field is zero, the checks that need it report

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/kernel"
+	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
 
 // fixDo is the advice for a wrong kernel setting.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // configFact lists the customizations in a distribution's configuration file.

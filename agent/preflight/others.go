@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // otherFact is a running Redis or Sentinel process.

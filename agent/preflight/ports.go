@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // portFact describes an address and port that an instance needs.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/netport"
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // TestPortsOfARealRedis checks that a server on the port is reported with its PID, and counts as

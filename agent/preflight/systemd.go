@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 )
 
 // leastSystemd is the minimum version for the units and the package. The coordinator's dynamic user

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // number returns the value of an integer directive, or 0 if unset.

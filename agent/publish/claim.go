@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // ErrNoClaim means the group's claim was not acquired, so the agent must not request a failover

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"reflect"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // Offer queues the agent's stored state for a Consul that has lost its records; nil means nothing

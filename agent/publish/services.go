@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 )
 
 // lockDelay is minimal because the agent's session guards only a name.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // Reread caches an instance's decoded state for repeated reads. It reads the file every time and

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 func newKey(t *testing.T) secret.Key {

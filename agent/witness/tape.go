@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/replay"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/role"
 )
 
 // standing caches what a command knows about its token's permissions. It is advisory: Consul and
@@ -22,7 +22,7 @@ type standing struct {
 	// named is the fleet name from a file, if any.
 	named string
 	// holder is set if the token cannot write requests and must submit them to the coordinator.
-	holder *role.Holder
+	holder *rbac.Holder
 	// anyGroup is set if the command names no group and can be limited to own, the groups that the
 	// token may access.
 	anyGroup bool
@@ -30,18 +30,18 @@ type standing struct {
 }
 
 // verbOf returns the role requirement of cmd, or false if it has none.
-func verbOf(cmd *cobra.Command) (role.Verb, bool) {
+func verbOf(cmd *cobra.Command) (rbac.Verb, bool) {
 	if cmd == nil {
-		return role.Verb{}, false
+		return rbac.Verb{}, false
 	}
-	return role.Named(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "))
+	return rbac.Named(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "))
 }
 
 // admit rejects a command that the token's role does not allow, before any output or prompt. unread
 // is the error from reading the whole fleet; if it is nil, read-only use is always allowed.
 func (c *connection) admit(unread error) error {
 	v, known := verbOf(c.cmd)
-	if !known || c.admitted || v.Needs == role.Viewer && (unread == nil || !c.anyGroup) {
+	if !known || c.admitted || v.Needs == rbac.Viewer && (unread == nil || !c.anyGroup) {
 		return nil
 	}
 	h, name, err := c.whoHolds()
@@ -70,7 +70,7 @@ func (c *connection) admit(unread error) error {
 
 // whoHolds returns the token's roles, or nil if it can write requests or the spec directly. If such
 // a token has only some admin permissions, Consul reports the missing one later.
-func (c *connection) whoHolds() (_ *role.Holder, name string, err error) {
+func (c *connection) whoHolds() (_ *rbac.Holder, name string, err error) {
 	if name = c.named; name == "" {
 		if name, err = c.fleetName(); err != nil {
 			return nil, name, err
@@ -80,31 +80,31 @@ func (c *connection) whoHolds() (_ *role.Holder, name string, err error) {
 	if err != nil {
 		return nil, name, err
 	}
-	missing, err := client.Missing(c.context(), role.Changes(name))
-	if !errors.Is(err, consul.ErrDenied) && len(missing) < len(role.Changes(name)) { // a reverse proxy may not forward this call
+	missing, err := client.Missing(c.context(), rbac.Changes(name))
+	if !errors.Is(err, consul.ErrDenied) && len(missing) < len(rbac.Changes(name)) { // a reverse proxy may not forward this call
 		return nil, name, nil
 	}
-	h, err := role.Of(c.context(), client, name)
+	h, err := rbac.Of(c.context(), client, name)
 	return &h, name, err
 }
 
 // roleError reports that the token lacks a required role.
 type roleError struct {
-	verb  role.Verb
+	verb  rbac.Verb
 	group string
-	has   role.Role
+	has   rbac.Role
 	// denied names a missing permission.
 	denied error
 }
 
-func lacks(h role.Holder, name string, v role.Verb, group string, denied error) error {
+func lacks(h rbac.Holder, name string, v rbac.Verb, group string, denied error) error {
 	if !v.OfGroup {
 		group = ""
 	}
 	if denied == nil {
 		right := consul.Right{Resource: "key", Name: fleet.KeysOf(name).Desk(fleet.Desk{Group: group}), Access: "write"}
-		if v.Needs == role.Admin {
-			right = role.Changes(name)[0]
+		if v.Needs == rbac.Admin {
+			right = rbac.Changes(name)[0]
 		}
 		denied = &consul.DeniedError{Accessor: h.Accessor, Rights: []consul.Right{right}}
 	}
@@ -125,7 +125,7 @@ func scope(group string) string {
 }
 
 // howToGet returns the command line that creates a token with role r.
-func howToGet(r role.Role, group string) string {
+func howToGet(r rbac.Role, group string) string {
 	if group != "" {
 		group = " --group " + group
 	}

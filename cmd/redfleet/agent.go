@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/internal/lean"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/sys/gotune"
 )
 
 func newAgent() *cobra.Command {
@@ -30,7 +30,7 @@ instances, and reports their state. The instances keep running when the agent st
 				return err
 			}
 			defer ignoreHangup(log)()
-			if err := lean.Apply(); err != nil {
+			if err := gotune.Apply(); err != nil {
 				log.WithError(err).Debug("cannot set the timer slack; the agent will use slightly more CPU time")
 			}
 			return agent.Run(cmd.Context(), agent.Options{Config: cfg, ConfigFile: config, Log: log, Version: thisBuild().Version})

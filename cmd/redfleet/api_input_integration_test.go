@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/engine/enginetest"
-	"github.com/redfleet/redfleet/internal/speccheck"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
 )
 
 // numbered repeats a text, with each # replaced by the number of the repetition.

@@ -10,10 +10,10 @@ import (
 	"github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // serveAPI serves the API of the site's fleet, and returns its address.

@@ -18,9 +18,9 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 
 	"github.com/redfleet/redfleet/coordinator/api"
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // called is an API response.
@@ -153,7 +153,7 @@ func TestAPIOfALab(t *testing.T) {
 	}, got); diff != "" {
 		t.Fatal(diff)
 	}
-	if id := decoded[change.Saved](t, plan.body).ID; id == "" || entries[1].Plan != id || strings.Contains(text, password) {
+	if id := decoded[specdiff.Saved](t, plan.body).ID; id == "" || entries[1].Plan != id || strings.Contains(text, password) {
 		t.Errorf("the plan is %q, and the log has:\n%s", id, text)
 	}
 	l.command("audit").want(t, exitGood, "main: config.timeout: not set → 300", "")

@@ -16,15 +16,15 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // guardedAPI serves the API with a management token, so any denial is due to the caller's token.
@@ -132,7 +132,7 @@ func TestAPIForTheAdminOfOneGroup(t *testing.T) {
 	t.Parallel()
 	acl, _ := withFolders(t)
 	base := guardedAPI(t, acl)
-	token, err := consul.OwnSecret(acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", role.Admin).HCL()))
+	token, err := consul.OwnSecret(acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", rbac.Admin).HCL()))
 	must(t, err)
 	type fields = map[string]any
 	plan := func(spec string) fields { return fields{"file": "a", "files": fields{"a": spec}} }

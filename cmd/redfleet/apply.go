@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/speccheck"
-	"github.com/redfleet/redfleet/internal/view"
 )
 
 func newApply() *cobra.Command {
@@ -71,7 +71,7 @@ plan was saved · 6 Consul is unreachable.`,
 			if err != nil {
 				return fmt.Errorf("cannot read the file: %w", err)
 			}
-			if change.IsSaved(text) {
+			if specdiff.IsSaved(text) {
 				return a.runSaved(cmd, args[0], text)
 			}
 			return a.run(cmd, args[0], text)
@@ -87,7 +87,7 @@ plan was saved · 6 Consul is unreachable.`,
 type application struct {
 	conn *connection
 	// asked holds the flags that are stored in a saved plan.
-	asked  change.Asked
+	asked  specdiff.Asked
 	remake []string
 	yes    bool
 	// unseen is set if the spec is not from the operator's own file.
@@ -127,7 +127,7 @@ func (a *application) run(cmd *cobra.Command, source string, text []byte) error 
 
 // runSaved recomputes a saved plan and applies it if the result is unchanged.
 func (a *application) runSaved(cmd *cobra.Command, source string, text []byte) error {
-	saved, err := change.ReadSaved(source, text)
+	saved, err := specdiff.ReadSaved(source, text)
 	if err != nil {
 		return err
 	}

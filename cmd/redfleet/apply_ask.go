@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/admin"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // named prompts for the name of each affected group that holds data but never served.
-func (a *application) named(p change.Plan) error {
+func (a *application) named(p specdiff.Plan) error {
 	for _, group := range slices.Sorted(maps.Keys(p.Data)) {
 		if slices.Contains(a.remake, group) {
 			continue
@@ -40,7 +40,7 @@ func typed(in *bufio.Reader, name string) bool {
 
 // agreed prompts for confirmation if the plan can remove keys, backups or a user, restarts servers,
 // moves slots, or changes members, TLS or a service, or if the operator has not seen the spec.
-func (a *application) agreed(p change.Plan) error {
+func (a *application) agreed(p specdiff.Plan) error {
 	risky := a.unseen
 	if rolled := admin.ChangedGroups(p, true); len(rolled) > 0 {
 		risky = true
@@ -69,19 +69,19 @@ func (a *application) agreed(p change.Plan) error {
 		fmt.Fprintf(a.ask, "Group %s: %s (%s).\n", l.Group, l.Change(), l.Reason)
 	}
 	for _, s := range p.Scale {
-		if l := s.Lines()[0]; l.Effect == change.MovesData {
+		if l := s.Lines()[0]; l.Effect == specdiff.MovesData {
 			risky = true
 			fmt.Fprintf(a.ask, "Cluster %s will be scaled online (%s).\n", l.Group, l.Reason)
 		}
 	}
 	for _, l := range p.BackupLines("") {
-		if strings.HasPrefix(l.Reason, change.RemovesBackups) {
+		if strings.HasPrefix(l.Reason, specdiff.RemovesBackups) {
 			risky = true
 			fmt.Fprintf(a.ask, "Group %s: %s (%s).\n", l.Group, l.Change(), l.Reason)
 		}
 	}
 	for _, l := range p.UserLines("") {
-		if l.Reason == change.EndsUser {
+		if l.Reason == specdiff.EndsUser {
 			risky = true
 			fmt.Fprintf(a.ask, "Group %s: user %s will be removed: %s.\n", l.Group, strings.TrimPrefix(l.Key, "user."), l.Reason)
 		}

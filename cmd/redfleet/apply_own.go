@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // ownSettings rejects changes that the coordinator would deny a group admin.
@@ -19,8 +19,8 @@ func ownSettings(next fleet.GroupSpec, now fleet.World) error {
 	if now.Spec == nil || len(now.Spec.Spec.Groups) == 0 || now.Groups[next.Name].Phase != fleet.PhaseServing {
 		return fmt.Errorf("nothing was changed: group %s is not serving yet, so changing its spec needs the role admin in the whole fleet", next.Name)
 	}
-	if why := change.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
-		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "), howToGet(role.Admin, ""))
+	if why := specdiff.BeyondGroup(now.Spec.Spec.Groups[0], next); len(why) > 0 {
+		return fmt.Errorf("nothing was changed: %s; create such a token with: %s", strings.Join(why, "; "), howToGet(rbac.Admin, ""))
 	}
 	return nil
 }
@@ -29,14 +29,14 @@ func ownSettings(next fleet.GroupSpec, now fleet.World) error {
 // reach the coordinator's engine for validation.
 func (a *application) ownBeforeEngine(cmd *cobra.Command, source string, text []byte) error {
 	s := calledBy(cmd.Context())
-	if s == nil || s.Holder.Fleet == role.Admin {
+	if s == nil || s.Holder.Fleet == rbac.Admin {
 		return nil
 	}
 	spec, _, err := specfile.ParseSpec(source, text)
 	if err != nil {
 		return nil //nolint:nilerr // the spec check reports it without running an engine
 	}
-	if len(spec.Groups) != 1 || s.Holder.In(spec.Groups[0].Name) != role.Admin {
+	if len(spec.Groups) != 1 || s.Holder.In(spec.Groups[0].Name) != rbac.Admin {
 		v, _ := verbOf(cmd)
 		return lacks(s.Holder, s.Fleet, v, "", nil)
 	}
@@ -44,7 +44,7 @@ func (a *application) ownBeforeEngine(cmd *cobra.Command, source string, text []
 	if err := a.open(cmd, spec.Fleet.Name); err != nil {
 		return err
 	}
-	return ownSettings(change.InUse(spec, a.now, specfile.NamingSentinels(text)).Groups[0], a.now)
+	return ownSettings(specdiff.InUse(spec, a.now, specfile.NamingSentinels(text)).Groups[0], a.now)
 }
 
 // writeOrAsk writes a spec and its requests. For a group admin, it submits them to the coordinator,

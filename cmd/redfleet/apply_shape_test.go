@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -54,9 +54,9 @@ func TestApplyChangesMembers(t *testing.T) {
 // supersedes an open one.
 func TestMembersAndRolloutsInOrder(t *testing.T) {
 	a, b := fleet.GroupSpec{Name: "a"}, fleet.GroupSpec{Name: "b"}
-	p := change.Plan{Set: []change.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []change.Reshape{{Group: a, Rolled: true}, {Group: b}}}
+	p := specdiff.Plan{Set: []specdiff.Set{{Group: a, Rolls: true}, {Group: b, Rolls: true}}, Reshape: []specdiff.Reshape{{Group: a, Rolled: true}, {Group: b}}}
 	var got []string
-	for _, r := range admin.Requests(p, change.Asked{}, requestsBy("ann")) {
+	for _, r := range admin.Requests(p, specdiff.Asked{}, requestsBy("ann")) {
 		got = append(got, string(r.Kind)+" "+strings.Join(r.Groups, ","))
 	}
 	if diff := cmp.Diff([]string{"change-group b", "rollout a,b", "change-group a"}, got); diff != "" {

@@ -13,10 +13,10 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // devFaults returns faults that fail all requests under path, if it is set.
@@ -183,13 +183,13 @@ func TestInitialMasterAfterAnElectionThatStopped(t *testing.T) {
 
 // TestManyGroupsInOneApply checks that operations are split to fit in a Consul transaction.
 func TestManyGroupsInOneApply(t *testing.T) {
-	var p change.Plan
+	var p specdiff.Plan
 	for i := range 60 {
 		p.Drop = append(p.Drop, fmt.Sprint("g", i))
-		p.Set = append(p.Set, change.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
+		p.Set = append(p.Set, specdiff.Set{Group: fleet.GroupSpec{Name: fmt.Sprint("s", i)}})
 	}
 	groups := 0
-	for _, r := range admin.Requests(p, change.Asked{}, requestsBy("ann")) {
+	for _, r := range admin.Requests(p, specdiff.Asked{}, requestsBy("ann")) {
 		if len(r.Groups) > 31 { // 128 operations, four for a group
 			t.Errorf("a request has %d groups", len(r.Groups))
 		}

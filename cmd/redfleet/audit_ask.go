@@ -10,16 +10,16 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/role"
 )
 
 // handOver returns the command's audit entry for a submission and marks it written, because the
 // coordinator writes it with the request.
-func handOver(ctx context.Context, h role.Holder) *fleet.Audit {
+func handOver(ctx context.Context, h rbac.Holder) *fleet.Audit {
 	t := trailOf(ctx)
 	if t == nil {
 		return nil

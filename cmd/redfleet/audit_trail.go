@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // trail is the audit entry for one command run. It is written right after the command's first
@@ -90,7 +90,7 @@ func audited(run func(*cobra.Command, []string) error) func(*cobra.Command, []st
 }
 
 // notePlan adds the plan to the pending audit entry.
-func notePlan(ctx context.Context, plan change.Saved) {
+func notePlan(ctx context.Context, plan specdiff.Saved) {
 	t := trailOf(ctx)
 	if t == nil {
 		return

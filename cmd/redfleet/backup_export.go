@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/backup"
-	"github.com/redfleet/redfleet/internal/restore"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/restore"
 )
 
 type exportFlags struct {

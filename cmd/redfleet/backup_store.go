@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/config/keystore"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/keystore"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 const (
@@ -24,13 +24,13 @@ const (
 )
 
 // openStore is like store.Open, but also accepts a relative path.
-func openStore(ctx context.Context, where string) (_ store.Store, err error) {
+func openStore(ctx context.Context, where string) (_ storage.Store, err error) {
 	if !strings.Contains(where, ":") && !filepath.IsAbs(strings.TrimSpace(where)) {
 		if where, err = filepath.Abs(where); err != nil {
 			return nil, err
 		}
 	}
-	return store.Open(ctx, where, store.Access{})
+	return storage.Open(ctx, where, storage.Access{})
 }
 
 // archive locates a group's backups for commands that read them. With --from, it does not need
@@ -54,7 +54,7 @@ func (a *archive) flags(cmd *cobra.Command) {
 // groupBackups is a group's backup repository. The caller must close store.
 type groupBackups struct {
 	*backup.Repo
-	store store.Store
+	store storage.Store
 	fleet string
 }
 
@@ -98,7 +98,7 @@ func (a *archive) open(ctx context.Context, group string) (b groupBackups, err e
 }
 
 // storedGroups returns each FLEET/GROUP that has backups in a store, or none if the store cannot be listed.
-func storedGroups(ctx context.Context, s store.Store) (names []string) {
+func storedGroups(ctx context.Context, s storage.Store) (names []string) {
 	objects, _ := s.List(ctx, "")
 	for _, o := range objects { // sorted by name
 		if name, _, found := strings.Cut(o.Name, "/backups/"); found && strings.Count(name, "/") == 1 {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/restore"
-	"github.com/redfleet/redfleet/internal/speccheck"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // scratchFlags holds the flags of commands that load data into a temporary server.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/api"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // apiCall is a command that a coordinator runs for an API caller, with the caller's token and

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/join"
+	"github.com/redfleet/redfleet/admin/join"
 )
 
 // consulOfVersion answers like a Consul with ACLs, as far as is needed to learn its version.

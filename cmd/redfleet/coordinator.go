@@ -15,10 +15,10 @@ import (
 	"github.com/redfleet/redfleet/coordinator/notify"
 	"github.com/redfleet/redfleet/coordinator/page"
 	"github.com/redfleet/redfleet/coordinator/picture"
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 func newCoordinator() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func newCredentials() *cobra.Command {
@@ -86,7 +86,7 @@ func noSecret(cmd *cobra.Command, conn *connection, group string) error {
 	if err != nil {
 		return err
 	}
-	if halt := verdict.Foreign(w.world); w.world.Control == nil && halt != "" {
+	if halt := fleetstatus.Foreign(w.world); w.world.Control == nil && halt != "" {
 		return errors.New(halt)
 	}
 	if err := w.group(group); err != nil {

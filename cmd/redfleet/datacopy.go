@@ -9,9 +9,9 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/datacopy"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // beginCopy records a restore or import as an operation, and renews the record until end is called

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/join"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/admin/join"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
 // wayOn returns advice for a Consul permission error: the policy with the missing permission and
@@ -34,7 +34,7 @@ func wayOn(cmd *cobra.Command, err error) string {
 		return "next: pass a management token with --token-file, or omit --consul to print the consul commands for an administrator to run"
 	}
 	name := fleetOf(cmd, d.Rights)
-	if v, known := verbOf(cmd); known && v.Needs == role.Viewer {
+	if v, known := verbOf(cmd); known && v.Needs == rbac.Viewer {
 		return byPolicy(name, d) + fmt.Sprintf("\n      This needs the role viewer; create a personal token with: %s", howToGet(v.Needs, ""))
 	}
 	return byPolicy(name, d)

@@ -12,11 +12,11 @@ import (
 	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // drillFlags holds the flags of drill and failover.

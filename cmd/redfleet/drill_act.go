@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	machine "github.com/redfleet/redfleet/agent/drill"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 func newDrillAct() *cobra.Command {

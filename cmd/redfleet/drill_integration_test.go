@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/history"
 )
 
 // TestDrill runs failover and kill drills on a real group, and checks the reported write gap,

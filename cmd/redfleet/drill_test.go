@@ -16,10 +16,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestForetold checks that a drill's prompt describes the client impact, including writes lost on

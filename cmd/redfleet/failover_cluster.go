@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // shardsSwitched is the JSON output of failover for a cluster.
@@ -135,7 +135,7 @@ func (f *drillFlags) agreedShards(cmd *cobra.Command, c shardfailover.Cluster, r
 // failover changes.
 func (f *drillFlags) unwell(w world, group string) string {
 	var lines []string
-	for _, c := range verdict.New(w.world, w.groups, group).Failed() {
+	for _, c := range fleetstatus.New(w.world, w.groups, group).Failed() {
 		if c.Name != cluster.CheckMasters && !slices.Contains(rehearsal.Tolerated(w.world, group, f.force), c.Name) {
 			lines = append(lines, fmt.Sprintf("%s: %s; expected: %s", c.Name, c.Seen, c.Want))
 		}
@@ -162,7 +162,7 @@ func (f *drillFlags) awaitShards(ctx context.Context, o rehearsal.Options, d *sh
 	if d.Whole = d.Why == ""; !d.Whole {
 		return switchedAs(drill.Switched{Move: drill.Move{Group: o.Group}, Why: d.Why}, nil)
 	}
-	for _, c := range verdict.New(w.world, w.groups, o.Group).Failed() {
+	for _, c := range fleetstatus.New(w.world, w.groups, o.Group).Failed() {
 		if c.Name == cluster.CheckMasters {
 			d.Warnings = append(d.Warnings, c.Seen+"; the coordinator rebalances the masters after a minute; use redfleet drain to keep them off a node")
 		}

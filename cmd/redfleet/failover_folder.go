@@ -12,7 +12,7 @@ import (
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // byCoordinator runs failover for a caller without the group's password. The coordinator checks the
@@ -57,7 +57,7 @@ func (f *drillFlags) byCoordinator(cmd *cobra.Command, o rehearsal.Options, w wo
 
 // idle reports that the master need not move, or fails if the group is unhealthy.
 func (f *drillFlags) idle(cmd *cobra.Command, o rehearsal.Options, w world) error {
-	for _, c := range verdict.New(w.world, w.groups).Failed() {
+	for _, c := range fleetstatus.New(w.world, w.groups).Failed() {
 		if !slices.Contains(f.force, c.Name) {
 			return fmt.Errorf("%w: group %q is not healthy:\n  %s: %s; expected: %s", rehearsal.ErrRefused, o.Group, c.Name, c.Seen, c.Want)
 		}

@@ -12,11 +12,11 @@ import (
 
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // forcedStart is one run of fence --force.
@@ -79,8 +79,8 @@ func (f *forcedStart) authorize(name string) (*consul.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	holder, err := role.Of(f.conn.context(), client, name)
-	if err == nil && holder.Fleet.Covers(role.Admin) {
+	holder, err := rbac.Of(f.conn.context(), client, name)
+	if err == nil && holder.Fleet.Covers(rbac.Admin) {
 		return client, nil
 	}
 	client.Close()
@@ -91,7 +91,7 @@ func (f *forcedStart) authorize(name string) (*consul.Client, error) {
 	case err != nil:
 		return nil, err
 	}
-	return nil, lacks(holder, name, role.Verb{Name: "fence", Needs: role.Admin}, "", nil)
+	return nil, lacks(holder, name, rbac.Verb{Name: "fence", Needs: rbac.Admin}, "", nil)
 }
 
 // record writes an event, and with it the audit entry. A failure does not prevent the start.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
 // TestFenceForce checks that an override needs the admin role and confirmation, allows one start,
@@ -25,25 +25,25 @@ func TestFenceForce(t *testing.T) {
 	text, err := os.ReadFile(config)
 	must(t, err)
 	must(t, os.WriteFile(config, bytes.Replace(text, []byte(`fleet = "f"`), []byte(`fleet = "shop"`), 1), 0o600))
-	force := func(r role.Role, args ...string) outcome {
+	force := func(r rbac.Role, args ...string) outcome {
 		return under(t, acl, policy.OfFleet("shop", r), append([]string{"fence", id, "--config", config, "--force"}, args...)...)
 	}
-	force(role.Admin, "data-wins").want(t, exitUsage, "", "only these rules can be overridden")
-	force(role.Operator, "no-majority", "--yes").want(t, exitOther, "", "this command needs the role admin")
-	force(role.Admin, "sync-loop", "--yes").want(t, exitOther, "", "is not held by the rule sync-loop")
-	force(role.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
+	force(rbac.Admin, "data-wins").want(t, exitUsage, "", "only these rules can be overridden")
+	force(rbac.Operator, "no-majority", "--yes").want(t, exitOther, "", "this command needs the role admin")
+	force(rbac.Admin, "sync-loop", "--yes").want(t, exitOther, "", "is not held by the rule sync-loop")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
 
 	must(t, os.WriteFile(filepath.Join(filepath.Dir(config), "state", "instances", id+".json"), []byte(`{"started": true, "replid": "L1"}`), 0o600))
-	force(role.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitHalted, "", "held by the rule no-empty-master")
 	const emptySnapshot = "REDIS0009\xff\x00\x00\x00\x00\x00\x00\x00\x00"
 	must(t, os.WriteFile(filepath.Join(filepath.Dir(conf), "dump.rdb"), []byte(emptySnapshot), 0o600))
-	force(role.Admin, "no-majority").want(t, exitPending, "", "the writes to one of the two are lost")
+	force(rbac.Admin, "no-majority").want(t, exitPending, "", "the writes to one of the two are lost")
 	if log, err := audit.Read(t.Context(), root, "shop"); err != nil || len(log.Entries) > 0 {
 		t.Errorf("the audit log has %+v before anything was forced (%v)", log.Entries, err)
 	}
 	unit := make(chan outcome)
 	go func() { unit <- redfleetContext(t.Context(), "fence", id, "--config", config, "--wait", "30s") }()
-	force(role.Admin, "no-majority", "--yes").want(t, exitGood, id+" was started", "")
+	force(rbac.Admin, "no-majority", "--yes").want(t, exitGood, id+" was started", "")
 	(<-unit).want(t, exitGood, "", "starts as the master, by the rule forced")
 	if b, err := os.ReadFile(conf); err != nil || strings.Contains(string(b), "replicaof") {
 		t.Errorf("redis.conf is not that of a master (%v)", err)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // fenceNode writes the files of a previously started server whose peers are unreachable. It returns

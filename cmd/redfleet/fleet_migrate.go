@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // migration is the JSON of `fleet migrate`; docs/reference/json.md describes it.
@@ -71,7 +71,7 @@ func (f *migrateFlags) run(cmd *cobra.Command) error {
 	if m.ByGroup != f.back {
 		return f.tell(cmd, m, "already; nothing to change")
 	}
-	if halt := verdict.Foreign(e.now); e.now.Control == nil && halt != "" {
+	if halt := fleetstatus.Foreign(e.now); e.now.Control == nil && halt != "" {
 		return fmt.Errorf("nothing was changed: %s", halt)
 	}
 	if !f.back {

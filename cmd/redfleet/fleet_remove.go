@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/uninstalled"
+	"github.com/redfleet/redfleet/admin/uninstall"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 )
 
 func newFleet() *cobra.Command {
@@ -64,7 +64,7 @@ func removeFleet(cmd *cobra.Command, conn *connection, out output, yes bool) err
 		return err
 	}
 	defer client.Close()
-	left, err := uninstalled.Look(ctx, client, name)
+	left, err := uninstall.Look(ctx, client, name)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func removeFleet(cmd *cobra.Command, conn *connection, out output, yes bool) err
 }
 
 // showLeft prints what would be removed and the consequences.
-func showLeft(w io.Writer, l *uninstalled.Left) error {
+func showLeft(w io.Writer, l *uninstall.Left) error {
 	var nodes []string
 	for _, n := range l.Nodes {
 		nodes = append(nodes, n.Node+" at "+n.Address)
@@ -115,7 +115,7 @@ func orNone(names []string) string {
 }
 
 // tellLeft writes l with -o json, and text otherwise.
-func tellLeft(w io.Writer, out output, l *uninstalled.Left, text string) error {
+func tellLeft(w io.Writer, out output, l *uninstall.Left, text string) error {
 	if out.json() {
 		return writeJSON(w, l)
 	}

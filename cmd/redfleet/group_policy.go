@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/policy"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
 )
 
 func newGroupPolicy() *cobra.Command {

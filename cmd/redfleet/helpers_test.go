@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 // moreGroups writes a spec that adds a group to fill's fleet.
@@ -53,7 +53,7 @@ func (l *labSite) proxiesLead(doc labUpDocument) {
 // "n1=idle n2=gone".
 func proxiesAre(want string) func(outcome) bool {
 	return func(o outcome) bool {
-		var doc verdict.Status
+		var doc fleetstatus.Status
 		if json.Unmarshal([]byte(o.stdout), &doc) != nil || len(doc.Groups) == 0 {
 			return false
 		}

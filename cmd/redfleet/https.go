@@ -8,11 +8,11 @@ import (
 	"os"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/keystore"
-	"github.com/redfleet/redfleet/internal/pki"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/config/keystore"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // authorityIn is how long a handshake waits for Consul.

@@ -11,7 +11,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 )
 
 func TestHTTPSWithTheKeyInVault(t *testing.T) {

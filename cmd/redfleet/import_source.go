@@ -9,10 +9,10 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/importer"
-	"github.com/redfleet/redfleet/internal/rdb"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/data/importer"
+	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // dataFileName matches the endings of data files and archives, also of copies such as dump.rdb.1. It does not match

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 )
 
 func TestImportTellsFilesFromHosts(t *testing.T) {

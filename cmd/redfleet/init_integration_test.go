@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 )
 
 // TestInitMakesTokens checks on a real Consul that each token has exactly its policy, and that

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 const shopNodes = "n1=10.0.0.11,n2=10.0.0.12,n3=10.0.0.13"

@@ -11,13 +11,13 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestGroupTokenReadsNothingOfOtherGroupsLong changes two groups on the same nodes together. The name, user and settings of one
@@ -52,7 +52,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 	admin("restart", marker, "main", "--yes", "--soak", "1h").want(t, exitGood, "", "")
 	admin("operations", "pause").want(t, exitGood, "", "")
 
-	tokenFile := acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", role.Admin).HCL())
+	tokenFile := acl.TokenFile(t, policy.OfGroup("shop", "main", "shop-main", rbac.Admin).HCL())
 	token, err := consul.OwnSecret(tokenFile)
 	must(t, err)
 	client, err := f.Client.As(token)
@@ -74,7 +74,7 @@ func TestGroupTokenReadsNothingOfOtherGroupsLong(t *testing.T) {
 	}
 
 	base, ownSpec := guardedAPI(t, acl), specFile(fleet.Spec{Fleet: spec.Fleet, Groups: spec.Groups[:1]})
-	for _, v := range role.Verbs() {
+	for _, v := range rbac.Verbs() {
 		args := map[string][]string{"status": {"main"}, "verify": {"main"}, "events": {"main"}, "replay": {"main"}, "operations": {"--all"}, "plan": {ownSpec}}[v.Name]
 		if !v.Reads {
 			continue

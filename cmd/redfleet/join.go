@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/agent/preflight"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/join"
 	"github.com/redfleet/redfleet/systemd"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin/join"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/join"
 )
 
 func newKeyProxy() *cobra.Command {

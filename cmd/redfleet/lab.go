@@ -8,11 +8,11 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/lab"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func newLab() *cobra.Command {
@@ -50,7 +50,7 @@ func (l *labFlags) options(cmd *cobra.Command) (lab.Options, error) {
 	s := style(cmd.ErrOrStderr())
 	return lab.Options{
 		Dir: cmp.Or(l.dir, os.Getenv("REDFLEET_LAB_DIR"), ".lab"), Program: program, Log: log,
-		Assess:   func(w fleet.World) []fleet.Assessment { return verdict.WithProxies(w, assess.Fleet(w)) },
+		Assess:   func(w fleet.World) []fleet.Assessment { return fleetstatus.WithProxies(w, assess.Fleet(w)) },
 		Progress: func(text string) { fmt.Fprintln(cmd.ErrOrStderr(), view.Progress(text, s)) },
 	}, nil
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/lab"
+	"github.com/redfleet/redfleet/admin/lab"
 )
 
 func newLabStart() *cobra.Command {

@@ -6,16 +6,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/lab"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // labStatusDocument is the JSON of `lab status`; docs/reference/json.md describes it.
 type labStatusDocument struct {
 	Processes []lab.Process `json:"processes"`
 	// Status is null while the lab's Consul does not answer.
-	Status *verdict.Status `json:"status"`
+	Status *fleetstatus.Status `json:"status"`
 }
 
 func newLabStatus() *cobra.Command {
@@ -36,7 +36,7 @@ func newLabStatus() *cobra.Command {
 				}
 				w, failed := l.World(cmd.Context(), time.Now())
 				if failed == nil {
-					st := verdict.NewStatus(lab.Fleet, l.Assess(w))
+					st := fleetstatus.NewStatus(lab.Fleet, l.Assess(w))
 					doc.Status = &st
 				}
 				if out.json() {

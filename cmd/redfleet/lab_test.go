@@ -13,11 +13,11 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/lab"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // labSite is a lab with its own directory and loopback network.
@@ -99,7 +99,7 @@ func (l *labSite) nothingRuns() {
 
 // masterIn returns the master's node from JSON status output, or "".
 func masterIn(o outcome) string {
-	var doc verdict.Status
+	var doc fleetstatus.Status
 	if json.Unmarshal([]byte(o.stdout), &doc) != nil || len(doc.Groups) == 0 || doc.Groups[0].Master == nil {
 		return ""
 	}

@@ -12,13 +12,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/admin/lab"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/lab"
-	"github.com/redfleet/redfleet/internal/textfile"
-	"github.com/redfleet/redfleet/internal/topology"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 func newLabUp() *cobra.Command {
@@ -132,12 +132,12 @@ type labUpDocument struct {
 	// Consul is the address of its HTTP API. Page is the URL of the first coordinator's web UI. Started is true if any
 	// process was started. TookS is the seconds from then until `verify` passed, otherwise 0. Proxies is present with
 	// `--proxy`.
-	Consul  string         `json:"consul"`
-	Page    string         `json:"page"`
-	Started bool           `json:"started"`
-	TookS   float64        `json:"took_s"`
-	Status  verdict.Status `json:"status"`
-	Proxies []lab.Proxy    `json:"proxies,omitempty"`
+	Consul  string             `json:"consul"`
+	Page    string             `json:"page"`
+	Started bool               `json:"started"`
+	TookS   float64            `json:"took_s"`
+	Status  fleetstatus.Status `json:"status"`
+	Proxies []lab.Proxy        `json:"proxies,omitempty"`
 }
 
 func newLabUpDocument(r lab.Result) labUpDocument {

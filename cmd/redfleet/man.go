@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/redfleet/redfleet/internal/manpage"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/manpage"
 )
 
 func newMan() *cobra.Command {

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func newNodes() *cobra.Command {
@@ -23,7 +23,7 @@ instances. This command is read-only.`,
 			if err != nil {
 				return err
 			}
-			doc := verdict.NewNodes(w.name, w.world)
+			doc := fleetstatus.NewNodes(w.name, w.world)
 			if out.json() {
 				return writeJSON(cmd.OutOrStdout(), doc)
 			}

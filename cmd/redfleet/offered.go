@@ -12,19 +12,19 @@ import (
 	"github.com/redfleet/redfleet/coordinator/api"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/removal"
-	"github.com/redfleet/redfleet/internal/audit"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/audit"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/replay"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/replay"
 )
 
 // offer adds --api to the commands that coordinators serve, and auditing to those that modify a
 // fleet.
 func offer(root *cobra.Command) {
-	for _, v := range role.Verbs() {
+	for _, v := range rbac.Verbs() {
 		cmd := verbNamed(root, v.Name)
 		cmd.Flags().String("api", "", "run the command through the coordinator at `ADDRESS`, without direct access to Consul ($REDFLEET_API)")
 		here := cmd.RunE
@@ -50,13 +50,13 @@ func verbNamed(root *cobra.Command, name string) *cobra.Command {
 
 // offered returns the commands that the API serves.
 func offered(root *cobra.Command) (all []api.Verb) {
-	for _, v := range role.Verbs() {
+	for _, v := range rbac.Verbs() {
 		all = append(all, apiVerb(verbNamed(root, v.Name), v))
 	}
 	return all
 }
 
-func apiVerb(cmd *cobra.Command, v role.Verb) api.Verb {
+func apiVerb(cmd *cobra.Command, v rbac.Verb) api.Verb {
 	out := api.Verb{Verb: v, Summary: cmd.Short, Description: cmd.Long, Params: argsOf(cmd), Documents: documents()[v.Name]}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if local(f) {
@@ -99,10 +99,10 @@ func argsOf(cmd *cobra.Command) (params []api.Param) {
 func documents() map[string][]any {
 	entry, scaling := []any{operation.Entry{}}, []any{scalingDocument{}}
 	return map[string][]any{
-		"status": {verdict.Status{}}, "verify": {verdict.Verdict{}}, "events": {eventsDocument{}}, "nodes": {verdict.Nodes{}}, "audit": {audit.Log{}},
+		"status": {fleetstatus.Status{}}, "verify": {fleetstatus.Verdict{}}, "events": {eventsDocument{}}, "nodes": {fleetstatus.Nodes{}}, "audit": {audit.Log{}},
 		"replay":     {replay.Replay{}, failoversDocument{}},
 		"operations": {operation.List{}}, "operations pause": entry, "operations resume": entry, "operations abort": entry,
-		"spec show": {fleet.Spec{}}, "spec history": {historyDocument{}}, "spec diff": {difference{}}, "plan": {change.Saved{}},
+		"spec show": {fleet.Spec{}}, "spec history": {historyDocument{}}, "spec diff": {difference{}}, "plan": {specdiff.Saved{}},
 		"failover": {drill.Switched{}, shardsSwitched{}}, "drain": {drainReport{}}, "undrain": {drainReport{}},
 		"node remove": {nodeRemoval{}}, "group remove": {removal.Removal{}}, "group purge": {purged{}},
 		"cluster scale": scaling, "cluster rebalance": scaling, "cluster move": scaling, "cluster remove": scaling, "cluster repair": {repairReport{}},

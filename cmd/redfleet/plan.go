@@ -12,16 +12,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/admin"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/config/revisions"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/revisions"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/speccheck"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/textfile"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 func newPlan() *cobra.Command {
@@ -58,7 +58,7 @@ Exit codes: 0 the spec can be applied, or there are no changes · 1 refused · 6
 			if err != nil {
 				return fmt.Errorf("cannot read the file: %w", err)
 			}
-			if change.IsSaved(text) {
+			if specdiff.IsSaved(text) {
 				return fmt.Errorf("%s is JSON and looks like a saved plan; pass a TOML spec, or run the plan with redfleet apply", args[0])
 			}
 			p, err := a.plan(cmd, args[0], text)
@@ -133,11 +133,11 @@ func (a *application) planFlags(cmd *cobra.Command) {
 
 // planned is the result of planning a spec.
 type planned struct {
-	change.Plan
+	specdiff.Plan
 	initial map[string]string
 	// record is what apply would write. It is zero if anything is refused.
 	record fleet.SpecRecord
-	saved  change.Saved
+	saved  specdiff.Saved
 }
 
 // open reads the fleet once, for both validation and the write, because a token from a pipe can be
@@ -204,18 +204,18 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	if err := a.known(next, now); err != nil {
 		return p, err
 	}
-	if halt := verdict.Foreign(now); now.Control == nil && halt != "" {
+	if halt := fleetstatus.Foreign(now); now.Control == nil && halt != "" {
 		return p, fmt.Errorf("nothing was changed: %s", halt)
 	}
 	if a.conn.filed {
-		if err := ownSettings(change.InUse(next, now, specfile.NamingSentinels(text)).Groups[0], now); err != nil {
+		if err := ownSettings(specdiff.InUse(next, now, specfile.NamingSentinels(text)).Groups[0], now); err != nil {
 			return p, err
 		}
 	} else if err := a.passwordsInUse(ctx, next, now); err != nil {
 		return p, err
 	}
-	next = change.InUse(next, now, specfile.NamingSentinels(text))
-	if p.initial, err = change.InitialMasters(a.asked.InitialMaster, next, now); err != nil {
+	next = specdiff.InUse(next, now, specfile.NamingSentinels(text))
+	if p.initial, err = specdiff.InitialMasters(a.asked.InitialMaster, next, now); err != nil {
 		return p, &exitError{exitUsage, err}
 	}
 	for _, text := range now.ProxyWarnings(next) {
@@ -231,7 +231,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	}
 	changes := false
 	if len(p.Refused) == 0 {
-		if p.record, changes, err = change.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
+		if p.record, changes, err = specdiff.Record(now.Spec, next, p.Plan, p.initial, key); err != nil {
 			return p, err
 		}
 		if err := a.sealUsers(cmd, &p, key); err != nil {
@@ -240,7 +240,7 @@ func (a *application) plan(cmd *cobra.Command, source string, text []byte) (p pl
 	}
 	text, err = specfile.SpecText(next)
 	a.asked.Spec = string(text)
-	p.saved = change.Save(a.name, p.Plan, now, p.initial, a.asked, changes)
+	p.saved = specdiff.Save(a.name, p.Plan, now, p.initial, a.asked, changes)
 	p.saved.Placement = choices
 	if len(p.saved.Lines) > 0 && !a.unseen {
 		p.saved.Undoes = a.warnOfOutdatedFile(cmd, next)
@@ -266,7 +266,7 @@ func (a *application) warnOfOutdatedFile(cmd *cobra.Command, next fleet.Spec) []
 
 // sealUsers encrypts the users' passwords. It is skipped for a group admin, who has no key and
 // cannot change users.
-func (a *application) sealUsers(cmd *cobra.Command, p *planned, key change.Key) error {
+func (a *application) sealUsers(cmd *cobra.Command, p *planned, key specdiff.Key) error {
 	if a.conn.filed {
 		p.Users = nil
 		return nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -74,7 +74,7 @@ func TestPlan(t *testing.T) {
 			s := running(t, tuned)
 			before, spec := s.raw(), file(t, "spec.toml", tc.spec)
 			got := s.run("plan", spec, "--detailed-exitcode", "-o", "json")
-			var p change.Saved
+			var p specdiff.Saved
 			if err := json.Unmarshal([]byte(got.stdout), &p); err != nil || got.code != tc.code {
 				t.Fatalf("%v: %+v", err, got)
 			}

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/agent/preflight"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 )
 
 func TestPreflightUsage(t *testing.T) {

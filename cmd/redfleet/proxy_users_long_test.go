@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 // withKey runs a command that needs the lab's fleet key, and requires it to succeed.
@@ -70,7 +70,7 @@ func (l *labSite) startAppProxy(keyFile string, group specfile.ProxyGroupConfig,
 	stop = sync.OnceFunc(func() { _ = daemon.Process.Signal(syscall.SIGTERM); _ = daemon.Wait() })
 	l.t.Cleanup(stop)
 	l.eventually(func(out outcome) bool {
-		var status verdict.Status
+		var status fleetstatus.Status
 		return json.Unmarshal([]byte(out.stdout), &status) == nil && status.Groups[0].Proxies[0].Name == "app" &&
 			status.Groups[0].Proxies[0].State == string(state) && !strings.Contains(out.stdout, "the proxy is starting")
 	}, "status", "-o", "json")

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/manpage"
 	"github.com/redfleet/redfleet/e2e/arch/refdocs/doctest"
-	"github.com/redfleet/redfleet/internal/manpage"
 )
 
 // referenceSections assigns each top-level command to a table of cli.md.

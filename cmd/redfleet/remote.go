@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/redfleet/redfleet/coordinator/api"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // apiOf returns the address of the coordinator to run cmd on, or "" to run locally. Flags override

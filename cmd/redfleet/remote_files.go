@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator/api"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // upload collects the local files that a command sends to a coordinator.
@@ -34,7 +34,7 @@ func (u *upload) addSpec(name string) error {
 		return fmt.Errorf("cannot read the file: %w", err)
 	}
 	u.files[name] = string(text)
-	if saved, err := change.ReadSaved(name, text); err == nil {
+	if saved, err := specdiff.ReadSaved(name, text); err == nil {
 		text = []byte(saved.Asked.Spec)
 	}
 	spec, _, _ := specfile.ParseSpec(name, text)
@@ -83,7 +83,7 @@ func (u *upload) printSkipped(w io.Writer) {
 func revertedSpec(cmd *cobra.Command, client *api.Client, number string) (spec fleet.Spec) {
 	fetch := func(name string, into any, values map[string][]string) {
 		var out bytes.Buffer
-		v, _ := role.Named(name)
+		v, _ := rbac.Named(name)
 		values["output"] = []string{"json"}
 		client.Follow(cmd.Context(), api.Verb{Verb: v}, api.Given{Values: values}, &out, io.Discard, func() (string, error) { return "", io.EOF })
 		_ = json.Unmarshal(out.Bytes(), into)

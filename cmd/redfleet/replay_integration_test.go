@@ -14,8 +14,8 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/replay"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/replay"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestReplayThroughAProxy checks that a failover's event ID selects its replay, which includes the

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -93,7 +93,7 @@ func restartable(name string, w fleet.World, groups []string, how fleet.Rollout)
 		if known = append(known, g.Name); len(groups) > 0 && !slices.Contains(groups, g.Name) {
 			continue
 		}
-		why := cmp.Or(change.CannotRestart(w, g), change.CannotSwitchTogether(g, how))
+		why := cmp.Or(specdiff.CannotRestart(w, g), specdiff.CannotSwitchTogether(g, how))
 		if w.Groups[g.Name].Phase != fleet.PhaseServing {
 			why = "it is not serving yet"
 		}

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/scratch"
 )
 
 // withoutPaths removes the paths that the shell made of a wildcard after --from. The group is the first argument or
@@ -36,7 +36,7 @@ func pathExists(path string) bool {
 }
 
 // files returns the data files that --from names. If it names a store or is absent, it returns nil and sets f.from.
-func (f *restoreFlags) files(cmd *cobra.Command, group string, pointInTime bool) (*scratch.Input, error) {
+func (f *restoreFlags) files(cmd *cobra.Command, group string, pointInTime bool) (*tempserver.Input, error) {
 	if len(f.inputs) == 0 {
 		return nil, nil
 	}
@@ -48,13 +48,13 @@ func (f *restoreFlags) files(cmd *cobra.Command, group string, pointInTime bool)
 		case isStore:
 			f.from = path
 			return nil, nil
-		case path == scratch.Stdin && isTerminal(cmd.InOrStdin()):
+		case path == tempserver.Stdin && isTerminal(cmd.InOrStdin()):
 			return nil, usagef("--from - reads the data from standard input, which is a terminal; pipe a file in")
 		}
 		f.stdinIsData = f.stdinIsData || isStdin(cmd, path)
 	}
-	files, err := scratch.Find(cmd.Context(), paths, scratch.FindOptions{Stdin: cmd.InOrStdin(), PreferAOF: pointInTime})
-	if errors.Is(err, scratch.ErrNoData) && len(paths) == 1 {
+	files, err := tempserver.Find(cmd.Context(), paths, tempserver.FindOptions{Stdin: cmd.InOrStdin(), PreferAOF: pointInTime})
+	if errors.Is(err, tempserver.ErrNoData) && len(paths) == 1 {
 		if stat, statErr := os.Stat(paths[0]); statErr == nil && stat.IsDir() { // a store without backups, or not mounted
 			f.from = paths[0]
 			return nil, nil
@@ -97,8 +97,8 @@ func (f *restoreFlags) isStore(path, group string) bool {
 
 func isStdin(cmd *cobra.Command, path string) bool {
 	stdin, isFile := cmd.InOrStdin().(*os.File)
-	if path == scratch.Stdin || !isFile {
-		return path == scratch.Stdin
+	if path == tempserver.Stdin || !isFile {
+		return path == tempserver.Stdin
 	}
 	a, errA := stdin.Stat()
 	b, errB := os.Stat(path)
@@ -110,7 +110,7 @@ func inputsName(inputs []string) string {
 	switch {
 	case len(inputs) > 1:
 		return fmt.Sprintf("%s and %d more", inputsName(inputs[:1]), len(inputs)-1)
-	case inputs[0] == scratch.Stdin:
+	case inputs[0] == tempserver.Stdin:
 		return "standard input"
 	}
 	return inputs[0]

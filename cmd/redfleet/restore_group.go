@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/data/restore"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/restore"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // ensure creates the group if the spec lacks it, as apply would, and waits until it is verified.

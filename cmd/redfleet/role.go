@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/setup"
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
 func newRole() *cobra.Command {
@@ -30,7 +30,7 @@ func newRole() *cobra.Command {
 }
 
 func roleNames() (names []string) {
-	for _, r := range role.All() {
+	for _, r := range rbac.All() {
 		names = append(names, string(r))
 	}
 	return names
@@ -67,7 +67,7 @@ is shared.`,
 			case cmd.Flags().Changed("name") && (grant.File == "" || grant.Person == "" || strings.ContainsFunc(grant.Person, unicode.IsControl)):
 				return usagef("--name requires --create FILE and must be one line of text that identifies the token's owner")
 			}
-			if grant.Policy, err = conn.rolePolicy(cmd.Context(), role.Role(r), group); err != nil {
+			if grant.Policy, err = conn.rolePolicy(cmd.Context(), rbac.Role(r), group); err != nil {
 				return err
 			}
 			return printOrGrant(cmd, &conn, grant)
@@ -83,9 +83,9 @@ is shared.`,
 
 // rolePolicy returns the policy for r. It queries Consul only if the rules need a group's service
 // name or the nodes for an admin's drills.
-func (c *connection) rolePolicy(ctx context.Context, r role.Role, group string) (policy.Policy, error) {
+func (c *connection) rolePolicy(ctx context.Context, r rbac.Role, group string) (policy.Policy, error) {
 	name, err := c.fleetName()
-	if err != nil || group == "" && r != role.Admin {
+	if err != nil || group == "" && r != rbac.Admin {
 		return policy.OfFleet(name, r), err
 	}
 	w, err := c.loadGroup(ctx, group)
@@ -127,7 +127,7 @@ func printOrGrant(cmd *cobra.Command, conn *connection, g setup.Grant) error {
 type roleDocument struct {
 	Fleet string `json:"fleet"`
 	ACL   bool   `json:"acl"`
-	role.Holder
+	rbac.Holder
 	Verbs      []string            `json:"verbs"`
 	GroupVerbs map[string][]string `json:"group_verbs"`
 }
@@ -148,7 +148,7 @@ func newRoleShow() *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			h, err := role.Of(cmd.Context(), client, name)
+			h, err := rbac.Of(cmd.Context(), client, name)
 			if err != nil {
 				return err
 			}
@@ -176,7 +176,7 @@ func (d roleDocument) text() string {
 	if d.Stranger() {
 		return text + fmt.Sprintf("no role in fleet %s; to create a token with a role: %s\n", d.Fleet, howToGet("ROLE", ""))
 	}
-	if d.Holder.Fleet != role.None {
+	if d.Holder.Fleet != rbac.None {
 		text += fmt.Sprintf("%s of fleet %s: %s\n", d.Holder.Fleet, d.Fleet, strings.Join(d.Verbs, ", "))
 	}
 	for _, group := range slices.Sorted(maps.Keys(d.Groups)) {

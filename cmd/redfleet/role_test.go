@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/role"
 )
 
 // withFolders is like guarded, and adds the per-group records of main and b.
@@ -56,9 +56,9 @@ func TestRoles(t *testing.T) {
 		p.Rules = slices.DeleteFunc(slices.Clone(p.Rules), func(r policy.Rule) bool { return r.Name == name })
 		return p
 	}
-	ofMain := func(r role.Role) policy.Policy { return policy.OfGroup("shop", "main", "shop-main", r) }
-	both := policy.OfFleet("shop", role.Operator)
-	both.Rules = slices.Concat(both.Rules, ofMain(role.Admin).Rules[:1], ofMain(role.Admin).Rules[3:])
+	ofMain := func(r rbac.Role) policy.Policy { return policy.OfGroup("shop", "main", "shop-main", r) }
+	both := policy.OfFleet("shop", rbac.Operator)
+	both.Rules = slices.Concat(both.Rules, ofMain(rbac.Admin).Rules[:1], ofMain(rbac.Admin).Rules[3:])
 	for _, c := range []struct {
 		policy.Policy
 		want string
@@ -68,24 +68,24 @@ func TestRoles(t *testing.T) {
 		{policy.GroupViewer("shop", "main", "shop-main"), "map[main:viewer]"},
 		{policy.GroupOperator("shop", "main", "shop-main"), "map[main:operator]"},
 		{policy.Agent("shop", policy.Node{Name: "n1", Consul: "n1"}), "map[]"},
-		{policy.OfFleet("shop", role.Viewer), "viewermap[]"},
-		{policy.OfFleet("shop", role.Operator), "operatormap[]"},
-		{policy.OfFleet("shop", role.Admin), "adminmap[]"},
-		{ofMain(role.Viewer), "map[main:viewer]"},
-		{ofMain(role.Operator), "map[main:operator]"},
-		{ofMain(role.Admin), "map[main:admin]"},
+		{policy.OfFleet("shop", rbac.Viewer), "viewermap[]"},
+		{policy.OfFleet("shop", rbac.Operator), "operatormap[]"},
+		{policy.OfFleet("shop", rbac.Admin), "adminmap[]"},
+		{ofMain(rbac.Viewer), "map[main:viewer]"},
+		{ofMain(rbac.Operator), "map[main:operator]"},
+		{ofMain(rbac.Admin), "map[main:admin]"},
 		{both, "operatormap[main:admin]"},
-		{without(policy.OfFleet("shop", role.Operator), keys.Desk(fleet.Desk{})), "viewermap[]"},
-		{without(ofMain(role.Admin), keys.Desk(fleet.Desk{Group: "main", Admin: true})), "map[main:operator]"},
-		{without(ofMain(role.Operator), keys.Folder("main")), "map[]"},
+		{without(policy.OfFleet("shop", rbac.Operator), keys.Desk(fleet.Desk{})), "viewermap[]"},
+		{without(ofMain(rbac.Admin), keys.Desk(fleet.Desk{Group: "main", Admin: true})), "map[main:operator]"},
+		{without(ofMain(rbac.Operator), keys.Folder("main")), "map[]"},
 	} {
 		if got := roleIn(t, under(t, acl, c.Policy, "role", "show", "-o", "json")); got != c.want {
 			t.Errorf("%s with %d rules is %s, want %s", c.Name(), len(c.Rules), got, c.want)
 		}
 	}
-	under(t, acl, without(ofMain(role.Admin), keys.Secret("main")), "credentials", "finish", "main").want(t, exitOther, "", `missing permission key "`+keys.Secret("main"))
-	under(t, acl, ofMain(role.Viewer), "status", "main", "-o", "json").want(t, exitGood, "", "")
-	for _, p := range []policy.Policy{policy.OfFleet("shop", role.Viewer), policy.OfFleet("shop", role.Operator)} { // another test removes each viewer rule
+	under(t, acl, without(ofMain(rbac.Admin), keys.Secret("main")), "credentials", "finish", "main").want(t, exitOther, "", `missing permission key "`+keys.Secret("main"))
+	under(t, acl, ofMain(rbac.Viewer), "status", "main", "-o", "json").want(t, exitGood, "", "")
+	for _, p := range []policy.Policy{policy.OfFleet("shop", rbac.Viewer), policy.OfFleet("shop", rbac.Operator)} { // another test removes each viewer rule
 		for _, r := range p.Rules {
 			if own := r.Name == keys.Events() || r.Name == keys.Desk(fleet.Desk{}); !policy.Viewer("shop").Grants(r.Right) && (!own || p.Role == policy.RoleViewer) {
 				t.Errorf("%s has %v", p.Name(), r.Right)
@@ -96,12 +96,12 @@ func TestRoles(t *testing.T) {
 	redfleet(t, "role", "show", "--fleet", "shop", "--consul", acl.Addr).want(t, exitGood, "no role in fleet shop", "")
 	redfleet(t, "role", "show", "--fleet", "shop", "--consul", acl.Addr, "--token-file", file(t, "token", "99999999-2222-3333-4444-555555555555\n")).
 		want(t, exitOther, "", "unknown token")
-	operator := policy.OfFleet("shop", role.Operator)
+	operator := policy.OfFleet("shop", rbac.Operator)
 	got := under(t, acl, operator, "group", "remove", "main")
 	got.want(t, exitOther, "", "needs the role admin in the whole fleet, but this token has operator")
 	got.want(t, exitOther, "", "redfleet role policy admin --create FILE")
-	under(t, acl, ofMain(role.Viewer), "restart", "main").want(t, exitOther, "", "redfleet role policy operator --group main --create FILE")
-	under(t, acl, ofMain(role.Operator), "restart", "--all").want(t, exitOther, "", "needs the role operator in the whole fleet")
+	under(t, acl, ofMain(rbac.Viewer), "restart", "main").want(t, exitOther, "", "redfleet role policy operator --group main --create FILE")
+	under(t, acl, ofMain(rbac.Operator), "restart", "--all").want(t, exitOther, "", "needs the role operator in the whole fleet")
 	under(t, acl, policy.Viewer("shop"), "plan", moreGroups(t, "shop")).want(t, exitGood, "b", "")
 	under(t, acl, operator, "undrain", "n1").want(t, exitUnreachable, "", "no coordinator is leader")
 }

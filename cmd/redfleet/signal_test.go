@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestHangup checks that SIGHUP causes a graceful exit, so that a switchover completes if the

@@ -12,7 +12,7 @@ import (
 	rehearsal "github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	twin "github.com/redfleet/redfleet/internal/site"
+	twin "github.com/redfleet/redfleet/internal/ha/site"
 )
 
 // siteSwitch holds the flags of promote and demote.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/speccheck"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/admin/speccheck"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 )
 
 func newSpec() *cobra.Command {

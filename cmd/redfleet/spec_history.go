@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/config/revisions"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/revisions"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func newSpecShow() *cobra.Command {
@@ -76,7 +76,7 @@ func specOf(name string, w fleet.World) (fleet.Spec, error) {
 	if w.Spec != nil {
 		return w.Spec.Spec, nil
 	}
-	if halt := verdict.Foreign(w); halt != "" {
+	if halt := fleetstatus.Foreign(w); halt != "" {
 		return fleet.Spec{}, errors.New(halt)
 	}
 	return fleet.Spec{}, fmt.Errorf("fleet %q has no spec in Consul; create one with: redfleet apply FILE", name)
@@ -157,9 +157,9 @@ type historyDocument struct {
 
 // difference is what `redfleet spec diff -o json` writes.
 type difference struct {
-	From  int           `json:"from"`
-	To    int           `json:"to"`
-	Lines []change.Line `json:"lines"`
+	From  int             `json:"from"`
+	To    int             `json:"to"`
+	Lines []specdiff.Line `json:"lines"`
 }
 
 func newSpecDiff() *cobra.Command {
@@ -186,7 +186,7 @@ To preview the changes in a file, use redfleet plan.`,
 			if err := cmp.Or(errFrom, errTo); err != nil {
 				return err
 			}
-			w, d := cmd.OutOrStdout(), difference{From: from.Number, To: to.Number, Lines: change.DiffSpecs(from.Spec, to.Spec)}
+			w, d := cmd.OutOrStdout(), difference{From: from.Number, To: to.Number, Lines: specdiff.DiffSpecs(from.Spec, to.Spec)}
 			if out.json() {
 				return writeJSON(w, d)
 			}

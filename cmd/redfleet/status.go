@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func newStatus() *cobra.Command {
@@ -53,7 +53,7 @@ With GROUP, shows only that group, and a group-scoped token is sufficient (redfl
 					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s; if that proxy is no longer running: redfleet proxy forget %s\n", p.Problem, name)
 				}
 			}
-			st := verdict.NewStatus(w.name, w.groups).WithFleet(w.world)
+			st := fleetstatus.NewStatus(w.name, w.groups).WithFleet(w.world)
 			if out.json() {
 				return writeJSON(cmd.OutOrStdout(), st)
 			}
@@ -86,7 +86,7 @@ func (d *drawn) Set(s string) error {
 	return nil
 }
 
-func showStatus(w io.Writer, st verdict.Status) error {
+func showStatus(w io.Writer, st fleetstatus.Status) error {
 	return errors.Join(view.Status(w, st, style(w)), view.Leader(w, st, style(w)))
 }
 
@@ -95,7 +95,7 @@ func watchStatus(ctx context.Context, conn *connection, first world, out output,
 	last := ""
 	err := conn.watch(ctx, first, func(now world) error {
 		now = now.only(conn.group).withProxies()
-		st := verdict.NewStatus(now.name, now.groups).WithFleet(now.world)
+		st := fleetstatus.NewStatus(now.name, now.groups).WithFleet(now.world)
 		line, err := json.Marshal(st)
 		if err != nil || string(line) == last {
 			return err

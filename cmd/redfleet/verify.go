@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func newVerify() *cobra.Command {
@@ -40,7 +40,7 @@ Exit codes: 0 all checks passed · 3 a check failed · 6 cannot read from Consul
 			if err != nil {
 				return err
 			}
-			v := verdict.New(w.world, verdict.WithBackups(w.withProxies().groups), args...).WithBinaries(w.world, args...)
+			v := fleetstatus.New(w.world, fleetstatus.WithBackups(w.withProxies().groups), args...).WithBinaries(w.world, args...)
 			if p.wait && !v.OK {
 				ctx, cancel := context.WithTimeout(cmd.Context(), p.timeout)
 				defer cancel()

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // patience holds --wait and --timeout.
@@ -47,7 +47,7 @@ var errHolds = errors.New("all checks pass")
 // verified watches the fleet, starting from first, until all checks of the groups pass or ctx is
 // done, and returns the last result. No groups means all groups. If proxies is set, the proxy and
 // daemon binary checks must pass too.
-func verified(ctx context.Context, conn *connection, first world, proxies bool, progress io.Writer, groups ...string) (v verdict.Verdict, err error) {
+func verified(ctx context.Context, conn *connection, first world, proxies bool, progress io.Writer, groups ...string) (v fleetstatus.Verdict, err error) {
 	last := ""
 	err = conn.watch(ctx, first, func(w world) error {
 		for _, name := range groups { // a group can be removed during the wait
@@ -59,7 +59,7 @@ func verified(ctx context.Context, conn *connection, first world, proxies bool, 
 		if proxies {
 			judged = w.withProxies()
 		}
-		if v = verdict.New(w.world, verdict.WithBackups(judged.groups), groups...); proxies {
+		if v = fleetstatus.New(w.world, fleetstatus.WithBackups(judged.groups), groups...); proxies {
 			v = v.WithBinaries(w.world, groups...)
 		}
 		if v.OK && !aboutToServe(w.world, groups) {
@@ -97,13 +97,13 @@ func aboutToServe(w fleet.World, only []string) bool {
 
 // missing returns a line for each failed fleet-level check, followed by the reason for each
 // unhealthy group.
-func missing(v verdict.Verdict, all []fleet.Assessment, only []string) string {
+func missing(v fleetstatus.Verdict, all []fleet.Assessment, only []string) string {
 	var b strings.Builder
 	for _, c := range v.Failed() {
 		switch {
 		case c.Group == "":
 			fmt.Fprintf(&b, "%s: %s\n", c.Name, c.Seen)
-		case c.Name == verdict.CheckProxies, c.Name == verdict.CheckVirtualAddress, c.Name == verdict.CheckBackups: // not covered by the group's reason
+		case c.Name == fleetstatus.CheckProxies, c.Name == fleetstatus.CheckVirtualAddress, c.Name == fleetstatus.CheckBackups: // not covered by the group's reason
 			fmt.Fprintf(&b, "%s: %s: %s\n", c.Group, c.Name, c.Seen)
 		}
 	}

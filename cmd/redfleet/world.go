@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // world is a snapshot of a fleet with its groups' health.
@@ -131,7 +131,7 @@ func (w world) group(name string) error {
 
 // withProxies adds proxy health. Only read-only commands use it, so a proxy never blocks a change.
 func (w world) withProxies() world {
-	w.groups = verdict.WithProxies(w.world, w.groups)
+	w.groups = fleetstatus.WithProxies(w.world, w.groups)
 	return w
 }
 

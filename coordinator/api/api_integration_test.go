@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestManyAndSlowClients checks that 1,000 streams receive a change, and that stalled clients are

@@ -18,14 +18,14 @@ import (
 	"github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/redfleet/redfleet/coordinator/picture"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
-	"github.com/redfleet/redfleet/internal/devconsul"
-	"github.com/redfleet/redfleet/internal/devconsul/devconsultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // site serves the API of fleet "shop" on a Consul without ACLs. Its only command echoes its
@@ -45,7 +45,7 @@ func newSite(t *testing.T) *site {
 	log, _ := test.NewNullLogger()
 	pictures := picture.Follow(s.client, "shop")
 	s.server = New(Options{Fleet: "shop", Coordinator: "c1", Client: s.client, Pictures: pictures, Page: http.NotFoundHandler(), Log: log, Run: echo,
-		Verbs: []Verb{{Verb: role.Verb{Name: "do it", Needs: role.Operator}, Params: []Param{
+		Verbs: []Verb{{Verb: rbac.Verb{Name: "do it", Needs: rbac.Operator}, Params: []Param{
 			{Name: "group", Arg: true}, {Name: "node", Arg: true, List: true}, {Name: "yes", Type: "boolean"}, {Name: "skip", List: true}}}}})
 	address := consultest.FreeAddr(t)
 	s.base = "http://" + address

@@ -15,8 +15,8 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
 // Call is one invocation of a command.
@@ -28,7 +28,7 @@ type Call struct {
 	Client *consul.Client
 	Fleet  string
 	// Holder is the caller and From its address. Via is "page", "api" or "command line".
-	Holder    role.Holder
+	Holder    rbac.Holder
 	From, Via string
 
 	In       io.Reader
@@ -136,9 +136,9 @@ func (s *Server) allowed(r *http.Request, c caller, v Verb, g *Given) *Problem {
 
 func (s *Server) enter(ctx context.Context, c caller, v Verb, waits bool) (func(), *Problem) {
 	switch {
-	case !c.Fleet.Covers(v.Needs) && (v.Needs != role.Viewer || waits):
+	case !c.Fleet.Covers(v.Needs) && (v.Needs != rbac.Viewer || waits):
 		return s.ofGroups.enter(ctx, "group-scoped commands")
-	case v.Needs != role.Viewer:
+	case v.Needs != rbac.Viewer:
 		return s.acts.enter(ctx, "write commands")
 	case waits:
 		return s.watches.enter(ctx, "watch commands")

@@ -15,13 +15,13 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
 // caller is the identity behind a request's Consul token.
 type caller struct {
-	role.Holder
+	rbac.Holder
 	token  string
 	client *consul.Client
 	// askedAt is when the token was resolved.
@@ -64,13 +64,13 @@ func (s *Server) caller(r *http.Request) (caller, *Problem) {
 }
 
 // acts reports whether h has more than read access to the fleet or any group.
-func acts(h role.Holder) bool {
+func acts(h rbac.Holder) bool {
 	for group := range h.Groups {
-		if h.In(group).Covers(role.Operator) {
+		if h.In(group).Covers(rbac.Operator) {
 			return true
 		}
 	}
-	return h.Fleet.Covers(role.Operator)
+	return h.Fleet.Covers(rbac.Operator)
 }
 
 // fromThisMachine accepts only loopback requests, the sole protection of a fleet that allows
@@ -165,7 +165,7 @@ func (t *tokens) ask(ctx context.Context, token string) (c caller, err error) {
 		return c, errors.Join(consul.ErrOut, errors.New(full.Error))
 	}
 	defer leave()
-	c.Holder, err = role.Of(ctx, c.client, t.fleet)
+	c.Holder, err = rbac.Of(ctx, c.client, t.fleet)
 	c.token, c.askedAt = token, time.Now()
 	return c, err
 }

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/httpd"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/sys/httpd"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/coordinator/picture"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/role"
 )
 
 // Options configures a Server.
@@ -156,7 +156,7 @@ type Self struct {
 	Fleet       string `json:"fleet"`
 	Coordinator string `json:"coordinator"`
 	ACL         bool   `json:"acl"`
-	role.Holder
+	rbac.Holder
 	// Verbs lists the commands allowed fleet-wide, and GroupVerbs those allowed in each of
 	// Holder.Groups.
 	Verbs      []string            `json:"verbs"`

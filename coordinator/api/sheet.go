@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/picture"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // Picture is a stream message: a full snapshot if Whole is set, otherwise a delta with null for
@@ -51,7 +51,7 @@ type Group struct {
 
 // Node is a node's status and the time of its last update.
 type Node struct {
-	verdict.Node
+	fleetstatus.Node
 	SaidAt time.Time `json:"said_at,omitzero"`
 }
 
@@ -61,7 +61,7 @@ func draw(name string, p *picture.Picture) Picture {
 	if p.AsOf.IsZero() {
 		return d
 	}
-	d.Fleet.Halted, d.Fleet.Failed = verdict.Foreign(p.World), append(d.Fleet.Failed, verdict.New(p.World, nil).WithBinaries(p.World).Failed()...)
+	d.Fleet.Halted, d.Fleet.Failed = fleetstatus.Foreign(p.World), append(d.Fleet.Failed, fleetstatus.New(p.World, nil).WithBinaries(p.World).Failed()...)
 	d.add(name, p.World, p.Groups, p.Said)
 	for id, e := range p.Events {
 		d.Events[id] = &e
@@ -94,15 +94,15 @@ func blank(p *picture.Picture) Picture {
 }
 
 func (d Picture) add(name string, w fleet.World, groups []fleet.Assessment, said map[string]time.Time) {
-	for _, a := range verdict.NewStatus(name, verdict.WithBackups(groups)).Groups {
-		d.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, verdict.Verdict{Checks: a.Checks}.Failed()...)}
+	for _, a := range fleetstatus.NewStatus(name, fleetstatus.WithBackups(groups)).Groups {
+		d.Groups[a.Name] = &Group{Assessment: a, Failed: append([]fleet.Check{}, fleetstatus.Verdict{Checks: a.Checks}.Failed()...)}
 	}
 	for i := 0; w.Spec != nil && i < len(w.Spec.Spec.Groups); i++ {
 		if spec := &w.Spec.Spec.Groups[i]; d.Groups[spec.Name] != nil {
 			d.Groups[spec.Name].Spec = spec
 		}
 	}
-	for _, n := range verdict.NewNodes(name, w).Nodes {
+	for _, n := range fleetstatus.NewNodes(name, w).Nodes {
 		if before := d.Nodes[n.Name]; before != nil {
 			n.Instances = append(before.Instances, n.Instances...)
 		}
@@ -188,8 +188,8 @@ type sheets struct {
 }
 
 // scope returns the comma-separated groups that h may see, or "" for all.
-func scope(h role.Holder) string {
-	if h.Fleet != role.None {
+func scope(h rbac.Holder) string {
+	if h.Fleet != rbac.None {
 		return ""
 	}
 	return strings.Join(slices.Sorted(maps.Keys(h.Groups)), ",")

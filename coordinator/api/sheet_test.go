@@ -7,14 +7,14 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/picture"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func TestFailedChecksIncludeBinariesAndBackups(t *testing.T) {
 	d := draw("shop", &picture.Picture{AsOf: time.Unix(1, 0),
 		World:  fleet.World{Reports: map[string]fleet.ReportRecord{"n1": {Alive: true, Report: fleet.Report{DeletedBinary: []string{"redfleet-agent"}}}}},
 		Groups: []fleet.Assessment{{Name: "main", Backup: &fleet.BackupStatus{Backups: fleet.Backups{Every: fleet.Period(time.Hour), Error: "access denied"}}}}})
-	for name, failed := range map[string][]fleet.Check{verdict.CheckBinaries: d.Fleet.Failed, verdict.CheckBackups: d.Groups["main"].Failed} {
+	for name, failed := range map[string][]fleet.Check{fleetstatus.CheckBinaries: d.Fleet.Failed, fleetstatus.CheckBackups: d.Groups["main"].Failed} {
 		if !slices.ContainsFunc(failed, func(c fleet.Check) bool { return c.Name == name }) {
 			t.Errorf("%s is missing in %+v", name, failed)
 		}

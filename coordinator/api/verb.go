@@ -15,14 +15,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/role"
-	"github.com/redfleet/redfleet/internal/textfile"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
 // Verb describes a CLI command exposed by the API.
 type Verb struct {
-	role.Verb
+	rbac.Verb
 	Summary, Description string
 	// Params lists the positional arguments, in order, and the flags.
 	Params []Param

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // standing returns g with a serving group's actual members. The spec can differ: it is written

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // checkReports checks that every node is reporting, belongs to this fleet and is not ahead of

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // checkWritable checks that the master accepts writes. They can be blocked by ACLs, maxmemory, disk

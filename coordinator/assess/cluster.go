@@ -8,8 +8,8 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // shard is a cluster shard viewed as a single-master group.

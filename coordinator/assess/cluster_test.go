@@ -12,7 +12,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // crossed returns a cluster with the masters of shards 1, 2 and 3 on n1, n2 and n3 (port 6379) and

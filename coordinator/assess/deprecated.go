@@ -1,8 +1,8 @@
 package assess
 
 import (
-	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/topology/sentinel"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 // Names of the Sentinel checks.

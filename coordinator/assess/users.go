@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // usersDrift checks that each instance has the spec's users, unmodified. checkCredentials covers

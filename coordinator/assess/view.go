@@ -7,8 +7,8 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // view holds a group's expected instances with their reports and liveness.

@@ -13,15 +13,15 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelNote labels the coordinator's write of [Schedule.Standing]. The other effects are in
-// internal/backup.
+// internal/data/backup.
 const LabelNote effect.Label = "coordinator: note how backups stand"
 
 // atOnce limits concurrent backups. Verifications run one at a time, since each loads a dataset

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

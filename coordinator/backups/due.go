@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/restore"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/restore"
-	"github.com/redfleet/redfleet/internal/store"
 )
 
 // heirloom is how long a new schedule keeps backups of an earlier group with the same name, or for
@@ -37,7 +37,7 @@ type outcome struct {
 	said string
 	// A poll sets backups, and store if it opened the store.
 	backups []backup.Entry
-	store   store.Store
+	store   storage.Store
 	repo    *backup.Repo
 	// writable is set if a poll wrote a test file.
 	writable bool
@@ -73,9 +73,9 @@ func (j job) do(ctx context.Context) outcome {
 
 func (j job) look(ctx context.Context, o *outcome) (err error) {
 	g, c := j.group.Spec, j.o.Config
-	s, repo := store.Store(nil), j.repo
+	s, repo := storage.Store(nil), j.repo
 	if repo == nil {
-		if s, err = store.Open(ctx, g.Backup.To, store.Access{S3Credentials: c.S3CredentialsFile, SSHKey: c.SSHKeyFile, KnownHosts: c.KnownHostsFile}); err != nil {
+		if s, err = storage.Open(ctx, g.Backup.To, storage.Access{S3Credentials: c.S3CredentialsFile, SSHKey: c.SSHKeyFile, KnownHosts: c.KnownHostsFile}); err != nil {
 			return err
 		}
 		repo = backup.Open(s, j.o.Fleet, g.Name, j.group.Key)

@@ -12,15 +12,15 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/store"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // site is a master, a replica and a backup directory.
@@ -85,7 +85,7 @@ func (s *site) lead(until func(fleet.Backups) bool) {
 }
 
 func (s *site) stored() int {
-	folder, err := store.Open(s.t.Context(), s.Spec.Backup.To, store.Access{})
+	folder, err := storage.Open(s.t.Context(), s.Spec.Backup.To, storage.Access{})
 	s.must(err)
 	all, err := backup.Open(folder, "f", "g", s.Key).Backups(s.t.Context())
 	s.must(err)

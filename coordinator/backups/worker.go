@@ -6,10 +6,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/redis/shards"
 )
 
 // worker manages one group's backups in one store. It runs one task at a time, concurrently with
@@ -26,7 +26,7 @@ type worker struct {
 	// The remaining fields are owned by run.
 	facts
 	book  book
-	store store.Store
+	store storage.Store
 	repo  *backup.Repo
 	// unfollow stops the archiver and waits for it. It is nil if none is running.
 	unfollow func()

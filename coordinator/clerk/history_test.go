@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // TestMarksGiveWayInAFolder checks that an oversized history drops Sentinel events and keeps

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -123,7 +123,7 @@ func canRoll(w fleet.World, d fleet.Desk, r fleet.Request) error {
 		if _, asked := slices.BinarySearch(r.Groups, g.Name); !asked || !r.Rollout.Again {
 			continue
 		}
-		if why := change.CannotRestart(w, g); why != "" {
+		if why := specdiff.CannotRestart(w, g); why != "" {
 			return fmt.Errorf("group %q: %s", g.Name, why)
 		}
 	}
@@ -167,11 +167,11 @@ func withSettings(rec fleet.SpecRecord, group string, asked fleet.AskedSettings)
 	next.Spec = rec.Spec.WithDefaults()
 	next.Spec.Groups = slices.Clone(next.Spec.Groups)
 	is := next.Spec.Groups[i]
-	if len(change.Diff(is, asked.Was)) > 0 {
+	if len(specdiff.Diff(is, asked.Was)) > 0 {
 		return rec, fmt.Errorf("the spec of group %s has changed since the plan was created; plan again", group)
 	}
-	why := change.BeyondGroup(is, asked.Next)
-	next.Spec.Groups[i] = change.WithOwn(is, asked.Next)
+	why := specdiff.BeyondGroup(is, asked.Next)
+	next.Spec.Groups[i] = specdiff.WithOwn(is, asked.Next)
 	if wrong := operation.NewlyWrong(rec.Of(is).Spec, rec.Of(next.Spec.Groups[i]).Spec); wrong != "" {
 		why = append(why, wrong)
 	}
@@ -196,7 +196,7 @@ func auditOf(ask fleet.Ask, r fleet.Request, id string, now time.Time) fleet.Aud
 		a.Args = append(a.Args, short(arg))
 	}
 	if s := ask.Settings; s != nil && ask.Hold == nil {
-		lines := change.Diff(s.Was, s.Next)
+		lines := specdiff.Diff(s.Was, s.Next)
 		for _, l := range lines[:min(len(lines), mostListed)] {
 			a.Changes = append(a.Changes, short(r.Groups[0]+": "+l.Change()))
 		}

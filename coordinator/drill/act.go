@@ -12,7 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // act injects the drill's fault and waits for it to take effect.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // leaderless is a fake Consul that has no leader until back. It records when the lock is released.

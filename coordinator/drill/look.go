@@ -12,14 +12,14 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/coordinator/switchover"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/pki"
-	"github.com/redfleet/redfleet/internal/records"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	pure "github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
-	pure "github.com/redfleet/redfleet/internal/switchover"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // Look checks whether the drill may start. It changes nothing.
@@ -31,7 +31,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if err != nil {
 		return Finding{}, err
 	}
-	if halt := verdict.Foreign(w); w.Control == nil && halt != "" {
+	if halt := fleetstatus.Foreign(w); w.Control == nil && halt != "" {
 		return Finding{}, fmt.Errorf("%w: %s", ErrRefused, halt)
 	}
 	if why := w.Dormant(o.Group); why != "" {
@@ -48,7 +48,7 @@ func Look(ctx context.Context, o Options) (Finding, error) {
 	if err != nil {
 		return Finding{}, err
 	}
-	facts := drill.Facts{Verdict: verdict.New(w, assess.Fleet(w), o.Group), Sentinels: sentinels(ctx, via, t, password, true)}
+	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group), Sentinels: sentinels(ctx, via, t, password, true)}
 	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}

@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/switchover"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // Errors for use with errors.Is.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/switchover"
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // Idle returns the result of an unnecessary switchover: the master is already on another node.

@@ -9,9 +9,9 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/history/record"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/drill/recorder"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 const (
@@ -62,7 +62,7 @@ type course struct {
 	o        Options
 	f        Finding
 	password secret.Password
-	r        *record.Recorder
+	r        *recorder.Recorder
 	fault    history.Fault
 	// broken lists violations that the clients' history does not show.
 	broken []string
@@ -74,7 +74,7 @@ func carryOut(ctx context.Context, o Options, f Finding, password secret.Passwor
 	if f.via.Dialer != nil {
 		clients.Dial = f.via.Dialer.DialContext
 	}
-	r, err := record.Start(ctx, clients)
+	r, err := recorder.Start(ctx, clients)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -109,8 +109,8 @@ const keyPrefix = "redfleet:drill"
 
 // recording returns a light workload: two writers at 50 writes per second each, one using WAIT, and
 // eight probes per second per server.
-func recording(t drill.Target, password secret.Password) record.Options {
-	o := record.Options{Group: t.Group, MasterName: t.MasterName, Durability: t.Durability, Password: password.Reveal(), OpenSentinels: t.Open,
+func recording(t drill.Target, password secret.Password) recorder.Options {
+	o := recorder.Options{Group: t.Group, MasterName: t.MasterName, Durability: t.Durability, Password: password.Reveal(), OpenSentinels: t.Open,
 		Servers: map[string]string{}, Prefix: keyPrefix + ":" + ulid.Make().String(), Life: keyLife, Writers: 1, WaitWriters: 1,
 		WritePause: writePause, ProbePause: 125 * time.Millisecond, ReadPause: 250 * time.Millisecond}
 	for _, m := range t.Servers {

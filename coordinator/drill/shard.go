@@ -11,10 +11,10 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // lookAtShard is Look for a shard of a cluster.
@@ -27,7 +27,7 @@ func lookAtShard(ctx context.Context, o Options, w fleet.World) (Finding, error)
 	if err != nil {
 		return Finding{}, err
 	}
-	facts := drill.Facts{Verdict: verdict.New(w, assess.Fleet(w), o.Group)}
+	facts := drill.Facts{Verdict: fleetstatus.New(w, assess.Fleet(w), o.Group)}
 	for _, r := range drill.InTheWay(o.Kind, o.Group, operation.Open(w)) {
 		facts.OpenRequests = append(facts.OpenRequests, kinds.All().InWords(r))
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // oneKey is a fake Consul lock. The holding session can reacquire it, and a single release frees

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/assess"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // lookIn is the timeout for reading back the servers' data.
@@ -92,7 +92,7 @@ func (c *course) failing(w fleet.World, a fleet.Assessment) string {
 	for _, name := range c.o.Force {
 		forced[name] = true
 	}
-	for _, check := range verdict.New(w, []fleet.Assessment{a}).Failed() {
+	for _, check := range fleetstatus.New(w, []fleet.Assessment{a}).Failed() {
 		if !forced[check.Name] {
 			return fmt.Sprintf("%s: %s; expected: %s", check.Name, check.Seen, check.Want)
 		}

@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // Candidate is a node in an election: a server, a sentinel-only node, or a non-member that reports

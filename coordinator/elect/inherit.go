@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // leftover is a data directory of a removed cluster.

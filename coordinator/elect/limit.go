@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // fits rejects a master that would evict keys as soon as it loads its data files, such as a backup.

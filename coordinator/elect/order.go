@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // defaultPriority is Redis's default replica-priority.

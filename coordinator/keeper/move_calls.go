@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // act runs f as an effect with a timeout. It checks ctx first, so that a deposed leader starts

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 // TestSourceLearnsTheNewOwnerOverTheBus checks that CLUSTER SETSLOT does not overtake the target's packets (hazard R9).

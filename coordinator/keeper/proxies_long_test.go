@@ -5,7 +5,7 @@ package keeper
 import (
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 // TestPlannedChangesKeepMessagesLong uses the engines that can move whole slots.

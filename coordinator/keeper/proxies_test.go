@@ -16,12 +16,12 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
-	"github.com/redfleet/redfleet/internal/proxy/relay"
-	"github.com/redfleet/redfleet/internal/proxy/watch"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/proxy/discovery"
+	"github.com/redfleet/redfleet/proxy/proxytest"
+	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 // slowDialer delays selected input of its connections, as if the process that reads it were not scheduled.
@@ -53,8 +53,8 @@ func (c slowConn) Read(b []byte) (int, error) {
 
 func startProxy(t *testing.T, servers []proxytest.Server, dialer redis.Dialer) (address string) {
 	t.Helper()
-	options := watch.Options{Dialer: dialer, Log: proxytest.Quiet(), Changed: func() {}, Timeout: waittest.Limit}
-	w := watch.New(options, proxytest.RouteOf(fleet.Cluster, servers, nil))
+	options := discovery.Options{Dialer: dialer, Log: proxytest.Quiet(), Changed: func() {}, Timeout: waittest.Limit}
+	w := discovery.New(options, proxytest.RouteOf(fleet.Cluster, servers, nil))
 	r := proxytest.Run(t, relay.Options{Watcher: w, Cluster: true})
 	var running sync.WaitGroup
 	running.Go(func() { w.Run(t.Context(), r.Relay) })

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelMeet is the effect that makes instances exchange their state on the cluster bus.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation/repair"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // LabelTakeover is the effect of a repair that promotes a replica without votes.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 func tellGroup(s metrics.Samples, w fleet.World, a fleet.Assessment) {

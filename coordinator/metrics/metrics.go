@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/picture"
 	"github.com/redfleet/redfleet/coordinator/trouble"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 )
 
 // heard holds the watches' results.

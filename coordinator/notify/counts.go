@@ -3,7 +3,7 @@ package notify
 import (
 	"sync/atomic"
 
-	"github.com/redfleet/redfleet/internal/metrics"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 // count holds one receiver's metrics since this coordinator started.

@@ -8,8 +8,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // Synthetic event kinds, which bypass all filters.

@@ -18,13 +18,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/admin/uninstall"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/metrics"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/specfile"
-	"github.com/redfleet/redfleet/internal/uninstalled"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
 const mayBeMissed = "events may have been missed"
@@ -291,7 +291,7 @@ func removed(s *scene) {
 	d := s.start("c1", newHook(s.t, "chat").Receiver)
 	d.awaitSending()
 	d.stop()
-	left, err := uninstalled.Look(s.t.Context(), s.client, s.name)
+	left, err := uninstall.Look(s.t.Context(), s.client, s.name)
 	s.must(err)
 	s.must(left.Remove(s.t.Context(), s.client))
 	keys, err := s.client.Keys(s.t.Context(), "redfleet/"+s.name)

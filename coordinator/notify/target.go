@@ -6,8 +6,8 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/specfile"
 )
 
 // target is a delivery method. Its errors must contain no secret, and only the host of a URL.

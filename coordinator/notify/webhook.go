@@ -19,8 +19,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // longestAnswer limits both the response headers and the body.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 )
 
 const (

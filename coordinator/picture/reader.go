@@ -10,10 +10,10 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/mirror"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 const (
@@ -242,7 +242,7 @@ func (r *reader) judge(ctx context.Context, now time.Time) *Picture {
 		r.mirror.Sign(w)
 	}
 	r.follow(ctx, w)
-	p.World, p.Groups = w, verdict.WithProxies(w, assess.Fleet(w))
+	p.World, p.Groups = w, fleetstatus.WithProxies(w, assess.Fleet(w))
 	return p
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // hostOf returns a node's host for the next goals. Two members never share an address, because

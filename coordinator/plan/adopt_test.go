@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/adopt"
 	"github.com/redfleet/redfleet/coordinator/adopt/adopttest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/sentinel"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 // TestAdoptionIsNoElection checks that a group marked for adoption gets no election and no goals

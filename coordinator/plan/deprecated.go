@@ -1,6 +1,6 @@
 package plan
 
-import "github.com/redfleet/redfleet/internal/topology/sentinel"
+import "github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 
 // SentinelID returns the myid of a group's sentinel on a node.
 //

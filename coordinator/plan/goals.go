@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // addGroup adds a group's instances to its nodes' goals. It returns false if a node's address is

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // AsMade returns the spec of a group as deployed. The record's members take precedence, then the

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // withMembers replaces the group's original members with m, if set.

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // Plan is a set of records to write. Groups in Create are elections: they are written first,
@@ -80,7 +80,7 @@ func strange(w fleet.World) string {
 			return w.Problems[key]
 		}
 	}
-	return verdict.Foreign(w)
+	return fleetstatus.Foreign(w)
 }
 
 // isIn checks only the parent segment of a key such as redfleet/<fleet>/goal/<node>, since a fleet

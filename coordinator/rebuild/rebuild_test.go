@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/sentinel"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 var now = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)

@@ -7,10 +7,10 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 )
 
 // record is a key that recovery must store.
@@ -118,7 +118,7 @@ func (f *Finding) spec(o Options, w fleet.World) {
 	full, runs := given.WithDefaults(), f.Plan.Spec.WithDefaults()
 	for i, g := range full.Groups {
 		if is, known := runs.Group(g.Name); known { // a node may have left it
-			full.Groups[i] = change.WithSentinelsOf(g, is)
+			full.Groups[i] = specdiff.WithSentinelsOf(g, is)
 		}
 	}
 	f.hold(full, "the given spec")
@@ -161,8 +161,8 @@ func differences(goals, given fleet.Spec) []string {
 			other.TLSPort = g.TLSPort
 		}
 		other = other.WithUsersOf(g) // users come from the secret; verify reports differences
-		g, other = change.Folded(g), change.Folded(other)
-		for _, d := range change.Differences(g, other) {
+		g, other = specdiff.Folded(g), specdiff.Folded(other)
+		for _, d := range specdiff.Differences(g, other) {
 			out = append(out, fmt.Sprintf("group %s: %s", g.Name, d))
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestDoerDiesLong kills a switchover at each effect, as kill -9 would, and checks that writes

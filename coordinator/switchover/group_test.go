@@ -14,15 +14,15 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/drill/recorder"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/history/record"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/switchover"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -42,7 +42,7 @@ type group struct {
 	target    drill.Target
 	servers   map[string]*redistest.Proc
 	sentinels map[string]*redistest.Proc
-	rec       *record.Recorder
+	rec       *recorder.Recorder
 	// lines are the redis.conf directives for the group's durability.
 	lines []string
 	// frozen maps nodes to the PIDs of frozen servers.
@@ -266,7 +266,7 @@ func (g *group) options(hook effect.Hook) Options {
 // record starts clients that write until the test ends, pausing between writes.
 func (g *group) record(writers int, pause time.Duration) {
 	g.t.Helper()
-	o := record.Options{Group: "main", Durability: g.target.Durability, Password: password, Servers: map[string]string{}, Writers: writers,
+	o := recorder.Options{Group: "main", Durability: g.target.Durability, Password: password, Servers: map[string]string{}, Writers: writers,
 		WaitWriters: 1, WritePause: pause, ProbePause: 5 * time.Millisecond, Limit: 3 * time.Second}
 	for _, m := range g.target.Servers {
 		o.Servers[m.Node] = m.Addr.String()
@@ -275,7 +275,7 @@ func (g *group) record(writers int, pause time.Duration) {
 		o.Sentinels = append(o.Sentinels, m.Addr.String())
 	}
 	var err error
-	if g.rec, err = record.Start(g.t.Context(), o); err != nil {
+	if g.rec, err = recorder.Start(g.t.Context(), o); err != nil {
 		g.t.Fatal(err)
 	}
 	g.t.Cleanup(func() { g.rec.Stop(); _ = g.rec.Close() })

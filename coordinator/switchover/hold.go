@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/herald"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
 // pause starts or renews the old master's write pause.
@@ -31,7 +31,7 @@ func (r *run) pause(ctx context.Context) error {
 // holdOn renews the pause with a poll's timeout, leaving the rest of the pause for demoting an
 // unresponsive server.
 func (r *run) holdOn(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, herald.LookIn)
+	ctx, cancel := context.WithTimeout(ctx, announce.LookIn)
 	defer cancel()
 	return r.pause(ctx)
 }
@@ -105,7 +105,7 @@ func (r *run) inStep(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, inStepIn)
 	defer cancel()
 	for {
-		old := herald.Ask(ctx, r.o.Master, r.old)
+		old := announce.Ask(ctx, r.o.Master, r.old)
 		switch {
 		case old.Follows(r.out.To.Addr) && old.LinkUp:
 			return ""

@@ -3,14 +3,14 @@ package switchover
 import (
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/herald"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/redis/announce"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // open returns the connections for polling the group.
-func open(via redis.Network, t drill.Target, password secret.Password) *herald.Group {
-	return herald.Open(via, herald.Target{Servers: t.Servers, Sentinels: t.Sentinels, MasterName: t.MasterName, Open: t.Open}, password)
+func open(via redis.Network, t drill.Target, password secret.Password) *announce.Group {
+	return announce.Open(via, announce.Target{Servers: t.Servers, Sentinels: t.Sentinels, MasterName: t.MasterName, Open: t.Open}, password)
 }
 
 // DialSentinel returns a client for one of the group's sentinels.

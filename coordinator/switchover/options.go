@@ -1,5 +1,5 @@
 // Package switchover performs a switchover on the servers and one sentinel of a live group,
-// following the decisions of internal/switchover.
+// following the decisions of internal/ha/switchover.
 //
 // The master's write pause is bounded, so writes resume automatically if the process dies.
 package switchover
@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 var (

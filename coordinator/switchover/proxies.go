@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 // proxiesIn is how long proxies get to finish their in-flight commands.

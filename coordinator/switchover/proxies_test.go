@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestProxiesAreToldFirst checks that the master is paused only after a responsive proxy stops

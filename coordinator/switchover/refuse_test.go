@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/switchover"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestFrozenReplica checks that writes are not paused until Sentinel marks a frozen replica down.

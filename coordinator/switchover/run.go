@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/herald"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
 const (
@@ -65,7 +65,7 @@ func (r *run) carryOut(ctx context.Context) (Outcome, error) {
 // run is the state of a switchover.
 type run struct {
 	o      Options
-	eyes   *herald.Group
+	eyes   *announce.Group
 	old    *redis.Server
 	course switchover.Course
 	out    Outcome

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestPlannedLong runs REDFLEET_ROUNDS switchovers (default 3) under full write load, at each

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // TestPlanned checks that a switchover loses no acknowledged write and that two servers never

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/drill"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestOldMasterStalls checks that a master that freezes during the promotion is demoted before it

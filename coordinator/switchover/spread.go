@@ -5,14 +5,14 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/herald"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis/announce"
 )
 
 // spread announces a promotion to the group, since writes stay paused until most sentinels know the
 // new master. It returns true if it acted and the caller should poll again immediately.
 func (r *run) spread(ctx context.Context, f switchover.Facts) bool {
-	ctx, cancel := context.WithTimeout(ctx, herald.LookIn) // do not announce stale state
+	ctx, cancel := context.WithTimeout(ctx, announce.LookIn) // do not announce stale state
 	defer cancel()
 	asked := switchover.Asked{Old: r.o.Master.Addr, Of: r.o.Ask}
 	w := r.eyes.Decide(ctx, asked, f.Servers, f.Sentinels)

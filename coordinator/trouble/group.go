@@ -6,9 +6,9 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // group is a group past bootstrap.
@@ -22,7 +22,7 @@ type group struct {
 // failing returns the names of the failed checks, except the proxies check.
 func (g *group) failing() (names []string) {
 	for _, c := range g.a.Checks {
-		if !c.OK && c.Name != verdict.CheckProxies {
+		if !c.OK && c.Name != fleetstatus.CheckProxies {
 			names = append(names, c.Name)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // Kind classifies a trouble. Its alert is named "Redfleet" + Kind.
@@ -60,7 +60,7 @@ func Find(w fleet.World, groups []fleet.Assessment) (out []Trouble) {
 	if w.Leader != nil && *w.Leader == "" {
 		out = append(out, Trouble{Kind: NoLeader})
 	}
-	if verdict.Foreign(w) != "" || len(w.Problems) > 0 {
+	if fleetstatus.Foreign(w) != "" || len(w.Problems) > 0 {
 		out = append(out, Trouble{Kind: RecordsWrong})
 	}
 	if w.Spec == nil || w.Control == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 type edit func(fleet.World)
@@ -84,7 +84,7 @@ func play(t *testing.T, start func() fleet.World, scenes []scene) {
 				edit(w)
 			}
 			var got []string
-			for _, f := range Find(w, verdict.WithProxies(w, assess.Fleet(w))) {
+			for _, f := range Find(w, fleetstatus.WithProxies(w, assess.Fleet(w))) {
 				text := fmt.Sprintln(f.Kind, f.Group, f.Node, f.Unit, f.Operation, f.Proxy, map[bool]string{true: "by hand"}[f.ByHand])
 				got = append(got, strings.Join(strings.Fields(text), " "))
 			}

@@ -21,7 +21,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/shards"
+	"github.com/redfleet/redfleet/internal/redis/shards"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // modelNode is a node with a real agent and a simulated Redis, Sentinel and local Consul agent.

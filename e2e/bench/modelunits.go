@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// modelUnits supervises a node's simulated instances, as internal/process does real ones.
+// modelUnits supervises a node's simulated instances, as internal/sys/process does real ones.
 type modelUnits struct {
 	world *redismodel.World
 	// turns throttles polling, unless it is nil.

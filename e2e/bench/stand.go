@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
 )
 

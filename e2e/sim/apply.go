@@ -10,10 +10,10 @@ import (
 
 	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/engine"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 var errUnchanged = errors.New("nothing to change")
@@ -48,7 +48,7 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 	if wrong := operation.NewlyWrong(now.Spec.Spec, next); wrong != "" {
 		return nil, nil, errors.New(wrong)
 	}
-	asked := change.Asked{Rollout: rolloutFlags()}
+	asked := specdiff.Asked{Rollout: rolloutFlags()}
 	planner := admin.Planner{Judge: judgeDirectives, Key: func() (secret.Key, error) { return w.key, nil },
 		Files: func(string) ([]byte, error) { return []byte(handPassword), nil }, // only an adopted group has a password file
 		Usual: func(context.Context, string) (map[string]string, error) { return map[string]string{}, nil }}
@@ -56,7 +56,7 @@ func (w *World) applySpec(now fleet.World, next fleet.Spec, create admin.NewRequ
 	if err != nil || len(p.Refused) > 0 {
 		return nil, nil, errors.Join(err, refusal(p.Refused))
 	}
-	rec, changed, err := change.Record(now.Spec, next, p, nil, planner.Key)
+	rec, changed, err := specdiff.Record(now.Spec, next, p, nil, planner.Key)
 	if err == nil && !changed {
 		err = errUnchanged
 	}

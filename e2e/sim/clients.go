@@ -12,10 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/redisconf"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // clientHost is the address of clients and operators.

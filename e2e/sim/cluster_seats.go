@@ -9,7 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
 // Cluster event targets, resolved when the event fires: an instance of the shard in Event.Other, or

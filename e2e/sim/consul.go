@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 )
 
 // consulMode is the failure mode of a host's connection to Consul.

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/redfleet/redfleet/coordinator"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // Coverage counts the faults, labels, transitions and rules that runs reached.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/publish"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // KillRestart kills a server and starts its unit after For, before systemd would. This is the worst

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestOperationsUnderCuts checks that operations survive a kill before or after each step of a

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // judge checks the promises by directly observing Consul writes, files and network traffic.

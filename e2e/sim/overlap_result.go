@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
-	"github.com/redfleet/redfleet/internal/change"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -26,7 +26,7 @@ func (o *overlap) checkEnd(ctx context.Context) {
 	if !o.await(ctx, settleMost, func() string { return o.unhealthy(ctx) }) {
 		return
 	}
-	if differs := change.Differences(o.mainSpec(), o.wanted); len(differs) > 0 {
+	if differs := specdiff.Differences(o.mainSpec(), o.wanted); len(differs) > 0 {
 		o.end(Silent, "the spec is not the one that was accepted: "+strings.Join(differs, "; "))
 	}
 	if _, err := o.runCommand(o.applyEdit(func(*fleet.GroupSpec) {})); !errors.Is(err, errUnchanged) {

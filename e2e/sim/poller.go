@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
-	"github.com/redfleet/redfleet/internal/proxy/poll"
+	"github.com/redfleet/redfleet/proxy/poll"
 )
 
 // poller implements poll.Poller for the modelled network and pipes.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // errKilled is returned by all I/O of a killed process.

@@ -9,13 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	daemon "github.com/redfleet/redfleet/internal/proxy"
-	"github.com/redfleet/redfleet/internal/proxy/relay"
-	"github.com/redfleet/redfleet/internal/proxy/watch"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/specfile"
+	daemon "github.com/redfleet/redfleet/proxy"
+	"github.com/redfleet/redfleet/proxy/discovery"
+	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 // apart places a proxy on its own host, which partitions and power losses never affect.
@@ -118,7 +118,7 @@ func (x *proxy) learn(entries []consul.Entry) {
 
 func (x *proxy) serve(ctx context.Context, p *process, route fleet.Route, tasks *sync.WaitGroup) *serving {
 	c, log := specfile.ProxyConfig{}.WithDefaults(), x.w.logger(p)
-	watcher := watch.New(watch.Options{Dialer: lateDialer{p}, Log: log, Changed: func() {}}, route)
+	watcher := discovery.New(discovery.Options{Dialer: lateDialer{p}, Log: log, Changed: func() {}}, route)
 	r := relay.New(relay.Options{Name: "sim", Cluster: route.Topology == fleet.Cluster, Clients: new(atomic.Int64), Poller: newPoller(p),
 		Limits: relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20, GroupBuffer: c.GroupBufferMB << 20, Wait: proxyWait},
 		Dial:   p.DialContext, Watcher: watcher, Log: log})

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/proxy/relay"
-	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/lead"
+	"github.com/redfleet/redfleet/proxy/routing"
 )
 
 const (
@@ -71,7 +71,7 @@ func (s *passage) judgeArrivals() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.arrivals {
-		if late := a.when - s.named[naming{a.by.x, a.master}] - lookAtSentinels; late > lead.Fence {
+		if late := a.when - s.named[naming{a.by.x, a.master}] - lookAtSentinels; late > routing.Fence {
 			s.w.fail("proxy-lease", "%s reaches %s %v after most sentinels named that to its proxy", a.value, a.master, late)
 		}
 		switch {

@@ -8,16 +8,16 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/pki"
-	"github.com/redfleet/redfleet/internal/proxy/poll"
-	"github.com/redfleet/redfleet/internal/proxy/relay"
-	"github.com/redfleet/redfleet/internal/proxy/watch"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/proxy/discovery"
+	"github.com/redfleet/redfleet/proxy/poll"
+	"github.com/redfleet/redfleet/proxy/relay"
 )
 
 // serving holds the relay and watcher of one proxy process.
 type serving struct {
 	relay   *relay.Relay
-	watcher *watch.Watcher
+	watcher *discovery.Watcher
 	issuer  *pki.Issuer
 }
 

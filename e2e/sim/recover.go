@@ -13,9 +13,9 @@ import (
 
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/coordinator/recovery"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // RecoverFleet retries `redfleet recover` until the records are rebuilt.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // RestoreDump copies an RDB file into the data directory of a server that has never run, before the

@@ -16,9 +16,9 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 // Result is the outcome of a run.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/internal/fence"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // TestSentinelSchedules replays combinations of faults that few seeds reach.

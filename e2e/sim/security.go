@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/kinds"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/pki"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
 // securityKinds returns the events that change passwords, users or TLS.

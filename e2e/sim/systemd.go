@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/netport"
+	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
 // fenceWait is the boot fence timeout of the shipped unit.

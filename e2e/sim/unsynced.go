@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/redisconf"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // unsynced is the maximum age of a write lost to a power failure. With appendfsync everysec, the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/safefile"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
 )
 
 // TestFlushUnwritten checks that the simulated operator deletes data only in the group without

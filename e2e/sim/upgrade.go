@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/redfleet/redfleet/e2e/sim/redismodel"
-	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // The versions that a group can be upgraded to. The first upgrade passes a point of no return, the second does not.

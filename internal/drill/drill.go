@@ -1,5 +1,7 @@
 // Package drill decides whether a drill may start on a live group and evaluates its result. It
 // performs no I/O; package coordinator/drill runs the drills.
+//
+// This area also records and analyses what clients observe. It may import internal/ha and the layers below it.
 package drill
 
 import (

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/switchover"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 // Facts is the observed state that determines whether a drill may start.
 type Facts struct {
-	Verdict   verdict.Verdict
+	Verdict   fleetstatus.Verdict
 	Sentinels []switchover.Sentinel
 	// OpenRequests lists the unfinished operations.
 	OpenRequests []string

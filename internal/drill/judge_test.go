@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/switchover"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 func addr(n int) fleet.Addr {
@@ -27,7 +27,7 @@ func target() Target {
 
 // sound returns facts that permit a drill.
 func sound() Facts {
-	f := Facts{Verdict: verdict.Verdict{OK: true, Checks: []fleet.Check{{Name: "roles", OK: true}, {Name: "links", OK: true}}}}
+	f := Facts{Verdict: fleetstatus.Verdict{OK: true, Checks: []fleet.Check{{Name: "roles", OK: true}, {Name: "links", OK: true}}}}
 	for _, m := range target().Sentinels {
 		f.Sentinels = append(f.Sentinels, switchover.Sentinel{Member: m, Report: fleet.SentinelReport{Master: addr(1), MasterFlags: "master",
 			Replicas: []fleet.SeenInstance{{Addr: addr(2), Flags: "slave", Promotable: true}, {Addr: addr(3), Flags: "slave", Promotable: true}}}})

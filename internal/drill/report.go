@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // Move describes a change of a group's master.

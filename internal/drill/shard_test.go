@@ -8,8 +8,8 @@ import (
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/drill"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 func TestShard(t *testing.T) {
@@ -42,7 +42,7 @@ func TestShard(t *testing.T) {
 	judge(" master", drill.Facts{}, nil, names(0, ""), follower)
 	judge("n2 request replica", drill.Facts{OpenRequests: []string{"a scale"}}, nil, names(0, ""))
 	a.Checks = []fleet.Check{{Name: "bus"}}
-	bad := drill.Facts{Verdict: verdict.New(w, []fleet.Assessment{a})}
+	bad := drill.Facts{Verdict: fleetstatus.New(w, []fleet.Assessment{a})}
 	judge("n3 bus", bad, nil, follower)
 	judge("n3", bad, []string{"bus"}, follower)
 

@@ -7,7 +7,7 @@ import (
 )
 
 // TestValidate checks the problems reported for single changes to a valid spec. Their wording is
-// tested in internal/specfile/testdata/bad.
+// tested in internal/config/specfile/testdata/bad.
 func TestValidate(t *testing.T) {
 	t.Parallel()
 	tests := []struct {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
 // Cluster returns the server's view of its cluster, and whether cluster_state is ok.

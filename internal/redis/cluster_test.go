@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestForceFullSync demotes a master whose replica has taken over at the same offset.

@@ -4,6 +4,8 @@
 // The clients are designed for long-running polling: at most two connections, one round trip per
 // observation, no retries and no background goroutines. Failures map to a few errors for errors.Is.
 // Passwords are compared inside the package rather than returned.
+//
+// This area owns all contact with a running or installed engine. It may import internal/ha and the layers below it.
 package redis
 
 import (

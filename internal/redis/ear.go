@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
 // earName is the client name of an agent's Sentinel subscription.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestClusterGaugeLong checks that each measuring method finds the slot with ten times the memory

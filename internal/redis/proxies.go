@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
 // Proxies register on the master, so a switchover reaches them anywhere without Consul. Each

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
 // neverFor exceeds any real link downtime. Redis 6.2 counts from 1970 if the link was never up.

@@ -3,7 +3,7 @@ package redis_test
 import (
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestAcknowledge checks that Acknowledge and Pulse make a replica report its offset before the

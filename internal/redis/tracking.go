@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/resp"
+	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
 // ErrFlushed reports a database flush, which names no keys.

@@ -43,13 +43,13 @@ func targets() []target {
 		"coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal", "coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings",
 		"coordinator/operation/drain", "coordinator/operation/rotation", "coordinator/operation/scaling",
 		"agent/converge", "agent/evidence",
-		"internal/drill", "internal/switchover",
+		"internal/drill", "internal/ha/switchover",
 	}
 	// The simulation does not reach these packages, or reaches only their messages.
 	words := []string{"coordinator/assess", "coordinator/adopt", "coordinator/rebuild", "coordinator/operation", "coordinator/operation/adoption", "coordinator/operation/failover", "coordinator/operation/removal",
 		"coordinator/operation/replace", "coordinator/operation/rollout", "coordinator/operation/settings", "coordinator/operation/drain", "coordinator/operation/rotation",
 		"coordinator/operation/scaling",
-		"internal/drill", "internal/switchover"}
+		"internal/drill", "internal/ha/switchover"}
 	var out []target
 	for _, dir := range deciding {
 		depths := []depth{unit(dir)}
@@ -59,33 +59,33 @@ func targets() []target {
 		out = append(out, target{dir: dir, depths: depths})
 	}
 	// Shared topology code is tested through the topologies, and their checks through the callers.
-	rules := []depth{unit("internal/topology/sentinel"), unit("internal/topology/replication"), simulated()}
+	rules := []depth{unit("internal/ha/topology/sentinel"), unit("internal/ha/topology/replication"), simulated()}
 	goals := []depth{unit("coordinator/plan"), unit("coordinator/elect"), unit("coordinator/assess"), simulated()}
 	checks := []depth{unit("coordinator/assess")}
-	lease := []depth{{name: "unit", dir: "internal/consul", run: "^Test(Lease|Guard|Campaign)"}, {name: "near", dir: "internal/devconsul"}, simulated()}
+	lease := []depth{{name: "unit", dir: "internal/dcs/consul", run: "^Test(Lease|Guard|Campaign)"}, {name: "near", dir: "internal/dcs/devconsul"}, simulated()}
 	writes := []depth{
 		{name: "unit", dir: "coordinator", run: "^Test(Writes|AStalePlan)"},
 		{name: "near", dir: "coordinator", run: "^Test(LargePlans|LostAnswers|APassword)"},
 	}
 	return append(out,
-		target{dir: "internal/fence", depths: rules},
-		target{dir: "internal/topology/cluster", files: []string{"fence.go", "known.go", "place.go", "tend.go"}, depths: []depth{unit("internal/topology/cluster")}},
-		target{dir: "internal/proxy/lead", depths: []depth{unit("internal/proxy/lead")}},
-		target{dir: "internal/nodesconf", depths: []depth{unit("internal/nodesconf")}},
-		target{dir: "internal/topology/cluster", files: []string{"apart.go"}, depths: []depth{unit("internal/topology/cluster")}},
+		target{dir: "internal/ha/fence", depths: rules},
+		target{dir: "internal/ha/topology/cluster", files: []string{"fence.go", "known.go", "place.go", "tend.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
+		target{dir: "proxy/routing", depths: []depth{unit("proxy/routing")}},
+		target{dir: "internal/format/nodesconf", depths: []depth{unit("internal/format/nodesconf")}},
+		target{dir: "internal/ha/topology/cluster", files: []string{"apart.go"}, depths: []depth{unit("internal/ha/topology/cluster")}},
 		target{dir: "coordinator/operation/shardfailover", depths: []depth{unit("coordinator/operation/shardfailover")}},
 		target{dir: "coordinator/operation/repair", depths: []depth{unit("coordinator/operation/repair")}},
 		target{dir: "coordinator/operation/ladder", depths: []depth{unit("coordinator/operation/ladder")}},
 		target{dir: "coordinator/slotmove", depths: []depth{unit("coordinator/slotmove")}},
-		target{dir: "internal/topology/sentinel", files: []string{"fence.go", "first.go", "promoted.go", "crash.go"}, depths: rules},
-		target{dir: "internal/topology/sentinel", files: []string{"sentinel.go"}, depths: append([]depth{unit("internal/topology/sentinel")}, goals...)},
-		target{dir: "internal/topology/sentinel", files: []string{"checks.go"}, depths: checks},
-		target{dir: "internal/topology/replication", depths: append([]depth{unit("internal/topology/replication")}, goals...)},
-		target{dir: "internal/health", depths: checks},
-		target{dir: "internal/topology/cluster", files: []string{"cluster.go", "checks.go", "verdict.go"}, depths: []depth{unit("coordinator/assess"), unit("coordinator/plan")}},
+		target{dir: "internal/ha/topology/sentinel", files: []string{"fence.go", "first.go", "promoted.go", "crash.go"}, depths: rules},
+		target{dir: "internal/ha/topology/sentinel", files: []string{"sentinel.go"}, depths: append([]depth{unit("internal/ha/topology/sentinel")}, goals...)},
+		target{dir: "internal/ha/topology/sentinel", files: []string{"checks.go"}, depths: checks},
+		target{dir: "internal/ha/topology/replication", depths: append([]depth{unit("internal/ha/topology/replication")}, goals...)},
+		target{dir: "internal/ha/health", depths: checks},
+		target{dir: "internal/ha/topology/cluster", files: []string{"cluster.go", "checks.go", "verdict.go"}, depths: []depth{unit("coordinator/assess"), unit("coordinator/plan")}},
 		target{dir: "agent/state", files: []string{"accept.go", "secret.go", "instance.go"}, depths: []depth{unit("agent/state")}},
-		target{dir: "internal/secret", depths: []depth{unit("internal/secret")}},
-		target{dir: "internal/consul", files: []string{"lease.go", "held.go", "campaign.go"}, depths: lease},
+		target{dir: "internal/security/secret", depths: []depth{unit("internal/security/secret")}},
+		target{dir: "internal/dcs/consul", files: []string{"lease.go", "held.go", "campaign.go"}, depths: lease},
 		target{dir: "coordinator", files: []string{"write.go"}, depths: writes},
 	)
 }

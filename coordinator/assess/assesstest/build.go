@@ -2,7 +2,7 @@ package assesstest
 
 import (
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology"
+	"github.com/redfleet/redfleet/internal/ha/topology"
 )
 
 // builder generates the records of a healthy fleet.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 // FreshCluster returns a cluster before placement: a spec and agents on n1 … n<nodes> with no

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // vote holds a group's voting sentinels and their reports.

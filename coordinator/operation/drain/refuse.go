@@ -9,7 +9,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 // Refusals returns one line for each group, except skip, that cannot do without node. Other drained

@@ -8,7 +8,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/switchover"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
 )
 
 // steerIn is how long the sentinels may take to prefer a replica. They read its priority every 10 s.

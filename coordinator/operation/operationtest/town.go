@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/sentinel"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 // Town is a simulated fleet whose live agents follow their goals. Servers and sentinels exist only

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/site"
+	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
 // serversIn is how long a phase waits for nonessential servers.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
 var update = flag.Bool("update", false, "regenerate the golden file")

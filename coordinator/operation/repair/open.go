@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
 // open finds interrupted migrations and keys on a master that does not own their slot. It assumes

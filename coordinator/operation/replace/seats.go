@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
 // circle holds a group's members according to the goals, with their reports.

@@ -13,7 +13,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/operationtest"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/sentinel"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
 // village extends Town with server-only and sentinel-only nodes, and with switchovers.

@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/operation/failover"
 	"github.com/redfleet/redfleet/coordinator/plan"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/cluster"
+	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
 const (

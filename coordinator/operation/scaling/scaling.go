@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // Kinds returns the scale and reshard operations.

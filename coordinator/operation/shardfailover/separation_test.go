@@ -5,7 +5,7 @@ import (
 
 	at "github.com/redfleet/redfleet/coordinator/assess/assesstest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // TestSeparation checks when separating two masters on n2 is due and possible.

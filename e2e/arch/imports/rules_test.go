@@ -17,78 +17,59 @@ type rule struct {
 func rules() []rule {
 	return []rule{
 		{"imports run downward only", downward},
-		{"agent and coordinator meet only in records", meetInRecords},
 		{"a test's helper is in no shipped package", noTestHelpers},
-		{"a library has its own package", oneSpeaker},
+		{"a library has its own package", librariesHaveOwners},
 		{"internal/fleet rests on the standard library alone", fleetAlone},
 		{"what decides does not reach outside", pureReachesNothing},
 		{"what decides has no clock", pureHasNoClock},
 	}
 }
 
-// The layers, from the records up to the binary.
-const (
-	layerRecords = iota
-	layerTools   // packages that wrap one external system or format
-	layerDaemons
-	layerLab
-	layerCommands
-)
-
-// layerOf returns a package's layer, or false if the layout lacks it.
-func layerOf(dir string) (int, bool) {
-	switch {
-	case dir == "internal/fleet":
-		return layerRecords, true
-	// Packages that manage, simulate or display whole fleets.
-	case under(dir, "admin"), under(dir, "internal/lab"), under(dir, "internal/view"),
-		under(dir, "e2e/loopback/fleettest"), under(dir, "e2e/sim"), under(dir, "e2e/harness"), dir == "e2e/loopback/page/pagetest":
-		return layerLab, true
-	case under(dir, "internal"), under(dir, "templates"), under(dir, "systemd"):
-		return layerTools, true
-	case under(dir, "agent"), under(dir, "coordinator"):
-		return layerDaemons, true
-	case under(dir, "cmd"), under(dir, "e2e"), under(dir, "packaging"), under(dir, "vagrant"):
-		return layerCommands, true
+// layers lists the areas from the lowest to the highest. A package may import its own area and lower layers, but no
+// other area of its layer.
+func layers() [][]string {
+	return [][]string{
+		{"internal/fleet"},
+		{"internal/sys"},
+		{"internal/format", "internal/security"},
+		{"internal/ha"},
+		{"internal/redis", "internal/drill"},
+		{"internal/dcs", "internal/data"},
+		{"internal/config"},
+		{"systemd", "templates"},
+		{"agent", "coordinator", "proxy"},
+		{"admin"},
+		{"cmd"},
+		{"e2e"},
+		{"packaging", "vagrant"},
 	}
-	return 0, false
+}
+
+// areaOf returns a package's area and the number of its layer. The area is empty if the layout lacks it.
+func areaOf(dir string) (area string, layer int) {
+	for layer, areas := range layers() {
+		for _, area := range areas {
+			if under(dir, area) {
+				return area, layer
+			}
+		}
+	}
+	return "", 0
 }
 
 func under(dir, top string) bool { return dir == top || strings.HasPrefix(dir, top+"/") }
 
-// downward reports imports of a higher layer or of a command.
+// downward reports imports of another area that is not in a lower layer.
 func downward(m module) (broken []string) {
 	for _, p := range m.sorted() {
-		layer, known := layerOf(p.dir)
-		if !known {
-			broken = append(broken, p.dir+": this folder is not in the layout; give it a layer in rules_test.go")
+		area, layer := areaOf(p.dir)
+		if area == "" {
+			broken = append(broken, p.dir+": this directory is not in the layout; give it a layer in rules_test.go")
 			continue
 		}
 		for _, target := range slices.Sorted(maps.Keys(p.own)) {
-			to, _ := layerOf(target)
-			if to > layer || to == layerCommands && !sameCommand(p.dir, target) {
-				broken = append(broken, fmt.Sprintf("%s: %s imports %s, which lies above it", p.own[target], p.dir, target))
-			}
-		}
-	}
-	return broken
-}
-
-// sameCommand reports whether target is a subpackage of the command in dir.
-func sameCommand(dir, target string) bool {
-	return under(target, dir)
-}
-
-func meetInRecords(m module) (broken []string) {
-	for _, pair := range [][2]string{{"agent", "coordinator"}, {"coordinator", "agent"}} {
-		for _, p := range m.sorted() {
-			if !under(p.dir, pair[0]) {
-				continue
-			}
-			for _, target := range slices.Sorted(maps.Keys(p.own)) {
-				if under(target, pair[1]) {
-					broken = append(broken, fmt.Sprintf("%s: %s imports %s", p.own[target], p.dir, target))
-				}
+			if other, to := areaOf(target); other != area && to >= layer {
+				broken = append(broken, fmt.Sprintf("%s: %s imports %s, which is not in a lower layer", p.own[target], p.dir, target))
 			}
 		}
 	}
@@ -114,31 +95,34 @@ func noTestHelpers(m module) (broken []string) {
 	return broken
 }
 
-// speakers maps a library's import path prefix to the only packages that may import it.
-func speakers() map[string][]string {
+// libraryOwners maps a library's import path prefix to the only packages that may import it.
+func libraryOwners() map[string][]string {
 	return map[string][]string{
 		// devconsul encodes responses with the client's types.
-		"github.com/hashicorp/consul/api": {"internal/consul", "internal/devconsul"},
-		// engine and scratch query their own servers over a private Unix socket; keycopy moves data
-		// in bulk; machinetest, bench and history/record act as applications.
-		"github.com/redis/go-redis": {"internal/redis", "internal/engine", "internal/keycopy", "internal/keycopy/keytest", "internal/scratch", "internal/redistest", "e2e/harness/machinetest", "e2e/bench", "internal/history/record"},
+		"github.com/hashicorp/consul/api": {"internal/dcs/consul", "internal/dcs/devconsul"},
+		// engine and tempserver query their own servers over a private Unix socket; keycopy moves data
+		// in bulk; machinetest, bench and drill/recorder act as applications.
+		"github.com/redis/go-redis": {"internal/redis", "internal/redis/engine", "internal/data/keycopy", "internal/data/keycopy/keytest", "internal/data/tempserver", "internal/redis/redistest", "e2e/harness/machinetest", "e2e/bench", "internal/drill/recorder"},
 		// lab writes the files that specfile reads.
-		"github.com/BurntSushi/toml":   {"internal/specfile", "internal/lab"},
-		"github.com/spf13/cobra":       {"cmd/redfleet"},
+		"github.com/BurntSushi/toml":   {"internal/config/specfile", "admin/lab"},
+		"github.com/spf13/cobra":       {"cmd/redfleet/..."},
 		"github.com/coreos/go-systemd": {"systemd"},
 		"github.com/godbus/dbus":       {"systemd"},
-		"github.com/prometheus":        {"internal/metrics"},
-		"filippo.io/age":               {"internal/secret"},
-		"github.com/minio":             {"internal/store", "internal/store/storetest"},
-		"github.com/pkg/sftp":          {"internal/store"},
+		"github.com/prometheus":        {"internal/sys/metrics"},
+		"filippo.io/age":               {"internal/security/secret"},
+		"github.com/minio":             {"internal/data/storage", "internal/data/storage/storetest"},
+		"github.com/pkg/sftp":          {"internal/data/storage"},
 		"github.com/chromedp":          {"e2e/loopback/page/pagetest"},
 	}
 }
 
-func oneSpeaker(m module) (broken []string) {
-	for library, allowed := range speakers() {
+func librariesHaveOwners(m module) (broken []string) {
+	for library, allowed := range libraryOwners() {
 		for _, p := range m.sorted() {
-			if slices.Contains(allowed, p.dir) {
+			if slices.ContainsFunc(allowed, func(dir string) bool {
+				tree, wide := strings.CutSuffix(dir, "/...")
+				return p.dir == tree || wide && under(p.dir, tree)
+			}) {
 				continue
 			}
 			for target, at := range p.others {
@@ -174,7 +158,7 @@ func pure() []string {
 	return []string{
 		"agent/converge", "agent/evidence", "agent/witness",
 		"coordinator/adopt", "coordinator/assess", "coordinator/elect", "coordinator/plan", "coordinator/operation/kinds", "coordinator/rebuild", "coordinator/slotmove", "coordinator/trouble",
-		"internal/drill", "internal/fence", "internal/health", "internal/proxy/lead", "internal/replay", "internal/resp", "internal/switchover", "internal/topology",
+		"internal/drill", "internal/ha/fence", "internal/ha/health", "proxy/routing", "internal/ha/replay", "internal/format/resp", "internal/ha/switchover", "internal/ha/topology",
 	}
 }
 

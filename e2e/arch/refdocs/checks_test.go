@@ -13,18 +13,18 @@ var checkConstant = regexp.MustCompile(`^[Cc]heck[A-Z]`)
 
 // checkSections maps source files to tables. Checks in other files belong to optional features.
 var checkSections = map[string]string{
-	"internal/verdict/verdict.go":          "fleet",
-	"internal/verdict/binaries.go":         "fleet",
-	"coordinator/assess/check.go":          "groups",
-	"internal/topology/sentinel/checks.go": "sentinel",
-	"internal/topology/cluster/checks.go":  "cluster",
+	"internal/ha/fleetstatus/verdict.go":      "fleet",
+	"internal/ha/fleetstatus/binaries.go":     "fleet",
+	"coordinator/assess/check.go":             "groups",
+	"internal/ha/topology/sentinel/checks.go": "sentinel",
+	"internal/ha/topology/cluster/checks.go":  "cluster",
 }
 
 // TestReferenceChecks generates the tables in checks.md.
 func TestReferenceChecks(t *testing.T) {
 	blocks := map[string]string{"preflight": preflightTable(t)}
 	header := doctest.Header("Check", "Passes when", "If it fails")
-	for _, file := range parse(t, "coordinator/assess/*.go", "internal/verdict/*.go", "internal/topology/*/*.go", "cmd/redfleet/tls_clients.go") {
+	for _, file := range parse(t, "coordinator/assess/*.go", "internal/ha/fleetstatus/*.go", "internal/ha/topology/*/*.go", "cmd/redfleet/tls_clients.go") {
 		section := cmp.Or(checkSections[file.path], "optional")
 		for _, c := range constants(file.syntax) {
 			if checkConstant.MatchString(c.name) {

@@ -18,19 +18,19 @@ import (
 var jsonTypes = map[string]string{
 	"string": "string", "bool": "boolean", "float64": "number",
 	"int": "integer", "int64": "integer", "uint64": "integer",
-	"time/Time":                "time",
-	"internal/backup/Piece":    "object",
-	"internal/change/Asked":    "object",
-	"internal/fleet/Addr":      "string",
-	"internal/fleet/Duration":  "duration",
-	"internal/fleet/GroupSpec": "[object](#spec)",
-	"internal/fleet/Period":    "duration",
-	"internal/fleet/Slots":     "string",
+	"time/Time":                      "time",
+	"internal/data/backup/Piece":     "object",
+	"internal/config/specdiff/Asked": "object",
+	"internal/fleet/Addr":            "string",
+	"internal/fleet/Duration":        "duration",
+	"internal/fleet/GroupSpec":       "[object](#spec)",
+	"internal/fleet/Period":          "duration",
+	"internal/fleet/Slots":           "string",
 }
 
 // publicFields lists the supported fields of stored records whose other fields are internal.
 var publicFields = map[string]string{
-	"internal/backup/Shard":       "source engine version rdb keys expiring fading base tail",
+	"internal/data/backup/Shard":  "source engine version rdb keys expiring fading base tail",
 	"internal/fleet/EngineReport": "name version",
 	"internal/fleet/Event":        "at who node group what why shared_why kind move marks",
 	"internal/fleet/Mark":         "at word of",

@@ -44,7 +44,7 @@ func tomlTables(t *testing.T, dir string) map[string][]key {
 
 // TestReferenceKeys generates the tables of keys in spec.md and settings.md.
 func TestReferenceKeys(t *testing.T) {
-	for page, dir := range map[string]string{"spec.md": "internal/fleet", "settings.md": "internal/specfile"} {
+	for page, dir := range map[string]string{"spec.md": "internal/fleet", "settings.md": "internal/config/specfile"} {
 		blocks := map[string]string{}
 		for name, keys := range tomlTables(t, dir) {
 			blocks[name] = doctest.Header("Key", "Default", "Description")

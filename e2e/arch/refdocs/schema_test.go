@@ -105,7 +105,7 @@ func TestSchemaValidatesSpecs(t *testing.T) {
 	const group = "[fleet]\nname = 'shop'\n[[group]]\nname = 'main'\nplace = { count = 3, labels = { a = 'b' } }\n"
 	for valid, specs := range map[bool][]string{
 		true: {
-			doctest.Read(t, root+"internal/specfile/testdata/good/spec.toml"),
+			doctest.Read(t, root+"internal/config/specfile/testdata/good/spec.toml"),
 			initSpec(t, "sentinel", 0),
 			initSpec(t, "cluster", 3),
 			group + "engine = { name = 'valkey', version = '8.0' }\ntls = 'on'",
@@ -134,7 +134,7 @@ func TestSchemaValidatesSpecs(t *testing.T) {
 func initSpec(t *testing.T, topology string, shards int) string {
 	t.Helper()
 	var out strings.Builder
-	err := template.Must(template.ParseFiles(root+"internal/setup/fleet.toml.tmpl")).Execute(&out, object{
+	err := template.Must(template.ParseFiles(root+"admin/setup/fleet.toml.tmpl")).Execute(&out, object{
 		"Fleet": "shop", "Group": "main", "Engine": "redis", "Topology": topology, "Shards": shards,
 		"Sentinel": shards == 0, "Nodes": `["n1"]`, "SentinelNodes": `["n1"]`, "First": "n1", "Quorum": 1,
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // pings reports whether pinging the peer succeeds within a second.

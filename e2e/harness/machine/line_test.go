@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // echoes sends count pings and returns the number of replies and the range of round-trip times.

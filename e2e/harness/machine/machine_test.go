@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestMachines checks every harness feature on three Consul servers. The cases share the nodes and

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // Instance identifies one run of a unit. Equal values mean the same process.

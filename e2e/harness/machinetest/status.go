@@ -11,8 +11,8 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // ServingLimit is the timeout for a group to serve, with a wide margin for a busy host.
@@ -106,8 +106,8 @@ func (f *Fleet) Leader(ctx context.Context, t testing.TB, n *machine.Node) strin
 	return *doc.Leader
 }
 
-func (f *Fleet) document(ctx context.Context, n *machine.Node) (verdict.Status, error) {
-	var doc verdict.Status
+func (f *Fleet) document(ctx context.Context, n *machine.Node) (fleetstatus.Status, error) {
+	var doc fleetstatus.Status
 	r, err := f.TryRedfleet(ctx, n, "status", "-o", "json")
 	if err != nil {
 		return doc, err
@@ -142,7 +142,7 @@ func (f *Fleet) Verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var v verdict.Verdict
+	var v fleetstatus.Verdict
 	err = json.Unmarshal([]byte(r.Stdout), &v)
 	for _, c := range v.Failed() {
 		return fmt.Errorf("group %s: check %s: seen %s; want %s", c.Group, c.Name, c.Seen, c.Want)

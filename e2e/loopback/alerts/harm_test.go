@@ -15,8 +15,8 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/process"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/process"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // instance is a server or a sentinel on a node.

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 const (

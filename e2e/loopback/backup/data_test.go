@@ -10,8 +10,8 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/redfleet/redfleet/internal/data/keycopy/keytest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/keycopy/keytest"
 )
 
 // client returns a Cluster or Sentinel client that is closed when the test ends.

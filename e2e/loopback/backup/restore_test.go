@@ -18,19 +18,19 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/backup"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/restore"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/restore"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/store"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // repoOf opens a group's repository in the rig's store.
 func (r *rig) repoOf(group string) *backup.Repo {
 	r.t.Helper()
-	s, err := store.Open(r.t.Context(), r.store, store.Access{})
+	s, err := storage.Open(r.t.Context(), r.store, storage.Access{})
 	fleettest.Must(r.t, err)
 	r.t.Cleanup(func() { _ = s.Close() })
 	return backup.Open(s, r.Name, group, r.Key)

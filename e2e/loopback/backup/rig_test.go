@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // sized returns full if REDFLEET_FULL is set, and small otherwise.

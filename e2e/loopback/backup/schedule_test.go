@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/storage"
+	"github.com/redfleet/redfleet/internal/data/storage/storetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/store"
-	"github.com/redfleet/redfleet/internal/store/storetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 const scheduleLimit = 90 * time.Second
@@ -28,10 +28,10 @@ const scheduleLimit = 90 * time.Second
 // scheduled is a rig whose coordinators are killable processes with store credentials.
 type scheduled struct {
 	*rig
-	access store.Access
+	access storage.Access
 }
 
-func newScheduled(t *testing.T, access store.Access, groups ...string) scheduled {
+func newScheduled(t *testing.T, access storage.Access, groups ...string) scheduled {
 	s := scheduled{newRig(t, groups...), access}
 	fleettest.Must(s.t, s.coordinator.Stop())
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", access.S3Credentials) // for the commands

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/store"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 func TestTakingBackupsLong(t *testing.T) {
@@ -80,7 +80,7 @@ func TestTakingBackupsLong(t *testing.T) {
 // wellWhileFollowed checks that the log continues through verify, a switchover and a restart.
 func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
 	t := r.t
-	s, err := store.Open(t.Context(), r.store, store.Access{})
+	s, err := storage.Open(t.Context(), r.store, storage.Access{})
 	fleettest.Must(t, err)
 	defer s.Close()
 	ctx, stop := context.WithCancel(t.Context())

@@ -9,14 +9,14 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/data/storage"
 )
 
 // TestApplyWaitsForTheStoreLong checks that an unwritable store fails verification while the group
 // keeps serving.
 func TestApplyWaitsForTheStoreLong(t *testing.T) {
 	main := sentinelGroup("main", 6379)
-	s := newScheduled(t, store.Access{}, main)
+	s := newScheduled(t, storage.Access{}, main)
 	s.startCoordinator(2)
 	dir, file := filepath.Join(t.TempDir(), "missing"), filepath.Join(s.Dir, "backups.toml")
 	fleettest.Must(s.t, os.WriteFile(file, fmt.Appendf(nil, "[fleet]\nname = %q\n%s[group.backup]\nto = %q\nevery = \"1d\"\n", s.Name, main, dir), 0o600))

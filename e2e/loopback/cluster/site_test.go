@@ -14,8 +14,8 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/nodesconf"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/ha/health"
 )
 
 // site is a fleet with the cluster "main", driven through the CLI.

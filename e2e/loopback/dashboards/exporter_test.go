@@ -17,12 +17,12 @@ import (
 
 	"github.com/redfleet/redfleet/agent/export"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
-	"github.com/redfleet/redfleet/internal/metrics"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/metrics"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 const exporter = "github.com/oliver006/redis_exporter"

@@ -12,12 +12,12 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/operation"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestUnderShippedPolicies checks that the shipped policies suffice for bootstrap and a failover
@@ -56,7 +56,7 @@ func TestEachRightOfADaemonIsNeeded(t *testing.T) {
 	for _, p := range []policy.Policy{policy.Agent("x", consulNode(1)), policy.Coordinator("x", consulNode(0))} {
 		for i, rule := range p.Rules {
 			if rule.Resource == "agent" || rule.Name == fleet.KeysOf("x").Audit() {
-				continue // for join and the coordinator's side services; tested in internal/join and cmd/redfleet
+				continue // for join and the coordinator's side services; tested in admin/join and cmd/redfleet
 			}
 			t.Run(p.Role+" without "+strings.ReplaceAll(rule.String(), "/", "."), func(t *testing.T) {
 				t.Parallel()

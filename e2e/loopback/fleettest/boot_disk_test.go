@@ -13,10 +13,10 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/boot"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb/rdbtest"
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/redis/rdbtest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestBootWithBrokenState checks that the fence rejects missing or inconsistent state, explains

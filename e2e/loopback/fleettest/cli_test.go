@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
 )
 
 // foreign runs an unmanaged server or sentinel with the group's password until the test ends. host

@@ -23,15 +23,15 @@ import (
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/engine"
-	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/health"
-	"github.com/redfleet/redfleet/internal/redisconf"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/ha/health"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // changing is a cluster of three nodes with two instances each, whose daemons can be interrupted.
@@ -63,12 +63,12 @@ func newChanging(t *testing.T, beside ...string) *changing {
 }
 
 // plan returns the edited spec and the plan that apply would compute for it.
-func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, change.Plan) {
+func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, specdiff.Plan) {
 	next, own := c.spec, enginetest.Installed(c.t)
 	next.Groups = slices.Clone(next.Groups)
 	edit(&next.Groups[0])
 	w := c.f.state(c.t)
-	p := change.Compare(next, w, plan.Made(w))
+	p := specdiff.Compare(next, w, plan.Made(w))
 	p.JudgeSettings(c.t.Context(), w,
 		func(ctx context.Context, _ string, configs ...fleet.Directives) ([]engine.Verdict, error) {
 			return own.Judge(ctx, configs...)

@@ -16,10 +16,10 @@ import (
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/slotmove"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/nodesconf"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 var errMoveCut = errors.New("cut by the test")

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // TestCutsLong covers the scenes and points that TestCuts leaves out.

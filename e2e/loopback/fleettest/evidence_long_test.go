@@ -12,10 +12,10 @@ import (
 
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/agent/evidence"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestEvidenceCutsLong kills the agent before and after each effect.

@@ -13,13 +13,13 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/publish"
-	"github.com/redfleet/redfleet/internal/devconsul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	clients "github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/drill/recorder"
 	"github.com/redfleet/redfleet/internal/fleet"
-	clients "github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/history/record"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // evidentDownAfter is the shortest down-after that gives an agent the maximum evidence.Patience.
@@ -37,7 +37,7 @@ type crashScene struct {
 	consul *devconsul.Server
 	// old is the node of the master that dies.
 	old int
-	rec *record.Recorder
+	rec *recorder.Recorder
 	// asked counts the requests to sentinels.
 	asked atomic.Int32
 	// stall is how long an agent sleeps just before its request.
@@ -137,13 +137,13 @@ func (s *crashScene) count(_ context.Context, l effect.Label, at effect.Point) e
 
 func (s *crashScene) record() {
 	s.t.Helper()
-	o := record.Options{Group: "main", Servers: map[string]string{}, Password: s.Password()}
+	o := recorder.Options{Group: "main", Servers: map[string]string{}, Password: s.Password()}
 	for i := 1; i <= 3; i++ {
 		o.Servers[fmt.Sprintf("n%d", i)] = addrOf(s.Fleet, i).String()
 		o.Sentinels = append(o.Sentinels, fmt.Sprintf("%s:%d", s.Host(i), sentinelPort))
 	}
 	var err error
-	if s.rec, err = record.Start(s.t.Context(), o); err != nil {
+	if s.rec, err = recorder.Start(s.t.Context(), o); err != nil {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { _ = s.rec.Clean(context.Background()) })

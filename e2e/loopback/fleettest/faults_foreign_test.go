@@ -11,8 +11,8 @@ import (
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/topology/sentinel"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // extraFaults returns faults that add an unmanaged sentinel.

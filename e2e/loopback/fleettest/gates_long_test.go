@@ -18,10 +18,10 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/vitals"
 	"github.com/redfleet/redfleet/coordinator/operation/rollout"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // waitOperation polls an operation until ok returns true.

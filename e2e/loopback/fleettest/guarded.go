@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/policy"
 )
 
 // Guarded prepares a fleet on a Consul that denies by default. Each daemon gets a token with its

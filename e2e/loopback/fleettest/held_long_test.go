@@ -15,9 +15,9 @@ import (
 
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/agent/converge"
-	"github.com/redfleet/redfleet/internal/fence"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // forceFullSync makes a replica diverge from its master.

@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // reshapeIn is the timeout for a reshape operation.
@@ -28,7 +28,7 @@ func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	t.Helper()
 	w := f.state(t)
 	next, made := f.Spec(3, edit), plan.Made(w)
-	p := change.Compare(next, w, made)
+	p := specdiff.Compare(next, w, made)
 	if p.JudgeShapes(w, made, replace.Foresee); len(p.Refused) > 0 || !p.Reshapes("main") {
 		t.Fatalf("the plan is %+v", p)
 	}

@@ -10,14 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/admin/uninstall"
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/uninstalled"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // removeLabels returns the effects of removing a group. Only LabelRelease is unique to it.
@@ -30,11 +30,11 @@ func removeLabels() []effect.Label {
 func correct(t *testing.T, f *Fleet, next fleet.Spec) string {
 	t.Helper()
 	w := f.state(t)
-	p := change.Compare(next, w, plan.Made(w))
+	p := specdiff.Compare(next, w, plan.Made(w))
 	if len(p.Refused) > 0 || len(p.Remake)+len(p.Drop) == 0 {
 		t.Fatalf("the plan is %+v", p)
 	}
-	rec, _, err := change.Record(w.Spec, next, p, nil, nil)
+	rec, _, err := specdiff.Record(w.Spec, next, p, nil, nil)
 	Must(t, err)
 	r := newOperation(fleet.RequestRemake)
 	r.Groups = slices.Clone(p.Drop)
@@ -137,13 +137,13 @@ func TestSetUpAgain(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	old := bringOn(t, addr, 3, nil)
-	left, err := uninstalled.Look(t.Context(), old.Client, old.Name)
+	left, err := uninstall.Look(t.Context(), old.Client, old.Name)
 	if err != nil || left.Refusal() == nil {
 		t.Fatalf("a fleet that serves could be removed from Consul (%v)", err)
 	}
-	uninstall(t, old)
+	removeFleet(t, old)
 
-	if left, err = uninstalled.Look(t.Context(), old.Client, old.Name); err != nil {
+	if left, err = uninstall.Look(t.Context(), old.Client, old.Name); err != nil {
 		t.Fatal(err)
 	}
 	Must(t, left.Remove(t.Context(), old.Client))
@@ -153,8 +153,8 @@ func TestSetUpAgain(t *testing.T) {
 	}
 }
 
-// uninstall stops all processes and destroys their Consul sessions.
-func uninstall(t *testing.T, f *Fleet) {
+// removeFleet stops all processes and destroys their Consul sessions.
+func removeFleet(t *testing.T, f *Fleet) {
 	t.Helper()
 	darken(t, f)
 	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())

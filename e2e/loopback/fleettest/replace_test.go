@@ -21,12 +21,12 @@ import (
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/operation"
 	"github.com/redfleet/redfleet/coordinator/operation/replace"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/records"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // replaceLabels returns the effects unique to a membership change.

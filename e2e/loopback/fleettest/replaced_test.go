@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/internal/effect"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestReplacedMasterIsDemoted checks that an agent demotes its replaced master and writes an event

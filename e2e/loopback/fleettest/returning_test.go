@@ -15,7 +15,7 @@ import (
 	"github.com/redfleet/redfleet/agent/boot"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestStaleReplicaIsNotPromoted checks that a returning replica is not promoted if the master fails

@@ -14,10 +14,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestSecretsStaySecret checks that the password appears only in the engines' 0600 files (promise

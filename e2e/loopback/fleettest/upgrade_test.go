@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/coordinator"
 	"github.com/redfleet/redfleet/coordinator/plan"
-	"github.com/redfleet/redfleet/internal/change"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
 // upgradeFleet starts a group on the host's Redis, with a second engine installed on each node.
@@ -40,11 +40,11 @@ func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
 }
 
 // upgradePlan returns the spec with engine e and the plan that apply computes for it.
-func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, change.Plan) {
+func upgradePlan(t *testing.T, f *Fleet, e fleet.EngineSpec) (fleet.Spec, specdiff.Plan) {
 	t.Helper()
 	w := f.state(t)
 	next := f.Spec(3, func(g *fleet.GroupSpec) { *g = g.WithEngine(e) })
-	p := change.Compare(next, w, plan.Made(w))
+	p := specdiff.Compare(next, w, plan.Made(w))
 	p.JudgeSettings(t.Context(), w, nil, nil)
 	return next, p
 }

@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
+	"github.com/redfleet/redfleet/internal/config/keystore"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/keystore"
-	"github.com/redfleet/redfleet/internal/redistest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
 )
 
 // vault starts a Vault dev server and returns its address and a function that writes with the root

@@ -16,7 +16,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/page"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 // model is a fake API for snapshots that a lab cannot produce. It is served under a path prefix, as
@@ -88,8 +88,8 @@ func modelGroup(name string, state fleet.GroupState, nodes ...string) *api.Group
 }
 
 func modelNode(name, group, problem string) *api.Node {
-	return &api.Node{SaidAt: time.Now(), Node: verdict.Node{Name: name, Address: name, Zone: group, OK: problem == "", Problem: problem,
-		Engines: []fleet.EngineReport{}, Instances: []verdict.Runs{{ID: fleet.InstanceID(name), Group: group, Kind: fleet.KindRedis, State: fleet.Running}}}}
+	return &api.Node{SaidAt: time.Now(), Node: fleetstatus.Node{Name: name, Address: name, Zone: group, OK: problem == "", Problem: problem,
+		Engines: []fleet.EngineReport{}, Instances: []fleetstatus.Runs{{ID: fleet.InstanceID(name), Group: group, Kind: fleet.KindRedis, State: fleet.Running}}}}
 }
 
 // TestTenThousandNodesLong checks that the UI paginates with unhealthy entries first, and that

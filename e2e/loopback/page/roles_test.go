@@ -10,14 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
-	"github.com/redfleet/redfleet/internal/consul"
-	"github.com/redfleet/redfleet/internal/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/lab"
-	"github.com/redfleet/redfleet/internal/policy"
-	"github.com/redfleet/redfleet/internal/role"
 )
 
 // markup creates elements if it is parsed as HTML, in text or in an attribute.
@@ -65,16 +65,16 @@ func TestWithACLLong(t *testing.T) {
 		}
 		t.Logf("page role=%s buttons=%q", who, want)
 	}
-	offers("viewer", token(policy.OfFleet(lab.Fleet, role.Viewer)))
+	offers("viewer", token(policy.OfFleet(lab.Fleet, rbac.Viewer)))
 	staysText(t, s.Page, ".who")
-	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, role.Operator)), "failover", "operations pause", "restart")
+	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, rbac.Operator)), "failover", "operations pause", "restart")
 	s.Go("#/")
 	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
 	fleettest.Must(t, err)
 	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
 
-	s.SignIn(token(policy.OfFleet(lab.Fleet, role.Operator)))
+	s.SignIn(token(policy.OfFleet(lab.Fleet, rbac.Operator)))
 	s.usersText()
 	s.Visit(s.url)
 	s.Await(pagetest.Has("nav")) // the token outlasts a reload

@@ -12,8 +12,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // site is a lab with its web UI open in a browser.
@@ -39,7 +39,7 @@ func document[T any](s *site, args ...string) (doc T) {
 
 func (s *site) group(name string) fleet.Assessment {
 	s.t.Helper()
-	return document[verdict.Status](s, "status", name).Groups[0]
+	return document[fleetstatus.Status](s, "status", name).Groups[0]
 }
 
 func (s *site) master(group string) string {
@@ -50,10 +50,10 @@ func (s *site) master(group string) string {
 	return ""
 }
 
-func (s *site) node(name string) verdict.Node {
+func (s *site) node(name string) fleetstatus.Node {
 	s.t.Helper()
-	all := document[verdict.Nodes](s, "nodes").Nodes
-	return all[slices.IndexFunc(all, func(n verdict.Node) bool { return n.Name == name })]
+	all := document[fleetstatus.Nodes](s, "nodes").Nodes
+	return all[slices.IndexFunc(all, func(n fleetstatus.Node) bool { return n.Name == name })]
 }
 
 // operations returns the operations of a kind, newest first.

@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/redfleet/redfleet/admin/lab"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/lab"
 )
 
 // TestWithoutACLLong checks that without ACLs every action is allowed, except from another origin.

@@ -17,18 +17,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/backup"
-	"github.com/redfleet/redfleet/internal/effect"
-	"github.com/redfleet/redfleet/internal/engine"
-	"github.com/redfleet/redfleet/internal/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/restore"
+	"github.com/redfleet/redfleet/internal/data/storage"
+	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/restore"
-	"github.com/redfleet/redfleet/internal/scratch"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/store"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 const rounds = 6
@@ -112,7 +112,7 @@ func newLab(t *testing.T, path string) *lab {
 	l.master = startServer(t, "appendonly yes\nappendfsync no\naof-timestamp-enabled yes\nhz 50")
 	l.replica = startServer(t, fmt.Sprint("replicaof ", l.master.addr.Host, " ", l.master.addr.Port))
 	l.target = startServer(t, "")
-	s, err := store.Open(t.Context(), t.TempDir(), store.Access{})
+	s, err := storage.Open(t.Context(), t.TempDir(), storage.Access{})
 	fleettest.Must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	key, err := secret.GenerateKey()
@@ -149,7 +149,7 @@ func (l *lab) run(t *testing.T, seed uint64) {
 }
 
 func files(t *testing.T, path string, to time.Time) restore.Source {
-	in, err := scratch.Find(t.Context(), []string{path}, scratch.FindOptions{})
+	in, err := tempserver.Find(t.Context(), []string{path}, tempserver.FindOptions{})
 	fleettest.Must(t, err)
 	t.Cleanup(in.Close)
 	return restore.OfFiles("AOF", in, to)

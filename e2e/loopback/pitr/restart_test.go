@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/redistest"
-	"github.com/redfleet/redfleet/internal/resp"
-	"github.com/redfleet/redfleet/internal/restore"
+	"github.com/redfleet/redfleet/internal/data/restore"
+	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/redis/redistest"
 )
 
 func (s session) run(commands string) {

@@ -20,7 +20,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
-	"github.com/redfleet/redfleet/internal/role"
+	"github.com/redfleet/redfleet/internal/dcs/rbac"
 )
 
 // table records the interfaces through which each token may run each command.
@@ -46,7 +46,7 @@ func TestRolesLong(t *testing.T) {
 	tb := &table{site: s, cells: map[[2]string]string{}, onPage: map[string]bool{}, out: map[string]bool{}, page: pagetest.Open(t, "http://"+s.api+"/"),
 		holders: []holder{{name: "none"}, s.holder("wrong", s.WriteFile("wrong.token", "99999999-2222-3333-4444-555555555555")), s.ended()}}
 	for _, group := range []string{"other", "main", ""} {
-		for _, r := range role.All() {
+		for _, r := range rbac.All() {
 			tb.holders = append(tb.holders, s.person(string(r), group))
 		}
 	}
@@ -62,7 +62,7 @@ func TestRolesLong(t *testing.T) {
 		tb.each(tr)
 	}
 	text := tb.text()
-	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.holders), len(role.Verbs()), tb.tried)
+	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.holders), len(rbac.Verbs()), tb.tried)
 	tb.inDocs(text)
 }
 
@@ -85,7 +85,7 @@ func (tb *table) each(trials ...trial) {
 				if tb.used {
 					tb.rest()
 				}
-				v, _ := role.Named(tr.command)
+				v, _ := rbac.Named(tr.command)
 				before := tb.state()
 				may := way.try(h, tr)
 				if tb.tried++; may {
@@ -143,7 +143,7 @@ func (tb *table) byAPI(h holder, tr trial) bool {
 		}
 	}
 	method, at, sent := http.MethodGet, "http://"+tb.api+"/v1/"+strings.ReplaceAll(tr.command, " ", "/"), []byte(nil)
-	if v, _ := role.Named(tr.command); v.Reads && len(files) == 0 {
+	if v, _ := rbac.Named(tr.command); v.Reads && len(files) == 0 {
 		at += "?" + query.Encode()
 	} else {
 		method = http.MethodPost
@@ -195,7 +195,7 @@ func (tb *table) text() string {
 	for _, h := range tb.holders {
 		head += " " + strings.NewReplacer("of other", "of another group", "of main", "of the group").Replace(h.name) + " |"
 	}
-	for _, v := range role.Verbs() {
+	for _, v := range rbac.Verbs() {
 		offered, tried := tb.onPage[v.Name]
 		if !tried {
 			tb.t.Errorf("the command %s has no trial", v.Name)

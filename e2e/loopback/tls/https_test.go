@@ -15,7 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/consul"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 

@@ -19,8 +19,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 func TestMain(m *testing.M) { os.Exit(machinetest.Main(m)) }
@@ -131,7 +131,7 @@ func (m *machines) walk(ctx context.Context) {
 
 func (m *machines) findMove(ctx context.Context) {
 	m.t.Helper()
-	var status verdict.Status
+	var status fleetstatus.Status
 	if err := json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.desk, "status", "-o", "json").Stdout), &status); err != nil {
 		m.t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 // directCommands checks that commands that connect to servers directly work on a TLS-only group.

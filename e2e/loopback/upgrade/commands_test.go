@@ -3,7 +3,7 @@
 package upgrade
 
 import (
-	"github.com/redfleet/redfleet/internal/specfile"
+	"github.com/redfleet/redfleet/internal/config/specfile"
 )
 
 // sameCommands checks that commands that change nothing have the same exit codes and JSON fields in

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // loggedIn checks that replicas, sentinels and agents log in as redfleet's own users, and that no

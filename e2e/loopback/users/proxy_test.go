@@ -11,8 +11,8 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/proxy/proxytest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
 // TestUserThroughAProxyLong checks that a named user stays connected through a proxy that has only

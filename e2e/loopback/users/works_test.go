@@ -12,12 +12,12 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
-	"github.com/redfleet/redfleet/internal/backup"
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/storage"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/secret"
-	"github.com/redfleet/redfleet/internal/shards"
-	"github.com/redfleet/redfleet/internal/store"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
 func works() []work {
@@ -252,7 +252,7 @@ func takeBackup(b *bench) job {
 	master, replica := b.pair()
 	key, err := secret.GenerateKey()
 	fleettest.Must(b.t, err)
-	to, err := store.Open(b.t.Context(), b.t.TempDir(), store.Access{})
+	to, err := storage.Open(b.t.Context(), b.t.TempDir(), storage.Access{})
 	fleettest.Must(b.t, err)
 	servers := shards.Servers{Addrs: []fleet.Addr{master.addr, replica.addr}, Password: groupPassword, Own: fleet.OwnUsersUsed}
 	return func(ctx context.Context) error {

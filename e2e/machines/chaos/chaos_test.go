@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/cmd/redfleet/cli/view"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/view"
+	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // TestChaos injects FAULTS faults (default 12) scheduled from SEED (default 1), or the kinds listed

@@ -10,9 +10,9 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/proxy/lead"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+	"github.com/redfleet/redfleet/proxy/routing"
 )
 
 // kind is a kind of fault.
@@ -111,7 +111,7 @@ func stalled(g group) history.Claim {
 func parted(hold time.Duration) func(g group) history.Claim {
 	return func(g group) history.Claim {
 		c := crash(g)
-		c.Fenced = lead.Fence
+		c.Fenced = routing.Fence
 		c.Dual, c.Reason = hold+sentinelRepair, "as long as the cut lasts, and until Sentinel has made it a replica"
 		if g.bounds() {
 			c.Dual, c.Isolated = maxLag+time.Second+countsLate-downAfter, maxLag+time.Second+countsLate

@@ -10,7 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/history"
+	"github.com/redfleet/redfleet/internal/drill/history"
 )
 
 // place is a systemd unit on a node.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/history/record"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/drill/recorder"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // run is one fleet under faults, with the clients that record what they see.
@@ -36,7 +36,7 @@ type run struct {
 // watched is a group with its recorder and a connection to each of its processes.
 type watched struct {
 	group
-	recorder  *record.Recorder
+	recorder  *recorder.Recorder
 	servers   map[*machine.Node]*goredis.Client
 	sentinels []*goredis.SentinelClient // in the order of the fleet's nodes; a shard has none
 }
@@ -70,7 +70,7 @@ const bringUpLimit = 90 * time.Second
 func (r *run) watch(ctx context.Context, g group) *watched {
 	password := strings.TrimRight(r.MustRedfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.inSpec()), "\n")
 	w := &watched{group: g, servers: map[*machine.Node]*goredis.Client{}}
-	o := record.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Proxies: map[string]string{}, Password: password,
+	o := recorder.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Proxies: map[string]string{}, Password: password,
 		Dial: r.Lab.Dial, Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
 	for _, n := range r.Nodes {
 		server, sentinel := fmt.Sprintf("%s:%d", n.Address, g.portOn(n)), fmt.Sprintf("%s:%d", n.Address, g.sentinel)
@@ -89,7 +89,7 @@ func (r *run) watch(ctx context.Context, g group) *watched {
 		o.Sentinels = append(o.Sentinels, sentinel)
 		w.sentinels = append(w.sentinels, goredis.NewSentinelClient(options(sentinel)))
 	}
-	recorder, err := record.Start(context.WithoutCancel(ctx), o)
+	recorder, err := recorder.Start(context.WithoutCancel(ctx), o)
 	machinetest.Check(r.t, err)
 	w.recorder = recorder
 	r.t.Cleanup(func() { // also if the test failed

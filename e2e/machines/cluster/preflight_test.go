@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // testPreflight checks that an unusable bus port is detected before any node joins (hazard R3).

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/effect"
+	"github.com/redfleet/redfleet/internal/sys/effect"
 	"github.com/redfleet/redfleet/systemd"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/drill/recorder"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/history"
-	"github.com/redfleet/redfleet/internal/history/record"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // writers is the number of clients. One uses WAIT for all replicas and the other does not.
@@ -29,7 +29,7 @@ const lookLimit = 20 * time.Second
 type scene struct {
 	*machinetest.Fleet
 	password string
-	recorder *record.Recorder
+	recorder *recorder.Recorder
 	session  string // of the competing claim holder, if any
 	faults   []history.Fault
 	requests []int // to sentinels, for each fault
@@ -40,13 +40,13 @@ func start(ctx context.Context, t *testing.T) *scene {
 	s := &scene{Fleet: machinetest.New(ctx, t, machinetest.Options{})}
 	s.BringUp(ctx, t)
 	s.password = s.Password(ctx, t)
-	o := record.Options{Group: machinetest.GroupName, Servers: map[string]string{}, Password: s.password, Dial: s.Lab.Dial, Writers: 1, WaitWriters: 1}
+	o := recorder.Options{Group: machinetest.GroupName, Servers: map[string]string{}, Password: s.password, Dial: s.Lab.Dial, Writers: 1, WaitWriters: 1}
 	for _, n := range s.Nodes {
 		o.Servers[n.Name] = fmt.Sprintf("%s:%d", n.Address, machinetest.RedisPort)
 		o.Sentinels = append(o.Sentinels, fmt.Sprintf("%s:%d", n.Address, machinetest.SentinelPort))
 	}
 	var err error
-	s.recorder, err = record.Start(context.WithoutCancel(ctx), o)
+	s.recorder, err = recorder.Start(context.WithoutCancel(ctx), o)
 	machinetest.Check(t, err)
 	t.Cleanup(func() { s.recorder.Stop(); _ = s.recorder.Close() })
 	waittest.For(t, time.Minute, "clients write", func() bool { n, _ := s.recorder.Acknowledged(); return n > 50 })

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestJoinBehindNAT checks that a node behind NAT joins and passes the boot fence. Without its bind

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // upgradeWithACLs checks that a proxy whose token and client key are systemd credentials can be

@@ -16,8 +16,8 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/engine"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
 // clusterRow selects the suite's engine or, if beside is set, an engine from .ci/engines.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // removeAndReinstall checks that servers keep running after the package is removed, but cannot

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestRecover checks that `redfleet recover` rebuilds the records after a Consul without ACLs loses

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestNewAddresses checks that a fleet can move to secondary addresses and back. A power loss

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
-	"github.com/redfleet/redfleet/internal/resp"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // write is an acknowledged write and the replication offset after it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/process/supervisortest"
+	"github.com/redfleet/redfleet/internal/sys/process/supervisortest"
 	"github.com/redfleet/redfleet/systemd"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // unreachable checks that while systemd is unreachable, the supervisor gets the status of running

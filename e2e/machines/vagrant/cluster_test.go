@@ -14,7 +14,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 // TestClusterOfThree checks that the TOPOLOGY=cluster lab comes up verified and survives a node's

@@ -17,7 +17,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/verdict"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
 const (
@@ -127,7 +127,7 @@ func (l *lab) verified(ctx context.Context, node string) string {
 	if err != nil {
 		return err.Error()
 	}
-	var v verdict.Verdict
+	var v fleetstatus.Verdict
 	if err := json.Unmarshal([]byte(out), &v); err != nil {
 		return fmt.Sprintf("redfleet verify on %s: %v: %s", node, err, out)
 	}
@@ -146,7 +146,7 @@ func (l *lab) status(ctx context.Context, node string) (group fleet.Assessment, 
 	if err != nil {
 		return group, err
 	}
-	var s verdict.Status
+	var s fleetstatus.Status
 	if err := json.Unmarshal([]byte(out), &s); err != nil {
 		return group, fmt.Errorf("redfleet status on %s: %w: %s", node, err, out)
 	}

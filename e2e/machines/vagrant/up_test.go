@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
-	"github.com/redfleet/redfleet/internal/waittest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
 func nodes() []string { return []string{"n1", "n2", "n3"} }

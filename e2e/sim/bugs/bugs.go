@@ -36,11 +36,11 @@ const InProxies = "proxies"
 func All() []Bug {
 	return []Bug{
 		{"the lease is not checked in the transaction", "fenced-leader", "", []Edit{
-			{"internal/consul/held.go", "append([]Op{guard}, ops...)...)", "append([]Op{}, ops...)...)\n\t_ = guard"},
-			{"internal/consul/held.go", "return entries[1:], nil", "return entries, nil"},
+			{"internal/dcs/consul/held.go", "append([]Op{guard}, ops...)...)", "append([]Op{}, ops...)...)\n\t_ = guard"},
+			{"internal/dcs/consul/held.go", "return entries[1:], nil", "return entries, nil"},
 		}},
 		{"the fence is skipped: a server starts as what it was", "no-empty-master, data-wins", "", []Edit{
-			{"internal/fence/fence.go", "return r.Return(c)", "return Start(\"as-it-was\", c.Self.Follows, \"the fence is skipped\")"},
+			{"internal/ha/fence/fence.go", "return r.Return(c)", "return Start(\"as-it-was\", c.Self.Follows, \"the fence is skipped\")"},
 		}},
 		{"an agent follows an older goal", "resumable", "", []Edit{
 			{"agent/state/accept.go", "case g.Epoch < n.Epoch:", "case g.Epoch < n.Epoch && false:"},
@@ -74,31 +74,31 @@ func All() []Bug {
 			{"coordinator/rebuild/rebuild.go", "p.Control.Committed = max(p.Control.Committed, r.Report.Epoch)", "_ = r.Report.Epoch"},
 		}},
 		{"a master starts again while the failover that its agent asked for is under way", "two-masters", "kill-and-restart", []Edit{
-			{"internal/topology/sentinel/fence.go", "return gaveUp(c, decide(c))", "return decide(c)"},
-			{"internal/topology/sentinel/fence.go", "\tif v, ok := switching(c.Sentinels); ok {\n\t\treturn fence.Hold(", "\tif v, ok := switching(c.Sentinels); ok && false {\n\t\treturn fence.Hold("},
-			{"internal/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && false {"},
-			{"internal/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && false {"},
+			{"internal/ha/topology/sentinel/fence.go", "return gaveUp(c, decide(c))", "return decide(c)"},
+			{"internal/ha/topology/sentinel/fence.go", "\tif v, ok := switching(c.Sentinels); ok {\n\t\treturn fence.Hold(", "\tif v, ok := switching(c.Sentinels); ok && false {\n\t\treturn fence.Hold("},
+			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && false {"},
+			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && false {"},
 		}},
 		{"an empty server is not held while others hold data", "no-empty-master", "kill-and-restart-redis", []Edit{
-			{"internal/fence/lost.go", "func LostData(c Case) (Decision, bool) {\n", "func LostData(c Case) (Decision, bool) {\n\tif true {\n\t\treturn Decision{}, false\n\t}\n"},
+			{"internal/ha/fence/lost.go", "func LostData(c Case) (Decision, bool) {\n", "func LostData(c Case) (Decision, bool) {\n\tif true {\n\t\treturn Decision{}, false\n\t}\n"},
 			// These rules would also hold an empty master while a replica can be promoted.
-			{"internal/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && c.Self.HasData {"},
-			{"internal/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && c.Self.HasData && unsure {"},
+			{"internal/ha/topology/sentinel/fence.go", "if node, replica, ok := promotable(c.Sentinels, need); ok {", "if node, replica, ok := promotable(c.Sentinels, need); ok && c.Self.HasData {"},
+			{"internal/ha/topology/sentinel/fence.go", "if other, ok := replicaAnswers(c); ok && unsure {", "if other, ok := replicaAnswers(c); ok && c.Self.HasData && unsure {"},
 		}},
 		{"a snapshot is passed over for an append-only file that was never whole", "data-wins, no-empty-master", "restore-dump", []Edit{
 			{"agent/apply/snapshot.go", "if !s.SnapshotFirst {", "if !s.SnapshotFirst || true {"},
-			{"internal/rdb/load.go", "(f.aof.temp != nil || !f.RDBTime.Before(f.looseTime))", "(f.aof.temp == nil && !f.RDBTime.Before(f.looseTime))"},
-			{"internal/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
+			{"internal/format/rdb/load.go", "(f.aof.temp != nil || !f.RDBTime.Before(f.looseTime))", "(f.aof.temp == nil && !f.RDBTime.Before(f.looseTime))"},
+			{"internal/format/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
 		}},
 		{"nobody looks at a disk again between the election and the first start", "data-wins", "restore-dump", []Edit{
 			{"coordinator/plan/plan.go", "Looking: lookAgain,", "Looking: lookAgain[:0],"},
-			{"internal/fence/forming.go", "if c.Seed == nil || !c.Seed.Fresh ||", "if true || c.Seed == nil || !c.Seed.Fresh ||"},
+			{"internal/ha/fence/forming.go", "if c.Seed == nil || !c.Seed.Fresh ||", "if true || c.Seed == nil || !c.Seed.Fresh ||"},
 		}},
 		{"a synced replica starts with its append-only file of before", "data-wins", "end-in-sync", []Edit{
-			{"internal/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
+			{"internal/format/rdb/load.go", "return t != nil && !t.ModTime()", "return false && t != nil && !t.ModTime()"},
 		}},
 		{"a master of a cluster starts again without a look at its data or its replicas", "no-empty-master", InCluster, []Edit{
-			{"internal/topology/cluster/fence.go", "asOwner(c, v)", `fence.Start("as-it-was", fleet.Addr{}, "the fence is skipped")`},
+			{"internal/ha/topology/cluster/fence.go", "asOwner(c, v)", `fence.Start("as-it-was", fleet.Addr{}, "the fence is skipped")`},
 		}},
 		{"the election overwrites, and is repeated without a look after a lost answer", "one-election", "consul-answers-lost", []Edit{
 			{"coordinator/write.go", "consul.Create(t.keys.Group(g.Name), b), consul.Create(t.keys.Secret(g.Name), sealed)", "consul.Set(t.keys.Group(g.Name), b), consul.Set(t.keys.Secret(g.Name), sealed)"},
@@ -106,16 +106,16 @@ func All() []Bug {
 			{"coordinator/lead.go", "t.doubt, wait = true, retryGap", "wait = retryGap"},
 		}},
 		{"a proxy opens a new master without the wait for the fence", "proxy-fence", InProxies, []Edit{
-			{"internal/proxy/lead/lead.go", "!harmless && waited < Fence", "!harmless && waited < 0"},
+			{"proxy/routing/lead.go", "!harmless && waited < Fence", "!harmless && waited < 0"},
 		}},
 		{"a proxy leaves to the kernel what it has not delivered", "proxy-lease, proxy-fence", InProxies, []Edit{
-			{"internal/proxy/relay/link.go", "l.socket.Abort()", "l.socket.Close()"},
+			{"proxy/relay/link.go", "l.socket.Abort()", "l.socket.Close()"},
 		}},
 		{"a proxy sends again what is in doubt", "proxy-once", InProxies, []Edit{
-			{"internal/proxy/relay/refusal.go", "case !written ||", "case true || !written ||"},
+			{"proxy/relay/refusal.go", "case !written ||", "case true || !written ||"},
 		}},
 		{"a proxy says of what is in doubt that it was not sent", "proxy-refused", InProxies, []Edit{
-			{"internal/proxy/relay/refusal.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsent(""))`},
+			{"proxy/relay/refusal.go", "s.fail(r, []byte(inDoubt))", `s.fail(r, s.relay.unsent(""))`},
 		}},
 	}
 }

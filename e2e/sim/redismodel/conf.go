@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // conf is a configuration file that an instance was started from.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redisconf"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
 // normal converts a size to bytes, as CONFIG GET shows it.

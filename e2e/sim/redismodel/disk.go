@@ -11,7 +11,7 @@ import (
 )
 
 // disk performs the instances' file I/O and simulates write errors and power loss. The files are
-// real, so agents and internal/rdb can read them.
+// real, so agents and internal/format/rdb can read them.
 type disk struct {
 	readOnly map[string]bool
 	// unsynced holds the length that each file would have after a power loss.
@@ -101,7 +101,7 @@ func (d *disk) remove(path string) {
 	}
 }
 
-// stamp sets a file's mtime to the World's time, because internal/rdb compares mtimes.
+// stamp sets a file's mtime to the World's time, because internal/format/rdb compares mtimes.
 func stamp(path string) error {
 	now := time.Now()
 	return os.Chtimes(path, now, now)

@@ -13,7 +13,7 @@
 //	p.Signal(syscall.SIGKILL)
 //
 // An instance reads and rewrites its configuration file as Redis does, and stores its data in files
-// that internal/rdb can read. Tests can inject signals, power loss (World.PowerOff), freezes
+// that internal/format/rdb can read. Tests can inject signals, power loss (World.PowerOff), freezes
 // (SIGSTOP, World.Freeze), partitions (World.Cut), latency (Options.Delay) and read-only disks
 // (World.ReadOnly).
 //

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 // saveRetry is how long a server waits after a background save that failed.

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/rdb"
+	"github.com/redfleet/redfleet/internal/format/rdb"
 )
 
 func (s *stage) folder(addr fleet.Addr) string { return filepath.Dir(s.confPath(addr)) }
 
-// files summarizes what internal/rdb finds in a server's data directory.
+// files summarizes what internal/format/rdb finds in a server's data directory.
 func (s *stage) files(n int) string {
 	s.t.Helper()
 	f, err := rdb.Inspect(s.folder(s.redis(n)), rdb.DefaultNames())

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/pki"
+	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
 // credentials are the certificate that a process presents and the certificates that it trusts, as it last loaded them.

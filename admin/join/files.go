@@ -1,0 +1,271 @@
+package join
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/textfile"
+)
+
+// File is one file that joining writes.
+type File struct {
+	Path string
+	Mode fs.FileMode
+	// Backup is the path under which the existing file is preserved, if any.
+	Backup string
+
+	content []byte
+}
+
+// ErrDiffers is returned if an existing file has conflicting content.
+var ErrDiffers = errors.New("its content differs")
+
+// files plans the files to write, skipping those with equivalent content.
+func (m *maker) files() error {
+	if m.plan.Alone {
+		if err := m.accessFiles(); err != nil {
+			return err
+		}
+		return m.proxyFiles()
+	}
+	key, err := secret.ReadPrivate(m.o.KeyFile)
+	if err != nil {
+		return err
+	}
+	if err := m.keyFile(m.plan.Agent.WithDefaults().KeyFile, key); err != nil {
+		return err
+	}
+	if err := m.accessFiles(); err != nil {
+		return err
+	}
+	if err := m.agentFile(); err != nil {
+		return err
+	}
+	if err := m.coordinatorFile(key); err != nil {
+		return err
+	}
+	return m.proxyFiles()
+}
+
+// accessFiles plans the daemons' Consul credential files.
+func (m *maker) accessFiles() error {
+	proxy := cmp.Or(m.o.Proxy, &ProxyOptions{})
+	for _, t := range []struct{ from, to string }{{m.o.TokenFile, "consul.token"}, {m.o.CoordinatorToken, "coordinator.token"}, {proxy.TokenFile, proxyToken}} {
+		if t.from == "" {
+			continue
+		}
+		token, err := secret.ReadPrivate(t.from)
+		if err != nil {
+			return fmt.Errorf("reading the token: %w", err)
+		}
+		if err := m.want(filepath.Join(m.o.Etc, t.to), token, 0o600, "it contains another token"); err != nil {
+			return err
+		}
+	}
+	for _, f := range m.copies {
+		if err := m.want(f.Path, f.content, f.Mode, "it does not match the Consul settings in the environment"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keyFile plans a key file unless path already holds the same key, ignoring comments.
+func (m *maker) keyFile(path string, content []byte) error {
+	there, err := secret.LoadKey(path)
+	if err == nil && fmt.Sprint(there.Recipients()) == fmt.Sprint(m.key.Recipients()) {
+		return nil
+	}
+	if err != nil && !errors.Is(err, secret.ErrNoKey) && !m.o.Force {
+		return err
+	}
+	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would leave a backup of the fleet key
+		return fmt.Errorf("%s contains the fleet key; to replace it with the node key, run install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
+	}
+	return m.want(path, content, 0o600, "it contains another key, "+there.Recipient())
+}
+
+// agentFile plans agent.toml, preserving the operator's other settings.
+func (m *maker) agentFile() error {
+	if m.hadAny && reflect.DeepEqual(m.had.WithDefaults(), m.plan.Agent.WithDefaults()) {
+		return nil
+	}
+	why := ""
+	if m.hadAny {
+		why = differences(m.had, m.plan.Agent)
+	}
+	return m.settings("agent.toml", specfile.CommentedAgent(m.plan.Agent), m.hadAny, why)
+}
+
+func (m *maker) coordinatorFile(key []byte) error {
+	want := m.plan.Coordinator
+	if want == nil {
+		return nil
+	}
+	had, any, err := specfile.CoordinatorSettings(filepath.Join(m.o.Etc, "coordinator.toml"))
+	want.Journal, want.Notify, want.Backup = had.Journal, had.Notify, had.Backup
+	want.HTTPS, want.HTTPSNames = had.HTTPS, had.HTTPSNames
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if !m.o.Force {
+			return fmt.Errorf("cannot read the existing coordinator settings: %w", err)
+		}
+		any = true // back it up
+	}
+	want.LeaseTTL, want.LogLevel, want.LogFormat = had.LeaseTTL, had.LogLevel, had.LogFormat
+	local, before := specfile.ListenHost(m.plan.Agent.Address, m.plan.Agent.Bind), specfile.ListenHost(m.had.Address, m.had.Bind)
+	if want.HTTP, want.Metrics = had.HTTP, had.Metrics; !any {
+		want.HTTP, want.Metrics = at(local, fleet.PagePort), at(local, fleet.MetricsPort)
+	}
+	for _, address := range []*string{&want.HTTP, &want.Metrics} { // follow a change of the node's address
+		if host, port, err := net.SplitHostPort(*address); err == nil && host == before {
+			*address = net.JoinHostPort(local, port)
+		}
+	}
+	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // otherwise a drop-in may supply the secrets
+		if err := m.handOver(want, key); err != nil {
+			return err
+		}
+	}
+	if any && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) {
+		return nil
+	}
+	why := ""
+	if any {
+		why = differences(had, *want)
+	}
+	return m.settings("coordinator.toml", specfile.CommentedCoordinator(*want), any, why)
+}
+
+func at(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+
+// handOver plans copies of secrets stored outside the directory from which the coordinator's unit
+// loads them. Its user cannot read root's files.
+func (m *maker) handOver(c *specfile.CoordinatorConfig, key []byte) error {
+	if at := filepath.Join(m.o.Etc, "fleet.key"); c.WithDefaults().KeyFile != at {
+		c.KeyFile = at
+		if err := m.keyFile(at, key); err != nil {
+			return err
+		}
+	}
+	return m.handOverSecrets(&c.Consul, "the coordinator", "consul.token")
+}
+
+// handOverSecrets is like handOver for a daemon's Consul credentials. token names the token's copy.
+func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) error {
+	for _, f := range []struct {
+		path *string
+		name string
+	}{{&c.TokenFile, token}, {&c.AuthFile, authFile}, {&c.KeyFile, keyFile}} {
+		at := filepath.Join(m.o.Etc, f.name)
+		if *f.path == "" || *f.path == at || token != proxyToken && *f.path == filepath.Join(m.o.Etc, "coordinator.token") {
+			continue
+		}
+		content, err := textfile.Read(*f.path)
+		if err != nil {
+			return fmt.Errorf("%s needs a copy of a file named in its settings: %w", daemon, err)
+		}
+		if err := m.want(at, content, 0o600, "it differs from "+*f.path); err != nil {
+			return err
+		}
+		*f.path = at
+	}
+	return nil
+}
+
+// settings plans a configuration file. An existing file that sets nothing, such as the packaged
+// one, is overwritten.
+func (m *maker) settings(name, text string, any bool, why string) error {
+	if !any {
+		m.plan.Files = append(m.plan.Files, File{Path: filepath.Join(m.o.Etc, name), Mode: 0o644, content: []byte(text)})
+		return nil
+	}
+	return m.want(filepath.Join(m.o.Etc, name), []byte(text), 0o644, why)
+}
+
+// want plans a file. A different existing file is an error, unless Force is set or settings are
+// only added; it is then backed up.
+func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) error {
+	old, err := os.ReadFile(path) //nolint:gosec // below /etc/redfleet
+	f := File{Path: path, Mode: mode, content: content}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return err
+	case bytes.Equal(bytes.TrimSpace(old), bytes.TrimSpace(content)):
+		return nil
+	case !m.o.Force && !onlyMore(why):
+		return fmt.Errorf("%s already exists and %w: %s; omit the conflicting flags, or replace it with --force, which keeps a backup", path, ErrDiffers, why)
+	default:
+		f.Backup = path + ".before-join-" + time.Now().UTC().Format("20060102T150405")
+	}
+	if !slices.ContainsFunc(m.plan.Files, func(planned File) bool { return planned.Path == path }) { // two daemons can share a file
+		m.plan.Files = append(m.plan.Files, f)
+	}
+	return nil
+}
+
+// onlyMore reports whether the diff contains only additions.
+func onlyMore(why string) bool {
+	return strings.HasPrefix(why, "\n+ ") && !strings.Contains(why, "\n- ")
+}
+
+// differences returns a diff of two configurations of the same type. They hold no secrets.
+func differences(had, want any) string {
+	var b strings.Builder
+	compare(&b, "", reflect.ValueOf(had), reflect.ValueOf(want))
+	return strings.TrimSuffix(b.String(), "\n")
+}
+
+func compare(b *strings.Builder, prefix string, had, want reflect.Value) {
+	for i := range had.NumField() {
+		name, _, _ := strings.Cut(had.Type().Field(i).Tag.Get("toml"), ",")
+		h, w := had.Field(i), want.Field(i)
+		switch {
+		case h.Kind() == reflect.Struct:
+			compare(b, prefix+name+".", h, w)
+		case !reflect.DeepEqual(h.Interface(), w.Interface()):
+			if !h.IsZero() {
+				fmt.Fprintf(b, "\n- %s%s = %v", prefix, name, h)
+			}
+			if !w.IsZero() {
+				fmt.Fprintf(b, "\n+ %s%s = %v", prefix, name, w)
+			}
+		}
+	}
+}
+
+// Write writes each file atomically, so an interrupted join can be rerun. Secrets are readable only
+// by root.
+func (p *Plan) Write(_ context.Context) error {
+	for _, f := range p.Files {
+		if err := os.MkdirAll(filepath.Dir(f.Path), 0o755); err != nil {
+			return fmt.Errorf("creating the settings directory: %w", err)
+		}
+		if f.Backup != "" {
+			if err := os.Link(f.Path, f.Backup); err != nil && !errors.Is(err, fs.ErrExist) {
+				return fmt.Errorf("backing up %s: %w", f.Path, err)
+			}
+		}
+		if err := renameio.WriteFile(f.Path, f.content, f.Mode); err != nil {
+			return fmt.Errorf("writing %s: %w", f.Path, err)
+		}
+	}
+	return nil
+}

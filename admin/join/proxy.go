@@ -1,0 +1,240 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"path/filepath"
+	"reflect"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+const (
+	proxyToken = "proxy.token"
+	// localAddress is the address of a proxy that serves only its own host.
+	localAddress = "127.0.0.1"
+)
+
+// ProxyOptions configures the proxy. Empty fields keep their values from proxy.toml.
+type ProxyOptions struct {
+	// TokenFile holds the proxy's token. The agent's is never used.
+	TokenFile string
+	// KeyFile holds the proxy key. Without it, a node that has the fleet key derives one.
+	KeyFile string
+	// Groups, Outside, Virtual and Local override the corresponding settings.
+	Groups           []string
+	Outside, Virtual string
+	Local            bool
+}
+
+// existingProxy reads proxy.toml. In a proxy-only join, that file supplies the host's identity,
+// with agent.toml as the fallback.
+func (m *maker) existingProxy() error {
+	if m.o.Proxy == nil {
+		return nil
+	}
+	var err error
+	m.hadProxy, m.hadProxyAny, err = specfile.ProxySettings(filepath.Join(m.o.Etc, "proxy.toml"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if !m.o.Force {
+			return fmt.Errorf("cannot read the existing proxy settings: %w", err)
+		}
+		m.hadProxy, m.hadProxyAny = specfile.ProxyConfig{}, true // back it up
+	}
+	if !m.plan.Alone {
+		return nil
+	}
+	had, agent := m.hadProxy, m.had
+	if m.local() {
+		agent.Address, m.o.Loopback = localAddress, true
+	}
+	agent.Consul.TokenFile = ""
+	m.had = specfile.AgentConfig{Fleet: cmp.Or(had.Fleet, agent.Fleet), Node: cmp.Or(had.Name, agent.Node),
+		Address: cmp.Or(had.Address, agent.Address), Bind: had.Bind, Consul: cmp.Or(had.Consul, agent.Consul)}
+	if had.Address == "" {
+		m.had.Bind = agent.Bind
+	}
+	return nil
+}
+
+func (m *maker) local() bool { return m.o.Proxy.Local || m.hadProxy.Local }
+
+// proxyTokenSource returns the file that currently holds the proxy's token.
+func (m *maker) proxyTokenSource() string {
+	return cmp.Or(m.o.Proxy.TokenFile, m.hadProxy.Consul.TokenFile)
+}
+
+// proxyName returns the node name, unless a proxy alongside an agent has its own name.
+func (m *maker) proxyName() string {
+	if m.plan.Alone {
+		return m.plan.Agent.Node
+	}
+	return cmp.Or(m.hadProxy.Name, m.plan.Agent.Node)
+}
+
+// proxyRights checks the permissions of the proxy's token.
+func (m *maker) proxyRights(ctx context.Context) error {
+	self, err := m.proxyClient.Self(ctx)
+	var denied *consul.DeniedError
+	if errors.As(err, &denied) {
+		return m.proxyLacks(denied.Rights)
+	} else if err != nil {
+		return err
+	}
+	if err := self.Require(consul.MinVersion); err != nil {
+		return err
+	}
+	m.plan.ConsulNode = self.Node
+	missing, err := m.proxyClient.Missing(ctx, policy.Proxy(m.plan.Agent.Fleet, policy.Node{Name: m.proxyName(), Consul: self.Node}).Rights())
+	if len(missing) > 0 {
+		return m.proxyLacks(missing)
+	}
+	return err
+}
+
+func (m *maker) proxyLacks(missing []consul.Right) error {
+	which, at := "no token was given for the proxy, but Consul requires one", ""
+	if file := m.proxyTokenSource(); file != "" {
+		which = "the token in " + file + " has insufficient permissions"
+	}
+	if node := m.plan.ConsulNode; node != "" && node != m.proxyName() {
+		at = " --consul-node " + node
+	}
+	return fmt.Errorf("%w; pass the proxy token with --proxy-token-file: `redfleet proxy policy %s --fleet %s%s --create FILE` creates "+
+		"it, using a management token",
+		&TokenError{Which: which, DeniedError: &consul.DeniedError{Rights: missing}}, m.proxyName(), m.plan.Agent.Fleet, at)
+}
+
+// ProxyBase returns the settings to which a proxy's name and addresses are added: those of its file if that has any,
+// and otherwise those of a new installation. Clients of an existing proxy may rely on the INDOUBT reply.
+func ProxyBase(existing specfile.ProxyConfig, configured bool) specfile.ProxyConfig {
+	if configured {
+		return existing
+	}
+	return specfile.ProxyConfig{InDoubt: specfile.InDoubtClose}
+}
+
+// proxySettings builds the proxy configuration, preserving the operator's other settings.
+func (m *maker) proxySettings(context.Context) error {
+	a, o, c := m.plan.Agent, m.o.Proxy, ProxyBase(m.hadProxy, m.hadProxyAny)
+	c.Fleet, c.Name, c.Local = a.Fleet, m.proxyName(), m.local()
+	switch {
+	case m.plan.Alone, m.o.Address != "" && !c.Local:
+		c.Address = a.Address
+	case c.Local:
+		c.Address = cmp.Or(c.Address, localAddress)
+	default:
+		c.Address = cmp.Or(c.Address, a.Address)
+	}
+	if m.behindNAT && c.Address == a.Address && (m.o.Bind != "" || c.Bind == nil) {
+		c.Bind = a.Bind
+	}
+	c.OutsideAddress, c.VirtualAddress = cmp.Or(fleet.Host(o.Outside), c.OutsideAddress), cmp.Or(fleet.Host(o.Virtual), c.VirtualAddress)
+	if len(o.Groups) > 0 && !fleet.SameNames(o.Groups, c.Groups) {
+		c.Groups = o.Groups
+	}
+	c.Consul = a.Consul
+	if c.Consul.TokenFile = m.hadProxy.Consul.TokenFile; o.TokenFile != "" {
+		c.Consul.TokenFile = filepath.Join(m.o.Etc, proxyToken)
+	}
+	m.plan.Proxy = &c
+	return c.Check()
+}
+
+// proxyFree rejects a name used by another live proxy.
+func (m *maker) proxyFree(ctx context.Context) error {
+	c := m.plan.Proxy
+	e, _, err := m.proxyClient.Get(ctx, fleet.KeysOf(c.Fleet).Proxy(c.Name))
+	if err != nil {
+		return err
+	}
+	report, unread := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+	own := func(address string) bool { return address != "" && fleet.Host(address) == report.Address }
+	if unread == nil && e.Session != "" && !own(c.Address) && !own(m.hadProxy.Address) {
+		return fmt.Errorf("%w: a proxy at %s is registered as %q, and this one is at %s; choose another name with --node, or stop the other proxy",
+			ErrTaken, report.Address, c.Name, c.Address)
+	}
+	m.plan.proxyStarted = report.Started
+	return nil
+}
+
+// proxyRoutes finds the groups that already have routes and warns about the rest. Without a key,
+// nothing else reveals a misspelled name.
+func (m *maker) proxyRoutes(ctx context.Context) error {
+	c := m.plan.Proxy
+	keys, err := m.proxyClient.Keys(ctx, fleet.KeysOf(c.Fleet).Routes())
+	if err != nil {
+		return err
+	}
+	var routed []string
+	for _, key := range keys {
+		routed = append(routed, fleet.Base(key))
+	}
+	m.plan.routed = slices.DeleteFunc(slices.Clone(routed), func(group string) bool { return len(c.Groups) > 0 && !slices.Contains(c.Groups, group) })
+	unknown := slices.DeleteFunc(slices.Clone(c.Groups), func(group string) bool { return slices.Contains(routed, group) })
+	switch {
+	case len(routed) == 0 && m.plan.Alone:
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("Consul has no routes for fleet %s: no group has served yet, the coordinators "+
+			"are too old to support proxies, or the fleet name is wrong. The proxy serves each group once it has a route", c.Fleet))
+	case len(routed) > 0 && len(unknown) > 0:
+		m.plan.Notes = append(m.plan.Notes, fmt.Sprintf("the proxy is waiting for %s; so far fleet %s has only %s", health.List(unknown), c.Fleet, health.List(routed)))
+	}
+	return nil
+}
+
+func (m *maker) proxyFiles() error {
+	want, had := m.plan.Proxy, m.hadProxy
+	if want == nil {
+		return nil
+	}
+	if err := m.proxyKeyFile(); err != nil {
+		return err
+	}
+	same := func() bool { return m.hadProxyAny && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) }
+	if m.o.Force || !same() { // otherwise a drop-in may supply the secrets
+		if err := m.handOverSecrets(&want.Consul, "the proxy", proxyToken); err != nil {
+			return err
+		}
+	}
+	if !same() {
+		if err := m.settings("proxy.toml", specfile.CommentedProxy(*want), m.hadProxyAny, differences(had, *want)); err != nil {
+			return err
+		}
+	}
+	// A virtual address set only in proxy.toml may be managed by another tool.
+	if virtual, err := netip.ParseAddr(fleet.Host(m.o.Proxy.Virtual)); err == nil {
+		return m.keepalivedFile(virtual)
+	}
+	return nil
+}
+
+// proxyMissing returns a progress message until the new proxy has reported its groups, and then "".
+func (p *Plan) proxyMissing(ctx context.Context, client *consul.Client) (string, error) {
+	e, _, err := client.Get(ctx, fleet.KeysOf(p.Proxy.Fleet).Proxy(p.Proxy.Name))
+	if errors.Is(err, consul.ErrDenied) {
+		return "", err
+	} else if err != nil {
+		return "waiting for Consul: " + err.Error(), nil
+	}
+	report, unread := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+	if unread != nil || e.Session == "" || report.State != fleet.ProxyServing || report.Started.Equal(p.proxyStarted) {
+		return "waiting for the proxy's report in Consul", nil //nolint:nilerr // an outdated report is not an error
+	}
+	for _, group := range p.routed {
+		if !slices.ContainsFunc(report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == group && g.Port != 0 }) {
+			return "waiting for the proxy to serve group " + group, nil
+		}
+	}
+	p.Served = report.Groups
+	return "", nil
+}

@@ -1,0 +1,142 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
+)
+
+// lookAgain is the poll interval while only Consul services are pending. A blocking query per
+// service would be no faster.
+const lookAgain = 5 * time.Millisecond
+
+// tellAgain is the interval between progress messages for an unchanged state.
+const tellAgain = 2 * time.Second
+
+// await watches the records and returns the fleet's state once it is verified and the given proxies
+// are ready.
+func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy) (fleet.World, error) {
+	watching, stop := context.WithCancel(ctx)
+	changes, ended := make(chan []consul.Entry, 1), make(chan struct{})
+	go func() {
+		defer close(ended)
+		// WatchPrefix returns only when canceled.
+		_ = client.WatchPrefix(watching, fleet.KeysOf(Fleet).Prefix(), func(e []consul.Entry) {
+			select {
+			case <-changes: // drop the unread, outdated snapshot
+			default:
+			}
+			changes <- e
+		})
+	}()
+	defer func() { stop(); <-ended }()
+
+	wait := &waiting{lab: l, client: client, proxies: proxies}
+	for {
+		var again <-chan time.Time
+		if wait.onServices {
+			again = time.After(lookAgain)
+		}
+		select {
+		case <-ctx.Done():
+			return fleet.World{}, wait.missing(ctx.Err())
+		case name := <-l.units.Exits():
+			return fleet.World{}, l.died(ctx, name)
+		case wait.entries = <-changes:
+		case <-again:
+		}
+		if w, done := wait.look(ctx); done {
+			return w, nil
+		}
+	}
+}
+
+// waiting holds the state of await.
+type waiting struct {
+	lab     *Lab
+	client  *consul.Client
+	entries []consul.Entry
+	told    fleet.GroupState
+	toldAt  time.Time
+	group   fleet.Assessment
+	verdict fleetstatus.Verdict
+	// proxies must be ready. silent names a proxy that is not.
+	proxies []Proxy
+	silent  string
+	// onServices is true if the records pass and only services remain to check.
+	onServices bool
+}
+
+// look verifies the records and, if they pass, the Consul services.
+func (s *waiting) look(ctx context.Context) (fleet.World, bool) {
+	w := records.WorldOf(Fleet, s.entries, time.Now())
+	s.onServices = s.judge(w)
+	if !s.onServices {
+		return w, false
+	}
+	services, err := records.Services(ctx, s.client, w.Spec)
+	if err != nil {
+		return w, false
+	}
+	w.Services = services
+	return w, s.judge(w)
+}
+
+func (s *waiting) judge(w fleet.World) bool {
+	groups := s.lab.Assess(w)
+	s.verdict = fleetstatus.New(w, groups)
+	serving := len(groups) > 0
+	s.silent = ""
+	for _, g := range groups {
+		for _, p := range s.proxies {
+			ready := func(is fleet.ProxyStatus) bool { return is.Name == p.Name && is.OK }
+			if g.Name == Group && !slices.ContainsFunc(g.Proxies, ready) {
+				s.silent = p.Name
+			}
+		}
+		s.group = g
+		serving = serving && (g.State == fleet.GroupServing || g.State == fleet.GroupStandby)
+		s.tell(g)
+	}
+	return serving && s.verdict.OK && s.silent == ""
+}
+
+// tell reports state changes, and periodically the reason for an unchanged state.
+func (s *waiting) tell(g fleet.Assessment) {
+	switch {
+	case g.State != s.told:
+		s.lab.progress("%s", g.State)
+	case time.Since(s.toldAt) > tellAgain:
+		s.lab.progress("%s: %s", g.State, g.Reason)
+	default:
+		return
+	}
+	s.told, s.toldAt = g.State, time.Now()
+}
+
+// missing turns a timeout into an error that lists what is still pending.
+func (s *waiting) missing(cause error) error {
+	if !errors.Is(cause, context.DeadlineExceeded) {
+		return cause
+	}
+	lines := []string{fmt.Sprintf("group %s is %s: %s", Group, s.group.State, s.group.Reason)}
+	if s.group.State == "" {
+		lines = []string{"no status for group " + Group + " yet"}
+	}
+	for _, c := range s.verdict.Failed() {
+		lines = append(lines, fmt.Sprintf("  %s: %s; expected: %s", c.Name, c.Seen, c.Want))
+	}
+	if s.silent != "" {
+		lines = append(lines, "  the proxy of "+s.silent+" has not reported that it is ready")
+	}
+	return fmt.Errorf("%w within --timeout and is still running: %s\nto investigate, run: . %s; redfleet status; the logs are under %s",
+		ErrNotVerified, strings.Join(lines, "\n"), s.lab.EnvFile(), s.lab.Dir)
+}

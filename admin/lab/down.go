@@ -1,0 +1,140 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// patience is how long a process may take to exit before it is killed.
+const patience = 5 * time.Second
+
+// lastLook exceeds an idle agent's poll interval. Until its agent sees that a server is empty, the
+// server counts as having data and would not follow an empty master.
+const lastLook = 1500 * time.Millisecond
+
+// Down stops the lab. Daemons stop first, so that they restart nothing; then sentinels, so that no
+// failover occurs; then Redis and devconsul.
+//
+// If keepData is set, the next Up resumes with the same data and identity. Otherwise Down deletes
+// the lab's files and any records in a real Consul.
+func (l *Lab) Down(ctx context.Context, keepData bool) error {
+	client, err := l.dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if keepData {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(lastLook):
+		}
+		if err := l.saveIfUp(ctx, client); err != nil {
+			return err
+		}
+	}
+	l.progress("stopping agents and coordinators")
+	if err := l.endDaemons(ctx); err != nil {
+		return err
+	}
+	l.progress("stopping sentinels and servers")
+	for _, kind := range []Part{PartSentinel, PartRedis} {
+		if err := l.endInstances(ctx, kind); err != nil {
+			return err
+		}
+	}
+	if !keepData && l.Plan.Consul != "" {
+		if err := l.removeRecords(ctx, client); err != nil {
+			return fmt.Errorf("all processes were stopped, but the lab's records in Consul at %s could not be removed: %w", l.Plan.Consul, err)
+		}
+	}
+	if err := end(ctx, l.units, standInUnit); err != nil {
+		return err
+	}
+	if keepData {
+		return nil
+	}
+	return l.remove()
+}
+
+// saveIfUp saves the records if devconsul is running.
+func (l *Lab) saveIfUp(ctx context.Context, client *consul.Client) error {
+	if l.Plan.Consul != "" {
+		return nil
+	}
+	p, err := look(ctx, l.units, "", standInUnit)
+	if err != nil || p.State != fleet.UnitActive {
+		return err
+	}
+	return l.saveRecords(ctx, client)
+}
+
+func (l *Lab) endDaemons(ctx context.Context) error {
+	var g errgroup.Group
+	for i := range l.Plan.nodes() {
+		for _, u := range l.daemons(i) {
+			g.Go(func() error { return end(ctx, l.units, u.Name) })
+		}
+	}
+	return g.Wait()
+}
+
+// endInstances stops one kind of instance on all nodes.
+func (l *Lab) endInstances(ctx context.Context, kind Part) error {
+	var g errgroup.Group
+	for _, node := range l.Plan.nodes() {
+		g.Go(func() error {
+			own, err := l.instances(node)
+			if own == nil || err != nil {
+				return err
+			}
+			defer func() { _ = own.Close() }()
+			names, err := own.List()
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				if part(name) != kind {
+					continue
+				}
+				if err := end(ctx, own, name); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+// remove deletes the lab's files, and its directory if that is then empty. planFile is deleted
+// last, so that an interrupted removal can be rerun.
+func (l *Lab) remove() error {
+	if err := l.units.Close(); err != nil {
+		return err
+	}
+	own := append(l.Plan.nodes(), "log", "run", "spec.toml", "fleet.key", "env", engineDir, savedFile)
+	for i := range l.Plan.Coordinators {
+		own = append(own, fmt.Sprintf("coordinator%d.toml", i+1))
+	}
+	for _, name := range append(own, planFile) {
+		if err := os.RemoveAll(l.path(name)); err != nil {
+			return fmt.Errorf("all processes were stopped, but a lab file could not be deleted: %w", err)
+		}
+	}
+	if left, err := os.ReadDir(l.Dir); err != nil || len(left) > 0 {
+		return err // keep unrelated files
+	}
+	if err := os.Remove(l.Dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("removing the lab directory: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+)
+
+// ACL is the part of the Consul client needed to create tokens. The client's token needs the
+// acl:write permission.
+type ACL interface {
+	ReadPolicy(ctx context.Context, name string) (consul.Policy, bool, error)
+	CreatePolicy(ctx context.Context, p consul.Policy) error
+	FindToken(ctx context.Context, description string) (consul.Token, bool, error)
+	CreateToken(ctx context.Context, description, policy string) (consul.Token, error)
+}
+
+var _ ACL = (*consul.Client)(nil)
+
+// Grant records the creation of one policy and its token.
+type Grant struct {
+	Policy policy.Policy
+	// NewPolicy and NewToken are set if this run created the policy or wrote the token.
+	NewPolicy, NewToken bool
+	// Differs is set if the policy exists in Consul with other rules. It is left unchanged.
+	Differs bool
+	// File is the path of the token file.
+	File string
+	// Person, if set, names a new personal token. Otherwise the policy's single token is reused.
+	Person string
+}
+
+// Grant creates the missing policies and their tokens in Consul, and writes the tokens to files
+// with mode 0600. An existing token without a file is fetched again, so an interrupted run leaves
+// no orphaned tokens.
+func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Grant, error) {
+	var out []Grant
+	for _, pol := range policies {
+		g := Grant{Policy: pol, File: p.TokenFile(pol.Title())}
+		if err := g.Make(ctx, c); err != nil {
+			return out, err
+		}
+		out = append(out, g)
+	}
+	return out, nil
+}
+
+// Make creates the policy and its token as needed, and writes the token to g.File.
+func (g *Grant) Make(ctx context.Context, c ACL) error {
+	if err := g.policy(ctx, c); err != nil {
+		return err
+	}
+	if g.Person != "" {
+		return g.personal(ctx, c)
+	}
+	return g.token(ctx, c)
+}
+
+// personal creates a personal token. It creates the file first to avoid orphaning a token that
+// cannot be saved.
+func (g *Grant) personal(ctx context.Context, c ACL) error {
+	f, err := os.OpenFile(g.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("no token was created: cannot create a new file for it: %w", err)
+	}
+	token, err := c.CreateToken(ctx, g.Person, g.Policy.Name())
+	if err == nil {
+		_, err = f.WriteString(token.Secret + "\n")
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, os.Remove(g.File))
+	}
+	g.NewToken = true
+	return nil
+}
+
+func (g *Grant) policy(ctx context.Context, c ACL) error {
+	there, found, err := c.ReadPolicy(ctx, g.Policy.Name())
+	if err != nil {
+		return err
+	}
+	if found {
+		g.Differs = differs(there.Rules, g.Policy.HCL())
+		return nil
+	}
+	g.NewPolicy = true
+	return c.CreatePolicy(ctx, consul.Policy{Name: g.Policy.Name(), Description: g.Policy.Description(), Rules: g.Policy.HCL()})
+}
+
+func (g *Grant) token(ctx context.Context, c ACL) error {
+	token, found, err := c.FindToken(ctx, g.Policy.Name())
+	if err != nil {
+		return err
+	}
+	if token.Secret == "<hidden>" {
+		return fmt.Errorf("cannot write %s: Consul hides the token's secret; use a token with the permission acl = \"write\"", g.File)
+	}
+	old, err := os.ReadFile(g.File)
+	switch {
+	case err == nil && (!found || strings.TrimSpace(string(old)) != token.Secret):
+		return fmt.Errorf("the token in %s does not match the token %q in Consul; move the file away and run the command again to recreate it",
+			g.File, g.Policy.Name())
+	case err == nil:
+		return nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("reading the token file: %w", err)
+	}
+	if !found {
+		if token, err = c.CreateToken(ctx, g.Policy.Name(), g.Policy.Name()); err != nil {
+			return err
+		}
+	}
+	g.NewToken = true
+	_, err = writeNew(g.File, []byte(token.Secret+"\n"), 0o600)
+	return err
+}

@@ -1,0 +1,181 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/coordinator/adopt"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/health"
+)
+
+// adopted returns the status line of an adopted group.
+func adopted(a fleet.AdoptedStatus, s Style) string {
+	if len(a.Shared) == 0 {
+		return moved(a, s)
+	}
+	return moved(a, s) + "\n  " + s.warn(health.Count(len(a.Shared), "shared sentinel")+" still voting") + s.dim("; once no client uses them, run: redfleet adopt --leave-shared")
+}
+
+func moved(a fleet.AdoptedStatus, s Style) string {
+	if len(a.Waiting) == 0 {
+		return s.dim(fmt.Sprintf("adopted: all %d instances have moved to redfleet units", a.Of))
+	}
+	var still []string
+	for _, w := range a.Waiting {
+		still = append(still, w.Unit+" on "+w.Node)
+	}
+	return s.warn(fmt.Sprintf("adopted: %d of %d have moved", a.Moved, a.Of)) +
+		s.dim("; moving at their next restart: "+strings.Join(still, ", "))
+}
+
+// Adoption writes the instances of an unmanaged group and the effects of adopting it.
+func Adoption(w io.Writer, f adopt.Finding, s Style) error {
+	if err := finding(w, f, s); err != nil {
+		return err
+	}
+	return adopting(w, []adopt.Finding{f})
+}
+
+// Survey is like Adoption, for all discovered groups.
+func Survey(w io.Writer, all adopt.Survey, s Style) error {
+	for _, f := range all.Groups {
+		if err := finding(w, f, s); err != nil {
+			return err
+		}
+		fmt.Fprintln(w)
+	}
+	for _, text := range all.Others {
+		fmt.Fprintln(w, s.warn("skipped:"), text)
+	}
+	if len(all.Adopted) > 0 {
+		fmt.Fprintln(w, "already adopted:", strings.Join(all.Adopted, ", "))
+	}
+	return adopting(w, all.Groups)
+}
+
+func finding(w io.Writer, f adopt.Finding, s Style) error {
+	t := newTable(s, "kind", "role", "node", "address", "unit", "configuration", "data", "engine")
+	for _, i := range f.Instances {
+		role := string(i.Role)
+		if i.Shared {
+			role = "shared"
+		}
+		if i.Shard > 0 {
+			role += " of shard " + strconv.Itoa(i.Shard)
+		}
+		t.AppendRow(table.Row{string(i.Kind), role, i.Node, i.Addr.String(), i.Unit, i.Conf, i.Dir, i.Engine + " " + i.Version})
+	}
+	what := fmt.Sprintf("monitored by its sentinels as %q", f.MasterName)
+	if f.Spec.Topology == fleet.Cluster {
+		what = "a cluster"
+	}
+	if _, err := fmt.Fprintf(w, "group %s, %s\n", s.bold(f.Group), what); err != nil {
+		return err
+	}
+	if err := write(w, "  ", t); err != nil {
+		return err
+	}
+	var lines strings.Builder
+	for _, i := range f.Instances {
+		if i.Socket != "" {
+			fmt.Fprintf(&lines, "the socket %s on %s is kept\n", i.Socket, i.Node)
+		}
+	}
+	if f.Adoption.Shared != nil && len(f.Refused) == 0 {
+		fmt.Fprintf(&lines, "the group gets dedicated sentinels on port %d, which all its nodes and clients must be able to reach\n", f.Spec.Sentinel.Port)
+	}
+	for _, text := range f.Warnings {
+		fmt.Fprintln(&lines, s.warn("warning:"), text)
+	}
+	for _, text := range f.Refused {
+		fmt.Fprintln(&lines, s.bad("refused:"), text)
+	}
+	_, err := io.WriteString(w, lines.String())
+	return err
+}
+
+// adopting writes the effects of adoption and the spec entries of the accepted groups.
+func adopting(w io.Writer, found []adopt.Finding) error {
+	var groups []string
+	shared := ""
+	for _, f := range found {
+		if len(f.Refused) > 0 {
+			continue
+		}
+		if groups = append(groups, GroupTOML(f.Spec)); f.Adoption.Shared != nil {
+			shared = `
+The shared sentinels remain unmanaged. They keep serving clients and vote together with each group's own sentinels.
+Once no client needs them, run: redfleet adopt --leave-shared.
+`
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(w, `
+Adoption restarts nothing, changes none of these files, and sends the servers only read-only commands.
+It writes a drop-in for these units on each node. The next time an instance starts, for any reason, it moves to a
+redfleet unit: its data is moved to the redfleet directory, and its configuration is copied there.
+%s
+For your spec file:
+
+%s`, shared, strings.Join(groups, "\n"))
+	return err
+}
+
+// GroupTOML formats a group as a spec entry.
+func GroupTOML(g fleet.GroupSpec) string {
+	var b strings.Builder
+	line := func(key, value string) { fmt.Fprintf(&b, "%s = %s\n", key, value) }
+	b.WriteString("[[group]]\n")
+	line("name", strconv.Quote(g.Name))
+	line("topology", strconv.Quote(string(g.Topology)))
+	line("engine", strconv.Quote(g.Engine))
+	line("nodes", quotedList(g.Nodes))
+	line("port", strconv.Itoa(g.Port))
+	if g.Password.File != "" {
+		line("password", "{ file = "+strconv.Quote(g.Password.File)+" }")
+	}
+	if q := g.Sentinel; g.Topology == fleet.Cluster {
+		line("shards", strconv.Itoa(g.Shards))
+		line("replicas", strconv.Itoa(g.Copies()-1))
+		b.WriteString("\n[group.cluster]\n")
+		line("node_timeout", strconv.Quote(g.Cluster.NodeTimeout.String()))
+	} else {
+		b.WriteString("\n[group.sentinel]\n")
+		line("nodes", quotedList(q.Nodes))
+		line("port", strconv.Itoa(q.Port))
+		line("master_name", strconv.Quote(q.MasterName))
+		line("quorum", strconv.Itoa(q.Quorum))
+		line("down_after", strconv.Quote(q.DownAfter.String()))
+		line("failover_timeout", strconv.Quote(q.FailoverTimeout.String()))
+		line("parallel_syncs", strconv.Itoa(q.ParallelSyncs))
+	}
+	if g.Sentinel.Open {
+		line("open", "true")
+	}
+	if len(g.Config) > 0 {
+		b.WriteString("\n[group.config]\n")
+	}
+	for _, name := range g.Config.Names() {
+		value := quotedList(g.Config[name])
+		if len(g.Config[name]) == 1 {
+			value = strconv.Quote(g.Config[name][0])
+		}
+		line(name, value)
+	}
+	return b.String()
+}
+
+func quotedList(list []string) string {
+	out := make([]string, len(list))
+	for i, text := range list {
+		out[i] = strconv.Quote(text)
+	}
+	return "[" + strings.Join(out, ", ") + "]"
+}

@@ -1,0 +1,87 @@
+package view
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+
+	"github.com/redfleet/redfleet/internal/config/revisions"
+	"github.com/redfleet/redfleet/internal/config/specdiff"
+)
+
+// reasonWidth is the width at which reasons are wrapped.
+const reasonWidth = 70
+
+// Changes writes a plan's changes and their effect on clients.
+func Changes(w io.Writer, p specdiff.Saved, s Style) error {
+	if err := changeLines(w, p, s); err != nil {
+		return err
+	}
+	return byHand(w, p.ByHand, s)
+}
+
+func changeLines(w io.Writer, p specdiff.Saved, s Style) error {
+	if len(p.Lines) == 0 {
+		said := "already has this spec; nothing to change"
+		if p.Changes {
+			said = "will use this spec; no group changes"
+		}
+		_, err := fmt.Fprintf(w, "fleet %s %s\n", s.bold(p.Fleet), said)
+		return err
+	}
+	t := newTable(s, "group", "nodes", "change", "effect", "why")
+	wrap(t, reasonWidth, 5)
+	for _, l := range p.Lines {
+		t.AppendRow(table.Row{l.Group, strings.Join(l.Nodes, " "), l.Change(), effect(l.Effect, s), l.Reason})
+	}
+	if _, err := fmt.Fprintf(w, "fleet %s\n", s.bold(p.Fleet)); err != nil {
+		return err
+	}
+	if err := write(w, "  ", t); err != nil {
+		return err
+	}
+	if err := Placement(w, p.Placement, s); err != nil {
+		return err
+	}
+	return waitingFor(w, p.WaitsFor, s)
+}
+
+func effect(e specdiff.Effect, s Style) string {
+	switch e {
+	case specdiff.Live:
+		return s.good(string(e))
+	case specdiff.Refused:
+		return s.bad(string(e))
+	}
+	return s.warn(string(e))
+}
+
+// Diff writes the differences between two specs.
+func Diff(w io.Writer, lines []specdiff.Line, s Style) error {
+	if len(lines) == 0 {
+		_, err := fmt.Fprintln(w, "no difference")
+		return err
+	}
+	t := newTable(s, "group", "change")
+	for _, l := range lines {
+		t.AppendRow(table.Row{l.Group, l.Change()})
+	}
+	return write(w, "", t)
+}
+
+// Revisions writes the spec revisions and their changes, oldest first.
+func Revisions(w io.Writer, list []revisions.Revision, zone *time.Location, s Style) error {
+	t := newTable(s, "revision", "when", "who", "command", "what")
+	wrap(t, reasonWidth, 5)
+	for _, r := range list {
+		when := ""
+		if !r.At.IsZero() {
+			when = r.At.In(zone).Format(time.DateTime)
+		}
+		t.AppendRow(table.Row{r.Number, orDash(when), orDash(r.By), orDash(r.Verb), r.Summary})
+	}
+	return write(w, "", t)
+}

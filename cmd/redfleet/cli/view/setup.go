@@ -1,0 +1,193 @@
+package view
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"github.com/redfleet/redfleet/admin/setup"
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/policy"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// SetupFiles writes the outcome for each file of `redfleet init`.
+func SetupFiles(w io.Writer, outcomes []setup.Outcome) error {
+	var b strings.Builder
+	for _, o := range outcomes {
+		switch {
+		case o.Beside != "":
+			fmt.Fprintf(&b, "kept   %s  (already exists; the new version is in %s)\n", o.Path, o.Beside)
+		case o.Differs:
+			fmt.Fprintf(&b, "kept   %s  (already exists and differs from what init would write)\n", o.Path)
+		case o.New:
+			fmt.Fprintf(&b, "made   %s\n", o.Path)
+		default:
+			fmt.Fprintf(&b, "there  %s\n", o.Path)
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// Grants writes the outcome for each Consul policy and token. It never prints a token (promise
+// secrets-stay-secret).
+func Grants(w io.Writer, plan setup.Plan, grants []setup.Grant) error {
+	var b strings.Builder
+	for _, g := range grants {
+		switch {
+		case g.Differs:
+			fmt.Fprintf(&b, "kept   Consul policy %s  (its rules differ from redfleet's; to update them, run:\n"+
+				"       consul acl policy update -name %s -rules @%s)\n", g.Policy.Name(), g.Policy.Name(), plan.RulesFile(g.Policy.Title()))
+		case g.NewPolicy:
+			fmt.Fprintf(&b, "made   Consul policy %s\n", g.Policy.Name())
+		default:
+			fmt.Fprintf(&b, "there  Consul policy %s\n", g.Policy.Name())
+		}
+		state := "there"
+		if g.NewToken {
+			state = "made "
+		}
+		fmt.Fprintf(&b, "%s  its token in %s\n", state, g.File)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// TokenCommands writes the commands that create the policies and tokens manually, for when init has
+// no token with acl:write.
+func TokenCommands(w io.Writer, plan setup.Plan, policies []policy.Policy) error {
+	var b strings.Builder
+	b.WriteString("\nIf Consul has ACLs enabled, run these commands with a token that has the `acl write` permission, or run\n" +
+		"redfleet init again with --consul and such a token in --token-file:\n\n")
+	fmt.Fprintf(&b, "  mkdir -p -m 700 %s\n", filepath.Dir(plan.TokenFile("x")))
+	for _, p := range policies {
+		fmt.Fprintf(&b, "  consul acl policy create -name %s -rules @%s\n", p.Name(), plan.RulesFile(p.Title()))
+		fmt.Fprintf(&b, "  (umask 077; consul acl token create -description %s -policy-name %s -format json | jq -r .SecretID > %s)\n",
+			p.Name(), p.Name(), plan.TokenFile(p.Title()))
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// coordinators is the number of coordinators that init suggests.
+const coordinators = 3
+
+// Next is the input for the instructions printed after `redfleet init`.
+type Next struct {
+	Plan setup.Plan
+	// Tokens is set if each node needs an ACL token.
+	Tokens bool
+	// Consul and Environment are the Consul settings that init used. Every node needs them too.
+	Consul      string
+	Environment consul.Environment
+}
+
+// AfterInit writes the steps for deploying the files that init created.
+func AfterInit(w io.Writer, n Next) error {
+	var b strings.Builder
+	plan := n.Plan
+	fmt.Fprintf(&b, "\nKeep a copy of %s in a safe place: the fleet's passwords cannot be decrypted without it.\n", plan.KeyFile())
+	b.WriteString("\nNext, copy the files to each node:\n\n")
+	for i, node := range plan.Nodes {
+		host := node.Address.String()
+		if node.Address.Is6() {
+			host = "[" + host + "]"
+		}
+		fmt.Fprintf(&b, "  scp %s root@%s:\n", strings.Join(n.files(i), " "), host)
+	}
+	b.WriteString("\nThen run as root on each node, in the directory that contains the files:\n\n")
+	b.WriteString(n.variables())
+	for i, node := range plan.Nodes {
+		b.WriteString("  " + n.join(i, node) + "\n")
+	}
+	access := ""
+	if n.Consul != "" {
+		access = " --consul " + n.Consul
+	}
+	if n.Tokens {
+		access += " --token-file " + plan.TokenFile(policy.RoleOperator)
+	}
+	fmt.Fprintf(&b, "\nFinally, run on this host:\n\n  redfleet apply %s --key %s%s --wait\n  redfleet status --fleet %s%s\n",
+		filepath.Join(plan.Dir, "fleet.toml"), plan.KeyFile(), access, plan.Fleet, access)
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// files returns the files to copy to node i.
+func (n Next) files(i int) []string {
+	out := []string{n.Plan.KeyFile()}
+	if n.Tokens {
+		out = append(out, n.Plan.TokenFile("agent-"+n.Plan.Nodes[i].Name))
+	}
+	if n.Tokens && i < coordinators {
+		out = append(out, n.Plan.TokenFile(policy.RoleCoordinator))
+	}
+	for _, file := range []string{n.Environment.CAFile, n.Environment.CertFile, n.Environment.KeyFile} {
+		if file != "" {
+			out = append(out, file)
+		}
+	}
+	return out
+}
+
+// join returns the join command for a node, assuming that only redfleet is installed.
+func (n Next) join(i int, node setup.Node) string {
+	line := fmt.Sprintf("redfleet join --key fleet.key --consul %s --node %s --address %s --install-engine", n.MachinesConsul(), node.Name, node.Address)
+	if n.Plan.Engine != fleet.EngineRedis { // Redis is the default
+		line += " --engine " + n.Plan.Engine
+	}
+	if n.Tokens {
+		line += fmt.Sprintf(" --token-file agent-%s.token", node.Name)
+	}
+	if i < coordinators {
+		line += " --coordinator"
+		if n.Tokens {
+			line += " --coordinator-token-file coordinator.token"
+		}
+	}
+	return line
+}
+
+// variables returns shell commands that reproduce init's Consul environment on a node. They prompt
+// for any password.
+func (n Next) variables() string {
+	var b strings.Builder
+	for _, v := range []struct{ name, value string }{
+		{"CONSUL_CACERT", n.Environment.CAFile}, {"CONSUL_CLIENT_CERT", n.Environment.CertFile},
+		{"CONSUL_CLIENT_KEY", n.Environment.KeyFile}, {"CONSUL_TLS_SERVER_NAME", n.Environment.ServerName},
+	} {
+		if v.value != "" {
+			fmt.Fprintf(&b, "  export %s=%s\n", v.name, filepath.Base(v.value))
+		}
+	}
+	if n.Environment.Auth != "" {
+		b.WriteString("  read -rsp 'user:password for Consul: ' CONSUL_HTTP_AUTH && export CONSUL_HTTP_AUTH\n")
+	}
+	return b.String()
+}
+
+// MachinesConsul returns the address of each node's local Consul agent, using the scheme and port
+// given to init. An address with a password or a path is a shared proxy and is returned unchanged.
+func (n Next) MachinesConsul() string {
+	address, err := consul.Address(n.Consul)
+	if err != nil { // none was given
+		return specfile.DefaultConsul
+	}
+	scheme, host, found := strings.Cut(address, "://")
+	if !found {
+		scheme, host = "http", address
+	}
+	if n.Environment.Auth != "" || strings.Contains(host, "/") {
+		return address
+	}
+	u := url.URL{Host: host}
+	if scheme == "https" {
+		return "https://127.0.0.1:" + cmp.Or(u.Port(), "8501")
+	}
+	return "127.0.0.1:" + cmp.Or(u.Port(), "8500")
+}

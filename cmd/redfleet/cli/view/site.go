@@ -1,0 +1,95 @@
+package view
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/site"
+)
+
+// Sites is the output of `site status`.
+type Sites struct {
+	Fleet   string          `json:"fleet"`
+	Group   string          `json:"group"`
+	State   fleet.SiteState `json:"state"`
+	Epoch   int             `json:"epoch"`
+	Reason  string          `json:"reason"`
+	Servers []SiteServer    `json:"servers"`
+	// Promote and Demote are nil if the command would be refused.
+	Promote *site.Promotion `json:"promote"`
+	Demote  *site.Demotion  `json:"demote"`
+}
+
+// SiteServer is a server of either site. An unreachable server has an Error and no Role.
+type SiteServer struct {
+	Here bool `json:"here"`
+	// Node is empty at the other site. Error is empty if the server reported the fields below.
+	Node    string          `json:"node"`
+	Addr    fleet.Addr      `json:"addr"`
+	Error   string          `json:"error"`
+	State   fleet.SiteState `json:"state"`
+	Epoch   int             `json:"epoch"`
+	Role    string          `json:"role"`
+	Follows fleet.Addr      `json:"follows"`
+	Link    bool            `json:"link"`
+	ReplID  string          `json:"replid"`
+	Offset  int64           `json:"offset"`
+	Keys    int64           `json:"keys"`
+}
+
+// SiteStatus writes d as text.
+func SiteStatus(w io.Writer, d Sites, s Style) error {
+	head := fmt.Sprintf("%s/%s  %s in epoch %d\n%s", d.Fleet, s.bold(d.Group), s.either(d.State == fleet.SiteActive || d.State == fleet.SiteStandby, string(d.State)),
+		d.Epoch, text.WrapSoft(d.Reason, s.room(0)))
+	if err := writeLines(w, "", head); err != nil {
+		return err
+	}
+	t := newTable(s, "site", "address", "state", "role", "offset", "keys")
+	var notes []string
+	for _, v := range d.Servers {
+		where, says := "other", "none"
+		if v.Here {
+			where = "here, " + v.Node
+		}
+		if v.State != "" {
+			says = fmt.Sprintf("%s %d", v.State, v.Epoch)
+		}
+		if v.Error != "" {
+			t.AppendRow(table.Row{where, v.Addr.String(), s.bad("not responding"), "", "", ""})
+			notes = append(notes, v.Error)
+			continue
+		}
+		t.AppendRow(table.Row{where, v.Addr.String(), says, siteRole(v, s), fmt.Sprint(v.Offset), fmt.Sprint(v.Keys)})
+	}
+	if err := write(w, "  ", t); err != nil {
+		return err
+	}
+	if d.Demote != nil {
+		notes = append(notes, s.bold("demote:")+" "+d.Demote.Says)
+	}
+	if d.Promote != nil {
+		notes = append(notes, s.bold("promote:")+" "+d.Promote.Says)
+	}
+	for _, note := range notes {
+		if err := writeLines(w, "  ", text.WrapSoft(note, s.room(2))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func siteRole(v SiteServer, s Style) string {
+	switch {
+	case v.Role == string(fleet.RoleMaster):
+		return v.Role
+	case v.Follows == fleet.Addr{}:
+		return s.warn("replica without a master")
+	case !v.Link:
+		return s.bad("no link to " + v.Follows.String())
+	}
+	return "replica of " + v.Follows.String()
+}

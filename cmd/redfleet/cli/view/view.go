@@ -1,0 +1,125 @@
+// Package view renders group status, checks and events as human-readable tables. The output depends
+// only on the input, and the caller decides whether to use color.
+//
+// It is not a supported Go API.
+package view
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/jedib0t/go-pretty/v6/text"
+)
+
+// Style controls text formatting.
+type Style struct {
+	// Color enables color, which never carries information that the text lacks.
+	Color bool
+	// Width is the terminal width used for wrapping, or 0 if there is no terminal.
+	Width int
+}
+
+// room returns the width left after used characters.
+func (s Style) room(used int) int {
+	width := s.Width
+	if width <= 0 {
+		width = 120
+	}
+	return max(30, width-used)
+}
+
+func (s Style) paint(t string, c ...text.Color) string {
+	if !s.Color || t == "" {
+		return t
+	}
+	return text.Colors(c).Sprint(t)
+}
+
+func (s Style) good(t string) string { return s.paint(t, text.FgGreen) }
+func (s Style) bad(t string) string  { return s.paint(t, text.FgRed, text.Bold) }
+func (s Style) warn(t string) string { return s.paint(t, text.FgYellow) }
+func (s Style) bold(t string) string { return s.paint(t, text.Bold) }
+func (s Style) dim(t string) string  { return s.paint(t, text.Faint) }
+
+// either colors t green if ok, and red otherwise.
+func (s Style) either(ok bool, t string) string {
+	if ok {
+		return s.good(t)
+	}
+	return s.bad(t)
+}
+
+// newTable returns a borderless table with two spaces between columns, to suit grep and awk.
+func newTable(s Style, header ...string) table.Writer {
+	t := table.NewWriter()
+	st := table.StyleDefault
+	st.Box.PaddingLeft, st.Box.PaddingRight = "", "  "
+	st.Options = table.OptionsNoBordersAndSeparators
+	st.Format.Header = text.FormatDefault
+	t.SetStyle(st)
+	row := make(table.Row, len(header))
+	for i, h := range header {
+		row[i] = s.dim(h)
+	}
+	t.AppendHeader(row)
+	return t
+}
+
+// wrap word-wraps the given columns at width.
+func wrap(t table.Writer, width int, columns ...int) {
+	configs := make([]table.ColumnConfig, len(columns))
+	for i, c := range columns {
+		configs[i] = table.ColumnConfig{Number: c, WidthMax: width, WidthMaxEnforcer: text.WrapSoft}
+	}
+	t.SetColumnConfigs(configs)
+}
+
+// write renders the table indented and without trailing spaces.
+func write(w io.Writer, indent string, t table.Writer) error {
+	return writeLines(w, indent, t.Render())
+}
+
+func writeLines(w io.Writer, indent, lines string) error {
+	for line := range strings.Lines(lines + "\n") {
+		if _, err := fmt.Fprintln(w, strings.TrimRight(indent+strings.TrimRight(line, "\n"), " ")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Age formats a duration in a single unit.
+func Age(d time.Duration) string {
+	switch {
+	case d < 0:
+		return "0s"
+	case d < 10*time.Second:
+		return fmt.Sprintf("%.1fs", d.Seconds())
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%.0fs", d.Seconds())
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%.0fm", d.Minutes())
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%.0fh", d.Hours())
+	default:
+		return fmt.Sprintf("%.0fd", d.Hours()/24)
+	}
+}
+
+// Bytes formats a size in the largest binary unit that fits.
+func Bytes(n int64) string {
+	const unit = 1024
+	switch {
+	case n < unit:
+		return fmt.Sprintf("%d B", n)
+	case n < unit*unit:
+		return fmt.Sprintf("%d KiB", n/unit)
+	case n < unit*unit*unit:
+		return fmt.Sprintf("%d MiB", n/unit/unit)
+	default:
+		return fmt.Sprintf("%.1f GiB", float64(n)/unit/unit/unit)
+	}
+}

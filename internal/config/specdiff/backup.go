@@ -1,0 +1,55 @@
+package specdiff
+
+import (
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// RemovesBackups prefixes the reason of a line for which apply needs confirmation.
+const RemovesBackups = "backups not covered by keep and keep_for are deleted immediately"
+
+// onBackup records backup changes and returns next without them. They need no operation, since the
+// coordinator reads them from the spec.
+func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
+	for _, l := range Diff(fleet.GroupSpec{Backup: old.Backup}, fleet.GroupSpec{Backup: next.Backup}) {
+		l.Group, l.Effect, l.Reason = next.Name, Live, "the coordinator applies it immediately"
+		switch {
+		case next.Backup.To == "":
+			l.Reason = "scheduled backups stop; existing backups stay in the store"
+		case removes(l.Key, old.Backup, next.Backup):
+			l.Reason = RemovesBackups
+		}
+		if l.Key == "backup.to" && l.From != "" && next.Backup.To != "" {
+			l.Reason += "; backups in the old store are kept but no longer tracked"
+		}
+		p.policies, p.Restated = append(p.policies, l), true
+	}
+	next.Backup = old.Backup
+	return next
+}
+
+// BackupLines returns a group's backup changes, or all if group is empty.
+func (p Plan) BackupLines(group string) (lines []Line) {
+	for _, l := range p.policies {
+		if (group == "" || l.Group == group) && strings.HasPrefix(l.Key, "backup.") {
+			lines = append(lines, l)
+		}
+	}
+	return lines
+}
+
+// removes reports whether the change of key enables or tightens retention.
+func removes(key string, old, next fleet.BackupSpec) bool {
+	switch {
+	case next.Interval() == 0:
+		return false
+	case old.To != next.To: // the new store may hold manual backups
+		return key == "backup.to"
+	case old.Interval() == 0:
+		return key == "backup.every" || key == "backup.at"
+	}
+	count, age := old.Retention()
+	nextCount, nextAge := next.Retention()
+	return strings.HasPrefix(key, "backup.keep") && (nextCount < count || nextAge < age)
+}

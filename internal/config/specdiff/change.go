@@ -1,0 +1,291 @@
+// Package specdiff plans the effect of applying a spec. It compares the spec with the running fleet,
+// encrypts passwords from files, and builds the spec record for Consul. It writes nothing.
+package specdiff
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// recreateGroup is the advice appended when a running group cannot be changed in place.
+const recreateGroup = "this cannot change while the group is serving. To recreate the group from its data on disk, run redfleet group remove, " +
+	"then apply; this causes downtime"
+
+// Plan is what applying a spec would do.
+type Plan struct {
+	// Make lists the groups to create, Keep the unchanged ones.
+	Make, Keep []fleet.GroupSpec
+	// Remake and Drop list groups that never served and are recreated or removed. Data maps them to
+	// the nodes with their data; the data is kept, and the operator must confirm the group by name.
+	Remake []fleet.GroupSpec
+	Drop   []string
+	Data   map[string][]string
+	// Set lists serving groups whose directives change. Before JudgeSettings, any textual
+	// difference counts.
+	Set []Set
+	// Reshape lists shape changes of serving groups. Groups in Reshape, Scale, TLS and Users are
+	// also in Keep or Set.
+	Reshape []Reshape
+	// Scale lists size changes of serving clusters.
+	Scale []Scale
+	// TLS has a line per serving group whose TLS mode changes.
+	TLS []Line
+	// Again lists groups whose settings are reapplied even if unchanged.
+	Again []string
+	// Users lists serving groups that get the spec's users.
+	Users []string
+	// Restated is set if the stored spec needs updating even without an operation.
+	Restated bool
+	// Refused lists the rejected changes, a line per group.
+	Refused []string
+	// Missing are nodes of new groups whose agent has not reported yet.
+	Missing []string
+	// Files has the passwords that the spec names.
+	Files secret.Files
+
+	judged   []Set
+	refusals []Line
+	policies []Line
+}
+
+// Compare plans the change to next. ComparePasswords and JudgeSettings complete the plan, as they
+// need the key and the engine. made holds the groups as deployed, which can differ from the stored
+// spec. again lists groups whose settings must be reapplied.
+func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, again ...string) Plan {
+	var now fleet.Spec
+	if w.Spec != nil {
+		now = w.Spec.Spec
+	}
+	p := Plan{Again: again}
+	for _, g := range next.Groups {
+		old, known := now.Group(g.Name)
+		_, recorded := w.Groups[g.Name]
+		is, runs := made[g.Name]
+		switch {
+		case removed(w, g.Name):
+			p.refuse(g.Name, "it is being removed; apply the spec again when redfleet status no longer lists it")
+		case (known || recorded) && neverServed(w, g.Name) && !adopting(w, g.Name):
+			p.correct(w, old, made, p.onBackup(old, p.onCertificates(old, g)))
+		case known:
+			p.compare(w, old, made, p.tls(w, old, p.site(w, old, p.onDrift(w, old, p.onBackup(old, p.onCertificates(old, p.users(w, old, g)))))))
+		case recorded && runs && runsSo(is, g):
+			p.Keep, p.Restated = append(p.Keep, g), true
+		case recorded:
+			p.refuse(g.Name, "Consul has a record of this group but no spec, and this spec differs from the running group; match the "+
+				"running configuration, use another name, or remove the group: redfleet group remove "+g.Name)
+		default:
+			p.Make = append(p.Make, g)
+		}
+	}
+	for _, old := range now.Groups {
+		switch _, stays := next.Group(old.Name); {
+		case stays:
+		case neverServed(w, old.Name):
+			p.Drop = append(p.Drop, old.Name)
+			p.noteData(w, old.Name)
+		default:
+			p.refuse(old.Name, "it is serving but missing from the new spec; to remove it, run redfleet group remove "+old.Name+
+				", which keeps its data and updates the spec in Consul; if your file is outdated, see redfleet spec show")
+		}
+	}
+	for _, g := range slices.Concat(p.Make, p.Remake) {
+		if why := w.CannotHaveUsers(g); g.NeedsUsers() && why != "" {
+			p.refuse(g.Name, why)
+		}
+	}
+	p.Missing = missing(slices.Concat(p.Make, p.Remake), w)
+	p.agentPorts(w)
+	p.newWithTLS(w)
+	p.refuseOversized(now, next)
+	return p
+}
+
+// runsSo reports whether a deployed group matches g, ignoring what goals lack: the preferred
+// node, password source, backups, certificates and users.
+func runsSo(is, g fleet.GroupSpec) bool {
+	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
+	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
+}
+
+// removed reports whether the group's removal is pending.
+func removed(w fleet.World, name string) bool {
+	for _, r := range w.Requests {
+		if r.Kind == fleet.RequestRemove && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// compare plans the changes to a serving group.
+func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet.GroupSpec, next fleet.GroupSpec) {
+	// Prefer affects only the initial master. ComparePasswords checks a password file's content,
+	// whatever its path.
+	old.Prefer = next.Prefer
+	p.Restated = p.Restated || (old.Password.File == "") != (next.Password.File == "")
+	old.Password = next.Password
+	is, known := made[next.Name]
+	if !known {
+		is = old
+	}
+	is.Prefer, is.Password = next.Prefer, next.Password // not in goals
+	if is.Topology == fleet.Cluster || next.Topology == fleet.Cluster {
+		if p.scale(w, old, is, next) {
+			return
+		}
+		old, is = old.WithSizeOf(next), is.WithSizeOf(next)
+	}
+	if why := fixed(is, next); why != "" {
+		p.refuse(next.Name, why)
+		return
+	}
+	if p.reshape(w, old, is, next) {
+		return
+	}
+	if p.Reshapes(next.Name) {
+		old, is = old.WithShapeOf(next), is.WithShapeOf(next)
+	}
+	differs := Differences(old, next)
+	was := old.WithDurability()
+	if known {
+		was = Folded(is).Config
+	}
+	switch {
+	case onlySettings(old, next) && otherEngine(w, next) && !w.RolledOut(next.Name):
+		p.Set = append(p.Set, Set{Group: next, was: was})
+	case len(differs) == 0 && known && !changing(w, next.Name) && len(besideSettings(is, next)) > 0:
+		p.refuse(next.Name, "the spec matches the one in Consul, but the running group differs: "+strings.Join(besideSettings(is, next), "; ")+
+			"; update the spec to match the running group, and apply it")
+	case slices.Contains(p.Again, next.Name) && onlySettings(old, next),
+		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // even if the rollout has not reached the group
+		!w.RolledOut(next.Name) && len(differs) == 0 && !was.Alike(next.WithDurability()):
+		p.Set = append(p.Set, Set{Group: next, was: was})
+	case len(differs) == 0:
+		p.Keep = append(p.Keep, next)
+	case known && len(Differences(Folded(is), Folded(next))) == 0 && !old.SameMembers(next) && replacing(w, next.Name) != "":
+		id := replacing(w, next.Name)
+		p.refuse(next.Name, fmt.Sprintf("%s; this spec would undo the pending change of operation %s: add the new nodes to the spec, or "+
+			"abort the operation first (redfleet operations abort %s)",
+			strings.Join(differs, "; "), id, id))
+	case known && len(Differences(Folded(is), Folded(next))) == 0: // reverts a change that was never applied
+		p.Keep, p.Restated = append(p.Keep, next), true
+	case onlySettings(old, next):
+		p.Set = append(p.Set, Set{Group: next, was: was})
+	default:
+		p.refuse(next.Name, strings.Join(differs, "; ")+"; "+recreateAdvice(next))
+	}
+}
+
+// changing reports whether the group has an open operation.
+func changing(w fleet.World, name string) bool {
+	for _, r := range w.Requests {
+		if r.Phase != fleet.RequestDone && slices.Contains(r.Groups, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// replacing returns the ID of a node replacement in the group that can still be aborted, or "".
+func replacing(w fleet.World, name string) string {
+	for id, r := range w.Requests {
+		if r.Kind == fleet.RequestReplace && r.Phase == fleet.RequestMade && len(r.Before) > 0 && slices.Contains(r.Groups, name) {
+			return id
+		}
+	}
+	return ""
+}
+
+// besideSettings returns the differences, other than directives, between a deployed group and its
+// spec. They remain if a correction arrived just as the group began serving.
+func besideSettings(is, next fleet.GroupSpec) []string {
+	is, next = Folded(is), Folded(next)
+	is.Config, is.Prefer, is.Password = next.Config, next.Prefer, next.Password
+	return Differences(is, next)
+}
+
+func (p *Plan) refuse(group, why string) {
+	p.Refused = append(p.Refused, fmt.Sprintf("group %q: %s", group, why))
+	p.refusals = append(p.refusals, Line{Group: group, Nodes: []string{}, Effect: Refused, Reason: why})
+}
+
+// Refuse adds a group to those that cannot be changed.
+func (p *Plan) Refuse(group fleet.GroupSpec, why string) {
+	p.Keep = slices.DeleteFunc(p.Keep, func(g fleet.GroupSpec) bool { return g.Name == group.Name })
+	if group.Topology != fleet.Cluster {
+		why += "; " + recreateGroup
+	}
+	p.refuse(group.Name, why)
+}
+
+// missing returns the groups' nodes without a live agent.
+func missing(groups []fleet.GroupSpec, w fleet.World) []string {
+	nodes := map[string]bool{}
+	for _, g := range groups {
+		for _, n := range slices.Concat(g.Nodes, g.Sentinel.Nodes) {
+			if !w.Reports[n].Alive {
+				nodes[n] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(nodes))
+}
+
+// Differences describes each differing spec key with both values. Specs contain no secrets.
+func Differences(old, next fleet.GroupSpec) []string {
+	var out []string
+	for _, l := range Diff(old, next) {
+		out = append(out, fmt.Sprintf("%s is %s, not %s", l.Key, orUnset(l.From), orUnset(l.To)))
+	}
+	return out
+}
+
+func orUnset(v string) string {
+	if v == "" {
+		return "not set"
+	}
+	return v
+}
+
+// settings flattens a group to spec keys such as sentinel.quorum or config.maxmemory, ignoring node
+// order.
+func settings(g fleet.GroupSpec) map[string]string {
+	out := map[string]string{}
+	g.Nodes, g.Sentinel.Nodes = slices.Sorted(slices.Values(g.Nodes)), slices.Sorted(slices.Values(g.Sentinel.Nodes))
+	g.Engine, g.EngineVersion = g.EngineSpec().String(), ""
+	data, err := json.Marshal(g)
+	if err != nil {
+		return out // cannot happen for a GroupSpec
+	}
+	tree := map[string]any{}
+	dec := json.NewDecoder(bytes.NewReader(data))
+	dec.UseNumber()
+	if dec.Decode(&tree) == nil {
+		byName(tree)
+		flatten(out, "", tree)
+	}
+	return out
+}
+
+func flatten(out map[string]string, path string, tree map[string]any) {
+	for k, v := range tree {
+		if path != "" {
+			k = path + "." + k
+		}
+		if sub, ok := v.(map[string]any); ok {
+			flatten(out, k, sub)
+			continue
+		}
+		text, err := json.Marshal(v)
+		if err == nil && v != nil {
+			out[k] = string(text)
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package specdiff
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/topology"
+)
+
+// refuseOversized refuses the changes whose records would not fit into Consul (hazard K3). What a group has already is
+// accepted, so that an oversized spec can be made smaller one group at a time.
+func (p *Plan) refuseOversized(now, next fleet.Spec) {
+	for _, g := range next.Groups {
+		old, _ := now.Group(g.Name)
+		if size := encodedSize(g.Users); size > fleet.MaxUsersBytes && !fleet.SameUsers(old.Users, g.Users) {
+			p.refuse(g.Name, fmt.Sprintf("its users take %d KiB, and the limit is %d KiB, since Consul must store a change of them in one transaction; "+
+				"use fewer or shorter rules, such as one key prefix in place of many keys", kibibytes(size), fleet.MaxUsersBytes>>10))
+		}
+	}
+	before, after := goalSizes(now), goalSizes(next)
+	refused := map[string]bool{}
+	for _, node := range slices.Sorted(maps.Keys(after)) {
+		total, grown, most := 0, "", 0
+		for _, group := range slices.Sorted(maps.Keys(after[node])) {
+			total += after[node][group]
+			if growth := after[node][group] - before[node][group]; growth > most {
+				grown, most = group, growth
+			}
+		}
+		if total > fleet.MaxRecordBytes && grown != "" && !refused[grown] {
+			refused[grown] = true
+			p.refuse(grown, fmt.Sprintf("the goal of node %s would take at least %d KiB, and Consul stores %d KiB in one record; "+
+				"shorten the directives, or run fewer instances on that node", node, kibibytes(total), fleet.MaxRecordBytes>>10))
+		}
+	}
+}
+
+// An instance's goal takes at least instanceBytes, and memberBytes for each server and sentinel of its group.
+const (
+	instanceBytes = 200
+	memberBytes   = 35
+)
+
+// goalSizes returns a lower bound of what each group adds to each node's goal. The coordinator checks the exact size.
+func goalSizes(spec fleet.Spec) map[string]map[string]int {
+	sizes := map[string]map[string]int{}
+	for _, g := range spec.WithDefaults().Groups {
+		parts, members, instances := topology.Of(g.Topology).Parts(g), len(g.Nodes)+len(g.Sentinel.Nodes), 1
+		if g.Topology == fleet.Cluster {
+			members = g.Shards * g.Copies()
+			instances = members / max(1, len(g.Nodes))
+		}
+		for _, part := range parts {
+			size := instanceBytes + members*memberBytes
+			if part.Kind == fleet.KindRedis {
+				size += encodedSize(g.Config)
+			}
+			for _, node := range part.Nodes {
+				if sizes[node] == nil {
+					sizes[node] = map[string]int{}
+				}
+				sizes[node][g.Name] += instances * size
+			}
+		}
+	}
+	return sizes
+}
+
+func encodedSize(v any) int {
+	b, _ := json.Marshal(v) // strings and flags
+	return len(b)
+}
+
+func kibibytes(n int) int { return (n + 1023) >> 10 }

@@ -1,0 +1,101 @@
+package specdiff
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/ha/topology"
+)
+
+func needsStart(changes []Directive) bool {
+	return slices.ContainsFunc(changes, func(d Directive) bool { return !d.Live })
+}
+
+// cannotRoll returns why a change that needs restarts is refused.
+func (s Set) cannotRoll(w fleet.World) (why []string) {
+	var names []string
+	for _, d := range s.Changes {
+		if !d.Live {
+			names = append(names, d.Name)
+		}
+	}
+	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was}) // the master keeps these until the end
+	if but := cmp.Or(CannotRestart(w, s.Group), CannotRestart(w, runs)); but != "" && len(names) > 0 {
+		why = append(why, strings.Join(names, ", ")+" cannot be changed without a restart, and "+but)
+	}
+	if has, will := mastersDatabases(w, s), databases(s.Group.Config); slices.Contains(names, "databases") && will < has {
+		why = append(why, fmt.Sprintf("its master has %d databases, and a server with %d would apply writes for the others to the wrong "+
+			"database; keep %[1]d", has, will))
+	}
+	return why
+}
+
+// CannotRestart returns why a rolling restart that is transparent to clients is impossible for the
+// group, or "".
+func CannotRestart(w fleet.World, g fleet.GroupSpec) string {
+	least, _ := strconv.Atoi(cmp.Or(g.WithDurability().Value("min-replicas-to-write"), g.Config.Value("min-slaves-to-write")))
+	copies, l := g.Copies(), w.Groups[g.Name].Cluster
+	if l != nil { // more replicas may be yet to come
+		copies = min(copies, 1+l.Replicas)
+	}
+	switch {
+	case g.Topology == fleet.Cluster && copies < 2:
+		return "its shards have no replica to take over during a restart; first run redfleet cluster scale " + g.Name + " --replicas 1"
+	case !topology.Of(g.Topology).FailsOver() || copies < 2:
+		return "no other server can take over from its master during a restart; to recreate the group from its data, run redfleet group " +
+			"remove, then apply, which causes downtime"
+	case g.Topology == fleet.Sentinel && g.Sentinel.DownAfter.Std() < switchover.ShortestDownAfter:
+		return fmt.Sprintf("a switchover could lose writes while down_after is below %s", switchover.ShortestDownAfter)
+	case least >= copies-1:
+		return "its master would refuse writes while a replica restarts; first lower its durability or min-replicas-to-write in a separate apply"
+	}
+	for _, node := range g.Nodes {
+		r, reported := w.Reports[node]
+		if reported && !r.Report.TellsSettings() {
+			return "the agent on " + node + " runs version 0.1.0, which does not support rolling restarts; upgrade it"
+		}
+		for _, rep := range serversOf(r.Report, g.Name) {
+			if rep.Under != "" {
+				return "its server on " + node + " was adopted and still runs under " + rep.Under + "; restart that unit manually once to move it to redfleet's unit"
+			}
+		}
+	}
+	return ""
+}
+
+// mastersDatabases returns the master's database count, which a rollout halted at its canary has
+// not changed.
+func mastersDatabases(w fleet.World, s Set) int {
+	for _, node := range mastersOf(w, s.Group) {
+		if goal := w.InstanceGoal(node, s.Group.Name, fleet.KindRedis); goal != nil {
+			return databases(goal.Config)
+		}
+	}
+	return databases(s.was)
+}
+
+// usualDatabases is every engine's default.
+const usualDatabases = 16
+
+func databases(config fleet.Directives) int {
+	n, err := strconv.Atoi(strings.Trim(config.Value("databases"), `"' `))
+	if err != nil {
+		return usualDatabases
+	}
+	return n
+}
+
+// restarted returns the nodes whose servers a rollout restarts.
+func (s Set) restarted(w fleet.World) []string {
+	next := s.Group.WithDurability()
+	return slices.DeleteFunc(serverNodes(w, s.Group), func(node string) bool {
+		return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool {
+			return i.Group == s.Group.Name && i.Kind == fleet.KindRedis && i.Config.Alike(next) && (s.Upgrade == nil || !slices.Contains(s.Upgrade.Servers, node))
+		})
+	})
+}

@@ -1,0 +1,223 @@
+package specdiff
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+)
+
+// Judge validates configs with the engine of the given spec name.
+type Judge func(ctx context.Context, name string, configs ...fleet.Directives) ([]engine.Verdict, error)
+
+// Usual returns an engine's default settings.
+type Usual func(ctx context.Context, name string) (map[string]string, error)
+
+// Set is a change to a serving group's directives.
+type Set struct {
+	Group fleet.GroupSpec
+	// Changes names each directive with its values before and after.
+	Changes []Directive
+	// Rolls is set if the change needs a rolling restart.
+	Rolls bool
+	// Upgrade is set if the engine changes too.
+	Upgrade *Upgrade
+	// Evicts, if set, is why the change can evict keys immediately.
+	Evicts string
+
+	was fleet.Directives
+	// forms is set if the group never served, so a real difference recreates it.
+	forms bool
+	// restated is set if the stored spec differs from the goals.
+	restated bool
+}
+
+// Directive is a changed directive, as normalized by the engine. An empty value means the default.
+type Directive struct {
+	Name, From, To string
+	// Live is set if no restart is needed.
+	Live bool
+}
+
+// String formats both values.
+func (d Directive) String() string {
+	text := d.Name + " " + cmp.Or(d.To, "reset to default")
+	if d.From != "" {
+		text += ", was " + d.From
+	}
+	return text
+}
+
+// onlySettings reports whether the specs differ only in settings, including durability.
+func onlySettings(old, next fleet.GroupSpec) bool {
+	return len(Differences(old.WithSettingsOf(next), next)) == 0
+}
+
+// JudgeSettings uses each group's engine to classify differing directives as equivalent, a live
+// change or a rollout. Any change to a group with an open rollout also needs a rollout.
+func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, usual Usual) {
+	for _, s := range p.Set {
+		s.was = redisconf.OneName(s.was)
+		next := s.Group.WithDurability()
+		s.Upgrade = upgradeOf(w, s.Group)
+		verdicts, err := s.judge(ctx, judge, next)
+		if s.forms {
+			p.judgeForming(w, s, verdicts, err)
+			continue
+		}
+		if err != nil {
+			p.refuse(s.Group.Name, fmt.Sprintf("its settings differ, but this host cannot check whether %s can change them at runtime "+
+				"(%v); apply the spec on a host where the engine is installed", s.Group.Engine, err))
+			continue
+		}
+		adopted := w.Groups[s.Group.Name].Adopted != nil
+		var refused []string
+		s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, nil)
+		if (len(refused) > 0 || needsStart(s.Changes)) && !adopted { // a value may equal the default
+			if values, err := usual(ctx, s.Group.EngineSpec().String()); err == nil {
+				s.Changes, refused = compareSettings(verdicts[0], verdicts[1], adopted, values)
+			}
+		}
+		s.Changes = append(s.Changes, nodeTimeout(w, s.Group)...)
+		if s.Rolls = needsStart(s.Changes) || s.Upgrade != nil || w.RolledOut(s.Group.Name); s.Rolls {
+			refused = slices.Concat(refused, s.cannotRoll(w), s.cannotUpgrade(w))
+		}
+		switch {
+		case len(refused) > 0:
+			p.refuse(s.Group.Name, strings.Join(refused, "; "))
+			continue
+		case len(s.Changes) == 0 && !s.Rolls && !slices.Contains(p.Again, s.Group.Name):
+			p.Keep = append(p.Keep, s.Group)
+			continue
+		}
+		s.Evicts = cmp.Or(evicts(w, s.Group.Name, valueOf(verdicts[0], "maxmemory"), valueOf(verdicts[1], "maxmemory")),
+			evictsFull(w, s.Group.Name, valueOf(verdicts[1], "maxmemory-policy")))
+		p.judged = append(p.judged, s)
+	}
+	p.Set, p.judged = p.judged, nil
+}
+
+// judgeForming recreates a forming group unless the engine confirms that its directives are
+// equivalent.
+func (p *Plan) judgeForming(w fleet.World, s Set, verdicts []engine.Verdict, err error) {
+	if err == nil && notTaken(verdicts[0], s.was) == nil && len(nodeTimeout(w, s.Group)) == 0 {
+		if changes, refused := compareSettings(verdicts[0], verdicts[1], false, nil); len(changes)+len(refused) == 0 {
+			p.Keep, p.Restated = append(p.Keep, s.Group), p.Restated || s.restated
+			return
+		}
+	}
+	p.remake(w, s.Group)
+	p.Missing = append(p.Missing, missing([]fleet.GroupSpec{s.Group}, w)...)
+	slices.Sort(p.Missing)
+	p.Missing = slices.Compact(p.Missing)
+}
+
+// notTaken returns an error for a rejected directive, which a comparison would miss.
+func notTaken(v engine.Verdict, config fleet.Directives) error {
+	for _, name := range config.Names() {
+		if v.Refused(name) {
+			return fmt.Errorf("the engine now rejects %s", name)
+		}
+	}
+	return nil
+}
+
+// compareSettings compares normalized names and values. A removed directive reverts to its default,
+// except on adopted servers, which keep their own values. usual holds the engine's defaults.
+func compareSettings(was, is engine.Verdict, adopted bool, usual map[string]string) (changes []Directive, refused []string) {
+	before, after := map[string]engine.Setting{}, map[string]engine.Setting{}
+	for _, s := range was.Settings {
+		before[s.Name] = s
+	}
+	for _, name := range slices.Sorted(maps.Keys(is.Settings)) {
+		s := is.Settings[name]
+		if _, twice := after[s.Name]; twice {
+			refused = append(refused, fmt.Sprintf("%s and %s are the same directive; keep one of them", is.Twin(name), name))
+		}
+		after[s.Name] = s
+	}
+	names := maps.Clone(before)
+	maps.Copy(names, after)
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		old, had := before[name]
+		now, has := after[name]
+		anyhow, known := usual[name]
+		switch {
+		case known && had != has && old.Value+now.Value == anyhow:
+		case had && has && old.Value == now.Value, ignored(old) && ignored(now):
+		case !has && (adopted || ofSeveralLines(name)):
+			refused = append(refused, fmt.Sprintf("%s was removed from config, but there is no default to revert to; set a value explicitly (it was %s)", name, quoted(old.Value)))
+		case !has:
+			changes = append(changes, Directive{Name: name, From: quoted(old.Value), Live: old.Live})
+		case had:
+			changes = append(changes, Directive{Name: name, From: quoted(old.Value), To: quoted(now.Value), Live: now.Live})
+		default:
+			changes = append(changes, Directive{Name: name, To: quoted(now.Value), Live: now.Live})
+		}
+	}
+	return changes, refused
+}
+
+// ofSeveralLines reports whether a directive's default has several values or depends on maxmemory.
+func ofSeveralLines(name string) bool {
+	return slices.Contains([]string{"save", "client-output-buffer-limit", "repl-backlog-size"}, redisconf.Canonical(name))
+}
+
+// ignored reports whether a directive is absent or a no-op, like lua-replicate-commands.
+func ignored(s engine.Setting) bool { return s.Value == "" && !s.Live }
+
+func quoted(value string) string {
+	if value == "" {
+		return `""`
+	}
+	return value
+}
+
+func valueOf(v engine.Verdict, name string) string {
+	for _, s := range v.Settings {
+		if s.Name == name {
+			return s.Value
+		}
+	}
+	return ""
+}
+
+// evictsFull returns a warning if policy would make a master that is out of memory start evicting.
+func evictsFull(w fleet.World, group, policy string) string {
+	if policy == "" || policy == "noeviction" {
+		return ""
+	}
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
+		for _, i := range w.Reports[node].Report.Instances {
+			if i.Group == group && i.Redis != nil && i.Redis.Full != nil {
+				return fmt.Sprintf("the master on %s is out of memory, and with maxmemory-policy %s it will evict keys on the next command", node, policy)
+			}
+		}
+	}
+	return ""
+}
+
+// evicts returns a warning if the change lowers maxmemory or reverts a manual change of it.
+func evicts(w fleet.World, group, was, will string) string {
+	if redisconf.LessMemory(was, will) {
+		return "maxmemory is reduced: depending on maxmemory-policy, data above the limit is evicted immediately or writes are refused"
+	}
+	if n, ok := redisconf.Size(will); !ok || n == 0 {
+		return ""
+	}
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
+		for _, i := range w.Reports[node].Report.Instances {
+			if i.Group == group && i.Redis != nil && slices.Contains(i.Redis.Drift, "maxmemory") {
+				return fmt.Sprintf("maxmemory was changed manually on %s; this sets it to %s, so data above the limit is evicted "+
+					"immediately or writes are refused", node, will)
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,71 @@
+package specdiff
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/redis/engine"
+)
+
+// TestCompareSettings checks how config changes apply to running servers.
+func TestCompareSettings(t *testing.T) {
+	t.Parallel()
+	verdict := func(settings ...engine.Setting) engine.Verdict {
+		v := engine.Verdict{Settings: map[string]engine.Setting{}}
+		for _, s := range settings {
+			v.Settings[s.Name] = s
+		}
+		return v
+	}
+	live := func(name, value string) engine.Setting { return engine.Setting{Name: name, Value: value, Live: true} }
+	twins := engine.Verdict{Settings: map[string]engine.Setting{
+		"slave-lazy-flush": live("replica-lazy-flush", "yes"), "replica-lazy-flush": live("replica-lazy-flush", "no"),
+	}}
+	fixed := func(name, value string) engine.Setting { return engine.Setting{Name: name, Value: value} }
+	for _, tc := range []struct {
+		name             string
+		was, is          engine.Verdict
+		changes, refused string
+	}{
+		{"the same", verdict(live("maxmemory", "1")), verdict(live("maxmemory", "1")), "", ""},
+		{"another value", verdict(live("maxmemory", "1")), verdict(live("maxmemory", "2")), "maxmemory 2, was 1", ""},
+		{"taken out", verdict(live("maxmemory", "1")), verdict(), "maxmemory reset to default, was 1", ""},
+		{"taken out, with several lines", verdict(live("save", "1 1")), verdict(), "", "save was removed"},
+		{"taken out, and fixed at the start", verdict(fixed("databases", "32")), verdict(), "databases reset to default, was 32 by a start", ""},
+		{"fixed at the start", verdict(fixed("databases", "16")), verdict(fixed("databases", "32")), "databases 32, was 16 by a start", ""},
+		{"fixed, and emptied", verdict(fixed("server_cpulist", "0")), verdict(fixed("server_cpulist", "")), `server_cpulist "", was 0 by a start`, ""},
+		{"ignored, and taken out", verdict(fixed("lua-replicate-commands", "")), verdict(), "", ""},
+		{"ignored, and new", verdict(), verdict(fixed("list-max-ziplist-entries", "")), "", ""},
+		{"an old and a new name", verdict(live("replica-lazy-flush", "no")), twins, "replica-lazy-flush yes, was no", "replica-lazy-flush and slave-lazy-flush are the same directive"},
+		{"emptied while it runs", verdict(live("notify-keyspace-events", "Ex")), verdict(live("notify-keyspace-events", "")), `notify-keyspace-events "", was Ex`, ""},
+	} {
+		changes, refused := compareSettings(tc.was, tc.is, false, nil)
+		got := strings.Trim(fmt.Sprint(changes), "[]")
+		if needsStart(changes) {
+			got += " by a start"
+		}
+		if got != tc.changes {
+			t.Errorf("%s: changes %q, want %q", tc.name, got, tc.changes)
+		}
+		if got := strings.Join(refused, "; "); !strings.HasPrefix(got, tc.refused) || tc.refused == "" && got != "" {
+			t.Errorf("%s: refused %q, want %q", tc.name, got, tc.refused)
+		}
+	}
+	if changes, refused := compareSettings(verdict(live("maxmemory", "1")), verdict(), true, nil); len(changes) > 0 || len(refused) != 1 {
+		t.Errorf("taken out of an adopted group's: %q, %q", changes, refused)
+	}
+	usual := map[string]string{"databases": "16", "save": "3600 1"}
+	for name, tc := range map[string][2]engine.Verdict{
+		"written down":          {verdict(), verdict(fixed("databases", "16"))},
+		"taken out":             {verdict(fixed("databases", "16")), verdict()},
+		"of several lines, too": {verdict(live("save", "3600 1")), verdict()},
+	} {
+		if changes, refused := compareSettings(tc[0], tc[1], false, usual); len(changes)+len(refused) > 0 {
+			t.Errorf("a value that the servers have anyhow, %s: %q, %q", name, changes, refused)
+		}
+	}
+	if changes, _ := compareSettings(verdict(), verdict(fixed("databases", "32")), false, usual); !needsStart(changes) {
+		t.Errorf("another value than the usual one: %q", changes)
+	}
+}

@@ -1,0 +1,71 @@
+package specdiff
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// site records a change of the other site's servers, which needs no operation, and returns next
+// without it.
+func (p *Plan) site(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	want, is := next.Site, w.Site(next.Name)
+	next.Site = old.Site
+	switch {
+	case reflect.DeepEqual(old.Site, want):
+	case want == nil && is.Dormant():
+		p.refuse(next.Name, "[group.site] can be removed only at the active site; "+w.Dormant(next.Name))
+	case want != nil && want.Standby && is == nil:
+		p.refuse(next.Name, "a serving group must be recreated to become a standby: run redfleet group remove, then apply")
+	case want != nil && olderAgent(w, next) != "":
+		p.refuse(next.Name, "[group.site] is not supported by the agent on "+olderAgent(w, next)+", which runs version 0.1.0: upgrade it first")
+	case want != nil && unmoved(w.Groups[next.Name]):
+		p.refuse(next.Name, "it was adopted, and can have a second site once all its instances have moved to redfleet's units")
+	default:
+		p.Restated = true
+		p.policies = append(p.policies, Line{Group: next.Name, Nodes: nodesOf(next), Key: "site", From: siteText(old.Site), To: siteText(want),
+			Effect: Live, Reason: "the agents apply it immediately; the active site does not change"})
+	}
+	return next
+}
+
+func siteText(s *fleet.SiteSpec) string {
+	if s == nil {
+		return ""
+	}
+	text := strings.Join(s.Servers, " ")
+	if s.Standby {
+		text += " (made as the standby)"
+	}
+	return text
+}
+
+func olderAgent(w fleet.World, g fleet.GroupSpec) string {
+	for _, node := range nodesOf(g) {
+		if r, reports := w.Reports[node]; reports && !r.Report.TellsSettings() {
+			return node
+		}
+	}
+	return ""
+}
+
+func unmoved(rec fleet.Group) bool {
+	return rec.Adopted != nil && slices.ContainsFunc(rec.Adopted.Instances, func(i fleet.AdoptedInstance) bool { return !i.From.Moved })
+}
+
+// markStandbys stops a coordinator without site support from electing a master for a new standby.
+func markStandbys(rec *fleet.SpecRecord, created []fleet.GroupSpec) {
+	for _, g := range created {
+		if g.Site == nil || !g.Site.Standby {
+			continue
+		}
+		if rec.InitialMaster == nil {
+			rec.InitialMaster = map[string]string{}
+		}
+		if rec.InitialMaster[g.Name] == "" {
+			rec.InitialMaster[g.Name] = fleet.NoInitialMaster
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package specdiff
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/elect"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+func TestChangesOfTheSite(t *testing.T) {
+	other := &fleet.SiteSpec{Servers: []string{"10.9.0.1"}}
+	for name, tc := range map[string]struct {
+		w             fleet.World
+		site          *fleet.SiteSpec
+		http, refused string
+	}{
+		"it gets one":           {assesstest.Healthy(fleet.Sentinel, 3), other, "a:1", ""},
+		"an old agent":          {assesstest.Healthy(fleet.Sentinel, 3), other, "", "version 0.1.0"},
+		"it becomes a standby":  {assesstest.Healthy(fleet.Sentinel, 3), &fleet.SiteSpec{Servers: other.Servers, Standby: true}, "a:1", "recreated to become a standby"},
+		"other servers":         {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), other, "a:1", ""},
+		"the active one leaves": {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteActive}), nil, "a:1", ""},
+		"the standby leaves":    {assesstest.AtSite(fleet.Site{Epoch: 1, State: fleet.SiteStandby}), nil, "a:1", "only at the active site"},
+	} {
+		w := tc.w
+		for node, g := range w.Goals {
+			for i := range g.Instances {
+				g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, w.Spec.Spec.Groups[0].Service
+			}
+			assesstest.Edit(w, node, func(r *fleet.ReportRecord) { r.Report.HTTP = tc.http })
+		}
+		next := w.Spec.Spec.WithDefaults()
+		next.Groups[0].Site = tc.site
+		p := Compare(next, w, plan.Made(w))
+		if refused := strings.Join(p.Refused, ""); !strings.Contains(refused, tc.refused) || (refused == "") != (tc.refused == "") || p.Restated != (refused == "") {
+			t.Errorf("%s: %q, restated %t", name, refused, p.Restated)
+		}
+	}
+}
+
+// TestANewStandby checks that a new standby gets no master, whether or not the coordinator supports
+// sites.
+func TestANewStandby(t *testing.T) {
+	w := assesstest.Fresh(fleet.Sentinel, 3)
+	next := w.Spec.Spec.WithDefaults()
+	next.Groups[0].Site = &fleet.SiteSpec{Servers: []string{"10.9.0.1"}, Standby: true}
+	rec, _, err := Record(nil, next, Plan{Make: next.Groups}, nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Spec = &rec
+	mint := func() string { return "id" }
+	assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.HTTP = "" })
+	if p := plan.Next(w, mint); len(p.Create) > 0 {
+		t.Error("it is made on an agent of the first release")
+	}
+	assesstest.Edit(w, "n2", func(r *fleet.ReportRecord) { r.Report.HTTP = "a:1" })
+	g := next.Groups[0]
+	if d, err := elect.Initial(g, elect.Candidates(g, elect.Reports(w, g)), rec.InitialMaster[g.Name]); err == nil {
+		t.Errorf("an older coordinator elects %+v", d)
+	}
+	made := plan.Next(w, mint)
+	w.Groups = map[string]fleet.Group{g.Name: made.Create[0]}
+	then := plan.Next(w, mint)
+	if len(made.Goals) != 3 || len(then.Update) != 1 || then.Update[0].Phase != fleet.PhaseServing || then.Goals[0].Instances[0].Seed != nil {
+		t.Fatalf("%+v", then)
+	}
+	for _, goal := range append(made.Goals, then.Goals...) {
+		if s := goal.Instances[0].Site; s == nil || s.State != fleet.SiteStandby {
+			t.Errorf("%s has %+v", goal.Node, s)
+		}
+	}
+}

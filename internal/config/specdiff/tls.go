@@ -1,0 +1,134 @@
+package specdiff
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// tls records a serving group's TLS change, a separate operation, and returns next without it.
+func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	rec, name := w.Groups[next.Name], next.Name
+	is, want := cmp.Or(rec.TLS.Stage, fleet.TLSOff), cmp.Or(next.TLS, fleet.TLSOff)
+	moving := len(openIn(w, name, fleet.RequestTLS)) > 0
+	line := Line{Group: name, Nodes: nodesOf(next), Key: "tls", From: string(is), To: string(want), Effect: Live}
+	switch why := cannotTLS(w, next); {
+	case rec.TLS.HasSecond() && next.UsesTLS() && next.SecondPort() != old.Port+rec.TLS.Shift && next.Port == old.Port:
+		p.refuse(name, fmt.Sprintf("its servers accept TLS on port %d, and tls_port can change only while tls is off or on", old.Port+rec.TLS.Shift))
+	case is == want && (!moving || old.TLS == next.TLS), moving && old.TLS == next.TLS:
+		if old.TLS != next.TLS || old.TLSPort != next.TLSPort {
+			line.Reason = "only the spec changes: the running group already matches"
+			if old.TLS == next.TLS {
+				line.Key, line.From, line.To = "tls_port", strconv.Itoa(old.SecondPort()), strconv.Itoa(next.SecondPort())
+			}
+			p.Restated, p.policies = true, append(p.policies, line)
+		}
+	case why != "" && !is.From(want):
+		p.refuse(name, why)
+	default:
+		line.Reason = meaning(is, next)
+		p.TLS = append(p.TLS, line)
+	}
+	return next.WithTLSOf(old)
+}
+
+// meaning describes a TLS change's effect on clients.
+func meaning(is fleet.Stage, g fleet.GroupSpec) string {
+	restarts := ""
+	if g.Topology == fleet.Sentinel {
+		restarts = "; the sentinels restart"
+	}
+	switch {
+	case g.TLS == fleet.TLSOn:
+		return fmt.Sprintf("port %d becomes TLS-only once no plaintext clients are connected; proxy clients are unaffected%s", g.Port, restarts)
+	case is.From(fleet.TLSSwitched):
+		return fmt.Sprintf("port %d switches to plaintext, and its TLS clients cannot reconnect; proxy clients are unaffected%s", g.Port, restarts)
+	case g.TLS == fleet.TLSBoth:
+		return fmt.Sprintf("the servers also accept TLS on port %d; nothing else changes", g.SecondPort())
+	}
+	return "the servers close their TLS port, and its clients cannot reconnect; proxy clients are unaffected"
+}
+
+// cannotTLS returns a known reason why the group cannot use TLS, or "".
+func cannotTLS(w fleet.World, g fleet.GroupSpec) string {
+	rec := w.Groups[g.Name]
+	if unmoved(rec) || rec.Adopted != nil && sharesSentinels(w, g) {
+		return "it was adopted, and can use TLS once all its instances have moved to redfleet's units and it has dedicated sentinels"
+	}
+	if w.Control != nil && !rec.TLS.Certified() {
+		if why := w.KeylessProxies(w.Control.Recipient, func(p fleet.ProxyGroup) bool { return p.Group == g.Name }); why != "" {
+			return why
+		}
+	}
+	var older, engines []string
+	for _, node := range nodesOf(g) {
+		r, reports := w.Reports[node]
+		if reports && !r.Report.KnowsTLS {
+			older = append(older, node)
+		}
+		if version, _ := r.Report.Engine(g.EngineSpec()); strings.HasPrefix(version, "6.") {
+			engines = append(engines, node)
+		}
+	}
+	switch {
+	case len(older) > 0:
+		return "the agents on " + strings.Join(older, ", ") + " are too old to support TLS: upgrade them first"
+	case len(engines) > 0:
+		return "TLS needs Redis 7.0 or Valkey, which can set a certificate and ports atomically, but Redis 6 is on " + strings.Join(engines, ", ") + ": upgrade it first"
+	}
+	return ""
+}
+
+func sharesSentinels(w fleet.World, g fleet.GroupSpec) bool {
+	return slices.ContainsFunc(g.Nodes, func(node string) bool {
+		goal := w.InstanceGoal(node, g.Name, fleet.KindRedis)
+		return goal != nil && len(goal.Shared.Watching()) > 0
+	})
+}
+
+// newWithTLS refuses new TLS groups or members that cannot support TLS.
+func (p *Plan) newWithTLS(w fleet.World) {
+	groups := slices.Concat(p.Make, p.Remake)
+	for _, r := range p.Reshape {
+		groups = append(groups, r.Group)
+	}
+	for _, s := range p.Scale {
+		groups = append(groups, s.Group)
+	}
+	for _, g := range groups {
+		if why := cannotTLS(w, g); g.UsesTLS() && why != "" {
+			p.refuse(g.Name, why)
+		}
+	}
+}
+
+// markSecured stops an older coordinator from creating a group without its TLS or users.
+func markSecured(rec *fleet.SpecRecord, created []fleet.GroupSpec, initial map[string]string) {
+	for _, g := range rec.Spec.Groups {
+		due := initial[g.Name] != "" || slices.ContainsFunc(created, func(a fleet.GroupSpec) bool { return a.Name == g.Name })
+		if !due || !g.UsesTLS() && !g.NeedsUsers() {
+			continue
+		}
+		if rec.InitialMaster == nil {
+			rec.InitialMaster = map[string]string{}
+		}
+		rec.InitialMaster[g.Name] = rec.Override(g.Name) + fleet.NeedsNewer
+	}
+}
+
+// EndClearClients lets groups proceed to tls = "on" despite connected plaintext clients.
+func (p *Plan) EndClearClients(w fleet.World, next fleet.Spec) {
+	for _, g := range next.Groups {
+		rec := w.Groups[g.Name]
+		if g.TLS != fleet.TLSOn || rec.Phase != fleet.PhaseServing || rec.TLS.Switched() {
+			continue
+		}
+		p.TLS = append(slices.DeleteFunc(p.TLS, func(l Line) bool { return l.Group == g.Name }), Line{Group: g.Name, Nodes: nodesOf(g), Key: "tls",
+			From: string(cmp.Or(rec.TLS.Stage, fleet.TLSOff)), To: string(g.TLS), Effect: Live,
+			Reason: fmt.Sprintf("port %d becomes TLS-only, and its plaintext clients are locked out", g.Port)})
+	}
+}

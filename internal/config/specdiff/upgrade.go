@@ -1,0 +1,232 @@
+package specdiff
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/topology"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+)
+
+// Upgrade is the change of a group's engine.
+type Upgrade struct {
+	// From is what its instances run, To what the spec asks for.
+	From, To string
+	// Servers and Sentinels list the nodes that restart, and Fetch those that get the engine
+	// through apt.
+	Servers, Sentinels, Fetch []string
+	// NoReturn, if set, is why there is no rollback once the master has moved.
+	NoReturn string
+	// FullSync lists the replicas that need a full sync because the engine cannot read their files.
+	FullSync []string
+
+	refused []string
+}
+
+// String names both engines.
+func (u Upgrade) String() string { return "engine " + u.To + ", was " + u.From }
+
+// otherEngine reports whether any of the group's goals has a different engine than g.
+func otherEngine(w fleet.World, g fleet.GroupSpec) bool {
+	return slices.ContainsFunc(nodesOf(g), func(node string) bool {
+		return slices.ContainsFunc([]fleet.Kind{fleet.KindRedis, fleet.KindSentinel}, func(kind fleet.Kind) bool {
+			goal := w.InstanceGoal(node, g.Name, kind)
+			return goal != nil && goal.OtherEngine(g.EngineSpec())
+		})
+	})
+}
+
+// upgradeOf returns the group's engine change, or nil.
+func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
+	if !otherEngine(w, g) {
+		return nil
+	}
+	want := g.EngineSpec()
+	u := &Upgrade{To: want.String(), From: want.String()}
+	for _, node := range nodesOf(g) {
+		r := w.Reports[node].Report
+		if u.restarts(w, node, g, fleet.KindSentinel) {
+			u.Sentinels = append(u.Sentinels, node)
+		}
+		if u.restarts(w, node, g, fleet.KindRedis) {
+			u.Servers = append(u.Servers, node)
+		}
+		if lacks := r.Lacks(want); lacks != "" {
+			u.refused = append(u.refused, "on "+node+" "+lacks+whereTo(want, r))
+		} else if version, _ := r.Engine(want); version == "" {
+			u.Fetch = append(u.Fetch, node)
+		}
+	}
+	if len(u.Servers)+len(u.Sentinels) > 0 {
+		u.byData(w, g)
+		u.newcomers(w, g)
+	}
+	return u
+}
+
+// restarts reports whether the node's instance of that kind changes engine.
+func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind fleet.Kind) bool {
+	goal, r := w.InstanceGoal(node, g.Name, kind), w.Reports[node].Report
+	if goal == nil || goal.EngineSpec().String() == u.To {
+		return false
+	}
+	u.From = goal.EngineSpec().String()
+	if runs, known := w.Runs(node, g.Name); known && kind == fleet.KindRedis {
+		u.From = runs.String()
+	}
+	switch rep := r.Instance(goal.ID); {
+	case kind == fleet.KindRedis: // see CannotRestart
+	case rep != nil && rep.Under != "":
+		u.refused = append(u.refused, "its sentinel on "+node+" was adopted and still runs under "+rep.Under+"; restart that unit manually once to move it to redfleet's unit")
+	case !r.TellsSettings() && g.EngineVersion == "" && !slices.Contains(g.Nodes, node):
+		u.refused = append(u.refused, "the agent on "+node+" runs version 0.1.0, which does not support rolling restarts; upgrade it")
+	}
+	return true
+}
+
+// newcomers refuses new members, which would start with the old engine and may lack it. An open
+// rollout can still be reverted.
+func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
+	l := w.Groups[g.Name].Cluster
+	for _, part := range topology.Of(g.Topology).Parts(g) {
+		for _, node := range part.Nodes {
+			spare := l != nil && slices.Contains(l.Nodes, node) // a cluster need not use every node
+			if w.InstanceGoal(node, g.Name, part.Kind) == nil && !spare && !w.RolledOut(g.Name) {
+				u.refused = append(u.refused, "the spec also adds a member on "+node+"; apply the engine change and the membership change separately")
+				return
+			}
+		}
+	}
+}
+
+func whereTo(want fleet.EngineSpec, r fleet.Report) string {
+	if want.Version == "" || !r.TellsSettings() {
+		return ""
+	}
+	return fmt.Sprintf(" (install it at %s, or set install = %q in the engine table)", engine.Place("", want), fleet.InstallApt)
+}
+
+// byData checks that the new engine can read the servers' data.
+func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
+	masters := slices.DeleteFunc(mastersOf(w, g), func(node string) bool { _, known := w.Runs(node, g.Name); return !known })
+	if len(masters) == 0 && w.RolledOut(g.Name) && readsAll(w, g) { // the master may be down because its engine is too old
+		return
+	}
+	if len(masters) == 0 {
+		u.refused = append(u.refused, "the group has no known master, so data compatibility cannot be checked; apply the spec when "+
+			"redfleet status shows a master")
+		return
+	}
+	for _, master := range masters {
+		if !u.reads(w, g, master) {
+			return
+		}
+	}
+	u.FullSync = slices.Compact(slices.Sorted(slices.Values(u.FullSync)))
+}
+
+// reads reports whether all upgraded servers can read the data of the given master.
+func (u *Upgrade) reads(w fleet.World, g fleet.GroupSpec, master string) bool {
+	writes, _ := w.Runs(master, g.Name)
+	if slices.Contains(u.Servers, master) {
+		u.From = writes.String()
+	}
+	for _, node := range u.Servers {
+		r := w.Reports[node].Report
+		gets := fleet.EngineReport{Name: g.Engine, Version: g.EngineVersion}
+		if version, _ := r.Engine(g.EngineSpec()); version != "" {
+			gets.Version = version
+		}
+		switch runs, known := w.Runs(node, g.Name); {
+		case gets.Version == "": // refused elsewhere
+		case !gets.Reads(writes):
+			u.refused = append(u.refused, fmt.Sprintf("its master on %s runs %s, whose data %s cannot read, so a replica would end up "+
+				"empty; keep that engine, use a newer one, or create a new group and copy the keys", master, writes, gets))
+			return false
+		case !writes.Reads(gets):
+			u.NoReturn = fmt.Sprintf("%s cannot read the data of %s", writes, gets)
+		case known && !gets.Reads(runs):
+			u.FullSync = append(u.FullSync, node)
+		}
+	}
+	return true
+}
+
+// readsAll reports whether the new engine on each node can read the data of every engine on the
+// group's nodes.
+func readsAll(w fleet.World, g fleet.GroupSpec) bool {
+	var writers []fleet.EngineReport
+	for _, node := range g.Nodes {
+		writers = slices.Concat(writers, w.Reports[node].Report.Engines, w.Reports[node].Report.Beside)
+	}
+	return !slices.ContainsFunc(g.Nodes, func(node string) bool {
+		r := w.Reports[node].Report
+		version, _ := r.Engine(g.EngineSpec())
+		gets := fleet.EngineReport{Name: g.Engine, Version: version}
+		return slices.ContainsFunc(writers, func(e fleet.EngineReport) bool { return e.Problem == "" && !gets.Reads(e) })
+	})
+}
+
+// judge validates the directives, unless only the engine changes: the operator's host need not have
+// it.
+func (s Set) judge(ctx context.Context, judge Judge, next fleet.Directives) ([]engine.Verdict, error) {
+	if s.Upgrade != nil && s.was.Alike(next) {
+		return make([]engine.Verdict, 2), nil
+	}
+	verdicts, err := judge(ctx, s.Group.EngineSpec().String(), s.was, next)
+	if err != nil {
+		return nil, err
+	}
+	return verdicts, notTaken(verdicts[1], next) // the spec check has just accepted them
+}
+
+// cannotUpgrade returns why the engine change is refused.
+func (s Set) cannotUpgrade(w fleet.World) []string {
+	u := s.Upgrade
+	if u == nil {
+		return nil
+	}
+	why := u.refused
+	runs := s.Group.WithSettingsOf(fleet.GroupSpec{Config: s.was})
+	for _, g := range []fleet.GroupSpec{s.Group, runs} {
+		if but := CannotRestart(w, g); but != "" && len(u.Servers) > 0 {
+			why = []string{but}
+		}
+	}
+	if len(why) == 0 {
+		return nil
+	}
+	return []string{"cannot change the engine to " + u.To + ": " + strings.Join(why, "; ")}
+}
+
+// upgradeLines returns the plan lines for an engine change.
+func (s Set) upgradeLines() (lines []Line) {
+	u, name := s.Upgrade, s.Group.Name
+	if u == nil {
+		return nil
+	}
+	add := func(nodes []string, l Line) {
+		if l.Group, l.Nodes = name, nodes; len(nodes) > 0 {
+			lines = append(lines, l)
+		}
+	}
+	add(u.Fetch, Line{To: "apt fetches " + u.To, Effect: Live, Reason: "installed alongside the system package before any restart"})
+	add(u.Servers, Line{Key: "engine", From: u.From, To: u.To, Effect: Restart, Reason: "one server at a time, replicas first"})
+	add(u.FullSync, Line{To: "a full sync", Effect: Restart, Reason: u.To + " cannot read the existing files, which are set aside"})
+	add(u.Sentinels, Line{To: "the sentinels get " + u.To, Effect: Restart, Reason: "one at a time, after the servers"})
+	if len(lines) == 0 {
+		add(nodesOf(s.Group), Line{Key: "engine.install", To: s.Group.EngineInstall, Effect: Live, Reason: "applies to nodes that lack the engine"})
+	}
+	return lines
+}
+
+// whyMove returns the reason for the switchover line.
+func (s Set) whyMove(usual string) string {
+	if s.Upgrade == nil || s.Upgrade.NoReturn == "" {
+		return usual
+	}
+	return "the point of no return: " + s.Upgrade.NoReturn
+}

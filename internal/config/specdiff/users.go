@@ -1,0 +1,156 @@
+package specdiff
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// EndsUser is the reason of a line for which apply needs confirmation.
+const EndsUser = "its connections are closed and its password is deleted"
+
+const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
+
+// users records the changes to a serving group's current users and returns next without them.
+func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
+	has := w.Groups[next.Name].Roster
+	lines := append(userLines(has.Users, next.Users), ownLines(has.Own, next.WantsOwnUsers())...)
+	due := len(lines) > 0 || w.ChangesUsers(next.Name) || has.Any() && slices.Contains(p.Again, next.Name)
+	why := w.CannotHaveUsers(next)
+	switch elsewhere := !old.SameMembers(next) || old.EngineSpec() != next.EngineSpec(); {
+	case why != "" && (due && next.NeedsUsers() || elsewhere && has.Any()):
+		p.refuse(next.Name, why)
+		return next.WithUsersOf(old)
+	case next.Site != nil && has.Own != fleet.NoOwnUsers:
+		p.refuse(next.Name, "it uses redfleet's own users, which a second site would not have; first apply it with own_users = false "+
+			"and without [group.site]")
+		return next.WithUsersOf(old)
+	}
+	if due {
+		p.Users = append(p.Users, next.Name)
+	}
+	switch restated := append(userLines(old.Users, next.Users), Diff(fleet.GroupSpec{OwnUsers: old.OwnUsers}, fleet.GroupSpec{OwnUsers: next.OwnUsers})...); {
+	case len(lines) > 0:
+	case due:
+		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "the users are reapplied to every instance"}}
+	default:
+		for _, l := range restated {
+			l.Reason = "only the spec changes: the running group already matches"
+			lines = append(lines, l)
+		}
+	}
+	for _, l := range lines {
+		l.Group, l.Nodes, l.Effect = next.Name, nodesOf(next), Live
+		p.policies, p.Restated = append(p.policies, l), true
+	}
+	return next.WithUsersOf(old)
+}
+
+// userLines returns a line per added or removed user, and per changed key of the others.
+func userLines(old, next []fleet.UserSpec) (lines []Line) {
+	was := map[string]fleet.UserSpec{}
+	for _, u := range old {
+		was[u.Name] = u
+	}
+	for _, u := range next {
+		before, had := was[u.Name]
+		if delete(was, u.Name); !had {
+			lines = append(lines, Line{Key: "user." + u.Name, To: strings.Join(u.Rules(), " "), Reason: setsUsers})
+			continue
+		}
+		for _, l := range Diff(fleet.GroupSpec{Users: []fleet.UserSpec{before}}, fleet.GroupSpec{Users: []fleet.UserSpec{u}}) {
+			l.Reason = setsUsers
+			lines = append(lines, l)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(was)) {
+		lines = append(lines, Line{Key: "user." + name, From: strings.Join(was[name].Rules(), " "), Reason: EndsUser})
+	}
+	return lines
+}
+
+func ownLines(has, wants fleet.OwnUsers) []Line {
+	if has == wants {
+		return nil
+	}
+	own := wants == fleet.OwnUsersUsed
+	reason := "changes how redfleet, replicas and sentinels log in; they reconnect"
+	if !own {
+		reason += ", and a proxy then needs the group password, from a client or from password_file"
+	}
+	return []Line{{Key: "own_users", From: strconv.FormatBool(!own), To: strconv.FormatBool(own), Reason: reason}}
+}
+
+// UserLines returns a group's user changes, or all if group is empty.
+func (p Plan) UserLines(group string) (lines []Line) {
+	for _, l := range p.policies {
+		if (group == "" || l.Group == group) && (strings.HasPrefix(l.Key, "user") || l.Key == "own_users") {
+			lines = append(lines, l)
+		}
+	}
+	return lines
+}
+
+// byName keys the users in tree by name, so that their order is ignored.
+func byName(tree map[string]any) {
+	list, _ := tree["users"].([]any)
+	delete(tree, "users")
+	for _, one := range list {
+		u, _ := one.(map[string]any)
+		tree[fmt.Sprint("user.", u["name"])] = u
+		delete(u, "name")
+	}
+}
+
+// SealUsers stores in rec the encrypted passwords of new users with a password file, and drops all
+// other user passwords. It fails if a file differs from an existing user's password. inUse reads a
+// serving group's secret.
+func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse func(group string) (fleet.Secret, error)) error {
+	maps.DeleteFunc(rec.Passwords, func(of, _ string) bool { return strings.Contains(of, fleet.UserPassword("", "")) })
+	for _, g := range rec.Spec.Groups {
+		fromFiles := slices.DeleteFunc(slices.Clone(g.Users), func(u fleet.UserSpec) bool { return u.Password.File == "" })
+		var sec fleet.Secret
+		var err error
+		if len(fromFiles) > 0 && w.Groups[g.Name].Phase == fleet.PhaseServing {
+			if sec, err = inUse(g.Name); err != nil {
+				return err
+			}
+		}
+		for _, u := range fromFiles {
+			sealed, err := sealUser(u, sec, key, p.Files)
+			if err != nil {
+				return fmt.Errorf("nothing was changed: the password of user %q of group %q: %w", u.Name, g.Name, err)
+			}
+			if sealed != "" {
+				rec.Passwords[fleet.UserPassword(g.Name, u.Name)] = sealed
+			}
+		}
+	}
+	return nil
+}
+
+// sealUser encrypts a user's password file, or returns "" if that password is in use.
+func sealUser(u fleet.UserSpec, sec fleet.Secret, key Key, files secret.Files) (string, error) {
+	k, err := key()
+	if err != nil {
+		return "", err
+	}
+	password, err := files.Password(u.Password.File)
+	if err != nil {
+		return "", err
+	}
+	its, has := sec.OfUser(u.Name)
+	if !has {
+		return secret.Seal(k.Recipient(), password)
+	}
+	is, err := k.Open(its.Sealed, its.Recipient)
+	if err == nil && !is.Equal(password) {
+		err = fmt.Errorf("%s does not match the current password; run redfleet credentials rotate %s --user %s --password-file %[1]s to change it", u.Password.File, sec.Group, u.Name)
+	}
+	return "", err
+}

@@ -1,0 +1,87 @@
+package specdiff
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/coordinator/assess/assesstest"
+	"github.com/redfleet/redfleet/coordinator/plan"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+func user(name, command string) fleet.UserSpec {
+	return fleet.UserSpec{Name: name, Commands: []string{command}, Password: fleet.PasswordSpec{Generate: true}}
+}
+
+// withUsers returns a serving group with the given users in its spec and on its servers.
+func withUsers(spec, has []fleet.UserSpec) fleet.World {
+	w := assesstest.Healthy(fleet.Sentinel, 3)
+	for node, g := range w.Goals {
+		for i := range g.Instances {
+			g.Instances[i].Engine, g.Instances[i].Service = fleet.EngineRedis, w.Spec.Spec.Groups[0].Service
+		}
+		r := w.Reports[node]
+		r.Report.KnowsTLS = true
+		w.Reports[node] = r
+	}
+	w.Spec.Spec.Groups[0].Users, w.Spec.Spec.Groups[0].OwnUsers = spec, new(false)
+	assesstest.EditGroup(w, func(g *fleet.Group) { g.Roster.Users = has })
+	return w
+}
+
+// TestUsersAreHeldAgainstTheServers checks that users are compared with the servers, since the
+// stored spec may have rejected users.
+func TestUsersAreHeldAgainstTheServers(t *testing.T) {
+	type users = []fleet.UserSpec
+	a, b, other := user("a", "+get"), user("b", "+set"), user("a", "+del")
+	for name, c := range map[string]struct {
+		spec, has, next users
+		asks            bool
+		lines           string
+	}{
+		"in another order":    {users{a, b}, users{a, b}, users{b, a}, false, ""},
+		"one comes":           {users{a}, users{a}, users{a, b}, true, "user.b: not set → +set (applied with ACL"},
+		"one goes":            {users{a, b}, users{a, b}, users{a}, true, "user.b: +set → not set (" + EndsUser},
+		"other rights":        {users{a}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
+		"refused, once more":  {users{other}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
+		"refused, taken back": {users{other}, users{a}, users{a}, false, `user.a.commands: ["+del"] → ["+get"] (only the spec`},
+	} {
+		w := withUsers(c.spec, c.has)
+		spec := w.Spec.Spec.WithDefaults()
+		spec.Groups[0].Users = c.next
+		p, got := Compare(spec, w, plan.Made(w)), ""
+		for _, l := range p.Lines(w, nil) {
+			got += fmt.Sprintf("%s (%s)\n", l.Change(), l.Reason)
+		}
+		if !strings.HasPrefix(got, c.lines) || strings.Count(got, "\n") != min(1, len(c.lines)) || (len(p.Users) == 1) != c.asks || p.Restated != (c.lines != "") || len(p.Keep) != 1 {
+			t.Errorf("%s: the lines are\n%sof %+v", name, got, p)
+		}
+	}
+}
+
+func TestUsersFromFiles(t *testing.T) {
+	key, err := secret.GenerateKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := Plan{Files: func(path string) ([]byte, error) { return []byte(path[1:]), nil }}
+	inUse, _ := secret.NewPassword("one")
+	sealed, _ := secret.Seal(key.Recipient(), inUse)
+	seal := func(file string) (map[string]string, error) {
+		had, added := fleet.UserSpec{Name: "had", Password: fleet.PasswordSpec{File: file}}, fleet.UserSpec{Name: "added", Password: fleet.PasswordSpec{File: "/two"}}
+		w := withUsers([]fleet.UserSpec{had, added, user("made", "+get")}, nil)
+		w.Spec.Passwords = map[string]string{"main": "the group's", "main/gone": "x", "main/had": "x"}
+		return w.Spec.Passwords, p.SealUsers(w.Spec, w, func() (secret.Key, error) { return key, nil }, func(group string) (fleet.Secret, error) {
+			return fleet.Secret{Group: group, Users: &fleet.Users{All: []fleet.User{{UserSpec: had, Sealed: sealed}}}}, nil
+		})
+	}
+	got, err := seal("/one")
+	if added, _ := key.Open(got["main/added"], ""); err != nil || len(got) != 2 || got["main"] == "" || added.Reveal() != "two" {
+		t.Errorf("%v, %v", got, err)
+	}
+	if _, err := seal("/another"); err == nil || !strings.Contains(err.Error(), "rotate main --user had --password-file /another") {
+		t.Errorf("another password in the file: %v", err)
+	}
+}

@@ -1,0 +1,147 @@
+package specfile
+
+import (
+	"cmp"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Lease TTL limits. Consul rejects session TTLs under 10 s and may take twice the TTL to expire a
+// session (hazard K1), so 60 s can mean two minutes without a leader.
+const (
+	defaultLeaseTTL = fleet.Duration(15 * time.Second)
+	minLeaseTTL     = fleet.Duration(10 * time.Second)
+	maxLeaseTTL     = fleet.Duration(60 * time.Second)
+)
+
+// ReadCoordinator reads coordinator.toml, fills in defaults and validates it. Errors are as for
+// ReadSpec.
+//
+// credentials is the unit's credentials directory, if any (systemd.exec(5), "CREDENTIALS"). A
+// credential replaces the secret file with the same base name, because the coordinator's user
+// cannot read the original.
+func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
+	var c CoordinatorConfig
+	f, err := read(path, &c)
+	if err != nil {
+		return CoordinatorConfig{}, err
+	}
+	c = c.WithDefaults()
+	c.KeyFile = credential(credentials, c.KeyFile)
+	c.Consul.TokenFile = credential(credentials, c.Consul.TokenFile)
+	c.Consul.AuthFile = credential(credentials, c.Consul.AuthFile)
+	c.Consul.KeyFile = credential(credentials, c.Consul.KeyFile)
+	c.Backup.S3CredentialsFile = credential(credentials, c.Backup.S3CredentialsFile)
+	c.Backup.SSHKeyFile = credential(credentials, c.Backup.SSHKeyFile)
+	for i := range c.Notify {
+		r := &c.Notify[i]
+		for _, file := range []*string{&r.URLFile, &r.AuthorizationFile, &r.SecretFile} {
+			*file = credential(credentials, *file)
+		}
+		if at := element("notify", i); slices.Contains(f.spoiled, at+".command") || slices.Contains(f.spoiled, at+".url_file") {
+			f.spoiled = append(f.spoiled, at+".url") // do not also report url as missing
+		}
+	}
+	if err := f.verdict(c.problems()); err != nil {
+		return CoordinatorConfig{}, err
+	}
+	return c, nil
+}
+
+// WithDefaults returns c with unset fields set to their defaults.
+func (c CoordinatorConfig) WithDefaults() CoordinatorConfig {
+	c.Consul = c.Consul.withDefaults()
+	if c.LeaseTTL == 0 {
+		c.LeaseTTL = defaultLeaseTTL
+	}
+	setDefault(&c.KeyFile, defaultKeyFile)
+	c.HTTP, c.Metrics = served(c.HTTP, fleet.PagePort), served(c.Metrics, fleet.MetricsPort)
+	setDefault(&c.LogLevel, defaultLogLevel)
+	setDefault(&c.LogFormat, defaultLogFormat)
+	return c
+}
+
+func (c CoordinatorConfig) problems() checks {
+	var k checks
+	k.name("fleet", "the fleet to coordinate", c.Fleet)
+	k.name("name", "this coordinator", c.Name)
+	k.consul("consul", c.Consul)
+	k.absolute("key_file", c.KeyFile)
+	if c.LeaseTTL < minLeaseTTL || c.LeaseTTL > maxLeaseTTL {
+		k.addf("lease_ttl", "%s is out of range; use %s (Consul's minimum) to %s (replacing a lost leader can take twice the TTL)",
+			c.LeaseTTL, minLeaseTTL, maxLeaseTTL)
+	}
+	for _, l := range []struct {
+		key, address string
+		port         int
+	}{{"http", c.HTTP, fleet.PagePort}, {"metrics", c.Metrics, fleet.MetricsPort}} {
+		if l.address != Off && !isHostPort(l.address) {
+			k.addf(l.key, "%q is neither host:port, as in 10.0.0.11:%d, nor %q", l.address, l.port, Off)
+		}
+	}
+	if c.HTTP == c.Metrics && c.HTTP != Off {
+		k.addf("metrics", "%s is the address of the web UI, which requires a token; use another port for metrics", c.HTTP)
+	}
+	for _, name := range c.HTTPSNames {
+		if !fleet.CertifiableHost(name) {
+			k.addf("https_names", "%q is not an IP address or host name; use a value such as redfleet.example.com, without a port", name)
+		}
+	}
+	k.logging(c.LogLevel, c.LogFormat)
+	k.receivers("notify", c.Notify)
+	// The files need not exist: an unusable store must not keep a coordinator from starting.
+	for _, f := range [][2]string{{"s3_credentials_file", c.Backup.S3CredentialsFile}, {"ssh_key_file", c.Backup.SSHKeyFile},
+		{"known_hosts_file", c.Backup.KnownHostsFile}, {"spool_dir", c.Backup.SpoolDir}} {
+		if f[1] != "" {
+			k.absolute("backup."+f[0], f[1])
+		}
+	}
+	return k
+}
+
+// Off is the address that disables a listener.
+const Off = "off"
+
+// served normalizes a listen address, which defaults to port on 127.0.0.1.
+func served(address string, port int) string {
+	if address == "" {
+		return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	}
+	if strings.EqualFold(address, Off) {
+		return Off
+	}
+	if host, port, err := net.SplitHostPort(address); err == nil {
+		return net.JoinHostPort(fleet.Host(cmp.Or(host, "0.0.0.0")), port)
+	}
+	return address
+}
+
+func (c ConsulConfig) withDefaults() ConsulConfig {
+	setDefault(&c.Address, defaultConsul)
+	if address, err := consul.Address(c.Address); err == nil { // validation reports the error
+		c.Address = address
+	}
+	return c
+}
+
+// credential returns the path of the systemd credential for file, or file if there is none. It
+// ignores an empty line, the unit's placeholder for a missing file, so that errors name the
+// original path.
+func credential(dir, file string) string {
+	if dir == "" || file == "" {
+		return file
+	}
+	handed := filepath.Join(dir, filepath.Base(file))
+	if info, err := os.Stat(handed); err != nil || info.Size() <= 1 {
+		return file
+	}
+	return handed
+}

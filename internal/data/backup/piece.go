@@ -1,0 +1,173 @@
+package backup
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// window is the zstd window size, roughly the memory used per shard.
+const window = 1 << 20
+
+// packer writes pieces to a local directory, creating each on its first byte.
+type packer struct {
+	key secret.Key
+	dir string
+	// The pieces are called name.00000 and so on, and hold up to most bytes each.
+	name string
+	most int64
+
+	done  []Piece
+	count int
+	zstd  *zstd.Encoder
+	// file is nil between two pieces.
+	file   *os.File
+	sealed io.WriteCloser
+	sum    *summing
+	plain  int64
+}
+
+func (p *packer) Write(b []byte) (n int, err error) {
+	for n < len(b) && err == nil {
+		if p.file == nil {
+			if err = p.begin(); err != nil {
+				break
+			}
+		}
+		var took int
+		took, err = p.zstd.Write(b[n : n+int(min(int64(len(b)-n), p.most-p.plain))])
+		n, p.plain = n+took, p.plain+int64(took)
+		if err == nil && p.plain == p.most {
+			err = p.end()
+		}
+	}
+	return n, local(err)
+}
+
+func (p *packer) begin() (err error) {
+	if p.zstd == nil {
+		p.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+			zstd.WithWindowSize(window), zstd.WithEncoderCRC(false))
+		if err != nil {
+			return err
+		}
+	}
+	file, err := os.OpenFile(filepath.Join(p.dir, fmt.Sprintf("%s.%05d", p.name, p.count)), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	p.count, p.plain, p.sum = p.count+1, 0, newSumming()
+	if p.sealed, err = p.key.Sealing(io.MultiWriter(file, p.sum)); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	p.file = file
+	p.zstd.Reset(p.sealed)
+	return nil
+}
+
+// end closes the current piece. It skips fsync, since a resumed upload verifies pieces.
+func (p *packer) end() error {
+	if p.file == nil {
+		return nil
+	}
+	err := cmp.Or(p.zstd.Close(), p.sealed.Close(), p.file.Close())
+	p.done = append(p.done, Piece{Name: filepath.Base(p.file.Name()), Size: p.sum.size, SHA256: p.sum.String(), Plain: p.plain})
+	p.file = nil
+	return err
+}
+
+// take returns the pieces since the last call.
+func (p *packer) take() ([]Piece, error) {
+	err := p.end()
+	done := p.done
+	p.done = nil
+	return done, local(err)
+}
+
+// errLocal marks errors of the local disk.
+var errLocal = errors.New("local disk error")
+
+func local(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", errLocal, err)
+}
+
+// summing is a writer that computes a checksum.
+type summing struct {
+	hash hash.Hash
+	size int64
+}
+
+func newSumming() *summing { return &summing{hash: sha256.New()} }
+
+func (s *summing) Write(b []byte) (int, error) {
+	s.size += int64(len(b))
+	return s.hash.Write(b)
+}
+
+func (s *summing) String() string { return hex.EncodeToString(s.hash.Sum(nil)) }
+
+// check compares the size and checksum with p.
+func (s *summing) check(name string, p Piece) error {
+	switch {
+	case s.size != p.Size:
+		return wrongSize(name, s.size, p.Size)
+	case s.String() != p.SHA256:
+		return damaged(name, "its checksum does not match")
+	}
+	return nil
+}
+
+func wrongSize(name string, has, want int64) error {
+	return damaged(name, fmt.Sprintf("it has %d bytes, expected %d", has, want))
+}
+
+// unpack passes a piece's plaintext to use. The checksum is verified afterwards, so on error the
+// caller must discard use's output.
+func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) error) error {
+	sum := newSumming()
+	way := &noting{Reader: io.TeeReader(from, sum)}
+	err := func() error {
+		opened, err := r.key.Opening(way)
+		if err != nil {
+			return err
+		}
+		plain, err := zstd.NewReader(opened, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(8*window))
+		if err != nil {
+			return err
+		}
+		defer plain.Close()
+		return use(io.LimitReader(plain, p.Plain))
+	}()
+	_, _ = io.Copy(io.Discard, way) // way records the error
+	if way.err != nil {
+		return fmt.Errorf("reading %s: %w", name, way.err)
+	}
+	return cmp.Or(sum.check(name, p), err)
+}
+
+// noting records a reader's error, which decoders would replace with their own.
+type noting struct {
+	io.Reader
+	err error
+}
+
+func (n *noting) Read(b []byte) (int, error) {
+	count, err := n.Reader.Read(b)
+	if !errors.Is(err, io.EOF) {
+		n.err = cmp.Or(n.err, err)
+	}
+	return count, err
+}

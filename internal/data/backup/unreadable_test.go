@@ -1,0 +1,145 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/data/storage"
+)
+
+// refusingStore fails to return the objects whose names contain a text. It lists them as cold if they are archived.
+type refusingStore struct {
+	storage.Store
+	text     string
+	archived bool
+}
+
+func (s refusingStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	switch {
+	case !strings.Contains(name, s.text):
+		return s.Store.Get(ctx, name)
+	case s.archived:
+		return nil, fmt.Errorf("%s: %w", name, errors.Join(storage.ErrUnreadable, storage.ErrArchived))
+	}
+	return nil, fmt.Errorf("%s: %w", name, storage.ErrUnreadable)
+}
+
+func (s refusingStore) List(ctx context.Context, dir string) ([]storage.Object, error) {
+	all, err := s.Store.List(ctx, dir)
+	for i, o := range all {
+		all[i].Cold = s.archived && strings.Contains(o.Name, s.text)
+	}
+	return all, err
+}
+
+func (r *rig) refusing(text string, archived bool) *rig {
+	other := r.with(nil)
+	other.store = refusingStore{r.store, text, archived}
+	return other
+}
+
+func TestUnreadableBackupObjects(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	ids := []string{r.take().ID, r.take().ID}
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // without a manifest, only the ID orders it
+	ids = append(ids, r.take().ID)
+	must(t, r.Prove(t.Context(), Proof{Backup: ids[0], OK: true}))
+	must(t, r.Prove(t.Context(), Proof{Backup: ids[1], Problem: "keys are missing"}))
+	for _, c := range []struct {
+		object           string
+		archived, usable bool
+	}{
+		{ids[0] + "/" + manifestFile, false, false},
+		{ids[0] + "/", true, false},
+		{ids[0] + "/0.base", true, false},
+		{ids[0] + "/" + proofFile, false, true},
+		{proofFile, false, true},
+	} {
+		partial := r.refusing(c.object, c.archived)
+		all := partial.list().Backups
+		if e := all[0]; len(all) != 3 || e.Good() != c.usable || !strings.Contains(e.Problem+e.ProofProblem, c.object) {
+			t.Errorf("%s: the oldest of %d backups is %+v", c.object, len(all), e)
+		}
+		partial.unpacked(partial.find("", time.Time{}), 0)
+		// The first backup is the last verified one, and one of the two newest good ones.
+		for _, keep := range []int{1, 2} {
+			x, err := partial.Expiring(t.Context(), Keep{Count: keep}, time.Now())
+			if err != nil || strings.Contains(fmt.Sprint(x.Backups), ids[0]) {
+				t.Errorf("%s: keeping %d removes %v: %v", c.object, keep, x.Backups, err)
+			}
+		}
+	}
+	if w := r.refusing(ids[0], true).find("", time.Time{}).Warnings; !strings.Contains(fmt.Sprint(w), ids[0]) {
+		t.Errorf("the newest backup is empty, and the archived one is not mentioned: %v", w)
+	}
+	refused(t, r.refusing(ids[2], true).unpackFails("", time.Time{}), "archived", "the newest good backup is "+ids[0])
+
+	must(t, r.Prove(t.Context(), Proof{Backup: ids[2], OK: true}))
+	if x, err := r.refusing(ids[0], true).Expiring(t.Context(), Keep{Count: 1}, time.Now()); len(x.Backups) != 2 {
+		t.Errorf("an archived backup must expire like any other: %v, %v", x.Backups, err)
+	}
+}
+
+func TestUnreadableLogParts(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	m := r.take()
+	f := r.follow(FollowOptions{})
+	first := r.second(f)
+	r.servers[0].Do("SET", "a", 1)
+	r.second(f)
+	last := r.second(f)
+	f.stop()
+	parts, _ := filepath.Glob(r.folder + "/shop/main/log/" + first.Format(stamp) + "-*")
+	all, _ := filepath.Glob(r.folder + "/shop/main/log/*")
+	for _, text := range []string{filepath.Base(all[0]), m.ID} {
+		var x Expired
+		partial := r.refusing(text, false)
+		must(t, partial.expiringLog(t.Context(), &x, partial.list().Backups, time.Now().Add(time.Hour)))
+		if x.LogParts != 0 {
+			t.Errorf("%d parts would be removed because %s cannot be read", x.LogParts, text)
+		}
+	}
+
+	archived := r.refusing(last.Format(stamp)+"-", true)
+	l := archived.list()
+	if end := l.Windows[len(l.Windows)-1].To; !end.Before(last) || end.Before(first) || l.LogProblem == "" {
+		t.Errorf("with %s archived: %+v", last, l)
+	}
+	refused(t, archived.unpackFails("", last), "archived", "the nearest earlier recovery point")
+	archived.unpacked(archived.find("", first), 0)
+	refused(t, r.refusing(filepath.Base(parts[0]), false).unpackFails("", first), filepath.Base(parts[0]))
+}
+
+func TestGapsAreTheSecondsBetweenWindows(t *testing.T) {
+	span := func(from, to int64) Window { return Window{time.Unix(from, 0), time.Unix(to, 0)} }
+	got := gaps(merged([]Window{span(8, 9), span(1, 3), span(4, 6), span(13, 13)}))
+	if want := []Window{span(7, 7), span(10, 12)}; !slices.Equal(got, want) {
+		t.Errorf("the gaps are %v, want %v", got, want)
+	}
+}
+
+// A backup whose clock is behind the log's must not make the list offer seconds that a restore refuses.
+func TestWindowsSkipMarksBeforeTheBackup(t *testing.T) {
+	t.Parallel()
+	r := newRepo(t)
+	at := func(second, offset int64) point { return point{second, []Position{{ReplID: "x", Offset: offset}}} }
+	h := head{From: at(10, 100), To: at(12, 300), Shared: []int64{300},
+		Marks: []mark{{Second: 11, Offsets: []int64{200}}, {Second: 12, Offsets: []int64{300}}}}
+	must(t, (&follower{Repo: r.Repo}).put(t.Context(), h))
+	c, err := r.chain(t.Context())
+	must(t, err)
+	m := &Manifest{At: time.Unix(5, 0), Shards: []Shard{{Position: at(5, 250).Shards[0]}}}
+	found, err := c.reach(t.Context(), m)
+	if w := c.windows(m, found); err != nil || len(w) != 1 || w[0].From.Unix() != 12 || w[0].To.Unix() != 12 {
+		t.Errorf("%v, %v", w, err)
+	}
+}

@@ -1,0 +1,265 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/data/tempserver"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/redis/shards"
+)
+
+// Plan is what a restore would do.
+type Plan struct {
+	// Source describes the data to restore. At is its recovery point. Keys is its key count. Some keys may have expired
+	// since.
+	Source string    `json:"source"`
+	At     time.Time `json:"at"`
+	Keys   int64     `json:"keys"`
+	// Held counts the keys in the group before the restore.
+	Held int64 `json:"held"`
+	Lost Loss  `json:"would_lose"`
+	// Writes estimates the client writes during the checks.
+	Writes int64 `json:"writes"`
+	// Unfinished describes an interrupted restore into the group. Partial describes a restore that was incomplete when
+	// the source was written.
+	Unfinished string `json:"unfinished,omitempty"`
+	Partial    string `json:"partial,omitempty"`
+	// Files lists the data files, one entry for each shard. A backup has none.
+	Files []File `json:"files,omitempty"`
+	// Warnings describes newer or larger data that is not used.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// File is the RDB file or the AOF of one shard.
+type File struct {
+	Name string    `json:"name"`
+	At   time.Time `json:"at"`
+	Keys int64     `json:"keys"`
+}
+
+// Loss is the data that a restore would remove.
+type Loss struct {
+	// Absent counts keys missing from the source. Changed counts keys with another value or expiry. Examples lists some
+	// keys of both kinds.
+	Absent   int64         `json:"absent"`
+	Changed  int64         `json:"changed"`
+	Examples []keycopy.Key `json:"examples,omitempty"`
+	// Functions are libraries that the source lacks, or has with other code.
+	Functions []string `json:"functions,omitempty"`
+}
+
+// Any reports whether data would be lost, in which case the operator must name the group.
+func (l Loss) Any() bool { return l.Absent+l.Changed > 0 || len(l.Functions) > 0 }
+
+const examples = 5
+
+// Restore is a restore whose source is loaded and validated.
+type Restore struct {
+	Plan
+
+	source  Source
+	servers shards.Servers
+	o       Options
+	id      string
+	engines []engine.Engine
+	target  *keycopy.Side
+	// parts holds the parts that fit in memory together; the others are nil.
+	parts  []*loaded
+	owners *owners
+}
+
+// Prepare checks that the source is intact, loads and fits the group, and determines what the group
+// would lose. It changes nothing. The result is valid until ctx is done or Close is called.
+func Prepare(ctx context.Context, source Source, servers shards.Servers, o Options) (_ *Restore, err error) {
+	r := &Restore{Plan: Plan{Source: source.Name, At: source.At}, source: source, servers: servers, o: o, id: rand.Text(), parts: make([]*loaded, len(source.parts))}
+	r.owners = newOwners(source.parts)
+	if err = r.despiteFailovers(ctx, r.check); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// Close stops the scratch servers and removes their files.
+func (r *Restore) Close() {
+	r.release()
+	r.leave()
+}
+
+func (r *Restore) release() (any bool) {
+	for i, l := range r.parts {
+		if l != nil {
+			l.close()
+			r.parts[i], any = nil, true
+		}
+	}
+	return any
+}
+
+func (r *Restore) leave() {
+	if r.target != nil {
+		r.target.Close()
+		r.target = nil
+	}
+}
+
+const (
+	// Retries after a failover continue until both patience and attempts run out.
+	patience = 2 * time.Minute
+	attempts = 3
+	pause    = 500 * time.Millisecond
+)
+
+// despiteFailovers runs do, and restarts it if a master changes.
+func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context) error) error {
+	var since time.Time
+	for attempt := 1; ; attempt++ {
+		err := r.open(ctx)
+		if err == nil {
+			err = do(ctx)
+		}
+		if !errors.Is(err, keycopy.ErrChanged) && !errors.Is(err, shards.ErrUnsettled) {
+			return err
+		}
+		if since = cmp.Or(since, time.Now()); attempt >= attempts && time.Since(since) > patience {
+			return err
+		}
+		r.leave()
+		for i, l := range r.parts { // the failed server may have been a scratch server
+			if l == nil {
+				continue
+			}
+			if _, gone := l.Count(ctx); gone != nil {
+				l.close()
+				r.parts[i] = nil
+			}
+		}
+		r.o.tell(fmt.Sprintf("waiting for the group's masters, then starting again (%v)", err), 0)
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(pause):
+		}
+	}
+}
+
+func (r *Restore) open(ctx context.Context) (err error) {
+	if r.target == nil {
+		found, err := r.servers.Find(ctx)
+		if err != nil {
+			return err
+		}
+		for _, sh := range found {
+			if len(sh.Moving) > 0 {
+				return fmt.Errorf("slots %s are migrating; wait for the migration to complete (redfleet operations), or run: redfleet cluster repair", sh.Moving.Brief())
+			}
+		}
+		if r.target, err = keycopy.OpenGroup(ctx, r.servers); err != nil {
+			return err
+		}
+		if err := r.target.Claim(ctx, r.id); err != nil {
+			return err
+		}
+	}
+	if r.engines == nil {
+		if r.engines, err = r.o.engines(ctx, r.target.Engines()[0]); err != nil {
+			return err
+		}
+	}
+	return r.target.Settle(ctx) // detect an offline replica before copying
+}
+
+// part returns part i, loading it if needed. If space runs out, other parts are released and
+// reloaded later.
+func (r *Restore) part(ctx context.Context, i int) (_ *loaded, err error) {
+	fits := func(l *loaded) error { return keycopy.Check(ctx, l.Side, r.target) }
+	for r.parts[i] == nil {
+		r.parts[i], err = r.source.load(ctx, i, r.engines, r.o, fits)
+		if err == nil || errors.Is(err, tempserver.ErrNoRoom) && r.release() {
+			continue
+		}
+		if format := (*formatError)(nil); errors.As(err, &format) {
+			err = format.advise(r.target.Engines())
+		}
+		if r.owners != nil {
+			err = fmt.Errorf("%s: %w", r.source.parts[i].name, err)
+		}
+		return nil, err
+	}
+	return r.parts[i], nil
+}
+
+func (r *Restore) check(ctx context.Context) (err error) {
+	p := Plan{Source: r.Source, At: r.At, Warnings: r.source.Warnings}
+	if p.Held, err = r.target.Held(ctx); err != nil {
+		return err
+	}
+	if p.Unfinished, err = r.target.Marked(ctx); err != nil {
+		return err
+	}
+	functions, err := r.target.Functions(ctx)
+	if err != nil {
+		return err
+	}
+	rooms := r.target.Rooms()
+	needs := make([]int64, len(rooms))
+	var lost keycopy.Diff
+	for i := range r.parts {
+		l, err := r.part(ctx, i)
+		if err != nil {
+			return err
+		}
+		r.o.tell("checking"+cmp.Or(r.source.of(i), " the data")+" against the group", 0)
+		partial, err := l.Marked(ctx)
+		if err != nil {
+			return err
+		}
+		keys, err := l.Held(ctx)
+		if err != nil {
+			return err
+		}
+		p.Keys, p.Partial = p.Keys+keys, cmp.Or(p.Partial, partial)
+		if part := r.source.parts[i]; part.name != "" {
+			p.Files = append(p.Files, File{part.name, part.written, keys})
+		}
+		shares, err := keycopy.Shares(ctx, l.Side, r.target)
+		if err != nil {
+			return err
+		}
+		for n, share := range shares {
+			needs[n] += int64(share * float64(l.server.Memory))
+		}
+		own, err := l.Functions(ctx)
+		if err != nil {
+			return err
+		}
+		if err := r.owners.add(ctx, i, l.Side, own); err != nil {
+			return err
+		}
+		maps.DeleteFunc(functions, func(name, code string) bool { return own[name] == code })
+		d, err := r.owners.subset(i).Within(ctx, r.target, l.Side)
+		if err != nil {
+			return err
+		}
+		lost.Add(d)
+	}
+	p.Lost = Loss{Absent: lost.Missing, Changed: lost.Other, Functions: slices.Sorted(maps.Keys(functions))}
+	for _, k := range lost.Keys {
+		if k.How != keycopy.Extra && len(p.Lost.Examples) < examples {
+			p.Lost.Examples = append(p.Lost.Examples, k.Key)
+		}
+	}
+	if p.Writes, err = r.target.Changes(ctx); err != nil {
+		return err
+	}
+	r.Plan = p
+	return keycopy.CheckRoom(rooms, needs)
+}

@@ -1,0 +1,107 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+)
+
+// Effect labels.
+const (
+	LabelMark   effect.Label = "restore: mark the group as unfinished"
+	LabelClear  effect.Label = "restore: remove the group's keys"
+	LabelCopy   effect.Label = "restore: copy a shard's keys"
+	LabelFinish effect.Label = "restore: take the mark away"
+)
+
+// Labels returns all effect labels.
+func Labels() []effect.Label { return []effect.Label{LabelMark, LabelClear, LabelCopy, LabelFinish} }
+
+var (
+	// ErrNotNamed means data would be lost, so nothing was changed.
+	ErrNotNamed = errors.New("the group has data that the restore would remove")
+	// ErrCut means the restore was interrupted after changing the group.
+	ErrCut = errors.New("the restore is incomplete, and the group has only part of the data")
+)
+
+// Result describes the group after a restore.
+type Result struct {
+	// Keys is the group's key count. Expired counts source keys that had expired or were about to.
+	Keys    int64 `json:"keys"`
+	Expired int64 `json:"expired"`
+	// Compared is the comparison with the source. Differences are concurrent client writes.
+	Compared keycopy.Diff `json:"compared"`
+}
+
+// Run copies the source into the group. Unless overwrite is set, it deletes nothing and fails if
+// data would be lost. An interrupted run leaves a marker in the group; run it again to finish.
+func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
+	began := false
+	mark := fmt.Sprintf("a restore of %s, started at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
+	err = r.despiteFailovers(ctx, func(ctx context.Context) error {
+		if !began && !overwrite {
+			now, err := r.target.Held(ctx)
+			if err != nil {
+				return err
+			}
+			if r.Lost.Any() || now > r.Held {
+				return ErrNotNamed
+			}
+		}
+		began = true
+		err := r.o.Effects.Do(ctx, LabelMark, func(ctx context.Context) error { return r.target.Mark(ctx, mark) })
+		if err == nil && overwrite {
+			r.o.tell("removing the group's keys", 0)
+			err = r.o.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return r.target.Clear(ctx, mark) })
+		}
+		if err == nil {
+			done, err = r.fill(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		return r.o.Effects.Do(ctx, LabelFinish, func(ctx context.Context) (err error) {
+			if err := r.target.Mark(ctx, ""); err != nil {
+				return err
+			}
+			done.Keys, err = r.target.Held(ctx)
+			return errors.Join(err, r.target.Settle(ctx))
+		})
+	})
+	if err != nil && began {
+		err = fmt.Errorf("%w: %w", ErrCut, err)
+	}
+	return done, err
+}
+
+// fill copies and compares all parts, then waits for the replicas.
+func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
+	for i := range r.parts {
+		l, err := r.part(ctx, i)
+		if err != nil {
+			return done, err
+		}
+		err = r.o.Effects.Do(ctx, LabelCopy, func(ctx context.Context) error {
+			_, err := keycopy.Copy(ctx, l.Side, r.target, func(d keycopy.Done) {
+				r.o.tell("copying"+r.source.of(i), float64(d.Keys)/float64(max(l.count.Keys, d.Keys, 1)))
+			})
+			return err
+		})
+		if err != nil {
+			return done, err
+		}
+		r.o.tell("comparing"+r.source.of(i), 0)
+		d, err := r.owners.subset(i).Compare(ctx, l.Side, r.target)
+		if err != nil {
+			return done, err
+		}
+		done.Compared.Add(d)
+	}
+	done.Expired = max(0, r.Keys-done.Compared.Equal-done.Compared.Missing-done.Compared.Other-done.Compared.Uncompared)
+	r.o.tell("waiting for the replicas", 0)
+	return done, r.target.Settle(ctx)
+}

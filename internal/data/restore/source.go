@@ -1,0 +1,258 @@
+// Package restore restores a group from a backup or data files, and verifies backups.
+//
+// A scratch server loads each source shard, and its keys are copied to the group's masters. Any
+// source thus fits any topology, and load errors surface before the group is changed.
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/Masterminds/semver/v3"
+
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/data/tempserver"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+)
+
+// Options configures a restore. The zero value uses the host's defaults.
+type Options struct {
+	// Engines lists the candidates for scratch servers; nil means Installed.
+	Engines []engine.Engine
+	// Temp holds the unpacked files of one shard at a time; empty is $TMPDIR or /var/tmp.
+	Temp string
+	// Progress receives the current step and, if known, the fraction completed.
+	Progress func(what string, share float64)
+	Effects  effect.Runner
+}
+
+func (o Options) tell(what string, share float64) {
+	if o.Progress != nil {
+		o.Progress(what, share)
+	}
+}
+
+// Installed returns the engines in PATH and those installed side by side.
+func Installed(ctx context.Context) []engine.Engine {
+	all, _ := engine.Beside(ctx, engine.Find, engine.Programs(""))
+	for _, name := range fleet.Engines() {
+		if e, err := engine.Find(ctx, name, ""); err == nil {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// engines returns the candidates, ordered by closeness to an engine such as "redis 7.0.15".
+func (o Options) engines(ctx context.Context, like string) ([]engine.Engine, error) {
+	all := slices.Clone(o.Engines)
+	if all == nil {
+		all = Installed(ctx)
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("%w: loading the data requires redis-server or valkey-server on this host, in PATH or in %s; install a "+
+			"version close to %s", engine.ErrMissing, engine.UsualFolder, like)
+	}
+	slices.SortStableFunc(all, func(a, b engine.Engine) int {
+		return cmp.Or(cmp.Compare(distance(a, like), distance(b, like)), b.Version.Compare(a.Version))
+	})
+	return all, nil
+}
+
+// Engine distances, closest first. Patch releases share a file format.
+const (
+	same = iota
+	newer
+	older
+	foreign
+)
+
+func distance(e engine.Engine, like string) int {
+	name, text, _ := strings.Cut(like, " ")
+	version, err := semver.NewVersion(text)
+	if err != nil || name != e.Name {
+		return foreign
+	}
+	return [...]int{older, same, newer}[1+cmp.Or(cmp.Compare(e.Version.Major(), version.Major()), cmp.Compare(e.Version.Minor(), version.Minor()))]
+}
+
+// Source is a dataset at one point in time.
+type Source struct {
+	// Name is a human-readable description.
+	Name string
+	At   time.Time
+	// Warnings name newer or larger data that is not used.
+	Warnings []string
+
+	parts []part
+}
+
+// part is what one server loads.
+type part struct {
+	// name and written are set for data files, slots for the shard of a backup.
+	name    string
+	written time.Time
+	slots   fleet.Slots
+	put     func(context.Context, *tempserver.Folder) error
+	// counted holds the expected key counts, if known.
+	counted *backup.Shard
+}
+
+// OfBackup returns the source for a result of Repo.Find.
+func OfBackup(repo *backup.Repo, found backup.Found) Source {
+	m := found.Manifest
+	s := Source{Name: fmt.Sprintf("backup %s of %s/%s", m.ID, m.Fleet, m.Group), At: found.At, Warnings: found.Warnings}
+	if found.Logged {
+		s.Name += " with its log"
+	}
+	for i, shard := range m.Shards {
+		p := part{slots: shard.Slots, put: func(ctx context.Context, f *tempserver.Folder) error {
+			var size int64
+			for _, piece := range slices.Concat(shard.Base, shard.Tail) {
+				size += piece.Plain
+			}
+			if err := f.Fits(size); err != nil {
+				return err
+			}
+			return repo.Unpack(ctx, found, i, f.Path)
+		}}
+		if !found.Logged {
+			p.counted = &shard
+		}
+		s.parts = append(s.parts, p)
+	}
+	return s
+}
+
+// shardSkew is how far apart the files of one export are usually written.
+const shardSkew = 10 * time.Minute
+
+// OfFiles returns the source for data files, with the writes before the second to, or all if that is zero. Its time is
+// that of the oldest shard.
+func OfFiles(name string, in *tempserver.Input, to time.Time) Source {
+	s := Source{Name: name, Warnings: slices.Clone(in.Warnings)}
+	for _, files := range in.Shards {
+		p := part{name: files.Name, written: files.Written()}
+		if !to.IsZero() && to.Before(p.written) {
+			p.written = to
+		}
+		p.put = func(_ context.Context, f *tempserver.Folder) error { return f.Put(files, to) }
+		s.parts = append(s.parts, p)
+	}
+	byTime := func(a, b part) int { return a.written.Compare(b.written) }
+	oldest, newest := slices.MinFunc(s.parts, byTime), slices.MaxFunc(s.parts, byTime)
+	if s.At = oldest.written; newest.written.Sub(oldest.written) > shardSkew {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%s was written %s before %s; check that both belong to the same export",
+			oldest.name, fleet.Period(newest.written.Sub(oldest.written).Truncate(time.Minute)), newest.name))
+	}
+	return s
+}
+
+// of returns the suffix that names a part in progress messages.
+func (s Source) of(part int) string {
+	if len(s.parts) == 1 {
+		return ""
+	}
+	return fmt.Sprintf(" shard %d of %d", part+1, len(s.parts))
+}
+
+// errCount means the key counts differ from the manifest.
+var errCount = errors.New("the key counts do not match the backup manifest")
+
+// loaded is a part in a scratch server.
+type loaded struct {
+	*keycopy.Side
+	folder *tempserver.Folder
+	server *tempserver.Server
+	count  keycopy.Count
+}
+
+// load loads part i, trying the next engine whenever loading or fits returns keycopy.ErrNewer.
+func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Options, fits func(*loaded) error) (_ *loaded, err error) {
+	l, p := &loaded{}, s.parts[i]
+	if l.folder, err = tempserver.NewFolder(o.Temp); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			l.close()
+		}
+	}()
+	o.tell("reading"+s.of(i), 0)
+	if err := p.put(ctx, l.folder); err != nil {
+		return nil, err
+	}
+	var first error
+	for _, e := range engines {
+		err := l.start(ctx, e, p, func(share float64) { o.tell("loading"+s.of(i)+" in a scratch server", share) })
+		if err == nil {
+			err = fits(l)
+		}
+		if err == nil {
+			return l, l.server.DropFiles()
+		}
+		if l.stop(); !errors.Is(err, keycopy.ErrNewer) {
+			if strings.Contains(err.Error(), "Bad file format") && l.folder.Head().Complete && p.name != "" {
+				err = fmt.Errorf("%w; if it is several RDB files joined together, give each its own --from", err)
+			}
+			return nil, &loadError{e, err}
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, &formatError{l.folder.Head(), first}
+}
+
+// loadError records which engine failed.
+type loadError struct {
+	engine engine.Engine
+	error
+}
+
+func (e *loadError) Unwrap() error { return e.error }
+
+func (l *loaded) start(ctx context.Context, e engine.Engine, p part, progress func(float64)) (err error) {
+	if l.server, err = tempserver.Start(ctx, e, l.folder, progress); err != nil {
+		return err
+	}
+	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.At(), Slots: p.slots}); err != nil {
+		return err
+	}
+	if l.count, err = l.Count(ctx); err != nil || p.counted == nil {
+		return err
+	}
+	return counted(l.count, *p.counted)
+}
+
+// counted compares the loaded key counts with the master's. The scratch server expires no keys, so
+// only hashes whose fields have all expired may be missing.
+func counted(c keycopy.Count, want backup.Shard) error {
+	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
+	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
+		return fmt.Errorf("%w: slots %s have %d keys, %d of them with an expiry; expected %d and %d",
+			errCount, want.Slots.Brief(), c.Keys, c.Expiring, want.Keys, want.Expiring)
+	}
+	return nil
+}
+
+func (l *loaded) stop() {
+	if l.Side != nil {
+		l.Close()
+	}
+	if l.server != nil {
+		l.server.Stop()
+	}
+	l.Side, l.server = nil, nil
+}
+
+func (l *loaded) close() {
+	l.stop()
+	_ = l.folder.Remove() // the next run removes leftovers
+}

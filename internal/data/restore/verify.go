@@ -1,0 +1,70 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/data/backup"
+	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/data/tempserver"
+)
+
+// Verify loads each shard of a backup into a scratch server, compares the key counts with the
+// manifest, and stores the result. An empty id selects the newest backup. A bad backup yields a
+// result that is not OK. An error, such as a missing engine, memory or store, is inconclusive and
+// is not stored.
+func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backup.Proof, error) {
+	if id == "" || id == backup.Latest { // resolve the ID, so a backup that failed verification can be retried
+		all, err := repo.Backups(ctx)
+		if err != nil {
+			return backup.Proof{}, err
+		}
+		if len(all) > 0 {
+			id = all[len(all)-1].ID
+		}
+	}
+	found, err := repo.Find(ctx, id, time.Time{})
+	if err != nil {
+		return backup.Proof{}, err
+	}
+	proof, source := backup.Proof{Backup: found.Manifest.ID, OK: true}, OfBackup(repo, found)
+	for i, shard := range found.Manifest.Shards {
+		writer := shard.Engine + " " + shard.Version
+		engines, err := o.engines(ctx, writer)
+		if err != nil {
+			return backup.Proof{}, err
+		}
+		l, err := source.load(ctx, i, engines, o, func(*loaded) error { return nil })
+		if errors.Is(err, keycopy.ErrNewer) {
+			err = fmt.Errorf("%w; install %s on this host", err, writer)
+		}
+		if err != nil && !blames(err, writer) {
+			return backup.Proof{}, fmt.Errorf("%s could not be verified: %w", source.Name, err)
+		}
+		if err != nil {
+			proof.OK, proof.Problem = false, err.Error()
+			break
+		}
+		proof.Keys, proof.Engine, proof.Version = proof.Keys+l.count.Keys, l.server.Engine.Name, l.server.Engine.Version.String()
+		l.close()
+	}
+	proof.At = time.Now().UTC()
+	if err := repo.Prove(ctx, proof); err != nil {
+		return proof, fmt.Errorf("cannot save the verification result of %s: %w", source.Name, err)
+	}
+	return proof, nil
+}
+
+// blames reports whether err shows that the backup is bad. A good backup can be rejected by an
+// older or different engine, or for missing modules.
+func blames(err error, writer string) bool {
+	var by *loadError
+	if !errors.As(err, &by) {
+		return errors.Is(err, backup.ErrDamaged)
+	}
+	refused := errors.Is(err, tempserver.ErrRefused) && !strings.Contains(err.Error(), "module") && !strings.Contains(err.Error(), "Unknown command")
+	return distance(by.engine, writer) <= newer && (refused || errors.Is(err, errCount))
+}

@@ -1,0 +1,6 @@
+package storage
+
+import "time"
+
+// SetPatience changes the timeout of an open, idle store.
+func SetPatience(s Store, d time.Duration) { s.(*watched).patience = d }

@@ -1,0 +1,237 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"sync"
+
+	"github.com/pkg/sftp"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// remote is a store accessed over SFTP. It uses one connection and reconnects as needed.
+type remote struct {
+	root    string
+	login   login
+	sweeper sweeper
+
+	mu     sync.Mutex
+	link   *link
+	closed bool
+}
+
+type link struct {
+	*sftp.Client
+	conn *ssh.Client
+}
+
+func newRemote(a fleet.StoreAddress, access Access) (*remote, error) {
+	l, err := newLogin(a.User, a.Host, access)
+	return &remote{root: a.Path, login: l}, err
+}
+
+func (r *remote) connect(ctx context.Context) (*link, error) {
+	r.mu.Lock()
+	l := r.link
+	r.mu.Unlock()
+	if l != nil {
+		return l, nil
+	}
+	conn, err := r.login.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	client, err := sftp.NewClient(conn)
+	if err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("%w; check that sshd on the host has the sftp subsystem enabled", err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed || r.link != nil { // a concurrent call won the race
+		_ = conn.Close()
+		if r.closed {
+			return nil, fs.ErrClosed
+		}
+		return r.link, nil
+	}
+	l = &link{client, conn}
+	r.link = l
+	go func() { _ = client.Wait(); r.drop(l) }()
+	return l, nil
+}
+
+func (r *remote) drop(l *link) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.link == l {
+		r.link = nil
+	}
+	_ = l.conn.Close()
+}
+
+// with runs f if the store's root exists. It drops the connection on an inactivity timeout.
+func (r *remote) with(ctx context.Context, f func(*link) error) error {
+	l, err := r.connect(ctx)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), errSilent) {
+			r.drop(l)
+		}
+	})
+	info, err := l.Stat(r.root)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && !info.IsDir():
+		return fmt.Errorf("directory %s does not exist on the host; mount its disk, or create it for a new store", r.root)
+	case err == nil:
+		err = f(l)
+	}
+	var status *sftp.StatusError
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w; give user %s read and write access to the directory", err, r.login.user)
+	case errors.Is(err, sftp.ErrSSHFxConnectionLost), unreachable(err):
+		r.drop(l)
+		return fmt.Errorf("the connection was lost (%v); %s", err, seeMachine) //nolint:errorlint // this EOF is no end of an object
+	case errors.As(err, &status): // SFTP has no status code for a full disk
+		return fmt.Errorf("%w; the host's disk may be full: free up disk space, or keep fewer backups", err)
+	}
+	return err
+}
+
+func (r *remote) check(ctx context.Context) error {
+	return r.with(ctx, func(*link) error { return nil })
+}
+
+func (r *remote) put(ctx context.Context, name string, content *source, _ int64) error {
+	file := path.Join(r.root, name)
+	return r.with(ctx, func(l *link) error {
+		temp, err := l.create(r.root, path.Dir(file))
+		if errors.Is(err, fs.ErrNotExist) { // a concurrent removal deleted the empty directory
+			temp, err = l.create(r.root, path.Dir(file))
+		}
+		if err != nil {
+			return err
+		}
+		if _, err = temp.ReadFromWithConcurrency(content, 0); err == nil {
+			err = l.sync(temp)
+		}
+		if err = cmp.Or(err, temp.Close(), ctx.Err()); err == nil {
+			err = l.PosixRename(temp.Name(), file)
+		}
+		if err != nil {
+			_ = l.Remove(temp.Name())
+			return err
+		}
+		l.syncFolder(path.Dir(file))
+		return nil
+	})
+}
+
+func (l *link) create(root, dir string) (*sftp.File, error) {
+	if err := l.makeFolder(root, dir); err != nil {
+		return nil, err
+	}
+	return l.OpenFile(path.Join(dir, tempPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL)
+}
+
+func (l *link) makeFolder(root, dir string) error {
+	if _, err := l.Stat(dir); dir == root || !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := l.makeFolder(root, path.Dir(dir)); err != nil {
+		return err
+	}
+	if err := l.Mkdir(dir); err != nil {
+		if _, missing := l.Stat(dir); missing != nil {
+			return err
+		}
+	}
+	l.syncFolder(path.Dir(dir))
+	return nil
+}
+
+// sync flushes f if the server supports OpenSSH's fsync extension.
+func (l *link) sync(f *sftp.File) error {
+	if _, can := l.HasExtension("fsync@openssh.com"); !can {
+		return nil
+	}
+	return f.Sync()
+}
+
+// syncFolder flushes a directory if the server can open one as a file, as OpenSSH can.
+func (l *link) syncFolder(dir string) {
+	if d, err := l.Open(dir); err == nil {
+		_ = l.sync(d)
+		_ = d.Close()
+	}
+}
+
+func (r *remote) get(ctx context.Context, name string) (io.ReadCloser, error) {
+	var file *sftp.File
+	if err := r.with(ctx, func(l *link) (err error) { file, err = l.Open(path.Join(r.root, name)); return err }); err != nil {
+		return nil, err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		_ = file.Close()
+		return nil, err
+	}
+	return &sized{file, info.Size()}, nil
+}
+
+// sized distinguishes the end of a file from a lost connection, which can also yield io.EOF.
+type sized struct {
+	io.ReadCloser
+	left int64
+}
+
+func (s *sized) Read(b []byte) (int, error) {
+	n, err := s.ReadCloser.Read(b)
+	if s.left -= int64(n); s.left > 0 && errors.Is(err, io.EOF) {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, err
+}
+
+func (r *remote) list(ctx context.Context, dir string, found func(Object)) error {
+	return r.with(ctx, func(l *link) error {
+		err := walk(dir, func(dir string) ([]fs.FileInfo, error) { return l.ReadDirContext(ctx, path.Join(r.root, dir)) }, found)
+		if err == nil { // a lost connection can truncate the listing silently
+			_, err = l.Stat(r.root)
+		}
+		return err
+	})
+}
+
+func (r *remote) remove(ctx context.Context, name string) error {
+	file := path.Join(r.root, name)
+	return r.with(ctx, func(l *link) error {
+		if err := l.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		l.syncFolder(path.Dir(file))
+		r.sweeper.tidy(r.root, name, l.ReadDir, l.Remove)
+		return nil
+	})
+}
+
+func (r *remote) close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed = true; r.link != nil {
+		_ = r.link.conn.Close()
+	}
+}

@@ -1,0 +1,233 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// place is a storage backend. It receives validated names, and its errors suggest a fix.
+type place interface {
+	// check verifies that the store exists and is accessible.
+	check(ctx context.Context) error
+	put(ctx context.Context, name string, content *source, size int64) error
+	// get returns a reader that is valid until ctx is done.
+	get(ctx context.Context, name string) (io.ReadCloser, error)
+	list(ctx context.Context, folder string, found func(Object)) error
+	remove(ctx context.Context, name string) error
+	close()
+}
+
+// watched implements Store by adding an inactivity timeout to a place. An overall deadline would
+// not work, because objects can be any size. If a call hangs in the kernel, as on NFS, its
+// goroutine is abandoned.
+type watched struct {
+	place    place
+	name     string
+	patience time.Duration
+}
+
+var errSilent = errors.New("no response")
+
+const seeMachine = "check that the store's host is running and reachable"
+
+// pulse is the inactivity timer of one call.
+type pulse struct {
+	timer    *time.Timer
+	patience time.Duration
+}
+
+func (p *pulse) beat() { p.timer.Reset(p.patience) }
+
+// watch returns a context that is canceled when the inactivity timer fires.
+func (s *watched) watch(ctx context.Context) (context.Context, *pulse, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	p := &pulse{patience: s.patience, timer: time.AfterFunc(s.patience, func() {
+		cancel(fmt.Errorf("%w for %s; %s", errSilent, s.patience, seeMachine))
+	})}
+	return ctx, p, func() { p.timer.Stop(); cancel(nil) }
+}
+
+// await returns the error of f, or the cause of ctx if ctx is done first.
+func (s *watched) await(ctx context.Context, what string, f func() error) error {
+	done := make(chan error, 1)
+	if ctx.Err() == nil {
+		go func() { done <- f() }()
+	}
+	var err error
+	select {
+	case err = <-done:
+		if err == nil || err == io.EOF { //nolint:errorlint // a reader's own
+			return err
+		}
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return fmt.Errorf("store %s: %s: %w", s.name, what, err)
+}
+
+func (s *watched) run(ctx context.Context, what string, f func(context.Context, *pulse) error) error {
+	ctx, p, end := s.watch(ctx)
+	defer end()
+	return s.await(ctx, what, func() error { return f(ctx, p) })
+}
+
+func (s *watched) valid(name string) error {
+	if !fs.ValidPath(name) || name == "." || strings.Contains("/"+name, "/"+tempPrefix) {
+		return fmt.Errorf("store %s: invalid object name %q", s.name, name)
+	}
+	return nil
+}
+
+func (s *watched) Put(ctx context.Context, name string, content io.Reader, size int64) error {
+	if err := s.valid(name); err != nil {
+		return err
+	}
+	src := &source{from: content, left: size}
+	defer src.end()
+	return s.run(ctx, "write "+name, func(ctx context.Context, p *pulse) error {
+		src.pulse = p
+		if size == 0 { // the backend may never read, so check the size here
+			if _, err := src.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+				return err
+			}
+		}
+		return s.place.put(ctx, name, src, size)
+	})
+}
+
+// source wraps the content of a Put. It fails before delivering the last byte if the size is wrong,
+// and stops reading once Put has returned.
+type source struct {
+	mu    sync.Mutex
+	from  io.Reader
+	left  int64
+	pulse *pulse
+}
+
+func (r *source) Read(b []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.from == nil {
+		return 0, fs.ErrClosed
+	}
+	r.pulse.timer.Stop() // a slow source is not the store's fault
+	defer r.pulse.beat()
+	n, err := r.from.Read(b)
+	r.left -= int64(n)
+	if r.left == 0 && err == nil {
+		var more int
+		more, err = io.ReadFull(r.from, make([]byte, 1))
+		r.left -= int64(more)
+	}
+	switch {
+	case r.left < 0:
+		return 0, errors.New("the content is longer than its declared size")
+	case err == nil:
+		return n, nil
+	case !errors.Is(err, io.EOF):
+		return 0, err
+	case r.left > 0:
+		return 0, fmt.Errorf("the content is %d bytes shorter than its declared size", r.left)
+	}
+	return n, io.EOF
+}
+
+func (r *source) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.from = nil
+}
+
+func (s *watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if err := s.valid(name); err != nil {
+		return nil, err
+	}
+	ctx, p, end := s.watch(ctx)
+	var from io.ReadCloser
+	if err := s.await(ctx, "read "+name, func() (err error) {
+		if from, err = s.place.get(ctx, name); err == nil {
+			context.AfterFunc(ctx, func() { _ = from.Close() })
+		}
+		return err
+	}); err != nil {
+		end()
+		return nil, markUnreadable(err)
+	}
+	p.timer.Stop()
+	buffer := make([]byte, 256<<10) // private, because an abandoned read may still write to it
+	return &object{end: end, next: func() ([]byte, error) {
+		p.beat()
+		defer p.timer.Stop()
+		var n int
+		err := s.await(ctx, "read "+name, func() (err error) { n, err = from.Read(buffer); return err })
+		if err != nil && err != io.EOF { //nolint:errorlint // a reader's own
+			return nil, markUnreadable(err)
+		}
+		return buffer[:n], err
+	}}, nil
+}
+
+// object is the reader returned by Get.
+type object struct {
+	next func() ([]byte, error)
+	end  func()
+	rest []byte
+	err  error
+}
+
+func (o *object) Read(b []byte) (int, error) {
+	if len(o.rest) == 0 && o.err == nil {
+		o.rest, o.err = o.next()
+	}
+	if len(o.rest) == 0 {
+		return 0, o.err
+	}
+	n := copy(b, o.rest)
+	o.rest = o.rest[n:]
+	return n, nil
+}
+
+func (o *object) Close() error {
+	o.end()
+	return nil
+}
+
+func (s *watched) List(ctx context.Context, folder string) ([]Object, error) {
+	if folder = strings.TrimSuffix(folder, "/"); folder == "." {
+		folder = ""
+	}
+	if err := s.valid(folder); err != nil && folder != "" {
+		return nil, err
+	}
+	var all []Object
+	if err := s.run(ctx, "list "+folder+"/", func(ctx context.Context, p *pulse) error {
+		return s.place.list(ctx, folder, func(o Object) { p.beat(); all = append(all, o) })
+	}); err != nil {
+		return nil, err
+	}
+	slices.SortFunc(all, func(a, b Object) int { return strings.Compare(a.Name, b.Name) })
+	return all, nil
+}
+
+func (s *watched) Remove(ctx context.Context, name string) error {
+	if err := s.valid(name); err != nil {
+		return err
+	}
+	return s.run(ctx, "remove "+name, func(ctx context.Context, _ *pulse) error { return s.place.remove(ctx, name) })
+}
+
+func (s *watched) String() string { return s.name }
+
+func (s *watched) Close() error {
+	s.place.close()
+	return nil
+}

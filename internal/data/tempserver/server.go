@@ -1,0 +1,305 @@
+package tempserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/data/keycopy"
+	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/child"
+)
+
+// ErrRefused means the engine rejected the files. A newer format yields keycopy.ErrNewer instead.
+var ErrRefused = errors.New("the files cannot be loaded")
+
+// settings keep the data unchanged: a replica expires no keys, and a master on port 0 cannot exist.
+const settings = `port 0
+unixsocket s
+unixsocketperm 700
+logfile ""
+loglevel warning
+save ""
+databases 1024
+appendfsync no
+auto-aof-rewrite-percentage 0
+aof-load-truncated no
+replicaof 127.0.0.1 0
+repl-backlog-size 16kb
+repl-timeout 86400
+client-query-buffer-limit 1024gb
+crash-memcheck-enabled no
+`
+
+const (
+	logName = "log"
+	// snapshotDir is the append-only directory that the engine loads. It lists only the snapshot.
+	snapshotDir = "snapshot-only"
+	lookEvery   = 10 * time.Millisecond
+	niceness    = 10
+)
+
+// Server is a temporary server that has loaded a Folder.
+type Server struct {
+	Engine engine.Engine
+	// Memory is the data's memory use in bytes.
+	Memory int64
+
+	folder *Folder
+	head   rdb.Aux
+	kill   context.CancelFunc
+	ended  chan struct{}
+	exit   error
+}
+
+// Start starts a server and waits until it has loaded f. progress, if not nil, receives the
+// fraction read. The server runs until ctx is done or Stop is called.
+func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share float64)) (*Server, error) {
+	base, increments, err := rdb.Listed(f.manifest())
+	if err != nil {
+		return nil, err
+	}
+	head := headOf(base) // a base can be commands too
+	if free := freeMemory(); head.UsedMem > free {
+		return nil, fmt.Errorf("%w: it used %s of memory on the source server, and %s is available here; use a host with more memory",
+			ErrNoRoom, mib(head.UsedMem), mib(free))
+	}
+	if base != "" && !isSnapshot(base) {
+		base, increments = "", append([]string{base}, increments...)
+	}
+	s := &Server{Engine: e, folder: f, head: head, ended: make(chan struct{})}
+	config, err := s.stageSnapshot(base)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx, settings+config); err != nil {
+		return nil, err
+	}
+	if err := s.load(ctx, base, increments, progress); err != nil {
+		s.Stop()
+		return nil, err
+	}
+	return s, nil
+}
+
+// isSnapshot distinguishes an RDB file, which may be followed by commands, from a file that has only commands.
+func isSnapshot(path string) bool {
+	var first [1]byte
+	err := reading(path, func(in io.Reader) error {
+		_, err := in.Read(first[:])
+		return err
+	})
+	return err == nil && first[0] != '*' && first[0] != '#'
+}
+
+// stageSnapshot puts the snapshot, if there is one, where the engine loads it at startup, and returns the settings for that.
+func (s *Server) stageSnapshot(path string) (config string, err error) {
+	switch {
+	case path == "":
+		return "", nil
+	case s.Engine.Version.Major() < 7:
+		return "appendonly yes\n", s.folder.copyAsAOF(path)
+	}
+	dir, name := filepath.Join(s.folder.Path, snapshotDir), filepath.Base(path)
+	manifest := fmt.Appendf(nil, "file %q seq 1 type b\n", name)
+	return "appendonly yes\nappendfilename scratch\nappenddirname " + snapshotDir + "\n", errors.Join(
+		os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.Symlink(path, filepath.Join(dir, name)),
+		os.WriteFile(filepath.Join(dir, "scratch.manifest"), manifest, 0o600))
+}
+
+// At returns the server's address. Going through the directory's descriptor keeps it within the
+// socket path limit.
+func (s *Server) At() keycopy.Server {
+	return keycopy.Server{Addr: fmt.Sprintf("/proc/self/fd/%d/s", s.folder.held.Fd()), Name: "the scratch server"}
+}
+
+// DropFiles deletes the loaded plaintext files.
+func (s *Server) DropFiles() error {
+	names := rdb.DefaultNames()
+	return errors.Join(os.RemoveAll(filepath.Join(s.folder.Path, names.AOFDir)), os.RemoveAll(filepath.Join(s.folder.Path, names.AOF)))
+}
+
+// Stop kills the server without saving.
+func (s *Server) Stop() {
+	s.kill()
+	<-s.ended
+}
+
+func (s *Server) start(ctx context.Context, config string) error {
+	if err := os.WriteFile(filepath.Join(s.folder.Path, "redis.conf"), []byte(config), 0o600); err != nil {
+		return err
+	}
+	log, err := os.Create(filepath.Join(s.folder.Path, logName))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	ctx, s.kill = context.WithCancel(ctx)
+	cmd := exec.CommandContext(ctx, s.Engine.Server, "redis.conf")
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.folder.Path, []string{"LC_ALL=C"}, log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := child.Start(cmd, func(err error) { s.exit = err; close(s.ended) }); err != nil {
+		s.kill()
+		close(s.ended)
+		return fmt.Errorf("start %s: %w", s.Engine.Server, err)
+	}
+	// Best effort: low CPU priority, and first for the OOM killer.
+	_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, niceness)
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("1000"), 0)
+	return nil
+}
+
+// load waits until the server has loaded the snapshot, and then replays the files of commands.
+func (s *Server) load(ctx context.Context, snapshot string, logs []string, progress func(float64)) error {
+	snapshotSize, logSize := totalSize(snapshot), totalSize(logs...)
+	report := func(bytes float64) {
+		if progress != nil {
+			progress(min(bytes/float64(max(snapshotSize+logSize, 1)), 1))
+		}
+	}
+	err := s.poll(ctx, func(info map[string]string) (bool, error) {
+		if percent, err := strconv.ParseFloat(strings.TrimSuffix(info["loading_loaded_perc"], "%"), 64); err == nil {
+			report(percent / 100 * float64(snapshotSize))
+		}
+		return info["loading"] == "0", nil
+	})
+	if err != nil || logSize == 0 {
+		return err
+	}
+	return s.replay(ctx, logs, func(read int64) { report(float64(snapshotSize + read)) })
+}
+
+func totalSize(paths ...string) (size int64) {
+	for _, path := range paths {
+		if stat, err := os.Stat(path); err == nil {
+			size += stat.Size()
+		}
+	}
+	return size
+}
+
+// poll passes the server's INFO to done until that returns true or an error. It fails if the server exits, memory runs
+// short or a replayed command fails.
+func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bool, error)) error {
+	for {
+		select {
+		case <-s.ended:
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return s.refusal(s.head)
+		case <-time.After(lookEvery):
+		}
+		if freeMemory() < 0 {
+			return fmt.Errorf("%w: memory ran low while loading it; use a host with more memory", ErrNoRoom)
+		}
+		info := s.info(ctx)
+		if info["loading"] == "" {
+			continue
+		}
+		// The engine continues after a replayed command fails, leaving wrong data.
+		if n := info["unexpected_error_replies"]; n != "0" {
+			return fmt.Errorf("%w: %s of their commands failed in %s: %s", ErrRefused, n, s.Engine, s.reason())
+		}
+		used, _ := strconv.ParseInt(info["used_memory"], 10, 64)
+		startup, _ := strconv.ParseInt(info["used_memory_startup"], 10, 64)
+		s.Memory = max(used-startup, 0)
+		if finished, err := done(info); finished || err != nil {
+			return err
+		}
+	}
+}
+
+// info returns the INFO fields, or none if the server does not respond.
+func (s *Server) info(ctx context.Context) map[string]string {
+	all := map[string]string{}
+	_ = s.withClient(ctx, time.Second, func(client *goredis.Client) error {
+		for line := range strings.Lines(client.Info(ctx).Val()) {
+			field, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+			all[field] = value
+		}
+		return nil
+	})
+	return all
+}
+
+func (s *Server) withClient(ctx context.Context, timeout time.Duration, use func(*goredis.Client) error) error {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", s.At().Addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	client := goredis.NewClient(&goredis.Options{
+		Dialer:   func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+		Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1, ReadTimeout: timeout,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	})
+	defer client.Close()
+	return use(client)
+}
+
+func (s *Server) refusal(head rdb.Aux) error {
+	reason := s.reason()
+	if strings.Contains(reason, "RDB format version") || head.Valkey && head.Version >= valkeyFormat && strings.Contains(reason, "Bad file format") {
+		writer := "redis"
+		if head.Valkey {
+			writer = "valkey"
+		}
+		return fmt.Errorf("%w: %s %s wrote it in format %d, which %s cannot read", keycopy.ErrNewer, writer, head.Server, head.Version, s.Engine)
+	}
+	if strings.Contains(reason, "Out Of Memory") {
+		return fmt.Errorf("%w: %s reported: %s", ErrNoRoom, s.Engine, reason)
+	}
+	if reason == "" {
+		return fmt.Errorf("%s exited while loading the files: %w", s.Engine, s.exit)
+	}
+	if head.Version != 0 && !head.Complete && strings.Contains(reason, "RDB") {
+		return fmt.Errorf("%w: the snapshot is truncated; %s reported: %s", ErrRefused, s.Engine, reason)
+	}
+	return fmt.Errorf("%w: %s reported: %s", ErrRefused, s.Engine, reason)
+}
+
+// valkeyFormat is the first RDB version with the VALKEY magic.
+const valkeyFormat = 80
+
+func (s *Server) reason() string {
+	log, _ := os.ReadFile(filepath.Join(s.folder.Path, logName))
+	return reason(string(log))
+}
+
+// reason returns a log's first non-routine warnings, without the engine's advice to truncate the
+// file.
+func reason(log string) string {
+	var said []string
+	for line := range strings.Lines(log) {
+		_, text, warning := strings.Cut(strings.TrimSpace(line), " # ")
+		for _, usual := range []string{"WARNING", "oO0Oo", " version=", "Configuration loaded", "Server initialized", "SYNC", "connect to", "open files", "maximum open",
+			"Connection with", "replication ID", "Done loading", "Latest backlog"} {
+			warning = warning && !strings.Contains(text, usual)
+		}
+		if warning && len(said) < 2 {
+			if _, failure, is := strings.Cut(text, " is sending an error to its "); is {
+				_, text, _ = strings.Cut(failure, ": ")
+				text, _, _ = strings.Cut(strings.Replace(text, "'unknown command", "Unknown command", 1), ", with args")
+			}
+			text, _, _ = strings.Cut(text, ". You can: ")
+			text, _, _ = strings.Cut(text, ": make a backup of")
+			said = append(said, strings.TrimSuffix(text[:min(len(text), 300)], "."))
+		}
+	}
+	return strings.Join(said, "; ")
+}

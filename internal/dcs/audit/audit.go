@@ -1,0 +1,98 @@
+// Package audit records who changed a fleet. A command submits its entry as an event, which many
+// tokens can write and delete. Coordinators copy it to the audit log, which only they can write.
+package audit
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Kept is the number of entries retained under each of the log's two prefixes. They are separate so
+// that a flood of submitted entries cannot evict those that a coordinator witnessed.
+const Kept = 2000
+
+const (
+	seenFolder = "seen/"
+	toldFolder = "told/"
+)
+
+// largest exceeds any valid entry's size, since lists are truncated.
+const largest = 8 << 10
+
+// Log is the document of `redfleet audit -o json`.
+type Log struct {
+	Fleet   string        `json:"fleet"`
+	Entries []fleet.Audit `json:"entries"`
+}
+
+// Tell submits an entry for the coordinators to copy.
+func Tell(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
+	return write(ctx, c, keys.Event(a.ID), a.Event())
+}
+
+// Witness logs a call that this coordinator served. It also submits the entry, in case its ACL
+// policy predates the log.
+func Witness(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
+	return errors.Join(write(ctx, c, keys.Audit()+seenFolder+a.ID, a), Tell(ctx, c, keys, a))
+}
+
+func write(ctx context.Context, c *consul.Client, key string, record any) error {
+	value, err := records.Encode(record)
+	if err == nil {
+		_, err = c.Txn(ctx, consul.Set(key, value))
+	}
+	return err
+}
+
+// Read returns the log, including entries not yet copied, oldest first.
+func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
+	keys, out := fleet.KeysOf(name), Log{Fleet: name, Entries: []fleet.Audit{}}
+	events, err := c.List(ctx, keys.Events(), keys.Events())
+	if err != nil {
+		return out, err
+	}
+	logged, err := c.List(ctx, keys.Audit(), keys.Audit())
+	if err != nil {
+		return out, err
+	}
+	all := told(events)
+	for _, e := range slices.Backward(logged) { // witnessed entries win
+		if a, err := records.Decode[fleet.Audit](e.Key, e.Value); err == nil {
+			all[a.ID] = a
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		out.Entries = append(out.Entries, all[id])
+	}
+	return out, nil
+}
+
+// told extracts the entries from events, clearing any claimed witness.
+func told(events []consul.Entry) map[string]fleet.Audit {
+	out := map[string]fleet.Audit{}
+	for _, entry := range events {
+		if len(entry.Value) > largest || !strings.Contains(string(entry.Value), `"audit"`) {
+			continue
+		}
+		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)
+		if err != nil || e.Audit == nil {
+			continue
+		}
+		a := *e.Audit
+		if _, err := ulid.ParseStrict(a.ID); err == nil {
+			a.Witness = ""
+			a.Args, a.Groups, a.Operations = append([]string{}, a.Args...), append([]string{}, a.Groups...), append([]string{}, a.Operations...)
+			out[a.ID] = a
+		}
+	}
+	return out
+}

@@ -1,0 +1,187 @@
+// Package devconsul is an in-memory implementation of the part of Consul's HTTP API that redfleet
+// uses: KV with CAS, locks and transactions, blocking queries, sessions with TTL and lock-delay,
+// and services with HTTP checks. It is for `redfleet lab` and tests, never for production.
+//
+// Clients connect over HTTP through consul/api, and the conformance suite in
+// internal/dcs/consul/consultest runs against both this server and Consul. Responses follow Consul
+// 1.20. Gossip, Raft and ACLs are not implemented; tokens are ignored.
+//
+// Tests can inject failures; see Faults.
+package devconsul
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Options lets tests shorten the server's timings. Zero values select Consul's behavior.
+type Options struct {
+	// MinTTL is the shortest accepted session TTL; Consul's is 10 s.
+	MinTTL time.Duration
+	// TTLFactor is the number of TTLs after the last renewal at which a session expires. Consul
+	// guarantees at least 1 and uses 2 (hazard K1).
+	TTLFactor int
+	// MinInterval is the shortest interval of a check; Consul's is 1 s.
+	MinInterval time.Duration
+	// Random is the source of session IDs; nil means crypto/rand. It must be safe for concurrent
+	// use.
+	Random io.Reader
+	// NoChecks disables checks, so that each keeps its initial status.
+	NoChecks bool
+}
+
+func (o Options) withDefaults() Options {
+	if o.MinTTL <= 0 {
+		o.MinTTL = 10 * time.Second
+	}
+	if o.TTLFactor <= 0 {
+		o.TTLFactor = 2
+	}
+	if o.MinInterval <= 0 {
+		o.MinInterval = time.Second
+	}
+	if o.Random == nil {
+		o.Random = rand.Reader
+	}
+	return o
+}
+
+// Server is an in-memory Consul. Its handler is safe for concurrent use.
+type Server struct {
+	opts Options
+
+	mu    sync.Mutex
+	state *state
+	// changed is closed and replaced on every state change.
+	changed chan struct{}
+	timers  map[string]*time.Timer
+	runners map[string]*checkRunner
+	// held maps check IDs to results withheld from the catalog. It is nil unless HoldChecks is on.
+	held map[string]result
+
+	faults *faultBox
+	// waiting counts the blocked queries.
+	waiting atomic.Int64
+	done    chan struct{}
+	closed  sync.Once
+}
+
+// New returns an empty Server. The caller must call Close.
+func New(o Options) *Server {
+	return &Server{
+		opts:    o.withDefaults(),
+		state:   newState(),
+		changed: make(chan struct{}),
+		timers:  map[string]*time.Timer{},
+		runners: map[string]*checkRunner{},
+		faults:  newFaultBox(),
+		done:    make(chan struct{}),
+	}
+}
+
+// Close unblocks all requests, stops all timers and checks, and waits for them.
+func (s *Server) Close() {
+	s.closed.Do(func() { close(s.done) })
+	s.mu.Lock()
+	stopped := s.stopAll()
+	s.mu.Unlock()
+	for _, r := range stopped {
+		r.wait()
+	}
+}
+
+// Waiting returns the number of blocked queries, so tests can wait for a watch to start.
+func (s *Server) Waiting() int { return int(s.waiting.Load()) }
+
+// stopAll stops all timers and cancels all check runners. The caller holds mu and must release it
+// before waiting for the returned runners, which also lock it.
+func (s *Server) stopAll() []*checkRunner {
+	for id, t := range s.timers {
+		t.Stop()
+		delete(s.timers, id)
+	}
+	var stopped []*checkRunner
+	for id, r := range s.runners {
+		r.stop()
+		stopped = append(stopped, r)
+		delete(s.runners, id)
+	}
+	return stopped
+}
+
+// wake makes every blocking query run again. The caller holds mu.
+func (s *Server) wake() {
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// Handler returns the HTTP API.
+func (s *Server) Handler() http.Handler {
+	mux := http.NewServeMux()
+	api := func(pattern string, h func(*http.Request) reply) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, h) })
+	}
+	api("GET /v1/kv/{key...}", s.kvGet)
+	api("PUT /v1/kv/{key...}", s.kvPut)
+	api("DELETE /v1/kv/{key...}", s.kvDelete)
+	api("PUT /v1/txn", s.txn)
+	api("PUT /v1/session/create", s.sessionCreate)
+	api("PUT /v1/session/renew/{id}", s.sessionRenew)
+	api("PUT /v1/session/destroy/{id}", s.sessionDestroy)
+	api("GET /v1/session/info/{id}", s.sessionInfo)
+	api("GET /v1/session/list", s.sessionList)
+	api("PUT /v1/agent/service/register", s.serviceRegister)
+	api("PUT /v1/agent/service/deregister/{id...}", s.serviceDeregister)
+	api("GET /v1/agent/services", s.agentServices)
+	api("GET /v1/agent/self", s.agentSelf)
+	api("GET /v1/health/service/{name}", s.healthService)
+	api("GET /v1/health/state/{state}", s.healthState)
+	api("GET /v1/catalog/services", s.catalogServices)
+	api("GET /v1/catalog/nodes", s.catalogNodes)
+	api("/v1/acl/", s.noACL)
+	api("POST /v1/internal/acl/authorize", s.noACL)
+	api("GET /v1/status/leader", s.statusLeader)
+	s.faultRoutes(mux)
+	return mux
+}
+
+// serve handles a request, applying faults before and after h.
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, h func(*http.Request) reply) {
+	if !s.faults.before(w, r, s.done) {
+		return
+	}
+	answer := h(r)
+	if !s.faults.after(w, r, s.done) {
+		return
+	}
+	answer.write(w)
+}
+
+// Serve runs a Server with default options on listen (host:port) until ctx is done.
+func Serve(ctx context.Context, listen string) error {
+	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", listen)
+	if err != nil {
+		return fmt.Errorf("starting the Consul stand-in on %s: %w", listen, err)
+	}
+	s := New(Options{})
+	srv := &http.Server{Handler: s.Handler(), ReadHeaderTimeout: 10 * time.Second}
+	failed := make(chan error, 1)
+	go func() { failed <- srv.Serve(ln) }()
+	select {
+	case <-ctx.Done():
+		s.Close()
+		_ = srv.Close()
+		<-failed //nolint:errcheck // it says that the server was closed
+		return nil
+	case err := <-failed:
+		s.Close()
+		return fmt.Errorf("serving the Consul stand-in on %s: %w", listen, err)
+	}
+}

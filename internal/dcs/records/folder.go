@@ -1,0 +1,66 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// UnkeptError means no coordinator maintains a group's per-group records, so they may be stale.
+// Like consul.ErrOut, it is temporary and leaves the state unknown.
+type UnkeptError struct {
+	Fleet, Group string
+	// Empty means the records were never written.
+	Empty bool
+}
+
+func (e *UnkeptError) Error() string {
+	if e.Empty {
+		return fmt.Sprintf("the key prefix of group %q is empty: fleet %q has no such group, or no coordinator has published it; that "+
+			"requires a coordinator and a coordinator policy newer than version 0.1.0", e.Group, e.Fleet)
+	}
+	return fmt.Sprintf("no coordinator is updating the key prefix of group %q, so its current state is unknown; start one, or use a "+
+		"token for the whole fleet", e.Group)
+}
+
+// Is matches consul.ErrOut unless e.Empty is set.
+func (e *UnkeptError) Is(target error) bool { return target == consul.ErrOut && !e.Empty }
+
+// Folder is a group's state, read from its per-group records.
+type Folder struct {
+	World fleet.World
+	// Term is the session of the coordinator that maintains them.
+	Term string
+}
+
+// LoadFolder reads a group with a token limited to its per-group records. If the token permits, it
+// adds Consul's health checks, which do not depend on a coordinator.
+func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now time.Time) (Folder, error) {
+	e, found, err := c.Get(ctx, fleet.KeysOf(name).Excerpt(group))
+	switch {
+	case err != nil:
+		return Folder{}, err
+	case e.Session == "":
+		return Folder{}, &UnkeptError{Fleet: name, Group: group, Empty: !found}
+	}
+	excerpt, err := Decode[fleet.Excerpt](e.Key, e.Value)
+	if err != nil {
+		return Folder{}, err
+	}
+	if excerpt.TooLarge {
+		return Folder{}, fmt.Errorf("group %q has too many nodes to publish under its key prefix; use a token for the whole fleet", group)
+	}
+	f := Folder{World: excerpt.World(now), Term: e.Session}
+	services, err := Services(ctx, c, f.World.Spec)
+	if errors.Is(err, consul.ErrDenied) {
+		return f, nil
+	}
+	f.World.Services = services
+	maps.Copy(f.World.Silent, Silent(name, services))
+	return f, err
+}

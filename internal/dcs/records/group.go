@@ -1,0 +1,68 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// LoadGroup reads only what is needed to assess one group: its nodes' goals and reports, and its
+// service. If a record is missing, it reads the whole fleet.
+func LoadGroup(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
+	w, err := groupRecords(ctx, c, name, group, now)
+	if errors.Is(err, consul.ErrConflict) || errors.Is(err, consul.ErrTooLarge) {
+		w, err = LoadWorld(ctx, c, name, now, false)
+	}
+	if err != nil {
+		return w, err
+	}
+	return WithServiceOf(ctx, c, name, group, w)
+}
+
+func groupRecords(ctx context.Context, c *consul.Client, name, group string, now time.Time) (fleet.World, error) {
+	k := fleet.KeysOf(name)
+	entries, err := c.Read(ctx, []string{k.Spec(), k.Group(group)}, []string{k.SpecPart(group + "/"), k.Requests()})
+	if err != nil {
+		return fleet.World{}, err
+	}
+	known := Known{only: group}
+	for w := known.WorldOf(name, entries, now); ; {
+		nodes := nodesOf(w, group)
+		keys := []string{k.Control()} // read atomically with the reports, which must not be newer
+		for _, node := range nodes {
+			keys = append(keys, k.Goal(node), k.Report(node), k.News(node))
+		}
+		more, err := c.Read(ctx, keys, nil)
+		if w = known.WorldOf(name, slices.Concat(entries, more), now); err != nil || len(nodesOf(w, group)) <= len(nodes) {
+			return w, err
+		}
+	}
+}
+
+// nodesOf returns a group's nodes, including departing nodes named only in peers' goals.
+func nodesOf(w fleet.World, group string) []string {
+	nodes := w.Parts().Nodes(group)
+	for _, goal := range w.Goals {
+		for _, i := range goal.Instances {
+			if i.Group != group {
+				continue
+			}
+			for _, m := range slices.Concat(i.Servers, i.Sentinels) {
+				nodes = append(nodes, m.Node)
+			}
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// WithServiceOf adds the catalog entries of one group to the records.
+func WithServiceOf(ctx context.Context, c Reader, name, group string, w fleet.World) (_ fleet.World, err error) {
+	w.Services, err = Services(ctx, c, w.Parts().Of(group).Spec)
+	w.Silent = Silent(name, w.Services)
+	return w, err
+}

@@ -1,0 +1,50 @@
+package records
+
+import (
+	"bytes"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Known caches decoded records between reads, because decoding unchanged records is the main cost
+// in a large fleet. Callers must not modify the returned records.
+type Known struct {
+	// only, if set, is the one group whose spec part was read.
+	only    string
+	spec    kept[fleet.SpecRecord]
+	index   kept[specIndex]
+	groups  kept[fleet.Group]
+	goals   kept[fleet.Goal]
+	reports kept[fleet.Report]
+}
+
+func (k *Known) begin() {
+	k.spec.begin()
+	k.index.begin()
+	k.groups.begin()
+	k.goals.begin()
+	k.reports.begin()
+}
+
+// kept caches one kind of record by key, for the previous and current read.
+type kept[T any] struct{ before, now map[string]decoded[T] }
+
+type decoded[T any] struct {
+	value  []byte
+	record T
+	err    error
+}
+
+// begin starts a read and evicts records absent from the last one.
+func (k *kept[T]) begin() { k.before, k.now = k.now, make(map[string]decoded[T], len(k.now)) }
+
+func (k *kept[T]) read(e consul.Entry) (T, error) {
+	d, found := k.before[e.Key]
+	if !found || !bytes.Equal(d.value, e.Value) {
+		d = decoded[T]{value: e.Value}
+		d.record, d.err = Decode[T](e.Key, e.Value)
+	}
+	k.now[e.Key] = d
+	return d.record, d.err
+}

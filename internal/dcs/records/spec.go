@@ -1,0 +1,206 @@
+package records
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// byGroupFormat is the format of a `spec` key that lists parts. Version 0.1.0 rejects it, rather
+// than reading a spec without groups.
+const byGroupFormat = 2
+
+// specIndex is the value of `spec` if the spec is stored per group. Each part is an immutable
+// fleet.SpecRecord with one group, and takes effect when the index lists its revision. A spec of
+// any size thus changes atomically.
+type specIndex struct {
+	// Version is the format. Decode would require a field named Format to equal fleet.Format.
+	Version int `json:"format"`
+	// Rest holds the fleet-wide fields.
+	Rest fleet.SpecRecord `json:"rest"`
+	// Parts are "<group>/<revision>", in the order of the spec.
+	Parts []string `json:"parts"`
+}
+
+// wholeSpec reads the spec at e in either form. The index is nil for a spec in one record.
+func (k *Known) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entry) (fleet.SpecRecord, *specIndex, error) {
+	rec, err := k.spec.read(e)
+	if !errors.Is(err, ErrNewer) {
+		return rec, nil, err
+	}
+	index, unread := k.index.read(e)
+	if unread != nil || index.Version != byGroupFormat {
+		return rec, nil, err
+	}
+	parts := map[string]consul.Entry{}
+	for _, e := range entries {
+		if name, ours := strings.CutPrefix(e.Key, keys.SpecPart("")); ours {
+			parts[name] = e
+		}
+	}
+	rec = marked(index.Rest)
+	for _, name := range index.Parts {
+		group, _, _ := strings.Cut(name, "/")
+		if k.only != "" && group != k.only {
+			continue
+		}
+		at, there := parts[name]
+		if !there {
+			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is missing, or hidden from this token; policies that "+
+				"predate `redfleet fleet migrate` hide it, and `redfleet init --consul ADDRESS` prints how to update them", e.Key, ErrGarbage, keys.SpecPart(name))
+		}
+		part, err := k.spec.read(at)
+		if err != nil || len(part.Spec.Groups) != 1 || part.Spec.Groups[0].Name != group {
+			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is not the spec of group %s", e.Key, ErrGarbage, at.Key, group)
+		}
+		rec.Spec.Groups = append(rec.Spec.Groups, part.Spec.Groups[0])
+		rec.Passwords, rec.InitialMaster = with(rec.Passwords, part.Passwords), with(rec.InitialMaster, part.InitialMaster)
+		rec.Adopt = with(rec.Adopt, part.Adopt)
+	}
+	return rec, &index, nil
+}
+
+// marked returns a copy of r with cloned maps and no groups.
+func marked(r fleet.SpecRecord) fleet.SpecRecord {
+	r.Spec.Groups, r.Passwords, r.InitialMaster, r.Adopt = nil, maps.Clone(r.Passwords), maps.Clone(r.InitialMaster), maps.Clone(r.Adopt)
+	return r
+}
+
+// with merges from into to, allocating only if needed.
+func with[V any](to, from map[string]V) map[string]V {
+	if to == nil {
+		return maps.Clone(from)
+	}
+	maps.Copy(to, from)
+	return to
+}
+
+// StoredSpec is a spec as read from Consul, and the basis for an update.
+type StoredSpec struct {
+	// Record is the spec without defaults, or zero if there is none.
+	Record fleet.SpecRecord
+	// ByGroup means each group is a separate record. Changing it converts the spec on the next
+	// write.
+	ByGroup bool
+
+	keys fleet.Keys
+	head consul.Entry
+	// parts holds all stored parts by key. named maps each group to its current part.
+	parts map[string][]byte
+	named map[string]string
+}
+
+// SpecOf extracts the spec from entries that were read atomically. An unreadable spec is an error,
+// so it is never overwritten.
+func SpecOf(name string, entries []consul.Entry) (StoredSpec, error) {
+	s := StoredSpec{keys: fleet.KeysOf(name), parts: map[string][]byte{}, named: map[string]string{}}
+	for _, e := range entries {
+		if e.Key == s.keys.Spec() {
+			s.head = e
+		} else if strings.HasPrefix(e.Key, s.keys.SpecPart("")) {
+			s.parts[e.Key] = e.Value
+		}
+	}
+	var known Known
+	known.begin()
+	rec, index, err := known.wholeSpec(s.keys, s.head, entries)
+	if err != nil && !errors.Is(err, ErrEmpty) {
+		return StoredSpec{}, err
+	}
+	if s.Record, s.ByGroup = rec, index != nil; s.ByGroup {
+		for _, name := range index.Parts {
+			group, _, _ := strings.Cut(name, "/")
+			s.named[group] = name
+		}
+	}
+	return s, nil
+}
+
+// Size returns the size of the `spec` value, which shares a transaction with its operations.
+func (s StoredSpec) Size() int { return len(s.head.Value) }
+
+// SpecChange holds the Consul operations that replace a spec.
+type SpecChange struct {
+	// Parts are written first and take effect with Commit, which fails after a concurrent update.
+	Parts  []consul.Op
+	Commit consul.Op
+	// unchanged checks for a concurrent update. sweep deletes the parts that are superseded or left
+	// by an interrupted write.
+	unchanged consul.Op
+	sweep     []consul.Op
+}
+
+// Change returns the operations that store rec in the form selected by ByGroup. revision names the
+// new parts and must be unique.
+func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, error) {
+	c, keep := SpecChange{unchanged: consul.CheckIndex(s.keys.Spec(), s.head.Index)}, map[string]bool{}
+	if s.head.Index == 0 {
+		c.unchanged = consul.CheckMissing(s.keys.Spec())
+	}
+	head, err := Encode(rec)
+	if s.ByGroup && err == nil {
+		index := specIndex{Version: byGroupFormat, Rest: marked(rec), Parts: []string{}}
+		for _, g := range rec.Spec.Groups {
+			part, err := Encode(rec.Of(g))
+			if err != nil {
+				return SpecChange{}, err
+			}
+			name := s.named[g.Name]
+			if string(s.parts[s.keys.SpecPart(name)]) != string(part) {
+				name = g.Name + "/" + revision
+				c.Parts = append(c.Parts, consul.Set(s.keys.SpecPart(name), part))
+			}
+			index.Parts, keep[s.keys.SpecPart(name)] = append(index.Parts, name), true
+			delete(index.Rest.Passwords, g.Name)
+			delete(index.Rest.InitialMaster, g.Name)
+			delete(index.Rest.Adopt, g.Name)
+		}
+		head, err = json.Marshal(index)
+	}
+	for _, key := range slices.Sorted(maps.Keys(s.parts)) {
+		if !keep[key] {
+			c.sweep = append(c.sweep, consul.Delete(key))
+		}
+	}
+	c.Commit = consul.CAS(s.keys.Spec(), head, s.head.Index)
+	return c, err
+}
+
+// Write applies the change, includes along in the commit transaction, and returns the commit's
+// index. An interruption before the commit has no effect. A concurrent update yields
+// consul.ErrConflict.
+func (c SpecChange) Write(ctx context.Context, client *consul.Client, along ...consul.Op) (uint64, error) {
+	commit := append([]consul.Op{c.Commit}, along...)
+	if err := consul.Fits(commit...); err != nil {
+		return 0, err
+	}
+	// Each transaction verifies the previous one, in case a Consul snapshot is restored in between.
+	var before []consul.Op
+	for some := range slices.Chunk(c.Parts, consul.MaxTxnOps-2) {
+		for _, batch := range consul.Split(c.unchanged, some) {
+			written, err := client.Txn(ctx, slices.Concat(before, batch)...)
+			if err != nil {
+				return 0, err
+			}
+			last := written[len(written)-1]
+			before = []consul.Op{consul.CheckIndex(last.Key, last.Index)}
+		}
+	}
+	written, err := client.Txn(ctx, slices.Concat(before, commit)...)
+	if err != nil {
+		return 0, err
+	}
+	for batch := range slices.Chunk(c.sweep, consul.MaxTxnOps) {
+		if _, err := client.Txn(ctx, batch...); err != nil {
+			break // committed; the next write removes the leftovers
+		}
+	}
+	return written[len(before)].Index, nil
+}

@@ -1,0 +1,229 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Reader is the read-only subset of the Consul client. It creates no session and writes nothing
+// (hazard K6).
+type Reader interface {
+	List(ctx context.Context, prefix string, need ...string) ([]consul.Entry, error)
+	Services(ctx context.Context, name string) ([]fleet.ServiceEntry, error)
+}
+
+var _ Reader = (*consul.Client)(nil)
+
+// LoadWorld reads all of a fleet's records in one atomic request, plus each group's catalog entries
+// if withServices is set. It returns only Consul errors; unreadable records go into World.Problems.
+// It needs no access to secrets, which a viewer token hides.
+func LoadWorld(ctx context.Context, c Reader, name string, now time.Time, withServices bool) (fleet.World, error) {
+	entries, err := c.List(ctx, fleet.KeysOf(name).Prefix(), fleet.KeysOf(name).Open()...)
+	if err != nil {
+		return fleet.World{}, fmt.Errorf("reading the records of fleet %q: %w", name, err)
+	}
+	w := WorldOf(name, entries, now)
+	if !withServices {
+		return w, nil
+	}
+	w = WithLeader(ctx, c, name, w)
+	w.Services, err = Services(ctx, c, w.Spec)
+	w.Silent = Silent(name, w.Services)
+	return w, err
+}
+
+// WithLeader records that there is no leader if the lease does not exist. It queries Consul,
+// because the lease may just be hidden from the token, which leaves the leader unknown.
+func WithLeader(ctx context.Context, c Reader, name string, w fleet.World) fleet.World {
+	if w.Leader != nil {
+		return w
+	}
+	lease := fleet.KeysOf(name).Lease()
+	if found, err := c.List(ctx, lease, lease); err == nil && len(found) == 0 {
+		w.Leader = new(string)
+	}
+	return w
+}
+
+// Silent returns the services that do not respond to Consul's checks, keyed by fleet.Placed.
+func Silent(name string, entries []fleet.ServiceEntry) map[string]fleet.Silence {
+	out := map[string]fleet.Silence{}
+	for _, e := range entries {
+		if placed, ours := strings.CutPrefix(e.ID, name+"-"); ours && e.Silence != nil {
+			out[placed] = *e.Silence
+		}
+	}
+	return out
+}
+
+// Services reads the catalog entries of every group of the spec. The list is
+// never nil, which would mean "not read"; without a spec it is empty.
+func Services(ctx context.Context, c Reader, spec *fleet.SpecRecord) ([]fleet.ServiceEntry, error) {
+	all := []fleet.ServiceEntry{}
+	if spec == nil {
+		return all, nil
+	}
+	for _, g := range spec.Spec.Groups {
+		entries, err := c.Services(ctx, g.Service)
+		if err != nil {
+			return nil, fmt.Errorf("reading service %q of group %q: %w", g.Service, g.Name, err)
+		}
+		all = append(all, entries...)
+	}
+	return all, nil
+}
+
+// WorldOf builds a World from the entries under the fleet's prefix, without I/O. An unreadable
+// record does not affect the others. Events, secrets and unknown keys are ignored.
+func WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
+	return (&Known{}).WorldOf(name, entries, now)
+}
+
+// WorldOf is like the function WorldOf but reuses unchanged records.
+func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) fleet.World {
+	k.begin()
+	keys := fleet.KeysOf(name)
+	w := fleet.World{
+		Now:      now,
+		Groups:   map[string]fleet.Group{},
+		Goals:    map[string]fleet.Goal{},
+		Reports:  map[string]fleet.ReportRecord{},
+		Requests: map[string]fleet.Request{},
+		Problems: map[string]string{},
+	}
+	for _, e := range entries {
+		switch {
+		case e.Key == keys.Spec():
+			w.Spec = k.specOf(&w, keys, e, entries)
+		case e.Key == keys.Control():
+			if c, ok := decode[fleet.Control](&w, e); ok {
+				w.Control = &c
+			}
+		case e.Key == keys.Lease():
+			leader := ""
+			if e.Session != "" {
+				leader = string(e.Value)
+			}
+			w.Leader = &leader
+		case strings.HasPrefix(e.Key, keys.Groups()):
+			if g, err := k.groups.read(e); err == nil {
+				w.Groups[g.Name] = g
+			} else {
+				note(&w, e, err)
+			}
+		case strings.HasPrefix(e.Key, keys.Goals()):
+			if g, err := k.goals.read(e); err == nil {
+				w.Goals[g.Node] = g
+			} else {
+				note(&w, e, err)
+			}
+		case strings.HasPrefix(e.Key, keys.Reports()):
+			rep, err := k.reports.read(e)
+			addReport(&w, e, rep, err)
+		case e.Key == keys.Proxy(fleet.Base(e.Key)):
+			addProxy(&w, e)
+		case strings.HasPrefix(e.Key, keys.Requests()):
+			if r, ok := decode[fleet.Request](&w, e); ok {
+				w.Requests[r.ID] = r
+			}
+		}
+	}
+	lostGroups(&w, keys, entries)
+	news(&w, keys, entries)
+	return w
+}
+
+// news records the index at which each report's content last changed, since reports are also
+// rewritten as heartbeats. A news key that does not match its report, as after a downgrade, is
+// ignored.
+func news(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
+	for _, e := range entries {
+		node, ours := strings.CutPrefix(e.Key, keys.Newsroom())
+		if r, found := w.Reports[node]; ours && found && r.Report.News != 0 && strconv.FormatInt(r.Report.News, 10) == string(e.Value) {
+			r.Said = e.Index
+			w.Reports[node] = r
+		}
+	}
+}
+
+// lostGroups flags groups that have a secret but no record. Both are created in one transaction, so
+// the record was deleted and the group must not be treated as new (promise one-election).
+func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
+	if w.Spec == nil {
+		return
+	}
+	secrets := map[string]bool{}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Key, keys.Secret("")) && len(e.Value) > 0 {
+			secrets[e.Key] = true
+		}
+	}
+	for _, g := range w.Spec.Spec.Groups {
+		key, sealed := keys.Group(g.Name), keys.Secret(g.Name)
+		_, there := w.Groups[g.Name]
+		if secrets[sealed] && !there && w.Problems[key] == "" {
+			w.Problems[key] = fmt.Sprintf("%s is missing, but %s, which was created with it, exists: restore Consul's data, or recreate "+
+				"the group on its existing data: note its password (redfleet credentials show %s), delete that key too (consul "+
+				"kv delete), run redfleet group remove %s, then apply with that password", key, sealed, g.Name, g.Name)
+		}
+	}
+}
+
+// decode parses a record. It adds any error but ErrEmpty to w.Problems.
+func decode[T any](w *fleet.World, e consul.Entry) (T, bool) {
+	v, err := Decode[T](e.Key, e.Value)
+	note(w, e, err)
+	return v, err == nil
+}
+
+func note(w *fleet.World, e consul.Entry, err error) {
+	if err != nil && !errors.Is(err, ErrEmpty) {
+		w.Problems[e.Key] = err.Error()
+	}
+}
+
+// specOf resolves the defaults, so that no reader has to.
+func (k *Known) specOf(w *fleet.World, keys fleet.Keys, e consul.Entry, entries []consul.Entry) *fleet.SpecRecord {
+	rec, _, err := k.wholeSpec(keys, e, entries)
+	if err != nil {
+		note(w, e, err)
+		return nil
+	}
+	rec.Spec = rec.Spec.WithDefaults()
+	return &rec
+}
+
+func addReport(w *fleet.World, e consul.Entry, rep fleet.Report, err error) {
+	node := fleet.Base(e.Key)
+	if node == "" {
+		return
+	}
+	switch {
+	case errors.Is(err, ErrEmpty):
+		// Created for the watch; the node has not reported yet.
+	case err != nil:
+		w.Reports[node] = fleet.ReportRecord{Alive: e.Session != "", Index: e.Index, Problem: err.Error()}
+	default:
+		w.Reports[node] = fleet.ReportRecord{Report: rep, Alive: e.Session != "", Index: e.Index}
+	}
+}
+
+// addProxy adds a proxy report. Errors stay out of w.Problems, which would stop the coordinator.
+func addProxy(w *fleet.World, e consul.Entry) {
+	report, err := Decode[fleet.ProxyReport](e.Key, e.Value)
+	if errors.Is(err, ErrEmpty) || !fleet.ValidName(fleet.Base(e.Key)) {
+		return
+	}
+	rec := fleet.ProxyRecord{Report: report, Alive: e.Session != ""}
+	if err != nil {
+		rec.Problem = err.Error()
+	}
+	w.Proxies = with(w.Proxies, map[string]fleet.ProxyRecord{fleet.Base(e.Key): rec})
+}

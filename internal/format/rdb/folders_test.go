@@ -1,0 +1,129 @@
+package rdb_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+	"github.com/redfleet/redfleet/internal/redis/rdbtest"
+)
+
+// TestFolders checks a real server, Inspect and Begin against rdbtest.Folders.
+//
+//suite:engines
+func TestFolders(t *testing.T) {
+	t.Parallel()
+	found := enginetest.Installed(t)
+	for _, f := range rdbtest.Folders() {
+		t.Run(f.Name, func(t *testing.T) {
+			t.Parallel()
+			if found.Version.Major() < 7 {
+				loadBefore7(t, f)
+				return
+			}
+			for _, c := range []struct {
+				appendonly bool
+				want       rdbtest.Outcome
+			}{{true, f.On}, {false, f.Off}} {
+				dir := t.TempDir()
+				f.Make(t, dir)
+				files := inspect(t, dir)
+				if got := load(t, dir, c.appendonly); got != c.want {
+					t.Errorf("with appendonly %t the server gives %+v, want %+v", c.appendonly, got, c.want)
+				}
+				// Only the engine detects corruption inside a file.
+				if loads := files.Loads(c.appendonly); loads == rdb.Refusal && !c.want.Refuses ||
+					loads == rdb.Snapshot && c.want.Keys != "snapshot" && f.Name != "a snapshot without a key" && !f.Emptied || loads == rdb.Nothing && c.want != (rdbtest.Outcome{}) {
+					t.Errorf("with appendonly %t Inspect says that it loads %s, and it gives %+v", c.appendonly, loads, c.want)
+				}
+			}
+			dir := t.TempDir()
+			f.Make(t, dir)
+			files, want := inspect(t, dir), f.Begun
+			if f.AOFWasOff {
+				files.AOFWasOff(true)
+			}
+			if f.AOFIsEmpty {
+				files.AOFIsEmpty()
+			}
+			if files.Behind() != f.Behind || (files.Lost() != "") != f.Lost || files.PassedOver() && want == (rdbtest.Outcome{}) && !f.Emptied && f.Off != (rdbtest.Outcome{Refuses: true}) {
+				t.Errorf("behind %t, want %t; lost %q, want %t; the newest is %s", files.Behind(), f.Behind, files.Lost(), f.Lost, files.Newest())
+			}
+			if files.OnlyWithAOF() != f.AOFFirst {
+				t.Errorf("with appendonly no the AOF has to be loaded first: %t, want %t", !f.AOFFirst, f.AOFFirst)
+			}
+			if f.Lost {
+				return // the agent blocks the start
+			}
+			held := contents(t, dir)
+			if _, err := rdb.Begin(dir, rdb.DefaultNames(), f.AOFWasOff, f.AOFIsEmpty, time.Now()); err != nil {
+				if !files.PassedOver() || f.Off != (rdbtest.Outcome{Refuses: true}) {
+					t.Fatal(err)
+				}
+				return
+			}
+			for path, text := range held {
+				if now := contents(t, dir); now[path] != text && now[path+".before"] != text && !strings.HasSuffix(path, ".manifest") {
+					t.Errorf("Begin changed %s", path)
+				}
+			}
+			if want == (rdbtest.Outcome{}) && !f.Emptied {
+				want = f.On
+			}
+			for range 2 { // first start and restart
+				if got := load(t, dir, true); got != want {
+					t.Errorf("after Begin the server gives %+v, want %+v", got, want)
+				}
+			}
+		})
+	}
+}
+
+// loadBefore7 checks what Redis before 7.0 loads. It skips rdb.Begin, which writes a manifest: for
+// these versions the agent sets appendonly to load the newest data.
+func loadBefore7(t *testing.T, f rdbtest.Folder) {
+	t.Helper()
+	on, off := f.Before7()
+	for appendonly, want := range map[bool]rdbtest.Outcome{true: on, false: off} {
+		dir := t.TempDir()
+		f.Make(t, dir)
+		if got := load(t, dir, appendonly); got != want {
+			t.Errorf("with appendonly %t the server gives %+v, want %+v", appendonly, got, want)
+		}
+	}
+}
+
+func inspect(t *testing.T, dir string) rdb.Files {
+	t.Helper()
+	f, err := rdb.Inspect(dir, rdb.DefaultNames())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func contents(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	out := map[string]string{}
+	err := filepath.WalkDir(dir, func(path string, e os.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		out[path] = string(b)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func load(t *testing.T, dir string, appendonly bool) rdbtest.Outcome {
+	t.Helper()
+	return rdbtest.Load(t, []string{"redis-server"}, "127.0.0.142", dir, appendonly)
+}

@@ -1,0 +1,62 @@
+package fleetstatus
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Foreign explains why coordinators must not write if an agent belongs to a fleet unknown to this
+// Consul (hazards K5, K8). Otherwise it returns "".
+//
+// If Consul has a fleet, a foreign report counts only while its agent is alive or the spec names
+// its node. Shutting down or removing that node therefore clears the condition.
+func Foreign(w fleet.World) string {
+	if w.Control == nil && damaged(w) {
+		return "" // the unreadable control record is reported separately
+	}
+	for _, node := range slices.Sorted(maps.Keys(w.Reports)) {
+		r := w.Reports[node]
+		id := r.Report.FleetID
+		switch {
+		case id == "":
+		case w.Control == nil:
+			return fmt.Sprintf("node %s belongs to fleet %s, which this Consul does not know: Consul is empty or was rebuilt; nothing "+
+				"was changed. Restore a Consul snapshot, or rebuild the records from the agents with redfleet recover", node, id)
+		case id == w.Control.FleetID:
+		case r.Alive:
+			return ofAnother(node, id, w) + fmt.Sprintf("Changes are blocked while the node's agent is running. If %s does not belong "+
+				"here, run systemctl disable --now redfleet-agent on it; Consul notices within 4 minutes. If it should join "+
+				"this fleet, also move its /var/lib/redfleet away and run redfleet join --key FILE", node)
+		case named(w, node):
+			return ofAnother(node, id, w) + fmt.Sprintf("Changes are blocked while a group lists the node. Move /var/lib/redfleet away "+
+				"on %s and join it again, or run redfleet node remove %[1]s", node)
+		}
+	}
+	return ""
+}
+
+func ofAnother(node, id string, w fleet.World) string {
+	return fmt.Sprintf("node %s belongs to fleet %s, but Consul's records belong to fleet %s: two fleets share this key prefix, the "+
+		"node was in another fleet before, or Consul was rebuilt and its snapshot must be restored. ", node, id, w.Control.FleetID)
+}
+
+// damaged reports whether the control record, redfleet/<fleet>/control, is unreadable.
+func damaged(w fleet.World) bool {
+	for key := range w.Problems {
+		if parts := strings.Split(key, "/"); len(parts) == 3 && parts[2] == "control" {
+			return true
+		}
+	}
+	return false
+}
+
+// named reports whether the spec places any group on node.
+func named(w fleet.World, node string) bool {
+	return w.Spec != nil && slices.ContainsFunc(w.Spec.Spec.WithDefaults().Groups, func(g fleet.GroupSpec) bool {
+		return slices.Contains(g.Nodes, node) || slices.Contains(g.Sentinel.Nodes, node)
+	})
+}

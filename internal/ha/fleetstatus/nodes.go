@@ -1,0 +1,96 @@
+package fleetstatus
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Nodes is the output of `nodes -o json`.
+type Nodes struct {
+	Fleet string `json:"fleet"`
+	Nodes []Node `json:"nodes"`
+}
+
+// Node is a node that has a report or appears in the spec.
+type Node struct {
+	// Name, Address, Zone and Labels are from agent.toml.
+	Name    string `json:"name"`
+	Address string `json:"address"`
+	Zone    string `json:"zone"`
+	// OK is set if the agent is alive and follows its goal. Otherwise Problem explains why not.
+	OK      bool              `json:"ok"`
+	Problem string            `json:"problem"`
+	Labels  map[string]string `json:"labels,omitempty"`
+	// Engines lists the default engines, then additional versions.
+	Engines   []fleet.EngineReport `json:"engines"`
+	Instances []Runs               `json:"instances"`
+	// Stale is true while the agent is offline. Its last report then supplies Instances, except those removed since.
+	Stale bool `json:"stale,omitempty"`
+	// Drained is set while the node is drained.
+	Drained *fleet.Drain `json:"drained,omitempty"`
+}
+
+// Runs is an instance as last reported by its agent. Role is set only for servers.
+type Runs struct {
+	ID    fleet.InstanceID `json:"id"`
+	Group string           `json:"group"`
+	Kind  fleet.Kind       `json:"kind"`
+	State fleet.State      `json:"state"`
+	Role  fleet.Role       `json:"role,omitempty"`
+}
+
+// NewNodes lists the nodes of a fleet by name. An offline node cannot report that it was removed, so the goals decide:
+// instances that were removed are left out, and so is a node that was removed from all its groups.
+func NewNodes(name string, w fleet.World) Nodes {
+	out := Nodes{Fleet: name, Nodes: []Node{}}
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(w.Reports)), func(node string) bool {
+		goals := w.Goals[node].Instances
+		return offline(w, node) && len(goals) > 0 && !slices.ContainsFunc(goals, func(g fleet.InstanceGoal) bool { return g.Assigned != fleet.Held })
+	})
+	if w.Spec != nil {
+		for _, g := range w.Spec.Spec.WithDefaults().Groups {
+			names = slices.Concat(names, g.Nodes, g.Sentinel.Nodes)
+		}
+	}
+	slices.Sort(names)
+	for _, node := range slices.Compact(names) {
+		r := w.Reports[node]
+		n := Node{
+			Name: node, Address: r.Report.Address, Zone: r.Report.Zone, Labels: r.Report.Labels,
+			Problem: problemOf(w, node), Engines: append(append([]fleet.EngineReport{}, r.Report.Engines...), r.Report.Beside...), Instances: []Runs{},
+		}
+		n.OK, n.Stale, n.Drained = n.Problem == "", offline(w, node), w.Goals[node].Drained
+		for _, i := range r.Report.Instances {
+			removed := func(g fleet.InstanceGoal) bool { return g.ID == i.ID && g.Assigned == fleet.Held }
+			if n.Stale && slices.ContainsFunc(w.Goals[node].Instances, removed) {
+				continue
+			}
+			runs := Runs{ID: i.ID, Group: i.Group, Kind: i.Kind, State: i.State}
+			if i.Redis != nil && i.State == fleet.Running {
+				runs.Role = i.Redis.Role
+			}
+			n.Instances = append(n.Instances, runs)
+		}
+		out.Nodes = append(out.Nodes, n)
+	}
+	return out
+}
+
+func offline(w fleet.World, node string) bool { return !w.Reports[node].Alive || w.Silence(node) != "" }
+
+func problemOf(w fleet.World, node string) string {
+	r, reported := w.Reports[node]
+	switch silence := w.Silence(node); {
+	case !reported:
+		return "listed in the spec, but no agent has reported"
+	case r.Problem != "":
+		return "its report cannot be read: " + r.Problem
+	case !r.Alive:
+		return "its agent is offline"
+	case silence != "":
+		return "its agent " + silence
+	}
+	return r.Report.Problem
+}

@@ -1,0 +1,128 @@
+package fleetstatus
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// CheckProxies passes when at least one proxy routes to the master, and no running proxy routes
+// elsewhere or is unable to serve named users. Listed for groups that a proxy serves.
+// See: docs/operations/troubleshooting.md#proxy-problems
+const CheckProxies = "proxies"
+
+// WithProxies adds the proxies and their checks to each assessment. The coordinator's own
+// assessment omits them, because a proxy can run on any host and must not block operations.
+func WithProxies(w fleet.World, groups []fleet.Assessment) []fleet.Assessment {
+	groups, names := slices.Clone(groups), slices.Sorted(maps.Keys(w.Proxies))
+	for i := range groups {
+		a, faulty := &groups[i], false
+		for _, name := range names {
+			rec := w.Proxies[name]
+			if at := slices.IndexFunc(rec.Report.Groups, func(g fleet.ProxyGroup) bool { return g.Group == a.Name }); at >= 0 {
+				p, wrong := proxyStatus(rec, rec.Report.Groups[at], masters(*a))
+				if why := w.ProxyLockout(rec.Report.Groups[at]); why != "" && rec.Alive && rec.Report.State == fleet.ProxyServing {
+					p.OK, p.Why, wrong = false, "cannot serve named users: "+printable(why), true
+				}
+				if p.OK && onOfflineNode(w, name) {
+					p.Why = lastReported
+				}
+				a.Proxies, faulty = append(a.Proxies, p), faulty || wrong
+			}
+		}
+		if len(a.Proxies) > 0 && (a.Site == nil || a.Site.State.Serves()) { // a dormant site has no master to route to
+			a.Checks = append(slices.Clip(a.Checks), proxiesCheck(*a, faulty))
+			a.Checks = append(a.Checks, virtualAddressChecks(w, *a)...)
+		}
+	}
+	return groups
+}
+
+const lastReported = "as last reported; its node's agent is offline"
+
+// onOfflineNode reports whether a proxy has the name of a node whose agent is offline. The proxy may still run, or
+// may be dead: its session outlives it by up to 30 s.
+func onOfflineNode(w fleet.World, proxy string) bool {
+	_, isNode := w.Reports[proxy]
+	return isNode && offline(w, proxy)
+}
+
+// masters returns the addresses of the group's masters, or nil if any is unknown.
+func masters(a fleet.Assessment) (out []fleet.Addr) {
+	if a.Master != nil {
+		return []fleet.Addr{a.Master.Addr}
+	}
+	for _, s := range a.Shards {
+		if s.Master == nil {
+			return nil
+		}
+		out = append(out, s.Master.Addr)
+	}
+	return out
+}
+
+func proxyStatus(rec fleet.ProxyRecord, g fleet.ProxyGroup, masters []fleet.Addr) (_ fleet.ProxyStatus, misleads bool) {
+	r := rec.Report
+	p := fleet.ProxyStatus{Name: r.Name, State: printable(string(r.State)), Local: r.Local,
+		Virtual: printable(r.Virtual), Outside: printable(r.Outside), Version: printable(r.Version)}
+	if host := printable(r.Address); g.Port != 0 { // 0 until the proxy learns the group's port
+		p.Address, p.ReadAddress = fleet.Addr{Host: host, Port: g.Port}, fleet.Addr{Host: host, Port: g.ReadPort}
+	}
+	switch {
+	case r.State == fleet.ProxyStopped:
+		return p, false
+	case !rec.Alive:
+		p.State, p.Why = string(fleet.ProxyGone), "its Consul session has ended"
+		return p, false
+	case r.State == fleet.ProxyServing:
+		p.State, p.Why, p.OK = printable(string(g.State)), printable(g.Why), g.State == fleet.Leads || g.State == fleet.Idle
+	}
+	p.Masters = g.Masters
+	for _, m := range g.Masters {
+		if g.State == fleet.Leads && len(masters) > 0 && !slices.Contains(masters, m) {
+			p.OK, p.Why = false, printable(fmt.Sprintf("its target %s is not a known master", m))
+			return p, true
+		}
+	}
+	return p, false
+}
+
+// printable sanitizes text for the terminal, since proxy reports come from application hosts.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text)
+}
+
+// proxiesCheck passes if one proxy is OK, unless another is faulty: it routes to the wrong server or fails named users.
+func proxiesCheck(a fleet.Assessment, faulty bool) fleet.Check {
+	c := fleet.Check{Name: CheckProxies, Group: a.Name, Want: "a running proxy that routes to the master, and none that routes elsewhere"}
+	if len(a.Users) > 0 {
+		c.Want += " or cannot serve named users"
+	}
+	var seen []string
+	ended := false
+	for _, p := range a.Proxies {
+		c.OK = c.OK || p.OK && !faulty
+		ended = ended || p.State == string(fleet.ProxyGone) || p.State == string(fleet.ProxyStopped)
+		state := p.State
+		if state == string(fleet.Leads) {
+			state = "routing"
+		}
+		if p.Why != "" {
+			state += " (" + p.Why + ")"
+		}
+		seen = append(seen, p.Name+" is "+state)
+	}
+	if c.Seen = strings.Join(seen, ", "); ended {
+		c.Want += "; to remove a decommissioned proxy, run redfleet proxy forget NAME"
+	}
+	return c
+}

@@ -1,0 +1,158 @@
+// Package fleetstatus defines the machine-readable output of `redfleet status` and `redfleet verify`
+// (docs/reference/json.md). It combines group assessments with fleet-wide problems, such as a
+// missing spec or unreadable records.
+package fleetstatus
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// Names of the fleet-wide checks.
+const (
+	// CheckSpec passes when Consul has a spec with at least one group.
+	// See: docs/operations/troubleshooting.md#records-are-missing-or-belong-to-another-fleet
+	CheckSpec = "spec"
+	// CheckRecords passes when all records are readable, and all agents belong to this fleet.
+	// Listed only on failure.
+	// See: docs/operations/troubleshooting.md#records-are-missing-or-belong-to-another-fleet
+	CheckRecords = "records"
+	// CheckDrained always passes, because a drain is intentional. Listed as a reminder for each
+	// drained node.
+	CheckDrained = "drained"
+)
+
+// Status is the output of `status -o json`.
+type Status struct {
+	Fleet  string             `json:"fleet"`
+	Groups []fleet.Assessment `json:"groups"`
+	// Requests lists the unfinished operations, oldest first.
+	Requests []Request `json:"requests"`
+	// Leader is the leading coordinator, or empty if there is none. Omitted if the token cannot read the lease.
+	Leader *string `json:"leader,omitempty"`
+	// Halted is why the coordinators have stopped writing.
+	Halted string `json:"halted,omitempty"`
+}
+
+// Request is the progress of an operation.
+type Request struct {
+	ID   string            `json:"id"`
+	Kind fleet.RequestKind `json:"kind"`
+	// Node is the replaced or drained node, or the previous master. With is the replacement node, or empty. To is the
+	// target of a switchover. Into is the target group of a restore or import.
+	Node   string             `json:"node"`
+	With   string             `json:"with"`
+	To     string             `json:"to,omitempty"`
+	Into   string             `json:"into,omitempty"`
+	Groups []string           `json:"groups"`
+	Phase  fleet.RequestPhase `json:"phase"`
+	Waits  string             `json:"waits"`
+	// User and Cluster are used only for text output.
+	User    string               `json:"-"`
+	Cluster fleet.ClusterRequest `json:"-"`
+}
+
+// WithFleet adds the unfinished operations and the coordinator state.
+func (s Status) WithFleet(w fleet.World) Status {
+	s.Leader, s.Halted = w.Leader, Foreign(w)
+	for _, id := range slices.Sorted(maps.Keys(w.Requests)) {
+		if r := w.Requests[id]; r.Phase != fleet.RequestDone {
+			s.Requests = append(s.Requests, Request{ID: r.ID, Kind: r.Kind, Node: r.Node, With: r.With, To: r.To, Into: r.Into, User: r.Rotation.User,
+				Groups: append([]string{}, r.Groups...), Phase: r.Phase, Waits: r.Waits, Cluster: r.Cluster})
+		}
+	}
+	return s
+}
+
+// NewStatus gathers the assessments of one fleet. Lists in it are never null.
+func NewStatus(name string, groups []fleet.Assessment) Status {
+	s := Status{Fleet: name, Groups: slices.Clone(groups), Requests: []Request{}}
+	if s.Groups == nil {
+		s.Groups = []fleet.Assessment{}
+	}
+	for i := range s.Groups {
+		if s.Groups[i].Replicas == nil {
+			s.Groups[i].Replicas = []fleet.ReplicaStatus{}
+		}
+		if s.Groups[i].Sentinels == nil {
+			s.Groups[i].Sentinels = []fleet.SentinelStatus{}
+		}
+	}
+	return s
+}
+
+// Verdict is the output of `verify -o json`.
+type Verdict struct {
+	OK     bool          `json:"ok"`
+	Checks []fleet.Check `json:"checks"`
+}
+
+// New collects the fleet-wide checks and those of the groups in only, or of all groups if only is
+// empty. The verdict is OK if the spec has a group and every check passes.
+func New(w fleet.World, groups []fleet.Assessment, only ...string) Verdict {
+	v := Verdict{Checks: fleetChecks(w)}
+	for _, g := range groups {
+		if len(only) > 0 && !slices.Contains(only, g.Name) {
+			continue
+		}
+		v.Checks = append(v.Checks, g.Checks...)
+	}
+	v.OK = !slices.ContainsFunc(v.Checks, func(c fleet.Check) bool { return !c.OK })
+	return v
+}
+
+// Failed returns the failed checks.
+func (v Verdict) Failed() []fleet.Check {
+	return slices.DeleteFunc(slices.Clone(v.Checks), func(c fleet.Check) bool { return c.OK })
+}
+
+// fleetChecks returns the fleet-wide checks, which keep an empty fleet from passing trivially.
+func fleetChecks(w fleet.World) []fleet.Check {
+	spec := fleet.Check{Name: CheckSpec, Want: "a spec with at least one group"}
+	switch {
+	case w.Spec == nil && Foreign(w) != "":
+		spec.Seen = "no spec in Consul, but the agents already belong to a fleet: do not apply a spec until Consul's records are restored"
+	case w.Spec == nil:
+		spec.Seen = "no spec in Consul; write one with: redfleet apply FILE"
+	case len(w.Spec.Spec.Groups) == 0:
+		spec.Seen = "a spec without groups"
+	default:
+		spec.OK, spec.Seen = true, groupNames(w.Spec.Spec)
+	}
+	checks := []fleet.Check{spec}
+	for _, key := range slices.Sorted(maps.Keys(w.Problems)) {
+		checks = append(checks, fleet.Check{
+			Name: CheckRecords, Seen: w.Problems[key], Want: "all records are readable",
+		})
+	}
+	if halt := Foreign(w); halt != "" {
+		checks = append(checks, fleet.Check{Name: CheckRecords, Seen: halt, Want: "all agents belong to this fleet"})
+	}
+	return append(checks, drained(w)...)
+}
+
+func drained(w fleet.World) (checks []fleet.Check) {
+	for node, goal := range w.Goals {
+		if d := goal.Drained; d != nil {
+			checks = append(checks, fleet.Check{Name: CheckDrained, OK: true, Want: "redfleet undrain " + node + " when maintenance is complete",
+				Seen: fmt.Sprintf("%s was drained by %s at %s", node, d.By, d.At.UTC().Format("2006-01-02 15:04 MST"))})
+		}
+	}
+	slices.SortFunc(checks, func(a, b fleet.Check) int { return strings.Compare(a.Seen, b.Seen) })
+	return checks
+}
+
+func groupNames(s fleet.Spec) string {
+	text := "a spec with "
+	for i, g := range s.Groups {
+		if i > 0 {
+			text += ", "
+		}
+		text += g.Name
+	}
+	return text
+}

@@ -1,0 +1,258 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+)
+
+const (
+	// linkMargin allows for replicas reporting link downtime in whole seconds.
+	linkMargin = 2 * time.Second
+	// votesWithin is how long a replica may wait for votes before taking over without them.
+	votesWithin = 2 * time.Second
+	// failoverWithin is how long past two node timeouts a master with data awaits a failover.
+	failoverWithin = 10 * time.Second
+)
+
+// First is like Return, but blocks an instance whose data did not come from this cluster.
+func (t Topology) First(c fence.Case) fence.Decision {
+	inherits := c.Seed != nil && !c.Seed.Fresh // the cluster is created over the data of a removed one
+	if c.Self.HasData && !c.Cluster.FromFile && !inherits {
+		return fence.Hold("foreign-data", "it has never run in this cluster, but has data that a sync would wipe: move the data files "+
+			"out of its directory")
+	}
+	c.Self.HadData = c.Self.HadData || c.Seed == nil || !c.Cluster.FromFile && shardHasRun(c.Cluster) // its shard may have been written to without it
+	return t.Return(c)
+}
+
+// shardHasRun reports whether every instance of the shard has answered on the bus before. Clients can write to a shard
+// before the coordinator records that the cluster is formed.
+func shardHasRun(cl *fence.Cluster) bool {
+	_, shard := cl.Goal.Own()
+	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
+		return !slices.ContainsFunc(cl.Peers, func(v nodesconf.View) bool {
+			n, _ := v.Node(s.ID)
+			return n.Answered
+		})
+	})
+}
+
+// Return decides whether an instance may start, and regenerates its nodes.conf.
+func (Topology) Return(c fence.Case) fence.Decision {
+	cl := c.Cluster
+	switch {
+	case cl.Foreign != "":
+		return fence.Hold("foreign-cluster", fmt.Sprintf("its nodes.conf belongs to another instance (%s): move the files out of its "+
+			"directory, and it starts empty", cl.Foreign))
+	case cl.Own.Myself == "" && len(cl.Peers) == 0 && c.Seed == nil:
+		return fence.Hold("no-view", "its previous role is unknown, and no other instance of the cluster is responding: bring one back")
+	}
+	v := known(c)
+	_, shard := cl.Goal.Own()
+	if n, found := unlistedSuccessor(cl, v); found {
+		reason := fmt.Sprintf("%s has taken over shard %d, and this node's goal does not list it yet", n.Addr, shard.Number)
+		return with(fence.Follow(c, "follow", n.Addr, reason), asReplica(v, n.ID))
+	}
+	if master, follows := replaces(shard, v, cl.Own.Self()); follows {
+		return follow(c, v, master)
+	}
+	v = asMaster(cl, v)
+	if len(v.Self().Slots)+len(v.Importing) == 0 {
+		return withoutSlots(c, v)
+	}
+	return with(asOwner(c, v), v)
+}
+
+// unlistedSuccessor finds an unlisted master of the slots that the instance served or replicated, if no listed one is left.
+func unlistedSuccessor(cl *fence.Cluster, v nodesconf.View) (nodesconf.Node, bool) {
+	_, shard := cl.Goal.Own()
+	_, owns := owner(shard, v)
+	was, _ := cl.Own.Node(cmp.Or(cl.Own.Self().Follows, cl.Own.Myself))
+	for _, n := range v.Nodes {
+		if !owns && unlisted(cl.Goal, n) && len(n.Slots.Common(was.Slots)) > 0 {
+			return n, true
+		}
+	}
+	return nodesconf.Node{}, false
+}
+
+// with attaches v as the nodes.conf if d allows the start.
+func with(d fence.Decision, v nodesconf.View) fence.Decision {
+	if d.Start {
+		d.Nodes = &v
+	}
+	return d
+}
+
+func follow(c fence.Case, v nodesconf.View, master string) fence.Decision {
+	seat, shard, _ := c.Cluster.Goal.Seat(master)
+	return with(fence.Follow(c, "follow", seat.Addr(), fmt.Sprintf("the master of shard %d is %s", shard.Number, seat.Name())), asReplica(v, master))
+}
+
+// withoutSlots decides for the master of a new or emptied shard. A master that starts with keys
+// claims or imports their slots, so a replica of another shard restarts as a replica until Tend
+// resets it.
+func withoutSlots(c fence.Case, v nodesconf.View) fence.Decision {
+	_, shard := c.Cluster.Goal.Own()
+	was := c.Cluster.Own.Self()
+	if _, other, seated := c.Cluster.Goal.Seat(was.Follows); seated && c.Self.HasData {
+		if n, owns := owner(other, v); owns {
+			return follow(c, v, n.ID)
+		}
+	}
+	if !covered(v) && (was.Replica || !c.Cluster.FromFile) {
+		return fence.Hold("no-view", "some slots have no known owner and may belong to this server: bring the other instances back; if "+
+			"all are running, run redfleet cluster repair")
+	}
+	silent := func(n nodesconf.Node) bool {
+		_, answers := viewOf(c.Cluster.Peers, n.ID)
+		return len(n.Slots) > 0 && !answers
+	}
+	if !c.Self.HasData && slices.ContainsFunc(c.Servers, hasKeys) && slices.ContainsFunc(v.Nodes, silent) {
+		return fence.Hold("no-empty-master", "its replica has keys, which may be from an interrupted slot move: waiting for every master to respond")
+	}
+	return with(fence.Start("no-slots", fleet.Addr{}, fmt.Sprintf("shard %d has no slots and no other master", shard.Number)), v)
+}
+
+// replaces returns the shard member that the instance must replicate from, if any. Two members with
+// disjoint slots result from a manual change and have different keys, so neither is demoted.
+func replaces(s fleet.Shard, v nodesconf.View, was nodesconf.Node) (master string, follows bool) {
+	if self := v.Self(); self.Replica {
+		return self.Follows, true
+	}
+	n, owns := owner(s, v)
+	return n.ID, owns && n.ID != v.Myself && (len(was.Slots) == 0 || len(n.Slots.Common(was.Slots)) > 0)
+}
+
+// asOwner decides for an instance that is believed to own or import slots.
+func asOwner(c fence.Case, v nodesconf.View) fence.Decision {
+	_, shard := c.Cluster.Goal.Own()
+	if d, lost := fence.LostData(c); lost {
+		d.Reason += fmt.Sprintf("; if no copy of shard %d is left, run redfleet cluster repair", shard.Number)
+		return promote(d, c, v, hasKeys)
+	}
+	if _, lost := fence.Unmounted(c); lost {
+		return fence.Hold("no-data", fmt.Sprintf("it is the only server of shard %d, and its data directory is missing: mount its disk, "+
+			"or put a backup there as dump.rdb; to continue without that data, run redfleet cluster repair", shard.Number))
+	}
+	if by, outrun := fence.Outrun(c); outrun {
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s is ahead of this server's snapshot: waiting for that replica to become master", by)), c, v, hasKeys)
+	}
+	inStep := func(s fence.ServerView) bool {
+		return s.LinkDownFor >= 0 && s.LinkDownFor-linkMargin <= c.Cluster.Unwritten
+	}
+	_, able := heir(c, inStep)
+	waits := c.DownFor < 2*c.Cluster.Goal.Cluster.NodeTimeout.Std()+failoverWithin
+	switch {
+	case len(c.Cluster.Own.Open()) > 0 && !c.Self.Volatile && !c.Self.Rebooted && !failed(c):
+		return fence.Start("open-slots", fleet.Addr{}, "it stopped during a slot move; its files have all keys and the state of the "+
+			"move, which a replica may lack")
+	case able && (c.Self.Volatile || waits):
+		return promote(fence.Hold("await-failover", "it was its shard's master: waiting for an in-sync replica to take over"), c, v, inStep)
+	case c.Seed != nil && !c.Self.Ran:
+		return fence.Start("seed", fleet.Addr{}, fmt.Sprintf("placed as the initial master of shard %d", shard.Number))
+	case !c.Forced && !allAnswer(c) && !mostShards(c, v, covered):
+		return fence.Hold(fence.RuleNoMajority, "it was its shard's master, and an unreachable replica may have taken over: bring back "+
+			"that replica, or one instance each in a majority of the shards")
+	}
+	if other, may := fence.MayHaveMore(c); may {
+		return behind(c, v, other)
+	}
+	if c.Self.Volatile && !allAnswer(c) && waits { // starting now would reset that replica to the old files
+		return fence.Hold("maybe-newer-data", "its data files may be outdated: waiting a limited time for a replica that is not responding")
+	}
+	return fence.Start("as-it-was", fleet.Addr{}, "it was its shard's master, and no replica can take over")
+}
+
+const lacks = "its files lack the writes since its last full sync"
+
+// behind blocks a master whose files lack the writes since its last full sync. If there is only one
+// replica, the files are a copy of its data, so it can be promoted.
+func behind(c fence.Case, v nodesconf.View, other fleet.Addr) fence.Decision {
+	if _, shard := c.Cluster.Goal.Own(); len(shard.Seats) == 2 {
+		return promote(fence.Hold("newer-data", fmt.Sprintf("%s: waiting for %s to become master", lacks, other)), c, v, hasKeys)
+	}
+	return fence.Hold("maybe-newer-data", fmt.Sprintf("%s, and %s may have newer data: promote a replica (redfleet cluster repair), or "+
+		"stop the replicas until this server has started", lacks, other))
+}
+
+func hasKeys(s fence.ServerView) bool { return s.Keys > 0 }
+
+// promote chooses the replica that replaces a blocked master. It uses TAKEOVER if votes are
+// unavailable or overdue. The master is known to be down, so only another replica could become a
+// second master. TAKEOVER is also used in two other cases:
+//
+//   - A recently elected replica would reuse its votes and get too low an epoch (hazard R4).
+//   - Open slots must be restored before a client requests a moved key, which rules out waiting for
+//     votes.
+//
+// TAKEOVER is not used if the replica would claim slots that its shard gave away, which voters
+// would reject.
+func promote(d fence.Decision, c fence.Case, v nodesconf.View, fit func(fence.ServerView) bool) fence.Decision {
+	says, found := heir(c, fit)
+	if !found {
+		return d
+	}
+	seat, _, _ := c.Cluster.Goal.Seat(says.Myself)
+	claims, _ := says.Node(v.Myself)
+	votes := len(claims.Slots) > 0 && c.DownFor < votesWithin && !c.Cluster.Promoted && len(v.Migrating) == 0 &&
+		mostShards(c, v, func(p nodesconf.View) bool { return len(p.Self().Slots) > 0 })
+	d.Promote, d.Takeover = seat.Addr(), !votes && allAnswer(c) && len(claims.Slots.Without(v.Self().Slots)) == 0
+	d.Migrating, d.UnknownSlots = v.Migrating, v.Self().Slots.Without(claims.Slots)
+	return d
+}
+
+// heir returns the view of the most advanced replica that satisfies fit.
+func heir(c fence.Case, fit func(fence.ServerView) bool) (best nodesconf.View, found bool) {
+	_, shard := c.Cluster.Goal.Own()
+	servers := slices.Clone(c.Servers)
+	slices.SortStableFunc(servers, func(a, b fence.ServerView) int {
+		return cmp.Or(cmp.Compare(b.Offset, a.Offset), cmp.Compare(b.Keys, a.Keys))
+	})
+	for _, s := range servers {
+		for _, seat := range shard.Seats {
+			if says, _ := viewOf(c.Cluster.Peers, seat.ID); seat.Addr() == s.Addr && s.Answered && says.Self().Follows == c.Cluster.Goal.ID && fit(s) {
+				return says, true
+			}
+		}
+	}
+	return best, false
+}
+
+// failed reports whether most masters flagged the instance as failed, which starts an election.
+func failed(c fence.Case) bool {
+	return slices.ContainsFunc(c.Cluster.Peers, func(v nodesconf.View) bool {
+		n, _ := v.Node(c.Cluster.Goal.ID)
+		return n.Failed
+	})
+}
+
+// allAnswer reports whether all other servers of the shard responded.
+func allAnswer(c fence.Case) bool {
+	own, shard := c.Cluster.Goal.Own()
+	return !slices.ContainsFunc(shard.Seats, func(s fleet.Seat) bool {
+		_, answers := viewOf(c.Cluster.Peers, s.ID)
+		return s != own && !answers
+	})
+}
+
+// mostShards reports whether most shards with slots have a responding peer that satisfies such.
+func mostShards(c fence.Case, v nodesconf.View, such func(nodesconf.View) bool) bool {
+	voters, heard := 0, 0
+	for _, s := range c.Cluster.Goal.Shards {
+		if _, owns := owner(s, v); !owns {
+			continue
+		}
+		voters++
+		if slices.ContainsFunc(c.Cluster.Peers, func(p nodesconf.View) bool { return s.Has(p.Myself) && such(p) }) {
+			heard++
+		}
+	}
+	return heard >= fleet.Majority(voters)
+}

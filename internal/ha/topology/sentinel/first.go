@@ -1,0 +1,68 @@
+package sentinel
+
+import (
+	"fmt"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/fence"
+)
+
+// First decides an instance's first start on this node, using the seed during bootstrap and the
+// sentinels afterwards.
+func (Topology) First(c fence.Case) fence.Decision {
+	named, votes, answered := majorityMaster(c.Sentinels)
+	need := len(c.Sentinels)/2 + 1
+	switch {
+	case c.Seed != nil && !movedOn(c, named, votes >= need):
+		return forming(c)
+	case votes < need:
+		return noMajority(c, fmt.Sprintf(
+			"it is new on this node, and only %d of %d sentinels agree on a master (%d responded); if the other nodes also lost their "+
+				"directories, recreate the group from its data: redfleet group remove, then apply", votes, len(c.Sentinels), answered))
+	case named != c.Self.Addr:
+		if d, held := fence.CameLate(c, named); held {
+			return d
+		}
+		// Sentinels discover replicas only through the master, so a replica that attaches during a
+		// failover would be stranded. A new sentinel (no Self.Addr) need not wait: its agent
+		// introduces it to peers that announce the new master, and its vote may be needed.
+		if v, ok := switching(c.Sentinels); ok && c.Self.Addr != (fleet.Addr{}) {
+			return fence.Hold("failover-under-way", fmt.Sprintf("it is new on this node, and the sentinel on %s is performing a failover", v.Node))
+		}
+		return decideFollow(c, named)
+	}
+	// The sentinels name this node, but it has no local state, as after a reinstall. Assume that it
+	// had data.
+	c.Self.HadData = true
+	return gaveUp(c, decideNamed(c, need))
+}
+
+// movedOn reports whether the sentinels replaced the elected master during bootstrap. The seed is
+// then stale, and could make a new or wiped server replicate from its own replica.
+func movedOn(c fence.Case, named fleet.Addr, majority bool) bool {
+	return c.Self.Addr != c.Seed.Master && majority && named != c.Seed.Master
+}
+
+// forming applies the seed's role, unless this is the elected master and a majority of the
+// sentinels is already running. They know the replicas from their initial configuration and may be
+// about to promote one (hazard S20), so the rules for a returning master apply.
+func forming(c fence.Case) fence.Decision {
+	named, votes, answered := majorityMaster(c.Sentinels)
+	need := len(c.Sentinels)/2 + 1
+	switch {
+	case c.Seed.Master != c.Self.Addr:
+	case votes >= need && named != c.Self.Addr:
+		if d, held := fence.CameLate(c, named); held {
+			return d
+		}
+		return decideFollow(c, named) // with its own data or without
+	case !c.Seed.Fresh && !c.Self.HasData: // it lost the data that it was elected for
+	case votes >= need:
+		return decideNamed(c, need)
+	case answered >= need:
+		// One sentinel promoted a replica, and the others do not know yet.
+		return fence.Hold("forming-disagree", fmt.Sprintf(
+			"it was elected as the initial master, but the %d responding sentinels name different masters: waiting for them to agree", answered))
+	}
+	return fence.Forming(c)
+}

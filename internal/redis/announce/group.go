@@ -1,0 +1,113 @@
+// Package announce polls a group's servers and sentinels concurrently and announces promotions to
+// them. Package switchover makes the decisions.
+package announce
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// LookIn is the timeout of one poll. A frozen instance delays the entire poll by this long.
+const LookIn = 400 * time.Millisecond
+
+// Target describes the group to poll.
+type Target struct {
+	Servers, Sentinels []fleet.Member
+	// MasterName is the group's name in Sentinel. Open is true if the sentinels require no
+	// password.
+	MasterName string
+	Open       bool
+}
+
+// Group holds the connections to a group's instances.
+type Group struct {
+	target    Target
+	via       redis.Network
+	word      string // the sentinels' password
+	servers   []*redis.Server
+	sentinels []*redis.SentinelClient
+}
+
+// Open returns a Group that connects to t on first use.
+func Open(via redis.Network, t Target, password secret.Password) *Group {
+	g := &Group{target: t, via: via}
+	if !t.Open {
+		g.word = password.Reveal()
+	}
+	for _, m := range t.Servers {
+		g.servers = append(g.servers, via.Server(m.Addr, password.Reveal()))
+	}
+	for _, m := range t.Sentinels {
+		g.sentinels = append(g.sentinels, via.Sentinel(m.Addr, g.word))
+	}
+	return g
+}
+
+// Close closes all connections.
+func (g *Group) Close() {
+	for _, c := range g.servers {
+		_ = c.Close()
+	}
+	for _, c := range g.sentinels {
+		_ = c.Close()
+	}
+}
+
+// Server returns the client for addr, or nil if addr is not a server of the group.
+func (g *Group) Server(addr fleet.Addr) *redis.Server {
+	for i, m := range g.target.Servers {
+		if m.Addr == addr {
+			return g.servers[i]
+		}
+	}
+	return nil
+}
+
+// Look polls all servers and sentinels concurrently. It changes nothing.
+func (g *Group) Look(ctx context.Context) ([]switchover.Server, []switchover.Sentinel) {
+	ctx, cancel := context.WithTimeout(ctx, LookIn)
+	defer cancel()
+	servers := make([]switchover.Server, len(g.servers))
+	sentinels := make([]switchover.Sentinel, len(g.sentinels))
+	var all sync.WaitGroup
+	for i, c := range g.servers {
+		all.Go(func() {
+			servers[i] = Ask(ctx, g.target.Servers[i], c)
+			servers[i].Master = fleet.Unalias(g.target.Servers, servers[i].Master)
+		})
+	}
+	for i, c := range g.sentinels {
+		all.Go(func() {
+			sentinels[i] = switchover.Sentinel{Member: g.target.Sentinels[i]}
+			v, err := c.Observe(ctx, g.target.MasterName, false)
+			if err != nil {
+				sentinels[i].Error = err.Error()
+				return
+			}
+			sentinels[i].Report = v.Report
+		})
+	}
+	all.Wait()
+	return servers, sentinels
+}
+
+// Ask returns the replication state of one server.
+func Ask(ctx context.Context, m fleet.Member, c *redis.Server) switchover.Server {
+	in, err := c.Observe(ctx)
+	switch {
+	case err != nil:
+		return switchover.Server{Member: m, Error: err.Error(), Gone: errors.Is(err, syscall.ECONNREFUSED)}
+	case in.Loading:
+		return switchover.Server{Member: m, Error: "it is loading its data"}
+	}
+	return switchover.Server{Member: m, Ending: in.Ending, Role: in.Role, Master: in.Master, LinkUp: in.LinkUp, ReplID: in.ReplID, ReplID2: in.ReplID2,
+		SecondOffset: in.SecondOffset, Offset: in.Offset, Priority: in.ReplicaPriority}
+}

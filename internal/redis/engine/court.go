@@ -1,0 +1,192 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+)
+
+// court validates each distinct value of each directive once.
+type court struct {
+	engine Engine
+	// trials holds all trials by trialKey; open holds the undecided ones.
+	trials map[string]*trial
+	open   []*trial
+	// known lists the engine's directive names. It is loaded on the first rejection.
+	known []string
+	// refusalsLeft is the number of rejections until validation stops.
+	refusalsLeft int
+}
+
+// trial is a directive and its values under validation.
+type trial struct {
+	name string // in lower case, as the engine reads it
+	// lines are the arguments of each value.
+	lines [][]string
+	// own is the engine's canonical name for the directive, once known.
+	own     string
+	decided bool
+	setting Setting
+	problem string
+	// harmless makes problem a warning.
+	harmless bool
+	// ways are candidate corrections for a rejected value.
+	ways []way
+}
+
+// bring adds a trial for a directive, unless an identical trial exists.
+func (c *court) bring(name string, values []string) {
+	key := trialKey(name, values)
+	if c.trials[key] != nil {
+		return
+	}
+	t := &trial{name: strings.ToLower(name)}
+	c.trials[key] = t
+	if instead, owned := fleet.OwnedDirective(name); owned {
+		t.problem = fleet.OwnedMessage(name, instead)
+		return
+	}
+	if len(values) == 0 {
+		t.problem = "an empty list sets nothing; specify a value, or omit the directive"
+		return
+	}
+	for _, value := range values {
+		args, err := redisconf.Split(value)
+		if err != nil || strings.ContainsAny(name+value, "\n\r\x00") {
+			t.problem = "the value is not valid redis.conf syntax; check its quotes and line breaks"
+			return
+		}
+		if len(args) == 0 {
+			args = []string{""} // save = "" turns it off
+		}
+		t.lines = append(t.lines, args)
+	}
+	if t.name == "maxclients" {
+		if t.problem = clientsProblem(strings.Join(t.lines[len(t.lines)-1], " ")); t.problem != "" {
+			return
+		}
+	}
+	c.open = append(c.open, t)
+}
+
+// clientsProblem rejects maxclients values that the engine accepts but cannot be probed with.
+func clientsProblem(number string) string {
+	const instead = "; use a few thousand, or omit it for the engine default of 10000"
+	switch n, _ := strconv.ParseUint(number, 10, 32); {
+	case n == 1:
+		return "the redfleet agent would use the only connection, leaving none for sentinels, replicas or applications" + instead
+	case n > math.MaxInt32:
+		// The engine spends minutes retrying smaller limits. For the largest values, adding its
+		// reserved file descriptors overflows and leaves a few hundred clients.
+		return "no host can open that many files" + instead
+	}
+	return ""
+}
+
+// next selects one open trial per directive. Trials without a canonical name come first, because
+// the engine reveals that name only on a directive's first line.
+func (c *court) next() []*trial {
+	var session []*trial
+	taken := map[string]bool{}
+	for _, unknown := range []bool{true, false} {
+		for _, t := range c.open {
+			key := t.own
+			if key == "" {
+				key = t.name
+			}
+			if (t.own == "") == unknown && !taken[key] {
+				taken[key] = true
+				session = append(session, t)
+			}
+		}
+	}
+	return session
+}
+
+// mostStalls limits the retries after transient start failures.
+const mostStalls = 3
+
+// hold starts the engine with the trials' lines and examines it. After each rejection it removes
+// that trial and starts the engine again.
+func (c *court) hold(ctx context.Context, session []*trial) error {
+	for stalls := 0; ; {
+		var err error
+		if session, err = c.withoutUnknown(ctx, session); err != nil || len(session) == 0 || c.refusalsLeft == 0 {
+			return err
+		}
+		err = c.engine.try(ctx, texts(session), func(ctx context.Context, client *redis.Client) error {
+			return c.examine(ctx, client, session)
+		})
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		why := err
+		at, line, complaint := complaintIn(err, session)
+		if at < 0 {
+			if at, err = c.culprit(ctx, session, err); err != nil {
+				return err
+			}
+			if at < 0 {
+				if stalls++; stalls > mostStalls {
+					return why
+				}
+				continue
+			}
+			complaint = "it fails to run with this setting (" + why.Error() + ")"
+		}
+		if err := c.refuse(ctx, session[at], line, complaint); err != nil {
+			return err
+		}
+		session = slices.Delete(session, at, at+1)
+	}
+}
+
+// texts returns the trials as redis.conf lines. A marker comment precedes each trial so that it can
+// be found after CONFIG REWRITE.
+func texts(session []*trial) []string {
+	var out []string
+	for i, t := range session {
+		out = append(out, mark(i))
+		for _, args := range t.lines {
+			out = append(out, t.name+" "+redisconf.Join(args...))
+		}
+	}
+	return out
+}
+
+func mark(i int) string { return fmt.Sprintf("# trial %d", i) }
+
+// culprit bisects session for the trial that makes the engine exit or hang without naming a line.
+// why is the original error. It returns -1 if the failure does not recur, as after a stall of the
+// host.
+func (c *court) culprit(ctx context.Context, session []*trial, why error) (int, error) {
+	if err := c.engine.try(ctx, nil, nil); err != nil {
+		return 0, errors.Join(why, ctx.Err())
+	}
+	runs := func(n int) bool {
+		return c.engine.try(ctx, texts(session[:n]), func(ctx context.Context, client *redis.Client) error {
+			return client.ConfigGet(ctx, "*").Err()
+		}) == nil
+	}
+	good, bad := 0, len(session) // prefix lengths that run and fail
+	for bad-good > 1 && ctx.Err() == nil {
+		if half := (good + bad) / 2; runs(half) {
+			good = half
+		} else {
+			bad = half
+		}
+	}
+	if runs(bad) { // a single failure may be transient
+		return -1, ctx.Err()
+	}
+	return bad - 1, ctx.Err()
+}

@@ -1,0 +1,100 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+)
+
+// decide records the trial's result, given the engine's value and the number of lines it kept.
+func (t *trial) decide(e Engine, value string, kept int) {
+	t.decided, t.setting = true, Setting{Name: t.own, Value: value}
+	lines := t.lines
+	for len(lines) > 1 && isEmpty(lines[0]) { // a leading save "" only resets the list
+		lines = lines[1:]
+	}
+	class, twice := classTwice(t.own, lines)
+	switch {
+	case t.own == "save" && slices.ContainsFunc(lines[1:], isEmpty):
+		t.harmless = true
+		t.problem = "the empty value cancels the values before it; remove the ones you do not want"
+	case twice:
+		t.problem = fmt.Sprintf("%s has two limits for %s, and only the last would apply; keep one of them", t.name, class)
+	case len(lines) > 1 && kept < 2 && t.own != "save": // which Valkey 9 writes on one line
+		t.problem = fmt.Sprintf("%s can be set only once in redis.conf, so only the last item of this list would apply; specify one "+
+			"value, with multiple arguments in a single string", t.name)
+	case len(lines) == 1 && isEmpty(lines[0]) && value != "":
+		t.problem = fmt.Sprintf("%s has an empty value, which %s interprets as %s; specify a value, or omit the directive", t.name, e, value)
+	case strings.HasSuffix(t.own, "cpulist") && value != "" && !processors.MatchString(value):
+		t.problem = fmt.Sprintf("invalid CPU list: %s would silently run on all CPUs; use numbers and ranges, as in 0-7:2,9", e)
+	default:
+		if number := t.overflow(value); number != "" {
+			t.problem = fmt.Sprintf("%s is too large for %s, which interprets it as %s; use a smaller number", number, e, value)
+		}
+	}
+}
+
+// wholeNumber matches an integer with an optional size unit.
+var wholeNumber = regexp.MustCompile(`(?i)^[0-9]+(b|[kmg]b?)?$`)
+
+// overflow returns a number that overflowed in the engine, or "". The engine does not check sizes,
+// save or client-output-buffer-limit for overflow. Numbers that fit in 31 bits are skipped, since
+// they differ only if the engine clamps them, as with hz.
+func (t *trial) overflow(value string) string {
+	answer := strings.Fields(value)
+	if len(answer) == 0 { // the engine ignores the directive
+		return ""
+	}
+	var words []string
+	for _, line := range t.lines {
+		words = append(words, strings.Fields(strings.Join(line, " "))...) // split quoted arguments too
+	}
+	for _, word := range words {
+		n, fits := redisconf.Size(word)
+		same := slices.Contains(answer, word) || fits && (n <= math.MaxInt32 || slices.Contains(answer, strconv.FormatInt(n, 10)))
+		if wholeNumber.MatchString(word) && !same {
+			return word
+		}
+	}
+	return ""
+}
+
+// processors matches a CPU list: numbers and ranges with an optional step. The engine parses the
+// list only after it has started.
+var processors = regexp.MustCompile(`^[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?(,[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?)*$`)
+
+func isEmpty(line []string) bool { return len(line) == 1 && line[0] == "" }
+
+// classTwice returns a client class that client-output-buffer-limit sets twice. Each limit is a
+// class and three numbers, and a line may have several limits.
+func classTwice(own string, lines [][]string) (class string, twice bool) {
+	if own != "client-output-buffer-limit" {
+		return "", false
+	}
+	seen := map[string]bool{}
+	for i, word := range slices.Concat(lines...) {
+		if i%4 != 0 {
+			continue
+		}
+		class = strings.Replace(strings.ToLower(word), "slave", "replica", 1)
+		if seen[class] {
+			return class, true
+		}
+		seen[class] = true
+	}
+	return "", false
+}
+
+// uncut restores the configured maxclients if the engine lowered it to this host's open file limit.
+// The group's nodes may allow more, and different values would compare equal.
+func (t *trial) uncut() {
+	written := t.lines[len(t.lines)-1][0]
+	if t.own == "maxclients" && t.setting.Value != written {
+		t.setting.Value, t.setting.Cut = written, t.setting.Value
+	}
+}

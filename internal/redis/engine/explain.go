@@ -1,0 +1,113 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+)
+
+// way is a candidate correction of a rejected value. advice is shown if the engine accepts it.
+// otherwise, if set, prefixes the message when no candidate is accepted.
+type way struct {
+	values            []string
+	advice, otherwise string
+}
+
+// wrongNumber is the engine's error for a directive that takes one argument.
+const wrongNumber = "wrong number of arguments"
+
+// otherWays returns corrections for common mistakes, most likely first.
+func (t *trial) otherWays(complaint string) []way {
+	var first, last []way
+	switch {
+	case len(t.lines) > 1:
+		value := redisconf.Join(slices.Concat(t.lines...)...)
+		first = []way{{values: []string{value}, advice: fmt.Sprintf(
+			"each list item becomes a line of redis.conf, but %s needs these on one line; write %q", t.name, value)}}
+	case len(t.lines[0]) > 1 && complaint == wrongNumber:
+		first, last = t.oneWord()
+	}
+	if values, cut := t.withoutComment(); cut {
+		first = append(first, way{values: values, advice: "redis.conf does not support inline comments; put the comment after the closing quote"})
+	}
+	return append(first, last...)
+}
+
+// oneWord returns corrections for a single-argument directive that got several arguments: adding
+// quotes, or removing stray spaces.
+func (t *trial) oneWord() (quotes, blank []way) {
+	words := t.lines[0]
+	why := fmt.Sprintf("%s takes one argument, but spaces split the value into %d; ", t.name, len(words))
+	quoted, together := redisconf.Quote(strings.Join(words, " ")), strings.Join(beforeComment(words), "")
+	if strings.HasSuffix(t.name, "cpulist") { // a quoted list would be accepted but match no CPU
+		together = cpuList(beforeComment(words))
+	} else {
+		quotes = []way{{values: []string{quoted}, advice: why + "add inner quotes: '" + quoted + "'", otherwise: why + "it is also invalid with inner quotes: "}}
+	}
+	return quotes, []way{{values: []string{together}, advice: why + "write " + together}}
+}
+
+// cpuList writes "0 - 2, 5 7" as 0-2,5,7.
+func cpuList(words []string) string {
+	return strings.NewReplacer(",,", ",", ",-,", "-", "-,", "-", ",-", "-").Replace(strings.Join(words, ","))
+}
+
+// beforeComment truncates words at the first word that starts with #.
+func beforeComment(words []string) []string {
+	if i := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "#") }); i > 0 {
+		return words[:i]
+	}
+	return words
+}
+
+// withoutComment returns the lines without trailing comments and whether there were any.
+func (t *trial) withoutComment() (values []string, cut bool) {
+	for _, words := range t.lines {
+		kept := beforeComment(words)
+		cut = cut || len(kept) < len(words)
+		values = append(values, redisconf.Join(kept...))
+	}
+	return values, cut
+}
+
+// explain suggests, for each rejected value, the first correction that the engine accepts.
+func (c *court) explain(ctx context.Context) error {
+	var refused []*trial
+	var configs []fleet.Directives
+	for _, t := range c.trials {
+		if len(t.ways) > 0 {
+			refused = append(refused, t)
+		}
+		for _, w := range t.ways {
+			configs = append(configs, fleet.Directives{t.name: w.values})
+		}
+	}
+	if len(configs) == 0 {
+		return nil
+	}
+	verdicts, err := c.engine.Judge(ctx, configs...)
+	if err != nil {
+		return err
+	}
+	for _, t := range refused {
+		t.explainBy(verdicts[:len(t.ways)])
+		verdicts = verdicts[len(t.ways):]
+	}
+	return nil
+}
+
+func (t *trial) explainBy(verdicts []Verdict) {
+	for i, v := range verdicts {
+		if len(v.Problems) == 0 {
+			t.problem = t.ways[i].advice
+			return
+		}
+	}
+	if first := t.ways[0]; first.otherwise != "" {
+		t.problem = first.otherwise + verdicts[0].Problems[0].Message
+	}
+}

@@ -1,0 +1,43 @@
+package engine_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis/engine/enginetest"
+)
+
+func TestJudgeUsers(t *testing.T) {
+	t.Parallel()
+	e := enginetest.Installed(t)
+	for _, c := range []struct {
+		topology                 fleet.Topology
+		commands, keys, problems string
+		warnings                 string
+	}{
+		{fleet.Sentinel, "+@read +config|resetstat -keys", "~a:* %R~b:*", "", ""},
+		{fleet.Sentinel, "+gte +@reed", "~*", `user[0].commands[0] "+gte" user[0].commands[0] "+@reed"`, ""},
+		{fleet.Sentinel, "+get", "%X~a", `user[0].keys[0] "%X~a"`, ""},
+		{fleet.Sentinel, "+get", "allkeys ~a", `user[0].keys[0] "~a"`, ""},
+		{fleet.Sentinel, "+@all", "~*", "", "gain any permission"},
+		{fleet.Sentinel, "+@all -@admin", "~*", "", ""},
+		{fleet.Sentinel, "+@pubsub", "&*", "", "__sentinel__:hello"},
+		{fleet.Sentinel, "+@pubsub", "&app:*", "", ""},
+		{fleet.Replication, "+@pubsub", "&*", "", ""},
+		{fleet.Cluster, "+get", "~*", "", "the slot map"},
+		{fleet.Cluster, "+get +cluster|slots", "~*", "", ""},
+	} {
+		v, err := e.JudgeUsers(t.Context(), []fleet.UserSpec{{Name: "a", Commands: []string{c.commands}, Keys: []string{c.keys}}}, c.topology)
+		var problems []string
+		for _, p := range v.Problems {
+			_, rule, _ := strings.Cut(p.Message, " refuses ")
+			rule, _, _ = strings.Cut(rule, ": ")
+			problems = append(problems, p.Path, rule)
+		}
+		if err != nil || strings.Join(problems, " ") != c.problems || (len(v.Warnings) > 0) != (c.warnings != "") || !strings.Contains(fmt.Sprint(v.Warnings), c.warnings) {
+			t.Errorf("%s %s: %+v, %v", c.commands, c.keys, v, err)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+// Package shards queries the servers of a group or cluster to find its current masters and
+// replicas.
+package shards
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/nodesconf"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// ErrUnsettled indicates that a shard has no master or several. A failover may be in progress, so
+// callers can retry.
+var ErrUnsettled = errors.New("cannot determine the master")
+
+// Servers describes how to connect to a group or cluster.
+type Servers struct {
+	Network redis.Network
+	// Addrs lists all servers of a group, or at least one server of a cluster.
+	Addrs    []fleet.Addr
+	Password string
+	Cluster  bool
+	// Own indicates whether the group has dedicated ACL users for redfleet.
+	Own fleet.OwnUsers
+}
+
+// String returns the addresses and omits the password.
+func (s Servers) String() string { return fmt.Sprint(s.Addrs) }
+
+// Shard is a master with its replicas. A non-cluster group is one shard with all slots.
+type Shard struct {
+	Master fleet.Addr
+	// Replicas are listed regardless of their replication lag.
+	Replicas []fleet.Addr
+	Slots    fleet.Slots
+	// Moving lists the slots that the master is migrating or importing.
+	Moving fleet.Slots
+}
+
+// Find returns the shards in slot order.
+func (s Servers) Find(ctx context.Context) ([]Shard, error) {
+	if s.Cluster {
+		return s.cluster(ctx)
+	}
+	answers := each(s, s.Addrs, func(server *redis.Server) (redis.Role, error) { return roleOf(ctx, server) })
+	shard, err := ofGroup(answers)
+	if err != nil {
+		return nil, err
+	}
+	return []Shard{shard}, nil
+}
+
+// roleOf falls back to INFO, because the source of an import may not allow ROLE, which is an admin command.
+func roleOf(ctx context.Context, server *redis.Server) (redis.Role, error) {
+	role, err := server.Role(ctx)
+	if redis.Refused(err) {
+		if info, _ := (redis.Source{Server: server}).Info(ctx, "replication"); info["role"] == "master" {
+			return redis.Role{Role: fleet.RoleMaster}, nil
+		} else if info["role"] != "" {
+			return redis.Role{Role: fleet.RoleReplica}, nil
+		}
+	}
+	return role, err
+}
+
+type answer[T any] struct {
+	addr fleet.Addr
+	said T
+	err  error
+}
+
+// each queries the servers concurrently, because an unresponsive server takes the full timeout.
+func each[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, error)) []answer[T] {
+	answers := make([]answer[T], len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		wg.Go(func() {
+			server := s.Network.Server(addr, s.Password)
+			defer server.Close()
+			answers[i].addr = addr
+			answers[i].said, answers[i].err = ask(server)
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+func ofGroup(answers []answer[redis.Role]) (Shard, error) {
+	var masters []fleet.Addr
+	var silent error
+	shard := Shard{Slots: fleet.AllSlots()}
+	for _, a := range answers {
+		switch {
+		case a.err != nil:
+			silent = cmp.Or(silent, a.err)
+		case a.said.Role == fleet.RoleMaster:
+			masters = append(masters, a.addr)
+		default:
+			shard.Replicas = append(shard.Replicas, a.addr)
+		}
+	}
+	switch {
+	case len(masters) > 1:
+		return Shard{}, fmt.Errorf("%w: both %s and %s report the master role", ErrUnsettled, masters[0], masters[1])
+	case len(masters) == 0 && silent != nil:
+		return Shard{}, fmt.Errorf("%w: %w", ErrUnsettled, silent)
+	case len(masters) == 0:
+		return Shard{}, fmt.Errorf("%w: all servers report the replica role", ErrUnsettled)
+	}
+	shard.Master = masters[0]
+	return shard, nil
+}
+
+// cluster collects the masters from all views, then queries each master for its own slots.
+func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
+	ask := func(server *redis.Server) (nodesconf.View, error) {
+		view, _, err := server.Cluster(ctx)
+		return view, err
+	}
+	var masters []fleet.Addr
+	var silent error
+	for _, a := range each(s, s.Addrs, ask) {
+		silent = cmp.Or(silent, a.err)
+		for _, n := range a.said.Nodes {
+			if n.ID == a.said.Myself && n.Addr.Host == "" { // a server learns its address only from a peer
+				n.Addr = a.addr
+			}
+			if !n.Replica && len(n.Slots) > 0 && !slices.Contains(masters, n.Addr) {
+				masters = append(masters, n.Addr)
+			}
+		}
+	}
+	if len(masters) == 0 && silent != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnsettled, silent)
+	}
+	return ofCluster(each(s, masters, ask))
+}
+
+func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
+	var owned fleet.Slots
+	var silent error
+	for _, a := range answers {
+		silent = cmp.Or(silent, a.err)
+		self := a.said.Self()
+		if a.err != nil || self.Replica || len(self.Slots) == 0 {
+			continue
+		}
+		if twice := owned.Common(self.Slots); len(twice) > 0 {
+			return nil, fmt.Errorf("%w: %s and another master both own slots %s", ErrUnsettled, a.addr, twice.Brief())
+		}
+		owned = owned.With(self.Slots)
+		shard := Shard{Master: a.addr, Slots: self.Slots, Moving: a.said.Open()}
+		for _, n := range a.said.Nodes {
+			if n.Replica && n.Follows == self.ID && !n.Failed {
+				shard.Replicas = append(shard.Replicas, n.Addr)
+			}
+		}
+		all = append(all, shard)
+	}
+	if open := fleet.AllSlots().Without(owned); len(open) > 0 {
+		return nil, fmt.Errorf("%w of slots %s: %w", ErrUnsettled, open.Brief(), cmp.Or(silent, errors.New("no server claims them")))
+	}
+	slices.SortFunc(all, func(a, b Shard) int { return cmp.Compare(a.Slots[0].First, b.Slots[0].First) })
+	return all, nil
+}

@@ -1,0 +1,209 @@
+package pki
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+// Issuer signs one group's certificates. It is safe for concurrent use.
+type Issuer struct{ now atomic.Pointer[opened] }
+
+// opened is one decrypted version of an issuer.
+type opened struct {
+	*Trust
+	key crypto.Signer
+	// judges verifies peers. It is Trust, or a newer version whose issuer could not be decrypted.
+	judges *Trust
+}
+
+// Open decrypts the issuer in a group's secret. It returns nil if there is none.
+func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
+	if sec.TLS == nil {
+		return nil, nil
+	}
+	t, err := Read(sec)
+	if err != nil {
+		return nil, err
+	}
+	text, err := key.Open(sec.TLS.Issuer.Key, sec.Recipient)
+	if err != nil {
+		return nil, fmt.Errorf("the issuer of group %s: %w", sec.Group, err)
+	}
+	der, _ := base64.StdEncoding.DecodeString(text.Reveal())
+	parsed, _ := x509.ParsePKCS8PrivateKey(der)
+	private, ok := parsed.(*ecdsa.PrivateKey)
+	if !ok || !private.PublicKey.Equal(t.issuers[0].PublicKey) {
+		return nil, fmt.Errorf("the issuer of group %s: %w: its key does not match its certificate", sec.Group, secret.ErrDamaged)
+	}
+	i := &Issuer{}
+	i.now.Store(&opened{t, private, t})
+	return i, nil
+}
+
+// Follow updates i, and all TLS configurations derived from it, to newer. It returns the Issuer to
+// keep using. Either may be nil.
+func (i *Issuer) Follow(newer *Issuer) *Issuer {
+	if i == nil || newer == nil {
+		return newer
+	}
+	i.now.Store(newer.now.Load())
+	return i
+}
+
+// Heed verifies peers against newer from now on, without changing the signing key.
+func (i *Issuer) Heed(newer *Trust) {
+	o := *i.now.Load()
+	o.judges = newer
+	i.now.Store(&o)
+}
+
+// Trust returns the issuer's public data.
+func (i *Issuer) Trust() *Trust { return i.now.Load().judges }
+
+// ClientConfig returns a configuration for connecting to the group's instances, or nil if i is nil.
+// Like the instances, it accepts any of the group's servers at any address. Other peers fail with a
+// *Refusal before data is sent.
+func (i *Issuer) ClientConfig() *tls.Config {
+	return i.Asking(func(c *x509.Certificate) error {
+		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now()))
+	})
+}
+
+// RenewingConfig is like ClientConfig but accepts expired certificates, so that the agent can
+// replace them.
+func (i *Issuer) RenewingConfig() *tls.Config {
+	return i.Asking(func(c *x509.Certificate) error {
+		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
+	})
+}
+
+// Asking returns a client configuration that presents a group certificate and verifies the peer
+// with judge.
+func (i *Issuer) Asking(judge func(*x509.Certificate) error) *tls.Config {
+	if i == nil {
+		return nil
+	}
+	own := i.renewing(nil)
+	return &tls.Config{
+		MinVersion:           tls.VersionTLS12,
+		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the peer
+		VerifyConnection:     verify(judge),
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
+	}
+}
+
+// ServerConfig returns a configuration for serving on the group's behalf as hosts and the spec's
+// names. It accepts the same clients as the group. To accept any client, set ClientAuth to
+// tls.NoClientCert and clear VerifyConnection.
+func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
+	own := i.renewing(hosts)
+	return &tls.Config{
+		MinVersion:     tls.VersionTLS12,
+		ClientAuth:     tls.RequireAnyClientCert,
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
+		VerifyConnection: verify(func(c *x509.Certificate) error {
+			return refusal(i.Trust().Judge(c, x509.ExtKeyUsageClientAuth, time.Now()))
+		}),
+	}
+}
+
+func verify(judge func(*x509.Certificate) error) func(tls.ConnectionState) error {
+	return func(s tls.ConnectionState) error {
+		if len(s.PeerCertificates) == 0 {
+			return errors.New("the peer presented no certificate")
+		}
+		return judge(s.PeerCertificates[0])
+	}
+}
+
+func refusal(r *Refusal) error {
+	if r == nil {
+		return nil
+	}
+	return r
+}
+
+// renewing returns a function that issues a certificate on first use and renews it when due.
+func (i *Issuer) renewing(hosts []string) func() (*tls.Certificate, error) {
+	var (
+		mu   sync.Mutex
+		from *opened
+		made *tls.Certificate
+	)
+	return func() (_ *tls.Certificate, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if o, now := i.now.Load(), time.Now(); made == nil || o != from || worn(made.Leaf, now) {
+			from = o
+			made, err = o.leaf("redfleet program", hosts, o.record.Life.Std(), now)
+		}
+		return made, err
+	}
+}
+
+// RenewAt returns when a third of c's lifetime has passed. The rest leaves time to fix a failing
+// renewal.
+func RenewAt(c *x509.Certificate) time.Time {
+	made := c.NotBefore.Add(early)
+	return made.Add(c.NotAfter.Sub(made) / 3)
+}
+
+func worn(c *x509.Certificate, now time.Time) bool {
+	return now.Before(c.NotBefore) || !now.Before(RenewAt(c))
+}
+
+// leaf issues a certificate for both server and client use, since a replica is its master's client.
+// The name contains a space, so it matches no ACL user. The subject records the secret's version,
+// which shows what the holder trusts.
+func (o *opened) leaf(name string, hosts []string, life time.Duration, now time.Time) (*tls.Certificate, error) {
+	template := &x509.Certificate{Subject: subject(o.record.Authority.Fleet, o.group, name)}
+	template.Subject.SerialNumber = strconv.Itoa(o.record.Changed)
+	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	return leaf(template, slices.Concat(hosts, o.record.Names), life, now, o.issuers[0], o.key, o.chain)
+}
+
+func leaf(template *x509.Certificate, hosts []string, life time.Duration, now time.Time, parent *x509.Certificate, by crypto.Signer, chain []*x509.Certificate) (*tls.Certificate, error) {
+	key, err := newKey()
+	if err != nil {
+		return nil, err
+	}
+	template.NotBefore, template.NotAfter = now.Add(-early), now.Add(life)
+	template.BasicConstraintsValid, template.KeyUsage = true, x509.KeyUsageDigitalSignature
+	for _, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
+		if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() {
+			template.IPAddresses = append(template.IPAddresses, ip.AsSlice())
+		} else if err != nil && host != "" {
+			template.DNSNames = append(template.DNSNames, strings.TrimSuffix(host, "."))
+		}
+	}
+	c, err := sign(template, parent, key.Public(), by)
+	if err != nil {
+		return nil, err
+	}
+	made := &tls.Certificate{Certificate: [][]byte{c.Raw}, PrivateKey: key, Leaf: c}
+	for _, above := range chain {
+		made.Certificate = append(made.Certificate, above.Raw)
+	}
+	return made, nil
+}
+
+// Version returns the version of the secret from which c was issued.
+func Version(c *x509.Certificate) int {
+	n, _ := strconv.Atoi(c.Subject.SerialNumber)
+	return n
+}

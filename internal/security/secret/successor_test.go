@@ -1,0 +1,31 @@
+package secret_test
+
+import (
+	"testing"
+
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+func TestSuccessorNeedsBothPasswords(t *testing.T) {
+	next, err := secret.NewPassword("the-new-password")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sealed := secret.SealSuccessor(next, "proxy", "old")
+	if got, ok := secret.OpenSuccessor(sealed, "proxy", "old"); !ok || got != next.Reveal() {
+		t.Errorf("got %q, %v", got, ok)
+	}
+	if sealed == secret.SealSuccessor(next, "proxy", "old") {
+		t.Error("the nonce is repeated")
+	}
+	for name, args := range map[string][3]string{
+		"another proxy password": {sealed, "other", "old"},
+		"another old password":   {sealed, "proxy", "other"},
+		"truncated":              {sealed[:8], "proxy", "old"},
+		"not base64":             {"?", "proxy", "old"},
+	} {
+		if got, ok := secret.OpenSuccessor(args[0], args[1], args[2]); ok || got != "" {
+			t.Errorf("%s: got %q, %v", name, got, ok)
+		}
+	}
+}

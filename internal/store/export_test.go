@@ -1,6 +1,0 @@
-package store
-
-import "time"
-
-// SetPatience changes the timeout of an open, idle store.
-func SetPatience(s Store, d time.Duration) { s.(*watched).patience = d }

@@ -1,0 +1,182 @@
+// Package proxy implements the daemon that gives each group a stable address. It reads routes from
+// Consul, caches them on disk and publishes its own status. Each group has a relay that serves
+// clients and a watcher that finds the master; neither depends on Consul.
+//
+// This package and its subpackages are not a supported Go API.
+package proxy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/internal/dcs/consul"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// Options configures Run.
+type Options struct {
+	Config  specfile.ProxyConfig
+	Version string
+	Log     logrus.FieldLogger
+	// Inherited is the file returned by the previous Run, in any process, or nil.
+	Inherited *os.File
+	// Replace makes Run return immediately without redirecting clients, because another Run
+	// follows.
+	Replace <-chan struct{}
+	// TLS is shared by the runs of one process. It may be nil.
+	TLS *TLSHandover
+	// Timeout, if set, replaces the timeouts of calls to servers, to other proxies and, during shutdown, to Consul.
+	// Tests use it to outlast a stall of the host.
+	Timeout time.Duration
+}
+
+// proxy is owned by Run's goroutine, except for synchronized fields.
+type proxy struct {
+	Options
+	keys    fleet.Keys
+	machine string
+	// key decrypts the groups' issuers and proxy logins. keyErr is the error from loading it.
+	key    secret.Key
+	keyErr error
+	// signer issues the HTTPS certificate.
+	signer  atomic.Pointer[pki.Issuer]
+	started time.Time
+	client  *consul.Client
+	clients atomic.Int64
+	notify  systemd.Notifier
+	// changed wakes the loop.
+	changed   chan struct{}
+	publisher *publisher
+	estate    *estate
+	web       *listener
+	state     fleet.ProxyState
+
+	// known holds the routes cached on disk.
+	known map[string]fleet.Route
+	mu    sync.Mutex
+	// groups is sorted by name.
+	groups []*group
+	// filed holds the routes in Consul, or nil before its first response. others holds live peers'
+	// reports.
+	filed  map[string]fleet.Route
+	others []fleet.ProxyReport
+}
+
+// lookEvery is the main loop's tick interval.
+const lookEvery = 2 * time.Second
+
+// Run serves until ctx is done or o.Replace fires. It returns a file that holds the remaining
+// connections, each at a command boundary, for the next Run. Closing the file closes them. Because
+// clients are waiting, Run does not wait for its goroutines, which may be blocked on an
+// unresponsive server.
+func Run(ctx context.Context, o Options) (*os.File, error) {
+	p := &proxy{Options: o, keys: fleet.KeysOf(o.Config.Fleet), started: time.Now(), changed: make(chan struct{}, 1), state: fleet.ProxyServing}
+	p.machine, _ = os.Hostname()
+	p.key, p.keyErr = loadKey(o.Config.KeyFile)
+	p.TLS, p.estate = cmp.Or(o.TLS, &TLSHandover{}), inherit(o.Inherited, o.Log)
+	p.estate.states, p.TLS.states = p.TLS.states, nil
+	defer p.estate.close()
+	access := o.Config.Consul.Options()
+	access.AnyServer, access.OnError = true, consul.Once(p.tellOfConsul)
+	var err error
+	if p.client, err = consul.New(access); err != nil {
+		return nil, err
+	}
+	defer p.client.Close()
+	// Keep serving after ctx is done, while clients are redirected.
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	if err := p.serveHTTP(); err != nil {
+		return nil, err
+	}
+	p.known, p.publisher = p.readRoutes(), newPublisher(p)
+	p.arrange(serving)
+	p.publisher.tell("", "proxy "+o.Config.Name+" started, version "+o.Version, p.estate.taken())
+	p.estate.close()
+	go p.publisher.run(serving)
+	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.takeRoutes, p.keys.Routes()) }() // returns only when canceled
+	go func() { _ = p.client.WatchPrefix(serving, p.keys.Proxies(), p.takeReports, p.keys.Proxies()) }()
+	p.notify.Ready()
+	replaced := p.loop(ctx, serving)
+	if !replaced {
+		p.leave(serving)
+	}
+	return p.bequeath(replaced && p.TLS.Enabled)
+}
+
+// Check returns the startup errors in c that can be detected from another process.
+func Check(c specfile.ProxyConfig) error {
+	client, err := consul.New(c.Consul.Options())
+	if err == nil {
+		client.Close()
+	}
+	return err
+}
+
+func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
+	tick := time.NewTicker(lookEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-p.Replace:
+			return true
+		case <-tick.C:
+			for _, g := range p.groups {
+				g.tellOfErrors() // a stuck relay blocks here, which trips the watchdog
+				g.tellOfMove()
+			}
+			p.notify.Alive()
+		case <-p.changed:
+		}
+		p.arrange(serving)
+	}
+}
+
+func (p *proxy) wake() {
+	select {
+	case p.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (p *proxy) tellOfConsul(what string, err error) {
+	switch {
+	case err == nil:
+		p.Log.Infof("%s works again", what)
+	case errors.Is(err, consul.ErrDenied):
+		p.Log.WithError(err).Errorf("the proxy's Consul token lacks a permission; run redfleet proxy policy %s to see the required rules", p.Config.Name)
+	case errors.Is(err, errTaken):
+		p.Log.WithError(err).Error("the proxy is serving, but is not registered in Consul")
+	default:
+		p.Log.WithError(err).Warn("cannot reach Consul; the proxy keeps serving its known groups")
+	}
+}
+
+// leave deregisters the proxy from Consul and redirects the clients that support it to other
+// proxies.
+func (p *proxy) leave(ctx context.Context) {
+	p.notify.Stopping()
+	p.state = fleet.ProxyLeaving
+	p.publisher.show(p.report())
+	var all sync.WaitGroup
+	for _, g := range p.groups {
+		all.Go(func() { g.relay.Leave(p.answering(ctx, p.peers(g.route.Group)), p.Config.Notice.Std()) })
+	}
+	all.Wait()
+	p.state = fleet.ProxyStopped
+	p.publisher.tell("", "proxy "+p.Config.Name+" stopped", "shutdown requested")
+	p.publisher.show(p.report())
+}

@@ -1,0 +1,197 @@
+package relay
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/format/resp"
+)
+
+// replying is the CLIENT REPLY mode.
+type replying uint8
+
+const (
+	replyOn replying = iota
+	replyOff
+	replySkip
+)
+
+// tracking is the CLIENT TRACKING mode.
+type tracking uint8
+
+const (
+	untracked tracking = iota
+	// tracked is the default mode, broadcast is BCAST, and elsewhere is REDIRECT.
+	tracked
+	broadcast
+	elsewhere
+)
+
+// client handles CLIENT. The subcommands that most libraries send on connect are answered locally.
+func (s *session) client(c call) bool {
+	switch sub, n := c.sub(), len(c.args); {
+	case sub == "setname" && n == 3:
+		if !plainName(string(c.args[2])) {
+			return s.refuse(badName)
+		}
+		s.rename(string(c.args[2]))
+		s.ok()
+	case sub == "getname" && n == 2 && s.Name == "":
+		s.answer(s.Login.Protocol.Null('$'))
+	case sub == "getname" && n == 2:
+		s.answer(resp.AppendBulk(nil, s.Name))
+	case sub == "setinfo" && n == 4:
+		return s.setInfo(string(c.args[2]), string(c.args[3]))
+	case sub == "reply" && n == 3:
+		return s.setReplies(strings.ToLower(string(c.args[2])))
+	case sub == "maint_notifications":
+		return s.hearNotifications(c)
+	case sub == "capa" && n > 2: // the proxy never redirects clients
+		s.ok()
+	case sub == "tracking", sub == "no-evict", sub == "no-touch", sub == "import-source":
+		s.setMode(c)
+	case sub == "caching":
+		command := bytes.Clone(c.raw)
+		s.forward(command, anySlot, own|harmless)
+		s.Caching = command // resent before the next command, on that command's link
+	case sub == "kill" && n == 4 && word(c.args[2]) == "user":
+		return s.killUser(c)
+	case sub == "id":
+		r := s.forward(c.raw, anySlot, own|harmless)
+		r.finish = func(reply []byte) []byte {
+			if r.link != nil {
+				_, r.link.ID, _ = resp.Head(reply)
+				r.link.Named = true
+			}
+			return reply
+		}
+	default:
+		return s.passOnOwnLink(c)
+	}
+	return true
+}
+
+const badName = "ERR Client names cannot contain spaces, newlines or special characters."
+
+func plainName(name string) bool {
+	return !strings.ContainsFunc(name, func(r rune) bool { return r < '!' || r > '~' })
+}
+
+func (s *session) rename(name string) {
+	s.Name = name
+	s.tellAll(resp.Command("CLIENT", "SETNAME", name), nil)
+}
+
+// tellAll sends a command on the session's dedicated links, skipping but. Links still connecting
+// are set up by dress.
+func (s *session) tellAll(command []byte, but *link) {
+	for _, l := range s.links {
+		if l != but && l.socket != nil {
+			l.tell(command)
+		}
+	}
+}
+
+func (s *session) setInfo(what, value string) bool {
+	field := map[string]*string{"lib-name": &s.Library, "lib-ver": &s.LibVersion}[strings.ToLower(what)]
+	switch {
+	case field == nil:
+		return s.refuse("ERR Unrecognized option '" + what + "'")
+	case !plainName(value):
+		return s.refuse("ERR " + what + " cannot contain spaces, newlines or special characters.")
+	}
+	*field = value
+	s.tellAll(resp.Command("CLIENT", "SETINFO", what, value), nil)
+	s.ok()
+	return true
+}
+
+func (s *session) setReplies(how string) bool {
+	switch how {
+	case "on":
+		s.Replies, s.mutes = replyOn, false
+		s.ok()
+	case "off":
+		s.Replies = replyOff
+	case "skip":
+		if s.Replies == replyOn {
+			s.Replies = replySkip
+		}
+	default:
+		return s.refuse("ERR syntax error")
+	}
+	return true
+}
+
+// setMode forwards a mode change and records it if accepted. Tracking prefixes accumulate.
+func (s *session) setMode(c call) {
+	command, sub := bytes.Clone(c.raw), c.sub()
+	has := func(word string) bool {
+		return slices.ContainsFunc(c.args[2:], func(arg []byte) bool { return strings.EqualFold(string(arg), word) })
+	}
+	off, how := len(c.args) > 2 && strings.EqualFold(string(c.args[2]), "off"), tracked
+	switch {
+	case off:
+		how = untracked
+	case has("redirect"):
+		how = elsewhere
+	case has("bcast"):
+		how = broadcast
+	}
+	if how == elsewhere && s.relay.Cluster {
+		s.refuse("ERR redfleet proxy: tracking cannot be redirected in a cluster, because client IDs are per server; use RESP3")
+		return
+	}
+	r := s.forward(command, anySlot, own|alone|harmless)
+	r.finish = func(reply []byte) []byte {
+		if resp.Failed(reply) {
+			return reply
+		}
+		s.Modes = slices.DeleteFunc(s.Modes, func(mode []byte) bool {
+			return bytes.Equal(mode, command) || off && call{args: resp.Args(nil, mode, 2)}.sub() == sub
+		})
+		if !off {
+			s.Modes = append(s.Modes, command)
+		}
+		if s.tellAll(command, r.link); sub == "tracking" {
+			s.Tracks = how
+			s.miss(how == broadcast && s.relay.Cluster)
+		}
+		return reply
+	}
+}
+
+// dress applies the session's client info and modes to a new link.
+func (s *session) dress(l *link) {
+	for _, said := range [][]string{{"SETNAME", s.Name}, {"SETINFO", "LIB-NAME", s.Library}, {"SETINFO", "LIB-VER", s.LibVersion}} {
+		if said[len(said)-1] != "" {
+			l.tell(resp.Command(append([]string{"CLIENT"}, said...)...))
+		}
+	}
+	for _, mode := range s.Modes {
+		l.insist(mode)
+	}
+	if s.Tracks == broadcast { // invalidations were missed while there was no link
+		l.tail.finish = after(l.tail.finish, s.invalidate)
+	}
+}
+
+// after returns a callback for an internal request that calls finish, then more.
+func after(finish func([]byte) []byte, more func()) func([]byte) []byte {
+	return func(reply []byte) []byte {
+		if finish != nil {
+			finish(reply)
+		}
+		more()
+		return nil
+	}
+}
+
+// invalidate tells the client to flush its cache, as a server does after FLUSHALL.
+func (s *session) invalidate() {
+	if s.Tracks != untracked && s.Login.Protocol == resp.V3 {
+		s.push([]byte(">2\r\n$10\r\ninvalidate\r\n_\r\n"))
+		s.stir()
+	}
+}

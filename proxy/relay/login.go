@@ -1,0 +1,260 @@
+package relay
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/resp"
+)
+
+// login is what sessions that share a link have in common.
+type login struct {
+	In bool
+	// User and Password are empty for the default user, whose links use the route's password. As in
+	// Redis, a client stays authenticated when the password changes.
+	User, Password string
+	DB             int
+	Protocol       resp.Version
+}
+
+func (as login) sameUser(other login) bool {
+	return as.In == other.In && as.User == other.User && as.Password == other.Password
+}
+
+// defaultLogin returns the default user's initial login.
+func defaultLogin() login { return login{In: true, Protocol: resp.V2} }
+
+// knowsDefault reports whether the relay can log in as the default user.
+func (r *Relay) knowsDefault() bool {
+	return r.route.Own == "" && cmp.Or(r.route.Password, r.shown) != ""
+}
+
+// helper returns the login for the relay's own commands: that of the proxy user or the default user, if it has either.
+func (r *Relay) helper() (as login, ok bool) {
+	if as = defaultLogin(); r.route.Own == "" {
+		return as, r.knowsDefault()
+	}
+	as.User, as.Password = string(fleet.ForProxy), r.route.Own
+	return as, true
+}
+
+// adjust changes a link from one login to another.
+func (l *link) adjust(from, to login) {
+	l.key.login = to // so that insist knows whose password was refused
+	switch {
+	case from.sameUser(to):
+	case to.User == "" && !from.In:
+		l.insist(resp.Command("AUTH", cmp.Or(l.relay.route.Password, l.relay.shown)))
+	case to.User == "":
+		l.insist(resp.Command("AUTH", "default", cmp.Or(l.relay.route.Password, l.relay.shown)))
+	default:
+		l.insist(resp.Command("AUTH", to.User, to.Password))
+	}
+	if from.Protocol != to.Protocol {
+		l.insist(resp.Command("HELLO", strconv.Itoa(int(to.Protocol))))
+	}
+	if from.DB != to.DB {
+		l.insist(resp.Command("SELECT", strconv.Itoa(to.DB)))
+	}
+}
+
+// logIn is adjust for a new link. A named user may lack permission for SELECT or READONLY, so the
+// helper login runs them. The user's password is also sent first, so that a wrong one gets an error
+// reply (hazard E6).
+func (l *link) logIn(as login) {
+	now, replica := login{Protocol: resp.V2}, l.key.reads && l.relay.Cluster
+	step := func(to login) { l.adjust(now, to); now = to }
+	if helper, ok := l.relay.helper(); ok && as.User != "" && (as.DB != 0 || replica) {
+		step(login{In: true, User: as.User, Password: as.Password, Protocol: resp.V2})
+		helper.DB = as.DB
+		step(helper)
+	} else {
+		step(as)
+	}
+	if replica {
+		l.insist(resp.Command("READONLY"))
+	}
+	step(as)
+}
+
+// become changes the login of the session and its dedicated links.
+func (s *session) become(as login) {
+	if !s.Login.sameUser(as) {
+		s.MayTransact, s.NoDiscard = false, false
+		s.closeLinks()
+	}
+	if as.User != s.Login.User && s.Scripts.Hashes != nil { // its scripts are in the other user's cache
+		s.Scripts = sentScripts{Incomplete: true, Doubtful: s.Scripts.Doubtful || s.relay.Cluster}
+	}
+	s.Login = as
+	for _, l := range slices.Clone(s.links) {
+		if l.ready {
+			l.adjust(l.key.login, as)
+		} else {
+			l.close()
+		}
+	}
+}
+
+// logOut closes the sessions whose credentials no longer work, so that their clients log in again.
+func (r *Relay) logOut(as login) {
+	for _, s := range all[*session](&r.sessions) {
+		if s.Login.sameUser(as) {
+			s.close()
+		}
+	}
+}
+
+// check validates every password against a server, so the proxy needs no copy.
+func (s *session) check(raw []byte, user, password string, then func() []byte) {
+	if max(len(user), len(password)) > resp.StrangerLength { // the server would close the link
+		s.refuse("WRONGPASS invalid username-password pair or user is disabled.")
+		return
+	}
+	s.forward(raw, anySlot, checks|harmless|alone).finish = func(reply []byte) []byte {
+		if resp.Failed(reply) {
+			return reply
+		}
+		as := s.Login
+		if as.In, as.User, as.Password = true, user, password; user == "default" {
+			as.User, as.Password, s.relay.shown = "", "", password
+			s.relay.Watcher.Learn(password)
+		}
+		as.Password = s.relay.currentPassword(as)
+		s.become(as)
+		return then()
+	}
+}
+
+func (s *session) auth(c call) bool {
+	switch ok := func() []byte { return []byte(resp.OK) }; len(c.args) {
+	case 1:
+		return s.wrongArity(c.name)
+	case 2:
+		s.check(c.raw, "default", string(c.args[1]), ok)
+	case 3:
+		s.check(c.raw, string(c.args[1]), string(c.args[2]), ok)
+	default:
+		return s.refuse("ERR syntax error")
+	}
+	return true
+}
+
+// greeting holds the arguments of HELLO.
+type greeting struct {
+	protocol resp.Version
+	auth     []string
+	name     *string
+}
+
+// greetingOf parses HELLO. fault is the error that Redis would return.
+func greetingOf(c call, protocol resp.Version) (g greeting, fault string) {
+	if g.protocol = protocol; len(c.args) == 1 {
+		return g, ""
+	}
+	version, err := strconv.Atoi(string(c.args[1]))
+	if g.protocol = resp.Version(version); err != nil {
+		return g, "ERR Protocol version is not an integer or out of range"
+	} else if g.protocol != resp.V2 && g.protocol != resp.V3 {
+		return g, "NOPROTO unsupported protocol version"
+	}
+	for rest := c.args[2:]; len(rest) > 0; {
+		switch option := string(rest[0]); {
+		case strings.EqualFold(option, "auth") && len(rest) > 2:
+			g.auth, rest = []string{"AUTH", string(rest[1]), string(rest[2])}, rest[3:]
+		case strings.EqualFold(option, "setname") && len(rest) > 1:
+			if g.name, rest = new(string(rest[1])), rest[2:]; !plainName(*g.name) {
+				return g, badName
+			}
+		default:
+			return g, "ERR Syntax error in HELLO option '" + option + "'"
+		}
+	}
+	return g, ""
+}
+
+func (s *session) hello(c call) bool {
+	g, fault := greetingOf(c, s.Login.Protocol)
+	greet := func() []byte {
+		as := s.Login
+		if as.Protocol = g.protocol; g.name != nil {
+			s.rename(*g.name)
+		}
+		if as.Protocol == resp.V2 {
+			s.Endpoint = "" // a push would break a RESP2 client
+		}
+		s.become(as)
+		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, common|harmless|alone).finish = withoutID
+		return nil
+	}
+	switch {
+	case fault != "":
+		return s.refuse(fault)
+	case g.auth != nil:
+		s.check(resp.Command(g.auth...), g.auth[1], g.auth[2], greet)
+	case s.Login.In:
+		greet()
+	default:
+		return s.refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
+			"option can be used to authenticate the client and select the RESP protocol version at the same time")
+	}
+	return true
+}
+
+// helloID precedes the client ID in the reply to HELLO.
+const helloID = "$2\r\nid\r\n:"
+
+// withoutID zeroes the client ID in a HELLO reply, because the link may be shared.
+func withoutID(reply []byte) []byte {
+	before, rest, found := bytes.Cut(reply, []byte(helloID))
+	if !found {
+		return reply
+	}
+	return slices.Concat(before, []byte(helloID+"0"), bytes.TrimLeft(rest, "0123456789"))
+}
+
+// choose validates SELECT on a server and then restores the link's database. A named user may lack
+// permission to switch back, so it uses a dedicated link.
+func (s *session) choose(c call) bool {
+	if len(c.args) != 2 {
+		return s.wrongArity(c.name)
+	}
+	db, _ := strconv.Atoi(string(c.args[1]))
+	var r *request
+	if s.Login.User == "" {
+		r = s.forward(slices.Concat(c.raw, resp.Command("SELECT", strconv.Itoa(s.Login.DB))), anySlot, harmless|alone|undoes)
+		r.replies = 2
+	} else {
+		r = s.forward(c.raw, anySlot, harmless|alone|own)
+	}
+	r.finish = func(reply []byte) []byte {
+		if as := s.Login; !resp.Failed(reply) {
+			if as.DB = db; r.is(own) {
+				r.link.key.login.DB = db
+			}
+			s.become(as)
+		}
+		return reply
+	}
+	return true
+}
+
+func (s *session) reset(c call) bool {
+	if len(c.args) != 1 {
+		return s.wrongArity(c.name)
+	}
+	s.probe()
+	if s.deliver(); s.head != nil {
+		return false
+	}
+	s.state = state{Reads: s.Reads, Outside: s.Outside, Home: s.Home, Spoke: true, Login: login{Protocol: resp.V2}, Library: s.Library, LibVersion: s.LibVersion,
+		Lineage: s.Lineage, Touched: s.Touched, Scripts: s.Scripts}
+	s.subscriptions, s.subscribed, s.mutes = nil, [3]int{}, false
+	s.closeLinks()
+	s.answer([]byte("+RESET\r\n"))
+	return true
+}

@@ -1,0 +1,115 @@
+package relay
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/format/resp"
+)
+
+// notices is the state for Redis Enterprise's maintenance notifications ("smart client handoffs").
+type notices struct {
+	self  Peer
+	peers []Peer
+	// leaving means the proxy will exit no later than gone.
+	leaving bool
+	gone    time.Time
+	// sequence numbers the last notice. Clients ignore a repeated number, even from another proxy.
+	sequence int
+}
+
+// hearNotifications handles CLIENT MAINT_NOTIFICATIONS.
+func (s *session) hearNotifications(c call) bool {
+	var words []string
+	for _, arg := range c.args[2:min(len(c.args), 8)] {
+		words = append(words, strings.ToLower(string(arg)))
+	}
+	kinds := []string{"internal-ip", "internal-fqdn", "external-ip", "external-fqdn", "none"}
+	switch {
+	case slices.Equal(words, []string{"off"}):
+		s.Endpoint = ""
+	case s.Login.Protocol != resp.V3:
+		return s.refuse("ERR notifications require RESP3: send HELLO 3 first")
+	case slices.Equal(words, []string{"on"}) && s.Outside:
+		s.Endpoint = "external-ip"
+	case slices.Equal(words, []string{"on"}):
+		s.Endpoint = "internal-ip"
+	case len(words) == 3 && words[0] == "on" && words[1] == "moving-endpoint-type" && slices.Contains(kinds, words[2]):
+		s.Endpoint = words[2]
+	default:
+		return s.refuse("ERR syntax error")
+	}
+	s.ok()
+	if s.relay.leaving && s.Endpoint != "" {
+		s.answer(s.moving())
+	}
+	return true
+}
+
+// notice starts a push with its name and sequence number. more is the count of further values.
+func (r *Relay) notice(name string, more int) []byte {
+	return resp.AppendHead(resp.AppendBulk(resp.V3.Push(nil, 2+more), name), ':', r.sequence)
+}
+
+func (r *Relay) nextNotice() { r.sequence = max(r.sequence+1, int(r.now.UnixMilli()%math.MaxInt32)) }
+
+func seconds(d time.Duration) int { return max(1, int(d.Round(time.Second).Seconds())) }
+
+// tellOfFailover announces the start or end of a failover, so clients can extend their timeouts.
+func (r *Relay) tellOfFailover(begins bool) {
+	r.nextNotice()
+	const shards = `["1"]`
+	frame := resp.AppendBulk(r.notice("FAILED_OVER", 1), shards)
+	if begins {
+		frame = resp.AppendBulk(resp.AppendHead(r.notice("FAILING_OVER", 2), ':', seconds(r.Limits.Wait)), shards)
+	}
+	for _, s := range all[*session](&r.sessions) {
+		if s.Endpoint != "" && !s.Reads && s.Warned != begins {
+			s.Warned = begins
+			s.push(frame)
+			s.stir()
+		}
+	}
+}
+
+// Leave redirects clients that enabled notifications to the given proxies, and waits until they
+// disconnect or within elapses.
+func (r *Relay) Leave(to []Peer, within time.Duration) {
+	if len(to) == 0 {
+		return
+	}
+	hears := func(s *session) bool { return s.Endpoint != "" }
+	r.post(func() {
+		r.peers, r.leaving, r.gone = to, true, r.now.Add(within)
+		r.nextNotice()
+		for _, s := range all[*session](&r.sessions) {
+			if hears(s) {
+				s.push(s.moving())
+				s.stir()
+			}
+		}
+	})
+	r.await(within, func() bool { return !slices.ContainsFunc(all[*session](&r.sessions), hears) })
+}
+
+// moving returns the session's MOVING notice. All connections from one host go to the same proxy,
+// because libraries apply the first notice to their whole pool.
+func (s *session) moving() []byte {
+	r := s.relay
+	if len(r.peers) == 0 {
+		return nil
+	}
+	to := r.peers[s.Home%len(r.peers)]
+	var b []byte
+	if r.Cluster { // make cluster clients reload their slot map
+		b = resp.AppendHead(resp.AppendHead(r.notice("SMIGRATED", 1), '*', 1), '*', 3)
+		b = resp.AppendBulk(resp.AppendBulk(resp.AppendBulk(b, s.nodeOf(r.self).addr.String()), s.nodeOf(to).addr.String()), "0-16383")
+	}
+	b = resp.AppendHead(append(b, r.notice("MOVING", 2)...), ':', seconds(r.gone.Sub(r.now)))
+	if s.Endpoint == "none" {
+		return append(b, resp.V3.Null('$')...)
+	}
+	return resp.AppendBulk(b, s.addr(to, s.Endpoint).String())
+}

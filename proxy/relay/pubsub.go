@@ -1,0 +1,274 @@
+package relay
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/resp"
+	"github.com/redfleet/redfleet/internal/redis"
+)
+
+// subscription is a channel or pattern. The relay generates the confirmations, since a client's
+// subscriptions can span links.
+type subscription struct {
+	Kind channelKind
+	Name string
+}
+
+type channelKind uint8
+
+const (
+	channel channelKind = iota
+	pattern
+	shardChannel
+)
+
+func kindOf(name string) channelKind {
+	switch strings.TrimSuffix(strings.TrimSuffix(name, "subscribe"), "un") {
+	case "p":
+		return pattern
+	case "s":
+		return shardChannel
+	}
+	return channel
+}
+
+func (k channelKind) command() string { return [...]string{"subscribe", "psubscribe", "ssubscribe"}[k] }
+
+func (sub subscription) slot() int {
+	if sub.Kind == shardChannel {
+		return fleet.SlotOf(sub.Name)
+	}
+	return anySlot
+}
+
+// listensOnly reports whether the session is subscribed in RESP2, where replies and messages look
+// alike.
+func (s *session) listensOnly() bool { return len(s.subscriptions) > 0 && s.Login.Protocol == resp.V2 }
+
+func (s *session) whileListening(c call) bool {
+	switch {
+	case c.name != "ping":
+		return s.refuse("ERR Can't execute '" + c.name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+	case len(c.args) > 2:
+		return s.wrongArity(c.name)
+	}
+	s.answer(resp.Command([]byte("pong"), slices.Concat(c.args[1:]...)))
+	return true
+}
+
+// confirmation appends a subscribe or unsubscribe reply with the current count.
+func (s *session) confirmation(b []byte, command string, sub subscription) []byte {
+	n := s.subscribed[channel] + s.subscribed[pattern]
+	if sub.Kind == shardChannel {
+		n = s.subscribed[shardChannel]
+	}
+	return resp.AppendHead(resp.AppendBulk(resp.AppendBulk(s.Login.Protocol.Push(b, 3), command), sub.Name), ':', n)
+}
+
+func (s *session) subscribe(c call) bool {
+	if len(c.args) < 2 {
+		return s.wrongArity(c.name)
+	}
+	var asked []subscription
+	words, seen := []string{c.name}, map[subscription]bool{}
+	for _, name := range c.args[1:] {
+		sub := subscription{kindOf(c.name), string(name)}
+		if s.relay.Cluster && strings.HasPrefix(sub.Name, "__key") {
+			return s.refuse("ERR redfleet proxy: in a cluster, each master publishes events only for its own keys; subscribe directly on each master")
+		}
+		if _, has := s.subscriptions[sub]; !has && !seen[sub] {
+			words, seen[sub] = append(words, sub.Name), true
+		}
+		asked = append(asked, sub)
+	}
+	var r *request
+	if len(words) == 1 {
+		r = s.answer(nil)
+	} else {
+		r = s.forward(resp.Command(words...), subscription{kindOf(c.name), words[1]}.slot(), own|alone|harmless|listens|subscribes)
+		r.replies, r.last = len(words)-1, len(words)-1
+	}
+	r.finish = func(reply []byte) (confirmed []byte) {
+		if resp.Failed(reply) {
+			return reply
+		}
+		for _, sub := range asked {
+			if _, has := s.subscriptions[sub]; !has {
+				s.note(sub, r.link)
+				s.relay.noteSubscribed(sub)
+			}
+			confirmed = s.confirmation(confirmed, c.name, sub)
+		}
+		return confirmed
+	}
+	r.flags &^= muted // as with Redis
+	return true
+}
+
+// note adds a subscription. l may be nil.
+func (s *session) note(sub subscription, l *link) {
+	if s.subscriptions == nil {
+		s.subscriptions = map[subscription]*link{}
+	}
+	s.subscriptions[sub] = l
+	s.subscribed[sub.Kind]++
+	if l != nil {
+		l.Subscriptions++
+	}
+}
+
+// listed returns the session's subscriptions, sorted.
+func (s *session) listed() []subscription {
+	return slices.SortedFunc(maps.Keys(s.subscriptions), func(a, b subscription) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
+	})
+}
+
+func (s *session) unsubscribe(c call) bool {
+	var leaving []subscription
+	for _, name := range c.args[1:] {
+		leaving = append(leaving, subscription{kindOf(c.name), string(name)})
+	}
+	if len(leaving) == 0 {
+		leaving = slices.DeleteFunc(s.listed(), func(sub subscription) bool { return sub.Kind != kindOf(c.name) })
+	}
+	var confirmed []byte
+	for _, sub := range leaving {
+		if l, has := s.subscriptions[sub]; has {
+			delete(s.subscriptions, sub)
+			s.subscribed[sub.Kind]--
+			s.withdraw(c.name, sub, l)
+		}
+		confirmed = s.confirmation(confirmed, c.name, sub)
+	}
+	if len(leaving) == 0 {
+		none := s.confirmation(nil, c.name, subscription{Kind: kindOf(c.name)})
+		confirmed = []byte(strings.Replace(string(none), "$0\r\n\r\n", string(s.Login.Protocol.Null('$')), 1))
+	}
+	s.answer(confirmed).flags = alone
+	return true
+}
+
+// withdraw unsubscribes on the server. Messages are delivered until it confirms.
+func (s *session) withdraw(command string, sub subscription, l *link) {
+	if l == nil {
+		return
+	}
+	r := s.forward(resp.Command(command, sub.Name), anySlot, pinned|subscribes|muted)
+	r.link, r.finish = l, func(reply []byte) []byte {
+		if l.Subscriptions--; resp.Failed(reply) && !slotMoved(reply) {
+			l.close()
+		}
+		return nil
+	}
+}
+
+// slotMoved reports whether a server refused a sharded channel because another master has its slot.
+func slotMoved(reply []byte) bool { return strings.HasPrefix(resp.Text(reply), "MOVED ") }
+
+// resubscribe restores a subscription on a link without telling the client.
+func (s *session) resubscribe(sub subscription, l *link) {
+	s.subscriptions[sub] = l
+	l.Subscriptions++
+	r := l.tell(resp.Command(sub.Kind.command(), sub.Name))
+	r.flags, r.finish = subscribes, func(reply []byte) []byte {
+		switch text := resp.Text(reply); {
+		case !resp.Failed(reply):
+			s.relay.noteSubscribed(sub)
+		case strings.HasPrefix(text, "NOPERM"): // Redis disconnects a client that loses access to a channel
+			s.close()
+		case slotMoved(reply): // the link's other subscriptions must not miss a message
+			s.detach(sub, l)
+			s.rests = s.relay.now.Add(retryEvery)
+			s.redirect(&request{}, false, strings.TrimPrefix(text, "MOVED "))
+		default:
+			l.server.rests = s.relay.now.Add(retryEvery)
+			l.breaks(errors.New(text))
+		}
+		return nil
+	}
+}
+
+// detach records that a link no longer carries a subscription, so that restore finds another link for it.
+func (s *session) detach(sub subscription, l *link) {
+	if s.subscriptions[sub] == l {
+		s.subscriptions[sub] = nil
+		l.Subscriptions--
+		s.miss(true)
+	}
+}
+
+// answersHead reports whether a frame answers the link's oldest request. A server also sends sunsubscribe unasked,
+// when a slot changes its master.
+func (l *link) answersHead(frame []byte) bool {
+	if l.head == nil || !l.head.is(subscribes) {
+		return false
+	}
+	if resp.First(frame) != "sunsubscribe" {
+		return true
+	}
+	args := resp.Args(nil, l.head.raw, 2)
+	return word(args[0]) == "sunsubscribe" && string(args[1]) == itemText(frame, 1)
+}
+
+// itemText returns the text of one item of an array or push.
+func itemText(frame []byte, i int) string {
+	if items := resp.Items(frame); i < len(items) {
+		return resp.Text(items[i])
+	}
+	return ""
+}
+
+// overhear handles an unsolicited frame. It returns false for a reply to a request.
+func (l *link) overhear(frame []byte) bool {
+	s := l.owner
+	switch kind := frame[0]; {
+	case kind == '+' && l.Monitors && '0' <= frame[1] && frame[1] <= '9':
+	case kind != '>' && (kind != '*' || l.Subscriptions == 0 || l.key.login.Protocol == resp.V3):
+		return false
+	case kind == '*' && resp.First(frame) == "server": // the reply to HELLO 2
+		return false
+	case s.subscribed[pattern] > 0 && resp.First(frame) == "pmessage" && redis.OwnChannel(itemText(frame, 2)):
+		return true
+	case !strings.HasSuffix(resp.First(frame), "subscribe"):
+	case l.answersHead(frame):
+		return false
+	default: // in a cluster the channel's slot has moved
+		l.relay.look = true
+		s.detach(subscription{shardChannel, itemText(frame, 1)}, l)
+		return true
+	}
+	s.stir()
+	var before *request // a key's old value must not arrive after its invalidation
+	for r := s.head; r != nil; r = r.next {
+		if r.link == l && r.state == answered {
+			before = r
+		}
+	}
+	if before == nil {
+		s.push(frame)
+	} else {
+		before.trailer, s.kept = append(before.trailer, frame...), s.kept+len(frame)
+	}
+	return true
+}
+
+func (s *session) monitor(c call) bool {
+	if len(c.args) != 1 {
+		return s.wrongArity(c.name)
+	}
+	r := s.forward(c.raw, anySlot, own|alone|harmless)
+	r.finish = func(reply []byte) []byte {
+		if !resp.Failed(reply) {
+			s.Monitors, r.link.Monitors = true, true
+			s.miss(s.relay.Cluster) // the other shards
+		}
+		return reply
+	}
+	return true
+}

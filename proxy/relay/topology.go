@@ -1,0 +1,147 @@
+package relay
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/resp"
+)
+
+// Peer is a proxy that serves the group.
+type Peer struct {
+	Name string
+	fleet.Reach
+	Port, ReadPort int
+}
+
+// SetPeers sets this proxy's identity and the other proxies that clients may use.
+func (r *Relay) SetPeers(self Peer, others []Peer) {
+	r.post(func() { r.self, r.peers = self, others })
+}
+
+// outside reports whether a client has a public address.
+func outside(client net.Addr) bool {
+	tcp, ok := client.(*net.TCPAddr)
+	return ok && !tcp.IP.IsPrivate() && tcp.IP.IsGlobalUnicast()
+}
+
+// home returns a hash of the client's host.
+func (r *Relay) home(client net.Addr) int {
+	if tcp, ok := client.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
+		return fleet.SlotOf(tcp.IP.String())
+	}
+	return fleet.SlotOf(r.Name)
+}
+
+// addr returns a proxy's address for the given endpoint type.
+func (s *session) addr(p Peer, kind string) fleet.Addr {
+	a := fleet.Addr{Host: p.Address, Port: p.Port}
+	if s.Reads {
+		a.Port = p.ReadPort
+	}
+	switch kind {
+	case "internal-fqdn":
+		a.Host = cmp.Or(p.Hostname, p.Address)
+	case "external-ip":
+		a.Host = cmp.Or(p.Outside, p.Address)
+	case "external-fqdn":
+		a.Host = cmp.Or(p.OutsideHostname, p.Outside, p.Hostname, p.Address)
+	}
+	return a
+}
+
+// node is a proxy presented as a cluster master. Every proxy serves all slots, so a stale slot map
+// is harmless.
+type node struct {
+	id    string
+	addr  fleet.Addr
+	slots fleet.SlotRange
+	self  bool
+}
+
+func (s *session) nodeOf(p Peer) node {
+	kind, id := "", sha256.Sum256([]byte(p.Name))
+	if s.Outside {
+		kind = "external-ip"
+	}
+	return node{id: hex.EncodeToString(id[:20]), addr: s.addr(p, kind), self: p.Name == s.relay.self.Name}
+}
+
+// nodes divides the slots among the proxies, identically on each. A departing proxy gets none.
+func (s *session) nodes() (nodes []node) {
+	r := s.relay
+	peers := slices.Clone(r.peers)
+	if !r.leaving || len(peers) == 0 {
+		peers = append(peers, r.self)
+	}
+	slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.Name, b.Name) })
+	for i, p := range peers {
+		n := s.nodeOf(p)
+		n.slots = fleet.SlotRange{First: i * fleet.SlotCount / len(peers), Last: (i+1)*fleet.SlotCount/len(peers) - 1}
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+// cluster handles CLUSTER, presenting the proxies as the cluster's nodes.
+func (s *session) cluster(c call) bool {
+	switch sub := c.sub(); sub {
+	case "slots":
+		s.answer(slotsOf(s.nodes()))
+	case "shards":
+		s.answer(shardsOf(s.nodes(), s.Login.Protocol))
+	case "nodes":
+		s.answer(resp.AppendBulk(nil, linesOf(s.nodes())))
+	case "myid":
+		s.answer(resp.AppendBulk(nil, s.nodeOf(s.relay.self).id))
+	case "countkeysinslot", "getkeysinslot":
+		slot, _ := strconv.Atoi(string(c.args[min(2, len(c.args)-1)]))
+		s.forward(c.raw, min(max(slot, 0), fleet.SlotCount-1), 0)
+	case "info", "keyslot", "help", "":
+		s.forward(c.raw, anySlot, 0)
+	default:
+		return s.replicate(call{name: "cluster " + sub})
+	}
+	return true
+}
+
+func slotsOf(nodes []node) []byte {
+	b := resp.AppendHead(nil, '*', len(nodes))
+	for _, n := range nodes {
+		b = resp.AppendHead(resp.AppendHead(resp.AppendHead(b, '*', 3), ':', n.slots.First), ':', n.slots.Last)
+		b = resp.AppendBulk(resp.AppendHead(resp.AppendBulk(resp.AppendHead(b, '*', 3), n.addr.Host), ':', n.addr.Port), n.id)
+	}
+	return b
+}
+
+func shardsOf(nodes []node, v resp.Version) []byte {
+	b := resp.AppendHead(nil, '*', len(nodes))
+	for _, n := range nodes {
+		b = resp.AppendHead(resp.AppendHead(resp.AppendHead(resp.AppendBulk(v.Map(b, 2), "slots"), '*', 2), ':', n.slots.First), ':', n.slots.Last)
+		b = v.Map(resp.AppendHead(resp.AppendBulk(b, "nodes"), '*', 1), 7)
+		for _, word := range []string{"id", n.id, "ip", n.addr.Host, "endpoint", n.addr.Host, "role", "master", "health", "online"} {
+			b = resp.AppendBulk(b, word)
+		}
+		b = resp.AppendHead(resp.AppendBulk(resp.AppendHead(resp.AppendBulk(b, "port"), ':', n.addr.Port), "replication-offset"), ':', 0)
+	}
+	return b
+}
+
+func linesOf(nodes []node) string {
+	var b strings.Builder
+	for i, n := range nodes {
+		flags := "master"
+		if n.self {
+			flags = "myself,master"
+		}
+		fmt.Fprintf(&b, "%s %s:%d@0 %s - 0 0 %d connected %d-%d\n", n.id, n.addr.Host, n.addr.Port, flags, i+1, n.slots.First, n.slots.Last)
+	}
+	return b.String()
+}

@@ -1,0 +1,64 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/proxy/discovery"
+	"github.com/redfleet/redfleet/proxy/poll"
+	"github.com/redfleet/redfleet/proxy/relay"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func TestARouteThatDoesNotOpenStillRevokes(t *testing.T) {
+	log, key, now := logrus.New(), must(secret.GenerateKey()), time.Now()
+	log.SetOutput(io.Discard)
+	ca := must(pki.NewAuthority(key, "shop", now))
+	good := &fleet.Certificates{Authority: ca.Record, Issuer: must(ca.NewIssuer("main", must(key.ForProxy("main")).Recipient(), now))}
+	client, _, err := must(pki.Read(fleet.Secret{Group: "main", TLS: good})).NewClient("checkout", time.Hour, now)
+	good.Clients = []fleet.ClientCertificate{must(client, err)}
+	later := good.Clone()
+	later.Clients[0].Revoked = now
+	later.Issuer.Key = must(ca.NewIssuer("main", must(secret.GenerateKey()).Recipient(), now)).Key
+
+	g := &group{p: &proxy{key: key}, Log: log, name: "main", watcher: discovery.New(discovery.Options{Log: log, Changed: func() {}}, fleet.Route{})}
+	g.relay = relay.New(relay.Options{Clients: &g.p.clients, Poller: must(poll.NewEpoll()), Watcher: g.watcher, Log: log})
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { g.relay.Run(ctx) })
+	defer running.Wait()
+	defer stop()
+	follows := func(c *fleet.Certificates) error {
+		route := fleet.Route{Group: "main", TLS: fleet.Way{Stage: fleet.TLSOn}, Certificates: c}
+		g.certify(route)
+		g.route = route
+		return g.issuer.ServerConfig().VerifyConnection(tls.ConnectionState{PeerCertificates: must(pki.Parse(client.PEM))})
+	}
+	if err := follows(good); err != nil || g.lacks() != "" {
+		t.Fatalf("%v, %s", err, g.lacks())
+	}
+	var refused *pki.Refusal
+	if err := follows(later); !errors.As(err, &refused) || refused.Reason != pki.Revoked || !strings.Contains(g.lacks(), "redfleet key proxy") {
+		t.Errorf("%v, %s", err, g.lacks())
+	}
+	if err := follows(good); err != nil || g.lacks() != "" {
+		t.Errorf("with a route that opens again: %v, %s", err, g.lacks())
+	}
+}
