@@ -10,12 +10,13 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 )
 
 // TestBasicAuth checks access through a proxy that requires a user and password.
 func TestBasicAuth(t *testing.T) {
 	ca := consultest.NewAuthority(t)
-	front := consultest.Gate(t, ca, "ops:pass:word", devconsul.New(devconsul.Options{}).Handler())
+	front := consultest.Gate(t, ca, "ops:pass:word", devconsultest.New(devconsul.Options{}).Handler())
 	var access consul.TLS
 	access.CAFile = ca.File
 	access.CertFile, access.KeyFile = ca.Issue("agent", x509.ExtKeyUsageClientAuth)

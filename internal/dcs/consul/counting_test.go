@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 )
 
 type traffic struct {
@@ -17,7 +17,7 @@ type traffic struct {
 }
 
 // countingServer serves a fake Consul and counts its requests and connections.
-func countingServer(t *testing.T, server *devconsul.Server) (addr string, seen *traffic) {
+func countingServer(t *testing.T, server *devconsultest.Server) (addr string, seen *traffic) {
 	t.Helper()
 	seen = &traffic{}
 	handler := server.Handler()

@@ -45,16 +45,16 @@ func calls(c *consul.Client) map[string]func(ctx context.Context) error {
 func TestErrorsOfEveryCall(t *testing.T) {
 	t.Parallel()
 	tests := map[string]struct {
-		faults devconsul.Faults
+		faults devconsultest.Faults
 		want   error
 	}{
-		"no leader":          {devconsul.Faults{Error: 500}, consul.ErrOut},
-		"rate limited":       {devconsul.Faults{Error: 429}, consul.ErrOut},
-		"a proxy's bad day":  {devconsul.Faults{Error: 502}, consul.ErrOut},
-		"connection dropped": {devconsul.Faults{Drop: true}, consul.ErrOut},
-		"answer lost":        {devconsul.Faults{Drop: true, AfterEffect: true}, consul.ErrOut},
-		"frozen":             {devconsul.Faults{Freeze: true}, consul.ErrOut},
-		"token refused":      {devconsul.Faults{Error: 403}, consul.ErrDenied},
+		"no leader":          {devconsultest.Faults{Error: 500}, consul.ErrOut},
+		"rate limited":       {devconsultest.Faults{Error: 429}, consul.ErrOut},
+		"a proxy's bad day":  {devconsultest.Faults{Error: 502}, consul.ErrOut},
+		"connection dropped": {devconsultest.Faults{Drop: true}, consul.ErrOut},
+		"answer lost":        {devconsultest.Faults{Drop: true, AfterEffect: true}, consul.ErrOut},
+		"frozen":             {devconsultest.Faults{Freeze: true}, consul.ErrOut},
+		"token refused":      {devconsultest.Faults{Error: 403}, consul.ErrDenied},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -137,7 +137,7 @@ func TestNewSaysWhatIsWrong(t *testing.T) {
 // TestConnectionsAreReused checks that sequential requests share connections (K9).
 func TestConnectionsAreReused(t *testing.T) {
 	t.Parallel()
-	server := devconsul.New(devconsul.Options{})
+	server := devconsultest.New(devconsul.Options{})
 	addr, seen := countingServer(t, server)
 	c := clients(addr)(t)
 	for range 20 {
@@ -156,7 +156,7 @@ func TestConnectionsAreReused(t *testing.T) {
 // the idle request budget assumes.
 func TestWatchesAreIdleAtRest(t *testing.T) {
 	t.Parallel()
-	server := devconsul.New(devconsul.Options{})
+	server := devconsultest.New(devconsul.Options{})
 	addr, seen := countingServer(t, server)
 	c := clients(addr)(t)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -18,9 +18,9 @@ import (
 )
 
 // standIn starts a fake Consul with one record.
-func standIn(t *testing.T) (*devconsul.Server, string) {
+func standIn(t *testing.T) (*devconsultest.Server, string) {
 	t.Helper()
-	stand := devconsul.New(devconsul.Options{})
+	stand := devconsultest.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())
 	t.Cleanup(server.Close)
 	if _, err := devconsultest.Client(t, consul.Options{Address: server.URL}).Txn(t.Context(), consul.Set("redfleet/shop/spec", []byte("x"))); err != nil {
@@ -33,7 +33,7 @@ func standIn(t *testing.T) (*devconsul.Server, string) {
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	ca := consultest.NewAuthority(t)
-	front := consultest.Gate(t, ca, "", devconsul.New(devconsul.Options{}).Handler())
+	front := consultest.Gate(t, ca, "", devconsultest.New(devconsul.Options{}).Handler())
 	cert, key := ca.Issue("agent", x509.ExtKeyUsageClientAuth)
 	text := func(path string) string {
 		b, err := os.ReadFile(path)

@@ -81,7 +81,7 @@ func (w *watched) await(t *testing.T, want string) {
 
 // settled waits until the watch blocks. As in Consul, a query that arrives after a rollback would
 // block until its index recurs.
-func settled(t *testing.T, server *devconsul.Server) {
+func settled(t *testing.T, server *devconsultest.Server) {
 	t.Helper()
 	waittest.NoError(t, waittest.Limit, func() error {
 		if server.Waiting() == 1 {
@@ -95,7 +95,7 @@ func settled(t *testing.T, server *devconsul.Server) {
 // up afterwards.
 func TestWatchOutlivesAnOutage(t *testing.T) {
 	t.Parallel()
-	for name, faults := range map[string]devconsul.Faults{
+	for name, faults := range map[string]devconsultest.Faults{
 		"dropped": {Drop: true},
 		"errors":  {Error: 500},
 	} {
@@ -113,7 +113,7 @@ func TestWatchOutlivesAnOutage(t *testing.T) {
 			if got := w.value.Load(); got != "1" {
 				t.Errorf("while Consul is out the watch tells %v", got)
 			}
-			server.SetFaults(devconsul.Faults{})
+			server.SetFaults(devconsultest.Faults{})
 			put(t, c, "2")
 			w.await(t, "2")
 			if w.recoveries.Load() == 0 {
@@ -268,7 +268,7 @@ func TestDelay(t *testing.T) {
 func TestAnswerLostAfterTheEffect(t *testing.T) {
 	t.Parallel()
 	server, c := devconsultest.Connect(t, devconsul.Options{})
-	server.SetFaults(devconsul.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
+	server.SetFaults(devconsultest.Faults{Path: "/v1/txn", Drop: true, AfterEffect: true})
 	if _, err := c.Txn(t.Context(), consul.Set(key, []byte("1"))); !errors.Is(err, consul.ErrOut) {
 		t.Errorf("error %v", err)
 	}
@@ -284,7 +284,7 @@ func TestHolderStopsBeforeItsSessionEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const ttl = 15 * time.Second
-		server := devconsul.New(devconsul.Options{TTLFactor: 1})
+		server := devconsultest.New(devconsul.Options{TTLFactor: 1})
 		defer server.Close()
 		c, err := consul.New(consul.Options{Address: "consul", Transport: devconsultest.Direct{Handler: server.Handler()}})
 		if err != nil {
@@ -295,7 +295,7 @@ func TestHolderStopsBeforeItsSessionEnds(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			// The holder must stop without help from the key's watch.
-			server.SetFaults(devconsul.Faults{Path: "/v1/session/renew/", Freeze: true})
+			server.SetFaults(devconsultest.Faults{Path: "/v1/session/renew/", Freeze: true})
 			<-term.Done()
 			if _, found, err := c.ReadSession(t.Context(), held.Session()); !found || err != nil {
 				t.Errorf("it went on until its session had ended: found %v, error %v", found, err)

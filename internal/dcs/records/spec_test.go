@@ -15,6 +15,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -38,14 +39,14 @@ type shelf struct {
 	// writes is the number of transactions still allowed, or negative for no limit.
 	writes    atomic.Int32
 	revisions int
-	stand     *devconsul.Server
+	stand     *devconsultest.Server
 	// then, if set, is called after each transaction.
 	then func()
 }
 
 func newShelf(t *testing.T) *shelf {
 	t.Helper()
-	s, stand := &shelf{t: t}, devconsul.New(devconsul.Options{})
+	s, stand := &shelf{t: t}, devconsultest.New(devconsul.Options{})
 	s.stand = stand
 	s.writes.Store(-1)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

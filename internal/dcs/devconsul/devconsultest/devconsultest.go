@@ -11,6 +11,15 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
 )
 
+// Server is an in-memory Consul with fault injection.
+type Server = devconsul.Server
+
+// Faults describes the failures to inject.
+type Faults = devconsul.Faults
+
+// New returns an empty Server. The caller must call Close.
+func New(o devconsul.Options) *Server { return devconsul.New(o) }
+
 // Start runs a server until the test ends and returns it with its address (host:port).
 func Start(t testing.TB, o devconsul.Options) (server *devconsul.Server, addr string) {
 	t.Helper()
