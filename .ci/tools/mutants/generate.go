@@ -37,7 +37,7 @@ func generate(root string, all []target) ([]*mutant, map[string][]byte, error) {
 			}
 			mutants, files[name], pkg = append(mutants, found...), code, p
 		}
-		files[path.Join(t.dir, "zz_mutants.go")] = []byte("package " + pkg + "\n" + switchCode)
+		files[path.Join(t.dir, "zz_mutants.go")] = fmt.Appendf(nil, switchCode, pkg, next+1)
 	}
 	return mutants, files, nil
 }
@@ -99,7 +99,8 @@ func writeOverlay(temp, root string, files map[string][]byte) (string, error) {
 	return file, os.WriteFile(file, b, 0o600)
 }
 
-// choose returns the mutants selected by -share and -only. A share is spread over all packages.
+// choose returns the mutants selected by -share and -only. A share is contiguous, so that it needs
+// only a few test binaries.
 func choose(all []*mutant, share, only string) ([]*mutant, error) {
 	var part, of int
 	if _, err := fmt.Sscanf(share, "%d/%d", &part, &of); err != nil || part < 1 || part > of {
@@ -107,7 +108,7 @@ func choose(all []*mutant, share, only string) ([]*mutant, error) {
 	}
 	var out []*mutant
 	for i, m := range all {
-		if i%of == part-1 && strings.Contains(m.name, only) && len(m.target.depths) > 0 {
+		if i*of/len(all) == part-1 && strings.Contains(m.name, only) && len(m.target.depths) > 0 {
 			out = append(out, m)
 		}
 	}

@@ -3,10 +3,11 @@
 // order.
 //
 // All mutants are compiled into the test binaries, and each run enables one by its number, so a
-// mutant needs no build of its own.
+// mutant needs no build of its own. Each test first runs alone without a mutant, which shows the
+// mutants that it reaches and how long it takes.
 //
 //	mutants                  test every mutant at each depth until a test fails
-//	mutants -share 3/10      test every tenth mutant, starting with the third
+//	mutants -share 3/10      test the third tenth of the mutants
 //	mutants -only TEXT       test the mutants whose name contains TEXT
 //	mutants -among FILE      test the mutants listed in FILE, in -list format
 //	mutants -list            print the names without testing
@@ -102,7 +103,7 @@ func runTargets(ctx context.Context, w io.Writer, o options, root string, all []
 		return err
 	}
 	r := &runner{root: root, temp: temp, overlay: overlay}
-	outcomes, err := r.all(ctx, chosen, equivalent)
+	outcomes, err := r.testAll(ctx, chosen, equivalent)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -68,6 +69,20 @@ func TestEmptyComesFirst(t *testing.T) { want(t, Starts(0, 3, true), "held: empt
 	bad = header + `
 func TestStarts(t *testing.T) { want(t, Starts(0, 0, true), "starts") }
 `
+	// late reaches a bound only after its first run, as a test with random inputs may.
+	late = `package guard
+
+import (
+	"os"
+	"testing"
+)
+
+func TestLate(t *testing.T) {
+	if os.Mkdir("ran", 0o700) != nil && Starts(1, 2, false) == "starts" {
+		t.Fail()
+	}
+}
+`
 	// endless hangs if the guard is broken.
 	endless = weak + `
 func TestEnds(t *testing.T) {
@@ -109,18 +124,19 @@ func TestPlantedWeakTests(t *testing.T) {
 	for _, c := range []struct {
 		name, test, equivalent string
 		o                      options
-		says                   []string
+		prints                 []string
 		err                    string
 	}{
 		{"a weak test", weak, excluded + reason, options{}, []string{"missed: " + moved0 + " (line 8)\n", "missed: " + order + " (line 5)\n", "missed=2\n"}, errMissed.Error()},
 		{"a strong test", strong, excluded + reason, options{}, []string{"equivalent=1 missed=0\n"}, ""},
 		{"a strong test, and nothing is listed", strong, "", options{}, []string{"missed: " + excluded + " (line 17)\n", "equivalent=0 missed=1\n"}, errMissed.Error()},
 		{"a timeout is no catch", endless, excluded + reason, options{only: "Starts: bound"}, []string{"timed out: " + moved0, "total=1 caught=0"}, errMissed.Error()},
+		{"a test that reached nothing at first", late, "", options{only: "Starts: bound"}, []string{"total=1 caught=1"}, ""},
 		{"only some", weak, excluded + reason, options{only: "State"}, []string{"equivalent=1 missed=0\n"}, ""},
 		{"a listed one that is gone", strong, "guard/guard.go: Gone: condition negated: x" + reason, options{}, nil, "does not exist: guard/guard.go: Gone"},
 		{"a listed one without a reason", strong, excluded + "\n", options{}, nil, "a mutant without a reason"},
-		{"a test that fails anyhow catches nothing", bad, "", options{}, nil, "without any mutant TestStarts fails"},
-		{"one depth alone tells and does not fail", weak, excluded + reason, options{depth: "unit"}, []string{"missed=2\n"}, ""},
+		{"a test that always fails catches nothing", bad, "", options{}, nil, "without any mutant TestStarts fails"},
+		{"one depth alone reports and does not fail", weak, excluded + reason, options{depth: "unit"}, []string{"missed=2\n"}, ""},
 		{"a depth that nothing has", weak, excluded + reason, options{depth: "deep"}, nil, `no tests have depth "deep"`},
 		{"an invalid share", weak, excluded + reason, options{share: "4/3"}, nil, `invalid share "4/3"`},
 	} {
@@ -138,17 +154,17 @@ func TestPlantedWeakTests(t *testing.T) {
 			if (c.err == "") != (err == nil) || !strings.Contains(text, c.err) {
 				t.Errorf("error %q, want one with %q\n%s", text, c.err, &out)
 			}
-			for _, want := range c.says {
+			for _, want := range c.prints {
 				if !strings.Contains(out.String(), want) {
-					t.Errorf("it does not say %q:\n%s", want, &out)
+					t.Errorf("the output lacks %q:\n%s", want, &out)
 				}
 			}
 		})
 	}
 }
 
-// TestSharesAreTheWhole checks that each mutant is in exactly one share.
-func TestSharesAreTheWhole(t *testing.T) {
+// TestSharesPartitionTheMutants checks that each mutant is in exactly one share.
+func TestSharesPartitionTheMutants(t *testing.T) {
 	root := module(t, strong, excluded+reason)
 	names := func(share string) (out []string) {
 		var b strings.Builder
@@ -189,5 +205,38 @@ func TestAmong(t *testing.T) {
 		if got.String() != want {
 			t.Errorf("%q: %q, want %q", text, &got, want)
 		}
+	}
+}
+
+// TestReachingTestsRunFirst checks that a slow test that reaches a bound runs before a quick one that only
+// evaluates the comparison.
+func TestReachingTestsRunFirst(t *testing.T) {
+	root := module(t, `package guard
+
+import (
+	"os"
+	"testing"
+	"time"
+)
+
+func TestQuick(t *testing.T) {
+	if Starts(2, 3, false); os.Getenv("MUTANT") != "" {
+		t.Fail()
+	}
+}
+
+func TestSlow(t *testing.T) {
+	if time.Sleep(200 * time.Millisecond); Starts(1, 2, false) == "starts" {
+		t.Fail()
+	}
+}
+`, "")
+	o := options{share: "1/1", only: "Starts: bound", report: filepath.Join(root, "report")}
+	if err := runTargets(t.Context(), io.Discard, o, root, []target{{dir: "guard", depths: []depth{unit("guard")}}}); err != nil {
+		t.Fatal(err)
+	}
+	want := "caught\tunit\tguard TestSlow\t" + moved0 + "\n"
+	if got, err := os.ReadFile(o.report); string(got) != want {
+		t.Errorf("the report is %q (%v), want %q", got, err, want)
 	}
 }

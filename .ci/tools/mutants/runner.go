@@ -1,27 +1,20 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
-	"strconv"
-	"strings"
 	"sync"
-	"time"
 )
 
 // runner builds each test binary on first use and runs it for each mutant.
 type runner struct {
 	root, temp, overlay string
 	mu                  sync.Mutex
-	shelf               map[string]func() (built, error)
-	hints               hints
+	binaries            map[string]func() (*binary, error)
+	history             history
 }
 
 // outcome is the result of testing a mutant.
@@ -34,18 +27,8 @@ type outcome struct {
 	timedOut   bool
 }
 
-// built is a test binary and its run time without a mutant.
-type built struct {
-	binary string
-	took   time.Duration
-	// args prevent the binary from writing failure files into the source tree.
-	args []string
-}
-
-// limit returns the timeout of one run.
-func (b built) limit() time.Duration { return 5*time.Second + 5*b.took }
-
-func (r *runner) all(ctx context.Context, mutants []*mutant, equivalent equivalents) ([]outcome, error) {
+// testAll tests the mutants on all cores.
+func (r *runner) testAll(ctx context.Context, mutants []*mutant, equivalent equivalents) ([]outcome, error) {
 	outcomes := make([]outcome, len(mutants))
 	jobs := make(chan int)
 	errs := make(chan error, runtime.NumCPU())
@@ -56,7 +39,7 @@ func (r *runner) all(ctx context.Context, mutants []*mutant, equivalent equivale
 				var err error
 				outcomes[i] = outcome{mutant: mutants[i], equivalent: equivalent[mutants[i].name]}
 				if outcomes[i].equivalent == "" {
-					outcomes[i], err = r.one(ctx, mutants[i])
+					outcomes[i], err = r.test(ctx, mutants[i])
 				}
 				if err != nil {
 					select {
@@ -81,118 +64,52 @@ func (r *runner) all(ctx context.Context, mutants []*mutant, equivalent equivale
 }
 
 // binary returns the test binary for d, building it on first use.
-func (r *runner) binary(ctx context.Context, d depth) (built, error) {
+func (r *runner) binary(ctx context.Context, d depth) (*binary, error) {
 	r.mu.Lock()
-	if r.shelf == nil {
-		r.shelf = map[string]func() (built, error){}
+	if r.binaries == nil {
+		r.binaries = map[string]func() (*binary, error){}
 	}
-	get, ok := r.shelf[d.key()]
+	get, ok := r.binaries[d.key()]
 	if !ok {
-		to := filepath.Join(r.temp, fmt.Sprintf("%d.test", len(r.shelf)))
-		get = sync.OnceValues(func() (built, error) { return r.build(ctx, d, to) })
-		r.shelf[d.key()] = get
+		path := filepath.Join(r.temp, fmt.Sprintf("%d.test", len(r.binaries)))
+		get = sync.OnceValues(func() (*binary, error) { return r.build(ctx, d, path) })
+		r.binaries[d.key()] = get
 	}
 	r.mu.Unlock()
 	return get()
 }
 
-// build compiles a test binary and checks that it passes without a mutant. Otherwise every mutant
-// would count as caught.
-func (r *runner) build(ctx context.Context, d depth, to string) (built, error) {
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-vet=off", "-tags=integration", "-overlay", r.overlay, "-o", to, "./"+d.dir)
-	cmd.Dir = r.root
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return built{}, fmt.Errorf("building the mutants of %s: %w\n%s", d.dir, err, out)
-	}
-	b := built{binary: to, took: time.Minute}
-	if exec.CommandContext(ctx, to, "-rapid.nofailfile", "-test.list=^$").Run() == nil {
-		b.args = []string{"-rapid.nofailfile"}
-	}
-	began := time.Now()
-	if test, err := r.run(ctx, b, d, 0); err != nil || test != "" {
-		return built{}, errors.Join(err, fmt.Errorf("without any mutant %s fails in %s", test, d.dir))
-	}
-	b.took = time.Since(began)
-	return b, nil
-}
+// maxTimeouts limits the timeouts of one mutant at one depth, because an endless loop would time
+// out in every test that reaches it.
+const maxTimeouts = 2
 
-// errTimeout does not count as a catch, because an overloaded host causes it too.
-var errTimeout = errors.New("the tests timed out")
-
-func (r *runner) one(ctx context.Context, m *mutant) (outcome, error) {
-	missed := outcome{mutant: m}
-	for _, d := range m.target.depths {
-		b, err := r.binary(ctx, d)
-		if err != nil {
-			return outcome{mutant: m}, err
-		}
-		test, err := r.likelyFirst(ctx, b, d, m)
-		if errors.Is(err, errTimeout) {
-			missed.timedOut = true
-		} else if err != nil {
-			return outcome{mutant: m}, err
-		}
-		if test != "" {
-			return outcome{mutant: m, depth: d.name, test: d.dir + " " + test}, nil
+// test runs one test at a time until one catches m. The tests that reach m come first, at every
+// depth. The others follow, because a test with random inputs or timers may reach it this time.
+func (r *runner) test(ctx context.Context, m *mutant) (outcome, error) {
+	o := outcome{mutant: m}
+	timeouts := make([]int, len(m.target.depths))
+	for _, reaching := range []bool{true, false} {
+		for i, d := range m.target.depths {
+			b, err := r.binary(ctx, d)
+			if err != nil {
+				return o, err
+			}
+			for _, t := range r.history.order(b.tests, m, reaching) {
+				if timeouts[i] == maxTimeouts {
+					break
+				}
+				switch failure, err := b.try(ctx, t, m); {
+				case errors.Is(err, errTimeout):
+					timeouts[i]++
+					o.timedOut = true
+				case err != nil:
+					return o, err
+				case failure != "":
+					r.history.record(t, m)
+					return outcome{mutant: m, depth: d.name, test: d.dir + " " + failure}, nil
+				}
+			}
 		}
 	}
-	return missed, nil
-}
-
-// likelyFirst runs the tests that caught recent mutants in m's file, then all tests.
-func (r *runner) likelyFirst(ctx context.Context, b built, d depth, m *mutant) (string, error) {
-	for _, likely := range r.hints.of(d, m) {
-		one := d
-		one.run = "^" + likely + "$"
-		if test, err := r.run(ctx, b, one, m.number); err != nil || test != "" {
-			r.hints.note(d, m, likely)
-			return test, err
-		}
-	}
-	test, err := r.run(ctx, b, d, m.number)
-	top, _, _ := strings.Cut(test, "/")
-	if err != nil || !strings.HasPrefix(top, "Test") || d.run != "" {
-		return test, err
-	}
-	// A test that fails alone, without any mutant, would catch everything.
-	d.run = "^" + top + "$"
-	if alone, err := r.run(ctx, b, d, 0); err != nil || alone != "" {
-		return test, err
-	}
-	r.hints.note(d, m, top)
-	return test, nil
-}
-
-// failedTest matches the name of a failed test.
-var failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
-
-// run returns the first test that fails with the given mutant enabled, or "".
-func (r *runner) run(ctx context.Context, b built, d depth, number int) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.limit()+10*time.Second)
-	defer cancel()
-	args := []string{"-test.failfast", "-test.timeout=" + b.limit().String(), "-test.run=" + d.run}
-	args = append(append(args, b.args...), d.args...)
-	cmd := exec.CommandContext(ctx, b.binary, args...)
-	cmd.Dir = filepath.Join(r.root, d.dir)
-	// Set TMPDIR so that directories left by a panic or hang are removed with r.temp.
-	cmd.Env = append(os.Environ(), "MUTANT="+strconv.Itoa(number), "TMPDIR="+r.temp)
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	err := cmd.Run()
-	var exit *exec.ExitError
-	switch {
-	case err == nil:
-		return "", nil
-	case !errors.As(err, &exit):
-		return "", fmt.Errorf("%s could not run: %w", b.binary, err)
-	case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return "", ctx.Err()
-	}
-	if found := failedTest.FindSubmatch(out.Bytes()); found != nil {
-		return string(found[1]), nil
-	}
-	if ctx.Err() != nil || bytes.Contains(out.Bytes(), []byte("panic: test timed out")) {
-		return "", errTimeout
-	}
-	return "(a panic)", nil
+	return o, nil
 }

@@ -8,18 +8,42 @@ import (
 
 // This file builds the instrumented expressions. A switch is a call to a function in switchCode.
 
-// switchCode is added to each mutated package.
-const switchCode = `
+// switchCode is added to each mutated package. Its arguments are the package name and a bound on the
+// numbers of its mutants. If MUTANT_LOG names a file, each mutant that is reached is logged there once.
+// A moved bound counts as reached only if it would change the result of the comparison.
+const switchCode = `package %s
+
 import (
 	"os"
 	"strconv"
+	"sync/atomic"
 )
 
-var mutant_number, _ = strconv.Atoi(os.Getenv("MUTANT"))
+var (
+	mutant_number, _ = strconv.Atoi(os.Getenv("MUTANT"))
+	mutant_log, _    = os.OpenFile(os.Getenv("MUTANT_LOG"), os.O_WRONLY|os.O_APPEND, 0)
+	mutant_reached   [%d]atomic.Bool
+)
 
-func mutant_on(n int) bool { return mutant_number == n }
+func mutant_reach(n int) {
+	if !mutant_reached[n].Load() && !mutant_reached[n].Swap(true) {
+		mutant_log.WriteString(strconv.Itoa(n) + "\n")
+	}
+}
+
+func mutant_on(n int) bool {
+	if mutant_log != nil {
+		mutant_reach(n)
+	}
+	return mutant_number == n
+}
 
 func mutant_pick[T any](n int, was, other T) T {
+	if mutant_log != nil {
+		if b, ok := any(was).(bool); !ok || any(other) != b {
+			mutant_reach(n)
+		}
+	}
 	if mutant_number == n {
 		return other
 	}
