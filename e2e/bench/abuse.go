@@ -30,8 +30,8 @@ func misuses() []misuse {
 // abuse runs each misuse against a new server and proxy, so their peak memory is attributable.
 func (b speedBench) abuse(ctx context.Context, m *machine) error {
 	for _, use := range misuses() {
-		err := m.withStand(ctx, func(s *stand) error {
-			return s.withProxy(ctx, func(proxy *endpoint) error { return b.beside(ctx, s, proxy, use) })
+		err := m.withStandalone(ctx, func(s *standalone) error {
+			return s.withProxy(ctx, func(proxy *endpoint) error { return b.measureAlongside(ctx, s, proxy, use) })
 		})
 		if err != nil {
 			return fmt.Errorf("%s: %w", use.name, err)
@@ -40,8 +40,8 @@ func (b speedBench) abuse(ctx context.Context, m *machine) error {
 	return nil
 }
 
-// beside measures a client's sequential small GETs, first alone and then alongside the misuse.
-func (b speedBench) beside(ctx context.Context, s *stand, proxy *endpoint, use misuse) error {
+// measureAlongside measures a client's sequential small GETs, first alone and then alongside the misuse.
+func (b speedBench) measureAlongside(ctx context.Context, s *standalone, proxy *endpoint, use misuse) error {
 	c := speedCase{pipeline: 1, conns: 1, size: 64, op: "get"}
 	for key, value := range map[string]string{c.key(): c.value(), largeKey: strings.Repeat("v", largeSize)} {
 		if err := s.set(ctx, key, value); err != nil {
@@ -77,7 +77,7 @@ func (b speedBench) beside(ctx context.Context, s *stand, proxy *endpoint, use m
 		if err != nil {
 			return err
 		}
-		b.tell(fmt.Sprintf("proxy abuse=%s p99_us=%d calm_p99_us=%d longest_ms=%.1f rss_mb=%.1f calm_longest_ms=%.1f server_rss_mb=%.1f sent_mb=%.1f closed=%t",
+		b.print(fmt.Sprintf("proxy abuse=%s p99_us=%d calm_p99_us=%d longest_ms=%.1f rss_mb=%.1f calm_longest_ms=%.1f server_rss_mb=%.1f sent_mb=%.1f closed=%t",
 			use.name, done.quantile(0.99).Microseconds(), alone.quantile(0.99).Microseconds(), 1000*done.quantile(1).Seconds(), mb(used[proxy.pid()].peak),
 			1000*alone.quantile(1).Seconds(), mb(used[s.server.pid()].peak), mb(sent.Load()), closed.Load()))
 		return nil

@@ -78,7 +78,7 @@ func benchBackup(ctx context.Context, flags *flag.FlagSet, args []string, binary
 		if err := b.fill(ctx); err != nil {
 			return err
 		}
-		if err := b.part(ctx); err != nil {
+		if err := b.splitCores(ctx); err != nil {
 			return err
 		}
 		for _, load := range b.loads {
@@ -115,8 +115,8 @@ func (b *backupBench) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// part reserves half of the cores for the master and clients, as if they had their own host.
-func (b *backupBench) part(ctx context.Context) error {
+// splitCores reserves half of the cores for the master and clients, as if they had their own host.
+func (b *backupBench) splitCores(ctx context.Context) error {
 	if b.shared {
 		return unix.SchedGetaffinity(0, &b.theirs)
 	}
@@ -132,13 +132,13 @@ func (b *backupBench) part(ctx context.Context) error {
 		info, err := server.Info(ctx, "server")
 		pid, bad := strconv.Atoi(info["process_id"])
 		if err = cmp.Or(err, bad, server.Close()); err == nil {
-			err = keepOn(cores, pid)
+			err = pinTo(cores, pid)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return keepOn(own, os.Getpid())
+	return pinTo(own, os.Getpid())
 }
 
 func hexValue(random *rand.ChaCha8) string {
@@ -164,9 +164,9 @@ func (b *backupBench) fill(ctx context.Context) error {
 	return nil
 }
 
-// under runs f under load and returns its duration and each command's latency. A command delayed by
+// underLoad runs f under load and returns its duration and each command's latency. A command delayed by
 // its predecessor is timed from when it was due.
-func (b *backupBench) under(ctx context.Context, load int, f func() error) (took time.Duration, all []time.Duration, err error) {
+func (b *backupBench) underLoad(ctx context.Context, load int, f func() error) (took time.Duration, all []time.Duration, err error) {
 	clients, done := errgroup.Group{}, make(chan struct{})
 	times := make([][]time.Duration, backupClients)
 	every, began := time.Second*backupClients/time.Duration(load), time.Now()
@@ -224,7 +224,7 @@ func (b *backupBench) measure(ctx context.Context, load int) error {
 	dir := filepath.Join(b.lab.m.temp, "store")
 	rest := func() error { time.Sleep(backupRest); return ctx.Err() }
 	ours := func() error {
-		_, err := b.lab.ask(ctx, "backup", masterName, "--to", dir, "--spool", filepath.Join(b.lab.m.temp, "spool"))
+		_, err := b.lab.run(ctx, "backup", masterName, "--to", dir, "--spool", filepath.Join(b.lab.m.temp, "spool"))
 		return err
 	}
 	theirs := func() error {
@@ -247,7 +247,7 @@ func (b *backupBench) measure(ctx context.Context, load int) error {
 			if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 				return err
 			}
-			t, each, err := b.under(ctx, load, func() error { return startingOn(b.theirs, step.run) })
+			t, each, err := b.underLoad(ctx, load, func() error { return startPinned(b.theirs, step.run) })
 			if err != nil {
 				return err
 			}

@@ -32,8 +32,8 @@ func TestMedian(t *testing.T) {
 	}
 }
 
-// TestCounterKnowsWhoAsks checks that requests are counted per process, and only within the window.
-func TestCounterKnowsWhoAsks(t *testing.T) {
+// TestCounterAttributesRequests checks that requests are counted per process, and only within the window.
+func TestCounterAttributesRequests(t *testing.T) {
 	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer target.Close()
 	c, err := startCounter(target.Listener.Addr().String())
@@ -81,15 +81,15 @@ func TestUsageOfThisProcess(t *testing.T) {
 	}
 	// Spin by CPU time: a busy host may not schedule this process for 100 ms, and usageOf counts in
 	// 10 ms ticks.
-	began := worked(t)
-	for worked(t)-began < 100*time.Millisecond {
+	began := cpuTime(t)
+	for cpuTime(t)-began < 100*time.Millisecond {
 		_ = median([]time.Duration{1, 2, 3})
 	}
 	after, err := usageOf(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if used, most := after.cpu-before.cpu, worked(t); used < 50*time.Millisecond || used > most+50*time.Millisecond {
+	if used, most := after.cpu-before.cpu, cpuTime(t); used < 50*time.Millisecond || used > most+50*time.Millisecond {
 		t.Errorf("100 ms of work on one core came out as %s, all work until now is %s", used, most)
 	}
 	if after.rss < 1<<20 || after.rss > 1<<31 {
@@ -97,8 +97,8 @@ func TestUsageOfThisProcess(t *testing.T) {
 	}
 }
 
-// worked returns the CPU time of this process.
-func worked(t *testing.T) time.Duration {
+// cpuTime returns the CPU time of this process.
+func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -107,9 +107,9 @@ func worked(t *testing.T) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// TestWhatIsLeftIsEnded checks that only processes with a working directory or argument under the
+// TestLeftoversAreKilled checks that only processes with a working directory or argument under the
 // directory are killed.
-func TestWhatIsLeftIsEnded(t *testing.T) {
+func TestLeftoversAreKilled(t *testing.T) {
 	ours, other := t.TempDir(), t.TempDir()
 	start := func(dir string, args ...string) chan error {
 		cmd := exec.Command("sleep", append([]string{"60"}, args...)...)
@@ -132,7 +132,7 @@ func TestWhatIsLeftIsEnded(t *testing.T) {
 		return ended
 	}
 	byFolder, byArgument, stranger := start(ours), start(other, "--dir="+filepath.Join(ours, "x")), start(other)
-	if err := endAllUnder(ours); err != nil {
+	if err := killAllUnder(ours); err != nil {
 		t.Fatal(err)
 	}
 	for name, ended := range map[string]chan error{"folder": byFolder, "argument": byArgument} {
@@ -151,19 +151,19 @@ func TestWhatIsLeftIsEnded(t *testing.T) {
 
 // TestGoals checks which results fail `make bench-clients`.
 func TestGoals(t *testing.T) {
-	quick, slow, told := saw{gap: 400 * time.Millisecond}, saw{gap: 600 * time.Millisecond}, saw{errors: []string{"a", "b"}}
+	quick, slow, told := observation{gap: 400 * time.Millisecond}, observation{gap: 600 * time.Millisecond}, observation{errors: []string{"a", "b"}}
 	for _, c := range []struct {
 		name string
 		r    result
 		want string
 	}{
-		{"at once", result{change: "crash", client: "ioredis", seen: []saw{quick, quick, slow}, lost: 1}, ""},
-		{"late", result{change: "crash", client: "ioredis", seen: []saw{quick, slow, slow}}, "median write gap is 600ms"},
-		{"late after a shutdown", result{change: "shutdown", client: "ioredis", seen: []saw{{gap: 700 * time.Millisecond}}}, "median write gap is 700ms"},
-		{"a change that takes its time", result{change: "silence", client: "ioredis", seen: []saw{slow}}, ""},
-		{"two errors", result{change: "silence", client: "ioredis", seen: []saw{quick, told}}, "2 errors"},
-		{"lost", result{change: "planned", client: "ioredis", seen: []saw{quick}, lost: 1}, "1 acknowledged writes were lost"},
-		{"lost in order", result{change: "shutdown", client: "ioredis", seen: []saw{quick}, lost: 1}, "1 acknowledged writes were lost"},
+		{"at once", result{change: "crash", client: "ioredis", seen: []observation{quick, quick, slow}, lost: 1}, ""},
+		{"late", result{change: "crash", client: "ioredis", seen: []observation{quick, slow, slow}}, "median write gap is 600ms"},
+		{"late after a shutdown", result{change: "shutdown", client: "ioredis", seen: []observation{{gap: 700 * time.Millisecond}}}, "median write gap is 700ms"},
+		{"a change that takes its time", result{change: "silence", client: "ioredis", seen: []observation{slow}}, ""},
+		{"two errors", result{change: "silence", client: "ioredis", seen: []observation{quick, told}}, "2 errors"},
+		{"lost", result{change: "planned", client: "ioredis", seen: []observation{quick}, lost: 1}, "1 acknowledged writes were lost"},
+		{"lost in order", result{change: "shutdown", client: "ioredis", seen: []observation{quick}, lost: 1}, "1 acknowledged writes were lost"},
 	} {
 		if got := c.r.misses(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)

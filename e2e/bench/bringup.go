@@ -20,7 +20,7 @@ func benchBringup(ctx context.Context, m *machine, sizes []int, rounds, plainRou
 			ours = append(ours, took)
 			progress("nodes=%d round %d: redfleet %.3f s", nodes, round+1, took.Seconds())
 
-			took, err = m.oneByHand(ctx, nodes, "seeded")
+			took, err = m.oneManualBringup(ctx, nodes, "seeded")
 			if err != nil {
 				return err
 			}
@@ -30,7 +30,7 @@ func benchBringup(ctx context.Context, m *machine, sizes []int, rounds, plainRou
 			if round >= plainRounds {
 				continue
 			}
-			took, err = m.oneByHand(ctx, nodes, "plain")
+			took, err = m.oneManualBringup(ctx, nodes, "plain")
 			if err != nil {
 				return err
 			}
@@ -53,8 +53,8 @@ func (m *machine) oneBringup(ctx context.Context, nodes int) (took time.Duration
 	return took, l.verified(ctx)
 }
 
-func (m *machine) oneByHand(ctx context.Context, nodes int, kind string) (took time.Duration, err error) {
-	b, took, err := m.byHandUp(ctx, nodes, kind)
+func (m *machine) oneManualBringup(ctx context.Context, nodes int, kind string) (took time.Duration, err error) {
+	b, took, err := m.manualUp(ctx, nodes, kind)
 	defer func() { err = errors.Join(err, b.down()) }()
 	return took, err
 }

@@ -39,10 +39,10 @@ func changes() []change {
 			return err
 		}
 	}
-	deaf := &deafNode{}
+	deaf := &unresponsiveNode{}
 	return []change{
 		{name: "planned", do: func(ctx context.Context, l *lab, _ *group, _ int) error {
-			_, err := l.ask(ctx, "failover", masterName, "--yes")
+			_, err := l.run(ctx, "failover", masterName, "--yes")
 			return err
 		}},
 		{name: "crash", do: signal(syscall.SIGKILL)},
@@ -95,10 +95,10 @@ func refuseWrites(ctx context.Context, l *lab, g *group, master int) error {
 	return client.ConfigSet(ctx, least, before[least]).Err()
 }
 
-// deafNode fills the accept queues of frozen listeners, so the kernel ignores new connections.
-type deafNode struct{ held []net.Conn }
+// unresponsiveNode fills the accept queues of frozen listeners, so the kernel ignores new connections.
+type unresponsiveNode struct{ held []net.Conn }
 
-func (d *deafNode) make(ctx context.Context, addrs ...fleet.Addr) error {
+func (d *unresponsiveNode) make(ctx context.Context, addrs ...fleet.Addr) error {
 	const most = 5000 // tcp-backlog is 511, and the kernel's own limit 4096
 	for _, addr := range addrs {
 		for range most {
@@ -115,7 +115,7 @@ func (d *deafNode) make(ctx context.Context, addrs ...fleet.Addr) error {
 	return nil
 }
 
-func (d *deafNode) end() {
+func (d *unresponsiveNode) end() {
 	for _, conn := range d.held {
 		_ = conn.Close()
 	}

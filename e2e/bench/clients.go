@@ -28,18 +28,18 @@ type application struct {
 	key   string
 	last  time.Time // of the last acknowledged write
 	acked []int     // in the list at key
-	seen  saw
+	seen  observation
 }
 
-// saw is what an application saw of one change.
-type saw struct {
+// observation is what an application saw of one change.
+type observation struct {
 	gap    time.Duration // the longest time without an acknowledged write
 	errors []string
 	failed []int // the numbers whose writes got those errors
 	acks   []time.Time
 }
 
-func (s saw) String() string {
+func (s observation) String() string {
 	text := fmt.Sprintf("%d ms", s.gap.Milliseconds())
 	if len(s.errors) > 0 {
 		text += fmt.Sprintf(" %d errors (%s)", len(s.errors), s.errors[0])
@@ -86,11 +86,11 @@ func (a *application) acknowledged(key string, n int) {
 }
 
 // take returns and resets the observations.
-func (a *application) take() saw {
+func (a *application) take() observation {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	seen := a.seen
-	a.seen = saw{}
+	a.seen = observation{}
 	return seen
 }
 
@@ -110,7 +110,7 @@ type clientsBench struct {
 	// only and with are comma-separated lists of changes and clients. Empty means all.
 	only, with string
 	lab        []string // more flags of `redfleet lab up`
-	tell       func(result)
+	print      func(result)
 }
 
 func (b clientsBench) run(ctx context.Context, m *machine) (err error) {
@@ -143,7 +143,7 @@ func (b clientsBench) run(ctx context.Context, m *machine) (err error) {
 			}
 			for _, r := range results {
 				if r.client != c.hangs {
-					b.tell(r)
+					b.print(r)
 				}
 			}
 		}
@@ -206,7 +206,7 @@ func withApplications(ctx context.Context, programs []program, f func(context.Co
 // result is what one application saw of all rounds of a change.
 type result struct {
 	change, client string
-	seen           []saw
+	seen           []observation
 	acked, lost    int
 }
 
@@ -263,7 +263,7 @@ func (c change) rounds(ctx context.Context, l *lab, g *group, apps []*applicatio
 		}
 		progress("%s round %d: %s", c.name, round+1, strings.Join(line, ", "))
 	}
-	master, err := g.awaitWhole(ctx)
+	master, err := g.awaitHealthy(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -273,14 +273,14 @@ func (c change) rounds(ctx context.Context, l *lab, g *group, apps []*applicatio
 		if err != nil {
 			return nil, err
 		}
-		results[i].acked, results[i].lost = len(acked), has.lacks(acked)
+		results[i].acked, results[i].lost = len(acked), has.missing(acked)
 	}
 	return results, nil
 }
 
 // round applies the change once and waits until every application has written for a second.
 func (c change) round(ctx context.Context, l *lab, g *group, apps []*application) error {
-	master, err := g.awaitWhole(ctx)
+	master, err := g.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
@@ -295,7 +295,7 @@ func (c change) round(ctx context.Context, l *lab, g *group, apps []*application
 	}
 	if !c.stays {
 		err = pollFor(ctx, "another server is master", func() (bool, error) {
-			now, err := g.masterBut(ctx, master)
+			now, err := g.waitOtherMaster(ctx, master)
 			return now > 0, err
 		})
 	}
@@ -352,8 +352,8 @@ func takeList(ctx context.Context, master, password, key string) (tally, error) 
 	return has, client.Del(ctx, key).Err()
 }
 
-// lacks counts the numbers missing from t.
-func (t tally) lacks(numbers []int) (count int) {
+// missing counts the numbers missing from t.
+func (t tally) missing(numbers []int) (count int) {
 	for _, n := range numbers {
 		if t[strconv.Itoa(n)] == 0 {
 			count++

@@ -10,12 +10,12 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
-// TestSnippetsOutlastFailoversLong checks that each snippet in docs/guides/clients.md keeps
+// TestSnippetsSurviveFailoversLong checks that each snippet in docs/guides/clients.md keeps
 // writing, with no restart and at most one error, through a switchover, a crash, a second of
 // refused writes, and a silent node with a down-after of 14 s.
-func TestSnippetsOutlastFailoversLong(t *testing.T) {
+func TestSnippetsSurviveFailoversLong(t *testing.T) {
 	seen := map[string][]string{}
-	b := clientsBench{rounds: 1, only: "planned,crash,refusal,silence", lab: []string{"--down-after", "14s"}, tell: func(r result) {
+	b := clientsBench{rounds: 1, only: "planned,crash,refusal,silence", lab: []string{"--down-after", "14s"}, print: func(r result) {
 		t.Log(r)
 		seen[r.change] = append(seen[r.change], r.client)
 		for _, s := range r.seen {

@@ -76,14 +76,14 @@ func (c *benchedCluster) byRedfleet(ctx context.Context) (t clusterTimes, err er
 		if err := poll(ctx, agreeEvery, "the agents have written redis.conf", func() error { return c.readConfs(l.dir) }); err != nil {
 			return err
 		}
-		_, err := c.agreed(ctx, "")
+		_, err := c.waitAgreed(ctx, "")
 		return err
 	})
 	if err != nil {
 		return t, err
 	}
 	t.reshard, t.p99, err = c.reshard(ctx, func(ctx context.Context, _, _ string) error {
-		_, err := l.ask(ctx, "cluster", "move", masterName, "--slots", fleet.AllSlots().Lowest(movedSlots).String(), "--to", "2", "--yes", "--wait")
+		_, err := l.run(ctx, "cluster", "move", masterName, "--slots", fleet.AllSlots().Lowest(movedSlots).String(), "--to", "2", "--yes", "--wait")
 		return err
 	})
 	return t, err
@@ -140,7 +140,7 @@ func (c *benchedCluster) byRedisCLI(ctx context.Context) (t clusterTimes, err er
 		}
 		return c.cli(ctx, append(create, "--cluster-replicas", "1")...)
 	}, func(ctx context.Context) error {
-		_, err := c.agreed(ctx, "")
+		_, err := c.waitAgreed(ctx, "")
 		return err
 	})
 	if err != nil {
@@ -181,9 +181,9 @@ func timed(ctx context.Context, do, seen func(context.Context) error) (time.Dura
 // agreeEvery is the polling interval for both tools.
 const agreeEvery = 10 * time.Millisecond
 
-// agreed waits until all nodes serve, agree on the slot map and three connected replicas, and have
+// waitAgreed waits until all nodes serve, agree on the slot map and three connected replicas, and have
 // no open slot. If owner is set, that master must own the moved slots.
-func (c *benchedCluster) agreed(ctx context.Context, owner string) (first nodesconf.View, err error) {
+func (c *benchedCluster) waitAgreed(ctx context.Context, owner string) (first nodesconf.View, err error) {
 	var servers []*redis.Server
 	for node := 1; node <= clusterNodes; node++ {
 		s := redis.Dial(c.addr(node), c.password)

@@ -74,7 +74,7 @@ func (c *consulAgent) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	return poll(ctx, 50*time.Millisecond, "Consul accepts a write", func() error {
-		if err := c.lives(); err != nil {
+		if err := c.checkRunning(); err != nil {
 			return err
 		}
 		if err := c.request(ctx, http.MethodPut, "/v1/kv/bench/ready"); err != nil {

@@ -31,8 +31,8 @@ func halves() (first, second unix.CPUSet, err error) {
 	return first, second, nil
 }
 
-// keepOn pins a process, including its future threads and children, to cores.
-func keepOn(cores unix.CPUSet, pid int) error {
+// pinTo pins a process, including its future threads and children, to cores.
+func pinTo(cores unix.CPUSet, pid int) error {
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	for _, thread := range threads {
 		id, _ := strconv.Atoi(thread.Name())
@@ -43,8 +43,8 @@ func keepOn(cores unix.CPUSet, pid int) error {
 	return err
 }
 
-// startingOn calls f so that the processes it starts are pinned to cores.
-func startingOn(cores unix.CPUSet, f func() error) error {
+// startPinned calls f so that the processes it starts are pinned to cores.
+func startPinned(cores unix.CPUSet, f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	var before unix.CPUSet

@@ -16,8 +16,8 @@ import (
 
 // Limits on the ratio of redfleet's median write gap to plain Sentinel's.
 const (
-	mostEvidence = 0.15
-	mostRestart  = 1.05
+	maxEvidenceRatio = 0.15
+	maxRestartRatio  = 1.05
 )
 
 // stuckGroup is a second group with on_crash = "restart", and stuckAbove is its port offset.
@@ -33,9 +33,9 @@ type crashSide struct {
 	// pid returns the PID of a node's server.
 	pid func(node int) (int, error)
 	// These make a node's server fail to start, and undo that. Both may be nil.
-	spoil, repair func(node int) error
-	// back restarts a node's server. It is nil if an agent does that.
-	back func(ctx context.Context, node, master int) error
+	breakConfig, repair func(node int) error
+	// restart restarts a node's server. It is nil if an agent does that.
+	restart func(ctx context.Context, node, master int) error
 	// tag reports whether Consul names a master other than dead. It is nil without Consul.
 	tag func(ctx context.Context, dead int) (bool, error)
 
@@ -51,7 +51,7 @@ func benchCrash(ctx context.Context, m *machine, rounds int) (err error) {
 	if err != nil {
 		return err
 	}
-	b, _, err := m.byHandUp(ctx, failoverNodes, "seeded")
+	b, _, err := m.manualUp(ctx, failoverNodes, "seeded")
 	defer func() { err = errors.Join(err, b.down()) }()
 	if err != nil {
 		return err
@@ -67,7 +67,7 @@ func benchCrash(ctx context.Context, m *machine, rounds int) (err error) {
 	if err != nil {
 		return err
 	}
-	stuck.spoil, stuck.repair = l.spoil, l.repair
+	stuck.breakConfig, stuck.repair = l.breakConfig, l.repair
 	plain := b.crashSide()
 	sides := []*crashSide{evident, stuck, plain}
 	for _, s := range sides {
@@ -78,7 +78,7 @@ func benchCrash(ctx context.Context, m *machine, rounds int) (err error) {
 		all.Go(func() error { return s.rounds(inner, rounds) })
 	}
 	err = all.Wait()
-	l.tellWhy()
+	l.printReasons()
 	if err != nil {
 		return err
 	}
@@ -100,8 +100,8 @@ func report(ctx context.Context, evident, stuck, plain *crashSide) error {
 		median(evident.named).Milliseconds(), slices.Max(evident.named).Milliseconds())
 	fmt.Printf("crash on_crash=restart, forced to fail: down_after_ms=%d rounds=%d %s %s ratio=%.3f\n",
 		downAfter.Milliseconds(), len(plain.gaps), stuck.figures("restart"), base, slow)
-	if fast > mostEvidence || slow > mostRestart {
-		return fmt.Errorf("the ratios are %.3f and %.3f, but must be at most %.2f and %.2f", fast, slow, mostEvidence, mostRestart)
+	if fast > maxEvidenceRatio || slow > maxRestartRatio {
+		return fmt.Errorf("the ratios are %.3f and %.3f, but must be at most %.2f and %.2f", fast, slow, maxEvidenceRatio, maxRestartRatio)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s *crashSide) rounds(ctx context.Context, n int) error {
 }
 
 func (s *crashSide) round(ctx context.Context, round int) error {
-	dead, err := s.group.awaitWhole(ctx)
+	dead, err := s.group.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
@@ -142,8 +142,8 @@ func (s *crashSide) round(ctx context.Context, round int) error {
 	if err := w.warm(ctx); err != nil {
 		return err
 	}
-	if s.spoil != nil {
-		if err := s.spoil(dead); err != nil {
+	if s.breakConfig != nil {
+		if err := s.breakConfig(dead); err != nil {
 			return err
 		}
 	}
@@ -188,16 +188,16 @@ func (s *crashSide) measure(ctx context.Context, dead int, began time.Time) erro
 
 // afterwards brings the dead server back and counts what was lost.
 func (s *crashSide) afterwards(ctx context.Context, dead int, w *writer) error {
-	master, err := s.group.masterBut(ctx, dead)
+	master, err := s.group.waitOtherMaster(ctx, dead)
 	if err != nil {
 		return err
 	}
-	if s.back != nil {
-		if err := s.back(ctx, dead, master); err != nil {
+	if s.restart != nil {
+		if err := s.restart(ctx, dead, master); err != nil {
 			return err
 		}
 	}
-	now, err := s.group.awaitWhole(ctx)
+	now, err := s.group.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
@@ -206,8 +206,8 @@ func (s *crashSide) afterwards(ctx context.Context, dead int, w *writer) error {
 	return err
 }
 
-// tellWhy prints the agents' reasons for not requesting a failover.
-func (l *lab) tellWhy() {
+// printReasons prints the agents' reasons for not requesting a failover.
+func (l *lab) printReasons() {
 	paths, _ := filepath.Glob(filepath.Join(l.dir, "n*", "log", "agent.log"))
 	for _, path := range paths {
 		text, _ := os.ReadFile(path)
@@ -238,15 +238,15 @@ func (l *lab) conf(group string, node, above int) string {
 	return filepath.Join(l.dir, nodeName(node), "data", fmt.Sprintf("redis-%s-%d", group, 6379+above), "redis.conf")
 }
 
-// spoiled is an invalid directive.
-const spoiled = "no-such-directive-of-the-bench yes\n"
+// invalidDirective is an invalid directive.
+const invalidDirective = "no-such-directive-of-the-bench yes\n"
 
-func (l *lab) spoil(node int) error {
+func (l *lab) breakConfig(node int) error {
 	f, err := os.OpenFile(l.conf(stuckGroup, node, stuckAbove), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteString(spoiled)
+	_, err = f.WriteString(invalidDirective)
 	return errors.Join(err, f.Close())
 }
 
@@ -256,7 +256,7 @@ func (l *lab) repair(node int) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, []byte(strings.ReplaceAll(string(text), spoiled, "")), 0o600)
+	return os.WriteFile(path, []byte(strings.ReplaceAll(string(text), invalidDirective, "")), 0o600)
 }
 
 // addStuck adds the second group to the lab's spec and waits until it is verified.
@@ -287,7 +287,7 @@ port = %d
 	if err := os.WriteFile(path, []byte(spec), 0o600); err != nil {
 		return err
 	}
-	if _, err := l.ask(ctx, "apply", path); err != nil {
+	if _, err := l.run(ctx, "apply", path); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -296,8 +296,8 @@ port = %d
 }
 
 // crashSide returns the plain Sentinel baseline, which has no automatic restart.
-func (b *byHand) crashSide() *crashSide {
-	s := &crashSide{name: "manual", group: dialGroup(failoverNodes, byHandPassword, byHandHost)}
+func (b *manualGroup) crashSide() *crashSide {
+	s := &crashSide{name: "manual", group: dialGroup(failoverNodes, manualPassword, manualHost)}
 	s.pid = func(node int) (int, error) {
 		pids, err := b.pids(node)
 		if err != nil {
@@ -305,7 +305,7 @@ func (b *byHand) crashSide() *crashSide {
 		}
 		return pids[0], nil
 	}
-	s.back = func(ctx context.Context, node, master int) error {
+	s.restart = func(ctx context.Context, node, master int) error {
 		_, err := command(ctx, filepath.Join(b.m.scripts, "start.sh"), b.dir, fmt.Sprint(node), fmt.Sprint(master))
 		return err
 	}

@@ -99,8 +99,8 @@ func (g *group) firstNamed(ctx context.Context, dead int, began time.Time) (time
 	return time.Since(began), err
 }
 
-// masterBut waits for a master on a node other than dead and returns that node.
-func (g *group) masterBut(ctx context.Context, dead int) (int, error) {
+// waitOtherMaster waits for a master on a node other than dead and returns that node.
+func (g *group) waitOtherMaster(ctx context.Context, dead int) (int, error) {
 	master := 0
 	err := pollFor(ctx, "another server is master", func() (bool, error) {
 		for i, s := range g.servers {

@@ -32,8 +32,8 @@ func startDaemon(logFile, program string, args ...string) (*daemon, error) {
 	return d, nil
 }
 
-// lives returns an error if the process has exited.
-func (d *daemon) lives() error {
+// checkRunning returns an error if the process has exited.
+func (d *daemon) checkRunning() error {
 	select {
 	case err := <-d.ended:
 		d.ended <- err

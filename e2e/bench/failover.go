@@ -33,7 +33,7 @@ func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 	if err != nil {
 		return err
 	}
-	b, _, err := m.byHandUp(ctx, failoverNodes, "seeded")
+	b, _, err := m.manualUp(ctx, failoverNodes, "seeded")
 	defer func() { err = errors.Join(err, b.down()) }()
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 		return err
 	}
 	ours := &side{name: "redfleet", group: dialGroup(failoverNodes, password, l.m.host), pids: l.pids, start: l.start}
-	theirs := &side{name: "manual", group: dialGroup(failoverNodes, byHandPassword, byHandHost), pids: b.pids, start: b.start}
+	theirs := &side{name: "manual", group: dialGroup(failoverNodes, manualPassword, manualHost), pids: b.pids, start: b.start}
 	defer ours.group.close()
 	defer theirs.group.close()
 	downAfter, err := sameDownAfter(ctx, ours, theirs)
@@ -51,7 +51,7 @@ func benchFailover(ctx context.Context, m *machine, rounds int) (err error) {
 		return err
 	}
 	for round := range rounds {
-		if err := bothWhole(ctx, ours, theirs); err != nil {
+		if err := bothHealthy(ctx, ours, theirs); err != nil {
 			return err
 		}
 		order := []*side{ours, theirs}
@@ -87,11 +87,11 @@ func sameDownAfter(ctx context.Context, ours, theirs *side) (time.Duration, erro
 	return a, nil
 }
 
-func bothWhole(ctx context.Context, sides ...*side) error {
+func bothHealthy(ctx context.Context, sides ...*side) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, s := range sides {
 		g.Go(func() error {
-			if _, err := s.group.awaitWhole(ctx); err != nil {
+			if _, err := s.group.awaitHealthy(ctx); err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
 			return nil
@@ -103,7 +103,7 @@ func bothWhole(ctx context.Context, sides ...*side) error {
 // failOver kills the master's node, measures the gap and restarts the node without waiting for
 // recovery.
 func (s *side) failOver(ctx context.Context) error {
-	master, err := s.group.awaitWhole(ctx)
+	master, err := s.group.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}

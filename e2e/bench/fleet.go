@@ -31,12 +31,12 @@ type fleetResult struct {
 	// group's settings change. woken counts the agents outside that group that the change woke.
 	took, changed time.Duration
 	woken         int
-	bringup, idle spent
+	bringup, idle resourceUsage
 	faults        fleetFaults
 }
 
-// spent is the daemons' resource usage over an interval.
-type spent struct {
+// resourceUsage is the daemons' resource usage over an interval.
+type resourceUsage struct {
 	took time.Duration
 	// consul is the traffic of agents and coordinator, and read the bytes that the coordinator
 	// read.
@@ -114,7 +114,7 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 		return r, err
 	}
 	spec := modelSpec(r.agents)
-	r.bringup, err = f.spend(func() error {
+	r.bringup, err = f.measureUsage(func() error {
 		began = time.Now()
 		if err := f.apply(ctx, spec); err != nil {
 			return err
@@ -133,7 +133,7 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 	if err := sleep(ctx, settle); err != nil {
 		return r, err
 	}
-	if r.idle, err = f.spend(func() error { return sleep(ctx, b.window) }); err != nil {
+	if r.idle, err = f.measureUsage(func() error { return sleep(ctx, b.window) }); err != nil {
 		return r, err
 	}
 	if r, err = b.change(ctx, f, spec, r); r.missed != nil || err != nil {
@@ -180,19 +180,19 @@ func (b fleetBench) await(ctx context.Context, what string, f func() error) (mis
 	return nil, err
 }
 
-// spend returns the daemons' usage while do runs. It also prints each process's CPU time, which
+// measureUsage returns the daemons' usage while do runs. It also prints each process's CPU time, which
 // limits a large fleet on a small host.
-func (f *modelFleet) spend(do func() error) (spent, error) {
+func (f *modelFleet) measureUsage(do func() error) (resourceUsage, error) {
 	agents, consul, coordinator := os.Getpid(), f.m.consul.cmd.Process.Pid, f.coordinator.cmd.Process.Pid
 	before, err := usages(agents, consul, coordinator)
 	if err != nil {
-		return spent{}, err
+		return resourceUsage{}, err
 	}
 	began, traffic, read := time.Now(), f.agents.count().plus(f.coordinators.count()), f.coordinators.count().read
 	if err := do(); err != nil {
-		return spent{}, err
+		return resourceUsage{}, err
 	}
-	s := spent{took: time.Since(began), consul: f.agents.count().plus(f.coordinators.count()).minus(traffic), read: f.coordinators.count().read - read}
+	s := resourceUsage{took: time.Since(began), consul: f.agents.count().plus(f.coordinators.count()).minus(traffic), read: f.coordinators.count().read - read}
 	after, err := usages(agents, consul, coordinator)
 	if err != nil {
 		return s, err

@@ -15,7 +15,7 @@ import (
 func TestFleetLong(t *testing.T) {
 	var got []fleetResult
 	b := fleetBench{window: 2 * time.Second, limit: 2 * time.Minute}
-	if err := b.run(t.Context(), builtHere(t), []int{7}, func(r fleetResult) { got = append(got, r) }); err != nil {
+	if err := b.run(t.Context(), buildAtRoot(t), []int{7}, func(r fleetResult) { got = append(got, r) }); err != nil {
 		t.Fatal(err)
 	}
 	if len(got) != 1 || got[0].missed != nil {
@@ -33,7 +33,7 @@ func TestFleetLong(t *testing.T) {
 
 // TestMastersLong checks that two groups replace masters that are killed simultaneously.
 func TestMastersLong(t *testing.T) {
-	err := withMachine(t.Context(), builtHere(t), func(m *machine) error {
+	err := withMachine(t.Context(), buildAtRoot(t), func(m *machine) error {
 		r, err := benchMasters(t.Context(), m, 2)
 		if err == nil && (len(r.writes) != 2 || slices.Min(r.writes) <= 0 || r.named < slices.Max(r.writes)) {
 			t.Errorf("a figure cannot be: %v", r)
@@ -45,8 +45,8 @@ func TestMastersLong(t *testing.T) {
 	}
 }
 
-// builtHere changes to the repository root, where benchmarks run, and builds redfleet.
-func builtHere(t *testing.T) string {
+// buildAtRoot changes to the repository root, where benchmarks run, and builds redfleet.
+func buildAtRoot(t *testing.T) string {
 	t.Helper()
 	t.Chdir("../..")
 	binary := filepath.Join(t.TempDir(), "redfleet")

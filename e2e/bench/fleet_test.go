@@ -15,9 +15,9 @@ import (
 
 func TestFleetLine(t *testing.T) {
 	r := fleetResult{agents: 10, took: 1500 * time.Millisecond, changed: 250 * time.Millisecond, woken: 7,
-		bringup: spent{took: 2 * time.Second, consul: traffic{requests: 205, read: 60_000, written: 4000},
+		bringup: resourceUsage{took: 2 * time.Second, consul: traffic{requests: 205, read: 60_000, written: 4000},
 			coordinator: processUsage{cpu: 80 * time.Millisecond, peak: 22_600_000}},
-		idle:   spent{took: 30 * time.Second, consul: traffic{requests: 15, read: 2500, written: 7500}, read: 1000},
+		idle:   resourceUsage{took: 30 * time.Second, consul: traffic{requests: 15, read: 2500, written: 7500}, read: 1000},
 		faults: fleetFaults{killed: 1, took: 300 * time.Millisecond, named: 1200 * time.Millisecond, back: 2 * time.Second, worst: 44},
 	}
 	want := "fleet agents=10 apply_to_last_report_s=1.50 woken=7 consul_requests_per_agent=20.5 consul_kb_per_agent=6.4 " +
@@ -89,12 +89,12 @@ func TestIsNews(t *testing.T) {
 	}
 }
 
-// TestOwnConsul checks that agent service calls become catalog calls for the node, without health
+// TestLocalConsul checks that agent service calls become catalog calls for the node, without health
 // checks, and that other requests pass through.
-func TestOwnConsul(t *testing.T) {
+func TestLocalConsul(t *testing.T) {
 	type asked struct{ method, path, body string }
 	var got []asked
-	consul := ownConsul{"n5", "127.60.0.5", roundTrip(func(req *http.Request) (*http.Response, error) {
+	consul := localConsul{"n5", "127.60.0.5", roundTrip(func(req *http.Request) (*http.Response, error) {
 		var body []byte
 		if req.Body != nil {
 			body, _ = io.ReadAll(req.Body)

@@ -97,13 +97,13 @@ func (b fleetBench) killMasters(ctx context.Context, f *modelFleet, s fleet.Spec
 		return nil, err
 	}
 	r.took = time.Since(began)
-	missed, err = b.await(ctx, "Consul and the coordinator report each new master", func() error { return told(ctx, f.client, modelFleetName, s.Groups[:r.killed], old) })
+	missed, err = b.await(ctx, "Consul and the coordinator report each new master", func() error { return checkNewMasters(ctx, f.client, modelFleetName, s.Groups[:r.killed], old) })
 	r.named = time.Since(began)
 	return missed, err
 }
 
-// told returns an error unless the records and Consul's services name a new master for each group.
-func told(ctx context.Context, client *consul.Client, name string, groups []fleet.GroupSpec, old map[string]string) error {
+// checkNewMasters returns an error unless the records and Consul's services name a new master for each group.
+func checkNewMasters(ctx context.Context, client *consul.Client, name string, groups []fleet.GroupSpec, old map[string]string) error {
 	w, err := records.LoadWorld(ctx, client, name, time.Now(), false)
 	if err != nil {
 		return err
@@ -154,7 +154,7 @@ func (b fleetBench) restartConsul(ctx context.Context, f *modelFleet, r *fleetFa
 		return nil, err
 	}
 	for _, n := range f.nodes {
-		n.heard.Store(false)
+		n.connected.Store(false)
 	}
 	began, seconds := time.Now(), f.watchSeconds(ctx)
 	if err := f.m.consul.start(ctx); err != nil {
@@ -163,10 +163,10 @@ func (b fleetBench) restartConsul(ctx context.Context, f *modelFleet, r *fleetFa
 	}
 	missed, err = b.await(ctx, "every agent has reached Consul", func() error {
 		for _, n := range f.nodes {
-			if !n.heard.Load() {
+			if !n.connected.Load() {
 				return fmt.Errorf("%s has not reached Consul", n.config.Node)
 			}
-			r.back = max(r.back, time.Duration(n.heardAt.Load())-time.Duration(began.UnixNano()))
+			r.back = max(r.back, time.Duration(n.connectedAt.Load())-time.Duration(began.UnixNano()))
 		}
 		return nil
 	})

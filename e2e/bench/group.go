@@ -44,21 +44,21 @@ func (g *group) close() {
 	}
 }
 
-// awaitWhole waits until the group is healthy and returns the master's node.
-func (g *group) awaitWhole(ctx context.Context) (master int, err error) {
+// awaitHealthy waits until the group is healthy and returns the master's node.
+func (g *group) awaitHealthy(ctx context.Context) (master int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	err = poll(ctx, 100*time.Millisecond, "the group is healthy", func() error {
-		master, err = g.whole(ctx)
+		master, err = g.checkHealth(ctx)
 		return err
 	})
 	return master, err
 }
 
-// whole returns the master's node if there is one master, all replicas are in sync, and every
+// checkHealth returns the master's node if there is one master, all replicas are in sync, and every
 // sentinel reaches all instances and could promote a replica. One promotable replica is enough,
 // because a restarted replica waits up to 10 s for the next INFO.
-func (g *group) whole(ctx context.Context) (master int, err error) {
+func (g *group) checkHealth(ctx context.Context) (master int, err error) {
 	for i, s := range g.servers {
 		role, err := s.Role(ctx)
 		switch {

@@ -9,7 +9,7 @@ import (
 
 // idleClients measures a new proxy's memory for connections that idle after AUTH and one command.
 // Kernel socket memory is excluded.
-func (b speedBench) idleClients(ctx context.Context, s *stand) error {
+func (b speedBench) idleClients(ctx context.Context, s *standalone) error {
 	line := fmt.Sprintf("proxy idle=%d", b.idle)
 	err := s.withProxy(ctx, func(e *endpoint) error {
 		rss, each, err := b.hold(ctx, s, e, b.idle)
@@ -23,14 +23,14 @@ func (b speedBench) idleClients(ctx context.Context, s *stand) error {
 		conns := min(b.idle, haproxyConns-100)
 		rss, each, err := b.hold(ctx, s, e, conns)
 		if err == nil {
-			b.tell(line + fmt.Sprintf(" haproxy_idle=%d haproxy_rss_mb=%.1f haproxy_bytes_each=%d", conns, mb(rss), each))
+			b.print(line + fmt.Sprintf(" haproxy_idle=%d haproxy_rss_mb=%.1f haproxy_bytes_each=%d", conns, mb(rss), each))
 		}
 		return err
 	})
 }
 
 // hold returns the RSS with n idle connections, and its growth per connection.
-func (b speedBench) hold(ctx context.Context, s *stand, e *endpoint, n int) (rss, each int64, err error) {
+func (b speedBench) hold(ctx context.Context, s *standalone, e *endpoint, n int) (rss, each int64, err error) {
 	before, err := usageOf(e.pid())
 	if err != nil {
 		return 0, 0, err

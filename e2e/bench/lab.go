@@ -47,22 +47,22 @@ func (l *lab) start(ctx context.Context, node int) error {
 	return err
 }
 
-// ask runs a redfleet command in the lab's environment.
-func (l *lab) ask(ctx context.Context, args ...string) (string, error) {
+// run runs a redfleet command in the lab's environment.
+func (l *lab) run(ctx context.Context, args ...string) (string, error) {
 	words := append([]string{"-c", `. "$0" && exec "$@"`, filepath.Join(l.dir, "env"), l.m.redfleet}, args...)
 	return command(ctx, "bash", words...)
 }
 
 // verified runs `redfleet verify` to confirm that the measured group is healthy.
 func (l *lab) verified(ctx context.Context) error {
-	_, err := l.ask(ctx, "verify", "-o", "json")
+	_, err := l.run(ctx, "verify", "-o", "json")
 	return err
 }
 
 func (l *lab) password(ctx context.Context) (string, error) { return l.passwordOf(ctx, masterName) }
 
 func (l *lab) passwordOf(ctx context.Context, group string) (string, error) {
-	out, err := l.ask(ctx, "credentials", "show", group)
+	out, err := l.run(ctx, "credentials", "show", group)
 	return strings.TrimRight(out, "\n"), err
 }
 

@@ -34,14 +34,14 @@ type loadConn struct {
 	began     time.Time
 }
 
-// loaded is the result of a run.
-type loaded struct {
+// loadResult is the result of a run.
+type loadResult struct {
 	took time.Duration
 	// waits are the sorted pipeline latencies, from first byte sent to last byte read.
 	waits []time.Duration
 }
 
-func (l loaded) quantile(share float64) time.Duration {
+func (l loadResult) quantile(share float64) time.Duration {
 	return l.waits[int(share*float64(len(l.waits)-1))]
 }
 
@@ -95,12 +95,12 @@ func (l *load) watch(op, i int) error {
 
 // run sends pipelines for d, at least twice as many as there are connections, and waits for the
 // last reply.
-func (l *load) run(ctx context.Context, d time.Duration) (loaded, error) {
+func (l *load) run(ctx context.Context, d time.Duration) (loadResult, error) {
 	began := time.Now()
 	l.waits = make([]time.Duration, 0, 1<<17)
 	for i := range l.conns {
 		if err := l.begin(i); err != nil {
-			return loaded{}, err
+			return loadResult{}, err
 		}
 	}
 	for l.open > 0 {
@@ -112,16 +112,16 @@ func (l *load) run(ctx context.Context, d time.Duration) (loaded, error) {
 			err = fmt.Errorf("%d connections got no reply for %s", l.open, wireLimit)
 		}
 		if err := errors.Join(err, ctx.Err()); err != nil {
-			return loaded{}, err
+			return loadResult{}, err
 		}
 		more := time.Since(began) < d || len(l.waits) < len(l.conns)
 		for _, event := range l.events[:n] {
 			if err := l.serve(event, more); err != nil {
-				return loaded{}, err
+				return loadResult{}, err
 			}
 		}
 	}
-	done := loaded{took: time.Since(began), waits: l.waits}
+	done := loadResult{took: time.Since(began), waits: l.waits}
 	slices.Sort(done.waits)
 	return done, nil
 }

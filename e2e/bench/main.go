@@ -108,7 +108,7 @@ func run(ctx context.Context, args []string) error {
 			return err
 		}
 		var missed []error
-		b := clientsBench{rounds: *rounds, only: *only, with: *with, tell: func(r result) {
+		b := clientsBench{rounds: *rounds, only: *only, with: *with, print: func(r result) {
 			fmt.Println(r)
 			if why := r.misses(); why != "" {
 				missed = append(missed, errors.New(why))
@@ -209,7 +209,7 @@ func withMachine(ctx context.Context, binary string, f func(*machine) error) (er
 	if m.temp, err = os.MkdirTemp("", "redfleet-bench-"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, endAllUnder(m.temp), os.RemoveAll(m.temp)) }()
+	defer func() { err = errors.Join(err, killAllUnder(m.temp), os.RemoveAll(m.temp)) }()
 	if m.consul, err = startConsul(ctx, filepath.Join(m.temp, "consul"), ""); err != nil {
 		return err
 	}

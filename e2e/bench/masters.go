@@ -83,7 +83,7 @@ func benchMasters(ctx context.Context, m *machine, groups int) (r mastersResult,
 	if err := writers.Wait(); err != nil {
 		return r, err
 	}
-	err = poll(ctx, 200*time.Millisecond, "Consul reports each new master", func() error { return told(ctx, client, "lab", added, old) })
+	err = poll(ctx, 200*time.Millisecond, "Consul reports each new master", func() error { return checkNewMasters(ctx, client, "lab", added, old) })
 	r.named = time.Since(began)
 	return r, err
 }
@@ -111,7 +111,7 @@ func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (adde
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		return nil, w, err
 	}
-	if _, err := l.ask(ctx, "apply", path); err != nil {
+	if _, err := l.run(ctx, "apply", path); err != nil {
 		return nil, w, err
 	}
 	if err := poll(ctx, 2*time.Second, "all groups are verified", func() error { return l.verified(ctx) }); err != nil {

@@ -29,11 +29,11 @@ const (
 	modelFleetName = "bench"
 	// perGroup is how many nodes a group has.
 	perGroup = 3
-	// patience is the down-after, which is long because the models compete for CPU.
-	patience = fleet.Duration(time.Minute)
-	// looksPerCore limits all agents' polls per second and core. Above it the models respond late
+	// modelDownAfter is the down-after, which is long because the models compete for CPU.
+	modelDownAfter = fleet.Duration(time.Minute)
+	// pollsPerCore limits all agents' polls per second and core. Above it the models respond late
 	// and agents consider them down, which adds even more load.
-	looksPerCore = 300
+	pollsPerCore = 300
 )
 
 // modelFleet is a fleet of modelNodes, all in this process, with a coordinator in a
@@ -54,7 +54,7 @@ type modelFleet struct {
 func modelSpec(agents int) fleet.Spec {
 	s := fleet.Spec{Fleet: fleet.FleetSpec{Name: modelFleetName}}
 	for first := 1; first+perGroup-1 <= agents; first += perGroup {
-		g := fleet.GroupSpec{Name: "g" + strconv.Itoa(len(s.Groups)+1), Sentinel: fleet.SentinelSpec{DownAfter: patience}}
+		g := fleet.GroupSpec{Name: "g" + strconv.Itoa(len(s.Groups)+1), Sentinel: fleet.SentinelSpec{DownAfter: modelDownAfter}}
 		for node := first; node < first+perGroup; node++ {
 			g.Nodes = append(g.Nodes, nodeName(node))
 		}
@@ -126,7 +126,7 @@ func (f *modelFleet) startAgents(ctx context.Context, daemons *errgroup.Group) {
 	log := logrus.New()
 	log.SetOutput(io.Discard)
 	// The ticker drops late ticks, so polling slows down when the cores are busy.
-	turns := time.NewTicker(time.Second / time.Duration(looksPerCore*runtime.NumCPU())).C
+	turns := time.NewTicker(time.Second / time.Duration(pollsPerCore*runtime.NumCPU())).C
 	var world *redismodel.World
 	for i, n := range f.nodes {
 		if i%perGroup == 0 {
@@ -230,7 +230,7 @@ func (f *modelFleet) changed(ctx context.Context) (time.Duration, error) {
 
 // read loads the records under prefix.
 func (f *modelFleet) read(ctx context.Context, prefix string) (fleet.World, error) {
-	if err := f.coordinator.lives(); err != nil {
+	if err := f.coordinator.checkRunning(); err != nil {
 		return fleet.World{}, err
 	}
 	entries, err := f.client.List(ctx, prefix)

@@ -26,9 +26,9 @@ type modelNode struct {
 	units  *modelUnits
 	// woken is set when one of the agent's watches returns a change.
 	woken atomic.Bool
-	// heard is set at Consul's first response, and heardAt is its Unix time in nanoseconds.
-	heard   atomic.Bool
-	heardAt atomic.Int64
+	// connected is set at Consul's first response, and connectedAt is its Unix time in nanoseconds.
+	connected   atomic.Bool
+	connectedAt atomic.Int64
 }
 
 // modelHost returns the loopback address of a node, numbered from 1.
@@ -67,10 +67,10 @@ func (n *modelNode) Listen(ctx context.Context, network, addr string) (net.Liste
 
 // RoundTrip carries the agent's requests to Consul.
 func (n *modelNode) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := ownConsul{n.config.Node, n.config.Address, n.consul}.RoundTrip(req)
-	if err == nil && resp.StatusCode < http.StatusInternalServerError && !n.heard.Load() {
-		n.heardAt.Store(time.Now().UnixNano())
-		n.heard.Store(true)
+	resp, err := localConsul{n.config.Node, n.config.Address, n.consul}.RoundTrip(req)
+	if err == nil && resp.StatusCode < http.StatusInternalServerError && !n.connected.Load() {
+		n.connectedAt.Store(time.Now().UnixNano())
+		n.connected.Store(true)
 	}
 	if err == nil && isNews(req, resp) {
 		n.woken.Store(true)

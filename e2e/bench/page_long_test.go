@@ -30,7 +30,7 @@ func TestPageLong(t *testing.T) {
 		t.Fatalf("REDFLEET_PAGE_AGENTS is to be a number from %d on", 3*perGroup)
 	}
 	b := pageBench{t: t, fleetBench: fleetBench{window: min(30*time.Second, time.Duration(agents)*100*time.Millisecond), limit: 10 * time.Minute}}
-	b.must(withMachine(t.Context(), builtHere(t), func(m *machine) error {
+	b.must(withMachine(t.Context(), buildAtRoot(t), func(m *machine) error {
 		m.net = fmt.Sprintf("127.170.%d", os.Getpid()%250)
 		b.f, err = m.newModelFleet(agents)
 		b.must(err)
@@ -41,7 +41,7 @@ func TestPageLong(t *testing.T) {
 		defer func() { end(); b.must(daemons.Wait()) }()
 		b.f.startAgents(ctx, daemons)
 		b.bringUp(ctx)
-		b.look(ctx)
+		b.loadPage(ctx)
 		return nil
 	}))
 }
@@ -68,8 +68,8 @@ func (b pageBench) bringUp(ctx context.Context) {
 	b.must(sleep(ctx, min(settle, b.window)))
 }
 
-func (b pageBench) look(ctx context.Context) {
-	b.rest(ctx, "closed")
+func (b pageBench) loadPage(ctx context.Context) {
+	b.measureIdle(ctx, "closed")
 	address := "http://" + b.f.page() + "/"
 	p := pagetest.Open(b.t, "about:blank") // exclude browser startup from the load time
 	load := func() float64 {
@@ -81,7 +81,7 @@ func (b pageBench) look(ctx context.Context) {
 	if nodes := pagetest.Eval[string](p, `document.querySelector('[data-sum="Nodes"] .figure').innerText.replace(',', '')`); nodes != strconv.Itoa(len(b.f.nodes)) {
 		b.t.Errorf("the page shows %s nodes", nodes)
 	}
-	b.rest(ctx, "open")
+	b.measureIdle(ctx, "open")
 	var delays []time.Duration
 	for group := range 3 {
 		delays = append(delays, b.killMaster(ctx, p, group))
@@ -91,9 +91,9 @@ func (b pageBench) look(ctx context.Context) {
 		len(b.f.nodes), first, again, delays[1].Milliseconds(), delays[2].Milliseconds())
 }
 
-// rest logs the idle coordinator's resource usage.
-func (b pageBench) rest(ctx context.Context, page string) {
-	s, err := b.f.spend(func() error { return sleep(ctx, b.window) })
+// measureIdle logs the idle coordinator's resource usage.
+func (b pageBench) measureIdle(ctx context.Context, page string) {
+	s, err := b.f.measureUsage(func() error { return sleep(ctx, b.window) })
 	b.must(err)
 	now, err := usageOf(b.f.coordinator.cmd.Process.Pid)
 	b.must(err)
@@ -107,7 +107,7 @@ func (b pageBench) killMaster(ctx context.Context, p *pagetest.Page, group int) 
 	p.Go(fmt.Sprintf("#/group/g%d", group+1))
 	p.Await(pagetest.Has(`.pill[data-state="serving"]`))
 	old := pagetest.Eval[string](p, "document.querySelector('[data-master]').dataset.master")
-	shown := p.Expect(pagetest.Says(fmt.Sprintf("[data-node]:not([data-node=%q]) .tag", old), "master"))
+	shown := p.Expect(pagetest.HasText(fmt.Sprintf("[data-node]:not([data-node=%q]) .tag", old), "master"))
 	var others []string
 	for _, n := range b.f.nodes[group*perGroup : (group+1)*perGroup] {
 		if n.config.Node == old {

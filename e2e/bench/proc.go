@@ -83,9 +83,9 @@ func (p process) under(dir string) bool {
 
 func inside(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// endAllUnder kills the remaining processes under dir. It logs them, because normal shutdown should
+// killAllUnder kills the remaining processes under dir. It logs them, because normal shutdown should
 // leave none.
-func endAllUnder(dir string) error {
+func killAllUnder(dir string) error {
 	var left []string
 	deadline := time.Now().Add(cleanupLimit)
 	for {

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/clients"
 )
 
-// calm is how long all applications write before and after a change.
-const calm = 200 * time.Millisecond
+// quietPeriod is how long all applications write before and after a change.
+const quietPeriod = 200 * time.Millisecond
 
 // proxiedBench changes a group and its proxies while applications write without Sentinel support or
 // retries.
@@ -23,7 +23,7 @@ type proxiedBench struct {
 	rounds int
 	// only and with are as in clientsBench.
 	only, with string
-	tell       func(proxiedResult)
+	print      func(proxiedResult)
 }
 
 // proxiedLab is a lab with a proxy on each node.
@@ -61,7 +61,7 @@ func (b proxiedBench) run(ctx context.Context, m *machine) (err error) {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 		for _, r := range results {
-			b.tell(r)
+			b.print(r)
 		}
 	}
 	return nil
@@ -118,10 +118,10 @@ func (l *proxiedLab) placed(node int, together bool) []program {
 // count too.
 func (l *proxiedLab) round(ctx context.Context, c proxiedChange, proxy int, apps []*application, results []proxiedResult) (err error) {
 	r := &proxiedRound{proxiedLab: l, proxy: proxy, apps: apps}
-	if r.master, err = l.group.awaitWhole(ctx); err != nil {
+	if r.master, err = l.group.awaitHealthy(ctx); err != nil {
 		return err
 	}
-	if err := writeFor(ctx, apps, calm); err != nil {
+	if err := writeFor(ctx, apps, quietPeriod); err != nil {
 		return err
 	}
 	var sockets [][]string
@@ -131,16 +131,16 @@ func (l *proxiedLab) round(ctx context.Context, c proxiedChange, proxy int, apps
 	if err := c.do(ctx, r); err != nil {
 		return err
 	}
-	if _, err := l.group.awaitWhole(ctx); err != nil {
+	if _, err := l.group.awaitHealthy(ctx); err != nil {
 		return err
 	}
-	if err := writeFor(ctx, apps, calm); err != nil {
+	if err := writeFor(ctx, apps, quietPeriod); err != nil {
 		return err
 	}
 	var line []string
 	for i, a := range apps {
 		now := a.writer.Sockets()
-		seen := proxiedSaw{saw: a.take(), reconnected: slices.ContainsFunc(sockets[i], func(s string) bool { return !slices.Contains(now, s) })}
+		seen := proxiedObservation{observation: a.take(), reconnected: slices.ContainsFunc(sockets[i], func(s string) bool { return !slices.Contains(now, s) })}
 		if next := slices.IndexFunc(seen.acks, r.promoted.Before); next >= 0 && !r.promoted.IsZero() {
 			seen.resume = seen.acks[next].Sub(r.promoted)
 		}
@@ -153,7 +153,7 @@ func (l *proxiedLab) round(ctx context.Context, c proxiedChange, proxy int, apps
 
 // count compares the replies since round first with the master's data.
 func (l *proxiedLab) count(ctx context.Context, apps []*application, results []proxiedResult, first int) error {
-	master, err := l.group.awaitWhole(ctx)
+	master, err := l.group.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
@@ -164,9 +164,9 @@ func (l *proxiedLab) count(ctx context.Context, apps []*application, results []p
 			return err
 		}
 		r := &results[i]
-		r.acked, r.lost, r.doubled = r.acked+len(acked), r.lost+has.lacks(acked), r.doubled+has.doubled()
+		r.acked, r.lost, r.doubled = r.acked+len(acked), r.lost+has.missing(acked), r.doubled+has.doubled()
 		for _, s := range r.seen[first:] {
-			r.unanswered += len(s.failed) - has.lacks(s.failed)
+			r.unanswered += len(s.failed) - has.missing(s.failed)
 		}
 	}
 	return nil

@@ -48,7 +48,7 @@ func proxiedChanges() []proxiedChange {
 			if err := r.movesMaster(ctx, "drain", nodeName(r.master)); err != nil {
 				return err
 			}
-			_, err := r.ask(ctx, "undrain", nodeName(r.master))
+			_, err := r.run(ctx, "undrain", nodeName(r.master))
 			return err
 		}},
 		// The skipped gates measure the host, which the benchmark keeps busy.
@@ -63,10 +63,10 @@ func proxiedChanges() []proxiedChange {
 
 // movesMaster runs a command that must move the master.
 func (r *proxiedRound) movesMaster(ctx context.Context, args ...string) error {
-	if _, err := r.ask(ctx, args...); err != nil {
+	if _, err := r.run(ctx, args...); err != nil {
 		return err
 	}
-	now, err := r.group.awaitWhole(ctx)
+	now, err := r.group.awaitHealthy(ctx)
 	if err == nil && now == r.master {
 		return fmt.Errorf("the master is still on %s", nodeName(now))
 	}

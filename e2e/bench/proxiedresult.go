@@ -12,13 +12,13 @@ const (
 	// waitGoal limits the median write gap of a planned change, and the time to resume writes after
 	// a promotion.
 	waitGoal = 500 * time.Millisecond
-	// waitWish is the stretch target for a switchover.
-	waitWish = 300 * time.Millisecond
+	// waitStretchGoal is the stretch target for a switchover.
+	waitStretchGoal = 300 * time.Millisecond
 )
 
-// proxiedSaw is what an application behind a proxy saw of one round.
-type proxiedSaw struct {
-	saw
+// proxiedObservation is what an application behind a proxy saw of one round.
+type proxiedObservation struct {
+	observation
 	// reconnected is set if an existing connection was closed.
 	reconnected bool
 	// resume is the time from the first direct write after a crash to the application's first
@@ -26,17 +26,17 @@ type proxiedSaw struct {
 	resume time.Duration
 }
 
-func (s proxiedSaw) String() string {
+func (s proxiedObservation) String() string {
 	if s.reconnected {
-		return s.saw.String() + " reconnected"
+		return s.observation.String() + " reconnected"
 	}
-	return s.saw.String()
+	return s.observation.String()
 }
 
 // proxiedResult is what one application saw of all rounds of a change.
 type proxiedResult struct {
 	change, client       string
-	seen                 []proxiedSaw
+	seen                 []proxiedObservation
 	acked, lost, doubled int
 	// unanswered counts the writes that were executed but returned an error.
 	unanswered int
@@ -45,7 +45,7 @@ type proxiedResult struct {
 // proxiedSum aggregates the rounds of a proxiedResult.
 type proxiedSum struct {
 	errors                  []string
-	mostErrors, reconnects  int
+	maxErrors, reconnects   int
 	longest, median, resume time.Duration
 }
 
@@ -54,7 +54,7 @@ func (r proxiedResult) sum() proxiedSum {
 	var gaps, resumes []time.Duration
 	for _, s := range r.seen {
 		gaps, resumes = append(gaps, s.gap), append(resumes, s.resume)
-		sum.errors, sum.mostErrors = append(sum.errors, s.errors...), max(sum.mostErrors, len(s.errors))
+		sum.errors, sum.maxErrors = append(sum.errors, s.errors...), max(sum.maxErrors, len(s.errors))
 		if s.reconnected {
 			sum.reconnects++
 		}
@@ -80,7 +80,7 @@ func (r proxiedResult) String() string {
 func (r proxiedResult) wrong() string {
 	s := r.sum()
 	allowed := 0
-	if r.change == "move" && !clients.Hears(r.client) {
+	if r.change == "move" && !clients.FollowsRedirects(r.client) {
 		allowed = 1
 	}
 	switch {
@@ -92,8 +92,8 @@ func (r proxiedResult) wrong() string {
 		return ""
 	case r.lost > 0:
 		return fmt.Sprintf("%d acknowledged writes were lost", r.lost)
-	case s.mostErrors > allowed:
-		return fmt.Sprintf("the application received %d errors in one round (limit %d); first error: %s", s.mostErrors, allowed, s.errors[0])
+	case s.maxErrors > allowed:
+		return fmt.Sprintf("the application received %d errors in one round (limit %d); first error: %s", s.maxErrors, allowed, s.errors[0])
 	case r.unanswered > 0:
 		return fmt.Sprintf("a connection was closed during a command: %d writes were executed without a reply", r.unanswered)
 	case r.change != "move" && s.reconnects > 0:

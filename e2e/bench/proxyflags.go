@@ -20,7 +20,7 @@ func proxyBench(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 	case "proxy":
 		return speedFlags(flags, args)
 	}
-	b := suiteBench{tell: func(line string) { fmt.Println(line) }}
+	b := suiteBench{print: func(line string) { fmt.Println(line) }}
 	flags.StringVar(&b.only, "only", "", "comma-separated test units (default all)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
@@ -30,12 +30,12 @@ func proxyBench(flags *flag.FlagSet, args []string) (func(context.Context, *mach
 
 func proxiedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
 	var missed []error
-	b := proxiedBench{tell: func(r proxiedResult) {
+	b := proxiedBench{print: func(r proxiedResult) {
 		fmt.Println(r)
 		if why := r.misses(); why != "" {
 			missed = append(missed, errors.New(why))
-		} else if r.change == "failover" && r.sum().median > waitWish {
-			progress("%s, %s: the median misses the stretch target of %s", r.change, r.client, waitWish)
+		} else if r.change == "failover" && r.sum().median > waitStretchGoal {
+			progress("%s, %s: the median misses the stretch target of %s", r.change, r.client, waitStretchGoal)
 		}
 	}}
 	flags.IntVar(&b.rounds, "rounds", 0, "rounds of each change (default 20 for failover, fewer for the others)")
@@ -58,7 +58,7 @@ func proxiedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *ma
 }
 
 func speedFlags(flags *flag.FlagSet, args []string) (func(context.Context, *machine) error, error) {
-	b := speedBench{tell: func(line string) { fmt.Println(line) }}
+	b := speedBench{print: func(line string) { fmt.Println(line) }}
 	flags.StringVar(&b.only, "only", "", "comma-separated parts (default all)")
 	flags.StringVar(&b.ops, "op", "", "get or set (default both)")
 	flags.IntVar(&b.rounds, "rounds", 3, "rounds for each endpoint and load")

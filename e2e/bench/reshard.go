@@ -16,7 +16,7 @@ import (
 
 // reshard fills the slots, times their move under client load, and verifies every key.
 func (c *benchedCluster) reshard(ctx context.Context, move func(ctx context.Context, from, to string) error) (took, p99 time.Duration, err error) {
-	v, err := c.agreed(ctx, "")
+	v, err := c.waitAgreed(ctx, "")
 	if err != nil {
 		return 0, 0, err
 	}
@@ -47,7 +47,7 @@ func (c *benchedCluster) reshard(ctx context.Context, move func(ctx context.Cont
 			p99, err = useKeys(using, client, keys)
 			used <- err
 		}()
-		_, err := c.agreed(ctx, to)
+		_, err := c.waitAgreed(ctx, to)
 		stop()
 		return errors.Join(err, <-used)
 	})

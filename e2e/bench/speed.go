@@ -18,7 +18,7 @@ type speedBench struct {
 	// window is how long each endpoint is measured per round.
 	window time.Duration
 	idle   int
-	tell   func(line string)
+	print  func(line string)
 }
 
 func speedParts() []string { return []string{"speed", "idle", "abuse"} }
@@ -61,8 +61,8 @@ func (b speedBench) cases() (cases []speedCase) {
 
 func (b speedBench) run(ctx context.Context, m *machine) error {
 	parts := map[string]func() error{
-		"speed": func() error { return m.withStand(ctx, func(s *stand) error { return b.speed(ctx, s) }) },
-		"idle":  func() error { return m.withStand(ctx, func(s *stand) error { return b.idleClients(ctx, s) }) },
+		"speed": func() error { return m.withStandalone(ctx, func(s *standalone) error { return b.speed(ctx, s) }) },
+		"idle":  func() error { return m.withStandalone(ctx, func(s *standalone) error { return b.idleClients(ctx, s) }) },
 		"abuse": func() error { return b.abuse(ctx, m) },
 	}
 	for _, part := range speedParts() {
@@ -76,15 +76,15 @@ func (b speedBench) run(ctx context.Context, m *machine) error {
 	return nil
 }
 
-func (b speedBench) speed(ctx context.Context, s *stand) error {
+func (b speedBench) speed(ctx context.Context, s *standalone) error {
 	return s.withHAProxy(ctx, func(haproxy *endpoint) error {
 		return s.withProxy(ctx, func(proxy *endpoint) error {
 			for _, c := range b.cases() {
-				ways := []*way{{endpoint: s.server}, {endpoint: haproxy}, {endpoint: proxy}}
+				ways := []*endpointResult{{endpoint: s.server}, {endpoint: haproxy}, {endpoint: proxy}}
 				if err := b.compare(ctx, s, c, ways); err != nil {
 					return fmt.Errorf("%+v: %w", c, err)
 				}
-				b.tell(c.line(ways[0], ways[1], ways[2]))
+				b.print(c.line(ways[0], ways[1], ways[2]))
 			}
 			return nil
 		})
@@ -92,7 +92,7 @@ func (b speedBench) speed(ctx context.Context, s *stand) error {
 }
 
 // compare measures the endpoints in turn, rotating their order each round.
-func (b speedBench) compare(ctx context.Context, s *stand, c speedCase, ways []*way) error {
+func (b speedBench) compare(ctx context.Context, s *standalone, c speedCase, ways []*endpointResult) error {
 	if err := s.set(ctx, c.key(), c.value()); err != nil {
 		return err
 	}
@@ -107,8 +107,8 @@ func (b speedBench) compare(ctx context.Context, s *stand, c speedCase, ways []*
 	return nil
 }
 
-// way holds one endpoint's results for one load, by round.
-type way struct {
+// endpointResult holds one endpoint's results for one load, by round.
+type endpointResult struct {
 	*endpoint
 	rates    []float64
 	p50, p99 []time.Duration
@@ -117,7 +117,7 @@ type way struct {
 	cpu      time.Duration
 }
 
-func (w *way) measure(ctx context.Context, password string, c speedCase, window time.Duration) error {
+func (w *endpointResult) measure(ctx context.Context, password string, c speedCase, window time.Duration) error {
 	pipeline, replies := c.wire()
 	return withLoad(ctx, w.addr, password, c.conns, pipeline, replies, func(l *load) error {
 		if _, err := l.run(ctx, window/10); err != nil { // warm up the buffers
@@ -140,19 +140,19 @@ func (w *way) measure(ctx context.Context, password string, c speedCase, window 
 	})
 }
 
-func (w *way) rate() float64 {
+func (w *endpointResult) rate() float64 {
 	s := slices.Sorted(slices.Values(w.rates))
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-func (c speedCase) line(direct, haproxy, ours *way) string {
+func (c speedCase) line(direct, haproxy, ours *endpointResult) string {
 	line := fmt.Sprintf("proxy p=%d conns=%d op=%s size=%d direct_rps=%.0f haproxy_rps=%.0f redfleet_rps=%.0f ratio_direct=%.2f ratio_haproxy=%.2f p99_us=%d",
 		c.pipeline, c.conns, c.op, c.size, direct.rate(), haproxy.rate(), ours.rate(),
 		ours.rate()/direct.rate(), ours.rate()/haproxy.rate(), median(ours.p99).Microseconds())
-	for _, w := range []*way{direct, haproxy, ours} {
+	for _, w := range []*endpointResult{direct, haproxy, ours} {
 		line += fmt.Sprintf(" %[1]s_p50_us=%[2]d %[1]s_p99_us=%[3]d", w.name, median(w.p50).Microseconds(), median(w.p99).Microseconds())
 	}
-	for _, w := range []*way{haproxy, ours} {
+	for _, w := range []*endpointResult{haproxy, ours} {
 		line += fmt.Sprintf(" %s_cpu_ms_per_100k=%.0f", w.name, float64(w.cpu.Milliseconds())*100_000/float64(w.requests))
 	}
 	return line

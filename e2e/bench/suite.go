@@ -32,8 +32,8 @@ func suiteUnits() []string {
 // suiteBench runs Redis's test suite directly and through a proxy. It fails if a test that is not
 // in suite.txt passes only directly.
 type suiteBench struct {
-	only string // the units, as in clientsBench
-	tell func(line string)
+	only  string // the units, as in clientsBench
+	print func(line string)
 }
 
 func (b suiteBench) run(ctx context.Context, m *machine) error {
@@ -63,10 +63,10 @@ func (b suiteBench) run(ctx context.Context, m *machine) error {
 				why = "NOT NAMED"
 				unnamed = append(unnamed, fmt.Errorf("%s: %s\n    %s", unit, test, proxied.why(test)))
 			}
-			b.tell(fmt.Sprintf("suite unit=%s test=%q why=%q", unit, test, why))
+			b.print(fmt.Sprintf("suite unit=%s test=%q why=%q", unit, test, why))
 		}
 	}
-	b.tell(fmt.Sprintf("suite direct=%d proxy=%d named=%d not_named=%d", passed, through, named, len(unnamed)))
+	b.print(fmt.Sprintf("suite direct=%d proxy=%d named=%d not_named=%d", passed, through, named, len(unnamed)))
 	if passed == 0 {
 		return errors.New("no test passes even without the proxy")
 	}

@@ -63,7 +63,7 @@ func (u suiteUnit) run(ctx context.Context, proxied bool) (o outcome, err error)
 		skip = u.notRun
 	}
 	for {
-		err = u.m.withStand(ctx, func(s *stand) error {
+		err = u.m.withStandalone(ctx, func(s *standalone) error {
 			run := func(e *endpoint) error {
 				out, err := u.tcl(ctx, e.addr, s.password, slices.Concat(skip, hung))
 				o = readOutcome(out)
@@ -111,5 +111,5 @@ func (u suiteUnit) tcl(ctx context.Context, addr fleet.Addr, password string, sk
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) || errors.Is(err, exec.ErrWaitDelay) {
 		err = ctx.Err()
 	}
-	return string(out), errors.Join(err, endAllUnder(u.dir))
+	return string(out), errors.Join(err, killAllUnder(u.dir))
 }

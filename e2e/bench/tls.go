@@ -43,7 +43,7 @@ type tlsSide struct {
 	flags             []string
 	bringup, failover []time.Duration
 	// loads are in the order of tlsLoads.
-	loads []way
+	loads []endpointResult
 }
 
 // benchTLS alternates between plaintext and TLS labs and measures both with the same code.
@@ -54,7 +54,7 @@ func benchTLS(ctx context.Context, flags *flag.FlagSet, args []string, binary *s
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	plain, secure := &tlsSide{loads: make([]way, len(tlsLoads()))}, &tlsSide{flags: []string{"--tls"}, loads: make([]way, len(tlsLoads()))}
+	plain, secure := &tlsSide{loads: make([]endpointResult, len(tlsLoads()))}, &tlsSide{flags: []string{"--tls"}, loads: make([]endpointResult, len(tlsLoads()))}
 	err := withMachine(ctx, *binary, func(m *machine) error {
 		m.net = *network
 		for round := range max(1, *rounds) {
@@ -88,7 +88,7 @@ func (s *tlsSide) round(ctx context.Context, m *machine, window time.Duration) (
 		return err
 	}
 	s.bringup = append(s.bringup, took)
-	via, password, err := l.way(ctx)
+	via, password, err := l.credentials(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (s *tlsSide) round(ctx context.Context, m *machine, window time.Duration) (
 		g.servers = append(g.servers, via.Server(fleet.Addr{Host: m.host(node), Port: fleet.DefaultPort}, password))
 		g.sentinels = append(g.sentinels, via.Sentinel(fleet.Addr{Host: m.host(node), Port: fleet.DefaultSentinelPort}, password))
 	}
-	master, err := g.awaitWhole(ctx)
+	master, err := g.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (s *tlsSide) round(ctx context.Context, m *machine, window time.Duration) (
 
 // crash kills the master and measures the time until another server accepts a write.
 func (s *tlsSide) crash(ctx context.Context, l *lab, g *group) error {
-	dead, err := g.awaitWhole(ctx)
+	dead, err := g.awaitHealthy(ctx)
 	if err != nil {
 		return err
 	}
@@ -139,12 +139,12 @@ func (s *tlsSide) crash(ctx context.Context, l *lab, g *group) error {
 	}
 	took, err := g.firstWrite(ctx, dead, began)
 	s.failover = append(s.failover, took)
-	l.tellWhy()
+	l.printReasons()
 	return err
 }
 
-// way returns the lab's password and a network that uses a client certificate if the lab has TLS.
-func (l *lab) way(ctx context.Context) (via redis.Network, password string, err error) {
+// credentials returns the lab's password and a network that uses a client certificate if the lab has TLS.
+func (l *lab) credentials(ctx context.Context) (via redis.Network, password string, err error) {
 	via.Dialer = &net.Dialer{Timeout: wireLimit}
 	client, err := consul.New(consul.Options{Address: l.consul})
 	if err != nil {
@@ -167,16 +167,16 @@ func (l *lab) way(ctx context.Context) (via redis.Network, password string, err 
 
 // run generates load with a goroutine per connection, because the load type does not support TLS.
 // It verifies every reply.
-func (c tlsLoad) run(ctx context.Context, via redis.Dialer, at fleet.Addr, password string, window time.Duration) (loaded, error) {
+func (c tlsLoad) run(ctx context.Context, via redis.Dialer, at fleet.Addr, password string, window time.Duration) (loadResult, error) {
 	var conns []net.Conn
 	for range c.conns {
 		conn, err := via.DialContext(ctx, "tcp", at.String())
 		if err != nil {
-			return loaded{}, err
+			return loadResult{}, err
 		}
 		defer conn.Close()
 		if err := exchange(conn, request("AUTH", password), replyOK); err != nil {
-			return loaded{}, err
+			return loadResult{}, err
 		}
 		conns = append(conns, conn)
 	}
@@ -202,7 +202,7 @@ func (c tlsLoad) run(ctx context.Context, via redis.Dialer, at fleet.Addr, passw
 		})
 	}
 	err := all.Wait()
-	done := loaded{waits: slices.Concat(waits...), took: time.Since(from)}
+	done := loadResult{waits: slices.Concat(waits...), took: time.Since(from)}
 	if slices.Sort(done.waits); err == nil && len(done.waits) == 0 {
 		err = errors.New("no reply during the measurement")
 	}

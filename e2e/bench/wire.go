@@ -59,7 +59,7 @@ func exchange(conn net.Conn, command []byte, want string) error {
 }
 
 // set writes a key directly to the server.
-func (s *stand) set(ctx context.Context, key, value string) error {
+func (s *standalone) set(ctx context.Context, key, value string) error {
 	conn, err := logIn(ctx, s.server.addr, s.password)
 	if err != nil {
 		return err

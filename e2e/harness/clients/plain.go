@@ -19,8 +19,8 @@ func PlainNames() []string {
 	return slices.Insert(names, slices.Index(names, "redis-py")+1, newPython)
 }
 
-// Hears reports whether a client follows the redirect from a stopping proxy.
-func Hears(client string) bool {
+// FollowsRedirects reports whether a client follows the redirect from a stopping proxy.
+func FollowsRedirects(client string) bool {
 	return client == "go-redis" || client == "node-redis" || client == newPython
 }
 

@@ -137,7 +137,7 @@ type Writer struct {
 	cmd     *exec.Cmd
 	log     string
 	input   io.WriteCloser
-	answers *bufio.Scanner
+	replies *bufio.Scanner
 }
 
 // Start starts the program, which runs until Close is called or its parent exits.
@@ -158,7 +158,7 @@ func (p *Program) Start() (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Writer{cmd: cmd, log: log.Name(), input: input, answers: bufio.NewScanner(output)}, cmd.Start()
+	return &Writer{cmd: cmd, log: log.Name(), input: input, replies: bufio.NewScanner(output)}, cmd.Start()
 }
 
 // Refused is an error returned by the client library.
@@ -170,11 +170,11 @@ func (r Refused) Error() string { return string(r) }
 // another error if the program has exited.
 func (w *Writer) Append(key string, value int) error {
 	_, _ = fmt.Fprintln(w.input, key, value) // Scan detects an exited program
-	if !w.answers.Scan() {
+	if !w.replies.Scan() {
 		said, _ := os.ReadFile(w.log)
 		return fmt.Errorf("%s ended: %s", strings.Join(w.cmd.Args, " "), said)
 	}
-	answer := w.answers.Text()
+	answer := w.replies.Text()
 	if refusal, is := strings.CutPrefix(answer, "error "); is {
 		return Refused(refusal)
 	}

@@ -143,14 +143,14 @@ func (n *Node) WaitRunning(ctx context.Context) error {
 			_, err := n.leader()
 			return fmt.Errorf("waiting for %s: %w", n.Name, err)
 		}
-		r, err := n.ask(ctx, "systemctl", "is-system-running")
+		r, err := n.runClient(ctx, "systemctl", "is-system-running")
 		switch state := strings.TrimSpace(r.Stdout); {
 		case err != nil:
 			last = err.Error()
 		case state == "running":
 			return nil
 		case state == "degraded":
-			failed, _ := n.ask(ctx, "systemctl", "--failed", "--plain", "--no-legend")
+			failed, _ := n.runClient(ctx, "systemctl", "--failed", "--plain", "--no-legend")
 			return fmt.Errorf("units of %s failed at boot: %s", n.Name, strings.TrimSpace(failed.Stdout))
 		case state != "":
 			last = "it is " + state

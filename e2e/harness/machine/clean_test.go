@@ -21,7 +21,7 @@ const (
 	dirVariable = "REDFLEET_MACHINE_TEST_DIR" // lab directory of the subprocess
 )
 
-// TestOneNode checks that one node boots. endEarly also runs it as a subprocess.
+// TestOneNode checks that one node boots. runAndInterrupt also runs it as a subprocess.
 func TestOneNode(t *testing.T) {
 	ctx := untilInterrupt(t)
 	l := newLab(ctx, t, Options{Dir: os.Getenv(dirVariable)})
@@ -67,7 +67,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 			before, err := Snapshot()
 			check(t, err)
 			dir := t.TempDir()
-			out := endEarly(ctx, t, dir, c.end, c.signal)
+			out := runAndInterrupt(ctx, t, dir, c.end, c.signal)
 			if c.sweep {
 				l, err := New(ctx, Options{Dir: dir})
 				check(t, err)
@@ -85,8 +85,8 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}
 }
 
-// endEarly runs TestOneNode in a subprocess and expects it to fail.
-func endEarly(ctx context.Context, t *testing.T, dir, end string, signal syscall.Signal) string {
+// runAndInterrupt runs TestOneNode in a subprocess and expects it to fail.
+func runAndInterrupt(ctx context.Context, t *testing.T, dir, end string, signal syscall.Signal) string {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestOneNode$", "-test.v")
 	cmd.Env = append(os.Environ(), endVariable+"="+end, dirVariable+"="+dir)

@@ -48,8 +48,8 @@ func counted(ctx context.Context, t *testing.T, n *Node, name string) int {
 	return count
 }
 
-// testNoWayOut checks that the lab network is isolated.
-func testNoWayOut(ctx context.Context, t *testing.T, nodes []*Node) {
+// testNetworkIsolation checks that the lab network is isolated.
+func testNetworkIsolation(ctx context.Context, t *testing.T, nodes []*Node) {
 	r, err := nodes[0].lab.Run(ctx, "ip", "-brief", "link")
 	check(t, err)
 	for line := range strings.Lines(r.Stdout) {
@@ -64,7 +64,7 @@ func testNoWayOut(ctx context.Context, t *testing.T, nodes []*Node) {
 	}
 }
 
-func testCut(ctx context.Context, t *testing.T, nodes []*Node) {
+func testPartition(ctx context.Context, t *testing.T, nodes []*Node) {
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	if !reaches(ctx, t, n1, n2) {
 		t.Fatal("n2 does not answer n1 before the cut")
@@ -87,7 +87,7 @@ func testCut(ctx context.Context, t *testing.T, nodes []*Node) {
 
 func testOneWay(ctx context.Context, t *testing.T, nodes []*Node) {
 	n1, n2 := nodes[0], nodes[1]
-	check(t, n1.lab.CutOneWay(ctx, n1, n2))
+	check(t, n1.lab.BlockOneWay(ctx, n1, n2))
 	at1, at2 := received(ctx, t, n1), received(ctx, t, n2)
 	if pings(ctx, t, n1, n2) || pings(ctx, t, n2, n1) {
 		t.Error("an answer came, though one direction is cut")
@@ -100,7 +100,7 @@ func testOneWay(ctx context.Context, t *testing.T, nodes []*Node) {
 	if !reaches(ctx, t, n1, n2) {
 		t.Error("n2 does not answer after healing")
 	}
-	if n1.lab.CutOneWay(ctx, n1, n1) == nil {
+	if n1.lab.BlockOneWay(ctx, n1, n1) == nil {
 		t.Error("a node is cut from itself")
 	}
 }

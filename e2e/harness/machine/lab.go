@@ -57,10 +57,10 @@ type Lab struct {
 	closed  context.Context // canceled by Close to stop all commands
 	close   context.CancelCauseFunc
 
-	mu    sync.Mutex
-	nodes []*Node
-	taken int // addresses assigned
-	cuts  cuts
+	mu         sync.Mutex
+	nodes      []*Node
+	taken      int // addresses assigned
+	partitions partitions
 }
 
 // New creates an empty lab, building the base image if it is not cached (about a minute). It also

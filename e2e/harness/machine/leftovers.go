@@ -101,7 +101,7 @@ func (s State) since(before State) []string {
 	return left
 }
 
-func (s State) readProcesses(o others) error {
+func (s State) readProcesses(o liveLabs) error {
 	pids, err := processes()
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (s State) readProcesses(o others) error {
 			continue
 		}
 		p := process{
-			pid: pid, marked: mark(pid) != "", about: about(pid), namespaces: namespaces(pid),
+			pid: pid, marked: mark(pid) != "", about: describe(pid), namespaces: namespaces(pid),
 			below: pid != os.Getpid() && isBelow(parents, pid, func(at int) bool { return at == os.Getpid() }),
 		}
 		for _, ns := range p.namespaces {
@@ -129,7 +129,7 @@ func (s State) readProcesses(o others) error {
 	return nil
 }
 
-func about(pid int) string {
+func describe(pid int) string {
 	command, _ := os.ReadFile(proc(pid, "cmdline"))
 	return fmt.Sprintf("%d: %s", pid, strings.TrimSpace(strings.ReplaceAll(string(command), "\x00", " ")))
 }
@@ -171,13 +171,13 @@ func parentAndStart(pid int) (parent int, start string, ok bool) {
 	return parent, fields[19], err == nil
 }
 
-func (s State) readMounts(o others) error {
+func (s State) readMounts(o liveLabs) error {
 	lines, err := mountInfo()
 	if err != nil {
 		return err
 	}
 	for _, fields := range lines {
-		if o.have(fields[4]) {
+		if o.contains(fields[4]) {
 			continue
 		}
 		s.Mounts[fields[0]+" "+fields[4]] = fields[4]
@@ -190,7 +190,7 @@ func (s State) readMounts(o others) error {
 
 // readCgroups fills s.Cgroups. Outside the nodes' hierarchies it records only lab cgroups, because
 // the host's own change constantly.
-func (s State) readCgroups(o others) error {
+func (s State) readCgroups(o liveLabs) error {
 	all, err := trees()
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ func (s State) readCgroups(o others) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil
 			}
-			if err == nil && entry.IsDir() && !o.have(path) && (whole || ofLab(path)) {
+			if err == nil && entry.IsDir() && !o.contains(path) && (whole || ofLab(path)) {
 				s.Cgroups[path] = path
 			}
 			return err
@@ -219,13 +219,13 @@ func ofLab(path string) bool {
 }
 
 // readMachines records nspawn's directories and stale locks. A held lock shows up as a process.
-func (s State) readMachines(o others) error {
+func (s State) readMachines(o liveLabs) error {
 	folders, err := filepath.Glob(filepath.Join(nspawnRun, "propagate", "*"))
 	if err != nil {
 		return err
 	}
 	for _, path := range folders {
-		if !o.have(path) {
+		if !o.contains(path) {
 			s.Machines[path] = path
 		}
 	}

@@ -25,7 +25,7 @@ func TestMachines(t *testing.T) {
 		test func(context.Context, *testing.T, []*Node)
 	}{
 		{"commands", testCommands}, {"few capabilities", testCapabilities}, {"files", testFiles}, {"journal", testJournal},
-		{"no way out", testNoWayOut}, {"cut", testCut}, {"one-way cut", testOneWay}, {"disturbed line", testDisturbed}, {"freeze", testFreeze},
+		{"no way out", testNetworkIsolation}, {"cut", testPartition}, {"one-way cut", testOneWay}, {"disturbed line", testImpaired}, {"freeze", testFreeze},
 		{"power off", testPowerOff}, {"shutdown", testShutdown}, {"full disk", testFullDisk}, {"broken disk", testBrokenDisk}, {"Consul's leader loses power", testConsul},
 	}
 	ran := 0

@@ -65,7 +65,7 @@ func (n *Node) plug(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := n.applyLine(ctx); err != nil {
+	if err := n.applyImpairment(ctx); err != nil {
 		return err
 	}
 	return n.lab.ip(ctx, n.network(), "link set lo up",
@@ -78,8 +78,8 @@ func (n *Node) plug(ctx context.Context) error {
 // hardwareAddress returns the node's MAC address, which is stable across boots.
 func (n *Node) hardwareAddress() string { return fmt.Sprintf("02:00:c6:33:64:%02x", 10+n.number) }
 
-// silence takes the link down, so that peers receive no FIN or RST from the node.
-func (n *Node) silence(ctx context.Context) error {
+// linkDown takes the link down, so that peers receive no FIN or RST from the node.
+func (n *Node) linkDown(ctx context.Context) error {
 	return n.lab.ip(ctx, n.lab.network(), "link set "+n.Name+" down")
 }
 
@@ -88,7 +88,7 @@ func (n *Node) unplug(ctx context.Context) error {
 	if _, err := os.Stat(n.network()); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err := n.endRelay(ctx); err != nil {
+	if err := n.stopRelay(ctx); err != nil {
 		return fmt.Errorf("unplugging %s: %w", n.Name, err)
 	}
 	// Delete the link explicitly, because namespaces are freed asynchronously.

@@ -22,12 +22,12 @@ type Node struct {
 	disks    []disk
 	netAdmin bool
 
-	mu      sync.Mutex // serializes starts and stops; guards line and relay
-	line    Line       // persists across boots
-	relay   *relay     // nil while the line is undisturbed
-	stateMu sync.Mutex
-	running *nspawn // nil while off
-	runs    int     // commands so far
+	mu         sync.Mutex // serializes starts and stops; guards line and relay
+	impairment Impairment // persists across boots
+	relay      *relay     // nil while the line is undisturbed
+	stateMu    sync.Mutex
+	running    *nspawn // nil while off
+	runs       int     // commands so far
 }
 
 // CreateOptions configures a new node.

@@ -35,7 +35,7 @@ func (n *Node) PowerOff(ctx context.Context) error {
 	if n.current() == nil {
 		return fmt.Errorf("powering off %s: it is off already", n.Name)
 	}
-	if err := n.silence(ctx); err != nil {
+	if err := n.linkDown(ctx); err != nil {
 		return fmt.Errorf("powering off %s: %w", n.Name, err)
 	}
 	if err := n.stop(ctx); err != nil {

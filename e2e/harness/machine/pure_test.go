@@ -54,8 +54,8 @@ Components: main
 	}
 }
 
-func TestCutRules(t *testing.T) {
-	c := cuts{
+func TestPartitionRules(t *testing.T) {
+	c := partitions{
 		nodes:  map[string]bool{"n1": true},
 		oneWay: map[[2]string]bool{{"02::12", "02::13"}: true, {"02::11", "02::12"}: true},
 	}
@@ -114,8 +114,8 @@ func TestRecipeName(t *testing.T) {
 	}
 }
 
-func TestLineKeepsOrder(t *testing.T) {
-	line := Line{Delay: 40 * time.Millisecond, Jitter: 10 * time.Millisecond, Loss: 0.25}
+func TestImpairmentKeepsOrder(t *testing.T) {
+	line := Impairment{Delay: 40 * time.Millisecond, Jitter: 10 * time.Millisecond, Loss: 0.25}
 	start := time.Unix(0, 0)
 	var last time.Time
 	for _, c := range []struct{ came, chance, want float64 }{
@@ -127,7 +127,7 @@ func TestLineKeepsOrder(t *testing.T) {
 			t.Errorf("a packet of %v ms, chance %v, leaves after %s, want %v ms", c.came, c.chance, last.Sub(start), c.want)
 		}
 	}
-	if !line.loses(0.2) || line.loses(0.25) || (Line{}).loses(0) || !(Line{Loss: 1}).loses(0.999) {
+	if !line.loses(0.2) || line.loses(0.25) || (Impairment{}).loses(0) || !(Impairment{Loss: 1}).loses(0.999) {
 		t.Error("not the share of packets is lost that was asked for")
 	}
 }

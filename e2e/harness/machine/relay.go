@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relay implements a Line by forwarding packets between two TAP devices, one on the lab's bridge
+// relay implements an Impairment by forwarding packets between two TAP devices, one on the lab's bridge
 // and one on the node's side bridge. The devices cannot outlive this process.
 type relay struct {
-	side string // bridge with only this node
-	taps [2]tap
-	line atomic.Pointer[Line]
-	all  sync.WaitGroup
-	stop chan struct{}
+	side       string // bridge with only this node
+	taps       [2]tap
+	impairment atomic.Pointer[Impairment]
+	all        sync.WaitGroup
+	stop       chan struct{}
 }
 
 type tap struct {
@@ -40,9 +40,9 @@ const (
 )
 
 // newRelay creates the TAP devices and starts forwarding. The caller attaches them to the bridges.
-func (l *Lab) newRelay(node string, line Line) (*relay, error) {
+func (l *Lab) newRelay(node string, line Impairment) (*relay, error) {
 	r := &relay{side: node + ".x", stop: make(chan struct{})}
-	r.line.Store(&line)
+	r.impairment.Store(&line)
 	err := l.inNetwork(func() error {
 		for i, end := range []string{".a", ".b"} {
 			t, err := newTap(node + end)
@@ -56,8 +56,8 @@ func (l *Lab) newRelay(node string, line Line) (*relay, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("a relay for %s: %w", node, err), r.closeTaps())
 	}
-	r.carry(r.taps[0], r.taps[1])
-	r.carry(r.taps[1], r.taps[0])
+	r.forward(r.taps[0], r.taps[1])
+	r.forward(r.taps[1], r.taps[0])
 	return r, nil
 }
 
@@ -78,8 +78,8 @@ func newTap(name string) (tap, error) {
 	return tap{name: name, file: os.NewFile(uintptr(fd), name)}, nil
 }
 
-// carry forwards packets in one direction until the relay is closed.
-func (r *relay) carry(from, to tap) {
+// forward forwards packets in one direction until the relay is closed.
+func (r *relay) forward(from, to tap) {
 	queue := make(chan queued, queueLimit)
 	r.all.Go(func() { r.read(from, queue) })
 	r.all.Go(func() { r.write(to, queue) })
@@ -94,7 +94,7 @@ func (r *relay) read(from tap, queue chan<- queued) {
 		if err != nil {
 			return // closed
 		}
-		line := r.line.Load()
+		line := r.impairment.Load()
 		if line.loses(chance()) {
 			continue
 		}

@@ -22,8 +22,8 @@ func enter(leader int) []string {
 	}
 }
 
-// ask runs a client of the node's systemd.
-func (n *Node) ask(ctx context.Context, argv ...string) (Result, error) {
+// runClient runs a client of the node's systemd.
+func (n *Node) runClient(ctx context.Context, argv ...string) (Result, error) {
 	return n.inside(ctx, nil, argv...)
 }
 
@@ -98,7 +98,7 @@ func (n *Node) killAtEnd(ctx context.Context, unit string) (done func()) {
 		defer close(killed)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_, _ = n.ask(ctx, "systemctl", "kill", "--signal=KILL", unit)
+		_, _ = n.runClient(ctx, "systemctl", "kill", "--signal=KILL", unit)
 	})
 	return func() {
 		if !stop() {

@@ -23,24 +23,26 @@ type Cluster struct {
 	*Fleet
 	password string
 	// Shards lists each shard's instances, master first, as of the last Verified.
-	Shards [][]Seat
+	Shards [][]ClusterInstance
 	// round is the last value that Fill wrote.
 	round int
 }
 
-// Seat is an instance of the cluster.
-type Seat struct {
+// ClusterInstance is an instance of the cluster.
+type ClusterInstance struct {
 	Node *machine.Node
 	Port int
 }
 
-func (s Seat) String() string { return s.Node.Name + ":" + strconv.Itoa(s.Port) }
+func (s ClusterInstance) String() string { return s.Node.Name + ":" + strconv.Itoa(s.Port) }
 
 // Addr returns the instance's host and port.
-func (s Seat) Addr() string { return fmt.Sprintf("%s:%d", s.Node.Address, s.Port) }
+func (s ClusterInstance) Addr() string { return fmt.Sprintf("%s:%d", s.Node.Address, s.Port) }
 
 // Unit returns the instance's systemd unit.
-func (s Seat) Unit() string { return fmt.Sprintf("redfleet-redis@%s-%d.service", GroupName, s.Port) }
+func (s ClusterInstance) Unit() string {
+	return fmt.Sprintf("redfleet-redis@%s-%d.service", GroupName, s.Port)
+}
 
 // ClusterSpec returns a spec with three shards, one replica each, and at most two instances per
 // node. more is appended as TOML for the group, such as its engine.
@@ -53,21 +55,21 @@ func (f *Fleet) ClusterSpec(more string) string {
 		FleetName, GroupName, strings.Join(nodes, ", "), more)
 }
 
-// MakeCluster applies ClusterSpec(more) to the joined nodes and waits until the cluster is
+// CreateCluster applies ClusterSpec(more) to the joined nodes and waits until the cluster is
 // verified.
-func (f *Fleet) MakeCluster(ctx context.Context, t testing.TB, more string) *Cluster {
+func (f *Fleet) CreateCluster(ctx context.Context, t testing.TB, more string) *Cluster {
 	t.Helper()
 	logging.Disable() // go-redis would log each poll of a down instance
 	f.Apply(ctx, t, f.ClusterSpec(more))
 	c := &Cluster{Fleet: f}
-	c.Verified(ctx, t)
+	c.WaitVerified(ctx, t)
 	c.password = f.Password(ctx, t)
 	return c
 }
 
-// Verified waits until all checks pass, including master placement, and the cluster would survive
+// WaitVerified waits until all checks pass, including master placement, and the cluster would survive
 // the loss of any node.
-func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
+func (c *Cluster) WaitVerified(ctx context.Context, t testing.TB) fleet.Assessment {
 	t.Helper()
 	var a fleet.Assessment
 	waittest.NoError(t, ServingLimit, func() (err error) {
@@ -78,9 +80,9 @@ func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
 	})
 	c.Shards = nil
 	for _, s := range a.Shards {
-		seats := []Seat{{c.Node(t, s.Master.Node), s.Master.Addr.Port}}
+		seats := []ClusterInstance{{c.Node(t, s.Master.Node), s.Master.Addr.Port}}
 		for _, r := range s.Replicas {
-			seats = append(seats, Seat{c.Node(t, r.Node), r.Addr.Port})
+			seats = append(seats, ClusterInstance{c.Node(t, r.Node), r.Addr.Port})
 		}
 		c.Shards = append(c.Shards, seats)
 	}
@@ -88,13 +90,13 @@ func (c *Cluster) Verified(ctx context.Context, t testing.TB) fleet.Assessment {
 }
 
 // At returns a client for s. The caller must close it.
-func (c *Cluster) At(s Seat) *goredis.Client {
+func (c *Cluster) At(s ClusterInstance) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{Addr: s.Addr(), Password: c.password, Dialer: c.Lab.Dial,
 		DialTimeout: time.Second, MaxRetries: -1, DialerRetries: 1})
 }
 
 // Info sends an INFO or CLUSTER INFO command to s and returns the fields.
-func (c *Cluster) Info(ctx context.Context, s Seat, command ...any) (map[string]string, error) {
+func (c *Cluster) Info(ctx context.Context, s ClusterInstance, command ...any) (map[string]string, error) {
 	server := c.At(s)
 	defer func() { _ = server.Close() }()
 	text, err := server.Do(ctx, command...).Text()
@@ -108,7 +110,7 @@ func (c *Cluster) Info(ctx context.Context, s Seat, command ...any) (map[string]
 
 // Masters waits until, on the running nodes, each shard has one master with connected replicas and
 // all instances report the cluster as ok. It returns the masters by shard.
-func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []Seat) {
+func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []ClusterInstance) {
 	t.Helper()
 	waittest.NoError(t, FailoverLimit, func() error {
 		masters = nil
@@ -124,15 +126,15 @@ func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []Seat) {
 	return masters
 }
 
-func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, error) {
-	var masters []Seat
-	follows := map[Seat]string{}
+func (c *Cluster) master(ctx context.Context, seats []ClusterInstance) (ClusterInstance, error) {
+	var masters []ClusterInstance
+	follows := map[ClusterInstance]string{}
 	for _, s := range seats {
 		if !s.Node.On() {
 			continue
 		}
 		if says, err := c.Info(ctx, s, "CLUSTER", "INFO"); err != nil || says["cluster_slots_ok"] != strconv.Itoa(fleet.SlotCount) || says["cluster_state"] != "ok" {
-			return Seat{}, errors.Join(fmt.Errorf("%s has the state %q, with %q slots ok", s, says["cluster_state"], says["cluster_slots_ok"]), err)
+			return ClusterInstance{}, errors.Join(fmt.Errorf("%s has the state %q, with %q slots ok", s, says["cluster_state"], says["cluster_slots_ok"]), err)
 		}
 		switch says, err := c.Info(ctx, s, "INFO", "replication"); {
 		case says["role"] == "master":
@@ -140,15 +142,15 @@ func (c *Cluster) master(ctx context.Context, seats []Seat) (Seat, error) {
 		case says["master_link_status"] == "up":
 			follows[s] = says["master_host"] + ":" + says["master_port"]
 		default:
-			return Seat{}, errors.Join(fmt.Errorf("%s has no link to a master", s), err)
+			return ClusterInstance{}, errors.Join(fmt.Errorf("%s has no link to a master", s), err)
 		}
 	}
 	if len(masters) != 1 {
-		return Seat{}, fmt.Errorf("its masters are %v", masters)
+		return ClusterInstance{}, fmt.Errorf("its masters are %v", masters)
 	}
 	for s, addr := range follows {
 		if addr != masters[0].Addr() {
-			return Seat{}, fmt.Errorf("%s follows %s, and the master is %s", s, addr, masters[0])
+			return ClusterInstance{}, fmt.Errorf("%s follows %s, and the master is %s", s, addr, masters[0])
 		}
 	}
 	return masters[0], nil

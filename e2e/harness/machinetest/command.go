@@ -82,8 +82,8 @@ func (f *Fleet) TryRedfleet(ctx context.Context, n *machine.Node, args ...string
 	return n.Run(ctx, slices.Concat([]string{"env", "REDFLEET_FLEET=" + FleetName}, f.options.Environment, []string{"redfleet"}, args)...)
 }
 
-// explain logs the tail of each node's redfleet journals if the test failed.
-func (f *Fleet) explain(t testing.TB) {
+// logJournals logs the tail of each node's redfleet journals if the test failed.
+func (f *Fleet) logJournals(t testing.TB) {
 	if !t.Failed() {
 		return
 	}

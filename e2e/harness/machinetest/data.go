@@ -31,15 +31,15 @@ func (f *Fleet) Connect(t testing.TB, n *machine.Node, port int, password string
 	return c
 }
 
-// Whole queries the servers directly and waits until there is one master, with all others connected
+// WaitReplicated queries the servers directly and waits until there is one master, with all others connected
 // to it under the same replication ID.
-func (f *Fleet) Whole(ctx context.Context, t testing.TB) {
+func (f *Fleet) WaitReplicated(ctx context.Context, t testing.TB) {
 	t.Helper()
 	password := f.Password(ctx, t)
 	waittest.NoError(t, ServingLimit, func() error { return f.checkReplication(ctx, password) })
 }
 
-// checkReplication returns why the condition of Whole is not met, or nil.
+// checkReplication returns why the condition of WaitReplicated is not met, or nil.
 func (f *Fleet) checkReplication(ctx context.Context, password string) error {
 	var masters, lineages []string
 	following := map[string]string{}
@@ -109,24 +109,24 @@ func (f *Fleet) Engine(ctx context.Context, t testing.TB, n *machine.Node) (name
 	return "redis", fields["redis_version"]
 }
 
-// KeepsAll checks that every server has all acknowledged writes.
-func (f *Fleet) KeepsAll(ctx context.Context, t testing.TB, w Writes) {
+// CheckWrites checks that every server has all acknowledged writes.
+func (f *Fleet) CheckWrites(ctx context.Context, t testing.TB, w Writes) {
 	t.Helper()
-	f.keeps(ctx, t, w, math.MaxInt)
+	f.checkWritesUpTo(ctx, t, w, math.MaxInt)
 }
 
-// keeps is like KeepsAll, but a few writes numbered above safe may be missing, since the master may
+// checkWritesUpTo is like CheckWrites, but a few writes numbered above safe may be missing, since the master may
 // have died before replicating them.
-func (f *Fleet) keeps(ctx context.Context, t testing.TB, w Writes, safe int) {
+func (f *Fleet) checkWritesUpTo(ctx context.Context, t testing.TB, w Writes, safe int) {
 	t.Helper()
 	password := f.Password(ctx, t)
 	for _, n := range f.Nodes {
-		waittest.NoError(t, waittest.Limit, func() error { return f.lacks(ctx, n, password, w, safe) })
+		waittest.NoError(t, waittest.Limit, func() error { return f.missingWrites(ctx, n, password, w, safe) })
 	}
 }
 
-// lacks describes the node's lost writes, or returns nil if keeps tolerates them.
-func (f *Fleet) lacks(ctx context.Context, n *machine.Node, password string, w Writes, safe int) error {
+// missingWrites describes the node's lost writes, or returns nil if keeps tolerates them.
+func (f *Fleet) missingWrites(ctx context.Context, n *machine.Node, password string, w Writes, safe int) error {
 	lost, err := f.lost(ctx, n, password, w)
 	switch {
 	case err != nil:

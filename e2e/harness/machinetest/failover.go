@@ -46,8 +46,8 @@ func (f *Fleet) FailOver(ctx context.Context, t testing.TB) Failover {
 	took.Gap = writes.Gap
 	t.Logf("%s took over from %s; no write was acknowledged for %.1f s; %d acknowledged, %d errors",
 		now.Name, old.Name, writes.Gap.Seconds(), len(writes.Acknowledged), len(writes.Failed))
-	f.Whole(ctx, t)
-	f.keeps(ctx, t, writes, safe)
+	f.WaitReplicated(ctx, t)
+	f.checkWritesUpTo(ctx, t, writes, safe)
 	return took
 }
 

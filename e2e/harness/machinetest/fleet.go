@@ -90,7 +90,7 @@ func New(ctx context.Context, t testing.TB, o Options) *Fleet {
 func (f *Fleet) boot(ctx context.Context, t testing.TB) {
 	t.Helper()
 	// This cleanup runs before the nodes are removed.
-	t.Cleanup(func() { f.explain(t) })
+	t.Cleanup(func() { f.logJournals(t) })
 	start := time.Now()
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.Boot(ctx) })
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.WaitRunning(ctx) })

@@ -24,14 +24,14 @@ type Instance struct {
 	Started time.Duration
 }
 
-// answerLimit is how long to retry systemctl, which fails briefly during an agent's daemon-reload.
-const answerLimit = 10 * time.Second
+// systemctlLimit is how long to retry systemctl, which fails briefly during an agent's daemon-reload.
+const systemctlLimit = 10 * time.Second
 
 // Unit returns the current run of a unit on n.
 func Unit(ctx context.Context, t testing.TB, n *machine.Node, unit string) Instance {
 	t.Helper()
 	var out string
-	waittest.NoError(t, answerLimit, func() (err error) {
+	waittest.NoError(t, systemctlLimit, func() (err error) {
 		out, err = Output(ctx, n, "systemctl", "show", "--property=MainPID,InvocationID,ExecMainStartTimestampMonotonic", unit)
 		return err
 	})

@@ -17,7 +17,7 @@ func (f *Fleet) Join(ctx context.Context, t testing.TB, nodes ...*machine.Node) 
 	if len(nodes) == 0 {
 		nodes = f.Nodes
 	}
-	f.HaveKey(ctx, t, nodes...)
+	f.CopyKey(ctx, t, nodes...)
 	f.Each(t, nodes, func(n *machine.Node) error {
 		r, err := f.TryJoin(ctx, n)
 		if err == nil && r.Code != 0 {
@@ -27,8 +27,8 @@ func (f *Fleet) Join(ctx context.Context, t testing.TB, nodes ...*machine.Node) 
 	})
 }
 
-// HaveKey copies the fleet key to the nodes, creating it if necessary.
-func (f *Fleet) HaveKey(ctx context.Context, t testing.TB, nodes ...*machine.Node) {
+// CopyKey copies the fleet key to the nodes, creating it if necessary.
+func (f *Fleet) CopyKey(ctx context.Context, t testing.TB, nodes ...*machine.Node) {
 	t.Helper()
 	if f.key == "" {
 		var all []string

@@ -14,7 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// Settled waits until the group is healthy, all sentinels agree on the master and none is failing
+// WaitSettled waits until the group is healthy, all sentinels agree on the master and none is failing
 // over. It returns the master.
 //
 // The leader of a failover finishes last, up to failover_timeout later. On Redis 7.0.15, if the new
@@ -22,7 +22,7 @@ import (
 // epoch with the old address and disagrees with its peers permanently.
 //
 // Settled queries only servers and sentinels, so that it works while Consul or the agents are down.
-func (f *Fleet) Settled(ctx context.Context, t testing.TB, password string) *machine.Node {
+func (f *Fleet) WaitSettled(ctx context.Context, t testing.TB, password string) *machine.Node {
 	t.Helper()
 	var master *machine.Node
 	waittest.NoError(t, ServingLimit, func() (err error) {
@@ -47,7 +47,7 @@ func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, er
 		return nil, errors.New("the master has gone again")
 	}
 	for _, n := range f.coordinators() {
-		named, err := f.named(ctx, n, password)
+		named, err := f.sentinelMaster(ctx, n, password)
 		if err != nil || named != master.Address.String() {
 			return nil, errors.Join(fmt.Errorf("the sentinel of %s names %s as the master, which is %s", n.Name, named, master.Address), err)
 		}
@@ -55,8 +55,8 @@ func (f *Fleet) settled(ctx context.Context, password string) (*machine.Node, er
 	return master, nil
 }
 
-// named returns the master's IP according to the node's sentinel, or "failing over".
-func (f *Fleet) named(ctx context.Context, n *machine.Node, password string) (string, error) {
+// sentinelMaster returns the master's IP according to the node's sentinel, or "failing over".
+func (f *Fleet) sentinelMaster(ctx context.Context, n *machine.Node, password string) (string, error) {
 	s := goredis.NewSentinelClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, SentinelPort), Password: password,
 		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1})
 	defer func() { _ = s.Close() }()

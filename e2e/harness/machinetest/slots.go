@@ -57,14 +57,14 @@ func (c *Cluster) Fill(ctx context.Context, t testing.TB) {
 	})
 	Check(t, err)
 	for i, master := range c.Masters(ctx, t) {
-		c.copied(ctx, t, master, c.Shards[i])
+		c.waitCopied(ctx, t, master, c.Shards[i])
 	}
 }
 
-// copied waits until the running instances reach the master's current offset.
-func (c *Cluster) copied(ctx context.Context, t testing.TB, master Seat, seats []Seat) {
+// waitCopied waits until the running instances reach the master's current offset.
+func (c *Cluster) waitCopied(ctx context.Context, t testing.TB, master ClusterInstance, seats []ClusterInstance) {
 	t.Helper()
-	offset := func(s Seat) int {
+	offset := func(s ClusterInstance) int {
 		says, err := c.Info(ctx, s, "INFO", "replication")
 		Check(t, err)
 		return number(t, says["master_repl_offset"])

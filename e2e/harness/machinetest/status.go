@@ -38,8 +38,8 @@ func (f *Fleet) Apply(ctx context.Context, t testing.TB, spec string, flags ...s
 	f.MustRedfleet(ctx, t, n, append([]string{"apply", "/root/fleet.toml"}, flags...)...)
 }
 
-// Figures holds the timings of BringUp.
-type Figures struct {
+// Timings holds the timings of BringUp.
+type Timings struct {
 	// InstallToServing is the time from dpkg to a verified group, excluding the boot of the nodes
 	// and Consul. ApplyToServing starts at `redfleet apply`.
 	InstallToServing, ApplyToServing time.Duration
@@ -47,7 +47,7 @@ type Figures struct {
 
 // BringUp creates a verified group on fresh nodes by calling Install, Join, Apply with Spec(more),
 // and WaitServing.
-func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Figures {
+func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Timings {
 	t.Helper()
 	deb := Package(ctx, t) // the build is not timed
 	start := time.Now()
@@ -56,7 +56,7 @@ func (f *Fleet) BringUp(ctx context.Context, t testing.TB, more ...string) Figur
 	applied := time.Now()
 	f.Apply(ctx, t, f.Spec(strings.Join(more, "")))
 	f.WaitServing(ctx, t)
-	return Figures{InstallToServing: time.Since(start), ApplyToServing: time.Since(applied)}
+	return Timings{InstallToServing: time.Since(start), ApplyToServing: time.Since(applied)}
 }
 
 // WaitServing polls a running node until the group is serving and verified, and returns its status.

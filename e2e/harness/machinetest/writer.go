@@ -98,13 +98,13 @@ func (w *Writer) run(ctx context.Context) {
 		}
 		// Ignore cancellation, since an interrupted write has no known outcome.
 		err := w.client.Set(context.WithoutCancel(ctx), key(w.report.prefix, i), i, 0).Err()
-		w.note(i, err)
+		w.record(i, err)
 	}
 }
 
 func key(prefix string, i int) string { return prefix + ":" + strconv.Itoa(i) }
 
-func (w *Writer) note(i int, err error) {
+func (w *Writer) record(i int, err error) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// within is the deadline for a fault's alert.
-	within = 30 * time.Second
+	// alertTimeout is the deadline for a fault's alert.
+	alertTimeout = 30 * time.Second
 
 	// Nodes 1 to 4 are shared and stay up. Tests that stop a node use their own, from 6 up.
 	spare   = 5
@@ -41,9 +41,9 @@ func TestAlertsLong(t *testing.T) {
 		for _, st := range stages {
 			all[st.name] = func(t *testing.T) { st.play(t, newSite(t, nets, score, st.groups)) }
 		}
-		together(t, all)
+		runConcurrently(t, all)
 	} else {
-		s, count := newSite(t, nets, score, hundred(stages)), map[fleet.Topology]int{}
+		s, count := newSite(t, nets, score, padTo100Groups(stages)), map[fleet.Topology]int{}
 		for _, g := range s.groups {
 			count[g.topology]++
 		}
@@ -55,10 +55,10 @@ func TestAlertsLong(t *testing.T) {
 	t.Logf("alerts faults=%d right=%d false=%d", score.faults, score.right, len(score.seen))
 }
 
-// hundred pads the stages' groups to 100. Every ninth added group has three servers and sentinels,
+// padTo100Groups pads the stages' groups to 100. Every ninth added group has three servers and sentinels,
 // and the rest one server. More idle processes would saturate the two cores shared with Consul and
 // Prometheus.
-func hundred(stages []stage) (groups []*group) {
+func padTo100Groups(stages []stage) (groups []*group) {
 	for _, st := range stages {
 		groups = append(groups, st.groups...)
 	}
@@ -72,16 +72,16 @@ func hundred(stages []stage) (groups []*group) {
 	return groups
 }
 
-func watched(name string, nodes ...int) *group {
+func sentinelGroup(name string, nodes ...int) *group {
 	return &group{name: name, topology: fleet.Sentinel, nodes: nodes}
 }
 
-func sharded(name string, nodes ...int) *group {
+func clusterGroup(name string, nodes ...int) *group {
 	return &group{name: name, topology: fleet.Cluster, nodes: nodes, more: "shards = 3\nreplicas = 1\ninstances = 2"}
 }
 
-// together runs subtests concurrently regardless of -parallel, because they mostly wait.
-func together(t *testing.T, tests map[string]func(*testing.T)) {
+// runConcurrently runs subtests concurrently regardless of -parallel, because they mostly wait.
+func runConcurrently(t *testing.T, tests map[string]func(*testing.T)) {
 	var all sync.WaitGroup
 	for name, test := range tests {
 		all.Go(func() { t.Run(name, test) })
@@ -144,7 +144,7 @@ func (f fault) try(t *testing.T, s *site) {
 	began := time.Now()
 	found := s.await(t, want, true)
 	fired := time.Since(began)
-	if fired > within {
+	if fired > alertTimeout {
 		t.Errorf("%s took %s", want.name, fired)
 	}
 	for _, a := range found {
@@ -166,9 +166,9 @@ func (f fault) try(t *testing.T, s *site) {
 	right = true
 }
 
-// paste returns a remedy that runs the command in an alert's annotation, with yes appended to skip
+// runSuggested returns a remedy that runs the command in an alert's annotation, with yes appended to skip
 // the prompt.
-func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy {
+func (s *site) runSuggested(t *testing.T, annotation, yes string, env ...string) remedy {
 	return func(a alert) string {
 		s.spec.Lock()
 		defer s.spec.Unlock()
@@ -177,9 +177,9 @@ func (s *site) paste(t *testing.T, annotation, yes string, env ...string) remedy
 	}
 }
 
-// byHand returns a manual remedy. The alert's advice, or its output if it is a redfleet command,
+// manualRemedy returns a manual remedy. The alert's advice, or its output if it is a redfleet command,
 // must contain says.
-func (s *site) byHand(t *testing.T, says, what string, repair func(alert)) remedy {
+func (s *site) manualRemedy(t *testing.T, says, what string, repair func(alert)) remedy {
 	return func(a alert) string {
 		do := a.Annotations["do"]
 		if strings.HasPrefix(do, "redfleet ") {

@@ -29,7 +29,7 @@ func shardHangs(t *testing.T, s *site, g *group) ([]string, remedy) {
 		}
 	}
 	all(syscall.SIGSTOP)
-	return nil, s.byHand(t, "--give-up 1", "bring the shard back", func(alert) { all(syscall.SIGCONT) })
+	return nil, s.manualRemedy(t, "--give-up 1", "bring the shard back", func(alert) { all(syscall.SIGCONT) })
 }
 
 // slotLeftOpen abandons a manual slot migration with a key on both sides, which the coordinator
@@ -44,7 +44,7 @@ func slotLeftOpen(t *testing.T, s *site, g *group) ([]string, remedy) {
 	target("ASKING")
 	target("SET", key, "another")
 	return nil, func(a alert) string {
-		s.byHand(t, "--keep 1", "", func(alert) {})(a)
-		return s.paste(t, "do", " --keep 1 --yes")(a)
+		s.manualRemedy(t, "--keep 1", "", func(alert) {})(a)
+		return s.runSuggested(t, "do", " --keep 1 --yes")(a)
 	}
 }

@@ -13,27 +13,27 @@ import (
 // fleetFaults returns a stage of sequential fleet-wide faults.
 func fleetFaults() stage {
 	faults := []fault{
-		{"consul-away", "ConsulAway", nil, nil, consulAway},
+		{"consul-away", "ConsulAway", nil, nil, consulOutage},
 		{"no-lease", "NoLeader", nil, nil, noLease},
 		{"coordinators-killed", "NoMetrics", nil, nil, coordinatorsKilled},
 	}
-	return stage{"fleet", []*group{watched("main", 1, 2, 3)}, func(t *testing.T, s *site) {
+	return stage{"fleet", []*group{sentinelGroup("main", 1, 2, 3)}, func(t *testing.T, s *site) {
 		for _, f := range faults {
 			t.Run(f.name, func(t *testing.T) { f.try(t, s) })
 		}
-		s.quiet(t)
+		s.awaitNoAlerts(t)
 	}}
 }
 
-func consulAway(t *testing.T, s *site, _ *group) ([]string, remedy) {
+func consulOutage(t *testing.T, s *site, _ *group) ([]string, remedy) {
 	shut := func(now bool) {
-		for _, g := range []*gate{s.agents, s.coordinators} {
-			g.shut.Store(now)
+		for _, g := range []*consulProxy{s.agents, s.coordinators} {
+			g.blocked.Store(now)
 			g.CloseClientConnections()
 		}
 	}
 	shut(true)
-	return nil, s.byHand(t, "consul", "bring Consul back", func(alert) { shut(false) })
+	return nil, s.manualRemedy(t, "consul", "bring Consul back", func(alert) { shut(false) })
 }
 
 // noLease simulates a coordinator token that lost its session permission.
@@ -47,11 +47,11 @@ func noLease(t *testing.T, s *site, _ *group) ([]string, remedy) {
 		}
 		fleettest.Must(t, err)
 	}
-	return nil, s.byHand(t, "redfleet-coordinator", "give the right back", func(alert) { s.coordinators.noSessions.Store(false) })
+	return nil, s.manualRemedy(t, "redfleet-coordinator", "give the right back", func(alert) { s.coordinators.noSessions.Store(false) })
 }
 
 func coordinatorsKilled(t *testing.T, s *site, _ *group) ([]string, remedy) {
-	s.end("c1", syscall.SIGKILL)
-	s.end("c2", syscall.SIGKILL)
-	return nil, s.byHand(t, "restart redfleet-coordinator", "start the coordinators", func(alert) { s.startCoordinators(t) })
+	s.stopDaemon("c1", syscall.SIGKILL)
+	s.stopDaemon("c2", syscall.SIGKILL)
+	return nil, s.manualRemedy(t, "restart redfleet-coordinator", "start the coordinators", func(alert) { s.startCoordinators(t) })
 }

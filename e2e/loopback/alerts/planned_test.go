@@ -16,17 +16,17 @@ import (
 
 // planned returns a stage that runs every planned operation once and expects no alert.
 func planned() stage {
-	moved, grows, rebooted, replaced := watched("moved", 1, 2, 3), watched("grows", 2, 3, 4), watched("rebooted", 6, 1, 2), watched("replaced", 3, 4, 7)
-	slots := sharded("scaled", 1, 2, 3, 4)
+	moved, grows, rebooted, replaced := sentinelGroup("moved", 1, 2, 3), sentinelGroup("grows", 2, 3, 4), sentinelGroup("rebooted", 6, 1, 2), sentinelGroup("replaced", 3, 4, 7)
+	slots := clusterGroup("scaled", 1, 2, 3, 4)
 	return stage{"planned", []*group{moved, grows, rebooted, replaced, slots}, func(t *testing.T, s *site) {
 		step := func(t *testing.T, name string, g *group, do func()) {
 			began := time.Now()
 			do()
-			s.settled(t, g)
+			s.waitIdle(t, g)
 			t.Logf("alerts planned=%s took_s=%.0f", name, time.Since(began).Seconds())
 		}
 		step(t, "key-rotate", moved, func() { s.rotateKey(t) })
-		together(t, map[string]func(*testing.T){
+		runConcurrently(t, map[string]func(*testing.T){
 			"moved": func(t *testing.T) {
 				s.startProxy(t, 1, moved)
 				step(t, "settings", moved, func() { s.apply(t, func() { moved.more = `config = { maxmemory = "512mb" }` }) })
@@ -34,7 +34,7 @@ func planned() stage {
 				step(t, "rollout", moved, func() {
 					s.apply(t, func() { moved.more = `config = { maxmemory = "512mb", databases = 32 }` }, "--soak 1s")
 				})
-				step(t, "proxy-stop", moved, func() { s.end("p1", syscall.SIGTERM) })
+				step(t, "proxy-stop", moved, func() { s.stopDaemon("p1", syscall.SIGTERM) })
 			},
 			"members": func(t *testing.T) {
 				step(t, "add-member", grows, func() { s.apply(t, func() { grows.nodes = []int{2, 3, 4, 1} }) })
@@ -44,9 +44,9 @@ func planned() stage {
 				step(t, "drain-reboot-undrain", rebooted, func() {
 					s.run(t, "drain n6")
 					s.powerOff(t, 6)
-					time.Sleep(within) // long enough for any alert
+					time.Sleep(alertTimeout) // long enough for any alert
 					s.startAgent(t, 6)
-					s.until(t, func(w fleet.World) (bool, string) { return w.Silence("n6") == "", "n6 is not heard" })
+					s.waitState(t, func(w fleet.World) (bool, string) { return w.Silence("n6") == "", "n6 is not heard" })
 					s.run(t, "undrain n6")
 				})
 			},
@@ -56,7 +56,7 @@ func planned() stage {
 				})
 			},
 			"new": func(t *testing.T) {
-				g := watched("new", 4, 1, 2)
+				g := sentinelGroup("new", 4, 1, 2)
 				g.port = 6990
 				step(t, "new-group", g, func() { s.apply(t, func() { s.groups = append(s.groups, g) }) })
 				step(t, "rotation", g, func() {
@@ -76,7 +76,7 @@ func planned() stage {
 				step(t, "cluster-rebalance", slots, func() { s.change(t, func() {}, "cluster rebalance scaled") })
 			},
 		})
-		s.until(t, func(w fleet.World) (bool, string) {
+		s.waitState(t, func(w fleet.World) (bool, string) {
 			for _, r := range w.Requests {
 				if r.Refused && !r.Rotates() && r.Kind != fleet.RequestRepair && r.Part == "" {
 					t.Fatalf("%s was not carried out: %s", r.Kind, r.Outcome)
@@ -88,7 +88,7 @@ func planned() stage {
 			return true, ""
 		})
 		s.run(t, "proxy forget p1")
-		s.quiet(t)
+		s.awaitNoAlerts(t)
 	}}
 }
 
@@ -98,13 +98,13 @@ func (s *site) rotateKey(t *testing.T) {
 	s.run(t, "key new both.key")
 	fleettest.Must(t, os.Rename(filepath.Join(s.Dir, "both.key"), s.KeyFile()))
 	for _, node := range s.nodes {
-		s.end(name(node), syscall.SIGTERM)
+		s.stopDaemon(name(node), syscall.SIGTERM)
 		s.startAgent(t, node)
 	}
-	s.end("c1", syscall.SIGTERM)
-	s.end("c2", syscall.SIGTERM)
+	s.stopDaemon("c1", syscall.SIGTERM)
+	s.stopDaemon("c2", syscall.SIGTERM)
 	s.startCoordinators(t)
-	s.until(t, func(w fleet.World) (bool, string) {
+	s.waitState(t, func(w fleet.World) (bool, string) {
 		return !slices.ContainsFunc(s.nodes, func(node int) bool { return len(w.Reports[name(node)].Report.Keys) < 2 }), "an agent lacks the new key"
 	})
 	s.run(t, "key rotate --yes --wait")

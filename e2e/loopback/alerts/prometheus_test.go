@@ -58,7 +58,7 @@ func watch(t *testing.T, s *site, score *score) *watcher {
 		config += fmt.Sprintf("  - {targets: ['%s:6481'], labels: {fleet: %s, node: p%d, proxy: p%[3]d}}\n", s.proxyHost(n), s.Name, n)
 	}
 	w.prometheus = fleettest.StartPrometheus(t, "prometheus", config)
-	w.sees(t, "redfleet:newest")
+	w.awaitResult(t, "redfleet:newest")
 
 	ctx, stop := context.WithCancel(context.Background())
 	var looking sync.WaitGroup
@@ -90,8 +90,8 @@ func (w *watcher) poll() error {
 	return nil
 }
 
-// sees waits until a query has a result.
-func (w *watcher) sees(t *testing.T, query string) {
+// awaitResult waits until a query has a result.
+func (w *watcher) awaitResult(t *testing.T, query string) {
 	t.Helper()
 	waittest.NoError(t, 2*time.Minute, func() error {
 		var data struct{ Result []any }
@@ -100,10 +100,10 @@ func (w *watcher) sees(t *testing.T, query string) {
 	})
 }
 
-// quiet waits until Prometheus has a fresh scrape and no pending or firing alert.
-func (w *watcher) quiet(t *testing.T) {
+// awaitNoAlerts waits until Prometheus has a fresh scrape and no pending or firing alert.
+func (w *watcher) awaitNoAlerts(t *testing.T) {
 	t.Helper()
-	w.sees(t, fmt.Sprintf("redfleet:newest > %d unless on () ALERTS", time.Now().Unix()+1))
+	w.awaitResult(t, fmt.Sprintf("redfleet:newest > %d unless on () ALERTS", time.Now().Unix()+1))
 }
 
 func (w *watcher) want(alert wanted, now bool) {

@@ -62,7 +62,7 @@ type site struct {
 	*watcher
 	nodes []int
 	// agents and coordinators reach Consul through separate gates.
-	agents, coordinators *gate
+	agents, coordinators *consulProxy
 
 	// spec guards writes to the fleet's spec and to groups, which mirrors it.
 	spec   sync.Mutex
@@ -76,7 +76,7 @@ func newSite(t *testing.T, nets *fleettest.Nets, score *score, groups []*group) 
 	t.Helper()
 	consul := consultest.StartReal(t, "limits { http_max_conns_per_client = 2000 }")
 	s := &site{Rig: fleettest.RigOf(fleettest.New(t, nets, consul)), groups: groups, daemons: map[string]*fleettest.Process{},
-		agents: newGate(t, consul), coordinators: newGate(t, consul), nodes: []int{spare}}
+		agents: newConsulProxy(t, consul), coordinators: newConsulProxy(t, consul), nodes: []int{spare}}
 	var firstMasters []string
 	for i, g := range groups {
 		if g.port, s.nodes = 7000+10*i, append(s.nodes, g.nodes...); g.topology != fleet.Cluster {
@@ -95,24 +95,24 @@ func newSite(t *testing.T, nets *fleettest.Nets, score *score, groups []*group) 
 	}
 	s.apply(t, func() {}, firstMasters...)
 	for _, g := range groups {
-		s.settled(t, g)
+		s.waitIdle(t, g)
 	}
 	// Start Prometheus late: Consul really is unresponsive while 300 servers start on two cores.
 	// The planned stage covers group creation.
 	s.watcher = watch(t, s, score)
-	s.sees(t, fmt.Sprintf(`count(redfleet_group_state{state="serving"} == 1 and on (coordinator) redfleet:newest) == %d`, len(groups)))
-	s.sees(t, fmt.Sprintf(`count(up{job="redfleet-agent"} == 1) == %d`, len(s.nodes)))
+	s.awaitResult(t, fmt.Sprintf(`count(redfleet_group_state{state="serving"} == 1 and on (coordinator) redfleet:newest) == %d`, len(groups)))
+	s.awaitResult(t, fmt.Sprintf(`count(up{job="redfleet-agent"} == 1) == %d`, len(s.nodes)))
 	return s
 }
 
-func (s *site) end(daemon string, signal syscall.Signal) {
+func (s *site) stopDaemon(daemon string, signal syscall.Signal) {
 	s.mu.Lock()
 	p := s.daemons[daemon]
 	s.mu.Unlock()
 	p.Stop(signal)
 }
 
-func (s *site) startDaemon(t *testing.T, command, daemon string, through *gate, settings string) {
+func (s *site) startDaemon(t *testing.T, command, daemon string, through *consulProxy, settings string) {
 	t.Helper()
 	p := s.Spawn(command, daemon, fmt.Sprintf("%s\nconsul.address = %q", settings, through.Listener.Addr()))
 	s.mu.Lock()
@@ -156,7 +156,7 @@ func (s *site) shell(ctx context.Context, line string, env ...string) fleettest.
 func (s *site) insist(t *testing.T, line string, env ...string) string {
 	t.Helper()
 	var r fleettest.Result
-	waittest.NoError(t, within, func() error {
+	waittest.NoError(t, alertTimeout, func() error {
 		r = s.shell(t.Context(), line, env...)
 		return fleettest.Expect(r.Code != 5, "%s", r)
 	})
@@ -188,8 +188,8 @@ func (s *site) apply(t *testing.T, edit func(), flags ...string) {
 	s.change(t, edit, append([]string{"apply", "spec.toml"}, flags...)...)
 }
 
-// until polls the records until holds returns true.
-func (s *site) until(t *testing.T, holds func(fleet.World) (bool, string)) {
+// waitState polls the records until holds returns true.
+func (s *site) waitState(t *testing.T, holds func(fleet.World) (bool, string)) {
 	t.Helper()
 	waittest.NoError(t, 5*time.Minute, func() error {
 		w, err := s.World(t.Context())
@@ -204,10 +204,10 @@ func (s *site) until(t *testing.T, holds func(fleet.World) (bool, string)) {
 	})
 }
 
-// settled waits until a group is verified, and has no operation.
-func (s *site) settled(t *testing.T, g *group) {
+// waitIdle waits until a group is verified, and has no operation.
+func (s *site) waitIdle(t *testing.T, g *group) {
 	t.Helper()
-	s.until(t, func(w fleet.World) (bool, string) {
+	s.waitState(t, func(w fleet.World) (bool, string) {
 		for _, r := range w.Requests {
 			if r.Phase != fleet.RequestDone && slices.Contains(r.Groups, g.name) {
 				return false, fmt.Sprintf("%s of %s waits for %s", r.Kind, g.name, r.Waits)
@@ -218,20 +218,20 @@ func (s *site) settled(t *testing.T, g *group) {
 	})
 }
 
-// gate is a proxy between the daemons and Consul.
-type gate struct {
+// consulProxy is a proxy between the daemons and Consul.
+type consulProxy struct {
 	*httptest.Server
-	// shut blocks all requests, and noSessions only session requests.
-	shut, noSessions atomic.Bool
+	// blocked blocks all requests, and noSessions only session requests.
+	blocked, noSessions atomic.Bool
 }
 
-func newGate(t *testing.T, consul string) *gate {
-	g, pass := &gate{}, httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: consul})
+func newConsulProxy(t *testing.T, consul string) *consulProxy {
+	g, pass := &consulProxy{}, httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: consul})
 	transport := &http.Transport{MaxIdleConnsPerHost: 200}
 	pass.Transport, pass.ErrorLog = transport, log.New(io.Discard, "", 0)
 	g.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case g.shut.Load():
+		case g.blocked.Load():
 			panic(http.ErrAbortHandler)
 		case g.noSessions.Load() && strings.HasPrefix(r.URL.Path, "/v1/session/"):
 			http.Error(w, "Permission denied", http.StatusForbidden)

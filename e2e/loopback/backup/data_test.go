@@ -55,8 +55,8 @@ func (r *rig) contents(group string) keytest.Contents {
 	return all
 }
 
-// differing counts the missing, extra and changed keys, and reports the first five as test errors.
-func differing(t *testing.T, want, got keytest.Contents) int {
+// countDifferences counts the missing, extra and changed keys, and reports the first five as test errors.
+func countDifferences(t *testing.T, want, got keytest.Contents) int {
 	t.Helper()
 	all := keytest.Differing(want, got)
 	for _, name := range all[:min(len(all), 5)] {

@@ -79,7 +79,7 @@ func TestExportLong(t *testing.T) {
 	r.export(logged, "--to", second.Format(time.RFC3339))
 	r.Fails("already exists", "backup", "export", "main", "--from", r.store, "--out", logged)
 	r.Run("restore", "export", "--from", logged)
-	report(t, "export", differing(t, inLog, r.contents("export")), "keys=%d", len(inLog))
+	report(t, "export", countDifferences(t, inLog, r.contents("export")), "keys=%d", len(inLog))
 
 	// Without an argument the command still backs up the group of that name.
 	r.Run("backup", "export", "--to", r.store, "--rate", "50MB")

@@ -22,14 +22,14 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// importing is `redfleet import --from`, which runs until its cut-over.
-type importing struct {
+// runningImport is `redfleet import --from`, which runs until its cut-over.
+type runningImport struct {
 	*rig
 	lines *bufio.Scanner
 	wait  func() error
 }
 
-func (r *rig) beginImport(into, of, from string) importing {
+func (r *rig) beginImport(into, of, from string) runningImport {
 	r.t.Helper()
 	password := filepath.Join(r.t.TempDir(), "password")
 	fleettest.Must(r.t, os.WriteFile(password, []byte(r.PasswordOf(of)+"\r\n"), 0o600))
@@ -39,12 +39,12 @@ func (r *rig) beginImport(into, of, from string) importing {
 		err = cmd.Start()
 	}
 	fleettest.Must(r.t, err)
-	i := importing{r, bufio.NewScanner(said), sync.OnceValue(cmd.Wait)}
+	i := runningImport{r, bufio.NewScanner(said), sync.OnceValue(cmd.Wait)}
 	r.t.Cleanup(func() { _ = i.wait() })
 	return i
 }
 
-func (i importing) says(words string) {
+func (i runningImport) waitOutput(words string) {
 	i.t.Helper()
 	var all []string
 	for i.lines.Scan() {
@@ -57,7 +57,7 @@ func (i importing) says(words string) {
 
 // cutOver cuts over and returns the write pause in milliseconds. --pause allows for a stall of the
 // host, and is shorter than the source's down_after.
-func (i importing) cutOver(group string) int64 {
+func (i runningImport) cutOver(group string) int64 {
 	i.t.Helper()
 	var doc struct {
 		PausedMS int64 `json:"paused_ms"`
@@ -137,11 +137,11 @@ func TestImportLong(t *testing.T) {
 
 	refused, began := busyClients(t, r.client("old"), false), time.Now()
 	i := r.beginImport("wide", "old", fmt.Sprintf("redis://%s:26400/old", r.Host(2)))
-	i.says("in sync")
+	i.waitOutput("in sync")
 	took := time.Since(began)
 	paused := i.cutOver("wide")
 	last, writes := refused()
-	unequal := differing(t, r.contents("old"), r.contents("wide"))
+	unequal := countDifferences(t, r.contents("old"), r.contents("wide"))
 	report(t, "import-into-cluster", r.lostSince("wide", "%dcounter:0", last)+unequal, "keys=%d unequal=%d transactions=%d in_step_s=%.1f paused_ms=%d",
 		keys, unequal, writes, took.Seconds(), paused)
 	if log := r.Run("audit", "wide"); !strings.Contains(log, "import") {
@@ -151,15 +151,15 @@ func TestImportLong(t *testing.T) {
 	refused = busyClients(t, r.client("wide"), true)
 	first := r.shards("wide")[0].Master
 	i = r.beginImport("back", "wide", first.String())
-	i.says("in sync")
+	i.waitOutput("in sync")
 	for _, failover := range [][]string{{"wide", "--shard", "1"}, {"back"}} {
 		r.Run(append([]string{"failover", "--yes"}, failover...)...)
-		i.says("restarting the import")
-		i.says("in sync")
+		i.waitOutput("restarting the import")
+		i.waitOutput("in sync")
 	}
 	paused = i.cutOver("back")
 	last, writes = refused()
-	unequal = differing(t, r.contents("wide"), r.contents("back"))
+	unequal = countDifferences(t, r.contents("wide"), r.contents("back"))
 	report(t, "import-over-failovers", r.lostSince("back", "{%d}counter:0", last)+unequal, "unequal=%d transactions=%d paused_ms=%d", unequal, writes, paused)
 }
 
@@ -170,5 +170,5 @@ func TestImportOfAFileLong(t *testing.T) {
 	dir, err := old.ConfigGet(t.Context(), "dir").Result()
 	fleettest.Must(t, errors.Join(err, old.Save(t.Context()).Err()))
 	r.Run("import", "new", "--from", filepath.Join(dir["dir"], "dump.rdb"))
-	report(t, "import-file", differing(t, r.contents("old"), r.contents("new")), "keys=500")
+	report(t, "import-file", countDifferences(t, r.contents("old"), r.contents("new")), "keys=500")
 }

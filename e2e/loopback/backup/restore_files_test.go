@@ -40,12 +40,12 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 	} {
 		r.client("main").FlushAll(t.Context())
 		r.Run(append([]string{"restore"}, args...)...)
-		differing(t, want, r.contents("main"))
+		countDifferences(t, want, r.contents("main"))
 	}
-	r.exits(64, "unexpected argument", "restore", "main", "three", "--from", dir)
-	r.exits(64, "one store", "restore", "three", "--from", dir, "--from", r.store)
-	r.exits(1, "is in both", "restore", "main", "--overwrite", "main", "--from", dir, "--from", shards[1])
-	differing(t, want, r.contents("main"))
+	r.wantExit(64, "unexpected argument", "restore", "main", "three", "--from", dir)
+	r.wantExit(64, "one store", "restore", "three", "--from", dir, "--from", r.store)
+	r.wantExit(1, "is in both", "restore", "main", "--overwrite", "main", "--from", dir, "--from", shards[1])
+	countDifferences(t, want, r.contents("main"))
 
 	archive, err := exec.CommandContext(t.Context(), "tar", "cz", "-C", dir, ".").Output()
 	fleettest.Must(t, err)
@@ -69,14 +69,14 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 			t.Errorf("%s: %v\n%s", tc.args, cmd.ProcessState, said)
 		}
 	}
-	differing(t, want, r.contents("three"))
+	countDifferences(t, want, r.contents("three"))
 	if left, _ := filepath.Glob(filepath.Join(r.temp, "redfleet-scratch-*")); len(left) > 0 {
 		t.Errorf("%s is left", left)
 	}
 }
 
-// TestRestoreIntoANewGroupLong checks that the password files named in the spec need not exist.
-func TestRestoreIntoANewGroupLong(t *testing.T) {
+// TestRestoreCreatesTheGroupLong checks that the password files named in the spec need not exist.
+func TestRestoreCreatesTheGroupLong(t *testing.T) {
 	t.Parallel()
 	const password = "Long-enough-password-1"
 	file := filepath.Join(t.TempDir(), "password")
@@ -90,7 +90,7 @@ func TestRestoreIntoANewGroupLong(t *testing.T) {
 	before := r.Run("spec", "show")
 	fleettest.Must(t, os.Remove(file))
 	r.Run("restore", "copy", "--of", "main", "--from", r.store, "--nodes", "n1,n2,n3", "--yes")
-	differing(t, r.contents("main"), r.contents("copy"))
+	countDifferences(t, r.contents("main"), r.contents("copy"))
 	added, kept := strings.CutPrefix(r.Run("spec", "show"), before)
 	if !kept || strings.Contains(added, file) || !strings.Contains(added, `name = "app"`) {
 		t.Errorf("the spec was\n%s\nand has gained\n%s", before, added)

@@ -36,19 +36,19 @@ func (r *rig) repoOf(group string) *backup.Repo {
 	return backup.Open(s, r.Name, group, r.Key)
 }
 
-// exits runs a command that must exit with code and print words.
-func (r *rig) exits(code int, words string, args ...string) {
+// wantExit runs a command that must exit with code and print words.
+func (r *rig) wantExit(code int, words string, args ...string) {
 	r.t.Helper()
 	if got := r.Try(args...); got.Code != code || !got.Contains(words) {
 		r.t.Fatalf("want exit code %d and %q, got %s", code, words, got)
 	}
 }
 
-// TestRestoreToTheSecondLong checks point-in-time recovery against the send and reply times of
+// TestPointInTimeRestoreLong checks point-in-time recovery against the send and reply times of
 // writes to unique keys.
 //
 //suite:ci
-func TestRestoreToTheSecondLong(t *testing.T) {
+func TestPointInTimeRestoreLong(t *testing.T) {
 	t.Parallel()
 	for name, group := range map[string]string{"group": sentinelGroup("main", 6379), "cluster": clusterGroup("main", 6379, 3)} {
 		t.Run(name, func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 		if err := r.client(into).FCall(t.Context(), "one", []string{"k"}).Err(); err != nil {
 			t.Error(err)
 		}
-		report(t, from+"-into-"+into, differing(t, want, r.contents(into)), "keys=%d restore_s=%.1f", keys, took.Seconds())
+		report(t, from+"-into-"+into, countDifferences(t, want, r.contents(into)), "keys=%d restore_s=%.1f", keys, took.Seconds())
 	}
 	step("three", "four")
 	step("four", "main")
@@ -185,18 +185,18 @@ func TestRestoreAcrossTopologiesLong(t *testing.T) {
 	changed := r.contents("three")
 	r.Run("backup", "main", "--to", r.store)
 	over := []string{"restore", "three", "--of", "main", "--from", r.store}
-	r.exits(2, `1 key would be removed and 1 reverted, such as`, append(over, "--yes")...)
-	r.exits(64, "does not match the target group", append(over, "--overwrite", "main")...)
+	r.wantExit(2, `1 key would be removed and 1 reverted, such as`, append(over, "--yes")...)
+	r.wantExit(64, "does not match the target group", append(over, "--overwrite", "main")...)
 	r.Run(append(over, "--overwrite", "three", "--dry-run")...)
-	differing(t, changed, r.contents("three"))
+	countDifferences(t, changed, r.contents("three"))
 	step("main", "three", "--overwrite", "three")
 	if events, audit := r.Run("events", "three"), r.Run("audit", "three"); !strings.Contains(events, "restore completed: ") || !strings.Contains(audit, "restore") {
 		t.Errorf("it has left no trace:\n%s%s", events, audit)
 	}
 
-	r.exits(64, "--nodes", "restore", "new", "--of", "main", "--from", r.store)
+	r.wantExit(64, "--nodes", "restore", "new", "--of", "main", "--from", r.store)
 	r.Run("restore", "new", "--of", "main", "--from", r.store, "--nodes", "n2,n3,n4", "--yes")
-	report(t, "main-into-new", differing(t, want, r.contents("new")), "keys=%d", keys)
+	report(t, "main-into-new", countDifferences(t, want, r.contents("new")), "keys=%d", keys)
 }
 
 // TestRestoreRefusesLong checks that a refused restore deletes no keys despite --overwrite.
@@ -211,8 +211,8 @@ func TestRestoreRefusesLong(t *testing.T) {
 		t.Helper()
 		r.fill(group, name, 8)
 		before := r.contents(group)
-		r.exits(1, words, append([]string{"restore", group, "--overwrite", group}, args...)...)
-		report(t, "refused-"+name, differing(t, before, r.contents(group)), "keys=%d", len(before))
+		r.wantExit(1, words, append([]string{"restore", group, "--overwrite", group}, args...)...)
+		report(t, "refused-"+name, countDifferences(t, before, r.contents(group)), "keys=%d", len(before))
 	}
 	// folder unpacks the backup and returns its AOF directory.
 	found, err := r.repoOf("main").Find(t.Context(), "", time.Time{})
@@ -246,10 +246,10 @@ func TestRestoreRefusesLong(t *testing.T) {
 	from := []string{"--from", other.store, "--of", "test/newer", "--old-key", other.KeyFile()}
 	refuses("newer-engine", "main", "redis 8.8.0 wrote it in format", from...)
 	refuses("newer-engine-here", "main", "cannot read the values of redis 8.8.0", append(from, "--redis-server", server)...)
-	other.exits(1, "could not be verified", "backup", "verify", "newer", "--from", other.store)
+	other.wantExit(1, "could not be verified", "backup", "verify", "newer", "--from", other.store)
 	other.Run("backup", "verify", "newer", "--from", other.store, "--redis-server", server)
 	other.Run("restore", "newer", "--of", "main", "--from", other.store, "--overwrite", "newer")
-	report(t, "into-newer-engine", differing(t, theirs, other.contents("newer")), "keys=%d", len(theirs))
+	report(t, "into-newer-engine", countDifferences(t, theirs, other.contents("newer")), "keys=%d", len(theirs))
 
 	master.SetRange(t.Context(), "large", 20<<20, "x")
 	master.Move(t.Context(), "newer", 3)
@@ -262,18 +262,18 @@ func TestRestoreRefusesLong(t *testing.T) {
 	piece[len(piece)/2]++
 	os.WriteFile(pieces[0], piece, 0o600)
 	refuses("changed-piece", "main", "damaged", "--from", r.store, "--backup", found.Manifest.ID)
-	r.exits(3, "failed verification", "backup", "verify", "main", "--from", r.store, "--backup", found.Manifest.ID)
+	r.wantExit(3, "failed verification", "backup", "verify", "main", "--from", r.store, "--backup", found.Manifest.ID)
 	if all, err := r.repoOf("main").Backups(t.Context()); err != nil || all[0].Proof == nil || all[0].Proof.OK {
 		t.Errorf("no failed proof was filed: %+v, %v", all, err)
 	}
 
 	r.Run("restore", "main", "--from", other.store, "--old-key", other.KeyFile(), "--overwrite", "main")
-	report(t, "from-another-fleet", differing(t, theirs, r.contents("main")), "keys=%d", len(theirs))
+	report(t, "from-another-fleet", countDifferences(t, theirs, r.contents("main")), "keys=%d", len(theirs))
 	dir = t.TempDir()
 	fleettest.Must(t, other.repoOf("main").Unpack(t.Context(), mustFind(t, other.repoOf("main")), 0, dir))
 	r.Run("restore", "three", "--from", dir, "--overwrite", "three")
 	r.Run("restore", "small", "--from", filepath.Join(dir, "appendonlydir", "appendonly.aof.1.base.rdb"), "--overwrite", "small")
-	report(t, "from-files", differing(t, theirs, r.contents("three"))+differing(t, theirs, r.contents("small")), "keys=%d", len(theirs))
+	report(t, "from-files", countDifferences(t, theirs, r.contents("three"))+countDifferences(t, theirs, r.contents("small")), "keys=%d", len(theirs))
 }
 
 func mustFind(t *testing.T, repo *backup.Repo) backup.Found {
@@ -283,9 +283,9 @@ func mustFind(t *testing.T, repo *backup.Repo) backup.Found {
 	return found
 }
 
-// TestRestoreIsCutLong interrupts a restore at each effect, with kill -9, and by killing the
+// TestRestoreInterruptedLong interrupts a restore at each effect, with kill -9, and by killing the
 // master.
-func TestRestoreIsCutLong(t *testing.T) {
+func TestRestoreInterruptedLong(t *testing.T) {
 	t.Parallel()
 	r, keys := newRig(t, clusterGroup("three", 7000, 3), withDownAfter("2s", sentinelGroup("main", 6379))), sized(3000, 50000)
 	r.fill("three", "k", keys)
@@ -317,11 +317,11 @@ func TestRestoreIsCutLong(t *testing.T) {
 			switch now, out := r.contents("main"), r.Run(append(again, "--overwrite", "main")...); {
 			case strings.Contains(out, "is in the middle of a restore"):
 			case len(now) == len(old):
-				lost += differing(t, old, now)
+				lost += countDifferences(t, old, now)
 			default:
-				lost += differing(t, want, now)
+				lost += countDifferences(t, want, now)
 			}
-			lost += differing(t, want, r.contents("main"))
+			lost += countDifferences(t, want, r.contents("main"))
 		}
 	}
 	report(t, "restore-cut", lost, "cuts=%d", cuts)
@@ -334,7 +334,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 		time.Sleep(time.Millisecond) // waittest polls too slowly to catch the restore halfway
 	}
 	cmd.Process.Signal(syscall.SIGSTOP)
-	r.exits(5, "another restore or import", again...)
+	r.wantExit(5, "another restore or import", again...)
 	cmd.Process.Kill()
 	cmd.Wait()
 	had := client.DBSize(t.Context()).Val()
@@ -344,7 +344,7 @@ func TestRestoreIsCutLong(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(r.temp, "redfleet-scratch-*")); len(left) > 0 {
 		t.Errorf("%s is left", left)
 	}
-	report(t, "restore-killed", differing(t, want, r.contents("main")), "keys_at_kill=%d", had)
+	report(t, "restore-killed", countDifferences(t, want, r.contents("main")), "keys_at_kill=%d", had)
 
 	written := false
 	done, err := hooked(false, func(ctx context.Context, l effect.Label, at effect.Point) error {
@@ -377,5 +377,5 @@ func TestRestoreIsCutLong(t *testing.T) {
 		return nil
 	})
 	fleettest.Must(t, err)
-	report(t, "restore-over-a-failover", differing(t, want, r.contents("main")), "keys=%d", keys)
+	report(t, "restore-over-a-failover", countDifferences(t, want, r.contents("main")), "keys=%d", keys)
 }

@@ -52,8 +52,8 @@ func (s scheduled) startCoordinator(i int) (kill func()) {
 	return func() { p.Stop(syscall.SIGKILL) }
 }
 
-// standing waits until ok accepts the backup status of group main.
-func (s scheduled) standing(what string, ok func(fleet.BackupStatus) bool) (b fleet.BackupStatus) {
+// waitStatus waits until ok accepts the backup status of group main.
+func (s scheduled) waitStatus(what string, ok func(fleet.BackupStatus) bool) (b fleet.BackupStatus) {
 	s.t.Helper()
 	waittest.For(s.t, scheduleLimit, what, func() bool {
 		a, err := s.Assessment(s.t.Context())
@@ -89,8 +89,8 @@ func (s scheduled) metrics(i int) string {
 	return string(text)
 }
 
-// masterIs returns the master's run ID and fork count.
-func (s scheduled) masterIs() string {
+// masterIdentity returns the master's run ID and fork count.
+func (s scheduled) masterIdentity() string {
 	c := s.server("main", s.shards("main")[0].Master)
 	return c.InfoMap(s.t.Context()).Item("Server", "run_id") + " " + c.InfoMap(s.t.Context()).Item("Stats", "total_forks")
 }
@@ -102,10 +102,10 @@ func TestScheduleLong(t *testing.T) {
 	s := newScheduled(t, s3.Access, main, copied)
 	s.startCoordinator(2)
 	s.fill("main", "a", 2000)
-	master := s.masterIs()
+	master := s.masterIdentity()
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nevery = \"5s\"\nkeep = 2\n", s3.Where), copied)
 	var proven []string
-	s.standing("three backups are proven, and the first is gone", func(b fleet.BackupStatus) bool {
+	s.waitStatus("three backups are proven, and the first is gone", func(b fleet.BackupStatus) bool {
 		if b.Proven != nil && !slices.Contains(proven, b.Proven.ID) {
 			proven = append(proven, b.Proven.ID)
 		}
@@ -123,31 +123,31 @@ func TestScheduleLong(t *testing.T) {
 	s.Fails("are deleted immediately", "apply", fewer)
 
 	s3.Cut()
-	away := s.standing("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
+	away := s.waitStatus("the store is missed", func(b fleet.BackupStatus) bool { return b.Error != "" })
 	s.shows(s.Run("status", "main"), "main serving", "failing for ", "running and reachable")
 	waittest.For(s.t, scheduleLimit, "the alert's cause is told", func() bool { return strings.Contains(s.metrics(2), `trouble="BackupFailing"`) })
 	s.fill("main", "b", 500)
 	back := time.Now()
 	s3.Restore()
-	last := s.standing("it goes on", func(b fleet.BackupStatus) bool { return b.Error == "" && b.Proven.At.After(back) })
+	last := s.waitStatus("it goes on", func(b fleet.BackupStatus) bool { return b.Error == "" && b.Proven.At.After(back) })
 	s.shows(s.Run("events"), "first backup verified", "backups are failing", "backups are working again")
-	if is := s.masterIs(); is != master || away.Proven == nil {
+	if is := s.masterIdentity(); is != master || away.Proven == nil {
 		t.Errorf("the master and its forks were %s, and are %s; without the store %+v was known", master, is, away)
 	}
 
 	// Without a schedule nothing expires, and manual backups count.
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\n", s3.Where), copied)
-	s.standing("the schedule has ended", func(b fleet.BackupStatus) bool {
+	s.waitStatus("the schedule has ended", func(b fleet.BackupStatus) bool {
 		w, err := s.World(t.Context())
 		return err == nil && w.Groups["main"].Backups.Every == 0
 	})
 	s.Run("restore", "copy", "--from", s3.Where, "--of", "main", "--yes")
-	report(t, "schedule-s3", differing(t, s.contents("main"), s.contents("copy")), "proven=%d kept=%d store_away=1 master_forks=0", len(proven)+1, last.Count)
+	report(t, "schedule-s3", countDifferences(t, s.contents("main"), s.contents("copy")), "proven=%d kept=%d store_away=1 master_forks=0", len(proven)+1, last.Count)
 	typed := time.Now()
 	s.Run("backup", "main")
 	s.Run("backup", "verify", "main")
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // avoids waiting up to a minute for the next poll
-	s.standing("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
+	s.waitStatus("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
 	s.apply(main, copied)
 	waittest.For(s.t, scheduleLimit, "the record tells of no backups", func() bool {
 		w, err := s.World(t.Context())
@@ -155,10 +155,10 @@ func TestScheduleLong(t *testing.T) {
 	})
 }
 
-// TestScheduleLosesMachinesLong checks that a first backup over SSH survives losing its source and
+// TestScheduleSurvivesNodeLossLong checks that a first backup over SSH survives losing its source and
 // then its coordinator. The log must continue across a switchover and the loss of another
 // coordinator.
-func TestScheduleLosesMachinesLong(t *testing.T) {
+func TestScheduleSurvivesNodeLossLong(t *testing.T) {
 	folder := t.TempDir()
 	ssh := storetest.SSH(t, folder)
 	main, copied := withDownAfter("5s", strings.Replace(sentinelGroup("main", 6379), `"5s"`, `"10s"`, 1)), withDownAfter("2s", sentinelGroup("copy", 6380))
@@ -192,7 +192,7 @@ func TestScheduleLosesMachinesLong(t *testing.T) {
 	for _, name := range names {
 		fleettest.Must(s.t, units.Kill(t.Context(), name))
 	}
-	s.standing("the backup has failed", func(b fleet.BackupStatus) bool { return b.Error != "" && b.Count == 0 })
+	s.waitStatus("the backup has failed", func(b fleet.BackupStatus) bool { return b.Error != "" && b.Count == 0 })
 	waittest.For(s.t, scheduleLimit, "the next is on its way to the store", func() bool {
 		parts, _ := filepath.Glob(filepath.Join(folder, s.Name, "main", "backups", "*", ".part-*"))
 		return len(parts) > 0
@@ -201,7 +201,7 @@ func TestScheduleLosesMachinesLong(t *testing.T) {
 	halves := len(s.listed("--from", folder).Backups)
 	s.Agents[source] = s.StartAgent(source, nil)
 	killSecond := s.startCoordinator(3)
-	first := s.standing("the next leader has a proven backup", func(b fleet.BackupStatus) bool { return b.Proven != nil && b.Followed && b.Error == "" })
+	first := s.waitStatus("the next leader has a proven backup", func(b fleet.BackupStatus) bool { return b.Proven != nil && b.Followed && b.Error == "" })
 	report(t, "schedule-machines-gone", halves, "source_gone=1 coordinator_gone=1 backups=%d", first.Count)
 
 	s.Run("verify", "--wait")
@@ -225,5 +225,5 @@ func TestScheduleLosesMachinesLong(t *testing.T) {
 		t.Errorf("the log needed another backup: there were %d, and are %d", first.Count, len(all))
 	}
 	s.Run("restore", "copy", "--from", folder, "--of", "main", "--to", moment.Format(time.RFC3339), "--yes")
-	report(t, "schedule-log", differing(t, want, s.contents("copy")), "failovers=1 leaders=2 keys=%d", len(want))
+	report(t, "schedule-log", countDifferences(t, want, s.contents("copy")), "failovers=1 leaders=2 keys=%d", len(want))
 }

@@ -59,7 +59,7 @@ func TestTakingBackupsLong(t *testing.T) {
 	r.Run("backup", "verify", "main", "--from", r.store)
 	report(t, "killed-while-sending", 2000-int(listed().Backups[0].Proof.Keys), "backups=%d", len(listed().Backups))
 
-	r.wellWhileFollowed(listed)
+	r.checkLogContinues(listed)
 
 	// Listing needs only the fleet's name and key, even a key that has been rotated since.
 	newer, err := secret.GenerateKey()
@@ -77,8 +77,8 @@ func TestTakingBackupsLong(t *testing.T) {
 	}
 }
 
-// wellWhileFollowed checks that the log continues through verify, a switchover and a restart.
-func (r *rig) wellWhileFollowed(listed func() backup.Listing) {
+// checkLogContinues checks that the log continues through verify, a switchover and a restart.
+func (r *rig) checkLogContinues(listed func() backup.Listing) {
 	t := r.t
 	s, err := storage.Open(t.Context(), r.store, storage.Access{})
 	fleettest.Must(t, err)

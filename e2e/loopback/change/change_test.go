@@ -71,19 +71,19 @@ func (s *site) application(g *group) *application {
 	return startApplication(s.t, g.name, []string{s.addr(1, 20000+g.port), s.addr(2, 20000+g.port), s.addr(3, 20000+g.port)}, s.password(g))
 }
 
-// ask sends a command directly to an instance and formats the reply and error.
-func (s *site) ask(node, port int, password string, command ...any) string {
+// send sends a command directly to an instance and formats the reply and error.
+func (s *site) send(node, port int, password string, command ...any) string {
 	c := goredis.NewClient(&goredis.Options{Addr: s.addr(node, port), Password: password, Protocol: 2, MaxRetries: -1, DialerRetries: 1})
 	defer c.Close()
 	answer, err := c.Do(s.t.Context(), command...).Result()
 	return fmt.Sprint(answer, err)
 }
 
-// says checks that the instance on each given node includes text in its reply.
-func (s *site) says(on []int, port int, password, text string, command ...any) {
+// wantReply checks that the instance on each given node includes text in its reply.
+func (s *site) wantReply(on []int, port int, password, text string, command ...any) {
 	s.t.Helper()
 	for _, node := range on {
-		if answer := s.ask(node, port, password, command...); !strings.Contains(answer, text) {
+		if answer := s.send(node, port, password, command...); !strings.Contains(answer, text) {
 			s.t.Fatalf("n%d:%d answers %v without %q: %s", node, port, command, text, answer)
 		}
 	}
@@ -94,68 +94,68 @@ func (s *site) says(on []int, port int, password, text string, command ...any) {
 func TestChangeEverythingLong(t *testing.T) {
 	s := newSite(t, "redis-8.8.0", "valkey-9.1.0")
 	all, password, app := []int{1, 2, 3}, s.password(s.main), s.application(s.main)
-	s.says(all, 6379, password, "redis_version:7.", "INFO", "server")
+	s.wantReply(all, 6379, password, "redis_version:7.", "INFO", "server")
 
 	app.during("live", func() {
 		s.main.config = `maxmemory = "512mb"`
 		s.apply()
-		s.says(all, 6379, password, "536870912", "CONFIG", "GET", "maxmemory")
+		s.wantReply(all, 6379, password, "536870912", "CONFIG", "GET", "maxmemory")
 	})
 	app.during("sentinel-settings", func() {
 		s.main.downAfter = "6s"
 		s.apply()
-		s.says(all, 26379, password, "down-after-milliseconds 6000", "SENTINEL", "MASTER", "main")
+		s.wantReply(all, 26379, password, "down-after-milliseconds 6000", "SENTINEL", "MASTER", "main")
 	})
 	app.during("restart", func() {
 		s.main.config += ", databases = 32"
 		s.apply()
-		s.says(all, 6379, password, "databases 32", "CONFIG", "GET", "databases")
+		s.wantReply(all, 6379, password, "databases 32", "CONFIG", "GET", "databases")
 	})
 	app.during("switchover", func() {
-		first := 1 + slices.IndexFunc(all, func(node int) bool { return strings.HasPrefix(s.ask(node, 6379, password, "ROLE"), "[master") })
+		first := 1 + slices.IndexFunc(all, func(node int) bool { return strings.HasPrefix(s.send(node, 6379, password, "ROLE"), "[master") })
 		for i := range 3 {
 			node := (first+i)%3 + 1
 			s.Run("failover", "main", "--to", fmt.Sprint("n", node), "--yes")
-			s.says([]int{node}, 6379, password, "[master", "ROLE")
+			s.wantReply([]int{node}, 6379, password, "[master", "ROLE")
 		}
 	})
 	app.during("rotation", func() {
 		old := password
 		s.Run("credentials", "rotate", "main", "--yes", "--wait")
 		password = s.password(s.main)
-		s.says(all, 6379, old, "PONG", "PING")
+		s.wantReply(all, 6379, old, "PONG", "PING")
 		app.logIn(password)
 		s.Run("credentials", "finish", "main", "--yes", "--wait")
-		s.says(all, 6379, old, "WRONGPASS", "PING")
-		s.says(all, 26379, old, "WRONGPASS", "PING")
+		s.wantReply(all, 6379, old, "WRONGPASS", "PING")
+		s.wantReply(all, 26379, old, "WRONGPASS", "PING")
 	})
 	app.during("upgrade", func() {
 		s.main.engine = `{ name = "redis", version = "8.8" }`
 		s.apply()
-		s.says(all, 6379, password, "redis_version:8.8", "INFO", "server")
-		s.says(all, 26379, password, "redis_version:8.8", "INFO", "server")
+		s.wantReply(all, 6379, password, "redis_version:8.8", "INFO", "server")
+		s.wantReply(all, 26379, password, "redis_version:8.8", "INFO", "server")
 	})
 	app.during("drain", func() {
 		for _, node := range all {
 			s.Run("drain", fmt.Sprint("n", node))
-			s.says([]int{node}, 6379, password, "[slave", "ROLE")
+			s.wantReply([]int{node}, 6379, password, "[slave", "ROLE")
 			s.Run("undrain", fmt.Sprint("n", node))
 		}
 	})
 	app.during("members", func() {
 		s.main.nodes, s.main.sentinels = four, four
 		s.apply()
-		s.says([]int{4}, 6379, password, "master_link_status:up", "INFO", "replication")
-		s.says(all, 26379, password, "num-slaves 3 num-other-sentinels 3", "SENTINEL", "MASTER", "main")
+		s.wantReply([]int{4}, 6379, password, "master_link_status:up", "INFO", "replication")
+		s.wantReply(all, 26379, password, "num-slaves 3 num-other-sentinels 3", "SENTINEL", "MASTER", "main")
 		s.main.nodes, s.main.sentinels = three, three
 		s.apply()
-		s.says([]int{4}, 6379, password, "refused", "PING")
-		s.says(all, 26379, password, "num-slaves 2 num-other-sentinels 2", "SENTINEL", "MASTER", "main")
+		s.wantReply([]int{4}, 6379, password, "refused", "PING")
+		s.wantReply(all, 26379, password, "num-slaves 2 num-other-sentinels 2", "SENTINEL", "MASTER", "main")
 	})
 	s.application(s.other).during("engine", func() {
 		s.other.engine = fmt.Sprintf(`{ name = %q, version = "9.1" }`, fleet.EngineValkey)
 		s.apply()
-		s.says(all, 6380, s.password(s.other), "valkey_version:9.1", "INFO", "server")
+		s.wantReply(all, 6380, s.password(s.other), "valkey_version:9.1", "INFO", "server")
 	})
 	app.during("other-group", func() { s.Run("verify") })
 	app.during("group-less", func() {

@@ -93,8 +93,8 @@ func (e *entry) read(ctx context.Context, c goredis.Cmdable) (string, error) {
 	return value, err
 }
 
-// holds reports whether value is the last acknowledged version or one sent later.
-func (e *entry) holds(value string) bool {
+// isCurrent reports whether value is the last acknowledged version or one sent later.
+func (e *entry) isCurrent(value string) bool {
 	first, _, _ := strings.Cut(value, " ")
 	version, _ := strconv.Atoi(first)
 	return version >= e.acked && version <= e.sent && value == e.value(version)
@@ -179,7 +179,7 @@ func (a *application) during(kind string, pick func(n int) int, change func()) {
 		value, err := e.read(a.t.Context(), a.client)
 		seen.Lock()
 		defer seen.Unlock()
-		if !e.holds(value) {
+		if !e.isCurrent(value) {
 			seen.lost[e.name] = true
 		}
 		return err
@@ -198,7 +198,7 @@ func (a *application) step(e *entry, seen *tally, last time.Time) (acked bool) {
 	e.Lock()
 	defer e.Unlock()
 	value, err := e.read(a.t.Context(), a.client)
-	lost := err == nil && !e.holds(value)
+	lost := err == nil && !e.isCurrent(value)
 	if err == nil {
 		err = e.write(a.t.Context(), a.client)
 	}

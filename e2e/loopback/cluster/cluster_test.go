@@ -29,7 +29,7 @@ func TestClusterEveryChangeLong(t *testing.T) {
 	app := s.application(keys, large, size, pause)
 
 	app.during("scale-3-4", anyKey, func() { s.do("cluster scale main --shards 4") })
-	s.has(8, 4)
+	s.checkLayout(8, 4)
 	app.during("scale-4-6", anyKey, func() {
 		spec := s.spec(group + "shards = 6")
 		if plan := s.Run("plan", spec); !strings.Contains(plan, "moves data") {
@@ -38,9 +38,9 @@ func TestClusterEveryChangeLong(t *testing.T) {
 		s.do("apply " + spec)
 		s.Run("plan", spec, "--detailed-exitcode")
 	})
-	s.has(12, 6)
+	s.checkLayout(12, 6)
 	app.during("scale-6-3", anyKey, func() { s.do("cluster scale main --shards 3") })
-	s.has(6, 3)
+	s.checkLayout(6, 3)
 
 	var hot []int
 	slots := s.view(s.Cluster().Shards[0].Master).Self().Slots.Lowest(2000)
@@ -58,9 +58,9 @@ func TestClusterEveryChangeLong(t *testing.T) {
 		}
 	}
 
-	before := s.runs()
+	before := s.runIDs()
 	app.during("restart", anyKey, func() { s.do("restart main --soak 1s") })
-	for addr, id := range s.runs() {
+	for addr, id := range s.runIDs() {
 		if before[addr] == id {
 			t.Errorf("%s was not restarted", addr)
 		}
@@ -76,9 +76,9 @@ func TestClusterEveryChangeLong(t *testing.T) {
 	})
 }
 
-// TestClusterNodesComeAndGoLong checks scaling out, replacing a dead node, removing a shard, and
+// TestClusterMembershipLong checks scaling out, replacing a dead node, removing a shard, and
 // refusing invalid changes.
-func TestClusterNodesComeAndGoLong(t *testing.T) {
+func TestClusterMembershipLong(t *testing.T) {
 	t.Parallel()
 	const group = `nodes = ["n1", "n2", "n3"]` + "\ninstances = 2\ncluster = { node_timeout = \"2s\" }\n"
 	s := newSite(t, 5, group)
@@ -98,7 +98,7 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 	}
 
 	app.during("scale-out", anyKey, func() { s.do("cluster scale main --shards 4 --nodes n1,n2,n3,n4") })
-	s.has(8, 4)
+	s.checkLayout(8, 4)
 
 	s.powerOff(3)
 	s.WaitFor(time.Minute, "masters elsewhere", func(a fleet.Assessment) bool {
@@ -106,7 +106,7 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 	})
 	app.client.ReloadState(t.Context()) // otherwise the client retries the dead node for up to a minute
 	app.during("replace-dead", anyKey, func() { s.do("node remove n3 --replace-with n5") })
-	s.has(8, 4)
+	s.checkLayout(8, 4)
 
 	app.during("shard-less", anyKey, func() {
 		s.do("cluster move main --to 1 --slots " + s.view(s.Cluster().Shards[1].Master).Self().Slots.String())
@@ -114,17 +114,17 @@ func TestClusterNodesComeAndGoLong(t *testing.T) {
 		s.do("cluster rebalance main --by memory")
 		s.do("cluster rebalance main")
 	})
-	s.has(6, 3)
+	s.checkLayout(6, 3)
 	if fleettest.Full() {
 		app.during("replicas-1-2", anyKey, func() { s.do("cluster scale main --replicas 2 --instances 3") })
-		s.has(9, 3)
+		s.checkLayout(9, 3)
 		app.during("taken-over", anyKey, func() {
 			s.Run("cluster", "scale", "main", "--shards", "4", "--keys-per-second", "20", "--yes")
 			s.WaitFor(time.Minute, "some slots moved", func(a fleet.Assessment) bool { return len(a.Shards) == 4 && len(a.Shards[3].Slots) > 0 })
 			s.do("cluster scale main --shards 3 --replicas 1 --instances 2")
 		})
-		s.has(6, 3)
+		s.checkLayout(6, 3)
 	}
 	app.during("node-less", anyKey, func() { s.do("node remove " + s.Cluster().Shards[0].Master.Node) })
-	s.has(6, 3)
+	s.checkLayout(6, 3)
 }

@@ -63,9 +63,9 @@ func (s *site) view(i *health.Instance) nodesconf.View {
 	return v
 }
 
-// has checks that every server knows the given numbers of instances and masters, with the slots
+// checkLayout checks that every server knows the given numbers of instances and masters, with the slots
 // divided evenly.
-func (s *site) has(instances, masters int) {
+func (s *site) checkLayout(instances, masters int) {
 	s.t.Helper()
 	s.Run("verify", "--wait")
 	for _, i := range s.Cluster().Servers {
@@ -95,8 +95,8 @@ func (s *site) powerOff(node int) {
 	}
 }
 
-// runs returns the run ID of each server.
-func (s *site) runs() map[fleet.Addr]string {
+// runIDs returns the run ID of each server.
+func (s *site) runIDs() map[fleet.Addr]string {
 	s.t.Helper()
 	out := map[fleet.Addr]string{}
 	for _, i := range s.Cluster().Servers {

@@ -27,8 +27,8 @@ agent_prefix "" { policy = "read" }`)
 	static := startPrometheus(t, "prometheus", "scrape-static.yml", addresses...)
 	byConsul := startPrometheus(t, fleettest.Output(t, root+"/.ci/prometheus"), "scrape.yml",
 		append(addresses, "127.0.0.1:8500", s.consul.Addr, "# authorization", "authorization", "/etc/prometheus/consul.token", token)...)
-	s.findsAll(static)
-	s.findsAll(byConsul)
+	s.waitDiscovered(static)
+	s.waitDiscovered(byConsul)
 
 	for _, group := range []string{"main", "carts"} {
 		s.Run("credentials", "rotate", group, "--password-file", s.WriteFile("new-password", password), "--grace", "0", "--yes", "--wait")
@@ -41,19 +41,19 @@ agent_prefix "" { policy = "read" }`)
 
 	ours := root + "/packaging/grafana/redfleet.json"
 	for _, namespace := range []string{"lab/main", "lab/carts"} {
-		hasData(t, static, filepath.Join(contrib, "grafana_prometheus_redis_dashboard.json"), map[string]string{"namespace": namespace})
+		waitData(t, static, filepath.Join(contrib, "grafana_prometheus_redis_dashboard.json"), map[string]string{"namespace": namespace})
 	}
-	hasData(t, byConsul, filepath.Join(contrib, "grafana_prometheus_redis_dashboard.json"), nil)
-	hasData(t, static, filepath.Join(contrib, "redis-mixin/dashboards/redis-overview.json"), nil)
-	hasData(t, static, ours, nil)
-	hasData(t, byConsul, ours, nil)
+	waitData(t, byConsul, filepath.Join(contrib, "grafana_prometheus_redis_dashboard.json"), nil)
+	waitData(t, static, filepath.Join(contrib, "redis-mixin/dashboards/redis-overview.json"), nil)
+	waitData(t, static, ours, nil)
+	waitData(t, byConsul, ours, nil)
 	for _, file := range strings.Fields(os.Getenv("REDFLEET_DASHBOARDS")) {
-		hasData(t, static, file, nil)
+		waitData(t, static, file, nil)
 	}
 }
 
-// findsAll waits until p has every agent, proxy and instance with the right labels.
-func (s *site) findsAll(p prometheus) {
+// waitDiscovered waits until p has every agent, proxy and instance with the right labels.
+func (s *site) waitDiscovered(p prometheus) {
 	s.t.Helper()
 	var daemons, instances []string
 	for i := 1; i <= 3; i++ {
@@ -69,10 +69,10 @@ func (s *site) findsAll(p prometheus) {
 	p.await(s.t, "count by (group) (redfleet_proxy_astray)", []string{"group"}, "main 3", "carts 3")
 }
 
-// hasData waits until every query of a dashboard returns data. Rates need several scrapes.
-func hasData(t *testing.T, p prometheus, file string, chosen map[string]string) {
+// waitData waits until every query of a dashboard returns data. Rates need several scrapes.
+func waitData(t *testing.T, p prometheus, file string, chosen map[string]string) {
 	t.Helper()
-	b, queries, empty := readBoard(t, file), 0, []string(nil)
+	b, queries, empty := readDashboard(t, file), 0, []string(nil)
 	waittest.NoError(t, 10*interval, func() error {
 		queries, empty = b.open(p, chosen)
 		return fleettest.Expect(len(empty) == 0 && queries >= 10, "of %d queries of %s these have no data:\n%s", queries, file, strings.Join(empty, "\n"))

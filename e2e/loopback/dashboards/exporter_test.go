@@ -40,14 +40,14 @@ const (
 	onlyTheirs = `^redis_(exporter_(build_info|scrape|last_scrape_connect)|target_scrape_|last_key_groups_|db_keys_cached|commandlog_|search_|json_|bf_)`
 	onlyOurs   = `^redis_(latest_fork_usec|memory_fragmentation_ratio)`
 	// Sentinels have no databases, but the exporter reports 16.
-	noSentinelHas = `^redis_db_keys`
+	absentOnSentinels = `^redis_db_keys`
 )
 
 const (
-	// byScrapes matches series that depend on the latency of a scrape's own commands.
-	byScrapes = `^redis_(commands_latencies|latency_percentiles)_usec`
-	// unsteady matches values that fluctuate, like a sentinel's hz, or that scraping changes.
-	unsteady = `^redis_(exporter_|hz|instantaneous_|client_recent_|io_threads_active|allocator_(frag|rss|muzzy)|mem_clients|mem_fragmentation_bytes|` +
+	// scrapeDependent matches series that depend on the latency of a scrape's own commands.
+	scrapeDependent = `^redis_(commands_latencies|latency_percentiles)_usec`
+	// fluctuating matches values that fluctuate, like a sentinel's hz, or that scraping changes.
+	fluctuating = `^redis_(exporter_|hz|instantaneous_|client_recent_|io_threads_active|allocator_(frag|rss|muzzy)|mem_clients|mem_fragmentation_bytes|` +
 		`sentinel_master_last_ok|master_last_io|connected_slave_lag|db_avg_ttl|memory_used_dataset)`
 	// Memory in use is roughly the same; the exporter's own connection and its clock make two values differ by one.
 	roughly = `^redis_(mem_|memory_used|allocator_)`
@@ -98,10 +98,10 @@ func compare(t *testing.T, program string, s proxytest.Server, sentinel bool) {
 			low, high = low-1, high+1
 		}
 		switch {
-		case is(onlyTheirs, series), sentinel && is(noSentinelHas, series):
+		case is(onlyTheirs, series), sentinel && is(absentOnSentinels, series):
 		case !has:
 			t.Errorf("we lack %s", series)
-		case !is(unsteady, series) && (v < low || v > high):
+		case !is(fluctuating, series) && (v < low || v > high):
 			t.Errorf("%s is %v there, and here %v before and %v after", series, v, before[series], after[series])
 		default:
 			same++
@@ -132,7 +132,7 @@ func scrape(t *testing.T, url string) map[string]float64 {
 			kind = strings.Fields(line)[3]
 		}
 		m := sample.FindStringSubmatch(line)
-		if m == nil || is(byScrapes, line) && !is(`cmd="[gs]et"`, line) {
+		if m == nil || is(scrapeDependent, line) && !is(`cmd="[gs]et"`, line) {
 			continue
 		}
 		series := m[1]

@@ -58,8 +58,8 @@ func (p prometheus) await(t *testing.T, query string, labels []string, want ...s
 	})
 }
 
-// draws returns an error if query has no finite data point in the last two minutes.
-func (p prometheus) draws(query string) error {
+// hasPoints returns an error if query has no finite data point in the last two minutes.
+func (p prometheus) hasPoints(query string) error {
 	var data struct{ Result []struct{ Values [][2]any } }
 	now := time.Now().Unix()
 	if err := p.API("query_range", url.Values{"query": {query}, "start": {fmt.Sprint(now - 120)}, "end": {fmt.Sprint(now)}, "step": {interval.String()}}, &data); err != nil {

@@ -28,8 +28,8 @@ func TestUnderShippedPolicies(t *testing.T) {
 	f := Guarded(t, &nets, acl, "test", nil)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.startDaemons(3)
-	masterTagged(t, f, crashMaster(t, f))
-	f.WaitServing(failoverIn)
+	waitMasterTag(t, f, crashMaster(t, f))
+	f.WaitServing(failoverTimeout)
 	if log := f.Log.String(); strings.Contains(log, consul.ErrDenied.Error()) {
 		t.Error("Consul refused something; see the log")
 	}
@@ -41,16 +41,16 @@ func TestUnderShippedPolicies(t *testing.T) {
 			t.Fatalf("a viewer cannot read the fleet: %v", err)
 		}
 		a := assess.Group(w, "main")
-		return a.State == fleet.GroupServing && failing(a) == ""
+		return a.State == fleet.GroupServing && failingChecks(a) == ""
 	})
 	if _, _, err := viewer.Get(t.Context(), f.Keys.Secret("main")); !errors.Is(err, consul.ErrDenied) {
 		t.Errorf("a viewer reads a sealed secret: %v", err)
 	}
 }
 
-// TestEachRightOfADaemonIsNeeded removes each rule of the agent and coordinator policies in turn,
+// TestEachDaemonPermissionIsNeeded removes each rule of the agent and coordinator policies in turn,
 // and checks that Consul denies a request for lack of that permission.
-func TestEachRightOfADaemonIsNeeded(t *testing.T) {
+func TestEachDaemonPermissionIsNeeded(t *testing.T) {
 	t.Parallel()
 	acl := consultest.StartACL(t)
 	for _, p := range []policy.Policy{policy.Agent("x", consulNode(1)), policy.Coordinator("x", consulNode(0))} {
@@ -106,14 +106,14 @@ func withoutRule(t *testing.T, acl *consultest.ACL, role string, i int, sentinel
 		}
 		if dropped.Name == f.Keys.Spec() && killed && !asked {
 			asked = true
-			askForSettings(t, f)
+			submitSettingsChange(t, f)
 		}
-		return slices.ContainsFunc(refused(f.Log.String()+told(t, f)), dropped.Grants)
+		return slices.ContainsFunc(missingPermissions(f.Log.String()+rawReports(t, f)), dropped.Grants)
 	})
 }
 
-// askForSettings submits a settings change as the group's admin.
-func askForSettings(t *testing.T, f *Fleet) {
+// submitSettingsChange submits a settings change as the group's admin.
+func submitSettingsChange(t *testing.T, f *Fleet) {
 	t.Helper()
 	w, err := f.World(t.Context())
 	lease, _, unread := f.Client.Get(t.Context(), f.Keys.Lease())
@@ -126,8 +126,8 @@ func askForSettings(t *testing.T, f *Fleet) {
 		fleet.Ask{Format: fleet.Format, Term: lease.Session, Settings: &s, Request: &fleet.Request{Kind: fleet.RequestSettings, Groups: []string{"main"}}})
 }
 
-// told returns the raw agent reports, which include the instances' errors.
-func told(t *testing.T, f *Fleet) string {
+// rawReports returns the raw agent reports, which include the instances' errors.
+func rawReports(t *testing.T, f *Fleet) string {
 	t.Helper()
 	entries, err := f.Client.List(t.Context(), f.Keys.Reports())
 	Must(t, err)
@@ -138,8 +138,8 @@ func told(t *testing.T, f *Fleet) string {
 	return b.String()
 }
 
-// refused returns the permissions that log reports as missing.
-func refused(log string) []consul.Right {
+// missingPermissions returns the permissions that log reports as missing.
+func missingPermissions(log string) []consul.Right {
 	var out []consul.Right
 	for line := range strings.Lines(strings.ReplaceAll(log, `\"`, `"`)) {
 		if _, text, found := strings.Cut(line, "missing permission "); found {

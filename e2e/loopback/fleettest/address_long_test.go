@@ -21,9 +21,9 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// renumbering is a three-node group whose addresses change.
-type renumbering struct {
-	*story
+// addressChange is a three-node group whose addresses change.
+type addressChange struct {
+	*interruptedRun
 	t *testing.T
 	// at maps each node to its address number for Fleet.Host.
 	at sync.Map
@@ -33,33 +33,33 @@ type renumbering struct {
 	epoch uint64
 }
 
-func newRenumbering(t *testing.T, edit func(*fleet.GroupSpec)) *renumbering {
+func newAddressChange(t *testing.T, edit func(*fleet.GroupSpec)) *addressChange {
 	f := newFleet(t)
-	f.LeaseTTL = cutTTL
+	f.LeaseTTL = shortLeaseTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
-	r := &renumbering{story: newStory(f, nil), t: t}
+	r := &addressChange{interruptedRun: newInterruptedRun(f, nil), t: t}
 	r.coordinator(1)
 	for i := 1; i <= 3; i++ {
-		r.on(i, i)
+		r.startNode(i, i)
 	}
 	r.roles(f.WaitServing(servingIn))
 	fill(t, f.Redis(r.master), "before")
-	allHold(t, f, manyKeys)
+	waitKeyCount(t, f, manyKeys)
 	return r
 }
 
-func (r *renumbering) roles(a fleet.Assessment) {
-	r.master = index(r.t, a.Master.Node)
+func (r *addressChange) roles(a fleet.Assessment) {
+	r.master = nodeNumber(r.t, a.Master.Node)
 	r.one, r.other, r.epoch = others(r.master)[0], others(r.master)[1], highestEpoch(r.t, r.f)
 }
 
-func (r *renumbering) host(node int) int {
+func (r *addressChange) host(node int) int {
 	at, _ := r.at.Load(node)
 	return at.(int)
 }
 
-// on starts a node's agent with the address number host.
-func (r *renumbering) on(node, host int) *mortal {
+// startNode starts a node's agent with the address number host.
+func (r *addressChange) startNode(node, host int) *killableDaemon {
 	r.at.Store(node, host)
 	there := r.f.AgentConfig(host)
 	return r.agentWith(node, func(o *agent.Options) {
@@ -67,15 +67,15 @@ func (r *renumbering) on(node, host int) *mortal {
 	})
 }
 
-// silence stops agents and destroys their sessions, as if they had expired.
-func (r *renumbering) silence(nodes ...int) {
+// expireAgents stops agents and destroys their sessions, as if they had expired.
+func (r *addressChange) expireAgents(nodes ...int) {
 	for _, i := range nodes {
 		stopAgent(r.t, r.f, i)
 		r.freeName(i)
 	}
 }
 
-func (r *renumbering) freeName(i int) {
+func (r *addressChange) freeName(i int) {
 	e, _, err := r.f.Client.Get(r.t.Context(), r.f.Keys.Report(node(i)))
 	if err == nil && e.Session != "" {
 		err = r.f.Client.DestroySession(r.t.Context(), e.Session)
@@ -83,9 +83,9 @@ func (r *renumbering) freeName(i int) {
 	Must(r.t, err)
 }
 
-// off stops everything on the nodes.
-func (r *renumbering) off(nodes ...int) {
-	r.silence(nodes...)
+// stopNodes stops everything on the nodes.
+func (r *addressChange) stopNodes(nodes ...int) {
+	r.expireAgents(nodes...)
 	for _, kind := range []fleet.Kind{fleet.KindSentinel, fleet.KindRedis} {
 		for _, i := range nodes {
 			kill(r.t, r.f, i, kind)
@@ -93,17 +93,17 @@ func (r *renumbering) off(nodes ...int) {
 	}
 }
 
-// whole waits until all checks pass at the current addresses. The master, config epoch and data
+// waitHealthy waits until all checks pass at the current addresses. The master, config epoch and data
 // must be unchanged.
-func (r *renumbering) whole() {
+func (r *addressChange) waitHealthy() {
 	r.t.Helper()
 	defer func() {
 		if a, _ := r.f.Assessment(context.Background()); r.t.Failed() {
-			r.t.Logf("%s: %s\n%s%s", a.State, a.Reason, failing(a), toldEvents(r.t, r.f))
+			r.t.Logf("%s: %s\n%s%s", a.State, a.Reason, failingChecks(a), eventLines(r.t, r.f))
 		}
 	}()
 	var a fleet.Assessment
-	r.until(r.t, 3*failoverIn, "verify holds at the new addresses", func() bool {
+	r.waitUntil(r.t, 3*failoverTimeout, "verify holds at the new addresses", func() bool {
 		w, err := r.f.World(r.t.Context())
 		for i := 1; i <= 3 && err == nil; i++ {
 			for _, inst := range w.Reports[node(i)].Report.Instances {
@@ -113,7 +113,7 @@ func (r *renumbering) whole() {
 			}
 		}
 		a, _ = r.f.Assessment(r.t.Context())
-		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
+		return err == nil && a.State == fleet.GroupServing && failingChecks(a) == ""
 	})
 	if epoch := highestEpoch(r.t, r.f); a.Master.Node != node(r.master) || epoch != r.epoch {
 		r.t.Errorf("the master is %s under the epoch %d, and was n%d under %d", a.Master.Node, epoch, r.master, r.epoch)
@@ -125,36 +125,38 @@ func (r *renumbering) whole() {
 	}
 }
 
-// failedOver stops the master's node, waits for a failover and returns the stopped node.
-func (r *renumbering) failedOver() int {
+// failOver stops the master's node, waits for a failover and returns the stopped node.
+func (r *addressChange) failOver() int {
 	old := r.master
-	r.off(old)
-	r.roles(r.f.WaitFor(2*failoverIn, "another master", func(a fleet.Assessment) bool {
+	r.stopNodes(old)
+	r.roles(r.f.WaitFor(2*failoverTimeout, "another master", func(a fleet.Assessment) bool {
 		return a.Master != nil && a.Master.Node != node(old) && highestEpoch(r.t, r.f) > 0
 	}))
 	return old
 }
 
-// renumberQuickly sets a down-after that allows a quick failover but still lets the young-sentinels
+// addressChangeDownAfter sets a down-after that allows a quick failover but still lets the young-sentinels
 // rule start a master.
-func renumberQuickly(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(8 * time.Second) }
+func addressChangeDownAfter(g *fleet.GroupSpec) {
+	g.Sentinel.DownAfter = fleet.Duration(8 * time.Second)
+}
 
 // TestChangeAddressOfAReplicaLong restarts a replica at a new address while an unrelated server
 // without a password has the old one. The acting daemon is killed at each step.
 func TestChangeAddressOfAReplicaLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, nil)
+	r := newAddressChange(t, nil)
 	done := application(t, r.f)
-	r.off(r.one)
+	r.stopNodes(r.one)
 	dir, old := t.TempDir(), r.f.Host(r.one)
 	conf := redistest.Write(t, dir, "stranger.conf", fmt.Appendf(nil, "bind %s\ndir %s\nprotected-mode no\n", old, dir))
 	stranger := redistest.Start(t, conf, net.JoinHostPort(old, "6379"), "")
 	stranger.Do("SET", "own", "key")
 	r.arm([]effect.Label{coordinator.LabelCommit, apply.LabelNoteAddresses, apply.LabelEndRenumbered, apply.LabelRenumber})
-	r.on(r.one, 7)
-	r.whole()
+	r.startNode(r.one, 7)
+	r.waitHealthy()
 	t.Log("change kind=address", done())
-	r.checkAllCut(t)
+	r.checkAllInterrupted(t)
 	if n := serverStarts(t, r.f, r.master) + serverStarts(t, r.f, r.other); n != 2 || stranger.Do("DBSIZE") != int64(1) {
 		t.Errorf("the servers that stayed were started %d times in all, and the stranger has %v keys", n, stranger.Do("DBSIZE"))
 	}
@@ -165,17 +167,17 @@ func TestChangeAddressOfAReplicaLong(t *testing.T) {
 // wrong member. Before that, a clone of its node must be kept out.
 func TestChangeAddressOfTheMasterLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, nil)
-	r.cloneStaysOut()
+	r := newAddressChange(t, nil)
+	r.checkCloneIsRejected()
 	done := application(t, r.f)
-	r.off(r.master)
-	r.on(r.master, 7)
-	r.whole()
+	r.stopNodes(r.master)
+	r.startNode(r.master, 7)
+	r.waitHealthy()
 	r.arm([]effect.Label{apply.LabelRenumber, apply.LabelRepoint})
-	r.off(r.master, r.one)
-	r.on(r.one, 7)
-	r.on(r.master, r.one)
-	r.whole()
+	r.stopNodes(r.master, r.one)
+	r.startNode(r.one, 7)
+	r.startNode(r.master, r.one)
+	r.waitHealthy()
 	t.Log("change kind=address-master", done())
 	if n := serverStarts(t, r.f, r.other); n != 1 {
 		t.Errorf("the replica that stayed was started %d times", n)
@@ -186,46 +188,46 @@ func TestChangeAddressOfTheMasterLong(t *testing.T) {
 // nodes with the master last, and finally rotates their addresses.
 func TestChangeAddressOfAllLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, renumberQuickly)
-	r.on(r.failedOver(), 4)
-	r.whole()
-	r.off(1, 2, 3)
-	r.on(r.one, 5)
-	r.on(r.other, 6)
+	r := newAddressChange(t, addressChangeDownAfter)
+	r.startNode(r.failOver(), 4)
+	r.waitHealthy()
+	r.stopNodes(1, 2, 3)
+	r.startNode(r.one, 5)
+	r.startNode(r.other, 6)
 	time.Sleep(10 * time.Second) // long enough for running sentinels to fail over
-	r.on(r.master, 7)
-	r.whole()
-	r.off(1, 2, 3)
+	r.startNode(r.master, 7)
+	r.waitHealthy()
+	r.stopNodes(1, 2, 3)
 	r.arm([]effect.Label{apply.LabelNoteAddresses, apply.LabelRenumber})
-	r.on(r.one, 7)
-	r.on(r.other, 5)
-	r.on(r.master, 6)
-	r.whole()
+	r.startNode(r.one, 7)
+	r.startNode(r.other, 5)
+	r.startNode(r.master, 6)
+	r.waitHealthy()
 }
 
 // TestChangeAddressWithoutSentinelsLong checks that a clone is kept out, then changes the address
 // of a running master, and finally rotates all addresses.
 func TestChangeAddressWithoutSentinelsLong(t *testing.T) {
 	t.Parallel()
-	r := newRenumbering(t, withoutSentinels)
-	r.cloneStaysOut()
-	r.silence(r.master)
+	r := newAddressChange(t, withoutSentinels)
+	r.checkCloneIsRejected()
+	r.expireAgents(r.master)
 	cli(t, r.f, r.master, redisPort, "CONFIG SET bind "+r.f.Host(8)) // keeps running without its old address
-	r.on(r.master, 7)
-	r.whole()
-	r.off(1, 2, 3)
-	r.on(r.one, 7)
-	r.on(r.other, r.one)
-	r.on(r.master, r.other)
-	r.whole()
+	r.startNode(r.master, 7)
+	r.waitHealthy()
+	r.stopNodes(1, 2, 3)
+	r.startNode(r.one, 7)
+	r.startNode(r.other, r.one)
+	r.startNode(r.master, r.other)
+	r.waitHealthy()
 }
 
-// cloneStaysOut checks that a clone of the master's node starts nothing while the original's agent
+// checkCloneIsRejected checks that a clone of the master's node starts nothing while the original's agent
 // is stopped and its servers run.
-func (r *renumbering) cloneStaysOut() {
+func (r *addressChange) checkCloneIsRejected() {
 	const clone = 9
 	t, f := r.t, r.f
-	r.silence(r.master)
+	r.expireAgents(r.master)
 	first, copied := f.AgentConfig(r.master), f.AgentConfig(clone)
 	for from, to := range map[string]string{first.StateDir: copied.StateDir, first.DataDir: copied.DataDir} {
 		Must(t, os.CopyFS(to, os.DirFS(from)))
@@ -245,6 +247,6 @@ func (r *renumbering) cloneStaysOut() {
 	}
 	stopAgent(t, f, clone)
 	r.freeName(r.master)
-	r.on(r.master, r.master)
-	r.whole()
+	r.startNode(r.master, r.master)
+	r.waitHealthy()
 }

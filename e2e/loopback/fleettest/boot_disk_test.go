@@ -23,7 +23,7 @@ import (
 // the fix and changes no file.
 func TestBootWithBrokenState(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter)
+	f, master := poweredOffFleet(t, longDownAfter)
 	replica := others(master)[0] // a replica needs no peer's reply to start
 	state := f.AgentConfig(replica).StateDir
 	goal := filepath.Join(state, "goal.json")
@@ -49,10 +49,10 @@ func TestBootWithBrokenState(t *testing.T) {
 		"no sealed password": {func(*testing.T, *specfile.AgentConfig) string { return filepath.Join(state, "secret-main.json") }, "{}", redisID,
 			[]string{"the password of group main", "restart redfleet-agent"}},
 		"a key that is gone": {func(_ *testing.T, c *specfile.AgentConfig) string { c.KeyFile += "-none"; return "" }, "", redisID, []string{"key"}},
-		"a damaged memory": {func(*testing.T, *specfile.AgentConfig) string { return memoryFile(f, replica) }, "{", redisID,
+		"a damaged memory": {func(*testing.T, *specfile.AgentConfig) string { return stateFile(f, replica) }, "{", redisID,
 			[]string{"not-ready", "is damaged"}},
 		"another group's folder": {func(*testing.T, *specfile.AgentConfig) string {
-			return filepath.Join(folder(f, replica, fleet.KindRedis), "identity")
+			return filepath.Join(instanceDir(f, replica, fleet.KindRedis), "identity")
 		}, "ffff", redisID,
 			[]string{"belongs to group ffff"}},
 		"a damaged redis.conf": {func(*testing.T, *specfile.AgentConfig) string { return confFile(f, replica) }, "port 1\n\x00\x00", redisID,
@@ -82,16 +82,16 @@ func TestBootWithBrokenState(t *testing.T) {
 		})
 	}
 	start, err := fenceOn(t, f, replica, 0) // the cases left no damage, and a lone replica may start
-	startsAs(t, start, err, addrOf(f, master), "as-it-was")
+	wantStart(t, start, err, addrOf(f, master), "as-it-was")
 }
 
-// TestBootBesideARunningServer checks that running the fence manually changes nothing.
-func TestBootBesideARunningServer(t *testing.T) {
+// TestBootWhileTheServerRuns checks that running the fence manually changes nothing.
+func TestBootWhileTheServerRuns(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	before := ReadFile(t, confFile(f, 1))
 	_, err := fenceOn(t, f, 1, 0)
-	heldBy(t, err, "port-in-use")
+	wantHeld(t, err, "port-in-use")
 	if ReadFile(t, confFile(f, 1)) != before {
 		t.Error("the file of a running server was changed")
 	}
@@ -101,29 +101,29 @@ func TestBootBesideARunningServer(t *testing.T) {
 // never started.
 func TestBootOfAUnitThatNeverRan(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter) // keeps the sentinels young
-	for _, path := range []string{memoryFile(f, master), confFile(f, master)} {
+	f, master := poweredOffFleet(t, longDownAfter) // keeps the sentinels young
+	for _, path := range []string{stateFile(f, master), confFile(f, master)} {
 		Must(t, os.Remove(path))
 	}
 	_, err := fenceOn(t, f, master, 0)
-	heldBy(t, err, "no-majority")
+	wantHeld(t, err, "no-majority")
 	if !strings.Contains(err.Error(), "it is new on this node") {
 		t.Errorf("it was not taken for a new one: %v", err)
 	}
 	startUnit(t, f, 1, sentinelID)
 	startUnit(t, f, 2, sentinelID)
 	start, err := fenceOn(t, f, master, servingIn) // it still has its data
-	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
-	if !strings.Contains(ReadFile(t, memoryFile(f, master)), `"started": true`) {
+	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
+	if !strings.Contains(ReadFile(t, stateFile(f, master)), `"started": true`) {
 		t.Error("the start was not remembered")
 	}
 }
 
-// TestBootOverARoleThatIsOutdated checks that the fence does not trust a role left in redis.conf by
+// TestBootWithAnOutdatedRole checks that the fence does not trust a role left in redis.conf by
 // an interrupted start.
-func TestBootOverARoleThatIsOutdated(t *testing.T) {
+func TestBootWithAnOutdatedRole(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter)
+	f, master := poweredOffFleet(t, longDownAfter)
 	replica := others(master)[0]
 	var lines []string
 	for line := range strings.Lines(ReadFile(t, confFile(f, replica))) {
@@ -133,28 +133,28 @@ func TestBootOverARoleThatIsOutdated(t *testing.T) {
 	}
 	Must(t, os.WriteFile(confFile(f, replica), []byte(strings.Join(lines, "")), 0o600))
 	_, err := fenceOn(t, f, replica, 0)
-	heldBy(t, err, "no-majority")
+	wantHeld(t, err, "no-majority")
 	startUnit(t, f, 1, sentinelID)
 	startUnit(t, f, 2, sentinelID)
 	start, err := fenceOn(t, f, replica, servingIn)
-	startsAs(t, start, err, addrOf(f, master), "follow")
+	wantStart(t, start, err, addrOf(f, master), "follow")
 	if !strings.Contains(ReadFile(t, confFile(f, replica)), "\nreplicaof "+f.Host(master)+" 6379\n") {
 		t.Error("the role was not written")
 	}
 }
 
-// passOver replaces a server's AOF with a snapshot.
-func passOver(t *testing.T, dir string) {
+// replaceAOFWithSnapshot replaces a server's AOF with a snapshot.
+func replaceAOFWithSnapshot(t *testing.T, dir string) {
 	t.Helper()
 	Must(t, os.RemoveAll(filepath.Join(dir, "appendonlydir")))
 	Must(t, os.WriteFile(filepath.Join(dir, "dump.rdb"), []byte(rdbtest.RDB("kept")), 0o600))
 }
 
-// TestBootThatIsCut checks that a fence interrupted at any effect starts nothing, and that the next
+// TestBootInterrupted checks that a fence interrupted at any effect starts nothing, and that the next
 // run makes the same decision.
-func TestBootThatIsCut(t *testing.T) {
+func TestBootInterrupted(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter)
+	f, master := poweredOffFleet(t, longDownAfter)
 	errCut := errors.New("cut")
 	reached := map[effect.Label]int{}
 	for _, label := range boot.Labels() {
@@ -163,7 +163,7 @@ func TestBootThatIsCut(t *testing.T) {
 			conf := strings.ReplaceAll(ReadFile(t, confFile(f, master)), "\nreplica-read-only yes\n", "\nreplica-read-only no\n")
 			Must(t, os.WriteFile(confFile(f, master), []byte(conf), 0o600))
 			if label == apply.LabelBegin { // data that the server would ignore
-				passOver(t, folder(f, master, fleet.KindRedis))
+				replaceAOFWithSnapshot(t, instanceDir(f, master, fleet.KindRedis))
 			}
 			wait := servingIn // for the sentinels to start
 			if label == boot.LabelDown {
@@ -191,7 +191,7 @@ func TestBootThatIsCut(t *testing.T) {
 		}
 	}
 	start, err := fenceOn(t, f, master, servingIn)
-	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
+	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 	if !strings.Contains(ReadFile(t, confFile(f, master)), "\nreplica-read-only yes\n") {
 		t.Error("after the cuts the file is not what it should be")
 	}

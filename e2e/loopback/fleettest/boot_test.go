@@ -22,11 +22,11 @@ import (
 )
 
 func confFile(f *Fleet, i int) string {
-	return filepath.Join(folder(f, i, fleet.KindRedis), "redis.conf")
+	return filepath.Join(instanceDir(f, i, fleet.KindRedis), "redis.conf")
 }
 
-// heldBy checks that the fence held the server under one of the rules.
-func heldBy(t *testing.T, err error, rules ...string) {
+// wantHeld checks that the fence held the server under one of the rules.
+func wantHeld(t *testing.T, err error, rules ...string) {
 	t.Helper()
 	var held *boot.Held
 	if !errors.As(err, &held) || !slices.Contains(rules, held.Rule) || held.Reason == "" {
@@ -38,7 +38,7 @@ func heldBy(t *testing.T, err error, rules ...string) {
 // serve its data immediately, without a failover.
 func TestBootAfterPowerLoss(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter)
+	f, master := poweredOffFleet(t, longDownAfter)
 	type result struct {
 		node  int
 		start boot.Start
@@ -60,36 +60,36 @@ func TestBootAfterPowerLoss(t *testing.T) {
 		if r.node == master {
 			want, rules = fleet.Addr{}, []string{"young-sentinels"}
 		}
-		startsAs(t, r.start, r.err, want, rules...)
+		wantStart(t, r.start, r.err, want, rules...)
 		startUnit(t, f, r.node, redisID)
 	}
-	whole(t, f, master, others(master)...)
+	waitReplicated(t, f, master, others(master)...)
 }
 
 // TestBootOnAMinority checks that a lone node never starts as master, whatever its files contain,
 // until a second sentinel is up.
 func TestBootOnAMinority(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter) // keeps the first sentinel young
+	f, master := poweredOffFleet(t, longDownAfter) // keeps the first sentinel young
 	before := ReadFile(t, confFile(f, master))
 	_, err := fenceOn(t, f, master, 0)
-	heldBy(t, err, "no-majority")
+	wantHeld(t, err, "no-majority")
 	startUnit(t, f, master, sentinelID)
 	_, err = fenceOn(t, f, master, 500*time.Millisecond)
-	heldBy(t, err, "no-majority")
+	wantHeld(t, err, "no-majority")
 	if now := ReadFile(t, confFile(f, master)); now != before {
 		t.Errorf("a fence that held the server changed its file to:\n%s", redacted(now))
 	}
 	startUnit(t, f, master%3+1, sentinelID)
 	start, err := fenceOn(t, f, master, servingIn)
-	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
+	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 }
 
 // TestBootAfterAStall checks that a fence that stalls after deciding to start a master queries
 // its peers again (hazard S20).
 func TestBootAfterAStall(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter)
+	f, master := poweredOffFleet(t, longDownAfter)
 	startUnit(t, f, master, sentinelID)
 	startUnit(t, f, master%3+1, sentinelID)
 	still, noted, most, rules := true, 0, 1, []string{}
@@ -111,7 +111,7 @@ func TestBootAfterAStall(t *testing.T) {
 			return nil
 		},
 	})
-	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
+	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 	if still || !slices.Contains(rules, "stale-answers") || noted < 1 || noted > most {
 		t.Errorf("stood still: %v; held by %q; the start was noted %d times, want %d: each time takes a slow disk as long again", !still, rules, noted, most)
 	}
@@ -121,12 +121,12 @@ func TestBootAfterAStall(t *testing.T) {
 // returns as a replica that cannot be promoted until it has synced (no-empty-master, S19).
 func TestBootWithoutItsData(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 5*time.Second)
+	f, master := poweredOffFleet(t, 5*time.Second)
 	for _, name := range []string{"appendonlydir", "dump.rdb"} {
-		Must(t, os.RemoveAll(filepath.Join(folder(f, master, fleet.KindRedis), name)))
+		Must(t, os.RemoveAll(filepath.Join(instanceDir(f, master, fleet.KindRedis), name)))
 	}
 	// Reset the agent's state too, so that only the peers reveal the loss.
-	Must(t, os.WriteFile(memoryFile(f, master), []byte(`{"started": true, "served": true, "replid": "1"}`), 0o600))
+	Must(t, os.WriteFile(stateFile(f, master), []byte(`{"started": true, "served": true, "replid": "1"}`), 0o600))
 	for i := 1; i <= 3; i++ {
 		withoutFailover(t, f, i)
 	}
@@ -134,7 +134,7 @@ func TestBootWithoutItsData(t *testing.T) {
 	for _, i := range others(master) {
 		startUnit(t, f, i, sentinelID)
 		start, err := fenceOn(t, f, i, 10*time.Second)
-		startsAs(t, start, err, addrOf(f, master), start.Rule)
+		wantStart(t, start, err, addrOf(f, master), start.Rule)
 		startUnit(t, f, i, redisID)
 	}
 	for _, i := range others(master) {
@@ -143,16 +143,16 @@ func TestBootWithoutItsData(t *testing.T) {
 			return err == nil && info.Keys > 0
 		})
 	}
-	heldSoon(t, f, master, "no-empty-master")
+	waitFenceHolds(t, f, master, "no-empty-master")
 	withFailover(t, f, 1, 2, 3)
-	start, err := fenceOn(t, f, master, failoverIn)
+	start, err := fenceOn(t, f, master, failoverTimeout)
 	now := newMaster(t, f, master, start.Follow)
-	startsAs(t, start, err, addrOf(f, now), "follow")
+	wantStart(t, start, err, addrOf(f, now), "follow")
 	if conf := ReadFile(t, confFile(f, master)); !strings.Contains(conf, "\nreplica-priority 0\n") {
 		t.Errorf("an empty replica of a group with data could be promoted (S19):\n%s", redacted(conf))
 	}
 	startUnit(t, f, master, redisID)
-	whole(t, f, now, master)
+	waitReplicated(t, f, now, master)
 }
 
 // TestBootWaitsOverSeveralRuns checks that the server's downtime accumulates across systemd's
@@ -160,7 +160,7 @@ func TestBootWithoutItsData(t *testing.T) {
 func TestBootWaitsOverSeveralRuns(t *testing.T) {
 	t.Parallel()
 	const downAfter = 2 * time.Second
-	f, master := dark(t, downAfter)
+	f, master := poweredOffFleet(t, downAfter)
 	for _, i := range others(master) {
 		startUnit(t, f, i, sentinelID)
 		if _, err := fenceOn(t, f, i, 10*time.Second); err != nil {
@@ -169,25 +169,25 @@ func TestBootWaitsOverSeveralRuns(t *testing.T) {
 		startUnit(t, f, i, redisID, "--replica-priority", "0") // no sentinel can promote it
 	}
 	began := time.Now()
-	heldSoon(t, f, master, "await-verdict")
-	waittest.NoError(t, failoverIn, func() error {
+	waitFenceHolds(t, f, master, "await-verdict")
+	waittest.NoError(t, failoverTimeout, func() error {
 		start, err := fenceOn(t, f, master, 0)
 		if err == nil {
-			startsAs(t, start, err, fleet.Addr{}, "no-replica")
+			wantStart(t, start, err, fleet.Addr{}, "no-replica")
 		}
 		return err
 	})
 	if took := time.Since(began); took < downAfter+3*time.Second-500*time.Millisecond {
 		t.Errorf("it started as the master after %v, before a sentinel can have been sure", took)
 	}
-	heldSoon(t, f, master, "await-verdict") // a start must reset the downtime
+	waitFenceHolds(t, f, master, "await-verdict") // a start must reset the downtime
 }
 
-// TestBootAsksEachPeerOnce checks that a round of the fence opens one connection to each peer, and
+// TestBootQueriesEachPeerOnce checks that a round of the fence opens one connection to each peer, and
 // that the fence times out on silent peers.
-func TestBootAsksEachPeerOnce(t *testing.T) {
+func TestBootQueriesEachPeerOnce(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, longDownAfter)
+	f, master := poweredOffFleet(t, longDownAfter)
 	for i := 1; i <= 3; i++ {
 		startUnit(t, f, i, sentinelID)
 	}
@@ -212,7 +212,7 @@ func TestBootAsksEachPeerOnce(t *testing.T) {
 			}
 		}},
 	})
-	startsAs(t, start, err, fleet.Addr{}, "young-sentinels")
+	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
 	for addr, n := range dials {
 		if n.Load() != 1 {
 			t.Errorf("the first round opened %d connections to %s, want 1", n.Load(), addr)
@@ -225,7 +225,7 @@ func TestBootAsksEachPeerOnce(t *testing.T) {
 	const wait = 2 * time.Second
 	began := time.Now()
 	_, err = fenceOn(t, f, master, wait)
-	heldBy(t, err, "no-majority")
+	wantHeld(t, err, "no-majority")
 	if took := time.Since(began); took > 5*wait {
 		t.Errorf("with silent peers the fence took %v, its wait was %v", took, wait)
 	}

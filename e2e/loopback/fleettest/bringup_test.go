@@ -17,9 +17,9 @@ const (
 	// servingIn is the timeout for bootstrap. It allows for a busy host: a sentinel that stalls for
 	// 2 s, as in an fsync, enters TILT for 30 s, which delays verification.
 	servingIn = 45 * time.Second
-	// failoverIn is the timeout for a failover and the rejoin after it. With quickDetection, a stall
+	// failoverTimeout is the timeout for a failover and the rejoin after it. With quickDetection, a stall
 	// can cause a second one. Sentinel takes about 10 s to demote a master that came back (S12).
-	failoverIn = 60 * time.Second
+	failoverTimeout = 60 * time.Second
 )
 
 // nets is the only state that tests share.
@@ -31,8 +31,8 @@ func quickDetection(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(
 // slowDetection gives a cluster the node timeout of Redis, so that a stall causes no failover.
 func slowDetection(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(15 * time.Second) }
 
-// bring starts a coordinator and n agents, and waits until the group serves.
-func bring(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
+// bringUp starts a coordinator and n agents, and waits until the group serves.
+func bringUp(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
 	_, addr := StandIn(t)
 	return bringOn(t, addr, n, edit)
@@ -52,14 +52,14 @@ func TestBringUp(t *testing.T) {
 	for _, n := range []int{3, 5, 7} {
 		t.Run(fmt.Sprintf("sentinel with %d nodes", n), func(t *testing.T) {
 			t.Parallel()
-			f := bring(t, n, nil)
+			f := bringUp(t, n, nil)
 			checkReplication(t, f, n)
 			checkReportSizes(t, f)
 		})
 	}
 	t.Run("replication with 3 nodes", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, withoutSentinels)
+		f := bringUp(t, 3, withoutSentinels)
 		checkReplication(t, f, 3)
 	})
 	t.Run("host names and a preferred node", func(t *testing.T) {

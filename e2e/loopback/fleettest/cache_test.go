@@ -22,7 +22,7 @@ import (
 //suite:engines
 func TestSmallCache(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, func(g *fleet.GroupSpec) {
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"48mb"}, "maxmemory-policy": {"allkeys-lru"}}
 	})
 	c := f.client(t, f.master(t))
@@ -41,8 +41,8 @@ func TestSmallCache(t *testing.T) {
 		}
 	}
 	for until := time.Now().Add(2 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
-		if a, err := f.Assessment(t.Context()); err != nil || slices.Contains(failed(a), assess.CheckWritable) {
-			t.Fatalf("a cache that is full and evicts: %v\n%s", err, failing(a))
+		if a, err := f.Assessment(t.Context()); err != nil || slices.Contains(failedChecks(a), assess.CheckWritable) {
+			t.Fatalf("a cache that is full and evicts: %v\n%s", err, failingChecks(a))
 		}
 	}
 }
@@ -51,7 +51,7 @@ func TestSmallCache(t *testing.T) {
 // event at the start and one at the end.
 func TestFullMemory(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, func(g *fleet.GroupSpec) {
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxmemory": {"16mb"}, "maxmemory-policy": {"noeviction"}}
 	})
 	master := f.master(t)
@@ -64,16 +64,16 @@ func TestFullMemory(t *testing.T) {
 		}
 	}
 	refuses := node(master) + " refuses writes (OOM): its memory is full (maxmemory 16 MiB) and maxmemory-policy is noeviction"
-	a := f.WaitFor(noticedIn, "the refusal in the verdict", func(a fleet.Assessment) bool {
-		return strings.HasPrefix(a.Reason, refuses) && seen(a, assess.CheckWritable, []string{refuses})
+	a := f.WaitFor(detectionTimeout, "the refusal in the verdict", func(a fleet.Assessment) bool {
+		return strings.HasPrefix(a.Reason, refuses) && failsWith(a, assess.CheckWritable, []string{refuses})
 	})
 	if a.State != fleet.GroupDegraded {
 		t.Errorf("the group is %s: %s", a.State, a.Reason)
 	}
 	Must(t, c.FlushAll(t.Context()).Err())
 	f.WaitServing(servingIn)
-	waittest.For(t, noticedIn, "one event of it, and one of its end", func() bool {
-		return eventsOf(t, f, "on "+node(master)+" refuses writes (OOM)") == 1 && eventsOf(t, f, "has memory for writes again") == 1
+	waittest.For(t, detectionTimeout, "one event of it, and one of its end", func() bool {
+		return countEvents(t, f, "on "+node(master)+" refuses writes (OOM)") == 1 && countEvents(t, f, "has memory for writes again") == 1
 	})
 }
 
@@ -89,8 +89,8 @@ func fillCache(t *testing.T, c *goredis.Client, first, values int) error {
 	return err
 }
 
-// eventsOf counts the events that contain what.
-func eventsOf(t *testing.T, f *Fleet, what string) int {
+// countEvents counts the events that contain what.
+func countEvents(t *testing.T, f *Fleet, what string) int {
 	t.Helper()
 	events, err := f.Client.List(t.Context(), f.Keys.Events())
 	Must(t, err)

@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 )
 
-// foreign runs an unmanaged server or sentinel with the group's password until the test ends. host
+// startUnmanaged runs an unmanaged server or sentinel with the group's password until the test ends. host
 // is the last octet of its address.
-func foreign(t *testing.T, f *Fleet, host int, port int, conf string, args ...string) fleet.Addr {
+func startUnmanaged(t *testing.T, f *Fleet, host int, port int, conf string, args ...string) fleet.Addr {
 	t.Helper()
 	addr := fleet.Addr{Host: fmt.Sprintf("%s%d", f.Net, host), Port: port}
 	dir := t.TempDir()

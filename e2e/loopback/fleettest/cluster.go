@@ -32,7 +32,7 @@ func (f *Fleet) Cluster() health.Group {
 
 // At connects to a server until the test ends.
 func (f *Fleet) At(addr fleet.Addr) *redis.Server {
-	c := redis.DialTimeout(addr, f.Password(), answersIn)
+	c := redis.DialTimeout(addr, f.Password(), replyTimeout)
 	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }

@@ -34,20 +34,20 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// changing is a cluster of three nodes with two instances each, whose daemons can be interrupted.
-type changing struct {
-	*story
+// clusterUnderChange is a cluster of three nodes with two instances each, whose daemons can be interrupted.
+type clusterUnderChange struct {
+	*interruptedRun
 	t *testing.T
 	// spec is the last applied spec.
 	spec fleet.Spec
 }
 
-// newChanging starts a cluster with the named engines installed alongside the host's.
-func newChanging(t *testing.T, beside ...string) *changing {
+// newClusterUnderChange starts a cluster with the named engines installed alongside the host's.
+func newClusterUnderChange(t *testing.T, beside ...string) *clusterUnderChange {
 	t.Helper()
 	f := newFleet(t)
-	f.LeaseTTL = cutTTL
-	c := &changing{story: newStory(f, nil), t: t, spec: f.ClusterSpec(3, nil)}
+	f.LeaseTTL = shortLeaseTTL
+	c := &clusterUnderChange{interruptedRun: newInterruptedRun(f, nil), t: t, spec: f.ClusterSpec(3, nil)}
 	f.Apply(fleet.SpecRecord{Spec: c.spec})
 	c.coordinator(1)
 	for i := 1; i <= 3; i++ {
@@ -63,7 +63,7 @@ func newChanging(t *testing.T, beside ...string) *changing {
 }
 
 // plan returns the edited spec and the plan that apply would compute for it.
-func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, specdiff.Plan) {
+func (c *clusterUnderChange) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, specdiff.Plan) {
 	next, own := c.spec, enginetest.Installed(c.t)
 	next.Groups = slices.Clone(next.Groups)
 	edit(&next.Groups[0])
@@ -78,7 +78,7 @@ func (c *changing) plan(edit func(*fleet.GroupSpec)) (fleet.Spec, specdiff.Plan)
 }
 
 // apply checks that the edit needs an operation of the given kind, and submits it.
-func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) string {
+func (c *clusterUnderChange) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) string {
 	c.t.Helper()
 	next, p := c.plan(edit)
 	if len(p.Set) != 1 || p.Set[0].Rolls != (kind == fleet.RequestRollout) {
@@ -87,20 +87,20 @@ func (c *changing) apply(kind fleet.RequestKind, edit func(*fleet.GroupSpec)) st
 	c.t.Log(p.Lines(c.f.state(c.t), nil))
 	c.spec = next
 	c.f.Apply(fleet.SpecRecord{Spec: next})
-	return c.ask(kind)
+	return c.submit(kind)
 }
 
-func (c *changing) ask(kind fleet.RequestKind) string {
-	r := newRollout(time.Second, rolloutIn)
+func (c *clusterUnderChange) submit(kind fleet.RequestKind) string {
+	r := newRollout(time.Second, rolloutTimeout)
 	r.Kind = kind
 	return submit(c.t, c.f, r)
 }
 
-// comes waits until an operation satisfies so.
-func (c *changing) comes(id string, so func(fleet.Request) bool) (r fleet.Request) {
+// waitOperation waits until an operation satisfies so.
+func (c *clusterUnderChange) waitOperation(id string, so func(fleet.Request) bool) (r fleet.Request) {
 	c.t.Helper()
 	last := ""
-	c.until(c.t, rolloutIn, "operation "+id+" goes on", func() bool {
+	c.waitUntil(c.t, rolloutTimeout, "operation "+id+" goes on", func() bool {
 		r = c.f.state(c.t).Requests[id]
 		if now := fmt.Sprint(r.Phase, " ", r.Waits, r.Outcome); now != last {
 			last = now
@@ -114,24 +114,24 @@ func (c *changing) comes(id string, so func(fleet.Request) bool) (r fleet.Reques
 	return r
 }
 
-// ends waits until an operation is done and all checks pass.
-func (c *changing) ends(id string) {
+// waitDone waits until an operation is done and all checks pass.
+func (c *clusterUnderChange) waitDone(id string) {
 	c.t.Helper()
-	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused })
-	c.verified()
+	c.waitOperation(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused })
+	c.waitVerified()
 }
 
-func (c *changing) verified() {
+func (c *clusterUnderChange) waitVerified() {
 	c.t.Helper()
-	c.f.WaitFor(failoverIn, "verified", assess.Verified)
+	c.f.WaitFor(failoverTimeout, "verified", assess.Verified)
 }
 
-// starts returns the sorted start counts from the instances' logs, and checks that no master was
+// startCounts returns the sorted start counts from the instances' logs, and checks that no master was
 // stopped.
-func (c *changing) starts() (counts []int) {
+func (c *clusterUnderChange) startCounts() (counts []int) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
-		log, err := os.ReadFile(filepath.Join(seatDir(c.f, i), "redis.log"))
+		log, err := os.ReadFile(filepath.Join(clusterInstanceDir(c.f, i), "redis.log"))
 		Must(c.t, err)
 		for line := range strings.Lines(string(log)) {
 			if strings.Contains(line, "is now ready to exit") && !strings.Contains(line, ":S ") {
@@ -144,19 +144,19 @@ func (c *changing) starts() (counts []int) {
 	return counts
 }
 
-func (c *changing) started(want ...int) {
+func (c *clusterUnderChange) checkStarts(want ...int) {
 	c.t.Helper()
-	if got := c.starts(); !slices.Equal(got, want) {
+	if got := c.startCounts(); !slices.Equal(got, want) {
 		c.t.Errorf("the instances were started %v times, want %v", got, want)
 	}
 }
 
-// have checks a directive's value in each instance and its redis.conf.
-func (c *changing) have(name, want string) {
+// checkDirective checks a directive's value in each instance and its redis.conf.
+func (c *clusterUnderChange) checkDirective(name, want string) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
 		live, errLive := c.f.At(i.Addr).ConfigGet(c.t.Context(), name)
-		text, errFile := os.ReadFile(filepath.Join(seatDir(c.f, i), "redis.conf"))
+		text, errFile := os.ReadFile(filepath.Join(clusterInstanceDir(c.f, i), "redis.conf"))
 		conf, errConf := redisconf.Parse(text)
 		Must(c.t, errors.Join(errLive, errFile, errConf))
 		if filed := strings.Join(slices.Concat(conf.Get(name)...), " "); live[name] != want || filed != want {
@@ -165,18 +165,18 @@ func (c *changing) have(name, want string) {
 	}
 }
 
-// run checks that each instance reports version in INFO.
-func (c *changing) run(version string) {
+// checkVersion checks that each instance reports version in INFO.
+func (c *clusterUnderChange) checkVersion(version string) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
-		if info := cli(c.t, c.f, seatNode(i), i.Addr.Port, "INFO server"); !strings.Contains(info, version) {
+		if info := cli(c.t, c.f, instanceNode(i), i.Addr.Port, "INFO server"); !strings.Contains(info, version) {
 			c.t.Errorf("%s does not say %s:\n%s", i.Addr, version, info)
 		}
 	}
 }
 
-// oneDown checks, until the test ends, that every shard has a listening instance.
-func (c *changing) oneDown() {
+// watchAvailability checks, until the test ends, that every shard has a listening instance.
+func (c *clusterUnderChange) watchAvailability() {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var work sync.WaitGroup
 	c.t.Cleanup(func() { cancel(); work.Wait() })
@@ -197,9 +197,9 @@ func (c *changing) oneDown() {
 	})
 }
 
-// write starts go-redis writers that keep reconnecting with the password last passed to use. done
+// startWriters starts go-redis writers that keep reconnecting with the password last passed to use. done
 // stops them and checks that every acknowledged write exists.
-func (c *changing) write(kind string) (use func(string), done func()) {
+func (c *clusterUnderChange) startWriters(kind string) (use func(string), done func()) {
 	var password atomic.Value
 	password.Store(c.f.Password())
 	o := &goredis.ClusterOptions{ConnMaxLifetime: time.Second, CredentialsProvider: func() (string, string) { return "", fmt.Sprint(password.Load()) }}
@@ -215,22 +215,22 @@ func (c *changing) write(kind string) (use func(string), done func()) {
 // which the previous spec restores.
 func TestClusterSettingsLong(t *testing.T) {
 	t.Parallel()
-	c := newChanging(t)
-	_, done := c.write("settings")
+	c := newClusterUnderChange(t)
+	_, done := c.startWriters("settings")
 	id := c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) {
 		g.Config = fleet.Directives{"maxclients": {"900"}, "cluster-allow-reads-when-down": {"yes"}}
 		g.Cluster.NodeTimeout = fleet.Duration(3 * time.Second)
 	})
-	c.ends(id)
-	c.have("maxclients", "900")
-	c.have("cluster-allow-reads-when-down", "yes")
-	c.have("cluster-node-timeout", "3000")
-	c.ends(c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(4 * time.Second) }))
-	c.have("cluster-node-timeout", "4000")
+	c.waitDone(id)
+	c.checkDirective("maxclients", "900")
+	c.checkDirective("cluster-allow-reads-when-down", "yes")
+	c.checkDirective("cluster-node-timeout", "3000")
+	c.waitDone(c.apply(fleet.RequestSettings, func(g *fleet.GroupSpec) { g.Cluster.NodeTimeout = fleet.Duration(4 * time.Second) }))
+	c.checkDirective("cluster-node-timeout", "4000")
 
 	i := c.f.Cluster().Shards[0].Servers[1]
-	cli(t, c.f, seatNode(i), i.Addr.Port, "CONFIG SET cluster-node-timeout 9000", "CONFIG SET cluster-replica-no-failover yes")
-	a := c.f.WaitFor(failoverIn, "drift", func(a fleet.Assessment) bool {
+	cli(t, c.f, instanceNode(i), i.Addr.Port, "CONFIG SET cluster-node-timeout 9000", "CONFIG SET cluster-replica-no-failover yes")
+	a := c.f.WaitFor(failoverTimeout, "drift", func(a fleet.Assessment) bool {
 		return slices.ContainsFunc(a.Checks, func(k fleet.Check) bool {
 			return k.Name == assess.CheckDrift && strings.Contains(k.Seen, "cluster-node-timeout") && strings.Contains(k.Seen, "cluster-replica-no-failover")
 		})
@@ -238,25 +238,25 @@ func TestClusterSettingsLong(t *testing.T) {
 	t.Log(a.Reason)
 	c.spec.Groups[0].OnDrift = fleet.OnDriftRevert
 	c.f.Apply(fleet.SpecRecord{Spec: c.spec})
-	c.verified()
-	c.have("cluster-node-timeout", "4000")
-	if got := cli(t, c.f, seatNode(i), i.Addr.Port, "CONFIG GET cluster-replica-no-failover"); !strings.HasSuffix(got, "\nno\n") {
+	c.waitVerified()
+	c.checkDirective("cluster-node-timeout", "4000")
+	if got := cli(t, c.f, instanceNode(i), i.Addr.Port, "CONFIG GET cluster-replica-no-failover"); !strings.HasSuffix(got, "\nno\n") {
 		t.Errorf("it is not set back: %s", got)
 	}
-	c.started(1, 1, 1, 1, 1, 1)
+	c.checkStarts(1, 1, 1, 1, 1, 1)
 
-	c.oneDown()
+	c.watchAvailability()
 	working := c.spec.Groups[0].Config
 	c.spec.Groups[0].Config = maps.Clone(working)
 	c.spec.Groups[0].Config["databases"] = []string{"0"} // bypasses apply's validation
 	c.f.Apply(fleet.SpecRecord{Spec: c.spec})
-	id = c.ask(fleet.RequestRollout)
-	if r := c.comes(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
+	id = c.submit(fleet.RequestRollout)
+	if r := c.waitOperation(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
 		t.Error("it does not say why")
 	}
-	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = working }))
+	c.waitDone(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = working }))
 	done()
-	if got := c.starts(); got[3] != 1 || got[4] == 1 {
+	if got := c.startCounts(); got[3] != 1 || got[4] == 1 {
 		t.Errorf("the instances were started %v times; want those of one node to be touched", got)
 	}
 }
@@ -265,73 +265,73 @@ func TestClusterSettingsLong(t *testing.T) {
 // killed afterwards must restart with both.
 func TestClusterRotationLong(t *testing.T) {
 	t.Parallel()
-	c := newChanging(t)
+	c := newClusterUnderChange(t)
 	f, old := c.f, c.f.Password()
 	kept := fillCluster(t, f, 6000)
-	use, done := c.write("rotate")
+	use, done := c.startWriters("rotate")
 	move := newOperation(fleet.RequestReshard)
 	move.Cluster = fleet.ClusterRequest{Moves: []fleet.SlotMove{{Slots: fleet.AllSlots().Lowest(3000), From: 1, To: 2}}, KeysPerSecond: 100}
 	submit(t, f, move)
-	c.comes(move.ID, func(r fleet.Request) bool { return r.Cluster.Progress.Slots > 0 })
+	c.waitOperation(move.ID, func(r fleet.Request) bool { return r.Cluster.Progress.Slots > 0 })
 
-	id, password := rotationBegin(t, f, rotationGrace)
-	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace })
+	id, password := beginRotation(t, f, rotationGrace)
+	c.waitOperation(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestGrace })
 	use(password)
-	c.comes(rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{}), func(r fleet.Request) bool { return r.Phase == fleet.RequestWatching })
+	c.waitOperation(submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{}), func(r fleet.Request) bool { return r.Phase == fleet.RequestWatching })
 	r := f.state(t).Requests[move.ID]
 	if r.Phase != fleet.RequestMoving {
 		t.Fatalf("the slots do not move any more: %+v", r)
 	}
-	r = c.comes(move.ID, func(now fleet.Request) bool { return now.Cluster.Progress.Keys > r.Cluster.Progress.Keys })
+	r = c.waitOperation(move.ID, func(now fleet.Request) bool { return now.Cluster.Progress.Keys > r.Cluster.Progress.Keys })
 	r.Cluster.KeysPerSecond = 0
 	submit(t, f, r)
-	c.ends(move.ID)
+	c.waitDone(move.ID)
 	done()
 	kept()
 	for _, i := range f.Cluster().Servers {
-		if got := cliTry(t, f, seatNode(i), i.Addr.Port, old, "PING"); !strings.Contains(got, "WRONGPASS") {
+		if got := cliTry(t, f, instanceNode(i), i.Addr.Port, old, "PING"); !strings.Contains(got, "WRONGPASS") {
 			t.Errorf("%s takes the old password: %s", i.Addr, got)
 		}
 	}
 
 	both, err := f.Key.Renewed()
 	Must(t, err)
-	c.give(both)
-	c.ends(rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()}))
-	c.give(both.For(both.Newest()).Alone())
+	c.setFleetKey(both)
+	c.waitDone(submitRotation(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()}))
+	c.setFleetKey(both.For(both.Newest()).Alone())
 	master := f.Cluster().Shards[0].Master
-	killSeat(t, f, master)
-	f.WaitFor(failoverIn, "it is back", func(a fleet.Assessment) bool { // as a replica, or as master again to spread the masters
-		return wholeCluster(a) && slices.ContainsFunc(f.Cluster().Servers, func(i *health.Instance) bool {
+	killClusterInstance(t, f, master)
+	f.WaitFor(failoverTimeout, "it is back", func(a fleet.Assessment) bool { // as a replica, or as master again to spread the masters
+		return clusterHealthy(a) && slices.ContainsFunc(f.Cluster().Servers, func(i *health.Instance) bool {
 			return i.Addr == master.Addr && i.Up && i.Report.Unit.Invocation != master.Report.Unit.Invocation
 		})
 	})
 	kept()
-	c.started(1, 1, 1, 1, 1, 2)
+	c.checkStarts(1, 1, 1, 1, 1, 2)
 }
 
-// give restarts all daemons with a new fleet key.
-func (c *changing) give(key secret.Key) {
+// setFleetKey restarts all daemons with a new fleet key.
+func (c *clusterUnderChange) setFleetKey(key secret.Key) {
 	c.f.stopDaemons(3)
 	replaceKey(c.t, c.f, key)
 	c.start(3)
-	c.verified()
+	c.waitVerified()
 }
 
 // TestClusterUpgradeLong checks that a new engine and a restart-only directive restart each instance
 // once, as a replica, although the acting daemon is killed at each step. A downgrade is then refused.
 func TestClusterUpgradeLong(t *testing.T) {
 	t.Parallel()
-	c := newChanging(t, "redis-8.8.0")
-	_, done := c.write("upgrade")
-	c.oneDown()
+	c := newClusterUnderChange(t, "redis-8.8.0")
+	_, done := c.startWriters("upgrade")
+	c.watchAvailability()
 	c.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelStart})
-	c.ends(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.EngineVersion, g.Config = "8.8", fleet.Directives{"tcp-backlog": {"100"}} }))
+	c.waitDone(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.EngineVersion, g.Config = "8.8", fleet.Directives{"tcp-backlog": {"100"}} }))
 	done()
-	c.checkAllCut(t)
-	c.have("tcp-backlog", "100")
-	c.run("redis_version:8.8.0")
-	c.started(2, 2, 2, 2, 2, 2)
+	c.checkAllInterrupted(t)
+	c.checkDirective("tcp-backlog", "100")
+	c.checkVersion("redis_version:8.8.0")
+	c.checkStarts(2, 2, 2, 2, 2, 2)
 	if _, p := c.plan(func(g *fleet.GroupSpec) { g.EngineVersion = "" }); len(p.Refused) != 1 || !strings.Contains(p.Refused[0], "runs redis 8.8.0, whose data") {
 		t.Errorf("the way back is refused with %q", p.Refused)
 	}
@@ -341,20 +341,20 @@ func TestClusterUpgradeLong(t *testing.T) {
 // and then switches all nodes.
 func TestClusterEngineLong(t *testing.T) {
 	t.Parallel()
-	c := newChanging(t, "valkey-9.1.0")
-	_, done := c.write("engine")
-	c.oneDown()
+	c := newClusterUnderChange(t, "valkey-9.1.0")
+	_, done := c.startWriters("engine")
+	c.watchAvailability()
 	valkey := func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineValkey, "9.1" }
 	id := c.apply(fleet.RequestRollout, valkey)
-	c.comes(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestWaves })
+	c.waitOperation(id, func(r fleet.Request) bool { return r.Phase == fleet.RequestWaves })
 	back := c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Engine, g.EngineVersion = fleet.EngineRedis, "" })
-	c.ends(back)
-	c.run("redis_version:" + enginetest.Installed(t).Version.String())
-	c.started(1, 1, 1, 1, 3, 3)
-	c.ends(c.apply(fleet.RequestRollout, valkey))
+	c.waitDone(back)
+	c.checkVersion("redis_version:" + enginetest.Installed(t).Version.String())
+	c.checkStarts(1, 1, 1, 1, 3, 3)
+	c.waitDone(c.apply(fleet.RequestRollout, valkey))
 	done()
-	c.run("valkey_version:9.1.0")
-	c.started(2, 2, 2, 2, 4, 4)
+	c.checkVersion("valkey_version:9.1.0")
+	c.checkStarts(2, 2, 2, 2, 4, 4)
 }
 
 // TestClusterRemoveLong corrects a cluster that cannot form because a port is in use. It then
@@ -362,7 +362,7 @@ func TestClusterEngineLong(t *testing.T) {
 func TestClusterRemoveLong(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	c := &changing{story: newStory(f, nil), t: t}
+	c := &clusterUnderChange{interruptedRun: newInterruptedRun(f, nil), t: t}
 	taken, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(f.Host(2), "7001"))
 	Must(t, err)
 	defer taken.Close()
@@ -372,19 +372,19 @@ func TestClusterRemoveLong(t *testing.T) {
 	waittest.For(t, servingIn, "the others run, and their masters have written", func() bool {
 		return 2 <= len(slices.DeleteFunc(f.Cluster().Servers, func(i *health.Instance) bool { return !i.Up || i.Report.Redis.ProbeSeen == "" }))
 	})
-	c.ends(correct(t, f, f.ClusterSpec(3, nil)))
+	c.waitDone(correctSpec(t, f, f.ClusterSpec(3, nil)))
 
 	kept, was := fillCluster(t, f, 300), f.Cluster()
 	kept()
 	done := func(r fleet.Request) bool { return r.Phase == fleet.RequestDone && !r.Refused }
-	c.comes(removeGroup(t, f), done)
+	c.waitOperation(removeGroup(t, f), done)
 	waittest.For(t, servingIn, "nothing is left but its data", func() bool {
 		w := f.state(t)
 		return len(w.Services) == 0 && !w.Has("main") && len(w.Left("main")) == 3
 	})
 	keys := 0
 	for _, s := range was.Shards {
-		logs, _ := filepath.Glob(filepath.Join(seatDir(f, s.Master), "appendonlydir", "*.incr.aof"))
+		logs, _ := filepath.Glob(filepath.Join(clusterInstanceDir(f, s.Master), "appendonlydir", "*.incr.aof"))
 		for _, path := range logs {
 			text, _ := os.ReadFile(path)
 			keys += strings.Count(string(text), "kept-")
@@ -394,13 +394,13 @@ func TestClusterRemoveLong(t *testing.T) {
 		t.Errorf("the masters' folders keep %d of 300 keys", keys)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
-	c.verified()
+	c.waitVerified()
 	kept()
-	c.comes(removeGroup(t, f), done)
+	c.waitOperation(removeGroup(t, f), done)
 	waittest.For(t, servingIn, "its directories are released", func() bool { return !f.state(t).Has("main") })
-	c.comes(c.ask(fleet.RequestPurge), done)
+	c.waitOperation(c.submit(fleet.RequestPurge), done)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
-	c.verified()
+	c.waitVerified()
 	if n, err := clusterClient(t, f).Exists(t.Context(), "kept-0").Result(); n != 0 || err != nil {
 		t.Errorf("the new cluster has a key of the old one: %v", err)
 	}

@@ -30,37 +30,37 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// fenced is a cluster with keys. Its instances are queried directly, because a report can predate
+// fenceCluster is a cluster with keys. Its instances are queried directly, because a report can predate
 // the fault.
-type fenced struct {
+type fenceCluster struct {
 	*Fleet
 	t      *testing.T
 	layout *fleet.Layout
 	kept   func()
 }
 
-func newFenced(t *testing.T, nodes int, edit func(*fleet.GroupSpec)) *fenced {
+func newFenceCluster(t *testing.T, nodes int, edit func(*fleet.GroupSpec)) *fenceCluster {
 	t.Helper()
-	return fencedOn(t, bringCluster(t, nodes, edit))
+	return fenceClusterOf(t, bringUpCluster(t, nodes, edit))
 }
 
-func fencedOn(t *testing.T, f *Fleet) *fenced {
+func fenceClusterOf(t *testing.T, f *Fleet) *fenceCluster {
 	t.Helper()
-	c := &fenced{Fleet: f, t: t, kept: fillCluster(t, f, 1000)}
+	c := &fenceCluster{Fleet: f, t: t, kept: fillCluster(t, f, 1000)}
 	c.readLayout()
 	return c
 }
 
-func (c *fenced) readLayout() {
+func (c *fenceCluster) readLayout() {
 	w := c.state(c.t)
 	c.layout = w.Cluster("main")
 }
 
 // checkViews returns an error unless the instances form one healthy cluster.
-func (c *fenced) checkViews() error {
+func (c *fenceCluster) checkViews() error {
 	maps, masters := map[string]bool{}, 0
 	for _, seat := range c.layout.Seats() {
-		s := redis.DialTimeout(seat.Addr(), c.Password(), answersIn)
+		s := redis.DialTimeout(seat.Addr(), c.Password(), replyTimeout)
 		v, ok, err := s.Cluster(c.t.Context())
 		info, errInfo := s.Observe(c.t.Context())
 		_ = s.Close()
@@ -82,19 +82,19 @@ func (c *fenced) checkViews() error {
 	return nil
 }
 
-func (c *fenced) agree(limit time.Duration, after string) {
+func (c *fenceCluster) waitAgreed(limit time.Duration, after string) {
 	c.t.Helper()
 	c.t.Log("waiting for recovery after", after)
 	waittest.NoError(c.t, limit, c.checkViews)
 	c.kept()
 }
 
-// whole waits until the instances agree, have every key, and are reported healthy.
-func (c *fenced) whole(after string) {
+// waitHealthy waits until the instances agree, have every key, and are reported healthy.
+func (c *fenceCluster) waitHealthy(after string) {
 	c.t.Helper()
-	c.agree(2*failoverIn, after)
-	c.WaitFor(failoverIn, "verified after "+after, func(a fleet.Assessment) bool {
-		return wholeCluster(a) && !slices.ContainsFunc(a.Shards, func(s fleet.ShardStatus) bool {
+	c.waitAgreed(2*failoverTimeout, after)
+	c.WaitFor(failoverTimeout, "verified after "+after, func(a fleet.Assessment) bool {
+		return clusterHealthy(a) && !slices.ContainsFunc(a.Shards, func(s fleet.ShardStatus) bool {
 			role, err := c.At(s.Master.Addr).Role(c.t.Context())
 			return err != nil || role.Role != fleet.RoleMaster
 		})
@@ -102,60 +102,60 @@ func (c *fenced) whole(after string) {
 }
 
 // pair returns the master and replica of a zero-based shard.
-func (c *fenced) pair(shard int) (master, replica *health.Instance) {
+func (c *fenceCluster) pair(shard int) (master, replica *health.Instance) {
 	s := c.Cluster().Shards[shard]
 	return s.Master, s.Servers[slices.IndexFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master })]
 }
 
 // wantMaster checks the master of the first shard.
-func (c *fenced) wantMaster(want *health.Instance) {
+func (c *fenceCluster) wantMaster(want *health.Instance) {
 	c.t.Helper()
 	if now, _ := c.pair(0); now.Addr != want.Addr {
 		c.t.Errorf("the master of shard 1 is %s, want %s", now.Addr, want.Addr)
 	}
 }
 
-func (c *fenced) say(i *health.Instance, lines ...string) string {
+func (c *fenceCluster) send(i *health.Instance, lines ...string) string {
 	c.t.Helper()
-	return cli(c.t, c.Fleet, seatNode(i), i.Addr.Port, lines...)
+	return cli(c.t, c.Fleet, instanceNode(i), i.Addr.Port, lines...)
 }
 
-// dark kills instances and calls harm on their directories while their agents are stopped.
-func (c *fenced) dark(harm func(dir string) error, all ...*health.Instance) {
+// powerCycle kills instances and calls harm on their directories while their agents are stopped.
+func (c *fenceCluster) powerCycle(harm func(dir string) error, all ...*health.Instance) {
 	c.t.Helper()
 	var nodes []int
 	for _, i := range all {
-		nodes = append(nodes, seatNode(i))
+		nodes = append(nodes, instanceNode(i))
 	}
 	nodes = slices.Compact(slices.Sorted(slices.Values(nodes)))
 	for _, n := range nodes {
 		stopAgent(c.t, c.Fleet, n)
 	}
 	for _, i := range all {
-		killSeat(c.t, c.Fleet, i)
+		killClusterInstance(c.t, c.Fleet, i)
 	}
 	for _, i := range all {
-		Must(c.t, harm(seatDir(c.Fleet, i)))
+		Must(c.t, harm(clusterInstanceDir(c.Fleet, i)))
 	}
 	for _, n := range nodes {
 		c.StartAgent(n, nil)
 	}
 }
 
-func fenceNoHarm(string) error { return nil }
+func noDamage(string) error { return nil }
 
-// onDisk waits until every instance has its keys in its append-only file.
-func (c *fenced) onDisk() {
+// waitPersisted waits until every instance has its keys in its append-only file.
+func (c *fenceCluster) waitPersisted() {
 	c.t.Helper()
 	for _, i := range c.Cluster().Servers {
 		waittest.For(c.t, servingIn, "the keys are on disk", func() bool {
-			return holds(c.say(i, "INFO persistence"), "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_buffer_length:0\r\n")
+			return holds(c.send(i, "INFO persistence"), "aof_enabled:1\r\n", "aof_rewrite_in_progress:0\r\n", "aof_rewrite_scheduled:0\r\n", "aof_buffer_length:0\r\n")
 		})
 	}
 }
 
-// fenceHolds waits until a node reports an instance as down with words in the reason.
-func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
+// waitHeld waits until a node reports an instance as down with words in the reason.
+func waitHeld(t *testing.T, f *Fleet, n int, words string) {
 	t.Helper()
 	waittest.For(t, servingIn, fmt.Sprintf("n%d says %q", n, words), func() bool {
 		w, _ := f.World(t.Context())
@@ -165,22 +165,22 @@ func fenceHolds(t *testing.T, f *Fleet, n int, words string) {
 	})
 }
 
-// TestClusterFormsWithCutsLong kills an agent before and after each effect of bootstrap.
-func TestClusterFormsWithCutsLong(t *testing.T) {
+// TestClusterBootstrapInterruptedLong kills an agent before and after each effect of bootstrap.
+func TestClusterBootstrapInterruptedLong(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(3, nil)})
-	r := &renumbering{t: t, story: newStory(f, []effect.Label{apply.LabelFolder, apply.LabelIdentity, apply.LabelNodes, apply.LabelRedis,
+	r := &addressChange{t: t, interruptedRun: newInterruptedRun(f, []effect.Label{apply.LabelFolder, apply.LabelIdentity, apply.LabelNodes, apply.LabelRedis,
 		apply.LabelRemember, apply.LabelStart, apply.LabelRewrite, apply.LabelProbe, apply.LabelTryWrite, apply.LabelClear})}
 	f.StartCoordinator(1, nil)
 	for i := 1; i <= 3; i++ {
-		r.on(i, i)
+		r.startNode(i, i)
 	}
-	r.until(t, 2*servingIn, "it serves after every cut", func() bool {
+	r.waitUntil(t, 2*servingIn, "it serves after every cut", func() bool {
 		a, err := f.Assessment(t.Context())
-		return err == nil && a.State == fleet.GroupServing && failing(a) == "" && !slices.ContainsFunc(r.armed(), func(c *cut) bool { return !c.taken.Load() })
+		return err == nil && a.State == fleet.GroupServing && failingChecks(a) == "" && !slices.ContainsFunc(r.armed(), func(c *crashPoint) bool { return !c.taken.Load() })
 	})
-	fencedOn(t, f).whole("the cuts")
+	fenceClusterOf(t, f).waitHealthy("the cuts")
 }
 
 // TestClusterFormsOnceLong wipes the first master's node while the cluster forms.
@@ -205,14 +205,14 @@ func TestClusterFormsOnceLong(t *testing.T) {
 		return len(all) == 6 && !slices.ContainsFunc(all, func(i *health.Instance) bool { return !cluster.Says(i).OK })
 	})
 	first := f.Cluster().Shards[0].Master
-	stopAgent(t, f, seatNode(first))
-	killSeat(t, f, first)
-	Must(t, os.RemoveAll(filepath.Dir(f.AgentConfig(seatNode(first)).DataDir)))
-	f.StartAgent(seatNode(first), nil)
+	stopAgent(t, f, instanceNode(first))
+	killClusterInstance(t, f, first)
+	Must(t, os.RemoveAll(filepath.Dir(f.AgentConfig(instanceNode(first)).DataDir)))
+	f.StartAgent(instanceNode(first), nil)
 	goOn.Store(true)
 	f.WaitServing(servingIn)
-	fencedOn(t, f).whole("the first master was wiped")
-	if n := strings.Count(toldEvents(t, f), "created the cluster layout"); n != 1 {
+	fenceClusterOf(t, f).waitHealthy("the first master was wiped")
+	if n := strings.Count(eventLines(t, f), "created the cluster layout"); n != 1 {
 		t.Errorf("it was placed %d times", n)
 	}
 }
@@ -220,113 +220,113 @@ func TestClusterFormsOnceLong(t *testing.T) {
 // TestClusterRestartsLong restarts the instances of one cluster under different faults.
 func TestClusterRestartsLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, nil)
+	c := newFenceCluster(t, 6, nil)
 	unseenEpoch(t, c)
 	heldInstances(t, c)
 	majorityLost(t, c)
 }
 
-// TestClusterMeetsAgainLong checks recovery from CLUSTER RESET, CLUSTER FORGET and a MEET with a
+// TestClusterRejoinsLong checks recovery from CLUSTER RESET, CLUSTER FORGET and a MEET with a
 // foreign node.
-func TestClusterMeetsAgainLong(t *testing.T) {
+func TestClusterRejoinsLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, nil)
+	c := newFenceCluster(t, 6, nil)
 	master, replica := c.pair(0)
 	other, _ := c.pair(1)
-	c.say(replica, "CLUSTER RESET SOFT")
-	c.whole("a soft reset")
-	c.say(replica, "CLUSTER RESET HARD")
-	c.whole("a hard reset")
+	c.send(replica, "CLUSTER RESET SOFT")
+	c.waitHealthy("a soft reset")
+	c.send(replica, "CLUSTER RESET HARD")
+	c.waitHealthy("a hard reset")
 
-	stopAgent(t, c.Fleet, seatNode(replica))
-	c.say(replica, "CLUSTER RESET HARD", fmt.Sprintf("CLUSTER MEET %s %d", master.Addr.Host, master.Addr.Port))
+	stopAgent(t, c.Fleet, instanceNode(replica))
+	c.send(replica, "CLUSTER RESET HARD", fmt.Sprintf("CLUSTER MEET %s %d", master.Addr.Host, master.Addr.Port))
 	waittest.For(t, servingIn, "it is known by a new id", func() bool {
 		v, _, _ := c.At(other.Addr).Cluster(t.Context())
 		return len(v.Report(c.layout).Strangers) == 1
 	})
-	c.StartAgent(seatNode(replica), nil)
-	c.whole("a hard reset and a MEET by hand")
+	c.StartAgent(instanceNode(replica), nil)
+	c.waitHealthy("a hard reset and a MEET by hand")
 
 	dir, host := t.TempDir(), c.Host(9)
 	conf := redistest.Write(t, dir, "ghost.conf", fmt.Appendf(nil, "bind %s\ndir %s\ncluster-enabled yes\ncluster-announce-ip %[1]s\nprotected-mode no\n", host, dir))
 	ghost := redistest.Start(t, conf, net.JoinHostPort(host, "6379"), "")
 	ghost.Do("CLUSTER", "MEET", master.Addr.Host, master.Addr.Port)
-	waittest.For(t, servingIn, "the stranger is known", func() bool { return strings.Contains(c.say(other, "CLUSTER NODES"), host+":") })
+	waittest.For(t, servingIn, "the stranger is known", func() bool { return strings.Contains(c.send(other, "CLUSTER NODES"), host+":") })
 	ghost.Stop(syscall.SIGKILL)
-	c.whole("a ghost")
+	c.waitHealthy("a ghost")
 
 	// Since Redis 7.2, a FORGET is gossiped for a minute.
-	if !strings.Contains(c.say(master, "INFO server"), "redis_version:7.0.") && !Full() {
+	if !strings.Contains(c.send(master, "INFO server"), "redis_version:7.0.") && !Full() {
 		return
 	}
-	c.say(master, "CLUSTER FORGET "+other.ID, "CLUSTER FORGET "+replica.ID)
-	c.say(other, "CLUSTER FORGET "+master.ID)
-	c.agree(time.Minute+failoverIn, "FORGET")
+	c.send(master, "CLUSTER FORGET "+other.ID, "CLUSTER FORGET "+replica.ID)
+	c.send(other, "CLUSTER FORGET "+master.ID)
+	c.waitAgreed(time.Minute+failoverTimeout, "FORGET")
 }
 
 // majorityLost kills two of three masters, then all instances, then all instances with
 // their nodes.conf lost.
-func majorityLost(t *testing.T, c *fenced) {
-	c.onDisk()
+func majorityLost(t *testing.T, c *fenceCluster) {
+	c.waitPersisted()
 	one, heir := c.pair(0)
 	two, _ := c.pair(1)
-	c.dark(fenceNoHarm, one, two)
-	c.whole("two masters were killed")
+	c.powerCycle(noDamage, one, two)
+	c.waitHealthy("two masters were killed")
 	c.wantMaster(heir)
-	c.onDisk()
-	c.dark(fenceNoHarm, c.Cluster().Servers...)
-	c.whole("all were killed")
-	c.onDisk()
+	c.waitPersisted()
+	c.powerCycle(noDamage, c.Cluster().Servers...)
+	c.waitHealthy("all were killed")
+	c.waitPersisted()
 	harmed := 0
-	c.dark(func(dir string) error {
+	c.powerCycle(func(dir string) error {
 		path := filepath.Join(dir, nodesconf.File)
 		if harmed++; harmed%2 == 0 {
 			return os.Remove(path)
 		}
 		return os.Truncate(path, 200)
 	}, c.Cluster().Servers...)
-	c.whole("every nodes.conf was lost or cut short")
+	c.waitHealthy("every nodes.conf was lost or cut short")
 }
 
 // TestClusterWithoutAOFLong checks that no key is lost when a master restarts empty or with an old
 // snapshot.
 func TestClusterWithoutAOFLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, func(g *fleet.GroupSpec) {
+	c := newFenceCluster(t, 6, func(g *fleet.GroupSpec) {
 		g.Config, g.Cluster.NodeTimeout = fleet.Directives{"appendonly": {"no"}}, fleet.Duration(30*time.Second)
 	})
 	empty, heir := c.pair(0)
 	stale, _ := c.pair(1)
-	c.say(stale, "SAVE")
+	c.send(stale, "SAVE")
 	c.kept = fillCluster(t, c.Fleet, 2000)
-	killSeat(t, c.Fleet, empty)
-	c.whole("an empty master")
+	killClusterInstance(t, c.Fleet, empty)
+	c.waitHealthy("an empty master")
 
-	stopAgent(t, c.Fleet, seatNode(empty))
-	stopAgent(t, c.Fleet, seatNode(heir))
+	stopAgent(t, c.Fleet, instanceNode(empty))
+	stopAgent(t, c.Fleet, instanceNode(heir))
 	restarted := time.Now()
-	c.StartAgent(seatNode(empty), nil)
-	c.StartAgent(seatNode(heir), nil)
+	c.StartAgent(instanceNode(empty), nil)
+	c.StartAgent(instanceNode(heir), nil)
 	waittest.For(t, servingIn, "new agents know who has just changed roles", func() bool {
 		w, _ := c.World(t.Context())
 		master, replica := c.pair(0)
 		return time.Since(restarted) > time.Second && w.Reports[heir.Node].Alive && cluster.Says(master).Stood && cluster.Says(replica).Replaced
 	})
-	killSeat(t, c.Fleet, stale)
-	c.whole("a master with an old snapshot")
+	killClusterInstance(t, c.Fleet, stale)
+	c.waitHealthy("a master with an old snapshot")
 }
 
 // unseenEpoch kills a master whose nodes.conf has an epoch that no peer has seen,
 // as just after it received a slot.
-func unseenEpoch(t *testing.T, c *fenced) {
+func unseenEpoch(t *testing.T, c *fenceCluster) {
 	old, heir := c.pair(0)
-	c.dark(func(dir string) error {
+	c.powerCycle(func(dir string) error {
 		path := filepath.Join(dir, nodesconf.File)
 		text, err := os.ReadFile(path)
 		own := regexp.MustCompile(`(myself,master - \d+ \d+) \d+`)
 		return errors.Join(err, os.WriteFile(path, own.ReplaceAll(text, []byte("$1 9")), 0o600))
 	}, old)
-	c.whole("an epoch that nobody has heard of")
+	c.waitHealthy("an epoch that nobody has heard of")
 	c.wantMaster(heir)
 }
 
@@ -335,22 +335,22 @@ func unseenEpoch(t *testing.T, c *fenced) {
 // slots because of its old epoch (hazard R4).
 func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, slowDetection)
+	c := newFenceCluster(t, 6, slowDetection)
 	old, heir := c.pair(0)
 	for _, next := range []*health.Instance{heir, old} {
-		waittest.For(t, failoverIn, "the voters know it as a replica", func() bool {
+		waittest.For(t, failoverTimeout, "the voters know it as a replica", func() bool {
 			return !slices.ContainsFunc(c.Cluster().Shards, func(s health.Shard) bool {
 				v, _, _ := c.At(s.Master.Addr).Cluster(t.Context())
 				n, _ := v.Node(next.ID)
 				return !n.Replica
 			})
 		})
-		c.say(next, "CLUSTER FAILOVER")
-		waittest.For(t, failoverIn, "a planned failover", func() bool { return strings.Contains(c.say(next, "INFO replication"), "role:master") })
-		c.whole("a planned failover")
+		c.send(next, "CLUSTER FAILOVER")
+		waittest.For(t, failoverTimeout, "a planned failover", func() bool { return strings.Contains(c.send(next, "INFO replication"), "role:master") })
+		c.waitHealthy("a planned failover")
 	}
-	killSeat(t, c.Fleet, old)
-	c.whole("the crash")
+	killClusterInstance(t, c.Fleet, old)
+	c.waitHealthy("the crash")
 	c.wantMaster(heir)
 }
 
@@ -358,41 +358,41 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 // open slot and redirects clients for a moved key.
 func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"appendonly": {"no"}} })
+	c := newFenceCluster(t, 6, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"appendonly": {"no"}} })
 	source, heir := c.pair(0)
 	target, _ := c.pair(1)
 	slot := fleet.SlotOf("b")
-	c.say(source, "SET b moved", "SET {b}stays 1")
-	c.say(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
-	c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
+	c.send(source, "SET b moved", "SET {b}stays 1")
+	c.send(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
+	c.send(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
 		fmt.Sprintf(`MIGRATE %s %d b 0 5000 AUTH %s`, target.Addr.Host, target.Addr.Port, c.Password()), "WAIT 1 2000")
-	killSeat(t, c.Fleet, source)
-	waittest.For(t, failoverIn, "the replica takes over", func() bool { return strings.Contains(c.say(heir, "INFO replication"), "role:master") })
-	if reply := c.say(heir, "GET b"); !strings.Contains(reply, fmt.Sprintf(" %d %s", slot, target.Addr)) {
+	killClusterInstance(t, c.Fleet, source)
+	waittest.For(t, failoverTimeout, "the replica takes over", func() bool { return strings.Contains(c.send(heir, "INFO replication"), "role:master") })
+	if reply := c.send(heir, "GET b"); !strings.Contains(reply, fmt.Sprintf(" %d %s", slot, target.Addr)) {
 		t.Errorf("a client that asks for the key gets %q", reply)
 	}
 }
 
 // heldInstances checks that an instance is held only while its bus port is in use or it has
 // another cluster's files.
-func heldInstances(t *testing.T, c *fenced) {
+func heldInstances(t *testing.T, c *fenceCluster) {
 	_, replica := c.pair(0)
-	n, dir := seatNode(replica), seatDir(c.Fleet, replica)
+	n, dir := instanceNode(replica), clusterInstanceDir(c.Fleet, replica)
 	var bus net.Listener
-	c.dark(func(string) (err error) {
+	c.powerCycle(func(string) (err error) {
 		bus, err = net.Listen("tcp", fleet.Addr{Host: replica.Addr.Host, Port: replica.Addr.Port + fleet.BusOffset}.String())
 		return err
 	}, replica)
 	t.Cleanup(func() { _ = bus.Close() })
-	fenceHolds(t, c.Fleet, n, "port 16379, its cluster bus, is in use")
+	waitHeld(t, c.Fleet, n, "port 16379, its cluster bus, is in use")
 	_ = bus.Close()
-	c.whole("a taken bus port")
+	c.waitHealthy("a taken bus port")
 
 	path := filepath.Join(dir, nodesconf.File)
 	foreign := strings.Repeat("a", 40) + " :0@0 myself,master - 0 0 99 connected 0-16383\nvars currentEpoch 99 lastVoteEpoch 0\n"
-	c.onDisk()
-	c.dark(func(string) error { return os.WriteFile(path, []byte(foreign), 0o600) }, replica)
-	fenceHolds(t, c.Fleet, n, "its nodes.conf belongs to another instance (aaaa")
+	c.waitPersisted()
+	c.powerCycle(func(string) error { return os.WriteFile(path, []byte(foreign), 0o600) }, replica)
+	waitHeld(t, c.Fleet, n, "its nodes.conf belongs to another instance (aaaa")
 	if now, _ := os.ReadFile(path); string(now) != foreign {
 		t.Errorf("the file was changed to %s", now)
 	}
@@ -400,25 +400,25 @@ func heldInstances(t *testing.T, c *fenced) {
 	stopAgent(t, c.Fleet, n)
 	Must(t, errors.Join(os.Remove(path), os.RemoveAll(c.AgentConfig(n).StateDir)))
 	c.StartAgent(n, nil)
-	fenceHolds(t, c.Fleet, n, "has data that a sync would wipe")
+	waitHeld(t, c.Fleet, n, "has data that a sync would wipe")
 	Must(t, os.Rename(dir, dir+".away"))
-	c.whole("the files were moved away")
+	c.waitHealthy("the files were moved away")
 }
 
 // TestClusterWithoutReplicasLong checks that a master restarts only with its data.
 func TestClusterWithoutReplicasLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 3, func(g *fleet.GroupSpec) { g.Replicas = new(int) })
+	c := newFenceCluster(t, 3, func(g *fleet.GroupSpec) { g.Replicas = new(int) })
 	only := c.Cluster().Shards[0].Master
-	killSeat(t, c.Fleet, only)
-	c.whole("a kill")
-	dir := seatDir(c.Fleet, only)
-	c.dark(func(string) error { return os.Rename(dir, dir+".unmounted") }, only)
-	fenceHolds(t, c.Fleet, seatNode(only), "it is the only server of shard 1, and its data directory is missing")
-	stopAgent(t, c.Fleet, seatNode(only))
+	killClusterInstance(t, c.Fleet, only)
+	c.waitHealthy("a kill")
+	dir := clusterInstanceDir(c.Fleet, only)
+	c.powerCycle(func(string) error { return os.Rename(dir, dir+".unmounted") }, only)
+	waitHeld(t, c.Fleet, instanceNode(only), "it is the only server of shard 1, and its data directory is missing")
+	stopAgent(t, c.Fleet, instanceNode(only))
 	Must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".unmounted", dir)))
-	c.StartAgent(seatNode(only), nil)
-	c.whole("its disk is back")
+	c.StartAgent(instanceNode(only), nil)
+	c.waitHealthy("its disk is back")
 }
 
 // TestClusterNamesLong checks that redirects use host names and that Consul tags each shard's
@@ -432,16 +432,16 @@ func TestClusterNamesLong(t *testing.T) {
 		f.StartAgent(i, func(o *agent.Options) { o.Config.AnnounceHostname = node(i) + ".localhost" })
 	}
 	f.WaitServing(servingIn)
-	c := &fenced{Fleet: f, t: t, kept: func() {}}
+	c := &fenceCluster{Fleet: f, t: t, kept: func() {}}
 	c.readLayout()
 	old, _ := c.pair(0)
-	killSeat(t, f, old)
-	c.whole("a failover")
+	killClusterInstance(t, f, old)
+	c.waitHealthy("a failover")
 	w := f.state(t)
 	for n, shard := range c.layout.Shards {
 		master, replica := c.pair(n)
 		waittest.For(t, servingIn, "clients are sent to a name", func() bool {
-			return strings.Contains(c.say(old, "SET {"+shard.Probe+"}x y"), " "+master.Node+".localhost:6379")
+			return strings.Contains(c.send(old, "SET {"+shard.Probe+"}x y"), " "+master.Node+".localhost:6379")
 		})
 		for role, i := range map[string]*health.Instance{"master": master, "replica": replica} {
 			tag := fmt.Sprintf("shard-%d-%s", shard.Number, role)
@@ -458,70 +458,72 @@ func TestClusterNamesLong(t *testing.T) {
 // masters losing their data.
 func TestClusterBootFenceLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 6, nil)
-	c.onDisk()
+	c := newFenceCluster(t, 6, nil)
+	c.waitPersisted()
 	was := c.Cluster()
 	waittest.For(t, servingIn, "every agent knows that it serves", func() bool {
 		return !slices.ContainsFunc(was.Servers, func(i *health.Instance) bool {
-			b, _ := os.ReadFile(memoryFile(c.Fleet, seatNode(i)))
+			b, _ := os.ReadFile(stateFile(c.Fleet, instanceNode(i)))
 			return !holds(string(b), `"had_data": true`, `"served": true`)
 		})
 	})
 	c.stopDaemons(6)
 	c.killAll()
 	var held *boot.Held
-	if _, err := fenceOn(t, c.Fleet, seatNode(was.Shards[0].Master), 0); !errors.As(err, &held) || held.Rule != "no-majority" {
+	if _, err := fenceOn(t, c.Fleet, instanceNode(was.Shards[0].Master), 0); !errors.As(err, &held) || held.Rule != "no-majority" {
 		t.Errorf("a master that is alone: %v", err)
 	}
 	up := func(i *health.Instance, rule string) {
 		t.Helper()
-		if s, err := fenceOn(t, c.Fleet, seatNode(i), failoverIn); err != nil || s.Rule != rule {
+		if s, err := fenceOn(t, c.Fleet, instanceNode(i), failoverTimeout); err != nil || s.Rule != rule {
 			t.Fatalf("%s %s: %v", i.Node, s, err)
 		}
-		startUnit(t, c.Fleet, seatNode(i), redisID)
+		startUnit(t, c.Fleet, instanceNode(i), redisID)
 	}
 	for _, s := range was.Shards {
 		up(s.Servers[1], "follow")
 		up(s.Servers[0], "as-it-was")
 	}
-	c.agree(failoverIn, "a loss of power")
+	c.waitAgreed(failoverTimeout, "a loss of power")
 	for _, s := range was.Shards[:2] {
-		killSeat(t, c.Fleet, s.Master)
-		dir := seatDir(c.Fleet, s.Master)
+		killClusterInstance(t, c.Fleet, s.Master)
+		dir := clusterInstanceDir(c.Fleet, s.Master)
 		Must(t, errors.Join(os.RemoveAll(filepath.Join(dir, "appendonlydir")), os.RemoveAll(filepath.Join(dir, "dump.rdb"))))
 	}
 	for _, s := range was.Shards[:2] {
 		up(s.Master, "follow")
 	}
-	c.agree(failoverIn, "two masters lost their data")
+	c.waitAgreed(failoverTimeout, "two masters lost their data")
 }
 
 // TestClusterNewAddressesLong moves all nodes to new addresses, rotates the addresses, and swaps
 // two while the third node keeps running.
 func TestClusterNewAddressesLong(t *testing.T) {
 	t.Parallel()
-	c := newFenced(t, 3, nil)
-	r := &renumbering{t: t, story: newStory(c.Fleet, nil)}
+	c := newFenceCluster(t, 3, nil)
+	r := &addressChange{t: t, interruptedRun: newInterruptedRun(c.Fleet, nil)}
 	for _, to := range []map[int]int{{1: 4, 2: 5, 3: 6}, {1: 5, 2: 6, 3: 4}, {1: 6, 2: 5}} {
 		all := c.Cluster().Servers
 		for n := range to {
-			r.silence(n)
+			r.expireAgents(n)
 		}
 		for _, i := range all {
-			if to[seatNode(i)] > 0 {
-				killSeat(t, c.Fleet, i)
+			if to[instanceNode(i)] > 0 {
+				killClusterInstance(t, c.Fleet, i)
 			}
 		}
 		for n, host := range to {
-			r.on(n, host)
+			r.startNode(n, host)
 		}
-		waittest.For(t, 2*failoverIn, "the goals have the new addresses", func() bool {
+		waittest.For(t, 2*failoverTimeout, "the goals have the new addresses", func() bool {
 			c.readLayout()
-			return !slices.ContainsFunc(c.layout.Seats(), func(s fleet.Seat) bool { return to[index(t, s.Node)] > 0 && s.Host != c.Host(to[index(t, s.Node)]) })
+			return !slices.ContainsFunc(c.layout.Seats(), func(s fleet.Seat) bool {
+				return to[nodeNumber(t, s.Node)] > 0 && s.Host != c.Host(to[nodeNumber(t, s.Node)])
+			})
 		})
 		kept := c.kept
 		c.kept = func() {} // its client relies on the reports
-		c.whole(fmt.Sprint("the move ", to))
+		c.waitHealthy(fmt.Sprint("the move ", to))
 		c.kept = kept
 		kept()
 	}
@@ -532,45 +534,45 @@ func TestClusterNewAddressesLong(t *testing.T) {
 // keep the imported key.
 func TestClusterShardWithoutSlotsLong(t *testing.T) {
 	t.Parallel()
-	f := bringCluster(t, 4, func(g *fleet.GroupSpec) { g.Shards, g.Config = 4, fleet.Directives{"appendonly": {"no"}} })
-	c := &fenced{Fleet: f, t: t}
+	f := bringUpCluster(t, 4, func(g *fleet.GroupSpec) { g.Shards, g.Config = 4, fleet.Directives{"appendonly": {"no"}} })
+	c := &fenceCluster{Fleet: f, t: t}
 	source, _ := c.pair(0)
 	target, replica := c.pair(3)
 	shards := c.Cluster().Shards
 	key := "{" + shards[0].Probe + "}moved"
-	waittest.For(t, servingIn, "the probe is cleared", func() bool { return strings.HasSuffix(c.say(target, "DBSIZE"), "\n0\n") })
+	waittest.For(t, servingIn, "the probe is cleared", func() bool { return strings.HasSuffix(c.send(target, "DBSIZE"), "\n0\n") })
 	c.stopDaemons(0) // the coordinator, which would close the slot
-	c.say(source, "SET "+key+" here")
+	c.send(source, "SET "+key+" here")
 	take := fmt.Sprintf("SLOTSRANGE %d %d", fleet.SlotCount-shards[3].Begins.Count(), fleet.SlotCount-1)
-	c.say(source, "MULTI", "CLUSTER BUMPEPOCH", "CLUSTER DEL"+take, "CLUSTER ADD"+take, "EXEC")
+	c.send(source, "MULTI", "CLUSTER BUMPEPOCH", "CLUSTER DEL"+take, "CLUSTER ADD"+take, "EXEC")
 	self := func(i *health.Instance) nodesconf.Node {
 		v, _, _ := c.At(i.Addr).Cluster(t.Context())
 		return v.Self()
 	}
 	linked := func() bool {
-		return holds(c.say(replica, "INFO replication"), "master_link_status:up", "master_host:"+target.Addr.Host, fmt.Sprint("master_port:", target.Addr.Port))
+		return holds(c.send(replica, "INFO replication"), "master_link_status:up", "master_host:"+target.Addr.Host, fmt.Sprint("master_port:", target.Addr.Port))
 	}
 	waittest.For(t, servingIn, "the slots are gone", func() bool { return len(self(target).Slots) == 0 })
-	c.say(replica, "CLUSTER REPLICATE "+source.ID)
-	c.say(target, "CLUSTER REPLICATE "+source.ID)
+	c.send(replica, "CLUSTER REPLICATE "+source.ID)
+	c.send(target, "CLUSTER REPLICATE "+source.ID)
 	waittest.For(t, servingIn, "the shard is by itself again", func() bool {
 		v, ok, _ := c.At(source.Addr).Cluster(t.Context())
 		seen, _ := v.Node(target.ID)
-		return ok && !seen.Replica && linked() && holds(c.say(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
+		return ok && !seen.Replica && linked() && holds(c.send(target, "CLUSTER INFO"), "cluster_state:ok", "cluster_known_nodes:8")
 	})
 
 	slot := fleet.SlotOf(key)
-	c.say(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
-	said := c.say(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
+	c.send(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
+	said := c.send(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
 		fmt.Sprintf("MIGRATE %s %d %s 0 5000 AUTH %s", target.Addr.Host, target.Addr.Port, key, c.Password()))
 	if said != "OK\nOK\nOK\n" {
 		t.Fatalf("the key was not moved: %s", said)
 	}
-	one := func(i *health.Instance) bool { return holds(c.say(i, "INFO keyspace"), "db0:keys=1,") }
+	one := func(i *health.Instance) bool { return holds(c.send(i, "INFO keyspace"), "db0:keys=1,") }
 	waittest.For(t, servingIn, "the replica has the key", func() bool { return one(replica) })
-	killSeat(t, f, target)
+	killClusterInstance(t, f, target)
 	target, replica = replica, target
-	waittest.For(t, failoverIn, "the replica has taken over", func() bool { return self(replica).Follows == target.ID && linked() })
+	waittest.For(t, failoverTimeout, "the replica has taken over", func() bool { return self(replica).Follows == target.ID && linked() })
 	if !one(target) || !one(replica) {
 		t.Error("the key is lost")
 	}

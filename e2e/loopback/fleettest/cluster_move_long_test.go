@@ -22,7 +22,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-var errMoveCut = errors.New("cut by the test")
+var errMoveInterrupted = errors.New("cut by the test")
 
 // moveEngines runs a test on the installed engine, and with REDFLEET_FULL=1 on the newest ones too.
 func moveEngines(t *testing.T, test func(t *testing.T, engine string)) {
@@ -54,8 +54,8 @@ func (r *moveRig) restartAgent(id string) {
 func (r *moveRig) failOver(master string) {
 	r.t.Helper()
 	heir := slotmove.Followers(r.keeper(nil).Look(r.t.Context()), master)[0]
-	r.must(r.say(heir, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
-	waittest.NoError(r.t, failoverIn, func() error {
+	r.must(r.send(heir, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
+	waittest.NoError(r.t, failoverTimeout, func() error {
 		if !slices.Contains(slotmove.Followers(r.keeper(nil).Look(r.t.Context()), heir), master) {
 			return errors.New("the old master does not follow the new one")
 		}
@@ -63,39 +63,39 @@ func (r *moveRig) failOver(master string) {
 	})
 }
 
-// TestClusterMoveCutLong interrupts the job or restarts both masters' agents at each step, while a
+// TestClusterMoveInterruptedLong interrupts the job or restarts both masters' agents at each step, while a
 // client writes.
-func TestClusterMoveCutLong(t *testing.T) {
+func TestClusterMoveInterruptedLong(t *testing.T) {
 	moveEngines(t, func(t *testing.T, engine string) {
 		r := newMoveRig(t, engine, 10_000)
 		for _, label := range keeper.MoveLabels()[:6] {
 			for _, point := range []effect.Point{effect.Before, effect.After} {
-				request, from, to := r.next(80)
-				stop := r.count(request.Moves[0].Slots, 10, 2000)
+				request, from, to := r.nextMove(80)
+				stop := r.startCounters(request.Moves[0].Slots, 10, 2000)
 				hook, reached := moveAt(label, point, func() error {
 					if point == effect.After {
 						r.restartAgent(from.Myself)
 						r.restartAgent(to.Myself)
 					}
-					return errMoveCut
+					return errMoveInterrupted
 				})
-				if err := r.job(t.Context(), request, hook); !errors.Is(err, errMoveCut) || !*reached {
+				if err := r.runJob(t.Context(), request, hook); !errors.Is(err, errMoveInterrupted) || !*reached {
 					t.Fatalf("%s %s: %v", point, label, err)
 				}
-				r.jobs(request, nil)
+				r.runJobs(request, nil)
 				stop()
 				r.check(request)
 			}
 		}
 		// A coordinator that has lost its lease does nothing more.
-		request, _, _ := r.next(80)
+		request, _, _ := r.nextMove(80)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		hook, _ := moveAt(keeper.LabelSlotImport, effect.Before, func() error { cancel(); return nil })
-		if err := r.job(ctx, request, hook); !errors.Is(err, context.Canceled) {
+		if err := r.runJob(ctx, request, hook); !errors.Is(err, context.Canceled) {
 			t.Errorf("without its lease: %v", err)
 		}
-		r.closed()
+		r.checkSlotsClosed()
 	})
 }
 
@@ -108,10 +108,10 @@ func TestClusterMoveKilledLong(t *testing.T) {
 				t.Parallel()
 				r := newMoveRig(t, engine, 10_000)
 				for _, label := range keeper.MoveLabels()[:6] {
-					request, from, to := r.next(80)
+					request, from, to := r.nextMove(80)
 					hook, reached := moveAt(label, effect.After, func() error { return r.kill([]string{from.Myself, to.Myself}[i]) })
 					began := time.Now()
-					r.jobs(request, hook)
+					r.runJobs(request, hook)
 					t.Logf("killed after %s: finished in %s", label, time.Since(began))
 					if r.check(request); !*reached {
 						t.Errorf("%s was not reached", label)
@@ -132,9 +132,9 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 		}
 		disown := func(s sides) {
 			for _, v := range r.keeper(nil).Look(t.Context()) {
-				r.say(v.Myself, "CLUSTER", "DELSLOTS", s.slots[0].First)
+				r.send(v.Myself, "CLUSTER", "DELSLOTS", s.slots[0].First)
 			}
-			r.say(s.from, "CLUSTER", "DELSLOTS", s.slots[0].First)
+			r.send(s.from, "CLUSTER", "DELSLOTS", s.slots[0].First)
 		}
 		for _, c := range []struct {
 			name  string
@@ -147,7 +147,7 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 			{"the target has an old copy", keeper.LabelSlotImport, func(s sides) {
 				key := moveKeys("twice-", s.slots.Lowest(1), 1)[0]
 				r.put(map[string]string{key: "seen"})
-				r.must(r.say(s.to, "ASKING", ";", "SET", key, "old").Err())
+				r.must(r.send(s.to, "ASKING", ";", "SET", key, "old").Err())
 			}},
 			{"nobody owns a slot with keys on the source", keeper.LabelSlotEpoch, func(s sides) {
 				r.put(map[string]string{moveKeys("left-", s.slots.Lowest(1), 1)[0]: "left"})
@@ -156,18 +156,18 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 			{"the source has keys of a slot that it gave", keeper.LabelSlotGive, func(s sides) {
 				keys := moveKeys("astray-", s.slots.Lowest(1), 2)
 				r.put(map[string]string{keys[0]: "seen"})
-				r.must(r.say(s.from, "CLUSTER", "SETSLOT", s.slots[0].First, "IMPORTING", s.to).Err())
+				r.must(r.send(s.from, "CLUSTER", "SETSLOT", s.slots[0].First, "IMPORTING", s.to).Err())
 				for _, key := range keys {
-					r.must(r.say(s.from, "ASKING", ";", "SET", key, "astray").Err())
+					r.must(r.send(s.from, "ASKING", ";", "SET", key, "astray").Err())
 				}
 				r.want[keys[1]] = "astray"
 			}},
 		} {
 			t.Log(c.name)
-			request, from, to := r.next(80)
+			request, from, to := r.nextMove(80)
 			r.put(map[string]string{moveKeys("first-", request.Moves[0].Slots.Lowest(1), 1)[0]: c.name})
-			hook, _ := moveAt(c.after, effect.After, func() error { return errMoveCut })
-			if err := r.job(t.Context(), request, hook); !errors.Is(err, errMoveCut) {
+			hook, _ := moveAt(c.after, effect.After, func() error { return errMoveInterrupted })
+			if err := r.runJob(t.Context(), request, hook); !errors.Is(err, errMoveInterrupted) {
 				t.Fatal(err)
 			}
 			r.masters()
@@ -178,16 +178,16 @@ func TestClusterMoveHalfwayLong(t *testing.T) {
 
 		// MoveKeys completes or reverts open slots.
 		for _, back := range []bool{false, true} {
-			request, from, to := r.next(10)
-			hook, _ := moveAt(keeper.LabelSlotKeys, effect.After, func() error { return errMoveCut })
-			if err := r.job(t.Context(), request, hook); !errors.Is(err, errMoveCut) {
+			request, from, to := r.nextMove(10)
+			hook, _ := moveAt(keeper.LabelSlotKeys, effect.After, func() error { return errMoveInterrupted })
+			if err := r.runJob(t.Context(), request, hook); !errors.Is(err, errMoveInterrupted) {
 				t.Fatal(err)
 			}
 			if m := &request.Moves[0]; back {
 				from, to, m.From, m.To = to, from, m.To, m.From
 			}
 			r.must(r.keeper(nil).MoveKeys(t.Context(), request.Moves[0].Slots, from.Myself, to.Myself))
-			r.closed()
+			r.checkSlotsClosed()
 			r.finish(request, nil)
 		}
 	})
@@ -218,7 +218,7 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 			{"maxmemory", "1", "0", true, "is out of memory"},
 			{"proto-max-bulk-len", "1mb", "512mb", true, "raise proto-max-bulk-len"},
 		} {
-			request, _, to := r.next(80)
+			request, _, to := r.nextMove(80)
 			// The first slot is empty, and is handed over; the next one has only the key that does not fit.
 			two := request.Moves[0].Slots.Lowest(2)
 			big := moveKeys("big-", two.Without(two.Lowest(1)), 1)[0]
@@ -230,19 +230,19 @@ func TestClusterMoveRefusedLong(t *testing.T) {
 			}
 			r.put(map[string]string{big: string(noise)})
 			lower := func() error {
-				return r.say(to.Myself, "CONFIG", "SET", c.setting, c.low, "maxmemory-policy", "noeviction").Err()
+				return r.send(to.Myself, "CONFIG", "SET", c.setting, c.low, "maxmemory-policy", "noeviction").Err()
 			}
 			hook, _ := moveAt(keeper.LabelSlotExport, effect.After, lower)
 			if !c.late {
 				r.must(lower())
 			}
-			err := r.job(t.Context(), request, hook)
+			err := r.runJob(t.Context(), request, hook)
 			if t.Log(err); err == nil || !strings.HasPrefix(err.Error(), slotmove.ErrCannot.Error()+": ") || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), r.pw.Reveal()) {
 				t.Fatalf("%+v: %v", c, err)
 			}
-			r.closed()
-			r.reachable()
-			r.must(r.say(to.Myself, "CONFIG", "SET", c.setting, c.high).Err())
+			r.checkSlotsClosed()
+			r.checkReachable()
+			r.must(r.send(to.Myself, "CONFIG", "SET", c.setting, c.high).Err())
 			r.finish(request, nil)
 		}
 	})
@@ -264,25 +264,25 @@ func TestClusterMoveEmptiesLong(t *testing.T) {
 		}
 		all := masters[3].Self().Slots
 		r.put(map[string]string{moveKeys("big-", all.Without(all.Lowest(5000)), 1)[0]: strings.Repeat(rand.Text(), 2<<20)})
-		r.must(r.say(masters[3].Myself, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)").Err())
+		r.must(r.send(masters[3].Myself, "FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('one', function() return 1 end)").Err())
 		request := &fleet.ClusterRequest{KeysPerSecond: 200, Moves: []fleet.SlotMove{{Slots: all.Lowest(2000), From: 3, To: 1}, {Slots: all.Without(all.Lowest(2000)), From: 3, To: 2}}}
-		r.must(r.job(t.Context(), request, nil))
-		r.closed()
+		r.must(r.runJob(t.Context(), request, nil))
+		r.checkSlotsClosed()
 		p := request.Progress
 		if p.Keys == 0 || float64(p.Keys) > 201*p.Took.Std().Seconds() || p.Slots == 0 || p.Of != all.Count() || p.KeysOf < 3000 || p.KeysOf > 3700 || p.Bytes == 0 || p.Left < p.Took {
 			t.Errorf("after one job at 200 keys a second: %+v", p)
 		}
 		request.KeysPerSecond = 0
 		r.finish(request, nil)
-		if n, err := r.say(r.masters()[2].Myself, "FCALL", "one", 0).Int(); n != 1 {
+		if n, err := r.send(r.masters()[2].Myself, "FCALL", "one", 0).Int(); n != 1 {
 			t.Errorf("the function did not follow its keys: %v", err)
 		}
 		r.must(prove())
 		masters = r.masters()
 		key := moveKeys("astray-", all.Lowest(1), 1)[0]
-		r.must(r.say(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "IMPORTING", masters[1].Myself).Err())
-		r.must(r.say(masters[3].Myself, "ASKING", ";", "SET", key, "x").Err())
-		r.must(r.say(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "STABLE").Err())
+		r.must(r.send(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "IMPORTING", masters[1].Myself).Err())
+		r.must(r.send(masters[3].Myself, "ASKING", ";", "SET", key, "x").Err())
+		r.must(r.send(masters[3].Myself, "CLUSTER", "SETSLOT", all[0].First, "STABLE").Err())
 		if err := prove(); err == nil || !strings.Contains(err.Error(), "still has 1 keys") {
 			t.Errorf("with a key: %v", err)
 		}
@@ -298,29 +298,29 @@ func TestClusterMoveBusyLong(t *testing.T) {
 			keys, slots, rate = 100_000, 4096, 80_000
 		}
 		r := newMoveRig(t, engine, keys)
-		request, _, _ := r.next(slots)
+		request, _, _ := r.nextMove(slots)
 		request.ByKeys = false
 		atOnce := 1000
 		if strings.HasPrefix(engine, fleet.EngineValkey) {
 			atOnce = 250 // hazard E5
 		}
-		stop := r.count(request.Moves[0].Slots, atOnce, rate)
-		r.jobs(request, nil)
+		stop := r.startCounters(request.Moves[0].Slots, atOnce, rate)
+		r.runJobs(request, nil)
 		t.Logf("%d slots moved in %s under %.0f writes a second", request.Progress.Slots, request.Progress.Took, stop())
 		r.check(request)
 	})
 }
 
-// TestClusterMoveWholeLong checks that atomic slot migration is used if the engine has it, opens no
+// TestClusterMoveAtomicLong checks that atomic slot migration is used if the engine has it, opens no
 // slots, and falls back to moving keys if it fails.
-func TestClusterMoveWholeLong(t *testing.T) {
+func TestClusterMoveAtomicLong(t *testing.T) {
 	t.Parallel()
 	for _, engine := range []string{"redis-8.8.0", "valkey-9.1.0"} {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			r := newMoveRig(t, engine, 10_000)
 			run := func(name string, byKeys bool, then func(from, to nodesconf.View) error) {
-				request, from, to := r.next(200)
+				request, from, to := r.nextMove(200)
 				request.ByKeys = false
 				passed := map[effect.Label]int{}
 				hook, reached := moveAt(keeper.LabelSlotWhole, effect.After, func() error { return then(from, to) })
@@ -333,16 +333,16 @@ func TestClusterMoveWholeLong(t *testing.T) {
 				}
 			}
 			run("undisturbed", false, func(_, _ nodesconf.View) error { return nil })
-			run("cut", false, func(_, _ nodesconf.View) error { return errMoveCut })
+			run("cut", false, func(_, _ nodesconf.View) error { return errMoveInterrupted })
 			run("source killed", false, func(from, _ nodesconf.View) error { return r.kill(from.Myself) })
 			run("target killed", false, func(_, to nodesconf.View) error { return r.kill(to.Myself) })
 			if !Full() {
 				return
 			}
 			// An hour-long snapshot blocks the fork that each task needs.
-			_, from, _ := r.next(1)
-			r.must(r.say(from.Myself, "CONFIG", "SET", "rdb-key-save-delay", 1_000_000, ";", "BGSAVE").Err())
-			defer r.say(from.Myself, "FLUSHALL") // stops the child, which a kill would orphan
+			_, from, _ := r.nextMove(1)
+			r.must(r.send(from.Myself, "CONFIG", "SET", "rdb-key-save-delay", 1_000_000, ";", "BGSAVE").Err())
+			defer r.send(from.Myself, "FLUSHALL") // stops the child, which a kill would orphan
 			run("tasks that never end", true, func(_, _ nodesconf.View) error { return nil })
 		})
 	}
@@ -353,24 +353,24 @@ func TestClusterMoveWholeLong(t *testing.T) {
 func TestClusterMoveCoordinatorsLong(t *testing.T) {
 	t.Parallel()
 	r := newMoveRig(t, "", 10_000)
-	r.LeaseTTL = cutTTL
-	request, _, _ := r.next(500)
-	stop := r.count(request.Moves[0].Slots, 10, 500)
+	r.LeaseTTL = shortLeaseTTL
+	request, _, _ := r.nextMove(500)
+	stop := r.startCounters(request.Moves[0].Slots, 10, 500)
 	asked := newOperation(fleet.RequestReshard)
 	asked.Cluster = *request
 	submit(t, r.Fleet, asked)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*failoverIn)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*failoverTimeout)
 	defer cancel()
 	config := r.coordinatorConfig(1)
 	for _, label := range keeper.MoveLabels()[:6] {
-		process, err := (&killed{f: r.Fleet, ctx: ctx}).start(order{Coordinator: &config, Label: label, At: effect.After})
+		process, err := (&killedProcess{f: r.Fleet, ctx: ctx}).start(killPlan{Coordinator: &config, Label: label, At: effect.After})
 		r.must(err)
 		if err := errors.Join(wantKilled(process.Wait()), ctx.Err()); err != nil {
 			t.Fatalf("%s: %v", label, err)
 		}
 	}
 	r.StartCoordinator(1, nil)
-	if done := waitOperation(t, r.Fleet, asked.ID, failoverIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }); done.Refused {
+	if done := waitOperation(t, r.Fleet, asked.ID, failoverTimeout, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone }); done.Refused {
 		t.Fatal(done.Outcome)
 	}
 	stop()
@@ -392,23 +392,23 @@ func TestClusterMoveSizesLong(t *testing.T) {
 		if !errors.Is(err, slotmove.ErrCannot) || !strings.Contains(err.Error(), says) {
 			t.Fatalf("%v, want a refusal with %q", err, says)
 		}
-		r.closed()
-		r.reachable()
+		r.checkSlotsClosed()
+		r.checkReachable()
 	}
 	refusedEarly := func(request *fleet.ClusterRequest, says string) {
 		t.Helper()
 		_, err := r.keeper(nil).Preflight(t.Context(), *request, time.Minute)
 		refused(err, says)
-		if refused(r.job(t.Context(), request, nil), says); request.Progress.Slots > 0 {
+		if refused(r.runJob(t.Context(), request, nil), says); request.Progress.Slots > 0 {
 			t.Fatalf("slots have moved: %+v", request.Progress)
 		}
 		later := *request
 		later.Progress.Keys = 1 // only the check of each batch is left
-		refused(r.job(t.Context(), &later, nil), says)
+		refused(r.runJob(t.Context(), &later, nil), says)
 	}
 
 	t.Log("a collection that is too large")
-	request, _, _ := r.next(200)
+	request, _, _ := r.nextMove(200)
 	slots := request.Moves[0].Slots
 	big, noise := moveKeys("big-", slots.Without(slots.Lowest(199)), 1)[0], strings.Repeat(rand.Text(), 1<<16)
 	for i := range 50 {
@@ -419,15 +419,15 @@ func TestClusterMoveSizesLong(t *testing.T) {
 	r.finish(request, nil)
 
 	t.Log("a target that is slower than expected")
-	request, _, to := r.next(1)
+	request, _, to := r.nextMove(1)
 	big = moveKeys("slow-", request.Moves[0].Slots, 1)[0]
 	r.put(map[string]string{big: noise})
-	hook, _ := moveAt(keeper.LabelSlotKeys, effect.Before, func() error { return r.say(to.Myself, "CLIENT", "PAUSE", 2000, "WRITE").Err() })
-	refused(r.job(t.Context(), request, hook), slotmove.ErrTimeout.Error()+`: key "`+big+`"`)
+	hook, _ := moveAt(keeper.LabelSlotKeys, effect.Before, func() error { return r.send(to.Myself, "CLIENT", "PAUSE", 2000, "WRITE").Err() })
+	refused(r.runJob(t.Context(), request, hook), slotmove.ErrTimeout.Error()+`: key "`+big+`"`)
 	r.finish(request, nil)
 
 	t.Log("a target that would evict")
-	request, _, to = r.next(1000)
+	request, _, to = r.nextMove(1000)
 	values := map[string]string{}
 	for _, key := range moveKeys("cached-", request.Moves[0].Slots, 500) {
 		values[key] = noise[:10_000]
@@ -435,10 +435,10 @@ func TestClusterMoveSizesLong(t *testing.T) {
 	r.put(values)
 	in, err := r.At(to.Self().Addr).Observe(t.Context())
 	r.must(err)
-	r.must(r.say(to.Myself, "CONFIG", "SET", "maxmemory", in.UsedMemory+3<<20, "maxmemory-policy", "allkeys-lru").Err())
+	r.must(r.send(to.Myself, "CONFIG", "SET", "maxmemory", in.UsedMemory+3<<20, "maxmemory-policy", "allkeys-lru").Err())
 	refusedEarly(request, "--allow-eviction")
 	request.AllowEviction = true
-	if r.jobs(request, nil); request.Progress.Evicted == 0 {
+	if r.runJobs(request, nil); request.Progress.Evicted == 0 {
 		t.Errorf("no evictions were counted: %+v", request.Progress)
 	}
 }

@@ -97,14 +97,14 @@ func (r *moveRig) keeper(hook effect.Hook) *keeper.Keeper {
 func (r *moveRig) masters() (masters slotmove.Masters) {
 	r.t.Helper()
 	k := r.keeper(nil)
-	waittest.NoError(r.t, failoverIn, func() (err error) {
+	waittest.NoError(r.t, failoverTimeout, func() (err error) {
 		views := k.Look(r.t.Context())
 		if masters, err = slotmove.FindMasters(r.layout, views, nil); err != nil {
 			return err
 		}
 		for _, v := range masters {
-			info, _ := r.say(v.Myself, "CLUSTER", "INFO").Text()
-			acks, _ := r.say(v.Myself, "WAIT", 1, 100).Int()
+			info, _ := r.send(v.Myself, "CLUSTER", "INFO").Text()
+			acks, _ := r.send(v.Myself, "WAIT", 1, 100).Int()
 			if !strings.Contains(info, "cluster_state:ok") || acks != 1 || len(slotmove.Followers(views, v.Myself)) != 1 {
 				return fmt.Errorf("%s has %d replicas: %s", v.Self().Addr, acks, info)
 			}
@@ -114,8 +114,8 @@ func (r *moveRig) masters() (masters slotmove.Masters) {
 	return masters
 }
 
-// say sends one command, or two separated by ";", to an instance and returns the last reply.
-func (r *moveRig) say(id string, args ...any) *goredis.Cmd {
+// send sends one command, or two separated by ";", to an instance and returns the last reply.
+func (r *moveRig) send(id string, args ...any) *goredis.Cmd {
 	seat, _, _ := r.layout.Seat(id)
 	c := goredis.NewClient(&goredis.Options{Addr: seat.Addr().String(), Password: r.pw.Reveal(), Protocol: 2, MaxRetries: -1, PoolSize: 1, DisableIdentity: true})
 	defer func() { _ = c.Close() }()
@@ -126,8 +126,8 @@ func (r *moveRig) say(id string, args ...any) *goredis.Cmd {
 	return c.Do(r.t.Context(), args...)
 }
 
-// job runs one move job and stores its progress in request.
-func (r *moveRig) job(ctx context.Context, request *fleet.ClusterRequest, hook effect.Hook) error {
+// runJob runs one move job and stores its progress in request.
+func (r *moveRig) runJob(ctx context.Context, request *fleet.ClusterRequest, hook effect.Hook) error {
 	k := r.keeper(hook)
 	defer k.Close()
 	result, err := k.Do(ctx, operation.Job{Task: operation.TaskMove, For: fleet.Request{Cluster: *request}})
@@ -138,14 +138,14 @@ func (r *moveRig) job(ctx context.Context, request *fleet.ClusterRequest, hook e
 // finish runs jobs until all slots have moved, and checks the result.
 func (r *moveRig) finish(request *fleet.ClusterRequest, hook effect.Hook) {
 	r.t.Helper()
-	r.jobs(request, hook)
+	r.runJobs(request, hook)
 	r.check(request)
 }
 
-func (r *moveRig) jobs(request *fleet.ClusterRequest, hook effect.Hook) {
+func (r *moveRig) runJobs(request *fleet.ClusterRequest, hook effect.Hook) {
 	r.t.Helper()
-	waittest.NoError(r.t, failoverIn, func() error {
-		if err := r.job(r.t.Context(), request, hook); err != nil || request.Progress.Slots == request.Progress.Of {
+	waittest.NoError(r.t, failoverTimeout, func() error {
+		if err := r.runJob(r.t.Context(), request, hook); err != nil || request.Progress.Slots == request.Progress.Of {
 			return err
 		}
 		return fmt.Errorf("%+v", request.Progress)
@@ -162,8 +162,8 @@ func (r *moveRig) check(request *fleet.ClusterRequest) {
 			}
 		}
 	}
-	r.closed()
-	r.reachable()
+	r.checkSlotsClosed()
+	r.checkReachable()
 	var keys int64
 	for _, v := range masters {
 		in, err := r.At(v.Self().Addr).Observe(r.t.Context())
@@ -175,7 +175,7 @@ func (r *moveRig) check(request *fleet.ClusterRequest) {
 	}
 }
 
-func (r *moveRig) closed() {
+func (r *moveRig) checkSlotsClosed() {
 	r.t.Helper()
 	k := r.keeper(nil)
 	for _, v := range k.Look(r.t.Context()) {
@@ -185,8 +185,8 @@ func (r *moveRig) closed() {
 	}
 }
 
-// reachable reads all keys as a new client.
-func (r *moveRig) reachable() {
+// checkReachable reads all keys as a new client.
+func (r *moveRig) checkReachable() {
 	r.t.Helper()
 	c := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: r.client.Options().Addrs, Password: r.pw.Reveal()})
 	defer func() { _ = c.Close() }()
@@ -204,9 +204,9 @@ func (r *moveRig) reachable() {
 	}
 }
 
-// next returns a move of n slots between shards 1 and 2. The target is the shard with the lower
+// nextMove returns a move of n slots between shards 1 and 2. The target is the shard with the lower
 // epoch, which forces an epoch bump.
-func (r *moveRig) next(n int) (request *fleet.ClusterRequest, from, to nodesconf.View) {
+func (r *moveRig) nextMove(n int) (request *fleet.ClusterRequest, from, to nodesconf.View) {
 	masters, m := r.masters(), fleet.SlotMove{From: 1, To: 2}
 	if masters[1].Self().Epoch < masters[2].Self().Epoch {
 		m.From, m.To = 2, 1
@@ -225,9 +225,9 @@ func moveKeys(prefix string, slots fleet.Slots, n int) (keys []string) {
 	return keys
 }
 
-// count increments keys in slots with a default client, in pipelines of atOnce commands. Lost
+// startCounters increments keys in slots with a default client, in pipelines of atOnce commands. Lost
 // writes show up in the sums.
-func (r *moveRig) count(slots fleet.Slots, atOnce, perSecond int) (stop func() (rate float64)) {
+func (r *moveRig) startCounters(slots fleet.Slots, atOnce, perSecond int) (stop func() (rate float64)) {
 	const writers = 2
 	keys := moveKeys("count-", slots, writers*atOnce*4)
 	sums := make([]int, len(keys))

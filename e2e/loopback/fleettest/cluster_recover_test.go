@@ -47,9 +47,9 @@ func TestClusterRecoverLong(t *testing.T) {
 		t.Errorf("what came back is something else (-before +after):\n%s", d)
 	}
 	old := f.Cluster().Shards[0].Master
-	killSeat(t, f, old)
-	f.WaitFor(failoverIn, "healthy, with the master restarted", func(a fleet.Assessment) bool {
-		return wholeCluster(a) && f.Cluster().Shards[0].Servers[0].Report.Unit.PID != old.Report.Unit.PID
+	killClusterInstance(t, f, old)
+	f.WaitFor(failoverTimeout, "healthy, with the master restarted", func(a fleet.Assessment) bool {
+		return clusterHealthy(a) && f.Cluster().Shards[0].Servers[0].Report.Unit.PID != old.Report.Unit.PID
 	})
 	kept()
 }

@@ -37,7 +37,7 @@ import (
 // waitDone waits for a completed operation that satisfies match.
 func waitDone(t *testing.T, f *Fleet, what string, match func(fleet.Request) bool) (r fleet.Request) {
 	t.Helper()
-	waittest.NoError(t, failoverIn, func() error {
+	waittest.NoError(t, failoverTimeout, func() error {
 		all := f.state(t).Requests
 		for _, r = range all {
 			if r.Phase == fleet.RequestDone && match(r) {
@@ -56,20 +56,20 @@ func TestClusterSpreadLong(t *testing.T) {
 	for _, n := range []int{3, 6} {
 		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
 			t.Parallel()
-			f := bringCluster(t, n, nil)
+			f := bringUpCluster(t, n, nil)
 			kept := fillCluster(t, f, 1000)
 			for shard := range 3 {
-				f.WaitFor(failoverIn, "free to vote", func(a fleet.Assessment) bool {
+				f.WaitFor(failoverTimeout, "free to vote", func(a fleet.Assessment) bool {
 					return assess.Verified(a) && !slices.ContainsFunc(f.Cluster().Shards[shard].Servers, func(i *health.Instance) bool {
 						return cluster.Says(i).Stood || cluster.Says(i).Replaced
 					})
 				})
 				old, began := f.Cluster().Shards[shard].Master, time.Now()
-				killSeat(t, f, old)
-				f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
+				killClusterInstance(t, f, old)
+				f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool {
 					return a.Shards[shard].Master != nil && a.Shards[shard].Master.Addr != old.Addr
 				})
-				f.WaitFor(failoverIn, "one master on each machine", func(a fleet.Assessment) bool {
+				f.WaitFor(failoverTimeout, "one master on each machine", func(a fleet.Assessment) bool {
 					w, _ := f.World(t.Context())
 					return assess.Verified(a) && len(a.Indispensable) == 0 && len(operation.Open(w)) == 0
 				})
@@ -110,14 +110,14 @@ func TestClusterShardFailoverLong(t *testing.T) {
 	submit(t, f, r)
 	select {
 	case <-asked:
-	case <-time.After(failoverIn):
+	case <-time.After(failoverTimeout):
 		t.Fatal("no replica was asked")
 	}
 	_ = first.Stop()
 	f.StartCoordinator(2, nil)
 	r = waitDone(t, f, "its id", func(done fleet.Request) bool { return done.ID == r.ID })
 	w.stop()
-	after := f.WaitFor(failoverIn, "verified", assess.Verified)
+	after := f.WaitFor(failoverTimeout, "verified", assess.Verified)
 	for i, s := range after.Shards {
 		if r.Refused || s.Master.Addr != before.Shards[i].Replicas[0].Addr {
 			t.Errorf("shard %d has the master %v: %s", s.Shard, s.Master, r.Outcome)
@@ -131,7 +131,7 @@ func TestClusterShardFailoverLong(t *testing.T) {
 // while a reshard is paused.
 func TestClusterAutomaticRepairLong(t *testing.T) {
 	t.Parallel()
-	f := bringCluster(t, 3, nil)
+	f := bringUpCluster(t, 3, nil)
 	kept := fillCluster(t, f, 1000)
 	paused := newOperation(fleet.RequestReshard)
 	paused.Phase, paused.Paused = fleet.RequestMoving, "a test"
@@ -143,7 +143,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	say := func(shard int, format string, args ...any) {
 		t.Helper()
 		line := fmt.Sprintf(format, args...)
-		if reply := cli(t, f, seatNode(ms[shard]), ms[shard].Addr.Port, line); !strings.HasSuffix(strings.TrimSpace(reply), "OK") || strings.Contains(reply, "ERR") {
+		if reply := cli(t, f, instanceNode(ms[shard]), ms[shard].Addr.Port, line); !strings.HasSuffix(strings.TrimSpace(reply), "OK") || strings.Contains(reply, "ERR") {
 			t.Fatalf("%.30s: %s", line, reply)
 		}
 	}
@@ -160,7 +160,7 @@ func TestClusterAutomaticRepairLong(t *testing.T) {
 	repaired := func(words ...string) {
 		t.Helper()
 		waitDone(t, f, words[0], func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, words...) })
-		f.WaitFor(failoverIn, "verified", assess.Verified)
+		f.WaitFor(failoverTimeout, "verified", assess.Verified)
 		kept()
 	}
 
@@ -237,13 +237,13 @@ func checkClusterYield(t *testing.T, f *Fleet) {
 	s := f.Cluster().Shards[1]
 	replica := s.Servers[slices.IndexFunc(s.Servers, func(i *health.Instance) bool { return i != s.Master })]
 	yields := func(wait time.Duration) (string, error) {
-		return boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(seatNode(s.Master)), Instance: s.Master.Report.ID, Wait: wait})
+		return boot.Yield(t.Context(), boot.Options{Config: f.AgentConfig(instanceNode(s.Master)), Instance: s.Master.Report.ID, Wait: wait})
 	}
 	if _, err := yields(time.Second); !errors.Is(err, boot.ErrNotYielded) {
 		t.Errorf("while nobody moves it: %v", err)
 	}
 	submit(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
-	if said, err := yields(failoverIn); err != nil || said != "it is a replica of "+replica.Addr.String() {
+	if said, err := yields(failoverTimeout); err != nil || said != "it is a replica of "+replica.Addr.String() {
 		t.Errorf("%q, %v", said, err)
 	}
 }
@@ -251,14 +251,14 @@ func checkClusterYield(t *testing.T, f *Fleet) {
 // TestClusterPartialTakeoverLong promotes replicas that do not know all the slots of their masters.
 func TestClusterPartialTakeoverLong(t *testing.T) {
 	t.Parallel()
-	f := bringCluster(t, 6, nil)
+	f := bringUpCluster(t, 6, nil)
 	kept := fillCluster(t, f, 1000)
 	// forget removes 200 slots from the view of a shard's replica, and runs more commands in the same transaction.
 	forget := func(shard health.Shard, more string) (*health.Instance, fleet.Slots) {
 		replica := shard.Servers[slices.IndexFunc(shard.Servers, func(i *health.Instance) bool { return i != shard.Master })]
 		slots := cluster.Says(shard.Master).Slots.Lowest(200)
 		commands := fmt.Sprintf("MULTI\nCLUSTER DELSLOTSRANGE %d %d\n%sEXEC", slots[0].First, slots[0].Last, more)
-		if reply := cli(t, f, seatNode(replica), replica.Addr.Port, commands); strings.Contains(reply, "ERR") {
+		if reply := cli(t, f, instanceNode(replica), replica.Addr.Port, commands); strings.Contains(reply, "ERR") {
 			t.Fatal(reply)
 		}
 		return replica, slots
@@ -267,7 +267,7 @@ func TestClusterPartialTakeoverLong(t *testing.T) {
 	// The engine's own failover splits the shard, and the coordinator repairs it.
 	forget(f.Cluster().Shards[0], "CLUSTER FAILOVER TAKEOVER\n")
 	waitDone(t, f, "the split", func(r fleet.Request) bool { return !r.Refused && holds(r.Outcome, "has a second master") })
-	f.WaitFor(failoverIn, "verified", assess.Verified)
+	f.WaitFor(failoverTimeout, "verified", assess.Verified)
 	kept()
 
 	// A takeover by redfleet includes the missing slots.

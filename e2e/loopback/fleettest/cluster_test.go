@@ -18,34 +18,34 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
-// seatNode returns the number of the instance's node.
-func seatNode(i *health.Instance) int {
+// instanceNode returns the number of the instance's node.
+func instanceNode(i *health.Instance) int {
 	n, _ := strconv.Atoi(strings.TrimPrefix(i.Node, "n"))
 	return n
 }
 
-func seatDir(f *Fleet, i *health.Instance) string {
-	return apply.Dir(f.AgentConfig(seatNode(i)).DataDir, i.Report.ID)
+func clusterInstanceDir(f *Fleet, i *health.Instance) string {
+	return apply.Dir(f.AgentConfig(instanceNode(i)).DataDir, i.Report.ID)
 }
 
-// killSeat sends SIGKILL to a cluster instance.
-func killSeat(t *testing.T, f *Fleet, i *health.Instance) {
+// killClusterInstance sends SIGKILL to a cluster instance.
+func killClusterInstance(t *testing.T, f *Fleet, i *health.Instance) {
 	t.Helper()
-	killInstance(t, f, seatNode(i), i.Report.ID)
+	killInstance(t, f, instanceNode(i), i.Report.ID)
 }
 
-// wholeCluster reports whether all checks pass, ignoring master placement.
-func wholeCluster(a fleet.Assessment) bool {
+// clusterHealthy reports whether all checks pass, ignoring master placement.
+func clusterHealthy(a fleet.Assessment) bool {
 	return a.State != fleet.GroupDown && !slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return !c.OK && c.Name != cluster.CheckMasters })
 }
 
-// TestClusterComesBack kills a master with intact files, one with a corrupt nodes.conf, and one
+// TestClusterMastersRejoin kills a master with intact files, one with a corrupt nodes.conf, and one
 // without its directory.
 //
 //suite:engines
-func TestClusterComesBack(t *testing.T) {
+func TestClusterMastersRejoin(t *testing.T) {
 	t.Parallel()
-	f := bringCluster(t, 6, slowDetection)
+	f := bringUpCluster(t, 6, slowDetection)
 	kept := fillCluster(t, f, 1000)
 	for n, harm := range []func(dir string) error{
 		func(string) error { return nil },
@@ -55,12 +55,12 @@ func TestClusterComesBack(t *testing.T) {
 		os.RemoveAll,
 	} {
 		old := f.Cluster().Shards[n].Master
-		Must(t, harm(seatDir(f, old)))
+		Must(t, harm(clusterInstanceDir(f, old)))
 		began := time.Now()
-		killSeat(t, f, old)
-		f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool { return a.Shards[n].Master != nil && a.Shards[n].Master.Addr != old.Addr })
+		killClusterInstance(t, f, old)
+		f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool { return a.Shards[n].Master != nil && a.Shards[n].Master.Addr != old.Addr })
 		t.Logf("shard %d has another master after %s", n+1, time.Since(began))
-		f.WaitFor(failoverIn, "whole", func(a fleet.Assessment) bool { return wholeCluster(a) && a.Shards[n].Replicas[0].Addr == old.Addr })
+		f.WaitFor(failoverTimeout, "whole", func(a fleet.Assessment) bool { return clusterHealthy(a) && a.Shards[n].Replicas[0].Addr == old.Addr })
 		kept()
 	}
 }

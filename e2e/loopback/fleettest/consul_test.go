@@ -40,20 +40,20 @@ func TestServicesAreRegisteredAgain(t *testing.T) {
 func restoreSnapshot(t *testing.T, f *Fleet) {
 	settled(t, f)
 	for _, s := range catalog(t, f) {
-		askConsul(t, http.MethodPut, f.Consul, "/v1/catalog/deregister", strings.NewReader(fmt.Sprintf(`{"Node": %q, "ServiceID": %q}`, s.Node, s.ServiceID)))
+		requestConsul(t, http.MethodPut, f.Consul, "/v1/catalog/deregister", strings.NewReader(fmt.Sprintf(`{"Node": %q, "ServiceID": %q}`, s.Node, s.ServiceID)))
 	}
-	old := askConsul(t, http.MethodGet, f.Consul, "/v1/snapshot", nil)
+	old := requestConsul(t, http.MethodGet, f.Consul, "/v1/snapshot", nil)
 	at := epochs(t, f)
 	deleteKeys(t, f, f.Keys.Goal("n1"), f.Keys.Goal("n2"), f.Keys.Goal("n3"))
 	waittest.For(t, toldIn, "all nodes follow a newer plan", func() bool { return epochs(t, f).lowest > at.highest })
 
 	at = epochs(t, f)
-	askConsul(t, http.MethodPut, f.Consul, "/v1/snapshot", bytes.NewReader(old))
+	requestConsul(t, http.MethodPut, f.Consul, "/v1/snapshot", bytes.NewReader(old))
 	waittest.For(t, toldIn, "all nodes follow a plan above all earlier ones", func() bool {
 		now := epochs(t, f)
 		return now.lowest > at.highest && now.committed >= now.highest
 	})
-	masterTagged(t, f, f.master(t))
+	waitMasterTag(t, f, f.master(t))
 	if !holds(f.Log.String(), "Consul was restored from an older snapshot") {
 		t.Error("the restore was not logged")
 	}
@@ -66,7 +66,7 @@ func deregisterNode(t *testing.T, f *Fleet) {
 	first, at := catalog(t, f)[0], epochs(t, f)
 	body := fmt.Sprintf(`{"Node": %q, "Address": %q}`, first.Node, first.Address)
 	for _, action := range []string{"deregister", "register"} { // only the node returns, as through gossip
-		askConsul(t, http.MethodPut, f.Consul, "/v1/catalog/"+action, strings.NewReader(body))
+		requestConsul(t, http.MethodPut, f.Consul, "/v1/catalog/"+action, strings.NewReader(body))
 	}
 	deleteKeys(t, f, f.Keys.Goal("n1"), f.Keys.Goal("n2"), f.Keys.Goal("n3")) // a new plan makes the agents report
 	waittest.For(t, 2*toldIn, "all services are registered again", func() bool { return allPassing(t, f) && epochs(t, f).lowest > at.highest })
@@ -81,14 +81,14 @@ func allPassing(t *testing.T, f *Fleet) bool {
 // catalog returns the group's six entries in Consul's catalog.
 func catalog(t *testing.T, f *Fleet) (services []struct{ Node, Address, ServiceID string }) {
 	t.Helper()
-	if err := json.Unmarshal(askConsul(t, http.MethodGet, f.Consul, "/v1/catalog/service/test-main", nil), &services); err != nil || len(services) != 6 {
+	if err := json.Unmarshal(requestConsul(t, http.MethodGet, f.Consul, "/v1/catalog/service/test-main", nil), &services); err != nil || len(services) != 6 {
 		t.Fatalf("%d services, want 6: %v", len(services), err)
 	}
 	return services
 }
 
-// askConsul sends Consul an HTTP request that must succeed.
-func askConsul(t *testing.T, method, addr, path string, body io.Reader) []byte {
+// requestConsul sends Consul an HTTP request that must succeed.
+func requestConsul(t *testing.T, method, addr, path string, body io.Reader) []byte {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, body)
 	Must(t, err)
@@ -111,9 +111,9 @@ func startOutage(t *testing.T, f *Fleet, s *devconsul.Server) {
 	}
 }
 
-// TestEndedSession checks that agents replace sessions lost in a Consul outage as soon as Consul
+// TestExpiredSession checks that agents replace sessions lost in a Consul outage as soon as Consul
 // returns, rather than at the next renewal.
-func TestEndedSession(t *testing.T) {
+func TestExpiredSession(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
 	f := bringOn(t, addr, 3, nil)
@@ -143,7 +143,7 @@ func TestEndedSession(t *testing.T) {
 // the group with its data.
 func TestLostGroupRecords(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	settled(t, f)
 	Must(t, f.Redis(1).Set(t.Context(), "kept", "x"))
 	waittest.For(t, servingIn, "all servers have the key", func() bool { return keysAt(t, f, 2) == 1 && keysAt(t, f, 3) == 1 })
@@ -155,7 +155,7 @@ func TestLostGroupRecords(t *testing.T) {
 	})
 	f.WaitServing(servingIn)
 	same()
-	allHold(t, f, 2) // undisturbed writes a key too
+	waitKeyCount(t, f, 2) // undisturbed writes a key too
 
 	deleteKeys(t, f, f.Keys.Group("main"))
 	waittest.For(t, toldIn, "verify names the way", func() bool {
@@ -166,7 +166,7 @@ func TestLostGroupRecords(t *testing.T) {
 	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, removeGroup(t, f)))
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
 	f.WaitServing(servingIn)
-	allHold(t, f, 2)
+	waitKeyCount(t, f, 2)
 }
 
 // TestUnsyncedChecks checks that the agents restore their checks in the catalog after a failover
@@ -181,7 +181,7 @@ func TestUnsyncedChecks(t *testing.T) {
 
 	startOutage(t, f, s)
 	kill(t, f, old, fleet.KindRedis)
-	waittest.For(t, failoverIn, "another server is master", func() bool {
+	waittest.For(t, failoverTimeout, "another server is master", func() bool {
 		for _, i := range others(old) {
 			if role, err := redises[i].Role(t.Context()); err == nil && role.Role == fleet.RoleMaster {
 				return true
@@ -207,25 +207,25 @@ func TestOnRealConsul(t *testing.T) {
 	addr, dns := consultest.StartRealDNS(t)
 	f := bringOn(t, addr, 3, nil)
 	master := f.master(t)
-	names(t, f, dns, "master.test-main", []int{master})
-	names(t, f, dns, "replica.test-main", others(master))
-	names(t, f, dns, "sentinel.test-main", []int{1, 2, 3})
+	waitDNS(t, f, dns, "master.test-main", []int{master})
+	waitDNS(t, f, dns, "replica.test-main", others(master))
+	waitDNS(t, f, dns, "sentinel.test-main", []int{1, 2, 3})
 
 	now := crashMaster(t, f)
-	masterTagged(t, f, now)
-	names(t, f, dns, "master.test-main", []int{now})
-	names(t, f, dns, "replica.test-main", others(now))
+	waitMasterTag(t, f, now)
+	waitDNS(t, f, dns, "master.test-main", []int{now})
+	waitDNS(t, f, dns, "replica.test-main", others(now))
 	checkReplication(t, f, 3)
 }
 
-// names waits until a Consul DNS name resolves to exactly these nodes.
-func names(t *testing.T, f *Fleet, dns, name string, nodes []int) {
+// waitDNS waits until a Consul DNS name resolves to exactly these nodes.
+func waitDNS(t *testing.T, f *Fleet, dns, name string, nodes []int) {
 	t.Helper()
 	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", dns)
 	}}
 	var last string
-	waittest.For(t, failoverIn, fmt.Sprintf("%s leads to nodes %v", name, nodes), func() bool {
+	waittest.For(t, failoverTimeout, fmt.Sprintf("%s leads to nodes %v", name, nodes), func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		got, err := r.LookupHost(ctx, name+".service.consul.")

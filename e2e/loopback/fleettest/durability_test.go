@@ -23,7 +23,7 @@ import (
 func TestBoundedMaster(t *testing.T) {
 	t.Parallel()
 	const lag = 3 * time.Second
-	f := bring(t, 3, func(g *fleet.GroupSpec) {
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) {
 		g.Durability, g.MaxLag = fleet.Bounded, fleet.Duration(lag)
 	})
 	master := f.master(t)
@@ -44,8 +44,8 @@ func TestBoundedMaster(t *testing.T) {
 	}
 	t.Logf("the last write was accepted after %s", last)
 	refuses := node(master) + ` refuses writes (NOREPLICAS): 0 replicas responded in time, but durability = "bounded" requires 1`
-	a := f.WaitFor(noticedIn, "the refusal in the verdict", func(a fleet.Assessment) bool {
-		return strings.HasPrefix(a.Reason, refuses) && seen(a, assess.CheckWritable, []string{refuses})
+	a := f.WaitFor(detectionTimeout, "the refusal in the verdict", func(a fleet.Assessment) bool {
+		return strings.HasPrefix(a.Reason, refuses) && failsWith(a, assess.CheckWritable, []string{refuses})
 	})
 	if a.State != fleet.GroupDegraded {
 		t.Errorf("the group is %s: %s", a.State, a.Reason)
@@ -65,14 +65,14 @@ func TestAcknowledgedWritesSurvive(t *testing.T) {
 
 // killMasters kills one master after the other while clients write.
 func killMasters(t *testing.T, rounds int) {
-	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Durability = fleet.Acknowledged })
-	s := &crashScene{Fleet: f, t: t}
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) { g.Durability = fleet.Acknowledged })
+	s := &crashScenario{Fleet: f, t: t}
 	l := &ledger{written: map[string]bool{}}
 	for round := range rounds {
-		s.ready()
+		s.waitReady()
 		enough := l.confirmed() + 50
 		stop := l.start(t, f, s.old, fmt.Sprint(round))
-		waittest.For(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
+		waittest.For(t, failoverTimeout, "confirmed writes", func() bool { return l.confirmed() >= enough })
 		was := highestEpoch(t, f)
 		kill(t, f, s.old, fleet.KindRedis)
 		stop()
@@ -85,14 +85,14 @@ func killMasters(t *testing.T, rounds int) {
 // After several failovers, that can be n<old> again.
 func waitEpoch(t *testing.T, f *Fleet, old int, was uint64) int {
 	t.Helper()
-	a := f.WaitFor(failoverIn, fmt.Sprintf("whole again after a failover from n%d", old), func(a fleet.Assessment) bool {
-		if a.State != fleet.GroupServing || failing(a) != "" {
+	a := f.WaitFor(failoverTimeout, fmt.Sprintf("whole again after a failover from n%d", old), func(a fleet.Assessment) bool {
+		if a.State != fleet.GroupServing || failingChecks(a) != "" {
 			return false
 		}
 		w, err := f.World(t.Context())
 		return err == nil && epoch(w) > was
 	})
-	return index(t, a.Master.Node)
+	return nodeNumber(t, a.Master.Node)
 }
 
 func highestEpoch(t *testing.T, f *Fleet) uint64 {

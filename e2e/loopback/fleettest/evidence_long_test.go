@@ -18,14 +18,14 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestEvidenceCutsLong kills the agent before and after each effect.
-func TestEvidenceCutsLong(t *testing.T) {
+// TestEvidenceInterruptedLong kills the agent before and after each effect.
+func TestEvidenceInterruptedLong(t *testing.T) {
 	t.Parallel()
-	var all []cutPlace
+	var all []effectPoint
 	for _, l := range crashLabels() {
-		all = append(all, cutPlace{l, effect.Before}, cutPlace{l, effect.After})
+		all = append(all, effectPoint{l, effect.Before}, effectPoint{l, effect.After})
 	}
-	cutCrashes(t, all...)
+	interruptFailovers(t, all...)
 }
 
 // TestEvidenceLong checks the remaining preconditions of a failover request.
@@ -33,44 +33,44 @@ func TestEvidenceLong(t *testing.T) {
 	t.Parallel()
 	t.Run("cannot reach Consul", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
+		s := newCrash(t, nil, withEvidenceTimeouts)
 		s.consul.SetError(500)
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("(no-claim)")
+		s.waitLog("(no-claim)")
 		s.consul.SetError(0)
-		s.notAsked()
-		s.whole()
+		s.checkNoRequest()
+		s.waitHealthy()
 	})
 	t.Run("a minority of the sentinels", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
+		s := newCrash(t, nil, withEvidenceTimeouts)
 		for _, i := range others(s.old) {
 			signal(t, s.Fleet, i, fleet.KindSentinel, syscall.SIGSTOP)
 		}
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("(no-majority)")
-		s.notAsked()
-		s.judge()
+		s.waitLog("(no-majority)")
+		s.checkNoRequest()
+		s.checkHistory()
 	})
 	t.Run("it stands still before it asks", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
-		s.stall.Store(int64(evidence.Patience(fleet.Monitor{DownAfter: evidentDownAfter}) + 500*time.Millisecond))
+		s := newCrash(t, nil, withEvidenceTimeouts)
+		s.stall.Store(int64(evidence.Patience(fleet.Monitor{DownAfter: evidenceDownAfter}) + 500*time.Millisecond))
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("(too-late)")
-		s.notAsked()
-		s.whole()
+		s.waitLog("(too-late)")
+		s.checkNoRequest()
+		s.waitHealthy()
 	})
 	t.Run("no replica in sync", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
+		s := newCrash(t, nil, withEvidenceTimeouts)
 		for _, i := range others(s.old) {
 			signal(t, s.Fleet, i, fleet.KindRedis, syscall.SIGSTOP)
 		}
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("(no-synced-replica)")
-		s.notAsked()
-		s.judge()
+		s.waitLog("(no-synced-replica)")
+		s.checkNoRequest()
+		s.checkHistory()
 	})
 }
 
@@ -82,27 +82,27 @@ func TestEvidenceAndRestartsLong(t *testing.T) {
 	for _, delay := range []time.Duration{0, 20 * time.Millisecond, 50 * time.Millisecond, 300 * time.Millisecond, time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			t.Parallel()
-			s := newCrash(t, nil, evident)
+			s := newCrash(t, nil, withEvidenceTimeouts)
 			kill(t, s.Fleet, s.old, fleet.KindRedis)
 			time.Sleep(delay) // the timing under test
-			asMaster := s.startAgain()
-			if asMaster && s.asked.Load() > 0 {
+			asMaster := s.restartOldMaster()
+			if asMaster && s.requests.Load() > 0 {
 				t.Error("it started as the master although a sentinel was asked for a failover")
 			}
-			s.whole()
+			s.waitHealthy()
 		})
 	}
 }
 
-// startAgain starts the old master as its unit would, and reports whether it started as master. If
+// restartOldMaster starts the old master as its unit would, and reports whether it started as master. If
 // the agent started it first, the fence would wait for the port forever, so it is canceled.
-func (s *crashScene) startAgain() (asMaster bool) {
+func (s *crashScenario) restartOldMaster() (asMaster bool) {
 	s.t.Helper()
 	ctx, cancel := context.WithCancelCause(s.t.Context())
 	defer cancel(nil)
 	taken := errors.New("its port is taken")
 	start, err := boot.Fence(ctx, boot.Options{
-		Config: s.AgentConfig(s.old), Instance: redisID, Wait: failoverIn,
+		Config: s.AgentConfig(s.old), Instance: redisID, Wait: failoverTimeout,
 		Tell: func(h boot.Held) {
 			s.Logger("fence").Info(h.Error())
 			if h.Rule == "port-in-use" {
@@ -122,7 +122,7 @@ func (s *crashScene) startAgain() (asMaster bool) {
 }
 
 // startedByAgent waits for the agent to run the old master, and reports whether it is master.
-func (s *crashScene) startedByAgent() (asMaster bool) {
+func (s *crashScenario) startedByAgent() (asMaster bool) {
 	s.t.Helper()
 	units, server := s.Units(s.old), s.Redis(s.old)
 	var role redis.Role
@@ -144,19 +144,19 @@ func TestQuickRestartLong(t *testing.T) {
 	t.Parallel()
 	const downAfter = 8 * time.Second
 	s := newCrash(t, nil, func(g *fleet.GroupSpec) {
-		evident(g)
+		withEvidenceTimeouts(g)
 		g.Sentinel.DownAfter, g.OnCrash = fleet.Duration(downAfter), fleet.OnCrashRestart
 	})
 	for i := 1; i <= 3; i++ { // young sentinels would allow the start anyway
-		waittest.For(t, failoverIn, fmt.Sprintf("the sentinel on n%d has run for down-after", i), func() bool {
+		waittest.For(t, failoverTimeout, fmt.Sprintf("the sentinel on n%d has run for down-after", i), func() bool {
 			v, err := s.Sentinel(i).Observe(t.Context(), "main", false)
 			return err == nil && v.Uptime > downAfter
 		})
 	}
 	kill(t, s.Fleet, s.old, fleet.KindRedis)
-	s.says("can restart before any sentinel marks it as down (on_crash = restart)")
-	s.notAsked()
-	if master := s.whole(); master != s.old {
+	s.waitLog("can restart before any sentinel marks it as down (on_crash = restart)")
+	s.checkNoRequest()
+	if master := s.waitHealthy(); master != s.old {
 		t.Errorf("n%d is the master, and n%d was", master, s.old)
 	}
 }

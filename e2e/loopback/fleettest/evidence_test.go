@@ -22,87 +22,87 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// evidentDownAfter is the shortest down-after that gives an agent the maximum evidence.Patience.
-const evidentDownAfter = fleet.Duration(20 * time.Second)
+// evidenceDownAfter is the shortest down-after that gives an agent the maximum evidence.Patience.
+const evidenceDownAfter = fleet.Duration(20 * time.Second)
 
-// evident gives an agent time to request a failover before Sentinel starts its own.
-func evident(g *fleet.GroupSpec) {
-	g.Sentinel.DownAfter, g.Sentinel.FailoverTimeout = evidentDownAfter, fleet.Duration(10*time.Second)
+// withEvidenceTimeouts gives an agent time to request a failover before Sentinel starts its own.
+func withEvidenceTimeouts(g *fleet.GroupSpec) {
+	g.Sentinel.DownAfter, g.Sentinel.FailoverTimeout = evidenceDownAfter, fleet.Duration(10*time.Second)
 }
 
-// crashScene is a group whose master is about to be killed, with clients.
-type crashScene struct {
+// crashScenario is a group whose master is about to be killed, with clients.
+type crashScenario struct {
 	*Fleet
 	t      *testing.T
 	consul *devconsul.Server
 	// old is the node of the master that dies.
 	old int
 	rec *recorder.Recorder
-	// asked counts the requests to sentinels.
-	asked atomic.Int32
+	// requests counts the requests to sentinels.
+	requests atomic.Int32
 	// stall is how long an agent sleeps just before its request.
 	stall atomic.Int64
 }
 
 // newCrash brings up a group that is ready for an evidence-based failover.
-func newCrash(t *testing.T, c *cut, edit func(*fleet.GroupSpec)) *crashScene {
+func newCrash(t *testing.T, c *crashPoint, edit func(*fleet.GroupSpec)) *crashScenario {
 	t.Helper()
 	server, addr := StandIn(t)
-	s := &crashScene{Fleet: New(t, &nets, addr), t: t, consul: server}
+	s := &crashScenario{Fleet: New(t, &nets, addr), t: t, consul: server}
 	s.Apply(fleet.SpecRecord{Spec: s.Spec(3, edit)})
 	s.StartCoordinator(1, nil)
 	for i := 1; i <= 3; i++ {
 		if c != nil {
-			s.mortalAgent(i, c)
+			s.killableAgent(i, c)
 			continue
 		}
 		s.StartAgent(i, func(o *agent.Options) { o.Hook = s.count })
 	}
-	s.ready()
+	s.waitReady()
 	s.record()
 	return s
 }
 
-// ready waits for the preconditions of an evidence-based failover.
-func (s *crashScene) ready() {
+// waitReady waits for the preconditions of an evidence-based failover.
+func (s *crashScenario) waitReady() {
 	t := s.t
 	t.Helper()
 	s.old = s.master(t)
 	waittest.For(t, servingIn, "the master's agent knows that the group serves", func() bool {
-		return strings.Contains(ReadFile(t, memoryFile(s.Fleet, s.old)), `"served": true`)
+		return strings.Contains(ReadFile(t, stateFile(s.Fleet, s.old)), `"served": true`)
 	})
-	waittest.For(t, failoverIn, "each sentinel could promote a replica", s.promotable)
-	waittest.For(t, failoverIn, "both replicas are online", func() bool {
+	waittest.For(t, failoverTimeout, "each sentinel could promote a replica", s.promotable)
+	waittest.For(t, failoverTimeout, "both replicas are online", func() bool {
 		in, err := s.Redis(s.old).Observe(t.Context())
 		return err == nil && len(in.Replicas) == 2 && !slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State != "online" })
 	})
-	time.Sleep(masterLook) // let its agent see that too
+	time.Sleep(masterPollDelay) // let its agent see that too
 }
 
 // crashMaster kills the master once its agent can request a failover, and returns the new master.
 func crashMaster(t *testing.T, f *Fleet) int {
 	t.Helper()
-	s := &crashScene{Fleet: f, t: t}
-	s.ready()
+	s := &crashScenario{Fleet: f, t: t}
+	s.waitReady()
 	kill(t, f, s.old, fleet.KindRedis)
 	return waitMaster(t, f, s.old)
 }
 
-// answer waits until all servers reply to PING.
-func (s *crashScene) answer() {
+// waitResponsive waits until all servers reply to PING.
+func (s *crashScenario) waitResponsive() {
 	s.t.Helper()
 	for i := 1; i <= 3; i++ {
-		waittest.For(s.t, failoverIn, fmt.Sprintf("n%d answers", i), func() bool { return s.Redis(i).Ping(s.t.Context()) == nil })
+		waittest.For(s.t, failoverTimeout, fmt.Sprintf("n%d answers", i), func() bool { return s.Redis(i).Ping(s.t.Context()) == nil })
 	}
 }
 
-// masterLook exceeds the agent's 1 s poll interval.
-const masterLook = 1500 * time.Millisecond
+// masterPollDelay exceeds the agent's 1 s poll interval.
+const masterPollDelay = 1500 * time.Millisecond
 
 // promotable reports whether the master's agent and every sentinel have seen both replicas in sync.
 // No failover is requested until then, and a sentinel that polled during the sync takes 10 s to
 // poll again.
-func (s *crashScene) promotable() bool {
+func (s *crashScenario) promotable() bool {
 	w, err := s.World(s.t.Context())
 	if err != nil {
 		return false
@@ -123,7 +123,7 @@ func (s *crashScene) promotable() bool {
 	return true
 }
 
-func (s *crashScene) count(_ context.Context, l effect.Label, at effect.Point) error {
+func (s *crashScenario) count(_ context.Context, l effect.Label, at effect.Point) error {
 	if l != agent.LabelAsk || at != effect.Before {
 		return nil
 	}
@@ -131,11 +131,11 @@ func (s *crashScene) count(_ context.Context, l effect.Label, at effect.Point) e
 		time.Sleep(d)
 		return nil // the log shows whether it still sends the request
 	}
-	s.asked.Add(1)
+	s.requests.Add(1)
 	return nil
 }
 
-func (s *crashScene) record() {
+func (s *crashScenario) record() {
 	s.t.Helper()
 	o := recorder.Options{Group: "main", Servers: map[string]string{}, Password: s.Password()}
 	for i := 1; i <= 3; i++ {
@@ -150,49 +150,49 @@ func (s *crashScene) record() {
 	waittest.For(s.t, servingIn, "clients write", func() bool { n, _ := s.rec.Acknowledged(); return n > 5 })
 }
 
-// whole waits until the group is healthy and the claim is released. Clients must not have seen two
+// waitHealthy waits until the group is healthy and the claim is released. Clients must not have seen two
 // masters, or lost more than the write in flight.
-func (s *crashScene) whole() (master int) {
+func (s *crashScenario) waitHealthy() (master int) {
 	s.t.Helper()
-	s.answer() // the assessment may still use old reports
-	master = index(s.t, s.WaitServing(failoverIn).Master.Node)
-	ctx, cancel := context.WithTimeout(s.t.Context(), failoverIn)
+	s.waitResponsive() // the assessment may still use old reports
+	master = nodeNumber(s.t, s.WaitServing(failoverTimeout).Master.Node)
+	ctx, cancel := context.WithTimeout(s.t.Context(), failoverTimeout)
 	defer cancel()
 	if err := s.rec.Look(ctx); err != nil {
 		s.t.Error(err)
 	}
-	waittest.For(s.t, failoverIn, "the claim is given up", func() bool {
+	waittest.For(s.t, failoverTimeout, "the claim is given up", func() bool {
 		e, _, err := s.Client.Get(s.t.Context(), s.Keys.Claim("main"))
 		return err == nil && e.Session == ""
 	})
-	s.judge()
+	s.checkHistory()
 	return master
 }
 
-func (s *crashScene) judge() {
+func (s *crashScenario) checkHistory() {
 	s.t.Helper()
 	group := s.rec.Stop()
 	found := clients.Check(clients.History{Length: time.Hour, Groups: []clients.Group{group}}).Rows[0].Groups["main"]
-	s.t.Logf("%d acknowledged, %d lost, two masters for %v, asked %d times", found.Acknowledged, found.Lost, found.Dual, s.asked.Load())
+	s.t.Logf("%d acknowledged, %d lost, two masters for %v, asked %d times", found.Acknowledged, found.Lost, found.Dual, s.requests.Load())
 	if found.Dual > 0 {
 		s.t.Errorf("two servers took writes at once for %v", found.Dual)
 	}
 	if found.Lost > 1 { // there is one writer, which waits for each answer
 		s.t.Errorf("%d acknowledged writes are lost", found.Lost)
 	}
-	if n := s.asked.Load(); n > 1 {
+	if n := s.requests.Load(); n > 1 {
 		s.t.Errorf("%d requests for one crash", n)
 	}
 }
 
-// says waits until the daemons' log contains text.
-func (s *crashScene) says(text string) {
+// waitLog waits until the daemons' log contains text.
+func (s *crashScenario) waitLog(text string) {
 	s.t.Helper()
-	waittest.For(s.t, failoverIn, "the log says "+text, func() bool { return strings.Contains(s.Log.String(), text) })
+	waittest.For(s.t, failoverTimeout, "the log says "+text, func() bool { return strings.Contains(s.Log.String(), text) })
 }
 
-// hold acquires the group's claim with another session.
-func (s *crashScene) hold() {
+// acquireClaim acquires the group's claim with another session.
+func (s *crashScenario) acquireClaim() {
 	s.t.Helper()
 	session, err := s.Client.CreateSession(s.t.Context(), "another asker", time.Minute, 0)
 	Must(s.t, err)
@@ -208,58 +208,58 @@ func TestEvidence(t *testing.T) {
 	t.Parallel()
 	t.Run("a crash is met at once", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
+		s := newCrash(t, nil, withEvidenceTimeouts)
 		began := time.Now()
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("asked the sentinel on")
-		tagged(t, s)
+		s.waitLog("asked the sentinel on")
+		waitNewMasterTag(t, s)
 		t.Logf("Consul leads to another master %v after the kill", time.Since(began).Round(time.Millisecond))
-		if now := s.whole(); now == s.old || s.asked.Load() != 1 {
-			t.Errorf("the master was n%d and is n%d; asked %d times", s.old, now, s.asked.Load())
+		if now := s.waitHealthy(); now == s.old || s.requests.Load() != 1 {
+			t.Errorf("the master was n%d and is n%d; asked %d times", s.old, now, s.requests.Load())
 		}
 	})
 	t.Run("so is a shutdown", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
+		s := newCrash(t, nil, withEvidenceTimeouts)
 		_ = s.Redis(s.old).Shutdown(t.Context(), false)
-		s.says("asked the sentinel on")
-		if now := s.whole(); now == s.old {
+		s.waitLog("asked the sentinel on")
+		if now := s.waitHealthy(); now == s.old {
 			t.Errorf("n%d is master again", now)
 		}
 	})
 	t.Run("a second asker is refused", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
-		s.hold()
+		s := newCrash(t, nil, withEvidenceTimeouts)
+		s.acquireClaim()
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("(no-claim)")
-		s.notAsked()
+		s.waitLog("(no-claim)")
+		s.checkNoRequest()
 	})
 	t.Run("Consul's answer is lost", func(t *testing.T) {
 		t.Parallel()
-		s := newCrash(t, nil, evident)
+		s := newCrash(t, nil, withEvidenceTimeouts)
 		s.consul.SetFaults(devconsul.Faults{Path: "/v1/txn", AfterEffect: true, Drop: true})
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
-		s.says("(no-claim)")
+		s.waitLog("(no-claim)")
 		s.consul.SetFaults(devconsul.Faults{})
-		s.notAsked()
-		s.whole()
+		s.checkNoRequest()
+		s.waitHealthy()
 	})
 }
 
-// notAsked checks that no failover was requested. Callers first wait for a log line that comes
+// checkNoRequest checks that no failover was requested. Callers first wait for a log line that comes
 // after any request.
-func (s *crashScene) notAsked() {
+func (s *crashScenario) checkNoRequest() {
 	s.t.Helper()
-	if n := s.asked.Load(); n > 0 {
+	if n := s.requests.Load(); n > 0 {
 		s.t.Errorf("a sentinel was asked %d times", n)
 	}
 }
 
-// tagged waits until Consul tags a new master.
-func tagged(t *testing.T, s *crashScene) {
+// waitNewMasterTag waits until Consul tags a new master.
+func waitNewMasterTag(t *testing.T, s *crashScenario) {
 	t.Helper()
-	waittest.For(t, failoverIn, "Consul leads to another master", func() bool {
+	waittest.For(t, failoverTimeout, "Consul leads to another master", func() bool {
 		entries, err := s.Client.Services(t.Context(), "test-main")
 		return err == nil && slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool {
 			return slices.Contains(e.Tags, "master") && e.Addr != addrOf(s.Fleet, s.old)
@@ -272,38 +272,38 @@ func crashLabels() []effect.Label {
 	return []effect.Label{agent.LabelGiveUp, publish.LabelClaim, agent.LabelAsking, agent.LabelAsk, publish.LabelRelease, agent.LabelTakeUp, agent.LabelFollow, agent.LabelTell}
 }
 
-// cutPlace is a point at which an agent is killed.
-type cutPlace struct {
+// effectPoint is a point at which an agent is killed.
+type effectPoint struct {
 	label effect.Label
 	at    effect.Point
 }
 
-// TestEvidenceCuts kills and restarts the crashed master's agent during an evidence-based failover.
+// TestEvidenceInterrupted kills and restarts the crashed master's agent during an evidence-based failover.
 // There must never be two masters, and the group must recover automatically (promise resumable). It
 // covers the points with the most partial state: a marker without a claim, a recorded but unsent
-// request, and a sent but unannounced request. TestEvidenceCutsLong covers all.
-func TestEvidenceCuts(t *testing.T) {
+// request, and a sent but unannounced request. TestEvidenceInterruptedLong covers all.
+func TestEvidenceInterrupted(t *testing.T) {
 	t.Parallel()
-	cutCrashes(t, cutPlace{agent.LabelGiveUp, effect.After}, cutPlace{agent.LabelAsking, effect.After}, cutPlace{agent.LabelAsk, effect.After})
+	interruptFailovers(t, effectPoint{agent.LabelGiveUp, effect.After}, effectPoint{agent.LabelAsking, effect.After}, effectPoint{agent.LabelAsk, effect.After})
 }
 
-func cutCrashes(t *testing.T, places ...cutPlace) {
+func interruptFailovers(t *testing.T, places ...effectPoint) {
 	for _, p := range places {
 		t.Run(fmt.Sprintf("%s %s", p.at, p.label), func(t *testing.T) {
 			t.Parallel()
-			c := newCut(p.label, p.at)
-			s := newCrash(t, c, evident)
+			c := newCrashPoint(p.label, p.at)
+			s := newCrash(t, c, withEvidenceTimeouts)
 			if p.label == agent.LabelTakeUp {
-				s.hold()
+				s.acquireClaim()
 			}
 			kill(t, s.Fleet, s.old, fleet.KindRedis)
-			c.wait(t, s.Fleet, cutServingIn).again()
+			c.wait(t, s.Fleet, resumeTimeout).restart()
 			if p.label == agent.LabelTakeUp { // the other session keeps its claim
-				s.WaitServing(failoverIn)
-				s.judge()
+				s.WaitServing(failoverTimeout)
+				s.checkHistory()
 				return
 			}
-			s.whole()
+			s.waitHealthy()
 		})
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-func index(t *testing.T, node string) int {
+func nodeNumber(t *testing.T, node string) int {
 	t.Helper()
 	var i int
 	if _, err := fmt.Sscanf(node, "n%d", &i); err != nil {
@@ -32,11 +32,11 @@ func killInstance(t *testing.T, f *Fleet, i int, id fleet.InstanceID) {
 	Must(t, f.Units(i).Kill(ctx, id))
 }
 
-// masterTagged waits until node is the only passing master in Consul.
-func masterTagged(t *testing.T, f *Fleet, node int) {
+// waitMasterTag waits until node is the only passing master in Consul.
+func waitMasterTag(t *testing.T, f *Fleet, node int) {
 	t.Helper()
 	want := fleet.Addr{Host: f.Host(node), Port: 6379}
-	waittest.For(t, failoverIn, "Consul's master tag on "+want.String(), func() bool {
+	waittest.For(t, failoverTimeout, "Consul's master tag on "+want.String(), func() bool {
 		entries, err := f.Client.Services(t.Context(), "test-main")
 		if err != nil {
 			return false
@@ -57,14 +57,14 @@ func masterTagged(t *testing.T, f *Fleet, node int) {
 // That can be n<old> again if a stall on a busy host caused a second failover.
 func waitMaster(t *testing.T, f *Fleet, old int) int {
 	t.Helper()
-	a := f.WaitFor(failoverIn, fmt.Sprintf("whole again after a failover from n%d", old), func(a fleet.Assessment) bool {
-		if a.State != fleet.GroupServing || failing(a) != "" {
+	a := f.WaitFor(failoverTimeout, fmt.Sprintf("whole again after a failover from n%d", old), func(a fleet.Assessment) bool {
+		if a.State != fleet.GroupServing || failingChecks(a) != "" {
 			return false
 		}
 		w, err := f.World(t.Context())
 		return err == nil && epoch(w) > 0 && (a.Master.Node != node(old) || epoch(w) > 1)
 	})
-	return index(t, a.Master.Node)
+	return nodeNumber(t, a.Master.Node)
 }
 
 // epoch returns the sentinels' highest config epoch, which is 0 until the first failover.
@@ -85,7 +85,7 @@ func TestFailover(t *testing.T) {
 	t.Parallel()
 	t.Run("a master that is shut down returns as a replica", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, quickDetection)
+		f := bringUp(t, 3, quickDetection)
 		old := f.master(t)
 		Must(t, f.Redis(old).Set(t.Context(), "kept", "yes"))
 		_ = f.Redis(old).Shutdown(t.Context(), false)
@@ -94,7 +94,7 @@ func TestFailover(t *testing.T) {
 			t.Errorf("a read at a replica while the master is down gave %q, %v", got, err)
 		}
 		now := waitMaster(t, f, old)
-		masterTagged(t, f, now)
+		waitMasterTag(t, f, now)
 		if got, _, err := f.Redis(now).Get(t.Context(), "kept"); err != nil || got != "yes" {
 			t.Errorf("the new master shows %q, %v", got, err)
 		}
@@ -102,59 +102,59 @@ func TestFailover(t *testing.T) {
 	})
 	t.Run("a master that crashes returns as a replica", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, quickDetection)
+		f := bringUp(t, 3, quickDetection)
 		old := f.master(t)
 		kill(t, f, old, fleet.KindRedis)
 		now := waitMaster(t, f, old)
-		masterTagged(t, f, now)
+		waitMasterTag(t, f, now)
 		checkReplication(t, f, 3)
 	})
 	t.Run("an asked failover keeps password and roles", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, nil)
+		f := bringUp(t, 3, nil)
 		old := f.master(t)
-		waittest.For(t, failoverIn, "SENTINEL FAILOVER is taken", func() bool {
+		waittest.For(t, failoverTimeout, "SENTINEL FAILOVER is taken", func() bool {
 			return f.Sentinel(old).Failover(t.Context(), "main") == nil
 		})
 		now := waitMaster(t, f, old)
-		masterTagged(t, f, now)
+		waitMasterTag(t, f, now)
 		checkReplication(t, f, 3)
 	})
 	t.Run("a crashed replica and a crashed sentinel start again", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, nil)
+		f := bringUp(t, 3, nil)
 		master := f.master(t)
 		other := master%3 + 1
-		before := pids(t, f, 3)
+		before := invocations(t, f, 3)
 		kill(t, f, other, fleet.KindRedis)
 		kill(t, f, other, fleet.KindSentinel)
 		waittest.For(t, servingIn, "both run again", func() bool {
-			now := pids(t, f, 3)
-			return changed(before, now) == 2 && len(now) == len(before)
+			now := invocations(t, f, 3)
+			return countRestarted(before, now) == 2 && len(now) == len(before)
 		})
-		if a := f.WaitServing(failoverIn); index(t, a.Master.Node) != master {
+		if a := f.WaitServing(failoverTimeout); nodeNumber(t, a.Master.Node) != master {
 			t.Errorf("the master moved to %s", a.Master.Node)
 		}
 	})
 	t.Run("without sentinels a crashed master starts again as what it was", func(t *testing.T) {
 		t.Parallel()
-		f := bring(t, 3, withoutSentinels)
+		f := bringUp(t, 3, withoutSentinels)
 		master := f.master(t)
 		Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
-		onDisk(t, f, master)
+		waitPersisted(t, f, master)
 		kill(t, f, master, fleet.KindRedis)
-		waittest.For(t, failoverIn, "the master answers again", func() bool {
+		waittest.For(t, failoverTimeout, "the master answers again", func() bool {
 			got, _, err := f.Redis(master).Get(t.Context(), "kept")
 			return err == nil && got == "yes"
 		})
-		if a := f.WaitServing(failoverIn); index(t, a.Master.Node) != master {
+		if a := f.WaitServing(failoverTimeout); nodeNumber(t, a.Master.Node) != master {
 			t.Errorf("the master moved to %s", a.Master.Node)
 		}
 	})
 }
 
-// pids returns the invocation ID of each running process, by node and instance.
-func pids(t *testing.T, f *Fleet, n int) map[string]string {
+// invocations returns the invocation ID of each running process, by node and instance.
+func invocations(t *testing.T, f *Fleet, n int) map[string]string {
 	t.Helper()
 	out := map[string]string{}
 	for i := 1; i <= n; i++ {
@@ -171,8 +171,8 @@ func pids(t *testing.T, f *Fleet, n int) map[string]string {
 	return out
 }
 
-// changed counts the processes that have stopped or restarted.
-func changed(before, now map[string]string) int {
+// countRestarted counts the processes that have stopped or restarted.
+func countRestarted(before, now map[string]string) int {
 	n := 0
 	for name, inv := range before {
 		if now[name] != inv {

@@ -96,10 +96,10 @@ func sentinelFaults() []fault {
 		},
 		{
 			check: sentinel.CheckPromotable, what: "replicas that may not be promoted",
-			do:    func(t *testing.T, g *group) { priorities(t, g, 0) },
+			do:    func(t *testing.T, g *group) { setPriorities(t, g, 0) },
 			names: func(*group) []string { return []string{"none is seen from n1, n2 and n3"} },
 			may:   []string{assess.CheckDrift},
-			heal:  func(t *testing.T, g *group) { priorities(t, g, 100) },
+			heal:  func(t *testing.T, g *group) { setPriorities(t, g, 100) },
 		},
 		{
 			check: sentinel.CheckReach, what: "a sentinel that shows its peers a wrong password",
@@ -117,9 +117,9 @@ func sentinelFaults() []fault {
 	}
 }
 
-// priorities sets replica-priority on both replicas, and shortens the sentinels' INFO period from
+// setPriorities sets replica-priority on both replicas, and shortens the sentinels' INFO period from
 // 10 s to 500 ms.
-func priorities(t *testing.T, g *group, priority int) {
+func setPriorities(t *testing.T, g *group, priority int) {
 	for i := 1; i <= 3; i++ {
 		cli(t, g.Fleet, i, sentinelPort, "SENTINEL DEBUG info-period 500")
 	}

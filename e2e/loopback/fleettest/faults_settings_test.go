@@ -117,23 +117,23 @@ func flood(t *testing.T, g *group) {
 }
 
 func snapshotFile(g *group) string {
-	return filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "dump.rdb")
+	return filepath.Join(instanceDir(g.Fleet, g.one, fleet.KindRedis), "dump.rdb")
 }
 
 // blockRewrite replaces redis.conf with a directory, which even root cannot overwrite, and expects
 // an event (hazard S15).
 func blockRewrite(t *testing.T, g *group) {
-	conf := filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
+	conf := filepath.Join(instanceDir(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
 	Must(t, os.Rename(conf, conf+".aside"))
 	Must(t, os.Mkdir(conf, 0o700))
-	waitEvent(t, g.Fleet, knownIn, node(g.one)+" cannot rewrite its redis.conf")
+	waitEvent(t, g.Fleet, statusDelay, node(g.one)+" cannot rewrite its redis.conf")
 }
 
 func unblockRewrite(t *testing.T, g *group) {
-	conf := filepath.Join(folder(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
+	conf := filepath.Join(instanceDir(g.Fleet, g.one, fleet.KindRedis), "redis.conf")
 	Must(t, os.Remove(conf))
 	Must(t, os.Rename(conf+".aside", conf))
-	waitEvent(t, g.Fleet, knownIn, node(g.one)+" can rewrite its redis.conf again")
+	waitEvent(t, g.Fleet, statusDelay, node(g.one)+" can rewrite its redis.conf again")
 }
 
 // slowFaults returns faults that only the agent's infrequent checks detect.

@@ -271,7 +271,7 @@ func (f *Fleet) WaitFor(limit time.Duration, what string, ok func(fleet.Assessme
 		if a, err = f.Assessment(f.t.Context()); err == nil && ok(a) {
 			return nil
 		}
-		return errors.Join(fmt.Errorf("%s; last status: %s (%s)\n%s", what, a.State, a.Reason, failing(a)), err)
+		return errors.Join(fmt.Errorf("%s; last status: %s (%s)\n%s", what, a.State, a.Reason, failingChecks(a)), err)
 	})
 	return a
 }
@@ -280,11 +280,11 @@ func (f *Fleet) WaitFor(limit time.Duration, what string, ok func(fleet.Assessme
 func (f *Fleet) WaitServing(limit time.Duration) fleet.Assessment {
 	f.t.Helper()
 	return f.WaitFor(limit, "serving and verified", func(a fleet.Assessment) bool {
-		return a.State == fleet.GroupServing && failing(a) == ""
+		return a.State == fleet.GroupServing && failingChecks(a) == ""
 	})
 }
 
-func failing(a fleet.Assessment) string {
+func failingChecks(a fleet.Assessment) string {
 	var b strings.Builder
 	for _, c := range a.Checks {
 		if !c.OK {
@@ -320,20 +320,20 @@ func (f *Fleet) PasswordOf(group string) string {
 	return p.Reveal()
 }
 
-// answersIn is the reply timeout of test clients. The agent's 1 s is too short, because tests often
+// replyTimeout is the reply timeout of test clients. The agent's 1 s is too short, because tests often
 // do not retry and a busy host can stall that long.
-const answersIn = 10 * time.Second
+const replyTimeout = 10 * time.Second
 
 // Redis connects to the server of node n<i> until the test ends.
 func (f *Fleet) Redis(i int) *redis.Server {
-	c := redis.DialTimeout(fleet.Addr{Host: f.Host(i), Port: 6379}, f.Password(), answersIn)
+	c := redis.DialTimeout(fleet.Addr{Host: f.Host(i), Port: 6379}, f.Password(), replyTimeout)
 	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
 // Sentinel connects to the sentinel of node n<i> until the test ends.
 func (f *Fleet) Sentinel(i int) *redis.SentinelClient {
-	c := redis.DialSentinelTimeout(fleet.Addr{Host: f.Host(i), Port: 26379}, f.Password(), answersIn)
+	c := redis.DialSentinelTimeout(fleet.Addr{Host: f.Host(i), Port: 26379}, f.Password(), replyTimeout)
 	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -358,7 +358,7 @@ func (f *Fleet) close() {
 	if f.t.Failed() {
 		f.t.Logf("log of the daemons:\n%s", tail(f.Log.String()))
 	}
-	waittest.NoError(f.t, answersIn, func() error { return os.RemoveAll(f.Dir) }) // a background save outlives its killed server
+	waittest.NoError(f.t, replyTimeout, func() error { return os.RemoveAll(f.Dir) }) // a background save outlives its killed server
 }
 
 // killAll kills every process that the fleet's agents started.

@@ -15,9 +15,9 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// takeover is how long a real Consul may take to expire a frozen holder's session: twice the 10 s
+// sessionExpiry is how long a real Consul may take to expire a frozen holder's session: twice the 10 s
 // TTL (hazard K1), plus the lock-delay.
-const takeover = 30 * time.Second
+const sessionExpiry = 30 * time.Second
 
 // TestFrozenCoordinator checks promise fenced-leader on a real Consul. A coordinator is frozen past
 // its lease while another forms the group. Once resumed, it must write nothing and stand by. The
@@ -38,9 +38,9 @@ func TestFrozenCoordinator(t *testing.T) {
 		}
 		return string(e.Value)
 	}
-	first := startKilled(t, f, order{Coordinator: config("c1")})
+	first := startKilled(t, f, killPlan{Coordinator: config("c1")})
 	waittest.For(t, servingIn, "c1 leads", func() bool { return strings.Contains(holder(), "c1") })
-	startKilled(t, f, order{Coordinator: config("c2")})
+	startKilled(t, f, killPlan{Coordinator: config("c2")})
 	for i := range 3 {
 		f.StartAgent(i+1, nil)
 	}
@@ -50,9 +50,9 @@ func TestFrozenCoordinator(t *testing.T) {
 	})
 	Must(t, syscall.Kill(first.pid, syscall.SIGSTOP))
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	waittest.For(t, takeover, "c2 leads", func() bool { return strings.Contains(holder(), "c2") })
+	waittest.For(t, sessionExpiry, "c2 leads", func() bool { return strings.Contains(holder(), "c2") })
 	f.WaitServing(servingIn)
-	before := written(t, f)
+	before := rawGroupRecord(t, f)
 	Must(t, syscall.Kill(first.pid, syscall.SIGCONT))
 	waittest.For(t, servingIn, "c1 knows that it no longer leads", func() bool {
 		for _, line := range strings.Split(f.Log.String(), "\n") {
@@ -63,7 +63,7 @@ func TestFrozenCoordinator(t *testing.T) {
 		return false
 	})
 	f.WaitServing(servingIn)
-	if after := written(t, f); before != after {
+	if after := rawGroupRecord(t, f); before != after {
 		t.Errorf("the group record changed after c1 woke:\n%s\n%s", before, after)
 	}
 	events, err := f.Client.List(t.Context(), f.Keys.Events())
@@ -79,8 +79,8 @@ func TestFrozenCoordinator(t *testing.T) {
 	}
 }
 
-// written returns the group's raw record.
-func written(t *testing.T, f *Fleet) string {
+// rawGroupRecord returns the group's raw record.
+func rawGroupRecord(t *testing.T, f *Fleet) string {
 	t.Helper()
 	e, found, err := f.Client.Get(t.Context(), f.Keys.Group("main"))
 	if err != nil || !found {

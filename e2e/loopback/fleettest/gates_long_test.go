@@ -40,16 +40,16 @@ func waitOperation(t *testing.T, f *Fleet, id string, limit time.Duration, ok fu
 	return r
 }
 
-// gatesScene is a group whose master is on n1, and whose canary is on n2, while an application writes.
-type gatesScene struct {
+// gatesScenario is a group whose master is on n1, and whose canary is on n2, while an application writes.
+type gatesScenario struct {
 	*Fleet
 	t      *testing.T
 	before map[string]string
 	done   func() string
 }
 
-// newGatesScene starts the group with hook installed in the canary's agent.
-func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
+// newGatesScenario starts the group with hook installed in the canary's agent.
+func newGatesScenario(t *testing.T, hook effect.Hook) gatesScenario {
 	t.Helper()
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, withConfig(nil)), InitialMaster: map[string]string{"main": "n1"}})
@@ -58,47 +58,47 @@ func newGatesScene(t *testing.T, hook effect.Hook) gatesScene {
 	f.StartAgent(2, func(o *agent.Options) { o.Hook = hook })
 	f.StartAgent(3, nil)
 	f.WaitServing(servingIn)
-	return gatesScene{Fleet: f, t: t, before: pids(t, f, 3), done: application(t, f)}
+	return gatesScenario{Fleet: f, t: t, before: invocations(t, f, 3), done: application(t, f)}
 }
 
-// ask starts a rollout whose soak outlasts the test.
-func (s gatesScene) ask(deadline time.Duration) string {
+// startRollout starts a rollout whose soak outlasts the test.
+func (s gatesScenario) startRollout(deadline time.Duration) string {
 	return applySpec(s.t, s.Fleet, s.Spec(3, withConfig(fleet.Directives{"databases": {"32"}})), newRollout(time.Hour, deadline))
 }
 
-func (s gatesScene) soaks(id string) {
+func (s gatesScenario) waitSoaking(id string) {
 	s.t.Helper()
-	if r := waitOperation(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestSoak || r.Halted }); r.Halted {
+	if r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Request) bool { return r.Phase == fleet.RequestSoak || r.Halted }); r.Halted {
 		s.t.Fatal(r.Waits)
 	}
 }
 
-// halts checks that the rollout halts for the given reason, with one server restarted and the
+// waitHalted checks that the rollout halts for the given reason, with one server restarted and the
 // master writable.
-func (s gatesScene) halts(id, why string) {
+func (s gatesScenario) waitHalted(id, why string) {
 	s.t.Helper()
-	r := waitOperation(s.t, s.Fleet, id, rolloutIn, func(r fleet.Request) bool { return r.Halted })
+	r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Request) bool { return r.Halted })
 	if s.t.Log(r.Waits); !strings.Contains(r.Waits, why) {
 		s.t.Errorf("it does not say %q", why)
 	}
 	if err := s.Redis(1).Set(s.t.Context(), "after the halt", "it serves"); err != nil {
 		s.t.Error(err)
 	}
-	s.started(2)
+	s.checkStarts(2)
 }
 
-// started checks the canary's total start count, and that no other process was restarted.
-func (s gatesScene) started(times int) {
+// checkStarts checks the canary's total start count, and that no other process was restarted.
+func (s gatesScenario) checkStarts(times int) {
 	s.t.Helper()
-	if n, starts := changed(s.before, pids(s.t, s.Fleet, 3)), serverStarts(s.t, s.Fleet, 2); n != min(1, times-1) || starts != times {
+	if n, starts := countRestarted(s.before, invocations(s.t, s.Fleet, 3)), serverStarts(s.t, s.Fleet, 2); n != min(1, times-1) || starts != times {
 		s.t.Errorf("%d processes were touched, and the canary was started %d times, want %d", n, starts, times)
 	}
 }
 
-// reverts rolls back to the original spec and checks that measurements stop.
-func (s gatesScene) reverts(kind string) {
+// rollBack rolls back to the original spec and checks that measurements stop.
+func (s gatesScenario) rollBack(kind string) {
 	s.t.Helper()
-	if r := waitOperation(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutIn, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
+	if r := waitOperation(s.t, s.Fleet, rollOut(s.t, s.Fleet, nil), rolloutTimeout, func(r fleet.Request) bool { return r.Phase == fleet.RequestDone || r.Halted }); r.Halted {
 		s.t.Fatal(r.Waits)
 	}
 	s.WaitServing(servingIn)
@@ -106,7 +106,7 @@ func (s gatesScene) reverts(kind string) {
 	if databases, _ := setting(s.t, s.Fleet, 2, "databases"); databases != "16" {
 		s.t.Errorf("the canary has %s databases", databases)
 	}
-	s.started(3)
+	s.checkStarts(3)
 	waittest.For(s.t, servingIn, "no report has vitals", func() bool {
 		w, err := s.World(s.t.Context())
 		for _, r := range w.Reports {
@@ -125,7 +125,7 @@ func (s gatesScene) reverts(kind string) {
 func TestChangeCanarySlowDiskLong(t *testing.T) {
 	t.Parallel()
 	var slow atomic.Bool
-	s := newGatesScene(t, func(ctx context.Context, l effect.Label, at effect.Point) error {
+	s := newGatesScenario(t, func(ctx context.Context, l effect.Label, at effect.Point) error {
 		if l == apply.LabelRestart {
 			slow.Store(true)
 		}
@@ -137,25 +137,25 @@ func TestChangeCanarySlowDiskLong(t *testing.T) {
 		}
 		return nil
 	})
-	s.halts(s.ask(20*time.Second), "the fsync gate is closed: the server on n2")
-	s.reverts("canary-slow-disk")
+	s.waitHalted(s.startRollout(20*time.Second), "the fsync gate is closed: the server on n2")
+	s.rollBack("canary-slow-disk")
 }
 
-// TestChangeCanaryCutOffLong checks that nothing restarts while the master writes a snapshot. It
+// TestChangeCanaryUnreachableLong checks that nothing restarts while the master writes a snapshot. It
 // then stops the canary's agent and freezes its instances during the soak.
-func TestChangeCanaryCutOffLong(t *testing.T) {
+func TestChangeCanaryUnreachableLong(t *testing.T) {
 	t.Parallel()
-	s := newGatesScene(t, nil)
+	s := newGatesScenario(t, nil)
 	cli(t, s.Fleet, 1, redisPort, "MSET a 1 b 2", "CONFIG SET rdb-key-save-delay 60000000", "BGSAVE", "CONFIG SET rdb-key-save-delay 0")
-	id := s.ask(rolloutIn)
-	waitOperation(t, s.Fleet, id, rolloutIn/3, func(r fleet.Request) bool {
+	id := s.startRollout(rolloutTimeout)
+	waitOperation(t, s.Fleet, id, rolloutTimeout/3, func(r fleet.Request) bool {
 		return holds(r.Waits, "the save gate is closed: the server on n1")
 	})
-	s.started(1)
+	s.checkStarts(1)
 	s.done()
 	cli(t, s.Fleet, 1, redisPort, "FLUSHALL")
 	s.done = application(t, s.Fleet)
-	s.soaks(id)
+	s.waitSoaking(id)
 
 	send := func(sig syscall.Signal) {
 		signal(t, s.Fleet, 2, fleet.KindRedis, sig)
@@ -163,19 +163,19 @@ func TestChangeCanaryCutOffLong(t *testing.T) {
 	}
 	stopAgent(t, s.Fleet, 2)
 	send(syscall.SIGSTOP)
-	s.halts(id, "there is no report for the server on n2")
+	s.waitHalted(id, "there is no report for the server on n2")
 	send(syscall.SIGCONT)
 	s.StartAgent(2, nil)
-	s.reverts("canary-cut-off")
+	s.rollBack("canary-cut-off")
 }
 
-// TestChangeCanaryWorseLong checks that the canary's latency halts the soak, and that its errors do
+// TestChangeCanaryDegradedLong checks that the canary's latency halts the soak, and that its errors do
 // if the latency gate is skipped.
-func TestChangeCanaryWorseLong(t *testing.T) {
+func TestChangeCanaryDegradedLong(t *testing.T) {
 	t.Parallel()
-	s := newGatesScene(t, nil)
-	id := s.ask(rolloutIn)
-	s.soaks(id)
+	s := newGatesScenario(t, nil)
+	id := s.startRollout(rolloutTimeout)
+	s.waitSoaking(id)
 	c := goredis.NewClient(&goredis.Options{Addr: fleet.Addr{Host: s.Host(2), Port: redisPort}.String(), Password: s.Password(), DisableIdentity: true})
 	defer func() { _ = c.Close() }()
 	meanwhile := func(pause time.Duration, why string, command ...any) {
@@ -187,10 +187,10 @@ func TestChangeCanaryWorseLong(t *testing.T) {
 				_ = c.Do(ctx, command...).Err() // the gate observes the result
 			}
 		})
-		s.halts(id, why)
+		s.waitHalted(id, why)
 	}
 	meanwhile(0, "the latency gate is closed: the server on n2", "CLIENT", "PAUSE", 200)
-	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutIn, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
+	r, err := rollout.Resume(waitOperation(t, s.Fleet, id, rolloutTimeout, func(fleet.Request) bool { return true }), []fleet.Gate{fleet.GateLatency})
 	Must(t, err)
 	putRecord(t, s.Fleet, s.Keys.Request(id), r)
 	meanwhile(10*time.Millisecond, "the errors gate is closed: the server on n2", "NOSUCHCOMMAND")

@@ -37,8 +37,8 @@ func replaceDirectory(t *testing.T, dir string) {
 	Must(t, errors.Join(err, os.Remove(dir+".old")))
 }
 
-// override waits until the rule holds the instance, and starts it as fence --force does.
-func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string) {
+// forceStart waits until the rule holds the instance, and starts it as fence --force does.
+func forceStart(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string) {
 	t.Helper()
 	waittest.NoError(t, servingIn, func() error {
 		o, err := boot.PlanOverride(t.Context(), boot.Options{Config: f.AgentConfig(node), Instance: id}, rule)
@@ -53,11 +53,11 @@ func override(t *testing.T, f *Fleet, node int, id fleet.InstanceID, rule string
 // that status shows the engine's error.
 func TestSyncLoopLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	master := f.master(t)
 	replica := master%3 + 1
 	cli(t, f, master, redisPort, "SET kept yes")
-	replaceDirectory(t, folder(f, replica, fleet.KindRedis))
+	replaceDirectory(t, instanceDir(f, replica, fleet.KindRedis))
 	forceFullSync(t, f, replica, master)
 	a := f.WaitFor(time.Minute, "the replica is stopped", func(a fleet.Assessment) bool {
 		return slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return strings.Contains(c.Seen, "kept requesting full syncs") })
@@ -74,7 +74,7 @@ func TestSyncLoopLong(t *testing.T) {
 	if time.Sleep(3 * time.Second); syncs() != before {
 		t.Errorf("%d further full syncs after %d", syncs()-before, before)
 	}
-	override(t, f, replica, redisID, converge.RuleSyncLoop)
+	forceStart(t, f, replica, redisID, converge.RuleSyncLoop)
 	f.WaitServing(servingIn)
 	if got := cli(t, f, replica, redisPort, "GET kept"); !strings.Contains(got, "yes") {
 		t.Errorf("the replica has %q", got)
@@ -85,7 +85,7 @@ func TestSyncLoopLong(t *testing.T) {
 // overridden.
 func TestForcedStartLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	for _, i := range []int{master%3 + 1, (master+1)%3 + 1} {
@@ -94,7 +94,7 @@ func TestForcedStartLong(t *testing.T) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
 	}
 	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
-	override(t, f, master, redisID, fence.RuleNoMajority)
+	forceStart(t, f, master, redisID, fence.RuleNoMajority)
 	f.WaitFor(servingIn, "the master serves", func(fleet.Assessment) bool {
 		got, _, _ := f.Redis(master).Get(t.Context(), "kept")
 		return got == "yes"

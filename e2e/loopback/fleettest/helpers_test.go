@@ -36,7 +36,7 @@ import (
 // withFailover is called. Even on a slow host, a test can then see the fence wait for the failover.
 func withoutFailover(t *testing.T, f *Fleet, i int) {
 	t.Helper()
-	path := filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")
+	path := filepath.Join(instanceDir(f, i, fleet.KindSentinel), "sentinel.conf")
 	before := ReadFile(t, path)
 	after := regexp.MustCompile(`(?m)^(sentinel monitor main \S+ 6379) 2$`).ReplaceAllString(before, "$1 9")
 	if after == before {
@@ -111,22 +111,22 @@ func startUnit(t *testing.T, f *Fleet, i int, id fleet.InstanceID, args ...strin
 	Must(t, err)
 }
 
-// darken simulates a power loss: it stops all daemons and instances and keeps their files.
-func darken(t *testing.T, f *Fleet) {
+// powerOffAll simulates a power loss: it stops all daemons and instances and keeps their files.
+func powerOffAll(t *testing.T, f *Fleet) {
 	t.Helper()
 	f.stopDaemons(3)
 	f.killAll()
 }
 
-// dark brings up a group with data, calls darken, and returns the fleet and its last master.
-func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
+// poweredOffFleet brings up a group with data, calls darken, and returns the fleet and its last master.
+func poweredOffFleet(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 	t.Helper()
-	f = bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
+	f = bringUp(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
 	master = f.master(t)
 	Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 	waittest.For(t, servingIn, "every agent has seen the data", func() bool {
 		for i := 1; i <= 3; i++ {
-			b, _ := os.ReadFile(memoryFile(f, i))
+			b, _ := os.ReadFile(stateFile(f, i))
 			if !strings.Contains(string(b), `"had_data": true`) || !strings.Contains(string(b), `"served": true`) {
 				return false
 			}
@@ -134,15 +134,15 @@ func dark(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 		return true
 	})
 	for i := 1; i <= 3; i++ {
-		onDisk(t, f, i)
+		waitPersisted(t, f, i)
 	}
-	darken(t, f)
+	powerOffAll(t, f)
 	return f, master
 }
 
-// onDisk waits until the data of node n<i> is in its AOF and would survive a kill. The rewrite
+// waitPersisted waits until the data of node n<i> is in its AOF and would survive a kill. The rewrite
 // after the first sync can be late, and a slow fsync delays writes by 2 s.
-func onDisk(t *testing.T, f *Fleet, i int) {
+func waitPersisted(t *testing.T, f *Fleet, i int) {
 	t.Helper()
 	waittest.For(t, servingIn, fmt.Sprintf("the data of n%d is in its append-only file", i), func() bool {
 		info := cli(t, f, i, redisPort, "INFO persistence")
@@ -150,16 +150,16 @@ func onDisk(t *testing.T, f *Fleet, i int) {
 	})
 }
 
-func memoryFile(f *Fleet, i int) string {
+func stateFile(f *Fleet, i int) string {
 	return filepath.Join(f.AgentConfig(i).StateDir, "instances", string(redisID)+".json")
 }
 
 // addrOf returns the server address of node n<i>.
 func addrOf(f *Fleet, i int) fleet.Addr { return fleet.Addr{Host: f.Host(i), Port: redisPort} }
 
-// heldSoon reruns the fence until it holds the server under one of the rules. Another rule can
+// waitFenceHolds reruns the fence until it holds the server under one of the rules. Another rule can
 // apply while peers are starting or take over 0.4 s to reply. The fence must never allow a start.
-func heldSoon(t *testing.T, f *Fleet, i int, rules ...string) {
+func waitFenceHolds(t *testing.T, f *Fleet, i int, rules ...string) {
 	t.Helper()
 	var held *boot.Held
 	waittest.For(t, servingIn, fmt.Sprintf("n%d is held by the rule %s", i, strings.Join(rules, " or ")), func() bool {
@@ -171,21 +171,21 @@ func heldSoon(t *testing.T, f *Fleet, i int, rules ...string) {
 	})
 }
 
-// startsAs checks that the fence allowed a start under one of the rules, as a replica of follow or
+// wantStart checks that the fence allowed a start under one of the rules, as a replica of follow or
 // as master if follow is zero.
-func startsAs(t *testing.T, start boot.Start, err error, follow fleet.Addr, rules ...string) {
+func wantStart(t *testing.T, start boot.Start, err error, follow fleet.Addr, rules ...string) {
 	t.Helper()
 	if err != nil || start.Follow != follow || !slices.Contains(rules, start.Rule) {
 		t.Fatalf("the fence gave %v, %v; want a start following %q by the rule %s", start, err, follow, strings.Join(rules, " or "))
 	}
 }
 
-// whole waits until the given servers have the data and the replicas are connected to master.
-func whole(t *testing.T, f *Fleet, master int, replicas ...int) {
+// waitReplicated waits until the given servers have the data and the replicas are connected to master.
+func waitReplicated(t *testing.T, f *Fleet, master int, replicas ...int) {
 	t.Helper()
 	for _, i := range append([]int{master}, replicas...) {
 		r := f.Redis(i)
-		waittest.For(t, failoverIn, fmt.Sprintf("n%d shows the data in its role", i), func() bool {
+		waittest.For(t, failoverTimeout, fmt.Sprintf("n%d shows the data in its role", i), func() bool {
 			got, _, err := r.Get(t.Context(), "kept")
 			info, errInfo := r.Observe(t.Context())
 			if errors.Join(err, errInfo) != nil || got != "yes" {
@@ -241,13 +241,13 @@ func cliTry(t *testing.T, f *Fleet, i, port int, password string, lines ...strin
 	return string(out)
 }
 
-// folder returns the directory of an instance on node n<i>.
-func folder(f *Fleet, i int, kind fleet.Kind) string {
+// instanceDir returns the directory of an instance on node n<i>.
+func instanceDir(f *Fleet, i int, kind fleet.Kind) string {
 	return apply.Dir(f.AgentConfig(i).DataDir, instanceID(kind))
 }
 
-// bringCluster starts a coordinator and n agents, and waits until their cluster serves.
-func bringCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
+// bringUpCluster starts a coordinator and n agents, and waits until their cluster serves.
+func bringUpCluster(t *testing.T, n int, edit func(*fleet.GroupSpec)) *Fleet {
 	t.Helper()
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.ClusterSpec(n, edit)})
@@ -317,19 +317,19 @@ func (f *Fleet) client(t *testing.T, i int) *goredis.Client {
 	return c
 }
 
-// errCut is returned for the interrupted effect and all of the daemon's later effects.
-var errCut = errors.New("the daemon was cut here")
+// errInterrupted is returned for the interrupted effect and all of the daemon's later effects.
+var errInterrupted = errors.New("the daemon was cut here")
 
-// cut is an interruption point. It kills the first daemon that reaches it.
-type cut struct {
+// crashPoint is an interruption point. It kills the first daemon that reaches it.
+type crashPoint struct {
 	label  effect.Label
 	at     effect.Point
 	taken  atomic.Bool
-	victim chan *mortal
+	victim chan *killableDaemon
 }
 
 // wait returns the interrupted daemon once it has exited.
-func (c *cut) wait(t *testing.T, f *Fleet, limit time.Duration) *mortal {
+func (c *crashPoint) wait(t *testing.T, f *Fleet, limit time.Duration) *killableDaemon {
 	t.Helper()
 	select {
 	case m := <-c.victim:
@@ -338,52 +338,52 @@ func (c *cut) wait(t *testing.T, f *Fleet, limit time.Duration) *mortal {
 	case <-time.After(limit):
 		a, err := f.Assessment(t.Context())
 		t.Fatalf("no daemon came to %q within %s; the group is %s (%s), %v\n%s\n%s",
-			c.label, limit, a.State, a.Reason, err, failing(a), tail(f.Log.String()))
+			c.label, limit, a.State, a.Reason, err, failingChecks(a), tail(f.Log.String()))
 		return nil
 	}
 }
 
-// mortal is an in-process daemon that can simulate kill -9. Once dead, it changes nothing on its
+// killableDaemon is an in-process daemon that can simulate kill -9. Once dead, it changes nothing on its
 // node or in Consul, not even to clean up.
-type mortal struct {
-	line   *line
+type killableDaemon struct {
+	link   *consulLink
 	dead   atomic.Bool
 	cancel context.CancelFunc
 	daemon *Daemon
 	// node is the number of an agent's node; 0 for a coordinator.
 	node int
-	// again restarts the daemon.
-	again func() *mortal
+	// restart restarts the daemon.
+	restart func() *killableDaemon
 }
 
-// die simulates kill -9.
-func (m *mortal) die() {
+// kill simulates kill -9.
+func (m *killableDaemon) kill() {
 	m.dead.Store(true)
-	m.line.cut()
+	m.link.disconnect()
 	m.cancel()
 }
 
 // hook returns a hook that kills the daemon at c and rejects all later effects.
-func (m *mortal) hook(c *cut) effect.Hook {
+func (m *killableDaemon) hook(c *crashPoint) effect.Hook {
 	return func(_ context.Context, l effect.Label, at effect.Point) error {
 		if m.dead.Load() {
-			return errCut
+			return errInterrupted
 		}
 		if c != nil && l == c.label && at == c.at && c.taken.CompareAndSwap(false, true) {
-			m.die()
+			m.kill()
 			c.victim <- m
-			return errCut
+			return errInterrupted
 		}
 		return nil
 	}
 }
 
-// mortalAgent starts the agent of node n<i>; c may be nil.
-func (f *Fleet) mortalAgent(i int, c *cut) *mortal {
+// killableAgent starts the agent of node n<i>; c may be nil.
+func (f *Fleet) killableAgent(i int, c *crashPoint) *killableDaemon {
 	o := agent.Options{Config: f.AgentConfig(i), Log: f.Logger(fmt.Sprintf("agent n%d", i))}
-	m := &mortal{node: i, again: func() *mortal { return f.mortalAgent(i, nil) }}
-	return f.runMortal(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
-		o.Config.Consul.Address, o.Hook = m.line.Addr(), m.hook(c)
+	m := &killableDaemon{node: i, restart: func() *killableDaemon { return f.killableAgent(i, nil) }}
+	return f.runKillable(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.link.Addr(), m.hook(c)
 		return agent.Run(ctx, o)
 	})
 }
@@ -395,18 +395,18 @@ func (f *Fleet) coordinatorConfig(i int) specfile.CoordinatorConfig {
 	}
 }
 
-// mortalCoordinator starts coordinator c<i>; c may be nil.
-func (f *Fleet) mortalCoordinator(i int, c *cut) *mortal {
+// killableCoordinator starts coordinator c<i>; c may be nil.
+func (f *Fleet) killableCoordinator(i int, c *crashPoint) *killableDaemon {
 	o := coordinator.Options{Config: f.coordinatorConfig(i), Log: f.Logger(fmt.Sprintf("coordinator c%d", i))}
-	m := &mortal{again: func() *mortal { return f.mortalCoordinator(i, nil) }}
-	return f.runMortal(m, fmt.Sprintf("coordinator-%d", i), func(ctx context.Context) error {
-		o.Config.Consul.Address, o.Hook = m.line.Addr(), m.hook(c)
+	m := &killableDaemon{restart: func() *killableDaemon { return f.killableCoordinator(i, nil) }}
+	return f.runKillable(m, fmt.Sprintf("coordinator-%d", i), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.link.Addr(), m.hook(c)
 		return coordinator.Run(ctx, o)
 	})
 }
 
-func (f *Fleet) runMortal(m *mortal, name string, run func(context.Context) error) *mortal {
-	m.line = newLine(f.t, f.Consul)
+func (f *Fleet) runKillable(m *killableDaemon, name string, run func(context.Context) error) *killableDaemon {
+	m.link = newConsulLink(f.t, f.Consul)
 	ready := make(chan struct{})
 	m.daemon = f.run(name, func(ctx context.Context) error {
 		ctx, m.cancel = context.WithCancel(ctx)
@@ -418,32 +418,32 @@ func (f *Fleet) runMortal(m *mortal, name string, run func(context.Context) erro
 	return m
 }
 
-// orderVariable names an order file. If it is set, the test binary runs as a daemon.
-const orderVariable = "REDFLEET_TEST_ORDER"
+// killPlanVariable names an order file. If it is set, the test binary runs as a daemon.
+const killPlanVariable = "REDFLEET_TEST_ORDER"
 
-// order configures a daemon subprocess and the point at which it gets SIGKILL.
-type order struct {
+// killPlan configures a daemon subprocess and the point at which it gets SIGKILL.
+type killPlan struct {
 	Agent       *specfile.AgentConfig
 	Coordinator *specfile.CoordinatorConfig
 	Label       effect.Label
 	At          effect.Point
 }
 
-func (o order) who() string {
+func (o killPlan) daemonName() string {
 	if o.Agent != nil {
 		return "agent " + o.Agent.Node
 	}
 	return "coordinator " + o.Coordinator.Name
 }
 
-// obey runs the daemon of an order file until it is killed, or the parent test exits and so closes
+// runKillPlan runs the daemon of an order file until it is killed, or the parent test exits and so closes
 // stdin.
-func obey(path string) error {
+func runKillPlan(path string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	var o order
+	var o killPlan
 	if err := json.Unmarshal(b, &o); err != nil {
 		return err
 	}
@@ -456,13 +456,13 @@ func obey(path string) error {
 	log := logrus.New()
 	log.SetOutput(os.Stdout)
 	if o.Agent != nil {
-		return agent.Run(ctx, agent.Options{Config: *o.Agent, Log: log.WithField("who", o.who()), Hook: o.hook})
+		return agent.Run(ctx, agent.Options{Config: *o.Agent, Log: log.WithField("who", o.daemonName()), Hook: o.hook})
 	}
-	return coordinator.Run(ctx, coordinator.Options{Config: *o.Coordinator, Log: log.WithField("who", o.who()), Hook: o.hook})
+	return coordinator.Run(ctx, coordinator.Options{Config: *o.Coordinator, Log: log.WithField("who", o.daemonName()), Hook: o.hook})
 }
 
 // hook sends SIGKILL to the current process at the order's point.
-func (o order) hook(_ context.Context, l effect.Label, at effect.Point) error {
+func (o killPlan) hook(_ context.Context, l effect.Label, at effect.Point) error {
 	if l != o.Label || at != o.At {
 		return nil
 	}
@@ -481,13 +481,13 @@ func holds(text string, parts ...string) bool {
 	return true
 }
 
-// untagged returns a hook that delays the demotion until the node has lost its master tag.
-func (f *Fleet) untagged(node int) effect.Hook {
+// delayUntilUntagged returns a hook that delays the demotion until the node has lost its master tag.
+func (f *Fleet) delayUntilUntagged(node int) effect.Hook {
 	return func(ctx context.Context, l effect.Label, at effect.Point) error {
 		if l != agent.LabelDepose || at != effect.Before {
 			return nil
 		}
-		if err := waittest.Poll(context.Background(), knownIn, func() error {
+		if err := waittest.Poll(context.Background(), statusDelay, func() error {
 			entries, err := f.Client.Services(ctx, "test-main")
 			if slices.ContainsFunc(entries, func(e fleet.ServiceEntry) bool { return e.Addr == addrOf(f, node) && slices.Contains(e.Tags, "master") }) {
 				return errors.New("it still has the master tag")
@@ -538,13 +538,13 @@ func confs(t *testing.T, f *Fleet) map[string]string {
 	return out
 }
 
-// knownIn is how outdated a status may be.
-const knownIn = 10 * time.Second
+// statusDelay is how outdated a status may be.
+const statusDelay = 10 * time.Second
 
 // master waits until the group is serving, and returns the number of its master's node.
 func (f *Fleet) master(t *testing.T) int {
 	t.Helper()
-	return index(t, f.WaitServing(servingIn).Master.Node)
+	return nodeNumber(t, f.WaitServing(servingIn).Master.Node)
 }
 
 // newFleet prepares a fleet on its own in-memory Consul.

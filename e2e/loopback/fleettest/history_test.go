@@ -45,14 +45,14 @@ func watchHistory(t *testing.T, f *Fleet) *history {
 	return h
 }
 
-// mayEnd sets whether the test will wipe Consul. ended reports whether it has.
-func (h *history) mayEnd(may bool) {
+// allowLoss sets whether the test will wipe Consul. ended reports whether it has.
+func (h *history) allowLoss(may bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.losable = may
 }
 
-func (h *history) ended() bool {
+func (h *history) wasLost() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.lost
@@ -109,14 +109,14 @@ func (h *history) check(t *testing.T) fleet.Group {
 	})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, f := range h.faults() {
+	for _, f := range h.violations() {
 		t.Error(f)
 	}
 	return h.last
 }
 
-// faults returns the violations. The caller must hold mu.
-func (h *history) faults() []string {
+// violations returns the violations. The caller must hold mu.
+func (h *history) violations() []string {
 	out := slices.Clone(h.problems)
 	for kind, seen := range map[string]map[string]bool{"decision": h.decisions, "secret": h.secrets, "fleet identity": h.fleets} {
 		if len(seen) != 1 {
@@ -126,8 +126,8 @@ func (h *history) faults() []string {
 	return out
 }
 
-// TestHistoryNotices checks that history detects injected violations.
-func TestHistoryNotices(t *testing.T) {
+// TestHistoryDetectsViolations checks that history detects injected violations.
+func TestHistoryDetectsViolations(t *testing.T) {
 	t.Parallel()
 	keys := fleet.KeysOf("test")
 	group := fleet.Group{Format: fleet.Format, ID: "g", Name: "main", Decision: fleet.Decision{Node: "n1"}}
@@ -157,7 +157,7 @@ func TestHistoryNotices(t *testing.T) {
 			h := newHistory()
 			h.read(keys, []consul.Entry{entry(t, keys.Group("main"), group, 1), entry(t, keys.Secret("main"), sec, 1), entry(t, keys.Control(), control, 1)})
 			h.read(keys, []consul.Entry{entry(t, tt.key, tt.first, tt.made), entry(t, tt.key, tt.then, tt.remade)})
-			if got := h.faults(); len(got) != tt.faults {
+			if got := h.violations(); len(got) != tt.faults {
 				t.Errorf("%d faults, want %d: %q", len(got), tt.faults, got)
 			}
 		})

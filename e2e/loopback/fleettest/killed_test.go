@@ -29,14 +29,14 @@ import (
 const (
 	// killRounds is the number of bootstraps.
 	killRounds = 6
-	// killedAtOnce limits concurrent rounds, since each has four Go processes.
-	killedAtOnce = 2
+	// maxConcurrentRounds limits concurrent rounds, since each has four Go processes.
+	maxConcurrentRounds = 2
 	// seedVariable reproduces a run when set to its logged seed.
 	seedVariable = "REDFLEET_TEST_SEED"
 )
 
-// everyAgents returns the bootstrap effects that occur on every node.
-func everyAgents() []effect.Label {
+// agentLabels returns the bootstrap effects that occur on every node.
+func agentLabels() []effect.Label {
 	return []effect.Label{
 		agent.LabelNode, agent.LabelGoal, agent.LabelSecret, agent.LabelMemory,
 		apply.LabelFolder, apply.LabelIdentity, apply.LabelRedis, apply.LabelSentinel, apply.LabelRemember,
@@ -44,13 +44,13 @@ func everyAgents() []effect.Label {
 	}
 }
 
-func coordinators() []effect.Label {
+func coordinatorLabels() []effect.Label {
 	return []effect.Label{
 		coordinator.LabelLease, coordinator.LabelDecision, coordinator.LabelCommit, coordinator.LabelEvents,
 	}
 }
 
-// TestKilledProcesses samples TestCutsLong on real processes. Each daemon gets SIGKILL at a
+// TestKilledProcesses samples TestBootstrapInterruptedLong on real processes. Each daemon gets SIGKILL at a
 // random effect of bootstrap and is restarted.
 func TestKilledProcesses(t *testing.T) {
 	t.Parallel()
@@ -63,7 +63,7 @@ func TestKilledProcesses(t *testing.T) {
 	}
 	t.Logf("%s=%d", seedVariable, seed)
 	var workers errgroup.Group
-	workers.SetLimit(killedAtOnce)
+	workers.SetLimit(maxConcurrentRounds)
 	for round := range killRounds {
 		workers.Go(func() error {
 			t.Run(fmt.Sprintf("round %d", round+1), func(t *testing.T) {
@@ -77,37 +77,37 @@ func TestKilledProcesses(t *testing.T) {
 
 func runKilled(t *testing.T, random *rand.Rand) {
 	f := newFleet(t)
-	f.LeaseTTL = cutTTL
+	f.LeaseTTL = shortLeaseTTL
 	h := watchHistory(t, f)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, nil)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(bootstrapNodes, nil)})
 	pick := func(from []effect.Label) (effect.Label, effect.Point) {
 		return from[random.IntN(len(from))], []effect.Point{effect.Before, effect.After}[random.IntN(2)]
 	}
 	coordinatorConfig := f.coordinatorConfig(1)
-	orders := []order{{Coordinator: &coordinatorConfig}}
-	for i := range cutNodes {
+	orders := []killPlan{{Coordinator: &coordinatorConfig}}
+	for i := range bootstrapNodes {
 		config := f.AgentConfig(i + 1)
-		orders = append(orders, order{Agent: &config})
+		orders = append(orders, killPlan{Agent: &config})
 	}
-	var all []*killed
+	var all []*killedProcess
 	for _, o := range orders {
-		o.Label, o.At = pick(everyAgents())
+		o.Label, o.At = pick(agentLabels())
 		if o.Coordinator != nil {
-			o.Label, o.At = pick(coordinators())
+			o.Label, o.At = pick(coordinatorLabels())
 		}
-		t.Logf("%s: SIGKILL %s %q", o.who(), o.At, o.Label)
+		t.Logf("%s: SIGKILL %s %q", o.daemonName(), o.At, o.Label)
 		all = append(all, startKilled(t, f, o))
 	}
 	for _, k := range all {
-		k.wait(t, cutServingIn)
+		k.wait(t, resumeTimeout)
 	}
 	checkOutcome(t, f, h, identities(t, f), nil)
 }
 
-// killed is a daemon subprocess that gets SIGKILL once, at an effect, and is restarted immediately.
-type killed struct {
+// killedProcess is a daemon subprocess that gets SIGKILL once, at an effect, and is restarted immediately.
+type killedProcess struct {
 	f     *Fleet
-	order order
+	order killPlan
 	// pid is the first process.
 	pid int
 	// restarted receives nil after the restart, or an error.
@@ -116,10 +116,10 @@ type killed struct {
 }
 
 // startKilled starts an order's daemon, which is stopped when the test ends.
-func startKilled(t *testing.T, f *Fleet, o order) *killed {
+func startKilled(t *testing.T, f *Fleet, o killPlan) *killedProcess {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	k := &killed{f: f, order: o, restarted: make(chan error, 1), ctx: ctx}
+	k := &killedProcess{f: f, order: o, restarted: make(chan error, 1), ctx: ctx}
 	first, err := k.start(o)
 	if err != nil {
 		cancel()
@@ -147,17 +147,17 @@ func startKilled(t *testing.T, f *Fleet, o order) *killed {
 }
 
 // start runs this test binary with an order. Canceling k.ctx kills it.
-func (k *killed) start(o order) (*exec.Cmd, error) {
+func (k *killedProcess) start(o killPlan) (*exec.Cmd, error) {
 	b, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
 	}
-	path := filepath.Join(k.f.Dir, fmt.Sprintf("%s %s.json", o.who(), o.Label))
+	path := filepath.Join(k.f.Dir, fmt.Sprintf("%s %s.json", o.daemonName(), o.Label))
 	if err := os.WriteFile(path, b, 0o600); err != nil {
 		return nil, err
 	}
 	cmd := exec.CommandContext(k.ctx, os.Args[0])
-	cmd.Env = append(os.Environ(), orderVariable+"="+path)
+	cmd.Env = append(os.Environ(), killPlanVariable+"="+path)
 	cmd.Stdout, cmd.Stderr = k.f.Log, k.f.Log
 	if _, err := cmd.StdinPipe(); err != nil { // closes when the test process exits
 		return nil, err
@@ -174,14 +174,14 @@ func wantKilled(err error) error {
 }
 
 // wait waits until the process has been killed and restarted.
-func (k *killed) wait(t *testing.T, limit time.Duration) {
+func (k *killedProcess) wait(t *testing.T, limit time.Duration) {
 	t.Helper()
 	select {
 	case err := <-k.restarted:
 		if err != nil {
-			t.Fatalf("%s: %v\n%s", k.order.who(), err, tail(k.f.Log.String()))
+			t.Fatalf("%s: %v\n%s", k.order.daemonName(), err, tail(k.f.Log.String()))
 		}
 	case <-time.After(limit):
-		t.Fatalf("%s did not come to %q within %s\n%s", k.order.who(), k.order.Label, limit, tail(k.f.Log.String()))
+		t.Fatalf("%s did not come to %q within %s\n%s", k.order.daemonName(), k.order.Label, limit, tail(k.f.Log.String()))
 	}
 }

@@ -40,7 +40,7 @@ func liveGuesses(name, is string) []string {
 // liveSettings probes a temporary server for the directives that a spec may set and CONFIG SET can
 // change.
 func liveSettings(t *testing.T, f *Fleet) (all []liveSetting) {
-	scratch := redis.DialTimeout(foreign(t, f, 99, redisPort, ""), f.Password(), answersIn)
+	scratch := redis.DialTimeout(startUnmanaged(t, f, 99, redisPort, ""), f.Password(), replyTimeout)
 	defer scratch.Close()
 	is, err := f.Redis(1).ConfigGet(t.Context(), "*")
 	Must(t, err)
@@ -71,8 +71,8 @@ names:
 	return all
 }
 
-// liveLacks describes the server's settings that differ from want.
-func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lacks []error) {
+// liveDifferences describes the server's settings that differ from want.
+func liveDifferences(t *testing.T, server *redis.Server, want map[string]string) (lacks []error) {
 	is, _ := server.ConfigGet(t.Context(), "*")
 	for name, value := range want {
 		if got, known := is[name]; !known || got != value {
@@ -82,9 +82,9 @@ func liveLacks(t *testing.T, server *redis.Server, want map[string]string) (lack
 	return lacks
 }
 
-func liveAwait(t *testing.T, server *redis.Server, want map[string]string) {
+func waitLive(t *testing.T, server *redis.Server, want map[string]string) {
 	t.Helper()
-	waittest.NoError(t, servingIn, func() error { return errors.Join(liveLacks(t, server, want)...) })
+	waittest.NoError(t, servingIn, func() error { return errors.Join(liveDifferences(t, server, want)...) })
 }
 
 // TestChangeLiveOneByOneLong checks that each directive that CONFIG SET can change is applied
@@ -96,19 +96,19 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 		withoutSentinels(g)
 		g.Config = config
 	}
-	f := bring(t, 1, edit)
+	f := bringUp(t, 1, edit)
 	server, last := f.Redis(1), ""
 	for _, s := range liveSettings(t, f) {
 		config[s.name], want[s.name] = []string{s.given}, s.reads
 		last = changeSettings(t, f, f.Spec(1, edit))
-		liveAwait(t, server, want)
+		waitLive(t, server, want)
 	}
 	waittest.For(t, servingIn, "the last request is done", isDone(t, f, last))
 	if n := serverStarts(t, f, 1); n != 1 {
 		t.Errorf("the server was started %d times", n)
 	}
 	kill(t, f, 1, fleet.KindRedis)
-	liveAwait(t, server, want)
+	waitLive(t, server, want)
 	t.Logf("%d directives", len(want))
 }
 
@@ -116,24 +116,24 @@ func TestChangeLiveOneByOneLong(t *testing.T) {
 // survive a restart without the agent.
 func TestChangeLiveLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	config, want := fleet.Directives{}, map[string]string{}
 	for _, s := range liveSettings(t, f) {
 		config[s.name], want[s.name] = []string{s.given}, s.reads
 	}
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 	waittest.For(t, 2*servingIn, "the request is done", isDone(t, f, changeSettings(t, f, f.Spec(3, withConfig(config)))))
 	replica := others(f.master(t))[0]
 	for i := 1; i <= 3; i++ {
-		liveAwait(t, f.Redis(i), want)
+		waitLive(t, f.Redis(i), want)
 	}
-	if t.Log("change kind=live", done()); changed(before, pids(t, f, 3)) > 0 {
+	if t.Log("change kind=live", done()); countRestarted(before, invocations(t, f, 3)) > 0 {
 		t.Error("a process was restarted")
 	}
 	stopAgent(t, f, replica)
 	kill(t, f, replica, fleet.KindRedis)
 	startUnit(t, f, replica, redisID)
-	liveAwait(t, f.Redis(replica), want)
+	waitLive(t, f.Redis(replica), want)
 }
 
 // TestChangeDriftLong checks that manual changes to a server or sentinel are reported and kept.
@@ -147,7 +147,7 @@ func TestChangeDriftLong(t *testing.T) {
 			g.OnDrift = policy
 		}
 	}
-	f := bring(t, 3, spec(""))
+	f := bringUp(t, 3, spec(""))
 	master := f.master(t)
 	replica := others(master)[0]
 	server, was := f.Redis(replica), map[string]string{}
@@ -167,30 +167,30 @@ func TestChangeDriftLong(t *testing.T) {
 		r := w.Reports[node(replica)].Report
 		shown := r.Instance(redisID).Redis.Drift
 		return len(r.Instance(sentinelID).ByHand) == 2 &&
-			strings.Contains(failing(a), `acllog-max-len is "129", not "128"`) &&
+			strings.Contains(failingChecks(a), `acllog-max-len is "129", not "128"`) &&
 			!slices.ContainsFunc(slices.Collect(maps.Keys(was)), func(name string) bool { return !slices.Contains(shown, name) })
 	})
-	if len(liveLacks(t, server, was)) != len(was) {
+	if len(liveDifferences(t, server, was)) != len(was) {
 		t.Error("something was set back, and the spec does not ask for that")
 	}
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, spec(fleet.OnDriftRevert))})
-	liveAwait(t, server, was)
+	waitLive(t, server, was)
 	f.WaitServing(servingIn)
-	if _, hz := setting(t, f, replica, "hz"); hz != "10" || eventsOf(t, f, `reverted failover-timeout from \"7000\" to \"5000\"`) != 1 {
-		t.Errorf("its file says hz %s, and the events are\n%s", hz, toldEvents(t, f))
+	if _, hz := setting(t, f, replica, "hz"); hz != "10" || countEvents(t, f, `reverted failover-timeout from \"7000\" to \"5000\"`) != 1 {
+		t.Errorf("its file says hz %s, and the events are\n%s", hz, eventLines(t, f))
 	}
 
 	// Exceed the spec's maxmemory, and keep changing hz as a script would.
 	cli(t, f, master, redisPort, "MULTI", "CONFIG SET maxmemory 100mb", "SETRANGE large 30000000 x", "EXEC")
 	waittest.For(t, 2*servingIn, "the agent gives up", func() bool {
 		cli(t, f, master, redisPort, "CONFIG SET hz 77")
-		return eventsOf(t, f, `keeps hz \"77\"`) > 0
+		return countEvents(t, f, `keeps hz \"77\"`) > 0
 	})
-	if n := eventsOf(t, f, `reverted hz from \"77\" to \"10\"`); n != 3 || eventsOf(t, f, "keeps maxmemory") != 1 {
-		t.Errorf("hz was set back %d times, and the events are\n%s", n, toldEvents(t, f))
+	if n := countEvents(t, f, `reverted hz from \"77\" to \"10\"`); n != 3 || countEvents(t, f, "keeps maxmemory") != 1 {
+		t.Errorf("hz was set back %d times, and the events are\n%s", n, eventLines(t, f))
 	}
-	if n, err := f.client(t, master).Exists(t.Context(), "large").Result(); n != 1 || changed(before, pids(t, f, 3)) > 0 {
+	if n, err := f.client(t, master).Exists(t.Context(), "large").Result(); n != 1 || countRestarted(before, invocations(t, f, 3)) > 0 {
 		t.Errorf("a key was evicted (%v), or a process restarted", err)
 	}
 	t.Log("change kind=drift", done())

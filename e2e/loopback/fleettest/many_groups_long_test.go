@@ -26,7 +26,7 @@ import (
 // each server restarts once, one per group at a time, and that all masters switch within one
 // window.
 func TestChangeManyGroupsLong(t *testing.T) {
-	groups, nodes, most, limit := 4, 5, 2, rolloutIn
+	groups, nodes, most, limit := 4, 5, 2, rolloutTimeout
 	if !Full() {
 		t.Parallel()
 	} else {
@@ -35,7 +35,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})
 	f.startDaemons(nodes)
-	masters, next := manyServe(t, f, limit), manySpec(f, groups, nodes, fleet.Directives{"databases": {"32"}})
+	masters, next := waitManyServing(t, f, limit), manySpec(f, groups, nodes, fleet.Directives{"databases": {"32"}})
 
 	ctx, stop := context.WithCancel(t.Context())
 	var work sync.WaitGroup
@@ -47,7 +47,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		r.Groups = append(r.Groups, g.Name)
 		password := f.PasswordOf(g.Name)
 		for _, node := range g.Nodes {
-			s := &manyServer{group: g.Name, master: node == masters[g.Name], addr: fleet.Addr{Host: f.Host(index(t, node)), Port: g.Port}, password: password}
+			s := &manyServer{group: g.Name, master: node == masters[g.Name], addr: fleet.Addr{Host: f.Host(nodeNumber(t, node)), Port: g.Port}, password: password}
 			servers = append(servers, s)
 			work.Go(func() { s.watch(ctx) })
 		}
@@ -55,7 +55,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		load[c] = startWriters(t, 1, 100*time.Millisecond, setOn(t, c))
 	}
 	done := application(t, f)
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutIn), MaxUnavailable: most,
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutTimeout), MaxUnavailable: most,
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
 	f.Apply(fleet.SpecRecord{Spec: next})
 	submit(t, f, r)
@@ -63,12 +63,12 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		t.Fatalf("%s%s; the windows are %+v", r.Waits, r.Outcome, r.Windows)
 	}
 	t.Log(r.Outcome)
-	manyServe(t, f, limit)
+	waitManyServing(t, f, limit)
 	stop()
 	work.Wait()
 
 	win := r.Windows[0]
-	atOnce, span := manyJudge(t, servers, win)
+	atOnce, span := summarizeOutages(t, servers, win)
 	if atOnce > most || win.Switched != groups {
 		t.Errorf("%d servers were down at once, and %d masters switched in the window", atOnce, win.Switched)
 	}
@@ -96,8 +96,8 @@ func manySpec(f *Fleet, groups, nodes int, config fleet.Directives) fleet.Spec {
 	return spec
 }
 
-// manyServe waits until each group has been verified, and returns the masters' nodes.
-func manyServe(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
+// waitManyServing waits until each group has been verified, and returns the masters' nodes.
+func waitManyServing(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
 	t.Helper()
 	masters := map[string]string{}
 	waittest.NoError(t, limit, func() (err error) {
@@ -105,7 +105,7 @@ func manyServe(t *testing.T, f *Fleet, limit time.Duration) map[string]string {
 			if assess.Verified(a) {
 				masters[a.Name] = a.Master.Node
 			} else if masters[a.Name] == "" {
-				err = fmt.Errorf("%s: %s\n%s", a.Name, a.Reason, failing(a))
+				err = fmt.Errorf("%s: %s\n%s", a.Name, a.Reason, failingChecks(a))
 			}
 		}
 		return err
@@ -128,7 +128,7 @@ type manyServer struct {
 
 // watch records outages by keeping a connection open, so that it misses none.
 func (s *manyServer) watch(ctx context.Context) {
-	c := redis.DialTimeout(s.addr, s.password, answersIn)
+	c := redis.DialTimeout(s.addr, s.password, replyTimeout)
 	defer func() { _ = c.Close() }()
 	var run string
 	var lost time.Time
@@ -141,7 +141,7 @@ func (s *manyServer) watch(ctx context.Context) {
 			if run != "" && run != info.RunID {
 				s.outages = append(s.outages, [2]time.Time{lost, time.Now()})
 			}
-			values, _ := c.ConfigGet(ctx, "databases") // manyJudge catches a missing value
+			values, _ := c.ConfigGet(ctx, "databases") // summarizeOutages catches a missing value
 			run, s.databases = info.RunID, values["databases"]
 			release := context.AfterFunc(ctx, func() { _ = line.Close() })
 			_, _ = io.Copy(io.Discard, line)
@@ -154,9 +154,9 @@ func (s *manyServer) watch(ctx context.Context) {
 	}
 }
 
-// manyJudge returns the most servers down simultaneously, and the time from the first switchover to
+// summarizeOutages returns the most servers down simultaneously, and the time from the first switchover to
 // the last.
-func manyJudge(t *testing.T, servers []*manyServer, win fleet.Window) (atOnce int, span time.Duration) {
+func summarizeOutages(t *testing.T, servers []*manyServer, win fleet.Window) (atOnce int, span time.Duration) {
 	t.Helper()
 	var switched []time.Time
 	for _, s := range servers {

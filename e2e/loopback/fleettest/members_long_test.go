@@ -20,8 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// reshapeIn is the timeout for a reshape operation.
-const reshapeIn = 3 * time.Minute
+// reshapeTimeout is the timeout for a reshape operation.
+const reshapeTimeout = 3 * time.Minute
 
 // reshapeTo plans and writes as `redfleet apply` does.
 func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
@@ -35,13 +35,13 @@ func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	return applySpec(t, f, next, newOperation(fleet.RequestReshape))
 }
 
-// reshaped waits for an operation to finish and checks that every armed cut occurred. It shortens
+// waitReshaped waits for an operation to finish and checks that every armed cut occurred. It shortens
 // the sentinels' INFO period so that discovering replicas does not take 10 s.
-func (s *story) reshaped(t *testing.T, id string) (outcome string) {
+func (s *interruptedRun) waitReshaped(t *testing.T, id string) (outcome string) {
 	t.Helper()
 	var r fleet.Request
 	quick := map[string]bool{}
-	s.until(t, reshapeIn, "the operation is done", func() bool {
+	s.waitUntil(t, reshapeTimeout, "the operation is done", func() bool {
 		w, err := s.f.World(t.Context())
 		if err != nil {
 			return false
@@ -49,7 +49,7 @@ func (s *story) reshaped(t *testing.T, id string) (outcome string) {
 		for node, report := range w.Reports {
 			if i := report.Report.Instance("sentinel-main-26379"); i != nil && i.Sentinel != nil && !quick[node] {
 				quick[node] = true
-				cliTry(t, s.f, index(t, node), sentinelPort, s.f.Password(), "SENTINEL DEBUG info-period 200")
+				cliTry(t, s.f, nodeNumber(t, node), sentinelPort, s.f.Password(), "SENTINEL DEBUG info-period 200")
 			}
 		}
 		if now := w.Requests[id]; now.Waits != r.Waits && now.Waits != "" {
@@ -61,7 +61,7 @@ func (s *story) reshaped(t *testing.T, id string) (outcome string) {
 	if r.Refused || r.Halted {
 		t.Fatalf("the operation is %+v", r)
 	}
-	s.checkAllCut(t)
+	s.checkAllInterrupted(t)
 	s.arm(nil)
 	return r.Outcome
 }
@@ -73,7 +73,7 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 	f, s := startInterruptible(t, 3, nil)
 	master := f.master(t)
 	away := master%3 + 1
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 	to := func(downAfter time.Duration, quorum int) func(*fleet.GroupSpec) {
 		return func(g *fleet.GroupSpec) {
 			g.OnCrash, g.Service = fleet.OnCrashRestart, "test-renamed"
@@ -86,12 +86,12 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 		if err != nil || m.DownAfter != downAfter || m.Quorum != quorum || m.FailoverTimeout != 7*time.Second || m.ParallelSyncs != 2 {
 			t.Errorf("the sentinel on n%d has %+v (%v)", i, m, err)
 		}
-		if conf := ReadFile(t, filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.conf")); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
+		if conf := ReadFile(t, filepath.Join(instanceDir(f, i, fleet.KindSentinel), "sentinel.conf")); !strings.Contains(conf, fmt.Sprintln("down-after-milliseconds main", downAfter.Milliseconds())) || strings.Contains(conf, "main 30000") {
 			t.Errorf("the sentinel on n%d has not written all down", i)
 		}
 	}
 	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelMonitor})
-	s.reshaped(t, reshapeTo(t, f, to(20*time.Second, 3)))
+	s.waitReshaped(t, reshapeTo(t, f, to(20*time.Second, 3)))
 	f.WaitServing(servingIn)
 	for i := 1; i <= 3; i++ {
 		want(i, 20*time.Second, 3)
@@ -99,13 +99,13 @@ func TestChangeSentinelSettingsLong(t *testing.T) {
 	if entries, err := f.Client.Services(t.Context(), "test-main"); len(entries) > 0 || err != nil {
 		t.Errorf("the old service has %v (%v)", entries, err)
 	}
-	if n := changed(before, pids(t, f, 3)); n != 0 {
+	if n := countRestarted(before, invocations(t, f, 3)); n != 0 {
 		t.Errorf("%d processes were restarted", n)
 	}
 
 	stopAgent(t, f, away)
 	kill(t, f, away, fleet.KindSentinel)
-	if outcome := s.reshaped(t, reshapeTo(t, f, to(4*time.Second, 2))); !strings.Contains(outcome, fmt.Sprintf("to be updated on return: the sentinel of main on n%d", away)) {
+	if outcome := s.waitReshaped(t, reshapeTo(t, f, to(4*time.Second, 2))); !strings.Contains(outcome, fmt.Sprintf("to be updated on return: the sentinel of main on n%d", away)) {
 		t.Errorf("the outcome is %q", outcome)
 	}
 	s.agent(away)
@@ -136,11 +136,11 @@ func TestChangeMembersLong(t *testing.T) {
 	three, five := []string{"n1", "n2", "n3"}, []string{"n1", "n2", "n3", "n4", "n5"}
 	f, s := startInterruptible(t, 5, on(three, three))
 	master := f.WaitServing(servingIn).Master.Node
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 
 	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelStart})
 	first := reshapeTo(t, f, on(five[:4], three))
-	s.reshaped(t, reshapeTo(t, f, on(five[:4], five)))
+	s.waitReshaped(t, reshapeTo(t, f, on(five[:4], five)))
 	a := f.WaitServing(servingIn)
 	if len(a.Replicas) != 3 || len(a.Sentinels) != 5 || a.Quorum.Required != 3 || a.Master.Node != master || !isDone(t, f, first)() {
 		t.Errorf("the group is %+v", a)
@@ -148,19 +148,19 @@ func TestChangeMembersLong(t *testing.T) {
 
 	rest := slices.DeleteFunc(slices.Clone(five[:4]), func(node string) bool { return node == master })
 	s.arm([]effect.Label{coordinator.LabelRequest, apply.LabelRetire, apply.LabelForget})
-	s.reshaped(t, reshapeTo(t, f, on(rest, three)))
+	s.waitReshaped(t, reshapeTo(t, f, on(rest, three)))
 	a = f.WaitServing(servingIn)
 	if len(a.Replicas) != 2 || len(a.Sentinels) != 3 || a.Quorum.Required != 2 || a.Master.Node == master {
 		t.Errorf("the group is %+v", a)
 	}
-	if now := pids(t, f, 5); changed(before, now) != 1 || len(now) != 6 {
+	if now := invocations(t, f, 5); countRestarted(before, now) != 1 || len(now) != 6 {
 		t.Errorf("these ran: %v; these run: %v", before, now)
 	}
-	if files, _ := filepath.Glob(filepath.Join(folder(f, index(t, master), fleet.KindRedis), "appendonly*")); len(files) == 0 {
+	if files, _ := filepath.Glob(filepath.Join(instanceDir(f, nodeNumber(t, master), fleet.KindRedis), "appendonly*")); len(files) == 0 {
 		t.Errorf("the data of %s is not kept", master)
 	}
 
-	s.reshaped(t, reshapeTo(t, f, on(five[:4], five))) // as `spec revert` does
+	s.waitReshaped(t, reshapeTo(t, f, on(five[:4], five))) // as `spec revert` does
 	if a = f.WaitServing(servingIn); len(a.Replicas) != 3 || len(a.Sentinels) != 5 {
 		t.Errorf("the group is %+v", a)
 	}
@@ -173,13 +173,13 @@ func TestChangeGrowLong(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, withoutSentinels)
 	master := f.master(t)
-	before := pids(t, f, 3)
+	before := invocations(t, f, 3)
 	w := startWriters(t, 1, 20*time.Millisecond, setOn(t, f.client(t, master))) // clients do not use Sentinel yet
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSentinel, apply.LabelStart})
-	s.reshaped(t, reshapeTo(t, f, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(5 * time.Second) }))
+	s.waitReshaped(t, reshapeTo(t, f, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(5 * time.Second) }))
 	a := f.WaitServing(servingIn)
 	w.stop()
-	if n := changed(before, pids(t, f, 3)); n != 0 || a.Topology != fleet.Sentinel || len(a.Sentinels) != 3 || index(t, a.Master.Node) != master {
+	if n := countRestarted(before, invocations(t, f, 3)); n != 0 || a.Topology != fleet.Sentinel || len(a.Sentinels) != 3 || nodeNumber(t, a.Master.Node) != master {
 		t.Errorf("%d processes were restarted, and the group is %+v", n, a)
 	}
 

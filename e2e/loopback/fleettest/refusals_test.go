@@ -25,8 +25,8 @@ import (
 // toldIn is the timeout for a refusal to be reported.
 const toldIn = 15 * time.Second
 
-// form starts a coordinator and three agents; edit may change node n2's options.
-func form(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
+// startForming starts a coordinator and three agents; edit may change node n2's options.
+func startForming(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
 	t.Helper()
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
@@ -37,8 +37,8 @@ func form(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
 	return f
 }
 
-// program writes a shell script that stands in for redis-server.
-func program(t *testing.T, script string) string {
+// fakeEngine writes a shell script that stands in for redis-server.
+func fakeEngine(t *testing.T, script string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "redis-server")
 	Must(t, os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700)) //nolint:gosec // it is to be run
@@ -57,19 +57,19 @@ func TestNodeThatCannotServe(t *testing.T) {
 		{"no redis-server", func(_ *Fleet, o *agent.Options) { o.Config.RedisServer = "/nowhere/redis-server" },
 			[]string{"n2", "redis-server was not found at /nowhere/redis-server", "apt-get install redis-server"}},
 		{"an old redis-server", func(_ *Fleet, o *agent.Options) {
-			o.Config.RedisServer = program(t, `echo "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=1"`)
+			o.Config.RedisServer = fakeEngine(t, `echo "Redis server v=6.0.16 sha=00000000:0 malloc=jemalloc-5.2.1 bits=64 build=1"`)
 		}, []string{"n2", "6.0.16", "6.2 or later is required", "sentinel-pass"}},
-		{"a program that is no Redis", func(_ *Fleet, o *agent.Options) { o.Config.RedisServer = program(t, "echo hello") },
+		{"a program that is no Redis", func(_ *Fleet, o *agent.Options) { o.Config.RedisServer = fakeEngine(t, "echo hello") },
 			[]string{"n2", "neither Redis nor Valkey", "hello"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			f := form(t, c.edit)
+			f := startForming(t, c.edit)
 			a := f.WaitFor(toldIn, "forming with the reason", func(a fleet.Assessment) bool {
 				return a.State == fleet.GroupForming && holds(a.Reason, c.says...)
 			})
 			t.Log(a.Reason)
-			if got := pids(t, f, 3); len(got) > 0 {
+			if got := invocations(t, f, 3); len(got) > 0 {
 				t.Errorf("instances were started: %v", got)
 			}
 		})
@@ -81,7 +81,7 @@ func TestNodeThatCannotServe(t *testing.T) {
 func TestPortInUse(t *testing.T) {
 	t.Parallel()
 	var taken net.Listener
-	f := form(t, func(f *Fleet, _ *agent.Options) {
+	f := startForming(t, func(f *Fleet, _ *agent.Options) {
 		var err error
 		if taken, err = net.Listen("tcp", net.JoinHostPort(f.Host(2), "6379")); err != nil {
 			t.Fatal(err)
@@ -103,14 +103,14 @@ func TestPortInUse(t *testing.T) {
 	run := filepath.Join(f.AgentConfig(2).StateDir, "run")
 	keep := f.Units(2)
 	Must(t, os.Rename(run, run+".lost"))
-	before := pids(t, f, 3)
+	before := invocations(t, f, 3)
 	f.StartAgent(2, nil)
 	a = f.WaitFor(toldIn, "told that the process is the instance's own", func(a fleet.Assessment) bool {
-		return holds(failing(a), "redis-main-6379 on n2", "an earlier process of this instance")
+		return holds(failingChecks(a), "redis-main-6379 on n2", "an earlier process of this instance")
 	})
-	t.Log(failing(a))
+	t.Log(failingChecks(a))
 	stopAgent(t, f, 2)
-	if now := pids(t, f, 3); changed(before, now) != 0 {
+	if now := invocations(t, f, 3); countRestarted(before, now) != 0 {
 		t.Errorf("instances were restarted: %v, were %v", now, before)
 	}
 	_ = keep.Close()
@@ -146,12 +146,12 @@ func TestFleetKey(t *testing.T) {
 	Must(t, err)
 	wrong := filepath.Join(f.Dir, "other.key")
 	Must(t, other.WriteKey(wrong))
-	f = form(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
+	f = startForming(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
 	a := f.WaitFor(toldIn, "told that the key is another", func(a fleet.Assessment) bool {
-		return holds(failing(a), "redis-main-6379 on n2", secret.ErrWrongKey.Error(), f.Key.Recipient(), other.Recipient())
+		return holds(failingChecks(a), "redis-main-6379 on n2", secret.ErrWrongKey.Error(), f.Key.Recipient(), other.Recipient())
 	})
 	t.Log(a.Reason)
-	for name := range pids(t, f, 3) {
+	for name := range invocations(t, f, 3) {
 		if strings.HasPrefix(name, "n2/") {
 			t.Errorf("%s was started without the password", name)
 		}
@@ -224,7 +224,7 @@ func TestConsulRefuses(t *testing.T) {
 				waittest.For(t, toldIn, who+" says "+c.says, func() bool { return warnings(f, who, c.says) > 0 })
 			}
 			time.Sleep(2500 * time.Millisecond) // time for unwanted repeats
-			if got := pids(t, f, 3); len(got) > 0 {
+			if got := invocations(t, f, 3); len(got) > 0 {
 				t.Errorf("something was started: %v", got)
 			}
 			for who, most := range map[string]int{"agent n1": 3, "coordinator c1": 1} { // two watches and the report; the lease

@@ -25,9 +25,9 @@ func removeLabels() []effect.Label {
 	return []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRetire, apply.LabelRelease}
 }
 
-// correct applies a spec like `redfleet apply`, and returns the ID of the operation that tears down
+// correctSpec applies a spec like `redfleet apply`, and returns the ID of the operation that tears down
 // the groups that never served.
-func correct(t *testing.T, f *Fleet, next fleet.Spec) string {
+func correctSpec(t *testing.T, f *Fleet, next fleet.Spec) string {
 	t.Helper()
 	w := f.state(t)
 	p := specdiff.Compare(next, w, plan.Made(w))
@@ -52,23 +52,23 @@ func isDone(t *testing.T, f *Fleet, id string) func() bool {
 	}
 }
 
-// TestCorrectUnderCuts corrects the spec of a group whose port is in use on every node. Despite
+// TestCorrectSpecInterrupted corrects the spec of a group whose port is in use on every node. Despite
 // interruptions, the recreated group must serve and no old instance may remain.
-func TestCorrectUnderCuts(t *testing.T) {
+func TestCorrectSpecInterrupted(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.LeaseTTL = cutTTL
+	f.LeaseTTL = shortLeaseTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Port = 6480 })}) // the agents' port
-	s := newStory(f, removeLabels())
+	s := newInterruptedRun(f, removeLabels())
 	s.arm(nil)
 	s.start(3)
 	f.WaitFor(servingIn, "the port is in use", func(a fleet.Assessment) bool { return strings.Contains(a.Reason, "in use") })
-	waittest.For(t, servingIn, "it is half started: its sentinels run", func() bool { return len(pids(t, f, 3)) == 3 })
+	waittest.For(t, servingIn, "it is half started: its sentinels run", func() bool { return len(invocations(t, f, 3)) == 3 })
 	s.arm(removeLabels())
-	id := correct(t, f, f.Spec(3, nil))
-	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	s.serving(t)
-	s.checkAllCut(t)
+	id := correctSpec(t, f, f.Spec(3, nil))
+	s.waitUntil(t, 2*servingIn, "the request is done", isDone(t, f, id))
+	s.waitServing(t)
+	s.checkAllInterrupted(t)
 	w := f.state(t)
 	for node, goal := range w.Goals {
 		for _, inst := range goal.Instances {
@@ -92,11 +92,11 @@ func TestRemoveAndRecreate(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
 	master := f.WaitServing(servingIn).Master.Node
-	Must(t, f.Redis(index(t, master)).Set(t.Context(), "kept", "value"))
+	Must(t, f.Redis(nodeNumber(t, master)).Set(t.Context(), "kept", "value"))
 	s.arm(removeLabels())
 	id := removeGroup(t, f)
-	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	s.until(t, servingIn, "nothing of the group is left but its data", func() bool {
+	s.waitUntil(t, 2*servingIn, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingIn, "nothing of the group is left but its data", func() bool {
 		w, err := f.World(t.Context())
 		if err != nil || len(w.Groups) > 0 || len(w.Services) > 0 {
 			return false
@@ -109,7 +109,7 @@ func TestRemoveAndRecreate(t *testing.T) {
 		return true
 	})
 	for i := range 3 {
-		dir := folder(f, i+1, fleet.KindRedis)
+		dir := instanceDir(f, i+1, fleet.KindRedis)
 		if _, err := os.Stat(filepath.Join(dir, "appendonlydir")); err != nil {
 			t.Errorf("the data of n%d: %v", i+1, err)
 		}
@@ -117,23 +117,23 @@ func TestRemoveAndRecreate(t *testing.T) {
 			t.Errorf("the folder of n%d belongs to a group still: %v", i+1, err)
 		}
 	}
-	if n := len(pids(t, f, 3)); n > 0 {
+	if n := len(invocations(t, f, 3)); n > 0 {
 		t.Errorf("%d processes run on", n)
 	}
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.Port = 26380 })})
-	s.serving(t)
+	s.waitServing(t)
 	for i := range 3 {
 		waittest.For(t, servingIn, "the data is there again", func() bool {
 			got, _, err := f.Redis(i+1).Get(t.Context(), "kept")
 			return err == nil && got == "value"
 		})
 	}
-	s.checkAllCut(t)
+	s.checkAllInterrupted(t)
 }
 
-// TestSetUpAgain checks that an uninstalled fleet's name can be reused once its records are removed
+// TestFleetNameReuse checks that an uninstalled fleet's name can be reused once its records are removed
 // from Consul.
-func TestSetUpAgain(t *testing.T) {
+func TestFleetNameReuse(t *testing.T) {
 	t.Parallel()
 	_, addr := StandIn(t)
 	old := bringOn(t, addr, 3, nil)
@@ -156,7 +156,7 @@ func TestSetUpAgain(t *testing.T) {
 // removeFleet stops all processes and destroys their Consul sessions.
 func removeFleet(t *testing.T, f *Fleet) {
 	t.Helper()
-	darken(t, f)
+	powerOffAll(t, f)
 	entries, err := f.Client.List(t.Context(), f.Keys.Prefix())
 	Must(t, err)
 	for _, e := range entries {
@@ -172,15 +172,15 @@ func removeFleet(t *testing.T, f *Fleet) {
 func TestStartWithABackup(t *testing.T) {
 	t.Parallel()
 	backup := snapshot(t)
-	f := bring(t, cutNodes, nil)
+	f := bringUp(t, bootstrapNodes, nil)
 	Must(t, f.Redis(f.master(t)).Set(t.Context(), "newer", "x"))
 	waittest.For(t, 2*servingIn, "the group is removed", isDone(t, f, removeGroup(t, f)))
-	for i := 1; i <= cutNodes; i++ {
+	for i := 1; i <= bootstrapNodes; i++ {
 		data := f.AgentConfig(i).DataDir
 		Must(t, os.Rename(apply.Dir(data, redisID), filepath.Join(data, "main-before")))
 	}
 	putDump(t, f, 2, backup)
-	f.Apply(fleet.SpecRecord{Spec: f.Spec(cutNodes, nil)})
+	f.Apply(fleet.SpecRecord{Spec: f.Spec(bootstrapNodes, nil)})
 	checkData(t, f)
-	allHold(t, f, 1)
+	waitKeyCount(t, f, 1)
 }

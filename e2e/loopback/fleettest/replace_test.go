@@ -34,40 +34,40 @@ func replaceLabels() []effect.Label {
 	return []effect.Label{coordinator.LabelRequest, apply.LabelRetire, apply.LabelQuorum, apply.LabelForget}
 }
 
-// story is a run in which each armed cut occurs once. A killed daemon is restarted and is subject
+// interruptedRun is a run in which each armed cut occurs once. A killed daemon is restarted and is subject
 // to the remaining cuts.
-type story struct {
+type interruptedRun struct {
 	f       *Fleet
-	victims chan *mortal
+	victims chan *killableDaemon
 	down    atomic.Int32 // killed daemons awaiting restart
 	mu      sync.Mutex   // guards cuts and watcher
-	cuts    []*cut
+	points  []*crashPoint
 	watcher func(node int, l effect.Label, at effect.Point)
 	// editAgent, if set, changes the options of each agent.
 	editAgent func(*agent.Options)
 }
 
-func newStory(f *Fleet, labels []effect.Label) *story {
+func newInterruptedRun(f *Fleet, labels []effect.Label) *interruptedRun {
 	// Buffer enough for cuts armed later, or a daemon would block forever after the test fails.
-	s := &story{f: f, victims: make(chan *mortal, 1024)}
+	s := &interruptedRun{f: f, victims: make(chan *killableDaemon, 1024)}
 	s.arm(labels)
 	return s
 }
 
 // startInterruptible starts a three-node group, a coordinator and the given number of agents, and
 // waits until the group serves.
-func startInterruptible(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *story) {
+func startInterruptible(t *testing.T, agents int, edit func(*fleet.GroupSpec)) (*Fleet, *interruptedRun) {
 	f := newFleet(t)
-	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
+	f.LeaseTTL, f.ForgetGap = shortLeaseTTL, 200*time.Millisecond
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, edit)})
-	s := newStory(f, nil)
+	s := newInterruptedRun(f, nil)
 	s.start(agents)
 	f.WaitServing(servingIn)
 	return f, s
 }
 
-// checkAllCut fails unless a daemon was killed at every armed point.
-func (s *story) checkAllCut(t *testing.T) {
+// checkAllInterrupted fails unless a daemon was killed at every armed point.
+func (s *interruptedRun) checkAllInterrupted(t *testing.T) {
 	t.Helper()
 	for _, c := range s.armed() {
 		if !c.taken.Load() {
@@ -77,32 +77,32 @@ func (s *story) checkAllCut(t *testing.T) {
 }
 
 // arm replaces the cuts with the given ones, and one before and one after each label.
-func (s *story) arm(labels []effect.Label, cuts ...*cut) {
+func (s *interruptedRun) arm(labels []effect.Label, cuts ...*crashPoint) {
 	for _, l := range labels {
-		cuts = append(cuts, newCut(l, effect.Before), newCut(l, effect.After))
+		cuts = append(cuts, newCrashPoint(l, effect.Before), newCrashPoint(l, effect.After))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cuts = cuts
+	s.points = cuts
 }
 
-func (s *story) armed() []*cut {
+func (s *interruptedRun) armed() []*crashPoint {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.cuts
+	return s.points
 }
 
 // watch makes the daemons call watcher before and after each effect. A coordinator's node is 0.
-func (s *story) watch(watcher func(node int, l effect.Label, at effect.Point)) {
+func (s *interruptedRun) watch(watcher func(node int, l effect.Label, at effect.Point)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.watcher = watcher
 }
 
-func (s *story) hook(m *mortal) effect.Hook {
+func (s *interruptedRun) hook(m *killableDaemon) effect.Hook {
 	return func(_ context.Context, l effect.Label, at effect.Point) error {
 		if m.dead.Load() {
-			return errCut
+			return errInterrupted
 		}
 		s.mu.Lock()
 		watcher := s.watcher
@@ -116,9 +116,9 @@ func (s *story) hook(m *mortal) effect.Hook {
 			}
 			s.down.Add(1) // before the cut can be seen as taken
 			if c.taken.CompareAndSwap(false, true) {
-				m.die()
+				m.kill()
 				s.victims <- m
-				return errCut
+				return errInterrupted
 			}
 			s.down.Add(-1)
 		}
@@ -126,55 +126,55 @@ func (s *story) hook(m *mortal) effect.Hook {
 	}
 }
 
-func (s *story) agent(i int) *mortal { return s.agentWith(i, s.editAgent) }
+func (s *interruptedRun) agent(i int) *killableDaemon { return s.agentWith(i, s.editAgent) }
 
 // agentWith starts the agent of node n<i>. edit, if set, changes its options, also after a restart.
-func (s *story) agentWith(i int, edit func(*agent.Options)) *mortal {
+func (s *interruptedRun) agentWith(i int, edit func(*agent.Options)) *killableDaemon {
 	o := agent.Options{Config: s.f.AgentConfig(i), Log: s.f.Logger(fmt.Sprintf("agent n%d", i))}
 	if edit != nil {
 		edit(&o)
 	}
-	m := &mortal{node: i, again: func() *mortal { return s.agentWith(i, edit) }}
-	return s.f.runMortal(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
-		o.Config.Consul.Address, o.Hook = m.line.Addr(), s.hook(m)
+	m := &killableDaemon{node: i, restart: func() *killableDaemon { return s.agentWith(i, edit) }}
+	return s.f.runKillable(m, fmt.Sprintf("agent-%d", i), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.link.Addr(), s.hook(m)
 		return agent.Run(ctx, o)
 	})
 }
 
-func (s *story) coordinator(i int) *mortal {
+func (s *interruptedRun) coordinator(i int) *killableDaemon {
 	o := coordinator.Options{Config: s.f.coordinatorConfig(i), Log: s.f.Logger(fmt.Sprintf("coordinator c%d", i)), ForgetGap: s.f.ForgetGap}
-	m := &mortal{again: func() *mortal { return s.coordinator(i) }}
-	return s.f.runMortal(m, fmt.Sprintf("coordinator-%d", i), func(ctx context.Context) error {
-		o.Config.Consul.Address, o.Hook = m.line.Addr(), s.hook(m)
+	m := &killableDaemon{restart: func() *killableDaemon { return s.coordinator(i) }}
+	return s.f.runKillable(m, fmt.Sprintf("coordinator-%d", i), func(ctx context.Context) error {
+		o.Config.Consul.Address, o.Hook = m.link.Addr(), s.hook(m)
 		return coordinator.Run(ctx, o)
 	})
 }
 
 // start starts a coordinator and n agents.
-func (s *story) start(n int) {
+func (s *interruptedRun) start(n int) {
 	s.coordinator(1)
 	for i := range n {
 		s.agent(i + 1)
 	}
 }
 
-// serving restarts killed daemons until the group is serving and all checks pass.
-func (s *story) serving(t *testing.T) {
+// waitServing restarts killed daemons until the group is serving and all checks pass.
+func (s *interruptedRun) waitServing(t *testing.T) {
 	t.Helper()
-	s.until(t, 2*servingIn, "the group serves", func() bool {
+	s.waitUntil(t, 2*servingIn, "the group serves", func() bool {
 		a, err := s.f.Assessment(t.Context())
-		return err == nil && a.State == fleet.GroupServing && failing(a) == ""
+		return err == nil && a.State == fleet.GroupServing && failingChecks(a) == ""
 	})
 }
 
-// until restarts killed daemons until ok returns true and all are running.
-func (s *story) until(t *testing.T, limit time.Duration, what string, ok func() bool) {
+// waitUntil restarts killed daemons until ok returns true and all are running.
+func (s *interruptedRun) waitUntil(t *testing.T, limit time.Duration, what string, ok func() bool) {
 	t.Helper()
 	waittest.For(t, limit, what, func() bool {
 		select {
 		case m := <-s.victims:
 			_ = m.daemon.Wait(t, 10*time.Second)
-			m.again()
+			m.restart()
 			s.down.Add(-1)
 		default:
 		}
@@ -244,34 +244,34 @@ func replaceNode(t *testing.T, f *Fleet, node, with string) string {
 	return submit(t, f, r)
 }
 
-// resets counts the SENTINEL RESETs on node n<i>.
-func resets(t *testing.T, f *Fleet, i int) int {
+// countResets counts the SENTINEL RESETs on node n<i>.
+func countResets(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
-	return strings.Count(ReadFile(t, filepath.Join(folder(f, i, fleet.KindSentinel), "sentinel.log")), "+reset-master master main")
+	return strings.Count(ReadFile(t, filepath.Join(instanceDir(f, i, fleet.KindSentinel), "sentinel.log")), "+reset-master master main")
 }
 
-// TestReplaceUnderCuts replaces a replica's node despite interruptions. The group must end
+// TestReplaceInterrupted replaces a replica's node despite interruptions. The group must end
 // verified, with no stale sentinel entries, no other restarts and the data on the new node. The old
 // node must be stopped with its files kept (promises resumable and data-wins, hazards S4, S5).
-func TestReplaceUnderCuts(t *testing.T) {
+func TestReplaceInterrupted(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.LeaseTTL, f.ForgetGap = cutTTL, 200*time.Millisecond
+	f.LeaseTTL, f.ForgetGap = shortLeaseTTL, 200*time.Millisecond
 	// The removed node must count as down before the reset, but the master must not.
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * time.Second) })})
-	s := newStory(f, replaceLabels())
+	s := newInterruptedRun(f, replaceLabels())
 	s.start(4)
 	leaving := f.master(t)%3 + 1
 	for i := range 3 {
 		cli(t, f, i+1, sentinelPort, "SENTINEL DEBUG info-period 200") // or rediscovering replicas may take 10 s
 	}
 	Must(t, f.Redis(f.master(t)).Set(t.Context(), "kept", "value"))
-	before := pids(t, f, 3)
+	before := invocations(t, f, 3)
 	left := node(leaving)
 	id := replaceNode(t, f, left, "n4")
 	var quick *redis.SentinelClient
 	quickened := false
-	s.until(t, 2*servingIn, "the request is done", func() bool {
+	s.waitUntil(t, 2*servingIn, "the request is done", func() bool {
 		w, err := f.World(t.Context())
 		if err == nil && w.Requests[id].Phase == fleet.RequestDone {
 			return true
@@ -287,8 +287,8 @@ func TestReplaceUnderCuts(t *testing.T) {
 	})
 	a := f.WaitServing(servingIn)
 	checkReplaced(t, f, a, leaving)
-	s.checkAllCut(t)
-	now := pids(t, f, 3)
+	s.checkAllInterrupted(t)
+	now := invocations(t, f, 3)
 	for who, pid := range before {
 		if !strings.HasPrefix(who, left+"/") && now[who] != pid {
 			t.Errorf("%s was restarted: %s, was %s", who, now[who], pid)
@@ -307,7 +307,7 @@ func checkReplaced(t *testing.T, f *Fleet, a fleet.Assessment, leaving int) {
 		t.Errorf("the newcomer says %q, %v, %v", got, found, err)
 	}
 	for _, kind := range []fleet.Kind{fleet.KindRedis, fleet.KindSentinel} {
-		if _, err := os.Stat(filepath.Join(folder(f, leaving, kind), "identity")); err != nil {
+		if _, err := os.Stat(filepath.Join(instanceDir(f, leaving, kind), "identity")); err != nil {
 			t.Errorf("a folder of %s is not kept: %v", left, err)
 		}
 	}
@@ -324,13 +324,13 @@ func checkReplaced(t *testing.T, f *Fleet, a fleet.Assessment, leaving int) {
 		if i == leaving {
 			continue
 		}
-		n := resets(t, f, i)
+		n := countResets(t, f, i)
 		if told += n; n == 0 {
 			t.Errorf("the sentinel on n%d never forgot", i)
 		}
 	}
 	if _, err := fenceOn(t, f, leaving, 0); true {
-		heldBy(t, err, "retired") // whoever starts the unit
+		wantHeld(t, err, "retired") // whoever starts the unit
 	}
 	if told > tokens {
 		t.Errorf("%d resets for %d tokens", told, tokens)

@@ -24,15 +24,15 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// scribe writes to all servers continuously, so it finds a new master as soon as any client can.
-type scribe struct {
+// writeProbe writes to all servers continuously, so it finds a new master as soon as any client can.
+type writeProbe struct {
 	mu sync.Mutex
 	// first and last are the times of each server's acknowledgements.
 	first, last map[string]time.Time
 }
 
-func newScribe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr) *scribe {
-	s := &scribe{first: map[string]time.Time{}, last: map[string]time.Time{}}
+func newWriteProbe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr) *writeProbe {
+	s := &writeProbe{first: map[string]time.Time{}, last: map[string]time.Time{}}
 	ctx, stop := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	t.Cleanup(func() { stop(); all.Wait() })
@@ -59,14 +59,14 @@ func newScribe(t *testing.T, f *Fleet, key string, servers map[string]fleet.Addr
 	return s
 }
 
-// other waits until a node other than old accepts a write, and returns it.
-func (s *scribe) other(t *testing.T, old int) (master int) {
+// waitOtherMaster waits until a node other than old accepts a write, and returns it.
+func (s *writeProbe) waitOtherMaster(t *testing.T, old int) (master int) {
 	t.Helper()
-	waittest.For(t, failoverIn, "another server takes a write", func() bool {
+	waittest.For(t, failoverTimeout, "another server takes a write", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for node := range s.first {
-			if i := index(t, node); i != old {
+			if i := nodeNumber(t, node); i != old {
 				master = i
 			}
 		}
@@ -79,11 +79,11 @@ func threeServers(f *Fleet) map[string]fleet.Addr {
 	return map[string]fleet.Addr{"n1": addrOf(f, 1), "n2": addrOf(f, 2), "n3": addrOf(f, 3)}
 }
 
-// unhurried is the slack for the scribe's write interval and a busy host.
-const unhurried = 300 * time.Millisecond
+// gapTolerance is the slack for the scribe's write interval and a busy host.
+const gapTolerance = 300 * time.Millisecond
 
-// felt checks that the replay's gap matches the scribe's, to within two agent polls.
-func (s *scribe) felt(t *testing.T, r replay.Replay) {
+// checkGap checks that the replay's gap matches the scribe's, to within two agent polls.
+func (s *writeProbe) checkGap(t *testing.T, r replay.Replay) {
 	t.Helper()
 	s.mu.Lock()
 	felt := s.first[r.To].Sub(s.last[r.From])
@@ -91,7 +91,7 @@ func (s *scribe) felt(t *testing.T, r replay.Replay) {
 	g := r.Clients.Gap
 	least, most := time.Duration(g.LeastMS)*time.Millisecond, time.Duration(g.MostMS)*time.Millisecond
 	t.Logf("the client could not write for %s; the replay says %s to %s", felt.Round(time.Millisecond), least, most)
-	if felt < least-unhurried || felt > most+unhurried || most > felt+2*masterLook {
+	if felt < least-gapTolerance || felt > most+gapTolerance || most > felt+2*masterPollDelay {
 		t.Errorf("the client could not write for %s, and the replay says %s to %s:\n%s", felt, least, most, retold(r))
 	}
 }
@@ -104,11 +104,11 @@ func retold(r replay.Replay) string {
 	return fmt.Sprint(b.String(), r.Summary, r.Unknown)
 }
 
-// replayed waits until the latest replay has a gap and steps with these words. It reads only what a
+// waitReplay waits until the latest replay has a gap and steps with these words. It reads only what a
 // group token can.
-func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
+func waitReplay(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
 	t.Helper()
-	waittest.NoError(t, failoverIn, func() error {
+	waittest.NoError(t, failoverTimeout, func() error {
 		filed, _, err := f.Client.Get(t.Context(), f.Keys.History("main"))
 		events := records.Events(f.Keys, "main", []consul.Entry{filed})
 		all := replay.List(events)
@@ -128,17 +128,17 @@ func replayed(t *testing.T, f *Fleet, words ...string) (r replay.Replay) {
 	return r
 }
 
-// decidedAsLogged checks the replay's leader, epoch and votes against the sentinels' logs.
-func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
+// checkElection checks the replay's leader, epoch and votes against the sentinels' logs.
+func checkElection(t *testing.T, f *Fleet, r replay.Replay) {
 	t.Helper()
 	if r.Decided == nil {
 		t.Fatalf("nobody decided:\n%s", retold(r))
 	}
-	id := regexp.MustCompile(`[0-9a-f]{40}`).FindString(cli(t, f, index(t, r.Decided.Sentinel), sentinelPort, "SENTINEL MYID"))
+	id := regexp.MustCompile(`[0-9a-f]{40}`).FindString(cli(t, f, nodeNumber(t, r.Decided.Sentinel), sentinelPort, "SENTINEL MYID"))
 	var voters []string
 	for i := 1; i <= 3; i++ {
 		node := fmt.Sprintf("n%d", i)
-		logs, _ := filepath.Glob(filepath.Join(folder(f, i, fleet.KindSentinel), "*.log"))
+		logs, _ := filepath.Glob(filepath.Join(instanceDir(f, i, fleet.KindSentinel), "*.log"))
 		if len(logs) != 1 {
 			t.Fatalf("the sentinel on %s has the logs %q", node, logs)
 		}
@@ -146,7 +146,7 @@ func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 		if strings.Contains(log, fmt.Sprintf("+vote-for-leader %s %d\n", id, r.Decided.Epoch)) {
 			voters = append(voters, node)
 		}
-		chose := regexp.MustCompile(`\+selected-slave slave ` + regexp.QuoteMeta(addrOf(f, index(t, r.To)).String()))
+		chose := regexp.MustCompile(`\+selected-slave slave ` + regexp.QuoteMeta(addrOf(f, nodeNumber(t, r.To)).String()))
 		if led := chose.MatchString(log); led != (node == r.Decided.Sentinel) {
 			t.Errorf("the replay says that %s decided; the log of %s says %t of it:\n%s", r.Decided.Sentinel, node, led, log)
 		}
@@ -160,23 +160,23 @@ func decidedAsLogged(t *testing.T, f *Fleet, r replay.Replay) {
 // return.
 func TestReplayOfAFrozenMaster(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, quickDetection)
+	f := bringUp(t, 3, quickDetection)
 	old := f.master(t)
-	s := newScribe(t, f, "n", threeServers(f))
-	time.Sleep(masterLook)
-	if eventsOf(t, f, `"kind":"sentinel"`)+eventsOf(t, f, `"kind":"trace"`) > 0 {
-		t.Errorf("bring-up recorded sentinel or trace events:\n%s", toldEvents(t, f))
+	s := newWriteProbe(t, f, "n", threeServers(f))
+	time.Sleep(masterPollDelay)
+	if countEvents(t, f, `"kind":"sentinel"`)+countEvents(t, f, `"kind":"trace"`) > 0 {
+		t.Errorf("bring-up recorded sentinel or trace events:\n%s", eventLines(t, f))
 	}
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
-	r := replayed(t, f, "n1 +switch-master", "n2 +switch-master", "n3 +switch-master", "+sdown", "+odown", "+elected-leader", fleet.MarkSilent, fleet.MarkFollows)
-	if r.From != node(old) || r.To != fmt.Sprintf("n%d", s.other(t, old)) {
+	r := waitReplay(t, f, "n1 +switch-master", "n2 +switch-master", "n3 +switch-master", "+sdown", "+odown", "+elected-leader", fleet.MarkSilent, fleet.MarkFollows)
+	if r.From != node(old) || r.To != fmt.Sprintf("n%d", s.waitOtherMaster(t, old)) {
 		t.Errorf("it moved from n%d, and the replay says %+v", old, r.Move)
 	}
-	decidedAsLogged(t, f, r)
-	s.felt(t, r)
+	checkElection(t, f, r)
+	s.checkGap(t, r)
 	if r.Decided.Asked || len(r.Decided.Votes) < 2 {
 		t.Errorf("decided: %+v", r.Decided)
 	}
 	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
-	replayed(t, f, r.From+" "+fleet.MarkDemoted)
+	waitReplay(t, f, r.From+" "+fleet.MarkDemoted)
 }

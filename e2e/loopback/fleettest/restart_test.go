@@ -30,7 +30,7 @@ func clientID(t *testing.T, c *redis.Server) string {
 // sentinel-state-kept).
 func TestFailStatic(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	master := crashMaster(t, f)
 	before, same := confs(t, f), undisturbed(t, f)
 	f.stopDaemons(3)
@@ -39,19 +39,19 @@ func TestFailStatic(t *testing.T) {
 	if a, err := f.Assessment(t.Context()); err != nil || a.Master == nil && !strings.Contains(a.Reason, last) {
 		t.Errorf("without daemons the status shows no master: %+v, %v", a, err)
 	}
-	was := boots(t, f)
+	was := bootIDs(t, f)
 	f.startDaemons(3)
 	waitNewReports(t, f, was)
 	f.WaitServing(servingIn)
 	same()
 
-	running := pids(t, f, 3)
+	running := invocations(t, f, 3)
 	kill(t, f, master%3+1, fleet.KindSentinel) // started again from its own file
 	waittest.For(t, servingIn, "the sentinel runs again", func() bool {
-		now := pids(t, f, 3)
-		return changed(running, now) == 1 && len(now) == len(running)
+		now := invocations(t, f, 3)
+		return countRestarted(running, now) == 1 && len(now) == len(running)
 	})
-	f.WaitServing(failoverIn)
+	f.WaitServing(failoverTimeout)
 	after := confs(t, f)
 	for path, lines := range before {
 		for _, line := range strings.Split(lines, "\n") {
@@ -81,12 +81,12 @@ func TestPowerLoss(t *testing.T) {
 	for name, withConsul := range map[string]bool{"with a coordinator": true, "with the agents alone": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := bring(t, 3, nil)
+			f := bringUp(t, 3, nil)
 			master := f.master(t)
 			Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
-			onDisk(t, f, master)
-			darken(t, f)
-			before := boots(t, f)
+			waitPersisted(t, f, master)
+			powerOffAll(t, f)
+			before := bootIDs(t, f)
 			for i := range 3 {
 				f.StartAgent(i+1, nil)
 			}
@@ -94,11 +94,11 @@ func TestPowerLoss(t *testing.T) {
 				f.StartCoordinator(1, nil)
 			}
 			waitNewReports(t, f, before)
-			a := f.WaitServing(failoverIn)
-			if got, _, err := f.Redis(index(t, a.Master.Node)).Get(t.Context(), "kept"); err != nil || got != "yes" {
+			a := f.WaitServing(failoverTimeout)
+			if got, _, err := f.Redis(nodeNumber(t, a.Master.Node)).Get(t.Context(), "kept"); err != nil || got != "yes" {
 				t.Errorf("after the power loss the master %s shows %q, %v", a.Master.Node, got, err)
 			}
-			if index(t, a.Master.Node) != master {
+			if nodeNumber(t, a.Master.Node) != master {
 				t.Errorf("the master moved from n%d to %s", master, a.Master.Node)
 			}
 			checkReplication(t, f, 3)
@@ -113,26 +113,26 @@ func TestPowerLoss(t *testing.T) {
 //suite:engines
 func TestEmptyGroupAfterAFullStop(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, quickDetection)
+	f := bringUp(t, 3, quickDetection)
 	old := f.master(t)
 	waittest.For(t, servingIn, "the agents know that their files hold nothing", func() bool {
 		known := 0
 		for i := 1; i <= 3; i++ {
 			// The mark has the time of the last write, which is when the probe was deleted.
-			if strings.HasPrefix(memory(t, f, i).EmptyMark, strconv.FormatInt(lastAppend(t, f, i).UnixNano(), 10)+"-") {
+			if strings.HasPrefix(storedState(t, f, i).EmptyMark, strconv.FormatInt(lastAppend(t, f, i).UnixNano(), 10)+"-") {
 				known++
 			}
 		}
 		return known == 3
 	})
-	darken(t, f)
+	powerOffAll(t, f)
 	for i := 1; i <= 3; i++ { // the old master comes last, after a failover among the others
 		if i != old {
 			f.StartAgent(i, nil)
 		}
 	}
-	f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
-		return a.Master != nil && index(t, a.Master.Node) != old
+	f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool {
+		return a.Master != nil && nodeNumber(t, a.Master.Node) != old
 	})
 	f.StartAgent(old, nil)
 	f.StartCoordinator(1, nil)
@@ -142,9 +142,9 @@ func TestEmptyGroupAfterAFullStop(t *testing.T) {
 // lastAppend returns the latest modification time of a server's AOF files.
 func lastAppend(t *testing.T, f *Fleet, i int) (last time.Time) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(folder(f, i, fleet.KindRedis), "appendonly*", "*"))
+	paths, err := filepath.Glob(filepath.Join(instanceDir(f, i, fleet.KindRedis), "appendonly*", "*"))
 	Must(t, err)
-	for _, path := range append(paths, filepath.Join(folder(f, i, fleet.KindRedis), "appendonly.aof")) {
+	for _, path := range append(paths, filepath.Join(instanceDir(f, i, fleet.KindRedis), "appendonly.aof")) {
 		if info, err := os.Stat(path); err == nil && info.ModTime().After(last) {
 			last = info.ModTime()
 		}
@@ -156,8 +156,8 @@ func lastAppend(t *testing.T, f *Fleet, i int) (last time.Time) {
 // with AOF disabled is flushed.
 func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 1, withoutSentinels)
-	memory := func() converge.Memory { return memory(t, f, 1) }
+	f := bringUp(t, 1, withoutSentinels)
+	memory := func() converge.Memory { return storedState(t, f, 1) }
 	waittest.For(t, servingIn, "the empty server's files are known to be empty", func() bool { return memory().EmptyMark != "" })
 	cli(t, f, 1, 6379, "SET kept yes")
 	waittest.For(t, servingIn, "the agent has seen the data", func() bool { return memory().HadData })
@@ -169,8 +169,8 @@ func TestFilesOfAServerWithoutAOF(t *testing.T) {
 	}
 }
 
-// boots returns the boot ID in each agent's report.
-func boots(t *testing.T, f *Fleet) map[string]string {
+// bootIDs returns the boot ID in each agent's report.
+func bootIDs(t *testing.T, f *Fleet) map[string]string {
 	t.Helper()
 	w := f.state(t)
 	out := map[string]string{}
@@ -185,7 +185,7 @@ func boots(t *testing.T, f *Fleet) map[string]string {
 func waitNewReports(t *testing.T, f *Fleet, before map[string]string) {
 	t.Helper()
 	waittest.For(t, servingIn, "every agent reports again", func() bool {
-		now := boots(t, f)
+		now := bootIDs(t, f)
 		return now["n1"] != before["n1"] && now["n2"] != before["n2"] && now["n3"] != before["n3"]
 	})
 }
@@ -197,7 +197,7 @@ func TestNoEmptyMaster(t *testing.T) {
 	for _, topology := range []fleet.Topology{fleet.Sentinel, fleet.Replication} {
 		t.Run(string(topology), func(t *testing.T) {
 			t.Parallel()
-			f := bring(t, 3, func(g *fleet.GroupSpec) {
+			f := bringUp(t, 3, func(g *fleet.GroupSpec) {
 				quickDetection(g)
 				if g.Topology = topology; topology == fleet.Replication {
 					g.Sentinel = fleet.SentinelSpec{}
@@ -205,7 +205,7 @@ func TestNoEmptyMaster(t *testing.T) {
 			})
 			master := f.master(t)
 			Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
-			waittest.For(t, servingIn, "the agent has seen the data", func() bool { return memory(t, f, master).HadData })
+			waittest.For(t, servingIn, "the agent has seen the data", func() bool { return storedState(t, f, master).HadData })
 			// Replication is asynchronous, so an immediate kill could lose the write.
 			waittest.For(t, servingIn, "every replica has the data", func() bool {
 				for i := 1; i <= 3; i++ {
@@ -224,7 +224,7 @@ func TestNoEmptyMaster(t *testing.T) {
 				}
 				return
 			}
-			a := f.WaitFor(failoverIn, "the wiped master is held, and says why", func(a fleet.Assessment) bool {
+			a := f.WaitFor(failoverTimeout, "the wiped master is held, and says why", func(a fleet.Assessment) bool {
 				w, err := f.World(t.Context())
 				if err != nil {
 					return false
@@ -240,30 +240,30 @@ func TestNoEmptyMaster(t *testing.T) {
 	}
 }
 
-// TestLostFolder checks that an instance recovers from losing its directory if the agent's state
+// TestLostDirectory checks that an instance recovers from losing its directory if the agent's state
 // survives. A replica finds its master even without sentinels, and a sentinel learns it from its
 // peers.
-func TestLostFolder(t *testing.T) {
+func TestLostDirectory(t *testing.T) {
 	t.Parallel()
 	for id, topology := range map[fleet.InstanceID]fleet.Topology{
 		"redis-main-6379": fleet.Replication, "sentinel-main-26379": fleet.Sentinel,
 	} {
 		t.Run(string(id), func(t *testing.T) {
 			t.Parallel()
-			f := bring(t, 3, func(g *fleet.GroupSpec) {
+			f := bringUp(t, 3, func(g *fleet.GroupSpec) {
 				if g.Topology = topology; topology == fleet.Replication {
 					g.Sentinel = fleet.SentinelSpec{}
 				}
 			})
 			node := f.master(t)%3 + 1
-			before := pids(t, f, 3)
+			before := invocations(t, f, 3)
 			wipeInstance(t, f, node, id)
 			waittest.For(t, servingIn, "the instance runs again", func() bool {
 				st, err := f.Units(node).Status(t.Context(), id)
 				return err == nil && st.State == fleet.UnitActive
 			})
-			f.WaitServing(failoverIn)
-			if n := changed(before, pids(t, f, 3)); n != 1 {
+			f.WaitServing(failoverTimeout)
+			if n := countRestarted(before, invocations(t, f, 3)); n != 1 {
 				t.Errorf("%d instances were started again, want the lost one alone", n)
 			}
 		})

@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// rolloutIn is the timeout for a rollout over three servers.
-const rolloutIn = 3 * time.Minute
+// rolloutTimeout is the timeout for a rollout over three servers.
+const rolloutTimeout = 3 * time.Minute
 
 func withConfig(config fleet.Directives) func(*fleet.GroupSpec) {
 	return func(g *fleet.GroupSpec) {
@@ -26,13 +26,13 @@ func withConfig(config fleet.Directives) func(*fleet.GroupSpec) {
 
 func rollOut(t *testing.T, f *Fleet, config fleet.Directives) string {
 	t.Helper()
-	return applySpec(t, f, f.Spec(3, withConfig(config)), newRollout(time.Second, rolloutIn))
+	return applySpec(t, f, f.Spec(3, withConfig(config)), newRollout(time.Second, rolloutTimeout))
 }
 
 // serverStarts counts the starts in the server log of node n<i>.
 func serverStarts(t *testing.T, f *Fleet, i int) int {
 	t.Helper()
-	return strings.Count(ReadFile(t, filepath.Join(folder(f, i, fleet.KindRedis), "redis.log")), "Server initialized")
+	return strings.Count(ReadFile(t, filepath.Join(instanceDir(f, i, fleet.KindRedis), "redis.log")), "Server initialized")
 }
 
 // TestRollout checks that adding and removing restart-only directives restarts each server once,
@@ -41,9 +41,9 @@ func TestRollout(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, withConfig(fleet.Directives{"tcp-backlog": {"100"}}))
 	was := f.WaitServing(servingIn).Master.Node
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelRestart, apply.LabelRedis, apply.LabelStart})
-	s.until(t, rolloutIn, "the rollout is done", isDone(t, f, rollOut(t, f, fleet.Directives{"databases": {"32"}})))
+	s.waitUntil(t, rolloutTimeout, "the rollout is done", isDone(t, f, rollOut(t, f, fleet.Directives{"databases": {"32"}})))
 	if f.WaitServing(servingIn).Master.Node == was {
 		t.Error("the master was not moved")
 	}
@@ -55,21 +55,21 @@ func TestRollout(t *testing.T) {
 			t.Errorf("n%d has databases %s and tcp-backlog %s, after %d starts in all", i, databases, backlog, n)
 		}
 	}
-	if n := changed(before, pids(t, f, 3)); n != 3 {
+	if n := countRestarted(before, invocations(t, f, 3)); n != 3 {
 		t.Errorf("%d processes were restarted, of 3 servers and 3 sentinels", n)
 	}
-	s.checkAllCut(t)
+	s.checkAllInterrupted(t)
 }
 
 // TestRolloutHalts checks that a directive that prevents startup affects only one server, which the
 // previous spec restores. The group keeps serving.
 func TestRolloutHalts(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, withConfig(nil))
-	before, done := pids(t, f, 3), application(t, f)
+	f := bringUp(t, 3, withConfig(nil))
+	before, done := invocations(t, f, 3), application(t, f)
 	id := rollOut(t, f, fleet.Directives{"databases": {"0"}})
 	var r fleet.Request
-	waittest.For(t, rolloutIn/3, "it halts", func() bool {
+	waittest.For(t, rolloutTimeout/3, "it halts", func() bool {
 		w, err := f.World(t.Context())
 		r = w.Requests[id]
 		return err == nil && r.Halted
@@ -77,10 +77,10 @@ func TestRolloutHalts(t *testing.T) {
 	if t.Log(r.Waits); !strings.Contains(r.Waits, fleet.EndsAtStart) {
 		t.Error("it does not say why")
 	}
-	waittest.For(t, rolloutIn, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
+	waittest.For(t, rolloutTimeout, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
 	f.WaitServing(servingIn)
 	t.Log("change kind=revert", done())
-	if n := changed(before, pids(t, f, 3)); n != 1 || !isDone(t, f, id)() {
+	if n := countRestarted(before, invocations(t, f, 3)); n != 1 || !isDone(t, f, id)() {
 		t.Errorf("%d processes were touched, want 1, and the first rollout ended", n)
 	}
 }

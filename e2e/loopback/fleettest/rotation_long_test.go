@@ -31,26 +31,26 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// rotationIn is the timeout for one step of a rotation.
-const rotationIn = 90 * time.Second
+// rotationTimeout is the timeout for one step of a rotation.
+const rotationTimeout = 90 * time.Second
 
 const rotationGrace = fleet.Duration(time.Hour)
 
-func rotationAsk(t *testing.T, f *Fleet, kind fleet.RequestKind, how fleet.Rotation) string {
+func submitRotation(t *testing.T, f *Fleet, kind fleet.RequestKind, how fleet.Rotation) string {
 	t.Helper()
 	r := newOperation(kind)
 	r.Rotation = how
 	return submit(t, f, r)
 }
 
-// rotationBegin starts a password rotation.
-func rotationBegin(t *testing.T, f *Fleet, grace fleet.Duration) (id, password string) {
+// beginRotation starts a password rotation.
+func beginRotation(t *testing.T, f *Fleet, grace fleet.Duration) (id, password string) {
 	t.Helper()
 	p, err := secret.GeneratePassword(rand.Reader)
 	Must(t, err)
 	sealed, err := secret.Seal(f.Key.Recipient(), p)
 	Must(t, err)
-	return rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
+	return submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{Sealed: sealed, Grace: grace}), p.Reveal()
 }
 
 // rotationAt returns a function that reports whether an operation is in phase, with waits in its
@@ -70,10 +70,10 @@ func rotationAt(t *testing.T, f *Fleet, id string, phase fleet.RequestPhase, wai
 	}
 }
 
-func rotationFinish(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Request {
+func finishRotation(t *testing.T, f *Fleet, how fleet.Rotation) fleet.Request {
 	t.Helper()
-	id := rotationAsk(t, f, fleet.RequestRotate, how)
-	waittest.For(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	id := submitRotation(t, f, fleet.RequestRotate, how)
+	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
 	return f.state(t).Requests[id]
 }
 
@@ -112,9 +112,9 @@ func rotationClients(t *testing.T, f *Fleet, open bool) (use func(string), done 
 	}
 }
 
-// rotationNobodyFailed checks ACL LOG for failed logins, including those of replicas, sentinels and
+// checkNoFailedLogins checks ACL LOG for failed logins, including those of replicas, sentinels and
 // agents.
-func rotationNobodyFailed(t *testing.T, f *Fleet, ports ...int) {
+func checkNoFailedLogins(t *testing.T, f *Fleet, ports ...int) {
 	t.Helper()
 	for i := 1; i <= 3; i++ {
 		for _, port := range ports {
@@ -125,16 +125,16 @@ func rotationNobodyFailed(t *testing.T, f *Fleet, ports ...int) {
 	}
 }
 
-// rotationOnly checks that only password is valid, live and in the files. A sentinel keeps writing
+// checkOnlyPassword checks that only password is valid, live and in the files. A sentinel keeps writing
 // its initial requirepass until it exits, but its user line takes precedence.
-func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
+func checkOnlyPassword(t *testing.T, f *Fleet, password, gone string, open bool) {
 	t.Helper()
 	if f.Password() != password {
 		t.Error("the group's secret has another password")
 	}
 	for i := 1; i <= 3; i++ {
 		for kind, port := range map[fleet.Kind]int{fleet.KindRedis: redisPort, fleet.KindSentinel: sentinelPort} {
-			at, conf := fleet.Addr{Host: f.Host(i), Port: port}, ReadFile(t, filepath.Join(folder(f, i, kind), string(kind)+".conf"))
+			at, conf := fleet.Addr{Host: f.Host(i), Port: port}, ReadFile(t, filepath.Join(instanceDir(f, i, kind), string(kind)+".conf"))
 			if kind == fleet.KindSentinel {
 				conf = strings.Replace(conf, "requirepass \""+gone+"\"", "", 1)
 			}
@@ -162,72 +162,72 @@ func rotationOnly(t *testing.T, f *Fleet, password, gone string, open bool) {
 func TestChangeRotationLong(t *testing.T) {
 	t.Parallel()
 	f, s := startInterruptible(t, 3, nil)
-	old, before := f.Password(), pids(t, f, 3)
+	old, before := f.Password(), invocations(t, f, 3)
 	use, done := rotationClients(t, f, false)
 	labels := []effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, agent.LabelGoal, agent.LabelSecret, apply.LabelAccept, apply.LabelShow, apply.LabelOnly, apply.LabelRemember}
 	s.arm(labels)
-	id, password := rotationBegin(t, f, rotationGrace)
-	s.until(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, "two passwords"))
-	s.checkAllCut(t)
+	id, password := beginRotation(t, f, rotationGrace)
+	s.waitUntil(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, "two passwords"))
+	s.checkAllInterrupted(t)
 	use(f.Password())
 	s.arm(labels)
-	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
-	s.until(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
-	s.checkAllCut(t)
+	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{})
+	s.waitUntil(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	s.checkAllInterrupted(t)
 	f.WaitServing(servingIn)
 	t.Log("change kind=rotation", done())
-	rotationNobodyFailed(t, f, redisPort, sentinelPort)
-	if n := changed(before, pids(t, f, 3)); n != 0 || strings.Contains(toldEvents(t, f), "a login from") {
-		t.Errorf("%d processes were restarted, or a login is said to have failed:\n%s", n, toldEvents(t, f))
+	checkNoFailedLogins(t, f, redisPort, sentinelPort)
+	if n := countRestarted(before, invocations(t, f, 3)); n != 0 || strings.Contains(eventLines(t, f), "a login from") {
+		t.Errorf("%d processes were restarted, or a login is said to have failed:\n%s", n, eventLines(t, f))
 	}
-	rotationOnly(t, f, password, old, false)
-	for _, place := range (searcher{t: t, f: f}).places() {
+	checkOnlyPassword(t, f, password, old, false)
+	for _, place := range (searcher{t: t, f: f}).locations() {
 		if hits := slices.Concat(place.search(old), place.search(password)); len(hits) > 0 {
 			t.Errorf("a password is in %s: %s", place.name, strings.Join(hits, ", "))
 		}
 	}
 }
 
-// TestChangeRotationBackLong runs a switchover and a rollback during the grace period, with
+// TestChangeRotationRollbackLong runs a switchover and a rollback during the grace period, with
 // passwordless sentinels. A client that still uses the new password must be reported.
-func TestChangeRotationBackLong(t *testing.T) {
+func TestChangeRotationRollbackLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.Open = true })
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.Open = true })
 	was, old := f.WaitServing(servingIn).Master.Node, f.Password()
 	use, done := rotationClients(t, f, true)
-	id, password := rotationBegin(t, f, rotationGrace)
-	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
-	if events := toldEvents(t, f); strings.Contains(events, "state is degraded, was serving") {
+	id, password := beginRotation(t, f, rotationGrace)
+	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	if events := eventLines(t, f); strings.Contains(events, "state is degraded, was serving") {
 		t.Errorf("the group was called degraded:\n%s", events)
 	}
 	use(password)
 	move := newOperation(fleet.RequestFailover)
 	move.Node = was
 	submit(t, f, move)
-	waittest.For(t, rotationIn, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
-	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
-	waittest.For(t, rotationIn, "the grace period restarts", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	waittest.For(t, rotationTimeout, "the master has moved", rotationAt(t, f, move.ID, fleet.RequestDone, ""))
+	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{Back: true, Grace: rotationGrace})
+	waittest.For(t, rotationTimeout, "the grace period restarts", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(f.Password())
-	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{})
-	waittest.For(t, rotationIn, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
-	rotationNobodyFailed(t, f, redisPort)
+	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{})
+	waittest.For(t, rotationTimeout, "the new password is gone", rotationAt(t, f, id, fleet.RequestWatching, ""))
+	checkNoFailedLogins(t, f, redisPort)
 	late := redis.Network{Dialer: &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(f.Net + "99")}}}
-	waittest.For(t, rotationIn, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
-	if outcome := f.state(t).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || eventsOf(t, f, "a login from "+f.Net+"99") != 1 {
-		t.Errorf("who was late is not named once: %s\n%s", outcome, told(t, f))
+	waittest.For(t, rotationTimeout, "the rotation is done", func() bool { return late.Probe(t.Context(), addrOf(f, 2), password) != nil && isDone(t, f, id)() })
+	if outcome := f.state(t).Requests[id].Outcome; !strings.HasSuffix(outcome, "from "+f.Net+"99") || countEvents(t, f, "a login from "+f.Net+"99") != 1 {
+		t.Errorf("who was late is not named once: %s\n%s", outcome, rawReports(t, f))
 	}
 	if f.WaitServing(servingIn).Master.Node == was {
 		t.Error("the master was not moved")
 	}
 	t.Log("change kind=rotation-back", done())
-	rotationOnly(t, f, old, password, true)
+	checkOnlyPassword(t, f, old, password, true)
 }
 
-// TestChangeRotationDarkLong powers off all nodes at each step, while one node has received but not
+// TestChangeRotationPowerLossLong powers off all nodes at each step, while one node has received but not
 // applied it. They boot without Consul or agents.
-func TestChangeRotationDarkLong(t *testing.T) {
+func TestChangeRotationPowerLossLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	master, old := f.master(t), f.Password()
 	Must(t, f.Redis(master).Set(t.Context(), "kept", "yes"))
 	var steps atomic.Int32 // remaining for the master's node
@@ -241,9 +241,9 @@ func TestChangeRotationDarkLong(t *testing.T) {
 	}
 	stopAgent(t, f, master)
 	f.StartAgent(master, held)
-	id, password := rotationBegin(t, f, 0)
+	id, password := beginRotation(t, f, 0)
 	for step, phase := range []fleet.RequestPhase{fleet.RequestAccepting, fleet.RequestSwitching, fleet.RequestClosing} {
-		waittest.For(t, rotationIn, "the other nodes have made the step", func() bool {
+		waittest.For(t, rotationTimeout, "the other nodes have made the step", func() bool {
 			w, have := f.state(t), 0
 			for _, r := range w.Reports {
 				for _, i := range r.Report.Instances {
@@ -255,9 +255,9 @@ func TestChangeRotationDarkLong(t *testing.T) {
 			return have == 4 && w.Requests[id].Phase == phase && w.Reports[node(master)].Report.Epoch == w.Control.Committed
 		})
 		for i := 1; i <= 3; i++ {
-			onDisk(t, f, i)
+			waitPersisted(t, f, i)
 		}
-		darken(t, f)
+		powerOffAll(t, f)
 		for i := 1; i <= 3; i++ {
 			startUnit(t, f, i, sentinelID)
 		}
@@ -267,7 +267,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 			}
 			startUnit(t, f, i, redisID)
 		}
-		whole(t, f, master, others(master)...)
+		waitReplicated(t, f, master, others(master)...)
 		for i := 1; i <= 3; i++ {
 			waittest.For(t, servingIn, "each sentinel reaches all", func() bool {
 				v, err := f.Sentinel(i).Observe(t.Context(), "main", false)
@@ -275,7 +275,7 @@ func TestChangeRotationDarkLong(t *testing.T) {
 				return err == nil && len(seen) == 4 && !slices.ContainsFunc(seen, func(s fleet.SeenInstance) bool { return !s.Reached })
 			})
 		}
-		rotationNobodyFailed(t, f, redisPort, sentinelPort)
+		checkNoFailedLogins(t, f, redisPort, sentinelPort)
 		f.StartCoordinator(1, nil)
 		for _, i := range others(master) {
 			f.StartAgent(i, nil)
@@ -283,61 +283,61 @@ func TestChangeRotationDarkLong(t *testing.T) {
 		steps.Store(1)
 		f.StartAgent(master, held)
 	}
-	waittest.For(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
 	f.WaitServing(servingIn)
-	rotationOnly(t, f, password, old, false)
+	checkOnlyPassword(t, f, password, old, false)
 }
 
-// TestChangeRotationAwayLong loses the master's node in the first step. The group fails over, and
+// TestChangeRotationOfflineNodeLong loses the master's node in the first step. The group fails over, and
 // the rotation waits and then continues without the node, which returns with only the old password.
-func TestChangeRotationAwayLong(t *testing.T) {
+func TestChangeRotationOfflineNodeLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, quickDetection)
+	f := bringUp(t, 3, quickDetection)
 	away, old := f.master(t), f.Password()
 	stopAgent(t, f, away)
-	id, password := rotationBegin(t, f, 0)
-	waittest.For(t, rotationIn, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waiting for "+node(away)))
-	id = rotationAsk(t, f, fleet.RequestRotate, fleet.Rotation{Without: []string{node(away)}})
-	waittest.For(t, rotationIn, "it does not lock out what runs", rotationAt(t, f, id, fleet.RequestAccepting, "would be locked out"))
+	id, password := beginRotation(t, f, 0)
+	waittest.For(t, rotationTimeout, "it waits", rotationAt(t, f, id, fleet.RequestAccepting, "waiting for "+node(away)))
+	id = submitRotation(t, f, fleet.RequestRotate, fleet.Rotation{Without: []string{node(away)}})
+	waittest.For(t, rotationTimeout, "it does not lock out what runs", rotationAt(t, f, id, fleet.RequestAccepting, "would be locked out"))
 	kill(t, f, away, fleet.KindRedis)
 	kill(t, f, away, fleet.KindSentinel)
-	waittest.For(t, rotationIn, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
-	f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Node != node(away) })
+	waittest.For(t, rotationTimeout, "the rotation is done", rotationAt(t, f, id, fleet.RequestDone, ""))
+	f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Node != node(away) })
 	startUnit(t, f, away, sentinelID)
 	_, err := fenceOn(t, f, away, 0)
-	heldBy(t, err, "no-majority")
-	before := pids(t, f, 3)
+	wantHeld(t, err, "no-majority")
+	before := invocations(t, f, 3)
 	f.StartAgent(away, nil)
-	f.WaitServing(failoverIn)
-	if n := changed(before, pids(t, f, 3)); n != 0 {
+	f.WaitServing(failoverTimeout)
+	if n := countRestarted(before, invocations(t, f, 3)); n != 0 {
 		t.Errorf("%d processes were restarted", n)
 	}
-	rotationOnly(t, f, password, old, false)
+	checkOnlyPassword(t, f, password, old, false)
 }
 
-// TestChangeRotationLostLong checks that a rotation resumes after a Consul restore and a total
+// TestChangeRotationConsulLossLong checks that a rotation resumes after a Consul restore and a total
 // Consul loss during its grace period.
-func TestChangeRotationLostLong(t *testing.T) {
+func TestChangeRotationConsulLossLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
 	f := bringOn(t, addr, 3, nil)
 	old, snapshot := f.Password(), s.Snapshot()
-	id, password := rotationBegin(t, f, rotationGrace)
-	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	id, password := beginRotation(t, f, rotationGrace)
+	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	resumed := func() bool {
 		open := operation.Open(f.state(t))
 		return len(open) == 1 && open[0].Phase == fleet.RequestGrace && open[0].Rotation.Grace == rotationGrace && f.Password() == password
 	}
 	s.Restore(snapshot)
-	waittest.For(t, rotationIn, "the operation continues after the restore", resumed)
+	waittest.For(t, rotationTimeout, "the operation continues after the restore", resumed)
 	f.WaitServing(servingIn)
 	loseRecords(t, f)
 	rebuild(t, f)
-	waittest.For(t, rotationIn, "the operation continues after the recovery", resumed)
-	rotationFinish(t, f, fleet.Rotation{})
+	waittest.For(t, rotationTimeout, "the operation continues after the recovery", resumed)
+	finishRotation(t, f, fleet.Rotation{})
 	f.WaitServing(servingIn)
-	rotationNobodyFailed(t, f, redisPort, sentinelPort)
-	rotationOnly(t, f, password, old, false)
+	checkNoFailedLogins(t, f, redisPort, sentinelPort)
+	checkOnlyPassword(t, f, password, old, false)
 }
 
 func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
@@ -346,8 +346,8 @@ func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
 	Must(t, errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())))
 }
 
-// TestChangeKeyLostLong restores Consul to before a rotation of the fleet key, after the old key was dropped everywhere.
-func TestChangeKeyLostLong(t *testing.T) {
+// TestChangeKeyConsulRestoreLong restores Consul to before a rotation of the fleet key, after the old key was dropped everywhere.
+func TestChangeKeyConsulRestoreLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)
 	f := bringOn(t, addr, 3, nil)
@@ -361,12 +361,12 @@ func TestChangeKeyLostLong(t *testing.T) {
 	f.stopDaemons(3)
 	snapshot := s.Snapshot()
 	restartWith(both)
-	id := rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()})
-	waittest.For(t, rotationIn, "the key is rotated", rotationAt(t, f, id, fleet.RequestDone, ""))
+	id := submitRotation(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: both.Newest()})
+	waittest.For(t, rotationTimeout, "the key is rotated", rotationAt(t, f, id, fleet.RequestDone, ""))
 	f.stopDaemons(3)
 	s.Restore(snapshot)
 	restartWith(both.For(both.Newest()).Alone())
-	waittest.For(t, rotationIn, "the records name the new key", func() bool { return f.state(t).Control.Recipient == both.Newest() })
+	waittest.For(t, rotationTimeout, "the records name the new key", func() bool { return f.state(t).Control.Recipient == both.Newest() })
 	if f.WaitServing(servingIn); f.Password() != password {
 		t.Error("the password has changed")
 	}
@@ -376,25 +376,25 @@ func TestChangeKeyLostLong(t *testing.T) {
 // node returns with only the new key.
 func TestChangeKeyLong(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
-	master, old, before := f.master(t), f.Password(), pids(t, f, 3)
+	f := bringUp(t, 3, nil)
+	master, old, before := f.master(t), f.Password(), invocations(t, f, 3)
 	use, done := rotationClients(t, f, false)
-	id, password := rotationBegin(t, f, rotationGrace)
-	waittest.For(t, rotationIn, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
+	id, password := beginRotation(t, f, rotationGrace)
+	waittest.For(t, rotationTimeout, "the grace has begun", rotationAt(t, f, id, fleet.RequestGrace, ""))
 	use(password)
 	both, err := f.Key.Renewed()
 	Must(t, err)
 	replaceKey(t, f, both)
 	away, newest := others(master)[0], both.Newest()
 	stopAgent(t, f, away)
-	id = rotationAsk(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
-	waittest.For(t, rotationIn, "it waits for the coordinator", rotationAt(t, f, id, fleet.RequestMade, "does not have the key"))
+	id = submitRotation(t, f, fleet.RequestRekey, fleet.Rotation{Recipient: newest, Without: []string{node(away)}})
+	waittest.For(t, rotationTimeout, "it waits for the coordinator", rotationAt(t, f, id, fleet.RequestMade, "does not have the key"))
 	stopCoordinator(f)
 	f.StartCoordinator(1, nil)
-	waittest.For(t, rotationIn, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
+	waittest.For(t, rotationTimeout, "it waits for the agents", rotationAt(t, f, id, fleet.RequestMade, "is missing on"))
 	restartAgent(t, f, master)
 	restartAgent(t, f, others(master)[1])
-	waittest.For(t, rotationIn, "all secrets are re-encrypted", rotationAt(t, f, id, fleet.RequestDone, ""))
+	waittest.For(t, rotationTimeout, "all secrets are re-encrypted", rotationAt(t, f, id, fleet.RequestDone, ""))
 	if why := rotation.Needed(f.state(t), nil, newest, nil); !strings.Contains(why, "the disk of "+node(away)+" may") {
 		t.Errorf("who needs the old key: %q", why)
 	}
@@ -407,12 +407,12 @@ func TestChangeKeyLong(t *testing.T) {
 		t.Errorf("the fence of the node that was away: %v", err)
 	}
 	f.startDaemons(3)
-	rotationFinish(t, f, fleet.Rotation{})
+	finishRotation(t, f, fleet.Rotation{})
 	f.WaitServing(servingIn)
 	t.Log("change kind=key", done())
-	if why, n := rotation.Needed(f.state(t), nil, newest, nil), changed(before, pids(t, f, 3)); why != "" || n != 0 {
+	if why, n := rotation.Needed(f.state(t), nil, newest, nil), countRestarted(before, invocations(t, f, 3)); why != "" || n != 0 {
 		t.Errorf("%d processes were restarted; who needs the old key: %q", n, why)
 	}
-	rotationNobodyFailed(t, f, redisPort, sentinelPort)
-	rotationOnly(t, f, password, old, false)
+	checkNoFailedLogins(t, f, redisPort, sentinelPort)
+	checkOnlyPassword(t, f, password, old, false)
 }

@@ -48,13 +48,13 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 	s := searcher{t: t, f: f}
 	for what, word := range map[string]string{"the password": password, "the private key": strings.TrimSpace(private)} {
-		for _, place := range s.places() {
+		for _, place := range s.locations() {
 			if hits := place.search(word); len(hits) > 0 {
 				t.Errorf("%s is in %s: %s", what, place.name, strings.Join(hits, ", "))
 			}
 		}
 	}
-	for _, place := range s.places() {
+	for _, place := range s.locations() {
 		word := "control-" + strconv.Itoa(len(place.name)) + "-7f3a9b"
 		place.plant(word)
 		if len(place.search(word)) == 0 {
@@ -69,13 +69,13 @@ func provokeErrors(t *testing.T, f *Fleet, master int) {
 	replica := f.Redis(master%3 + 1)
 	right := f.Password()
 	Must(t, replica.ConfigSet(t.Context(), "masterauth", "wrong"))
-	f.WaitFor(servingIn, "the wrong masterauth is seen", func(a fleet.Assessment) bool { return failing(a) != "" })
+	f.WaitFor(servingIn, "the wrong masterauth is seen", func(a fleet.Assessment) bool { return failingChecks(a) != "" })
 	Must(t, replica.ConfigSet(t.Context(), "masterauth", right))
 	f.WaitServing(servingIn)
 }
 
-// place is a location to which a secret could leak.
-type place struct {
+// leakLocation is a location to which a secret could leak.
+type leakLocation struct {
 	name   string
 	search func(word string) []string
 	plant  func(word string)
@@ -86,8 +86,8 @@ type searcher struct {
 	f *Fleet
 }
 
-func (s searcher) places() []place {
-	return []place{
+func (s searcher) locations() []leakLocation {
+	return []leakLocation{
 		{"the daemons' logs", s.logs, func(w string) { s.f.Logger("control").Error("x " + w) }},
 		{"Consul's KV", s.kv, s.plantKV},
 		{"Consul's services", s.services, s.plantService},

@@ -53,7 +53,7 @@ func TestChangeSettings(t *testing.T) {
 	f, s := startInterruptible(t, 3, limit("32mb"))
 	spec := func(maxmemory string) fleet.Spec { return f.Spec(3, limit(maxmemory)) }
 	replica := f.master(t)%3 + 1
-	before := pids(t, f, 3)
+	before := invocations(t, f, 3)
 	everywhere := func(name, want, written string) func() bool {
 		return func() bool {
 			for i := range 3 {
@@ -67,17 +67,17 @@ func TestChangeSettings(t *testing.T) {
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelSettings})
 	id := changeSettings(t, f, spec("64mb"))
 	has64mb := everywhere("maxmemory", fmt.Sprint(64<<20), "64mb")
-	s.until(t, 3*servingIn, "the check drift holds", func() bool {
+	s.waitUntil(t, 3*servingIn, "the check drift holds", func() bool {
 		a, err := f.Assessment(t.Context())
 		return err == nil && slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return c.Name == assess.CheckDrift && c.OK })
 	})
 	if !has64mb() {
 		t.Error("the check drift holds before each server has its settings")
 	}
-	s.until(t, 2*servingIn, "the request is done", isDone(t, f, id))
-	s.until(t, servingIn, "each server has 64mb", has64mb)
-	s.checkAllCut(t)
-	if n := changed(before, pids(t, f, 3)); n > 0 {
+	s.waitUntil(t, 2*servingIn, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingIn, "each server has 64mb", has64mb)
+	s.checkAllInterrupted(t)
+	if n := countRestarted(before, invocations(t, f, 3)); n > 0 {
 		t.Errorf("%d processes were restarted", n)
 	}
 
@@ -107,8 +107,8 @@ func TestChangeSettings(t *testing.T) {
 	})
 	cli(t, f, replica, redisPort, "CONFIG SET hz 33", "CONFIG REWRITE", "CONFIG SET replica-serve-stale-data no")
 	id = changeSettings(t, f, spec("48mb"))
-	s.until(t, servingIn, "the request is done", isDone(t, f, id))
-	s.until(t, servingIn, "each server has 48mb", everywhere("maxmemory", fmt.Sprint(48<<20), "48mb"))
+	s.waitUntil(t, servingIn, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingIn, "each server has 48mb", everywhere("maxmemory", fmt.Sprint(48<<20), "48mb"))
 	if live, file := setting(t, f, replica, "hz"); live != "10" || file == "33" {
 		t.Errorf("hz is %s, and %q in its file: what was changed by hand is to be taken back", live, file)
 	}
@@ -119,8 +119,8 @@ func TestChangeSettings(t *testing.T) {
 	// A directive removed from the spec returns to its default, also after a restart.
 	cli(t, f, replica, redisPort, "CONFIG SET maxmemory 0")
 	id = changeSettings(t, f, f.Spec(3, nil))
-	s.until(t, servingIn, "the request is done", isDone(t, f, id))
-	s.until(t, servingIn, "no server has a limit", func() bool {
+	s.waitUntil(t, servingIn, "the request is done", isDone(t, f, id))
+	s.waitUntil(t, servingIn, "no server has a limit", func() bool {
 		return !slices.ContainsFunc([]int{1, 2, 3}, func(i int) bool {
 			limit, written := setting(t, f, i, "maxmemory")
 			policy, _ := setting(t, f, i, "maxmemory-policy")
@@ -133,13 +133,13 @@ func TestChangeSettings(t *testing.T) {
 // TestSwitchoverKeepsConfigSetTemporary checks that a switchover does not persist a manual CONFIG SET on the master.
 func TestSwitchoverKeepsConfigSetTemporary(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	old := f.master(t)
 	cli(t, f, old, redisPort, "CONFIG SET hz 77")
 	r := newOperation(fleet.RequestFailover)
 	r.Node, r.Within, r.Force = node(old), fleet.Duration(servingIn), []string{assess.CheckDrift}
 	submit(t, f, r)
-	waittest.For(t, failoverIn, "the old master's new role is in its file, and hz is not", func() bool {
+	waittest.For(t, failoverTimeout, "the old master's new role is in its file, and hz is not", func() bool {
 		_, follows := setting(t, f, old, "replicaof")
 		live, hz := setting(t, f, old, "hz")
 		return follows != "" && live == "77" && hz != "77"

@@ -29,25 +29,25 @@ import (
 // only the agent can trigger the failover.
 func TestManualShutdown(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * failoverIn) })
-	s := &crashScene{Fleet: f, t: t}
+	f := bringUp(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(3 * failoverTimeout) })
+	s := &crashScenario{Fleet: f, t: t}
 	l := &ledger{written: map[string]bool{}}
 	for round := range 3 {
-		s.ready()
+		s.waitReady()
 		master := s.old
 		enough := l.confirmed() + 50
 		stop := l.start(t, f, master, fmt.Sprint(round))
-		waittest.For(t, failoverIn, "confirmed writes", func() bool { return l.confirmed() >= enough })
+		waittest.For(t, failoverTimeout, "confirmed writes", func() bool { return l.confirmed() >= enough })
 		units := f.Units(master)
 		was, err := units.Status(t.Context(), redisID)
 		Must(t, err)
 		signal(t, f, master, fleet.KindRedis, syscall.SIGTERM)
-		waittest.For(t, failoverIn, "it has ended", func() bool {
+		waittest.For(t, failoverTimeout, "it has ended", func() bool {
 			now, err := units.Status(t.Context(), redisID)
 			return err == nil && now.PID != was.PID
 		})
 		stop()
-		now := index(t, f.WaitFor(failoverIn, "another master", func(a fleet.Assessment) bool {
+		now := nodeNumber(t, f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool {
 			return a.Master != nil && a.Master.Node != node(master)
 		}).Master.Node)
 		l.check(t, f.client(t, now))
@@ -79,7 +79,7 @@ func (n *spyNetwork) DialContext(ctx context.Context, network, addr string) (net
 	if err != nil || n.sent == nil {
 		return conn, err
 	}
-	return tapped{conn, func(data []byte) { n.sent(addr, data) }}, nil
+	return tappedConn{conn, func(data []byte) { n.sent(addr, data) }}, nil
 }
 
 type withoutDeadlines struct{ net.Conn }
@@ -88,23 +88,23 @@ func (withoutDeadlines) SetDeadline(time.Time) error      { return nil }
 func (withoutDeadlines) SetReadDeadline(time.Time) error  { return nil }
 func (withoutDeadlines) SetWriteDeadline(time.Time) error { return nil }
 
-type tapped struct {
+type tappedConn struct {
 	net.Conn
 	sees func(sent []byte)
 }
 
-func (c tapped) Write(p []byte) (int, error) {
+func (c tappedConn) Write(p []byte) (int, error) {
 	c.sees(p)
 	return c.Conn.Write(p)
 }
 
-// TestShutdownHurriesReplicas checks that a stopping master's agent prompts the replicas to
+// TestShutdownPromptsReplicas checks that a stopping master's agent prompts the replicas to
 // acknowledge, which they otherwise do once a second. The time saved varies, so the test instead
 // freezes one replica to keep the master waiting, and expects a GETACK to the other.
-func TestShutdownHurriesReplicas(t *testing.T) {
+func TestShutdownPromptsReplicas(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Bool
-	f := bringWithMasterAgent(t, func(f *Fleet, o *agent.Options) {
+	f := bringUpWithMasterAgent(t, func(f *Fleet, o *agent.Options) {
 		o.Outside.Network = &spyNetwork{sent: func(addr string, data []byte) {
 			if addr == addrOf(f, 2).String() && bytes.Contains(data, []byte("GETACK")) {
 				asked.Store(true)
@@ -118,11 +118,11 @@ func TestShutdownHurriesReplicas(t *testing.T) {
 	defer signal(t, f, 3, fleet.KindRedis, syscall.SIGCONT)
 	Must(t, f.client(t, 1).Set(t.Context(), "n3", "lacks it", 0).Err())
 	signal(t, f, 1, fleet.KindRedis, syscall.SIGTERM)
-	waittest.For(t, failoverIn, "n2 is asked to acknowledge", asked.Load)
+	waittest.For(t, failoverTimeout, "n2 is asked to acknowledge", asked.Load)
 }
 
-// bringWithMasterAgent is like bring, with the master on n1. edit changes the options of its agent.
-func bringWithMasterAgent(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
+// bringUpWithMasterAgent is like bring, with the master on n1. edit changes the options of its agent.
+func bringUpWithMasterAgent(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
 	t.Helper()
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, func(g *fleet.GroupSpec) { g.Prefer = "n1" })})
@@ -141,7 +141,7 @@ func TestShutdownThatFails(t *testing.T) {
 	requesting, request := context.WithCancel(t.Context())
 	resumed, resume := context.WithCancel(t.Context())
 	defer resume()
-	f := bringWithMasterAgent(t, func(_ *Fleet, o *agent.Options) {
+	f := bringUpWithMasterAgent(t, func(_ *Fleet, o *agent.Options) {
 		o.Hook = func(_ context.Context, l effect.Label, _ effect.Point) error {
 			if l == agent.LabelAsk {
 				request()
@@ -151,11 +151,11 @@ func TestShutdownThatFails(t *testing.T) {
 		}
 	})
 	done := application(t, f)
-	(&crashScene{Fleet: f, t: t}).ready()
-	dump := filepath.Join(folder(f, 1, fleet.KindRedis), "dump.rdb")
+	(&crashScenario{Fleet: f, t: t}).waitReady()
+	dump := filepath.Join(instanceDir(f, 1, fleet.KindRedis), "dump.rdb")
 	Must(t, errors.Join(os.RemoveAll(dump), os.MkdirAll(filepath.Join(dump, "no file can take its place"), 0o700)))
 	delayShutdown(requesting, t, f)
-	err := f.client(t, 1).WithTimeout(failoverIn).Do(t.Context(), "SHUTDOWN", "SAVE").Err()
+	err := f.client(t, 1).WithTimeout(failoverTimeout).Do(t.Context(), "SHUTDOWN", "SAVE").Err()
 	if !holds(fmt.Sprint(err), "Errors trying to SHUTDOWN") || requesting.Err() == nil {
 		t.Fatalf("SHUTDOWN returned %v; the agent was about to request a failover: %t", err, requesting.Err() != nil)
 	}
@@ -163,8 +163,8 @@ func TestShutdownThatFails(t *testing.T) {
 	Must(t, os.RemoveAll(dump))
 	waitMaster(t, f, 1)
 	t.Log(done())
-	waittest.For(t, failoverIn, "nothing keeps the old master from serving again", func() bool {
-		return !strings.Contains(ReadFile(t, memoryFile(f, 1)), "gave_up")
+	waittest.For(t, failoverTimeout, "nothing keeps the old master from serving again", func() bool {
+		return !strings.Contains(ReadFile(t, stateFile(f, 1)), "gave_up")
 	})
 }
 
@@ -193,7 +193,7 @@ func delayShutdown(ctx context.Context, t *testing.T, f *Fleet) {
 // a master without replicas, and otherwise waits until its timeout.
 func TestYieldWaits(t *testing.T) {
 	t.Parallel()
-	f := bring(t, 3, nil)
+	f := bringUp(t, 3, nil)
 	master := f.master(t)
 	f.stopDaemons(3) // prevent switchovers and restarts
 	agent, err := net.Listen("tcp", f.AgentConfig(master).HTTP)
@@ -220,12 +220,12 @@ func TestYieldWaits(t *testing.T) {
 	for _, i := range others(master) {
 		signal(t, f, i, fleet.KindRedis, syscall.SIGKILL)
 	}
-	waittest.For(t, failoverIn, "nobody follows the master", func() bool {
+	waittest.For(t, failoverTimeout, "nobody follows the master", func() bool {
 		_, err := yields(master, time.Minute)
 		return errors.Is(err, boot.ErrNotYielded) && strings.Contains(err.Error(), "has no connected replica")
 	})
 	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
-	waittest.For(t, failoverIn, "it has ended", func() bool {
+	waittest.For(t, failoverTimeout, "it has ended", func() bool {
 		said, err := yields(master, time.Minute)
 		return err == nil && strings.Contains(said, "already exited")
 	})

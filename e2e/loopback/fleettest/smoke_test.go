@@ -15,12 +15,12 @@ import (
 // TestBootOfAStaleMaster checks that a master that was replaced while offline starts as a replica.
 func TestBootOfAStaleMaster(t *testing.T) {
 	t.Parallel()
-	f, master := dark(t, 2*time.Second) // too short for the young-sentinels rule
+	f, master := poweredOffFleet(t, 2*time.Second) // too short for the young-sentinels rule
 	for _, i := range others(master) {
 		withoutFailover(t, f, i)
 		startUnit(t, f, i, sentinelID)
 		start, err := fenceOn(t, f, i, 10*time.Second)
-		startsAs(t, start, err, addrOf(f, master), start.Rule)
+		wantStart(t, start, err, addrOf(f, master), start.Rule)
 		startUnit(t, f, i, redisID)
 	}
 	for _, i := range others(master) {
@@ -30,15 +30,15 @@ func TestBootOfAStaleMaster(t *testing.T) {
 				slices.ContainsFunc(view.Report.Replicas, func(r fleet.SeenInstance) bool { return r.Promotable })
 		})
 	}
-	heldSoon(t, f, master, "await-failover")
+	waitFenceHolds(t, f, master, "await-failover")
 	withFailover(t, f, others(master)...)
-	start, err := fenceOn(t, f, master, failoverIn)
+	start, err := fenceOn(t, f, master, failoverTimeout)
 	now := newMaster(t, f, master, start.Follow)
-	startsAs(t, start, err, addrOf(f, now), "follow")
+	wantStart(t, start, err, addrOf(f, now), "follow")
 	startUnit(t, f, master, redisID)
 	for i := 1; i <= 3; i++ {
 		if i != now {
-			whole(t, f, now, i)
+			waitReplicated(t, f, now, i)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func TestClusterBringUp(t *testing.T) {
 	for _, n := range []int{6, 3} {
 		t.Run(fmt.Sprintf("%d nodes", n), func(t *testing.T) {
 			t.Parallel()
-			f := bringCluster(t, n, slowDetection)
+			f := bringUpCluster(t, n, slowDetection)
 			a := f.WaitFor(servingIn, "verified", assess.Verified)
 			if len(a.Shards) != 3 || len(a.Indispensable) > 0 {
 				t.Errorf("shards %+v; it would not survive %v", a.Shards, a.Indispensable)
@@ -66,8 +66,8 @@ func TestClusterBringUp(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	if path := os.Getenv(orderVariable); path != "" {
-		if err := obey(path); err != nil {
+	if path := os.Getenv(killPlanVariable); path != "" {
+		if err := runKillPlan(path); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

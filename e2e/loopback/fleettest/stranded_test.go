@@ -18,37 +18,37 @@ import (
 // strandedLabels returns the effects of repairing a replica that no sentinel knows.
 func strandedLabels() []effect.Label { return []effect.Label{apply.LabelStranded} }
 
-// TestStrandedUnderCuts makes a replica follow another replica, unknown to all sentinels. Despite
+// TestStrandedInterrupted makes a replica follow another replica, unknown to all sentinels. Despite
 // interruptions, its agent must return it to the master and the sentinels' lists without restarts
 // (hazard S1, promise resumable).
-func TestStrandedUnderCuts(t *testing.T) {
+func TestStrandedInterrupted(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t)
-	f.LeaseTTL = cutTTL
+	f.LeaseTTL = shortLeaseTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	s := newStory(f, strandedLabels())
+	s := newInterruptedRun(f, strandedLabels())
 	s.editAgent = func(o *agent.Options) { o.StrandedFor = 300 * time.Millisecond }
 	s.start(3)
 	master := f.master(t)
 	lost, other := master%3+1, (master+1)%3+1
 	Must(t, f.Redis(master).Set(t.Context(), "kept", "value"))
-	before := pids(t, f, 3)
+	before := invocations(t, f, 3)
 	s.strand(t, lost, other, master)
 	knows := func(i int) bool {
 		list, err := f.Sentinel(i).Replicas(t.Context(), "main")
 		return err == nil && slices.ContainsFunc(list, func(r redis.Instance) bool { return r.Addr.Host == f.Host(lost) })
 	}
-	s.until(t, servingIn, "the replica follows the master, and all sentinels know it", func() bool {
+	s.waitUntil(t, servingIn, "the replica follows the master, and all sentinels know it", func() bool {
 		info, err := f.Redis(lost).Observe(t.Context())
 		return err == nil && info.LinkUp && info.Master.Host == f.Host(master) && knows(1) && knows(2) && knows(3)
 	})
 	f.WaitServing(servingIn)
-	s.checkAllCut(t)
+	s.checkAllInterrupted(t)
 	if got, _, err := f.Redis(lost).Get(t.Context(), "kept"); got != "value" || err != nil {
 		t.Errorf("the replica says %q, %v", got, err)
 	}
 	one := fmt.Sprintf("n%d/%s", lost, redisID)
-	for who, pid := range pids(t, f, 3) {
+	for who, pid := range invocations(t, f, 3) {
 		if restarted := before[who] != pid; restarted != (who == one) {
 			t.Errorf("%s was %s and is %s", who, before[who], pid)
 		}
@@ -56,10 +56,10 @@ func TestStrandedUnderCuts(t *testing.T) {
 }
 
 // strand makes lost a replica of other, and resets every sentinel.
-func (s *story) strand(t *testing.T, lost, other, master int) {
+func (s *interruptedRun) strand(t *testing.T, lost, other, master int) {
 	t.Helper()
 	Must(t, s.f.Redis(lost).ReplicaOf(t.Context(), fleet.Addr{Host: s.f.Host(other), Port: 6379}))
-	s.until(t, servingIn, "the master does not list the replica any more", func() bool {
+	s.waitUntil(t, servingIn, "the master does not list the replica any more", func() bool {
 		info, err := s.f.Redis(master).Observe(t.Context())
 		return err == nil && len(info.Replicas) == 1
 	})

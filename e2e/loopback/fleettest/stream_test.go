@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// streamsIn is the replication delay allowed, excluding stalls of the test. A stream that has not
+// replicationTimeout is the replication delay allowed, excluding stalls of the test. A stream that has not
 // started takes up to a second.
-const streamsIn = 100 * time.Millisecond
+const replicationTimeout = 100 * time.Millisecond
 
 // TestFirstWriteAfterVerified checks that the first write after verification is replicated
 // immediately, following the full sync of a new group or a wiped replica.
@@ -25,19 +25,19 @@ func TestFirstWriteAfterVerified(t *testing.T) {
 	t.Parallel()
 	for round := range 4 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
-			f := bring(t, 3, nil)
+			f := bringUp(t, 3, nil)
 			master := f.master(t)
-			arrives(t, f, master, "first")
+			checkReplicated(t, f, master, "first")
 			wipe(t, f, others(master)[0])
-			f.WaitFor(servingIn, "the loss in the verdict", func(a fleet.Assessment) bool { return failing(a) != "" })
+			f.WaitFor(servingIn, "the loss in the verdict", func(a fleet.Assessment) bool { return failingChecks(a) != "" })
 			f.WaitServing(servingIn)
-			arrives(t, f, master, "again")
+			checkReplicated(t, f, master, "again")
 		})
 	}
 }
 
-// arrives checks that a write reaches each replica within streamsIn.
-func arrives(t *testing.T, f *Fleet, master int, key string) {
+// checkReplicated checks that a write reaches each replica within replicationTimeout.
+func checkReplicated(t *testing.T, f *Fleet, master int, key string) {
 	t.Helper()
 	Must(t, f.client(t, master).Set(t.Context(), key, "x", 0).Err())
 	for _, i := range others(master) {
@@ -48,7 +48,7 @@ func arrives(t *testing.T, f *Fleet, master int, key string) {
 				Must(t, err)
 				break
 			}
-			if took := elapsed(); took > streamsIn {
+			if took := elapsed(); took > replicationTimeout {
 				t.Fatalf("%s has no %q %s after it was written", node(i), key, took)
 			}
 		}

@@ -21,43 +21,43 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// switchIn is the timeout for a switchover, including coordinator restarts.
-const switchIn = 2 * time.Minute
+// switchoverTimeout is the timeout for a switchover, including coordinator restarts.
+const switchoverTimeout = 2 * time.Minute
 
-// switchAsk submits an operation and returns it once it is done.
-func switchAsk(t *testing.T, s *story, kind fleet.RequestKind, edit func(*fleet.Request)) fleet.Request {
+// runOperation submits an operation and returns it once it is done.
+func runOperation(t *testing.T, s *interruptedRun, kind fleet.RequestKind, edit func(*fleet.Request)) fleet.Request {
 	t.Helper()
 	r := operation.New(ulid.Make().String(), "test", time.Now(), kind, nil)
-	r.Within = fleet.Duration(switchIn)
+	r.Within = fleet.Duration(switchoverTimeout)
 	edit(&r)
 	submit(t, s.f, r)
-	s.until(t, switchIn, string(kind)+" is done", isDone(t, s.f, r.ID))
+	s.waitUntil(t, switchoverTimeout, string(kind)+" is done", isDone(t, s.f, r.ID))
 	r = s.f.state(t).Requests[r.ID]
 	t.Logf("%s after %s: %s", kind, time.Since(r.At).Round(time.Millisecond), r.Outcome)
 	return r
 }
 
-func switchTo(t *testing.T, s *story, node int) fleet.Request {
+func switchTo(t *testing.T, s *interruptedRun, node int) fleet.Request {
 	t.Helper()
-	return switchAsk(t, s, fleet.RequestFailover, func(r *fleet.Request) { r.Groups, r.To = []string{"main"}, fmt.Sprintf("n%d", node) })
+	return runOperation(t, s, fleet.RequestFailover, func(r *fleet.Request) { r.Groups, r.To = []string{"main"}, fmt.Sprintf("n%d", node) })
 }
 
-// switchLeads switches over to node and checks that all priorities are restored, live and in the
+// switchAndCheck switches over to node and checks that all priorities are restored, live and in the
 // files.
-func switchLeads(t *testing.T, s *story, node int) {
+func switchAndCheck(t *testing.T, s *interruptedRun, node int) {
 	t.Helper()
 	if r := switchTo(t, s, node); r.Refused {
 		t.Fatalf("to n%d: %s", node, r.Outcome)
 	}
-	if master := s.f.WaitServing(servingIn).Master.Node; index(t, master) != node {
+	if master := s.f.WaitServing(servingIn).Master.Node; nodeNumber(t, master) != node {
 		t.Fatalf("the master is on %s, and was to go to n%d", master, node)
 	}
 	switchPriorities(t, s, "100", "100", "100")
 }
 
-func switchPriorities(t *testing.T, s *story, want ...string) {
+func switchPriorities(t *testing.T, s *interruptedRun, want ...string) {
 	t.Helper()
-	s.until(t, failoverIn, fmt.Sprint("the priorities are ", want), func() bool {
+	s.waitUntil(t, failoverTimeout, fmt.Sprint("the priorities are ", want), func() bool {
 		for i, one := range want {
 			if live, file := setting(t, s.f, i+1, "replica-priority"); live != one || one == "100" && file != one && file != "" {
 				return false
@@ -76,7 +76,7 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	f, s := startInterruptible(t, 3, nil)
 	first := f.master(t)
 	a, b := others(first)[0], others(first)[1]
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 	for _, node := range []int{a, b, first, b, a} {
 		var announced atomic.Bool
 		s.watch(func(_ int, l effect.Label, at effect.Point) {
@@ -88,15 +88,15 @@ func TestChangeSwitchoverLong(t *testing.T) {
 				renameForSentinels(t, f, "INFO", "INFO")
 			}
 		})
-		switchLeads(t, s, node)
+		switchAndCheck(t, s, node)
 		if !announced.Load() {
 			t.Errorf("writes resumed before n%d was announced to the sentinels", node)
 		}
 	}
 	s.watch(nil)
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelPriority, switchover.LabelPause, switchover.LabelAsk})
-	switchLeads(t, s, first)
-	s.checkAllCut(t)
+	switchAndCheck(t, s, first)
+	s.checkAllInterrupted(t)
 	t.Log("change kind=switchover", done())
 	if r := switchTo(t, s, first); r.Refused || !strings.Contains(r.Outcome, "did not move it") {
 		t.Errorf("to the master itself: %s", r.Outcome)
@@ -104,21 +104,21 @@ func TestChangeSwitchoverLong(t *testing.T) {
 	if r := switchTo(t, s, 4); !r.Refused || !strings.Contains(r.Outcome, "no server on n4") {
 		t.Errorf("to a stranger: %s", r.Outcome)
 	}
-	if n := changed(before, pids(t, f, 3)); n != 0 {
+	if n := countRestarted(before, invocations(t, f, 3)); n != 0 {
 		t.Errorf("%d processes were restarted", n)
 	}
 }
 
-func drainAsk(t *testing.T, s *story, kind fleet.RequestKind, node int) fleet.Request {
+func submitDrain(t *testing.T, s *interruptedRun, kind fleet.RequestKind, node int) fleet.Request {
 	t.Helper()
-	return switchAsk(t, s, kind, func(r *fleet.Request) { r.Node = fmt.Sprintf("n%d", node) })
+	return runOperation(t, s, kind, func(r *fleet.Request) { r.Node = fmt.Sprintf("n%d", node) })
 }
 
 // drainNode drains a node, kills its instances like a reboot, and checks that it returns as a
 // replica with priority 0.
-func drainNode(t *testing.T, s *story, node int) {
+func drainNode(t *testing.T, s *interruptedRun, node int) {
 	t.Helper()
-	if r := drainAsk(t, s, fleet.RequestDrain, node); r.Refused {
+	if r := submitDrain(t, s, fleet.RequestDrain, node); r.Refused {
 		t.Fatal(r.Outcome)
 	}
 	if role, err := s.f.Redis(node).Role(t.Context()); err != nil || role.Role != fleet.RoleReplica {
@@ -127,7 +127,7 @@ func drainNode(t *testing.T, s *story, node int) {
 	starts := serverStarts(t, s.f, node)
 	signal(t, s.f, node, fleet.KindRedis, syscall.SIGKILL)
 	signal(t, s.f, node, fleet.KindSentinel, syscall.SIGKILL)
-	s.until(t, servingIn, "it is back", func() bool {
+	s.waitUntil(t, servingIn, "it is back", func() bool {
 		in, err := s.f.Redis(node).Observe(t.Context())
 		return err == nil && in.LinkUp && serverStarts(t, s.f, node) > starts
 	})
@@ -139,9 +139,9 @@ func drainNode(t *testing.T, s *story, node int) {
 	switchPriorities(t, s, want...)
 }
 
-func drainEnd(t *testing.T, s *story, node int) {
+func undrainNode(t *testing.T, s *interruptedRun, node int) {
 	t.Helper()
-	if r := drainAsk(t, s, fleet.RequestUndrain, node); r.Refused {
+	if r := submitDrain(t, s, fleet.RequestUndrain, node); r.Refused {
 		t.Fatal(r.Outcome)
 	}
 	switchPriorities(t, s, "100", "100", "100")
@@ -161,22 +161,22 @@ func TestChangeDrainLong(t *testing.T) {
 		case 0:
 			s.arm(labels)
 		case 1: // alone, because another kill could end the switchover earlier; an agent then demotes the old master
-			s.arm(nil, newCut(switchover.LabelDemote, effect.Before))
+			s.arm(nil, newCrashPoint(switchover.LabelDemote, effect.Before))
 		default:
 			node = others(node)[0]
 		}
 		drainNode(t, s, node)
-		if r := drainAsk(t, s, fleet.RequestDrain, node%3+1); !r.Refused || !strings.Contains(r.Outcome, "1 of 3 sentinels would be left") {
+		if r := submitDrain(t, s, fleet.RequestDrain, node%3+1); !r.Refused || !strings.Contains(r.Outcome, "1 of 3 sentinels would be left") {
 			t.Errorf("a second node: %s", r.Outcome)
 		}
 		if r := switchTo(t, s, node); !r.Refused || !strings.Contains(r.Outcome, "is drained") {
 			t.Errorf("a failover to it: %s", r.Outcome)
 		}
-		if s.checkAllCut(t); round == 0 {
+		if s.checkAllInterrupted(t); round == 0 {
 			s.arm(labels)
 		}
-		drainEnd(t, s, node)
-		s.checkAllCut(t)
+		undrainNode(t, s, node)
+		s.checkAllInterrupted(t)
 	}
 	t.Log("change kind=drain", done())
 }

@@ -21,15 +21,15 @@ import (
 )
 
 // upgradeFleet starts a group on the host's Redis, with a second engine installed on each node.
-func upgradeFleet(t *testing.T, beside string) (*Fleet, *story) {
+func upgradeFleet(t *testing.T, beside string) (*Fleet, *interruptedRun) {
 	t.Helper()
 	if own := enginetest.Installed(t); own.Name != fleet.EngineRedis || fleet.DataFormat(own.Name, own.Version.String()) > 11 {
 		t.Fatalf("this test begins with a Redis up to 7.2 in PATH, and there is %s", own)
 	}
 	f := newFleet(t)
-	f.LeaseTTL = cutTTL
+	f.LeaseTTL = shortLeaseTTL
 	f.Apply(fleet.SpecRecord{Spec: f.Spec(3, nil)})
-	s := newStory(f, nil)
+	s := newInterruptedRun(f, nil)
 	s.coordinator(1)
 	for i := 1; i <= 3; i++ {
 		f.PutEngine(i, beside)
@@ -55,13 +55,13 @@ func upgradeTo(t *testing.T, f *Fleet, e fleet.EngineSpec, soak time.Duration) s
 	if len(p.Set) != 1 || !p.Set[0].Rolls {
 		t.Fatalf("%s is no rollout: %v", e, p.Refused)
 	}
-	return applySpec(t, f, next, newRollout(soak, rolloutIn))
+	return applySpec(t, f, next, newRollout(soak, rolloutTimeout))
 }
 
-// upgradeEnds waits for the rollout to finish without halting.
-func upgradeEnds(t *testing.T, s *story, id string) {
+// waitUpgraded waits for the rollout to finish without halting.
+func waitUpgraded(t *testing.T, s *interruptedRun, id string) {
 	t.Helper()
-	s.until(t, rolloutIn, "the rollout is done", func() bool {
+	s.waitUntil(t, rolloutTimeout, "the rollout is done", func() bool {
 		r := s.f.state(t).Requests[id]
 		if r.Halted || r.Refused {
 			t.Fatalf("it has not ended well: %s%s", r.Waits, r.Outcome)
@@ -71,15 +71,15 @@ func upgradeEnds(t *testing.T, s *story, id string) {
 	s.f.WaitServing(servingIn)
 }
 
-// upgradeRuns checks each instance's version and, unless starts is 0, how often it was started.
-func upgradeRuns(t *testing.T, f *Fleet, version string, starts int) {
+// checkVersions checks each instance's version and, unless starts is 0, how often it was started.
+func checkVersions(t *testing.T, f *Fleet, version string, starts int) {
 	t.Helper()
 	for i := 1; i <= 3; i++ {
 		for kind, port := range map[fleet.Kind]int{fleet.KindRedis: redisPort, fleet.KindSentinel: sentinelPort} {
 			if info := cli(t, f, i, port, "INFO server"); !strings.Contains(info, version) {
 				t.Errorf("the %s on n%d does not say %s:\n%s", kind, i, version, info)
 			}
-			log, err := os.ReadFile(filepath.Join(folder(f, i, kind), string(kind)+".log"))
+			log, err := os.ReadFile(filepath.Join(instanceDir(f, i, kind), string(kind)+".log"))
 			if n := strings.Count(string(log), "just started"); err != nil || starts > 0 && n != starts {
 				t.Errorf("the %s on n%d was started %d times, want %d (%v)", kind, i, n, starts, err)
 			}
@@ -103,10 +103,10 @@ func TestChangeUpgradeLong(t *testing.T) {
 	done := application(t, f)
 	s.arm([]effect.Label{coordinator.LabelRequest, coordinator.LabelCommit, apply.LabelEngine, apply.LabelRemember, apply.LabelRestart,
 		apply.LabelRedis, apply.LabelStart, apply.LabelSettings})
-	upgradeEnds(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Second))
+	waitUpgraded(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Second))
 	t.Log("change kind=upgrade", done())
-	upgradeRuns(t, f, "redis_version:8.8.0", 2)
-	s.checkAllCut(t)
+	checkVersions(t, f, "redis_version:8.8.0", 2)
+	s.checkAllInterrupted(t)
 	upgradeRefused(t, f, fleet.EngineSpec{Name: "redis"}, "runs redis 8.8.0, whose data")
 }
 
@@ -120,25 +120,25 @@ func TestChangeEngineLong(t *testing.T) {
 		cli(t, f, i, redisPort, "ACL SETUSER app on nopass ~app:* +get")
 		cli(t, f, i, redisPort, "CONFIG REWRITE")
 	}
-	before, done := pids(t, f, 3), application(t, f)
+	before, done := invocations(t, f, 3), application(t, f)
 	id := upgradeTo(t, f, valkey, time.Hour)
-	s.until(t, rolloutIn, "the canary soaks", func() bool {
+	s.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool {
 		return f.state(t).Requests[id].Canary.Node != ""
 	})
-	canary := index(t, f.state(t).Requests[id].Canary.Node)
+	canary := nodeNumber(t, f.state(t).Requests[id].Canary.Node)
 	cli(t, f, canary, redisPort, "SAVE")
 	s.arm([]effect.Label{apply.LabelAside})
-	upgradeEnds(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis"}, time.Second))
-	upgradeRuns(t, f, "redis_version:"+enginetest.Installed(t).Version.String(), 0)
-	if _, err := os.Stat(filepath.Join(folder(f, canary, fleet.KindRedis), "dump.rdb.removed-1")); err != nil {
+	waitUpgraded(t, s, upgradeTo(t, f, fleet.EngineSpec{Name: "redis"}, time.Second))
+	checkVersions(t, f, "redis_version:"+enginetest.Installed(t).Version.String(), 0)
+	if _, err := os.Stat(filepath.Join(instanceDir(f, canary, fleet.KindRedis), "dump.rdb.removed-1")); err != nil {
 		t.Errorf("Valkey's snapshot is not kept: %v", err)
 	}
-	if n := changed(before, pids(t, f, 3)); n != 1 {
+	if n := countRestarted(before, invocations(t, f, 3)); n != 1 {
 		t.Errorf("%d processes were touched until it was taken back, want 1", n)
 	}
-	upgradeEnds(t, s, upgradeTo(t, f, valkey, time.Second))
+	waitUpgraded(t, s, upgradeTo(t, f, valkey, time.Second))
 	t.Log("change kind=engine", done())
-	upgradeRuns(t, f, "valkey_version:9.1.0", 0)
+	checkVersions(t, f, "valkey_version:9.1.0", 0)
 	for i := 1; i <= 3; i++ {
 		if users := cli(t, f, i, redisPort, "ACL LIST"); !strings.Contains(users, "~app:*") {
 			t.Errorf("n%d has lost its user: %s", i, users)
@@ -154,12 +154,12 @@ func TestChangeUpgradeOvertakenLong(t *testing.T) {
 	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, 3*time.Second)
-	s.until(t, rolloutIn, "the point of no return is named", func() bool {
+	s.waitUntil(t, rolloutTimeout, "the point of no return is named", func() bool {
 		return strings.Contains(f.state(t).Requests[id].Waits, "the point of no return is next")
 	})
 	kill(t, f, master, fleet.KindRedis)
-	upgradeEnds(t, s, id)
-	upgradeRuns(t, f, "redis_version:8.8.0", 0)
+	waitUpgraded(t, s, id)
+	checkVersions(t, f, "redis_version:8.8.0", 0)
 	if got := cli(t, f, master, redisPort, "GET kept"); !strings.Contains(got, "yes") {
 		t.Errorf("the old master has %q", got)
 	}
@@ -173,17 +173,17 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	master := f.master(t)
 	cli(t, f, master, redisPort, "SET kept yes")
 	id := upgradeTo(t, f, fleet.EngineSpec{Name: "redis", Version: "8.8"}, time.Hour)
-	s.until(t, rolloutIn, "the canary soaks", func() bool { return f.state(t).Requests[id].Phase == fleet.RequestSoak })
+	s.waitUntil(t, rolloutTimeout, "the canary soaks", func() bool { return f.state(t).Requests[id].Phase == fleet.RequestSoak })
 	r := f.state(t).Requests[id]
 	r.Paused = "test"
 	putRecord(t, f, f.Keys.Request(id), r)
-	canary := index(t, r.Canary.Node)
+	canary := nodeNumber(t, r.Canary.Node)
 	cli(t, f, canary, redisPort, "CONFIG SET replica-priority 1")
-	s.until(t, rolloutIn, "a sentinel prefers the canary", func() bool {
+	s.waitUntil(t, rolloutTimeout, "a sentinel prefers the canary", func() bool {
 		return strings.Contains(cli(t, f, 1, sentinelPort, "SENTINEL REPLICAS main"), "slave-priority\n1\n")
 	})
 	cli(t, f, 1, sentinelPort, "SENTINEL FAILOVER main")
-	s.until(t, rolloutIn, "the canary is the master", func() bool { return strings.HasPrefix(cli(t, f, canary, redisPort, "ROLE"), "OK\nmaster") })
+	s.waitUntil(t, rolloutTimeout, "the canary is the master", func() bool { return strings.HasPrefix(cli(t, f, canary, redisPort, "ROLE"), "OK\nmaster") })
 	forceFullSync(t, f, 6-master-canary, canary)
 	f.WaitFor(time.Minute, "all servers are in sync with the canary", func(a fleet.Assessment) bool {
 		runs, _ := f.state(t).Runs(fmt.Sprint("n", 6-master-canary), "main")
@@ -196,6 +196,6 @@ func TestChangeUpgradePausedAndOvertakenLong(t *testing.T) {
 	r = f.state(t).Requests[id]
 	r.Paused, r.Rollout.Soak = "", fleet.Duration(time.Second)
 	putRecord(t, f, f.Keys.Request(id), r)
-	upgradeEnds(t, s, id)
-	upgradeRuns(t, f, "redis_version:8.8.0", 0)
+	waitUpgraded(t, s, id)
+	checkVersions(t, f, "redis_version:8.8.0", 0)
 }

@@ -33,8 +33,8 @@ const (
 	exitUnreachable = 6
 )
 
-// verdictJSON is the stable output of `verify -o json`.
-type verdictJSON struct {
+// verifyOutput is the stable output of `verify -o json`.
+type verifyOutput struct {
 	OK     bool `json:"ok"`
 	Checks []struct {
 		Name  string   `json:"name"`
@@ -80,7 +80,7 @@ func TestVerifyBinary(t *testing.T) {
 	}
 
 	cli(t, f, replica, redisPort, "CONFIG SET masterauth wrong")
-	f.WaitFor(noticedIn, "the wrong masterauth", func(a fleet.Assessment) bool { return seen(a, assess.CheckCredentials, nil) })
+	f.WaitFor(detectionTimeout, "the wrong masterauth", func(a fleet.Assessment) bool { return failsWith(a, assess.CheckCredentials, nil) })
 	v = verifies(exitCheckFailed, assess.CheckCredentials)
 	if v.OK {
 		t.Errorf("a broken group: ok %v", v.OK)
@@ -99,7 +99,7 @@ func TestVerifyBinary(t *testing.T) {
 // startForVerify starts a group. The returned function waits until exactly the broken checks fail,
 // and runs verify once. Consul's contents are frozen meanwhile, because on a busy host an agent's
 // poll can time out and briefly fail another check.
-func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) func(want int, broken ...string) verdictJSON {
+func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) func(want int, broken ...string) verifyOutput {
 	var writes sync.RWMutex
 	handler := s.Handler()
 	forAgents := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -115,7 +115,7 @@ func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) fun
 	for i := range 3 {
 		f.StartAgent(i+1, func(o *agent.Options) { o.Config.Consul.Address = forAgents.Listener.Addr().String() })
 	}
-	return func(want int, broken ...string) (v verdictJSON) {
+	return func(want int, broken ...string) (v verifyOutput) {
 		t.Helper()
 		var code int
 		waittest.NoError(t, servingIn, func() error {
@@ -123,7 +123,7 @@ func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) fun
 			defer writes.Unlock()
 			s.HoldChecks(true)
 			defer s.HoldChecks(false)
-			if got := failed(assess.Group(f.state(t), "main")); !slices.Equal(got, broken) {
+			if got := failedChecks(assess.Group(f.state(t), "main")); !slices.Equal(got, broken) {
 				return fmt.Errorf("the failing checks are %q, want %q", got, broken)
 			}
 			v, code = verify(t, bin, f)
@@ -143,7 +143,7 @@ func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) fun
 }
 
 // verify runs the binary in a clean environment.
-func verify(t *testing.T, bin string, f *Fleet) (v verdictJSON, code int) {
+func verify(t *testing.T, bin string, f *Fleet) (v verifyOutput, code int) {
 	t.Helper()
 	// The binary retries for up to Patience if Consul has no leader.
 	ctx, cancel := context.WithTimeout(t.Context(), consul.Patience+servingIn)

@@ -13,12 +13,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// noticedIn is the deadline for detecting a fault. The slowest poll, the peer probe, runs every 10
+// detectionTimeout is the deadline for detecting a fault. The slowest poll, the peer probe, runs every 10
 // s.
-const noticedIn = 25 * time.Second
+const detectionTimeout = 25 * time.Second
 
-// lanePeers names the subtest with faults between sentinels.
-const lanePeers = "records and sentinels"
+// peersSubtest names the subtest with faults between sentinels.
+const peersSubtest = "records and sentinels"
 
 // group is a serving three-node group to inject faults into.
 type group struct {
@@ -40,14 +40,14 @@ type fault struct {
 	heal func(t *testing.T, g *group)
 }
 
-// TestVerifyNamesWhatIsBroken checks that every verify check detects its fault on a running group.
-func TestVerifyNamesWhatIsBroken(t *testing.T) {
+// TestVerifyDetectsEachFault checks that every verify check detects its fault on a running group.
+func TestVerifyDetectsEachFault(t *testing.T) {
 	t.Parallel()
 	lanes := map[string][]fault{
-		"settings":             append(settingFaults(), foreignFaults()...),
-		lanePeers:              slices.Concat(recordFaults(), sentinelFaults(), extraFaults()),
-		"rare looks and stops": append(slowFaults(), stoppedFaults()...),
-		"misled":               misledFaults(),
+		"settings":             append(settingFaults(), unmanagedServerFaults()...),
+		peersSubtest:           slices.Concat(recordFaults(), sentinelFaults(), unmanagedSentinelFaults()),
+		"rare looks and stops": append(slowFaults(), frozenFaults()...),
+		"misled":               wrongMasterFaults(),
 		"stuck":                stuckFaults(),
 	}
 	covered := map[string]bool{}
@@ -58,9 +58,9 @@ func TestVerifyNamesWhatIsBroken(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			g := newGroup(t, name)
-			t.Run("whole", func(t *testing.T) { staysWhole(t, g) })
+			t.Run("whole", func(t *testing.T) { checkStaysHealthy(t, g) })
 			for _, x := range faults {
-				if !t.Run(x.check+"/"+x.what, func(t *testing.T) { breakIt(t, g, x) }) {
+				if !t.Run(x.check+"/"+x.what, func(t *testing.T) { injectFault(t, g, x) }) {
 					return // the fault would affect later cases
 				}
 			}
@@ -74,14 +74,14 @@ func TestVerifyNamesWhatIsBroken(t *testing.T) {
 }
 
 // newGroup starts a group with a long down-after, so that no failover interferes. It is shorter for
-// lanePeers, whose sentinels must see each other as down. Persistence is off so that a write-heavy
+// peersSubtest, whose sentinels must see each other as down. Persistence is off so that a write-heavy
 // case does not delay the others.
 func newGroup(t *testing.T, lane string) *group {
 	t.Helper()
-	f := bring(t, 3, func(s *fleet.GroupSpec) {
+	f := bringUp(t, 3, func(s *fleet.GroupSpec) {
 		s.Config = fleet.Directives{"maxmemory": {"64mb"}, "appendonly": {"no"}, "save": {""}}
 		s.Sentinel.DownAfter = fleet.Duration(15 * time.Second)
-		if lane == lanePeers {
+		if lane == peersSubtest {
 			s.Sentinel.DownAfter = fleet.Duration(5 * time.Second)
 		}
 	})
@@ -93,52 +93,52 @@ func newGroup(t *testing.T, lane string) *group {
 // find looks up the current master and replicas.
 func (g *group) find(t *testing.T) {
 	t.Helper()
-	g.master = index(t, g.WaitServing(failoverIn).Master.Node)
+	g.master = nodeNumber(t, g.WaitServing(failoverTimeout).Master.Node)
 	g.one, g.other = g.master%3+1, (g.master+1)%3+1
 }
 
-// staysWhole checks that all checks keep passing for a second.
-func staysWhole(t *testing.T, g *group) {
+// checkStaysHealthy checks that all checks keep passing for a second.
+func checkStaysHealthy(t *testing.T, g *group) {
 	for until := time.Now().Add(time.Second); time.Now().Before(until); time.Sleep(20 * time.Millisecond) {
 		a, err := g.Assessment(t.Context())
 		Must(t, err)
-		if bad := failing(a); bad != "" || a.State != fleet.GroupServing {
+		if bad := failingChecks(a); bad != "" || a.State != fleet.GroupServing {
 			t.Fatalf("%s: %s\n%s", a.State, a.Reason, bad)
 		}
 	}
 }
 
-// lateLook is how long an unrelated check may fail. Agent probes time out after 0.5 to 1 s, which a
+// probeTolerance is how long an unrelated check may fail. Agent probes time out after 0.5 to 1 s, which a
 // busy host can exceed, and are repeated a second later. A real side effect lasts as long as the
 // fault.
-const lateLook = 5 * time.Second
+const probeTolerance = 5 * time.Second
 
-// breakIt injects x, waits until only the expected checks fail, and heals the group if possible.
-func breakIt(t *testing.T, g *group, x fault) {
+// injectFault injects x, waits until only the expected checks fail, and heals the group if possible.
+func injectFault(t *testing.T, g *group, x fault) {
 	g.on(t)
-	before := pids(t, g.Fleet, 3)
+	before := invocations(t, g.Fleet, 3)
 	x.do(t, g)
 	allowed := append([]string{x.check}, x.may...)
 	var unrelated func() time.Duration
-	a := g.WaitFor(noticedIn, x.check+" failing", func(a fleet.Assessment) bool {
-		others := slices.DeleteFunc(failed(a), func(name string) bool { return slices.Contains(allowed, name) })
+	a := g.WaitFor(detectionTimeout, x.check+" failing", func(a fleet.Assessment) bool {
+		others := slices.DeleteFunc(failedChecks(a), func(name string) bool { return slices.Contains(allowed, name) })
 		switch {
 		case len(others) == 0:
 			unrelated = nil
 		case unrelated == nil:
 			unrelated = stopwatch(pollStep)
-		case unrelated() > lateLook:
-			t.Fatalf("%s fails too, with no reason to:\n%s", others, failing(a))
+		case unrelated() > probeTolerance:
+			t.Fatalf("%s fails too, with no reason to:\n%s", others, failingChecks(a))
 		}
-		return len(others) == 0 && seen(a, x.check, x.names(g))
+		return len(others) == 0 && failsWith(a, x.check, x.names(g))
 	})
-	t.Logf("%s", failing(a))
+	t.Logf("%s", failingChecks(a))
 	if x.heal == nil {
 		return
 	}
 	x.heal(t, g)
 	g.find(t)
-	if now := pids(t, g.Fleet, 3); !maps.Equal(before, now) {
+	if now := invocations(t, g.Fleet, 3); !maps.Equal(before, now) {
 		t.Errorf("instances were restarted: %v, were %v", now, before)
 	}
 }
@@ -150,7 +150,7 @@ func (g *group) on(t *testing.T) {
 	t.Cleanup(func() { g.t = outer })
 }
 
-func failed(a fleet.Assessment) []string {
+func failedChecks(a fleet.Assessment) []string {
 	var names []string
 	for _, c := range a.Checks {
 		if !c.OK {
@@ -160,8 +160,8 @@ func failed(a fleet.Assessment) []string {
 	return names
 }
 
-// seen reports whether check fails and mentions all names.
-func seen(a fleet.Assessment, check string, names []string) bool {
+// failsWith reports whether check fails and mentions all names.
+func failsWith(a fleet.Assessment, check string, names []string) bool {
 	i := slices.IndexFunc(a.Checks, func(c fleet.Check) bool { return c.Name == check })
 	if i < 0 || a.Checks[i].OK {
 		return false

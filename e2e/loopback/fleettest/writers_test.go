@@ -85,7 +85,7 @@ func sentinelClient(t *testing.T, f *Fleet, g fleet.GroupSpec) *goredis.Client {
 	password := f.PasswordOf(g.Name)
 	o := &goredis.FailoverOptions{MasterName: g.Sentinel.MasterName, Password: password, SentinelPassword: password, DisableIdentity: true}
 	for _, node := range g.Nodes {
-		o.SentinelAddrs = append(o.SentinelAddrs, fleet.Addr{Host: f.Host(index(t, node)), Port: g.Sentinel.Port}.String())
+		o.SentinelAddrs = append(o.SentinelAddrs, fleet.Addr{Host: f.Host(nodeNumber(t, node)), Port: g.Sentinel.Port}.String())
 	}
 	return goredis.NewFailoverClient(o)
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
-// proxy starts a proxy with a key file in s.Dir. It waits until says accepts the proxy's report or,
+// startProxy starts a proxy with a key file in s.Dir. It waits until says accepts the proxy's report or,
 // if says is nil, until the proxy listens.
-func (s *site) proxy(file, consul string, says func(fleet.ProxyGroup) bool) (stop func()) {
+func (s *site) startProxy(file, consul string, says func(fleet.ProxyGroup) bool) (stop func()) {
 	s.t.Helper()
 	stop = s.StartProxy(filepath.Join(s.Dir, file), func(c *specfile.ProxyConfig) { c.Consul.Address = consul })
 	s.WaitState("the proxy's word", func(w fleet.World) bool {
@@ -47,16 +47,16 @@ func TestProxyLong(t *testing.T) {
 	s.start(2, "fleet.key")
 	const group = "[[group]]\nname = \"main\"\ntopology = \"replication\"\nnodes = [\"n1\", \"n2\"]\n"
 	s.apply(group)
-	stop := s.proxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
-	s.write(group + `tls = "both"`)
+	stop := s.startProxy("none.key", s.Consul, func(g fleet.ProxyGroup) bool { return g.State == fleet.Idle })
+	s.writeSpec(group + `tls = "both"`)
 	s.Fails("proxy p1 would lose access to the group", "apply", "spec.toml", "--yes")
 	stop()
 
 	s.Run("key", "proxy", "main.key", "--group", "main")
 	s.Run("key", "proxy", "other.key", "--group", "other")
-	stop = s.proxy("main.key", s.Consul, func(g fleet.ProxyGroup) bool { return len(g.Keys) > 0 })
+	stop = s.startProxy("main.key", s.Consul, func(g fleet.ProxyGroup) bool { return len(g.Keys) > 0 })
 	s.Run("apply", "spec.toml", "--yes", "--wait")
-	route := s.route("main")
+	route := s.waitRoute("main")
 	e, _, errGet := s.Client.Get(t.Context(), s.Keys.Secret("main"))
 	sec, errDecode := records.Decode[fleet.Secret](e.Key, e.Value)
 	own, errKey := secret.LoadKey(filepath.Join(s.Dir, "main.key"))
@@ -76,10 +76,10 @@ func TestProxyLong(t *testing.T) {
 	}
 	serves()
 	stop()
-	stop = s.proxy("main.key", s.Host(9)+":1", nil)
+	stop = s.startProxy("main.key", s.Host(9)+":1", nil)
 	serves()
 	stop()
-	s.proxy("other.key", s.Consul, func(g fleet.ProxyGroup) bool {
+	s.startProxy("other.key", s.Consul, func(g fleet.ProxyGroup) bool {
 		return g.State == fleet.Astray && strings.Contains(g.Why, "not for group main")
 	})
 }

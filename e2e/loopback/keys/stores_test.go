@@ -19,9 +19,9 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/redistest"
 )
 
-// vault starts a Vault dev server and returns its address and a function that writes with the root
+// startVault starts a Vault dev server and returns its address and a function that writes with the root
 // token.
-func (s *site) vault() (address string, post func(path string, body any) map[string]any) {
+func (s *site) startVault() (address string, post func(path string, body any) map[string]any) {
 	s.t.Helper()
 	listen := fmt.Sprint(s.Host(8), ":", redistest.FreePort(s.t, s.Host(8)))
 	cmd := exec.Command(fleettest.Output(s.t, "../../../.ci/vault"), "server", "-dev", "-dev-no-store-token", "-dev-root-token-id=root", "-dev-listen-address="+listen)
@@ -54,7 +54,7 @@ func TestVaultLong(t *testing.T) {
 	t.Parallel()
 	_, consul := fleettest.StandIn(t)
 	s := newSite(t, consul)
-	address, post := s.vault()
+	address, post := s.startVault()
 	text, err := os.ReadFile(s.KeyFile())
 	fleettest.Must(s.t, err)
 	post("secret/data/redfleet/test", map[string]any{"data": map[string]string{"key": string(text), "note": "no key"}})
@@ -96,9 +96,9 @@ func TestVaultLong(t *testing.T) {
 	}
 }
 
-// TestCredentialOfSystemdLong checks a fleet key encrypted by systemd-creds with a temporary host
+// TestSystemdCredentialLong checks a fleet key encrypted by systemd-creds with a temporary host
 // key.
-func TestCredentialOfSystemdLong(t *testing.T) {
+func TestSystemdCredentialLong(t *testing.T) {
 	_, consul := fleettest.StandIn(t)
 	f := fleettest.New(t, &fleettest.Nets{}, consul)
 	t.Setenv("SYSTEMD_CREDENTIAL_SECRET", filepath.Join(f.Dir, "host.secret"))

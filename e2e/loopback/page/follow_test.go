@@ -30,30 +30,30 @@ port = 6381
 // master's node. It measures latency, so it is not parallel.
 func TestFollowsALostNodeLong(t *testing.T) {
 	s := newSite(t, "--nodes", "4", "--proxy")
-	s.Await(pagetest.Says("h1", "main is serving"))
-	s.follows("bring-up", pagetest.Has(`[data-group="sessions"][data-state="serving"]`),
+	s.Await(pagetest.HasText("h1", "main is serving"))
+	s.checkUpdate("bring-up", pagetest.Has(`[data-group="sessions"][data-state="serving"]`),
 		func() { s.Run("apply", s.AppendFile("spec.toml", moreGroups), "--yes") },
 		func() bool { return s.group("sessions").State == fleet.GroupServing })
-	s.Await(pagetest.Says("h1", "All 3 groups are serving"))
+	s.Await(pagetest.HasText("h1", "All 3 groups are serving"))
 
 	s.Click(`[data-group="main"] a`)
 	before, toN3 := s.master("main"), pagetest.Button("failover")+`[data-to="n3"]`
-	if question := s.Ask(toN3); !strings.Contains(question, before) || !strings.Contains(question, "Continue?") {
+	if question := s.OpenDialog(toN3); !strings.Contains(question, before) || !strings.Contains(question, "Continue?") {
 		t.Errorf("the dialog does not have the command's prompt:\n%s", question)
 	}
 	s.Answer("no")
-	if exit, text := s.End(); exit != 2 || len(s.operations(fleet.RequestFailover)) > 0 {
+	if exit, text := s.WaitExit(); exit != 2 || len(s.operations(fleet.RequestFailover)) > 0 {
 		t.Errorf("after a no: exit code %d, operations %v\n%s", exit, s.operations(fleet.RequestFailover), text)
 	}
-	s.follows("planned-failover", pagetest.Has(`[data-master="n3"]`),
-		func() { s.Ask(toN3); s.Answer("yes") },
+	s.checkUpdate("planned-failover", pagetest.Has(`[data-master="n3"]`),
+		func() { s.OpenDialog(toN3); s.Answer("yes") },
 		func() bool { return s.master("main") == "n3" })
-	if exit, text := s.End(); exit != 0 {
+	if exit, text := s.WaitExit(); exit != 0 {
 		t.Fatalf("the failover ended with %d:\n%s", exit, text)
 	}
 
 	failedOver := s.Expect(pagetest.Has(`[data-master]:not([data-master="n3"])`))
-	s.follows("lost-node", pagetest.Has(`.pill:not([data-state="serving"])`),
+	s.checkUpdate("lost-node", pagetest.Has(`.pill:not([data-state="serving"])`),
 		func() { s.Run("lab", "kill", "n3") },
 		func() bool { return s.group("main").State != fleet.GroupServing })
 	s.compare("failover", failedOver, func() bool { return !slices.Contains([]string{"", "n3"}, s.master("main")) })
@@ -63,19 +63,19 @@ func TestFollowsALostNodeLong(t *testing.T) {
 	s.Await(pagetest.Has(`[data-node="n3"][data-state="failing"]:first-child`))
 	s.Await(`document.querySelectorAll('[data-link="up"]').length === 2 && document.querySelectorAll('[data-proxy] .status.good').length === 2`)
 	s.Await("!" + pagetest.Has(`[data-check="failover"], [data-check="sentinel-master"], [data-check="sentinel-replicas"]`))
-	s.shoot("group")
+	s.screenshot("group")
 	s.Screen(375, 740, "dark")
-	s.shoot("phone")
+	s.screenshot("phone")
 	s.Screen(1280, 640, "light")
 	s.Go("#/")
-	holds(t, s.Page, "the sick group is the first", pagetest.Has(`[data-group="main"]:first-child`)+"&&"+pagetest.Says("h1", "1 of 3 groups is degraded"))
-	s.shoot("fleet")
+	checkCondition(t, s.Page, "the sick group is the first", pagetest.Has(`[data-group="main"]:first-child`)+"&&"+pagetest.HasText("h1", "1 of 3 groups is degraded"))
+	s.screenshot("fleet")
 	s.replays()
 	s.hidesSentinels()
-	fitsAPhone(t, s.Page, "#/", "#/group/main", "#/nodes", "#/node/n3", "#/operations", "#/events", "#/settings", "#/audit")
+	checkPhoneWidth(t, s.Page, "#/", "#/group/main", "#/nodes", "#/node/n3", "#/operations", "#/events", "#/settings", "#/audit")
 
 	s.Go("#/")
-	s.follows("node-back", pagetest.Has(`[data-group="main"][data-state="serving"]`),
+	s.checkUpdate("node-back", pagetest.Has(`[data-group="main"][data-state="serving"]`),
 		func() { s.Run("lab", "start", "n3") },
 		func() bool { return s.group("main").State == fleet.GroupServing })
 }
@@ -84,13 +84,13 @@ func (s *site) replays() {
 	s.Screen(1280, 800, "light")
 	s.Click(".sum.last a[href^='#/replay/main/']")
 	s.Await("document.querySelector('img.picture[src^=\"blob:\"]')?.naturalWidth > 0 || " + pagetest.Has(".note"))
-	holds(s.t, s.Page, "the replay is drawn", pagetest.Has("img.picture"))
-	s.shoot("replay")
+	checkCondition(s.t, s.Page, "the replay is drawn", pagetest.Has("img.picture"))
+	s.screenshot("replay")
 }
 
 func (s *site) hidesSentinels() {
 	s.Go("#/events")
-	holds(s.t, s.Page, "the sentinels' events are shown", pagetest.Has(`[data-kind="sentinel"]`))
+	checkCondition(s.t, s.Page, "the sentinels' events are shown", pagetest.Has(`[data-kind="sentinel"]`))
 	s.Click("#sentinels")
 	s.Await("!" + pagetest.Has(`[data-kind="sentinel"]`) + "&&" + pagetest.Has(`[data-kind="failover"]`))
 }
@@ -107,9 +107,9 @@ func TestFollowsARolloutLong(t *testing.T) {
 			return len(all) > 0 && all[len(all)-1].Phase == p
 		}
 	}
-	s.follows("rollout-soak", pagetest.Has(`[data-kind="rollout"][data-phase="soak"]`),
-		func() { s.Ask(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))
-	s.Await(pagetest.Says("dialog .printed", "soak"))
+	s.checkUpdate("rollout-soak", pagetest.Has(`[data-kind="rollout"][data-phase="soak"]`),
+		func() { s.OpenDialog(pagetest.Button("restart")); s.Answer("yes") }, phase("soak"))
+	s.Await(pagetest.HasText("dialog .printed", "soak"))
 	s.Close() // the rollout continues
 	first := s.operations(fleet.RequestRollout)[0].ID
 	of := fmt.Sprintf("[data-operation=%q]", first)
@@ -125,8 +125,8 @@ func TestFollowsARolloutLong(t *testing.T) {
 		t.Errorf("the second one is not aborted: %+v", second)
 	}
 	s.press(of+" "+pagetest.Button("operations resume"), "resumed")
-	s.follows("rollout-waves", pagetest.Has(of+`[data-phase="waves"]`), func() {}, phase("waves"))
-	s.follows("rollout-done", pagetest.Has(of+`[data-state="done"]`), func() {}, phase(fleet.RequestDone))
+	s.checkUpdate("rollout-waves", pagetest.Has(of+`[data-phase="waves"]`), func() {}, phase("waves"))
+	s.checkUpdate("rollout-done", pagetest.Has(of+`[data-state="done"]`), func() {}, phase(fleet.RequestDone))
 	if s.master("main") == before {
 		t.Errorf("the master is still on %s, so it was not restarted", before)
 	}
@@ -136,18 +136,18 @@ func TestFollowsARolloutLong(t *testing.T) {
 func TestShardsLong(t *testing.T) {
 	s := newSite(t, "--topology", "cluster")
 	s.Go("#/group/main")
-	s.Await(pagetest.Says(".topology", "16,384 of 16,384 have a master"))
+	s.Await(pagetest.HasText(".topology", "16,384 of 16,384 have a master"))
 	before := s.group("main").Shards
 	shard, to := fmt.Sprintf(`[data-shard="%d"] `, before[1].Shard), before[1].Replicas[0].Node
-	holds(t, s.Page, "a shard has its slots", pagetest.Says(shard, before[1].Slots.String()))
-	s.follows("shard-failover", pagetest.Has(fmt.Sprintf("%s[data-master=%q]", shard, to)),
-		func() { s.Ask(shard + pagetest.Button("failover")); s.Answer("yes") },
+	checkCondition(t, s.Page, "a shard has its slots", pagetest.HasText(shard, before[1].Slots.String()))
+	s.checkUpdate("shard-failover", pagetest.Has(fmt.Sprintf("%s[data-master=%q]", shard, to)),
+		func() { s.OpenDialog(shard + pagetest.Button("failover")); s.Answer("yes") },
 		func() bool { m := s.group("main").Shards[1].Master; return m != nil && m.Node == to })
-	if exit, text := s.End(); exit != 0 || *s.group("main").Shards[0].Master != *before[0].Master {
+	if exit, text := s.WaitExit(); exit != 0 || *s.group("main").Shards[0].Master != *before[0].Master {
 		t.Errorf("exit code %d, or another shard's master has moved:\n%s", exit, text)
 	}
 	s.Run("apply", s.AppendFile("spec.toml", fmt.Sprintf("[group.backup]\nto = %q\nevery = \"1d\"\nlog = true", t.TempDir())), "--yes")
-	s.Await(pagetest.Says(`[aria-label="Backups"]`, "recording"))
+	s.Await(pagetest.HasText(`[aria-label="Backups"]`, "recording"))
 	s.Await(pagetest.Has(`[aria-label="Backups"] div:nth-child(2) time`)) // last verified backup
-	fitsAPhone(t, s.Page, "#/group/main")
+	checkPhoneWidth(t, s.Page, "#/group/main")
 }

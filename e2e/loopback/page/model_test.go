@@ -107,9 +107,9 @@ func TestTenThousandNodesLong(t *testing.T) {
 	m := newModel(t, whole)
 	p := pagetest.Open(t, "about:blank") // do not time the browser's startup
 	p.Visit(m.url)
-	p.Await(pagetest.Says("h1", "All 2,500 groups are serving"))
+	p.Await(pagetest.HasText("h1", "All 2,500 groups are serving"))
 	first := pagetest.Eval[float64](p, "performance.now()")
-	holds(t, p, "the document is small", "document.querySelectorAll('*').length < 2000")
+	checkCondition(t, p, "the document is small", "document.querySelectorAll('*').length < 2000")
 
 	p.Click(".pager button:last-child")
 	p.Await(pagetest.Has(`[data-group="g50"]:first-child`))
@@ -124,10 +124,10 @@ func TestTenThousandNodesLong(t *testing.T) {
 	if change > time.Second {
 		t.Errorf("a change took %s", change)
 	}
-	holds(t, p, "the focus stays, where it was on the screen", fmt.Sprintf("document.activeElement === kept && scrollY > 0 && Math.abs(kept.getBoundingClientRect().top - %f) < 2", top))
-	holds(t, p, "a group that is gone is not shown", "!"+pagetest.Has(`[data-group="g3"]`))
+	checkCondition(t, p, "the focus stays, where it was on the screen", fmt.Sprintf("document.activeElement === kept && scrollY > 0 && Math.abs(kept.getBoundingClientRect().top - %f) < 2", top))
+	checkCondition(t, p, "a group that is gone is not shown", "!"+pagetest.Has(`[data-group="g3"]`))
 	p.Go("#/nodes")
-	holds(t, p, "the sick node is the first", pagetest.Has(`[data-node="n9600"]:first-child`)+"&&"+pagetest.Says(".pager", "1–50 of 10,000"))
+	checkCondition(t, p, "the sick node is the first", pagetest.Has(`[data-node="n9600"]:first-child`)+"&&"+pagetest.HasText(".pager", "1–50 of 10,000"))
 	p.Type("/n9999")
 	p.Await(pagetest.Has(`[data-node="n9999"]:only-child`))
 }
@@ -153,17 +153,17 @@ func TestEveryTextLong(t *testing.T) {
 	views := []string{"#/", "#/nodes", "#/node/" + name, "#/operations", "#/events", "#/settings", "#/audit", "#/replay/" + name + "/" + name, "#/group/constructor", "#/group/" + name}
 	for _, view := range views {
 		visit(p, view)
-		staysText(t, p, "main")
+		checkEscaped(t, p, "main")
 	}
-	holds(t, p, "users are listed with their rules", pagetest.Says("main", "users.checkout.commands")+"&&"+pagetest.Says("main", "/checkout.pass")+"&&!"+pagetest.Says("main", "[object"))
-	holds(t, p, "it says that nobody leads", pagetest.Says(`[data-banner="leader"]`, "The data shown is"))
-	staysText(t, p, `[data-banner="halted"]`)
-	p.Ask(pagetest.Button("restart"))
-	staysText(t, p, "dialog .printed")
+	checkCondition(t, p, "users are listed with their rules", pagetest.HasText("main", "users.checkout.commands")+"&&"+pagetest.HasText("main", "/checkout.pass")+"&&!"+pagetest.HasText("main", "[object"))
+	checkCondition(t, p, "it says that nobody leads", pagetest.HasText(`[data-banner="leader"]`, "The data shown is"))
+	checkEscaped(t, p, `[data-banner="halted"]`)
+	p.OpenDialog(pagetest.Button("restart"))
+	checkEscaped(t, p, "dialog .printed")
 	p.Type(markup + pagetest.Enter)
-	staysText(t, p, "dialog .note")
+	checkEscaped(t, p, "dialog .note")
 	p.Close()
-	fitsAPhone(t, p, views...)
+	checkPhoneWidth(t, p, views...)
 	p.Go("#/%")
-	holds(t, p, "a broken address is said to be one", pagetest.Says("h1", "Page not found"))
+	checkCondition(t, p, "a broken address is said to be one", pagetest.HasText("h1", "Page not found"))
 }

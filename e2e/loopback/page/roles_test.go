@@ -23,11 +23,11 @@ import (
 // markup creates elements if it is parsed as HTML, in text or in an attribute.
 const markup = `"'><img/src=x/onerror=alert(1)><b>bold</b>&amp;`
 
-// staysText checks that markup is displayed literally and creates no elements.
-func staysText(t *testing.T, p *pagetest.Page, where string) {
+// checkEscaped checks that markup is displayed literally and creates no elements.
+func checkEscaped(t *testing.T, p *pagetest.Page, where string) {
 	t.Helper()
-	p.Await(pagetest.Says(where, markup))
-	holds(t, p, "no markup in "+where, "!"+pagetest.Has("b, img:not(.brand img)"))
+	p.Await(pagetest.HasText(where, markup))
+	checkCondition(t, p, "no markup in "+where, "!"+pagetest.Has("b, img:not(.brand img)"))
 }
 
 // TestWithACLLong checks which buttons each role sees, using real Consul ACLs.
@@ -66,43 +66,43 @@ func TestWithACLLong(t *testing.T) {
 		t.Logf("page role=%s buttons=%q", who, want)
 	}
 	offers("viewer", token(policy.OfFleet(lab.Fleet, rbac.Viewer)))
-	staysText(t, s.Page, ".who")
+	checkEscaped(t, s.Page, ".who")
 	offers("operator-of-main", token(policy.OfGroup(lab.Fleet, lab.Group, lab.Fleet+"-"+lab.Group, rbac.Operator)), "failover", "operations pause", "restart")
 	s.Go("#/")
-	holds(t, s.Page, "it sees its group alone", "!"+pagetest.Says("body", "other"))
+	checkCondition(t, s.Page, "it sees its group alone", "!"+pagetest.HasText("body", "other"))
 	secret, err := os.ReadFile(acl.RootFile(t))
 	fleettest.Must(t, err)
 	offers("admin", strings.TrimSpace(string(secret)), "drain", "failover", "operations pause", "restart")
 
 	s.SignIn(token(policy.OfFleet(lab.Fleet, rbac.Operator)))
-	s.usersText()
+	s.checkUserText()
 	s.Visit(s.url)
 	s.Await(pagetest.Has("nav")) // the token outlasts a reload
-	holds(t, s.Page, "the token is kept in the tab alone", "document.cookie === '' && localStorage.length === 0 && sessionStorage.length === 1")
+	checkCondition(t, s.Page, "the token is kept in the tab alone", "document.cookie === '' && localStorage.length === 0 && sessionStorage.length === 1")
 	s.Click("#sign-out")
 	s.Await(pagetest.Has("#token"))
-	holds(t, s.Page, "nothing is left", "sessionStorage.length === 0 && !"+pagetest.Says("body", "main"))
+	checkCondition(t, s.Page, "nothing is left", "sessionStorage.length === 0 && !"+pagetest.HasText("body", "main"))
 }
 
-// usersText checks that a token description, a setting, a label and an error are escaped wherever
+// checkUserText checks that a token description, a setting, a label and an error are escaped wherever
 // they appear.
-func (s *site) usersText() {
+func (s *site) checkUserText() {
 	s.Go("#/operations")
 	s.press(pagetest.Button("operations pause"), "paused")
-	staysText(s.t, s.Page, ".operation")
+	checkEscaped(s.t, s.Page, ".operation")
 	for view, where := range map[string]string{"#/audit": `[data-audit="operations pause"]`, "#/events": ".events", "#/group/other": ".facts"} {
 		s.Go(view)
-		staysText(s.t, s.Page, where)
+		checkEscaped(s.t, s.Page, where)
 	}
 	visit(s.Page, "#/audit")
-	holds(s.t, s.Page, "the audit log names the page", pagetest.Says(`[data-audit="operations pause"] [data-title="Via"]`, "page"))
-	holds(s.t, s.Page, "it names the operation", pagetest.Says(`[data-audit="restart"]`, "operation "+s.operations(fleet.RequestRollout)[0].ID))
+	checkCondition(s.t, s.Page, "the audit log names the page", pagetest.HasText(`[data-audit="operations pause"] [data-title="Via"]`, "page"))
+	checkCondition(s.t, s.Page, "it names the operation", pagetest.HasText(`[data-audit="restart"]`, "operation "+s.operations(fleet.RequestRollout)[0].ID))
 	s.Go("#/settings")
-	s.Await(pagetest.Says(".spec", "<b>bold</b>"))
+	s.Await(pagetest.HasText(".spec", "<b>bold</b>"))
 
 	s.Run("lab", "kill", "n3", "--only", "agent")
 	s.AppendFile("n3/agent.toml", "[labels]\nrack = "+strconv.Quote(markup))
 	s.Run("lab", "start", "n3")
 	s.Go("#/node/n3")
-	staysText(s.t, s.Page, ".facts")
+	checkEscaped(s.t, s.Page, ".facts")
 }

@@ -72,8 +72,8 @@ func (s *site) until(what string, so func() bool) (began time.Time) {
 	return began
 }
 
-// follows calls cause and checks that the UI shows the result within a second of the CLI.
-func (s *site) follows(what, shows string, cause func(), so func() bool) {
+// checkUpdate calls cause and checks that the UI shows the result within a second of the CLI.
+func (s *site) checkUpdate(what, shows string, cause func(), so func() bool) {
 	s.t.Helper()
 	if pagetest.Eval[bool](s.Page, shows) {
 		s.t.Fatalf("%s: the page shows it beforehand", what)
@@ -101,21 +101,21 @@ func (s *site) press(button, words string) {
 	}
 }
 
-// holds checks that a JavaScript condition is true now.
-func holds(t *testing.T, p *pagetest.Page, what, condition string) {
+// checkCondition checks that a JavaScript condition is true now.
+func checkCondition(t *testing.T, p *pagetest.Page, what, condition string) {
 	t.Helper()
 	if !pagetest.Eval[bool](p, condition) {
 		t.Errorf("not so: %s (%s); the page shows:\n%s", what, condition, p.Text("body"))
 	}
 }
 
-// fitsAPhone checks that no view is wider than a phone's screen.
-func fitsAPhone(t *testing.T, p *pagetest.Page, views ...string) {
+// checkPhoneWidth checks that no view is wider than a phone's screen.
+func checkPhoneWidth(t *testing.T, p *pagetest.Page, views ...string) {
 	t.Helper()
 	p.Screen(375, 740, "dark")
 	for _, view := range views {
 		visit(p, view)
-		holds(t, p, view+" fits a phone", "document.documentElement.scrollWidth <= 375 && innerWidth === 375")
+		checkCondition(t, p, view+" fits a phone", "document.documentElement.scrollWidth <= 375 && innerWidth === 375")
 	}
 	p.Screen(1280, 800, "light")
 }
@@ -123,5 +123,5 @@ func fitsAPhone(t *testing.T, p *pagetest.Page, views ...string) {
 // visit opens a view and waits for its data to load.
 func visit(p *pagetest.Page, view string) {
 	p.Go(view)
-	p.Await("!" + pagetest.Says(".empty", "Loading"))
+	p.Await("!" + pagetest.HasText(".empty", "Loading"))
 }

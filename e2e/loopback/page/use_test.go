@@ -23,8 +23,8 @@ func TestWithoutACLLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.byKeyboard()
-	s.foreignPage()
-	s.saysItsAge()
+	s.checkCrossOrigin()
+	s.checkDataAge()
 }
 
 // tabTo presses Tab until selector has the focus, and checks that the focus is visible.
@@ -33,7 +33,7 @@ func (s *site) tabTo(selector string) {
 	s.Await(pagetest.Has(selector))
 	for range 60 {
 		if pagetest.Eval[bool](s.Page, "document.activeElement.matches("+pagetest.Quote(selector)+")") {
-			holds(s.t, s.Page, "the focus is seen", "getComputedStyle(document.activeElement).outlineStyle === 'solid'")
+			checkCondition(s.t, s.Page, "the focus is seen", "getComputedStyle(document.activeElement).outlineStyle === 'solid'")
 			return
 		}
 		s.Type(pagetest.Tab)
@@ -48,17 +48,17 @@ func (s *site) byKeyboard() {
 	s.Type(pagetest.Enter)
 	s.Await(pagetest.Has("[data-node]"))
 	s.Type("/nothing")
-	s.Await(pagetest.Says("main", "Nothing matches"))
+	s.Await(pagetest.HasText("main", "Nothing matches"))
 	s.Type(pagetest.Escape + "master")
 	s.Await(fmt.Sprintf("[...document.querySelectorAll('[data-node]')].map((e) => e.dataset.node).join() === %q", node))
 	s.tabTo("[data-node] a")
 	s.Type(pagetest.Enter)
-	s.Await(pagetest.Says("h1", node))
+	s.Await(pagetest.HasText("h1", node))
 
 	s.tabTo(pagetest.Button("drain"))
 	for _, leave := range []string{pagetest.Escape, pagetest.Enter} { // a second Enter must not confirm
 		s.Type(pagetest.Enter)
-		s.Await(pagetest.Says("dialog", "Every master on "+node))
+		s.Await(pagetest.HasText("dialog", "Every master on "+node))
 		s.Type(leave)
 		s.Await(pagetest.Has("dialog:empty") + "&&" + pagetest.Has(pagetest.Button("drain")+":focus"))
 	}
@@ -70,7 +70,7 @@ func (s *site) byKeyboard() {
 		s.Type(pagetest.Enter)
 		s.tabTo(`[data-answer="yes"]`)
 		s.Type(pagetest.Enter)
-		if exit, text := s.End(); exit != 0 {
+		if exit, text := s.WaitExit(); exit != 0 {
 			s.t.Fatalf("%s ended with %d:\n%s", command, exit, text)
 		}
 	}
@@ -90,8 +90,8 @@ func (s *site) byKeyboard() {
 	}
 }
 
-// foreignPage checks that no kind of cross-origin POST has an effect.
-func (s *site) foreignPage() {
+// checkCrossOrigin checks that no kind of cross-origin POST has an effect.
+func (s *site) checkCrossOrigin() {
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprintf(w, `<!doctype html><link rel="icon" href="data:,"><iframe name="answer"></iframe>
 			<form method="post" enctype="text/plain" target="answer" action="%sv1/drain"><input name='{"node": "n3", "deadline": "1m", "skip": [], "x": "' value='"}'></form>`, s.url)
@@ -119,11 +119,11 @@ func (s *site) foreignPage() {
 	}
 }
 
-// saysItsAge checks that the UI shows the age of its data while the coordinator or Consul is down.
-func (s *site) saysItsAge() {
+// checkDataAge checks that the UI shows the age of its data while the coordinator or Consul is down.
+func (s *site) checkDataAge() {
 	ages := func(banner string) {
 		s.Await(fmt.Sprintf(`Number(/data shown is (\d+) s old/.exec(document.querySelector('[data-banner=%q]')?.innerText)?.[1]) >= 3`, banner))
-		holds(s.t, s.Page, "the last picture stays", pagetest.Has(`.stale [data-group="main"]`)+"&&"+pagetest.Says(".pulse", "not live"))
+		checkCondition(s.t, s.Page, "the last picture stays", pagetest.Has(`.stale [data-group="main"]`)+"&&"+pagetest.HasText(".pulse", "not live"))
 	}
 	s.Run("lab", "kill", "n1", "--only", "coordinator")
 	ages("lost")

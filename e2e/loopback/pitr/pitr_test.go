@@ -121,10 +121,10 @@ func newLab(t *testing.T, path string) *lab {
 	return l
 }
 
-// moment is a restore point and the master's state at that time.
-type moment struct {
+// restorePoint is a restore point and the master's state at that time.
+type restorePoint struct {
 	second time.Time
-	held   state
+	state  state
 }
 
 func (l *lab) run(t *testing.T, seed uint64) {
@@ -134,9 +134,9 @@ func (l *lab) run(t *testing.T, seed uint64) {
 	for i, m := range moments {
 		found, err := l.repo.Find(t.Context(), "", m.second)
 		fleettest.Must(t, err)
-		compared += l.check(t, fmt.Sprint("round ", i, " from the log"), restore.OfBackup(l.repo, found), m.held)
+		compared += l.check(t, fmt.Sprint("round ", i, " from the log"), restore.OfBackup(l.repo, found), m.state)
 		if i%2 == 1 {
-			l.check(t, fmt.Sprint("round ", i, " from the AOF"), files(t, l.master.dir, m.second), m.held)
+			l.check(t, fmt.Sprint("round ", i, " from the AOF"), files(t, l.master.dir, m.second), m.state)
 		}
 	}
 	if proof, err := restore.Verify(t.Context(), l.repo, "", l.options); err != nil || !proof.OK {
@@ -156,7 +156,7 @@ func files(t *testing.T, path string, to time.Time) restore.Source {
 }
 
 // record takes a backup and its log while the generator writes, and returns a moment after each round.
-func (l *lab) record(t *testing.T, g *generator) (moments []moment) {
+func (l *lab) record(t *testing.T, g *generator) (moments []restorePoint) {
 	waittest.For(t, redistest.Patience, "the replica is in sync", func() bool { return l.replica.Info("master_link_status") == "up" })
 	// The snapshot comes from the replica, which can diverge if a field expires while a command is
 	// in flight.
@@ -190,7 +190,7 @@ func (l *lab) record(t *testing.T, g *generator) (moments []moment) {
 		g.round()
 		g.round()
 		held := readState(g.master)
-		moments = append(moments, moment{l.nextSecond(t), held})
+		moments = append(moments, restorePoint{l.nextSecond(t), held})
 	}
 	return moments
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// trial describes how to test one command. Group commands target main or the cluster.
-type trial struct {
+// commandCase describes how to test one command. Group commands target main or the cluster.
+type commandCase struct {
 	command string
 	// params lists the arguments and then the flags, by their API names.
 	params []string
@@ -33,61 +33,61 @@ type trial struct {
 	before func()
 }
 
-// held is the ID of a pending operation on main. Each group has an earlier paused operation, so new
+// pendingID is the ID of a pending operation on main. Each group has an earlier paused operation, so new
 // ones stay queued and can be deleted.
-const held = "01000000000000000000000009"
+const pendingID = "01000000000000000000000009"
 
-func (s *site) holdUp() {
+func (s *site) blockQueues() {
 	for i, group := range []string{"main", "other", "shards"} {
-		r := operation.New(fmt.Sprintf("%s%d", held[:25], i), "test", time.Now(), fleet.RequestRollout, []string{group})
+		r := operation.New(fmt.Sprintf("%s%d", pendingID[:25], i), "test", time.Now(), fleet.RequestRollout, []string{group})
 		r.Paused = "test"
 		s.put(s.Keys.Request(r.ID), r)
 	}
 }
 
-// again returns a function that deletes the operations created since holdUp, restores the spec and
+// resetFunc returns a function that deletes the operations created since blockQueues, restores the spec and
 // recreates held.
-func (s *site) again(spec, paused string) func() {
+func (s *site) resetFunc(spec, paused string) func() {
 	return func() {
 		w, err := s.World(s.t.Context())
 		fleettest.Must(s.t, err)
 		ops := []consul.Op{consul.Set(s.Keys.Spec(), []byte(spec))}
 		for _, r := range operation.Open(w) {
-			if r.ID > held {
+			if r.ID > pendingID {
 				ops = append(ops, consul.Delete(s.Keys.Request(r.ID)))
 			}
 		}
 		s.write(ops...)
-		r := operation.Upon(*w.Spec, *w.Spec, operation.New(held, "test", time.Now(), fleet.RequestRollout, []string{"main"}))
+		r := operation.Upon(*w.Spec, *w.Spec, operation.New(pendingID, "test", time.Now(), fleet.RequestRollout, []string{"main"}))
 		r.Paused = paused
-		s.put(s.Keys.Request(held), r)
-		s.rest()
+		s.put(s.Keys.Request(pendingID), r)
+		s.waitIdle()
 		waittest.NoError(s.t, time.Minute, func() error {
 			f, err := records.LoadFolder(s.t.Context(), s.Client, s.Name, "main", time.Now())
-			filed := f.World.Requests[held]
+			filed := f.World.Requests[pendingID]
 			return fleettest.Expect(err == nil && filed.At.Equal(r.At) && len(operation.Open(f.World)) == 2, "the view of group main is out of date")
 		})
 	}
 }
 
-func (s *site) well() { s.must("verify", "main", "--wait") }
+func (s *site) waitHealthy() { s.must("verify", "main", "--wait") }
 
-// live returns the trials that act on the servers or need an unblocked queue.
-func (s *site) live() []trial {
+// liveCases returns the trials that act on the servers or need an unblocked queue.
+func (s *site) liveCases() []commandCase {
 	main, node := []string{"group=main"}, []string{"node=n4"}
-	return []trial{
+	return []commandCase{
 		{command: "verify", params: append(main, "wait=true"), args: 1},
-		{command: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.well},
+		{command: "failover", params: append(main, "yes=true"), args: 1, view: "#/group/main", button: pagetest.Button("failover") + ":not([data-to])", before: s.waitHealthy},
 		{command: "drain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("drain"), before: func() { s.must("undrain", "n4") }},
 		{command: "undrain", params: node, args: 1, view: "#/node/n4", button: pagetest.Button("undrain"), before: func() { s.must("drain", "n4") }},
 		{command: "cluster repair", params: []string{"group=shards"}, args: 1, before: func() { s.must("undrain", "n4") }},
 	}
 }
 
-// rotation returns three trials that must run in sequence.
-func (s *site) rotation() []trial {
+// rotationCases returns three trials that must run in sequence.
+func (s *site) rotationCases() []commandCase {
 	params, n := []string{"group=main", "yes=true", "wait=true"}, 0
-	return []trial{
+	return []commandCase{
 		{command: "credentials rotate", params: append(params, "password-file=new.pass"), args: 1, before: func() {
 			n++
 			s.WriteFile("new.pass", fmt.Sprintf("a-new-password-of-the-test-%d\n", n))
@@ -97,26 +97,26 @@ func (s *site) rotation() []trial {
 	}
 }
 
-// waiting returns the read-only trials and those whose operations queue behind holdUp.
-func (s *site) waiting(own string) []trial {
+// queuedCases returns the read-only trials and those whose operations queue behind blockQueues.
+func (s *site) queuedCases(own string) []commandCase {
 	spec := s.state()[s.Keys.Spec()]
-	fresh, main, shards := s.again(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
-	id, of := []string{"id=" + held}, fmt.Sprintf("[data-operation=%q]", held)
+	fresh, main, shards := s.resetFunc(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
+	id, of := []string{"id=" + pendingID}, fmt.Sprintf("[data-operation=%q]", pendingID)
 	s.WriteFile("old.pass", "the-password-of-no-server\n")
 	s.WriteFile("own.toml", own)
-	return []trial{
+	return []commandCase{
 		{command: "status", params: main[:1], args: 1, view: "#/group/main", sight: "[data-master]", before: fresh},
 		{command: "events", params: main[:1], args: 1},
 		{command: "replay", params: main[:1], args: 1},
 		{command: "nodes", view: "#/nodes", sight: `[data-node="n4"]`},
-		{command: "operations", shows: held, view: "#/operations", sight: of},
+		{command: "operations", shows: pendingID, view: "#/operations", sight: of},
 		{command: "audit", view: "#/audit", sight: "[data-audit]"},
 		{command: "spec show", shows: `"main"`},
 		{command: "spec history"},
 		{command: "spec diff"},
 		{command: "restart", params: main, args: 1, view: "#/group/main", button: pagetest.Button("restart"), before: fresh},
 		{command: "operations pause", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations pause"), before: fresh},
-		{command: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.again(spec, "test")},
+		{command: "operations resume", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations resume"), before: s.resetFunc(spec, "test")},
 		{command: "operations abort", params: id, args: 1, view: "#/operations", button: of + " " + pagetest.Button("operations abort"), before: fresh},
 		{command: "plan", params: []string{"file=own.toml"}, args: 1, before: fresh},
 		{command: "apply", params: []string{"file=own.toml", "yes=true"}, args: 1, before: fresh},
@@ -137,8 +137,8 @@ func (s *site) waiting(own string) []trial {
 	}
 }
 
-// words returns the trial's command line.
-func (t trial) words() []string {
+// commandLine returns the trial's command line.
+func (t commandCase) commandLine() []string {
 	words := strings.Fields(t.command)
 	for i, p := range t.params {
 		if _, value, _ := strings.Cut(p, "="); i < t.args {

@@ -22,7 +22,7 @@ import (
 
 // ownSpec returns the spec of group main with the given directive.
 func (s *site) ownSpec(directive string) string {
-	text := s.wants(s.person("viewer", "main"), 0, `name = "main"`, "spec", "show")
+	text := s.wantExit(s.createToken("viewer", "main"), 0, `name = "main"`, "spec", "show")
 	if strings.Contains(text, "other") {
 		s.t.Errorf("the viewer of main is shown\n%s", text)
 	}
@@ -33,17 +33,17 @@ func (s *site) ownSpec(directive string) string {
 // ownGroup checks that changes by group roles reach the servers and are attributed in the audit
 // log.
 func (s *site) ownGroup() {
-	admin, operator := s.person("admin", "main"), s.person("operator", "shards")
-	s.wants(admin, 0, "admin of group main: status,", "role", "show")
-	s.wants(admin, 1, "config.maxmemory requires the admin role for the whole fleet", "apply", s.WriteFile("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
-	s.wants(admin, 0, "is verified: main", "apply", s.WriteFile("own.toml", s.ownSpec(`timeout = "66"`)), "--yes", "--wait")
+	admin, operator := s.createToken("admin", "main"), s.createToken("operator", "shards")
+	s.wantExit(admin, 0, "admin of group main: status,", "role", "show")
+	s.wantExit(admin, 1, "config.maxmemory requires the admin role for the whole fleet", "apply", s.WriteFile("more.toml", s.ownSpec(`maxmemory = "1gb"`)), "--yes")
+	s.wantExit(admin, 0, "is verified: main", "apply", s.WriteFile("own.toml", s.ownSpec(`timeout = "66"`)), "--yes", "--wait")
 	if got, err := s.Redis(1).ConfigGet(s.t.Context(), "timeout"); err != nil || got["timeout"] != "66" {
 		s.t.Errorf("the server on n1 has %v: %v", got, err)
 	}
 	s.must("apply", s.WriteFile("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
-	s.wants(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
+	s.wantExit(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
 	s.must("failover", "shards", "--shard", "2", "--yes") // switch back, or the coordinator would spread the masters during later trials
-	s.wants(s.person("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
+	s.wantExit(s.createToken("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
 
 	var log audit.Log
 	s.JSON(&log, "audit")
@@ -57,7 +57,7 @@ func (s *site) ownGroup() {
 
 // forgeries checks that Consul or the coordinator rejects direct writes that exceed a token's role.
 func (s *site) forgeries() {
-	s.rest()
+	s.waitIdle()
 	ctx, k := s.t.Context(), s.Keys
 	w, err := s.World(ctx)
 	fleettest.Must(s.t, err)
@@ -81,14 +81,14 @@ func (s *site) forgeries() {
 	operators, own, admins := fleet.Desk{}, fleet.Desk{Group: "main"}, fleet.Desk{Group: "main", Admin: true}
 	before := s.state()
 	for _, c := range []struct {
-		holder
+		aclToken
 		desks map[fleet.Desk][]fleet.Ask
 	}{
-		{s.person("viewer", ""), nil},
-		{s.person("viewer", "main"), nil},
-		{s.person("operator", ""), map[fleet.Desk][]fleet.Ask{operators: slices.Concat(never, ofAdmin)}},
-		{s.person("operator", "main"), map[fleet.Desk][]fleet.Ask{own: slices.Concat(never, ofAdmin, ofFleet)}},
-		{s.person("admin", "main"), map[fleet.Desk][]fleet.Ask{own: ofAdmin, admins: slices.Concat(never, ofFleet)}},
+		{s.createToken("viewer", ""), nil},
+		{s.createToken("viewer", "main"), nil},
+		{s.createToken("operator", ""), map[fleet.Desk][]fleet.Ask{operators: slices.Concat(never, ofAdmin)}},
+		{s.createToken("operator", "main"), map[fleet.Desk][]fleet.Ask{own: slices.Concat(never, ofAdmin, ofFleet)}},
+		{s.createToken("admin", "main"), map[fleet.Desk][]fleet.Ask{own: ofAdmin, admins: slices.Concat(never, ofFleet)}},
 	} {
 		client, err := s.Client.As(c.secret)
 		fleettest.Must(s.t, err)
@@ -108,15 +108,15 @@ func (s *site) forgeries() {
 		if _, _, err := client.Get(ctx, k.Secret("main")); errors.Is(err, consul.ErrDenied) == (c.name == "admin of main") {
 			s.t.Errorf("%s reads the sealed password: %v", c.name, err)
 		}
-		s.refuses(client, c.name, c.desks)
+		s.checkRefused(client, c.name, c.desks)
 	}
 	if after := s.state(); !maps.Equal(before, after) {
 		s.t.Errorf("forgeries have changed Consul:\n%s", cmp.Diff(before, after))
 	}
 }
 
-// refuses writes submissions to their inboxes and checks that each is refused.
-func (s *site) refuses(client *consul.Client, who string, desks map[fleet.Desk][]fleet.Ask) {
+// checkRefused writes submissions to their inboxes and checks that each is refused.
+func (s *site) checkRefused(client *consul.Client, who string, desks map[fleet.Desk][]fleet.Ask) {
 	left := map[string]string{}
 	for desk, asks := range desks {
 		for _, ask := range asks {

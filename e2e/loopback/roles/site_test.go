@@ -30,11 +30,11 @@ type site struct {
 	t    *testing.T
 	acl  *consultest.ACL
 	api  string
-	root holder
+	root aclToken
 }
 
-// holder is a named ACL token.
-type holder struct {
+// aclToken is a named ACL token.
+type aclToken struct {
 	name, file, secret string
 }
 
@@ -42,7 +42,7 @@ func newSite(t *testing.T) *site {
 	t.Helper()
 	acl := consultest.StartACL(t)
 	s := &site{Rig: fleettest.RigOf(fleettest.Guarded(t, &fleettest.Nets{}, acl, "shop", nil)), t: t, acl: acl}
-	s.root, s.api = s.holder("root", acl.RootFile(t)), s.Host(1)+":6482"
+	s.root, s.api = s.saveToken("root", acl.RootFile(t)), s.Host(1)+":6482"
 	s.Env = append(s.Env, "CONSUL_HTTP_TOKEN_FILE="+s.root.file)
 	spec := s.Spec(3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(10 * time.Second) })
 	main := spec.Groups[0]
@@ -62,25 +62,25 @@ func (s *site) startCoordinator() {
 	s.Spawn("coordinator", "c1", fmt.Sprintf("name = \"c1\"\nkey_file = %q\nhttp = %q\nmetrics = \"off\"\n[consul]\naddress = %q\ntoken_file = %q", s.KeyFile(), s.api, s.Consul, token))
 }
 
-func (s *site) holder(name, file string) holder {
-	return holder{name, file, strings.TrimSpace(fleettest.ReadFile(s.t, file))}
+func (s *site) saveToken(name, file string) aclToken {
+	return aclToken{name, file, strings.TrimSpace(fleettest.ReadFile(s.t, file))}
 }
 
-// person creates a token as described in docs/security/access-control.md.
-func (s *site) person(role, group string) holder {
+// createToken creates a token as described in docs/security/access-control.md.
+func (s *site) createToken(role, group string) aclToken {
 	name, args := role, []string{"role", "policy", role}
 	if group != "" {
 		name, args = role+" of "+group, append(args, "--group", group)
 	}
 	file := filepath.Join(s.t.TempDir(), "token")
 	s.must(append(args, "--create", file, "--name", name)...)
-	return s.holder(name, file)
+	return s.saveToken(name, file)
 }
 
-// ended returns a deleted admin token. Consul treats it like an expired token, which would take at
+// deletedToken returns a deleted admin token. Consul treats it like an expired token, which would take at
 // least a minute to obtain.
-func (s *site) ended() holder {
-	h := s.person("admin", "")
+func (s *site) deletedToken() aclToken {
+	h := s.createToken("admin", "")
 	var self struct{ Accessor string }
 	_, out := s.command(h, "role", "show", "-o", "json")
 	fleettest.Must(s.t, json.Unmarshal([]byte(out), &self))
@@ -92,7 +92,7 @@ func (s *site) ended() holder {
 }
 
 // command runs the CLI with h's token. Only fleet admins get the fleet key.
-func (s *site) command(h holder, args ...string) (exit int, said string) {
+func (s *site) command(h aclToken, args ...string) (exit int, said string) {
 	s.t.Helper()
 	key := filepath.Join(s.Dir, "no.key")
 	if h.name == "admin" || h.name == "root" {
@@ -106,10 +106,10 @@ func (s *site) command(h holder, args ...string) (exit int, said string) {
 
 func (s *site) must(args ...string) string {
 	s.t.Helper()
-	return s.wants(s.root, 0, "", args...)
+	return s.wantExit(s.root, 0, "", args...)
 }
 
-func (s *site) wants(h holder, code int, text string, args ...string) string {
+func (s *site) wantExit(h aclToken, code int, text string, args ...string) string {
 	s.t.Helper()
 	exit, said := s.command(h, args...)
 	if exit != code || !strings.Contains(said, text) {
@@ -118,7 +118,7 @@ func (s *site) wants(h holder, code int, text string, args ...string) string {
 	return said
 }
 
-func (s *site) send(method, url string, h holder, body []byte) (status int, _ http.Header, text string) {
+func (s *site) send(method, url string, h aclToken, body []byte) (status int, _ http.Header, text string) {
 	s.t.Helper()
 	req, err := http.NewRequestWithContext(s.t.Context(), method, url, bytes.NewReader(body))
 	fleettest.Must(s.t, err)
@@ -164,8 +164,8 @@ func (s *site) state() map[string]string {
 	return all
 }
 
-// rest waits until every operation is complete or waiting for an operator.
-func (s *site) rest() {
+// waitIdle waits until every operation is complete or waiting for an operator.
+func (s *site) waitIdle() {
 	s.t.Helper()
 	waittest.NoError(s.t, time.Minute, func() error {
 		w, err := s.World(s.t.Context())

@@ -26,8 +26,8 @@ import (
 // table records the interfaces through which each token may run each command.
 type table struct {
 	*site
-	holders []holder
-	page    *pagetest.Page
+	tokens []aclToken
+	page   *pagetest.Page
 	// signed is the holder signed in to the web UI. out holds those that were rejected.
 	signed string
 	out    map[string]bool
@@ -44,36 +44,36 @@ func TestRolesLong(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	tb := &table{site: s, cells: map[[2]string]string{}, onPage: map[string]bool{}, out: map[string]bool{}, page: pagetest.Open(t, "http://"+s.api+"/"),
-		holders: []holder{{name: "none"}, s.holder("wrong", s.WriteFile("wrong.token", "99999999-2222-3333-4444-555555555555")), s.ended()}}
+		tokens: []aclToken{{name: "none"}, s.saveToken("wrong", s.WriteFile("wrong.token", "99999999-2222-3333-4444-555555555555")), s.deletedToken()}}
 	for _, group := range []string{"other", "main", ""} {
 		for _, r := range rbac.All() {
-			tb.holders = append(tb.holders, s.person(string(r), group))
+			tb.tokens = append(tb.tokens, s.createToken(string(r), group))
 		}
 	}
 	s.ownGroup()
 	s.forgeries()
-	for _, tr := range s.live() {
+	for _, tr := range s.liveCases() {
 		tb.each(tr)
 	}
-	tb.each(s.rotation()...)
+	tb.each(s.rotationCases()...)
 	own := s.ownSpec(`timeout = "77"`)
-	s.holdUp()
-	for _, tr := range s.waiting(own) {
+	s.blockQueues()
+	for _, tr := range s.queuedCases(own) {
 		tb.each(tr)
 	}
 	text := tb.text()
-	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.holders), len(rbac.Verbs()), tb.tried)
-	tb.inDocs(text)
+	t.Logf("\n%s\nroles holders=%d commands=%d tried=%d", text, len(tb.tokens), len(rbac.Verbs()), tb.tried)
+	tb.checkDocs(text)
 }
 
 // each runs the trials in order with every token and interface.
-func (tb *table) each(trials ...trial) {
+func (tb *table) each(trials ...commandCase) {
 	began := time.Now()
 	tb.used = true
-	for _, h := range tb.holders {
+	for _, h := range tb.tokens {
 		for _, way := range []struct {
 			letter string
-			try    func(holder, trial) bool
+			try    func(aclToken, commandCase) bool
 		}{{"C", tb.byCommand}, {"A", tb.byAPI}, {"P", tb.byPage}} {
 			for _, tr := range trials {
 				if tb.onPage[tr.command] = tr.view != ""; way.letter == "P" && tr.view == "" {
@@ -83,7 +83,7 @@ func (tb *table) each(trials ...trial) {
 					tr.before()
 				}
 				if tb.used {
-					tb.rest()
+					tb.waitIdle()
 				}
 				v, _ := rbac.Named(tr.command)
 				before := tb.state()
@@ -107,9 +107,9 @@ var (
 	wayOn  = regexp.MustCompile(`redfleet role policy|--token-file`)
 )
 
-// past checks the outcome of an authorized command and reports whether its output covers group
+// checkAuthorized checks the outcome of an authorized command and reports whether its output covers group
 // main.
-func (tb *table) past(h holder, tr trial, exit int, said string) bool {
+func (tb *table) checkAuthorized(h aclToken, tr commandCase, exit int, said string) bool {
 	tb.t.Helper()
 	// For a fleet-wide role, a single-group spec omits the other groups.
 	if (tr.command == "plan" || tr.command == "apply") && !strings.HasSuffix(h.name, " of main") {
@@ -121,10 +121,10 @@ func (tb *table) past(h holder, tr trial, exit int, said string) bool {
 	return strings.Contains(said, tr.shows)
 }
 
-func (tb *table) byCommand(h holder, tr trial) bool {
-	exit, said := tb.command(h, tr.words()...)
+func (tb *table) byCommand(h aclToken, tr commandCase) bool {
+	exit, said := tb.command(h, tr.commandLine()...)
 	if !denied.MatchString(said) {
-		return tb.past(h, tr, exit, said)
+		return tb.checkAuthorized(h, tr, exit, said)
 	}
 	if exit != 1 || !wayOn.MatchString(said) {
 		tb.t.Errorf("%s, %s: it is refused with exit code %d, and has to say how to go on:\n%s", tr.command, h.name, exit, said)
@@ -132,7 +132,7 @@ func (tb *table) byCommand(h holder, tr trial) bool {
 	return false
 }
 
-func (tb *table) byAPI(h holder, tr trial) bool {
+func (tb *table) byAPI(h aclToken, tr commandCase) bool {
 	query, body, files := url.Values{}, map[string]any{}, map[string]string{}
 	for _, p := range tr.params {
 		name, value, _ := strings.Cut(p, "=")
@@ -155,11 +155,11 @@ func (tb *table) byAPI(h holder, tr trial) bool {
 	}
 	exit := -1
 	_, _ = fmt.Sscan(header.Get("Redfleet-Exit"), &exit) // absent if the command did not run
-	return tb.past(h, tr, exit, text)
+	return tb.checkAuthorized(h, tr, exit, text)
 }
 
 // byPage runs a trial in the web UI. It waits for the element only if the API allowed the command.
-func (tb *table) byPage(h holder, tr trial) bool {
+func (tb *table) byPage(h aclToken, tr commandCase) bool {
 	p, selector := tb.page, cmp.Or(tr.button, tr.sight)
 	if !tb.out[h.name] && tb.signed != h.name {
 		if h.secret == "" { // the first holder, before any sign-in
@@ -180,19 +180,19 @@ func (tb *table) byPage(h holder, tr trial) bool {
 		return there
 	}
 	if tr.command == "restart" { // the web UI follows the operation, which is blocked
-		p.Ask(tr.button)
+		p.OpenDialog(tr.button)
 		p.Answer("yes")
-		p.Await(pagetest.Says("dialog", "submitted"))
+		p.Await(pagetest.HasText("dialog", "submitted"))
 		p.Close()
 		return true
 	}
 	exit, said := p.Press(tr.button)
-	return tb.past(h, tr, exit, said)
+	return tb.checkAuthorized(h, tr, exit, said)
 }
 
 func (tb *table) text() string {
 	head, rows := "| command | web UI |", ""
-	for _, h := range tb.holders {
+	for _, h := range tb.tokens {
 		head += " " + strings.NewReplacer("of other", "of another group", "of main", "of the group").Replace(h.name) + " |"
 	}
 	for _, v := range rbac.Verbs() {
@@ -201,15 +201,15 @@ func (tb *table) text() string {
 			tb.t.Errorf("the command %s has no trial", v.Name)
 		}
 		rows += fmt.Sprintf("| `%s` | %s |", v.Name, map[bool]string{true: "yes", false: "no"}[offered])
-		for _, h := range tb.holders {
+		for _, h := range tb.tokens {
 			rows += " " + cmp.Or(tb.cells[[2]string{v.Name, h.name}], "–") + " |"
 		}
 		rows += "\n"
 	}
-	return head + "\n|" + strings.Repeat("---|", 2+len(tb.holders)) + "\n" + rows
+	return head + "\n|" + strings.Repeat("---|", 2+len(tb.tokens)) + "\n" + rows
 }
 
-func (tb *table) inDocs(text string) {
+func (tb *table) checkDocs(text string) {
 	const path = "../../../docs/security/access-control.md"
 	doc, err := os.ReadFile(path)
 	fleettest.Must(tb.t, err)

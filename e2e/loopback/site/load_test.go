@@ -23,24 +23,24 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// way forwards traffic between the sites, and silently drops it during a partition.
-type way struct {
-	cut  atomic.Bool
-	mu   sync.Mutex
-	open []io.Closer
-	wg   sync.WaitGroup
+// link forwards traffic between the sites, and silently drops it during a partition.
+type link struct {
+	partitioned atomic.Bool
+	mu          sync.Mutex
+	open        []io.Closer
+	wg          sync.WaitGroup
 }
 
-func (w *way) keep(c io.Closer) {
+func (w *link) track(c io.Closer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.open = append(w.open, c)
 }
 
-func (w *way) lead(t *testing.T, from, to string) {
+func (w *link) forward(t *testing.T, from, to string) {
 	l, err := net.Listen("tcp", from)
 	fleettest.Must(t, err)
-	w.keep(l)
+	w.track(l)
 	w.wg.Go(func() {
 		for {
 			in, err := l.Accept()
@@ -52,21 +52,21 @@ func (w *way) lead(t *testing.T, from, to string) {
 				_ = in.Close()
 				continue
 			}
-			w.keep(in)
-			w.wg.Go(func() { w.pass(in, out) })
-			w.wg.Go(func() { w.pass(out, in) })
+			w.track(in)
+			w.wg.Go(func() { w.copy(in, out) })
+			w.wg.Go(func() { w.copy(out, in) })
 		}
 	})
 }
 
-// pass copies data. After a partition it closes a connection that dropped bytes.
-func (w *way) pass(from, to net.Conn) {
+// copy copies data. After a partition it closes a connection that dropped bytes.
+func (w *link) copy(from, to net.Conn) {
 	defer from.Close()
 	defer to.Close()
 	b, lost := make([]byte, 32<<10), false
 	for {
 		n, err := from.Read(b)
-		cut := w.cut.Load()
+		cut := w.partitioned.Load()
 		if lost = lost || cut; err != nil || lost && !cut {
 			return
 		}
@@ -76,7 +76,7 @@ func (w *way) pass(from, to net.Conn) {
 	}
 }
 
-func (w *way) close() {
+func (w *link) close() {
 	w.mu.Lock()
 	for _, c := range w.open {
 		_ = c.Close()
@@ -101,7 +101,7 @@ type load struct {
 
 var keyNumber atomic.Int64
 
-func (p *pair) load(at ...*place) *load {
+func (p *pair) load(at ...*location) *load {
 	l, done := &load{}, make(chan struct{})
 	var wg sync.WaitGroup
 	for _, s := range at {
@@ -159,16 +159,16 @@ func (l *load) session(addr string, done <-chan struct{}) {
 	}
 }
 
-// more waits for n more writes.
-func (p *pair) more(l *load, n int) {
+// waitWrites waits for n more writes.
+func (p *pair) waitWrites(l *load, n int) {
 	p.t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
 	want := count() + n
-	waittest.For(p.t, patience, "writes are taken", func() bool { return count() >= want })
+	waittest.For(p.t, waitLimit, "writes are taken", func() bool { return count() >= want })
 }
 
-// lacks returns the writes missing on node n.
-func (s *place) lacks(n int, writes []write) (lost []write) {
+// missingWrites returns the writes missing on node n.
+func (s *location) missingWrites(n int, writes []write) (lost []write) {
 	s.t.Helper()
 	c := goredis.NewClient(&goredis.Options{Addr: s.addr(n).String(), Password: password, Protocol: 2, DisableIdentity: true})
 	defer c.Close()
@@ -181,13 +181,13 @@ func (s *place) lacks(n int, writes []write) (lost []write) {
 	return slices.DeleteFunc(slices.Clone(writes), func(w write) bool { _, has := slices.BinarySearch(keys, w.key); return has })
 }
 
-// beyond counts the writes past offset.
-func beyond(writes []write, offset int64) int {
+// countAfter counts the writes past offset.
+func countAfter(writes []write, offset int64) int {
 	return len(slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= offset }))
 }
 
-// pause returns the longest gap between writes.
-func pause(writes []write) (most time.Duration) {
+// longestGap returns the longest gap between writes.
+func longestGap(writes []write) (most time.Duration) {
 	for i := 1; i < len(writes); i++ {
 		most = max(most, writes[i].at.Sub(writes[i-1].at))
 	}

@@ -20,9 +20,9 @@ func TestSiteMissedLong(t *testing.T) {
 	old := home.master()
 	home.kill(old)
 	away.kill(3)
-	waittest.For(p.t, patience, "a failover at home", func() bool { return home.master() > 0 })
+	waittest.For(p.t, waitLimit, "a failover at home", func() bool { return home.master() > 0 })
 	l := p.load(home, away)
-	p.more(l, 100)
+	p.waitWrites(l, 100)
 	p.awaitSync(home, away, 1, 2)
 	// A replica that Sentinel has not yet reconfigured would fall two replication IDs behind and
 	// need a full sync.
@@ -30,21 +30,21 @@ func TestSiteMissedLong(t *testing.T) {
 	p.fullSyncs(home)
 	p.fullSyncs(away)
 
-	away.switches("promote")
+	away.runSwitch("promote")
 	away.start(3)
-	away.is(fleet.SiteActive)
-	home.is(fleet.SiteFenced)
-	home.switches("demote", "--discard", "main") // the offline node cannot report its data
-	p.more(l, 100)
-	home.switches("promote")
+	away.waitSiteState(fleet.SiteActive)
+	home.waitSiteState(fleet.SiteFenced)
+	home.runSwitch("demote", "--discard", "main") // the offline node cannot report its data
+	p.waitWrites(l, 100)
+	home.runSwitch("promote")
 	master := home.master()
 	home.start(old)
-	home.is(fleet.SiteActive)
-	p.more(l, 100)
+	home.waitSiteState(fleet.SiteActive)
+	p.waitWrites(l, 100)
 	writes := l.stop()
 	p.awaitSync(home, home, home.all()...)
 	if now := home.master(); now != master {
 		t.Errorf("the master has moved from n%d to n%d", master, now)
 	}
-	p.step("nodes-miss-the-switches", len(home.lacks(old, writes)), 0, 2, "")
+	p.step("nodes-miss-the-switches", len(home.missingWrites(old, writes)), 0, 2, "")
 }

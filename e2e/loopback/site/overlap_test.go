@@ -20,7 +20,7 @@ func TestSiteOverlapLong(t *testing.T) {
 	home, away := p.home, p.away
 	away.apply()
 	l := p.load(home)
-	p.more(l, 100)
+	p.waitWrites(l, 100)
 	writes := l.stop()
 	p.awaitSync(home, home, home.all()...)
 	p.awaitSync(home, away, away.all()...)
@@ -29,35 +29,35 @@ func TestSiteOverlapLong(t *testing.T) {
 	const demotes = "demoting the server on"
 	sentinel := redis.DialSentinel(fleet.Addr{Host: home.Host(1), Port: 26379}, password)
 	defer sentinel.Close()
-	waittest.For(t, patience, "a sentinel starts a failover", func() bool { return sentinel.Failover(t.Context(), "main") == nil })
-	waittest.For(t, patience, "an agent demotes the old master", func() bool { return strings.Contains(home.Log.String(), demotes) })
-	home.is(fleet.SiteActive)
+	waittest.For(t, waitLimit, "a sentinel starts a failover", func() bool { return sentinel.Failover(t.Context(), "main") == nil })
+	waittest.For(t, waitLimit, "an agent demotes the old master", func() bool { return strings.Contains(home.Log.String(), demotes) })
+	home.waitSiteState(fleet.SiteActive)
 	l = p.load(home)
-	p.more(l, 100)
-	if lost := p.behind(l) + len(away.lacks(1, writes)); lost > 0 {
+	p.waitWrites(l, 100)
+	if lost := p.countMissing(l) + len(away.missingWrites(1, writes)); lost > 0 {
 		t.Errorf("the standby lacks %d writes", lost)
 	}
-	away.is(fleet.SiteStandby)
+	away.waitSiteState(fleet.SiteStandby)
 
-	for _, s := range []*place{home, away} {
+	for _, s := range []*location{home, away} {
 		s.Run("credentials", "rotate", "main", "--password-file", s.WriteFile("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
 	}
 	home.Run("restart", "main", "--yes", "--soak", "2s", "--skip-gate", "disk,fsync,memory")
 	home.stopAgents(home.all()...) // the promotion waits for them to stop the master
 	l = p.load(home, away)
-	away.is(fleet.SiteStandby)
+	away.waitSiteState(fleet.SiteStandby)
 	away.Try("site", "promote", "main", "--yes", "--timeout", "2s")
-	waittest.For(t, patience, "the standby's agents claim the epoch", func() bool { return away.ask(1).Mark.State == fleet.SiteClaiming })
+	waittest.For(t, waitLimit, "the standby's agents claim the epoch", func() bool { return away.send(1).Mark.State == fleet.SiteClaiming })
 	away.recoverConsul()
 	home.start(home.all()...)
-	away.is(fleet.SiteActive)
-	home.is(fleet.SiteFenced)
-	waittest.For(t, patience, "the rollout reports why it waits", func() bool { return home.Try("operations").Contains("not the active site") })
-	home.switches("demote")
-	p.more(l, 100)
+	away.waitSiteState(fleet.SiteActive)
+	home.waitSiteState(fleet.SiteFenced)
+	waittest.For(t, waitLimit, "the rollout reports why it waits", func() bool { return home.Try("operations").Contains("not the active site") })
+	home.runSwitch("demote")
+	p.waitWrites(l, 100)
 	writes = l.stop()
 	p.awaitSync(away, home, home.all()...)
-	if lost := len(away.lacks(away.master(), writes)) + len(home.lacks(1, writes)); lost > 0 {
+	if lost := len(away.missingWrites(away.master(), writes)) + len(home.missingWrites(1, writes)); lost > 0 {
 		t.Errorf("%d writes are lost", lost)
 	}
 	if strings.Contains(away.Log.String(), demotes) {
@@ -66,7 +66,7 @@ func TestSiteOverlapLong(t *testing.T) {
 }
 
 // recoverConsul deletes the site's records and rebuilds them with `redfleet recover`.
-func (s *place) recoverConsul() {
+func (s *location) recoverConsul() {
 	s.t.Helper()
 	_ = s.coordinator.Stop()
 	keys, err := s.Client.Keys(s.t.Context(), s.Keys.Prefix())
@@ -80,6 +80,6 @@ func (s *place) recoverConsul() {
 		}
 	}
 	s.start(s.all()...)
-	waittest.For(s.t, patience, "the records are rebuilt", func() bool { return s.Try("recover", "--yes").Code == 0 })
+	waittest.For(s.t, waitLimit, "the records are rebuilt", func() bool { return s.Try("recover", "--yes").Code == 0 })
 	s.coordinator = s.StartCoordinator(1, nil)
 }

@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	password = "the-same-at-both-sites-0123456789"
-	patience = time.Minute
+	password  = "the-same-at-both-sites-0123456789"
+	waitLimit = time.Minute
 )
 
-// place is one site: a fleet with its own Consul.
-type place struct {
+// location is one site: a fleet with its own Consul.
+type location struct {
 	*fleettest.Rig
 	t           *testing.T
 	name        string
@@ -39,8 +39,8 @@ type place struct {
 // pair is two sites and the only link between them.
 type pair struct {
 	t          *testing.T
-	home, away *place
-	way        *way
+	home, away *location
+	link       *link
 	// syncs holds the last seen full sync count by run ID.
 	syncs map[string]int64
 }
@@ -53,13 +53,13 @@ const (
 // newPair starts two sites and waits until home serves. keys is TOML for both groups.
 func newPair(t *testing.T, nodes int, keys string, hook effect.Hook) *pair {
 	t.Helper()
-	p := &pair{t: t, way: &way{}, syncs: map[string]int64{}}
-	t.Cleanup(p.way.close)
-	for i, at := range []**place{&p.home, &p.away} {
-		s := &place{Rig: fleettest.NewRig(t), t: t, name: []string{"home", "away"}[i], nodes: nodes, hook: hook}
+	p := &pair{t: t, link: &link{}, syncs: map[string]int64{}}
+	t.Cleanup(p.link.close)
+	for i, at := range []**location{&p.home, &p.away} {
+		s := &location{Rig: fleettest.NewRig(t), t: t, name: []string{"home", "away"}[i], nodes: nodes, hook: hook}
 		s.coordinator, *at = s.StartCoordinator(1, nil), s
 		for _, n := range s.all() {
-			p.way.lead(t, s.outside(n), s.addr(n).String())
+			p.link.forward(t, s.externalAddr(n), s.addr(n).String())
 		}
 		s.start(s.all()...)
 		t.Cleanup(func() {
@@ -74,42 +74,42 @@ func newPair(t *testing.T, nodes int, keys string, hook effect.Hook) *pair {
 	return p
 }
 
-func (s *place) all() []int { return []int{1, 2, 3}[:s.nodes] }
+func (s *location) all() []int { return []int{1, 2, 3}[:s.nodes] }
 
-func (s *place) addr(n int) fleet.Addr { return fleet.Addr{Host: s.Host(n), Port: 6379} }
+func (s *location) addr(n int) fleet.Addr { return fleet.Addr{Host: s.Host(n), Port: 6379} }
 
-// outside returns the address at which the other site reaches node n.
-func (s *place) outside(n int) string { return s.Host(n) + ":16379" }
+// externalAddr returns the address at which the other site reaches node n.
+func (s *location) externalAddr(n int) string { return s.Host(n) + ":16379" }
 
-func (s *place) write(keys string, other *place, standby bool) {
+func (s *location) write(keys string, other *location, standby bool) {
 	var nodes, servers []string
 	for _, n := range s.all() {
-		nodes, servers = append(nodes, fmt.Sprintf(`"n%d"`, n)), append(servers, fmt.Sprintf("%q", other.outside(n)))
+		nodes, servers = append(nodes, fmt.Sprintf(`"n%d"`, n)), append(servers, fmt.Sprintf("%q", other.externalAddr(n)))
 	}
 	s.WriteFile("password", password)
 	s.WriteSpec("[[group]]\nname = \"main\"\nengine = %q\nnodes = [%s]\npassword = { file = %q }\n%s\n[group.site]\nservers = [%s]\nstandby = %t\n",
 		enginetest.Installed(s.t).Name, strings.Join(nodes, ", "), filepath.Join(s.Dir, "password"), keys, strings.Join(servers, ", "), standby)
 }
 
-func (s *place) apply() {
+func (s *location) apply() {
 	s.t.Helper()
 	s.Run("apply", filepath.Join(s.Dir, "spec.toml"), "--yes", "--wait", "--timeout", "1m")
 }
 
-func (s *place) start(nodes ...int) {
+func (s *location) start(nodes ...int) {
 	for _, n := range nodes {
 		s.Agents[n] = s.StartAgent(n, func(o *agent.Options) { o.Hook = s.hook })
 	}
 }
 
-func (s *place) stopAgents(nodes ...int) {
+func (s *location) stopAgents(nodes ...int) {
 	for _, n := range nodes {
 		_ = s.Agents[n].Stop()
 	}
 }
 
 // kill stops all processes on the nodes, like a power loss.
-func (s *place) kill(nodes ...int) {
+func (s *location) kill(nodes ...int) {
 	s.stopAgents(nodes...)
 	for _, id := range []fleet.InstanceID{"sentinel-main-26379", "redis-main-6379"} {
 		for _, n := range nodes {
@@ -118,59 +118,59 @@ func (s *place) kill(nodes ...int) {
 	}
 }
 
-// prints runs a command that must succeed with text in its output.
-func (s *place) prints(text string, args ...string) {
+// wantOutput runs a command that must succeed with text in its output.
+func (s *location) wantOutput(text string, args ...string) {
 	s.t.Helper()
 	if r := s.Try(args...); r.Code != 0 || !r.Contains(text) {
 		s.t.Errorf("%s: want success with %q, got %s", s.name, text, r)
 	}
 }
 
-// switched is the output of promote and demote.
-type switched struct {
+// switchOutput is the output of promote and demote.
+type switchOutput struct {
 	Promote site.Promotion
 	Demote  site.Demotion
 }
 
-func (s *place) switches(command string, flags ...string) (d switched) {
+func (s *location) runSwitch(command string, flags ...string) (d switchOutput) {
 	s.t.Helper()
 	s.JSON(&d, append([]string{"site", command, "main", "--yes", "--timeout", "1m"}, flags...)...)
 	return d
 }
 
-// is waits until the site is in state and, if active or standby, passes all checks.
-func (s *place) is(state fleet.SiteState) fleet.Assessment {
+// waitSiteState waits until the site is in state and, if active or standby, passes all checks.
+func (s *location) waitSiteState(state fleet.SiteState) fleet.Assessment {
 	s.t.Helper()
-	return s.WaitFor(patience, s.name+" is "+string(state), func(a fleet.Assessment) bool {
+	return s.WaitFor(waitLimit, s.name+" is "+string(state), func(a fleet.Assessment) bool {
 		whole := !slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return !c.OK })
 		want := map[fleet.SiteState]fleet.GroupState{fleet.SiteActive: fleet.GroupServing, fleet.SiteStandby: fleet.GroupStandby}[state]
 		return a.Site != nil && a.Site.State == state && (want == "" || a.State == want && whole)
 	})
 }
 
-func (s *place) ask(n int) site.Server {
+func (s *location) send(n int) site.Server {
 	c := redis.Dial(s.addr(n), password)
 	defer c.Close()
 	return c.Site(context.Background(), "main")
 }
 
 // master returns the master's node number, or 0.
-func (s *place) master() int {
-	return slices.IndexFunc(s.all(), func(n int) bool { return s.ask(n).Master }) + 1
+func (s *location) master() int {
+	return slices.IndexFunc(s.all(), func(n int) bool { return s.send(n).Master }) + 1
 }
 
 // awaitSync waits until the given nodes of standby catch up with the master of active.
-func (p *pair) awaitSync(active, standby *place, nodes ...int) {
+func (p *pair) awaitSync(active, standby *location, nodes ...int) {
 	p.t.Helper()
-	waittest.For(p.t, patience, "a master at "+active.name, func() bool { return active.master() > 0 })
-	has := active.ask(active.master())
+	waittest.For(p.t, waitLimit, "a master at "+active.name, func() bool { return active.master() > 0 })
+	has := active.send(active.master())
 	for _, n := range nodes {
-		waittest.For(p.t, patience, fmt.Sprintf("n%d at %s is in sync", n, standby.name), func() bool { return standby.ask(n).Continues(has.SiteData) })
+		waittest.For(p.t, waitLimit, fmt.Sprintf("n%d at %s is in sync", n, standby.name), func() bool { return standby.send(n).Continues(has.SiteData) })
 	}
 }
 
 // fullSyncs counts the full syncs that a site has served since the last call.
-func (p *pair) fullSyncs(s *place) (sum int64) {
+func (p *pair) fullSyncs(s *location) (sum int64) {
 	for _, n := range s.all() {
 		c := redis.Dial(s.addr(n), password)
 		if info, err := c.Observe(p.t.Context()); err == nil {

@@ -33,107 +33,107 @@ func TestSiteLostLong(t *testing.T) {
 	home, away := p.home, p.away
 	p.fullSyncs(home)
 	l := p.load(home, away)
-	p.more(l, 200)
+	p.waitWrites(l, 200)
 	away.apply()
-	away.is(fleet.SiteStandby)
+	away.waitSiteState(fleet.SiteStandby)
 	if crossed := p.fullSyncs(home); crossed != 1 {
 		t.Errorf("the data crossed %d times, want once", crossed)
 	}
-	p.step("follows", p.behind(l), 0, 2, "")
+	p.step("follows", p.countMissing(l), 0, 2, "")
 	p.standbyRefuses()
 
 	// Promote the standby's upstream replica, then kill the standby's first node.
 	l = p.load(home, away)
-	upstream := slices.IndexFunc(home.all(), func(n int) bool { return home.outside(n) == away.ask(1).Follows.String() }) + 1
+	upstream := slices.IndexFunc(home.all(), func(n int) bool { return home.externalAddr(n) == away.send(1).Follows.String() }) + 1
 	if upstream == home.master() {
 		t.Errorf("the standby follows the master")
 	}
-	p.promotedByHand(upstream)
-	p.step("failover-at-home", p.behind(l), 0, 0, "")
+	p.promoteManually(upstream)
+	p.step("failover-at-home", p.countMissing(l), 0, 0, "")
 	l = p.load(home, away)
 	away.kill(1)
-	p.more(l, 200)
+	p.waitWrites(l, 200)
 	writes := l.stop()
 	p.awaitSync(home, away, 2, 3)
-	p.step("standby-loses-a-node", len(away.lacks(3, writes)), 0, 0, "")
+	p.step("standby-loses-a-node", len(away.missingWrites(3, writes)), 0, 0, "")
 	away.start(1)
 	p.awaitSync(home, away, 1, 2, 3)
-	waittest.For(p.t, patience, "the data crosses once again", func() bool { return away.ask(2).Follows == away.addr(1) && away.ask(3).Follows == away.addr(1) })
+	waittest.For(p.t, waitLimit, "the data crosses once again", func() bool { return away.send(2).Follows == away.addr(1) && away.send(3).Follows == away.addr(1) })
 	p.fullSyncs(home) // an AOF stores no replication ID
 	p.fullSyncs(away)
 
 	l = p.load(home)
-	p.more(l, 300)
-	p.way.cut.Store(true)
-	p.more(l, 300)
+	p.waitWrites(l, 300)
+	p.link.partitioned.Store(true)
+	p.waitWrites(l, 300)
 	old := home.master()
 	home.kill(home.all()...)
 	writes = l.stop()
 	away.Fails("--accept-loss", "site", "promote", "main", "--yes")
 	began := time.Now()
-	said := away.switches("promote", "--accept-loss").Promote
+	said := away.runSwitch("promote", "--accept-loss").Promote
 	took := time.Since(began)
-	away.is(fleet.SiteActive)
-	lost := away.lacks(away.master(), writes)
-	p.step("lost-and-promoted", len(lost), beyond(writes, said.Offset), 0, fmt.Sprintf("written=%d promote_s=%.1f", len(writes), took.Seconds()))
+	away.waitSiteState(fleet.SiteActive)
+	lost := away.missingWrites(away.master(), writes)
+	p.step("lost-and-promoted", len(lost), countAfter(writes, said.Offset), 0, fmt.Sprintf("written=%d promote_s=%.1f", len(writes), took.Seconds()))
 	if len(lost) < 299 || said.Planned || said.HeardS == nil {
 		t.Errorf("%d writes are lost of the 300 that could not cross, after: %s", len(lost), said.Says)
 	}
 
-	p.way.cut.Store(false)
+	p.link.partitioned.Store(false)
 	l, stray := p.load(away), p.load(home)
 	// Under systemd the boot fence runs first, without the agent or Consul.
 	if start, err := boot.Fence(t.Context(), boot.Options{Config: home.AgentConfig(old), Instance: "redis-main-6379"}); err != nil || start.Follow != site.Nowhere() {
 		t.Errorf("the old master %s, %v", start, err)
 	}
 	home.start(home.all()...)
-	home.is(fleet.SiteFenced)
-	waittest.For(p.t, patience, "home's servers are back", func() bool {
-		return !slices.ContainsFunc(home.all(), func(n int) bool { return !home.ask(n).Parked() || home.ask(n).Loading })
+	home.waitSiteState(fleet.SiteFenced)
+	waittest.For(p.t, waitLimit, "home's servers are back", func() bool {
+		return !slices.ContainsFunc(home.all(), func(n int) bool { return !home.send(n).Parked() || home.send(n).Loading })
 	})
-	home.prints("redfleet site demote main", "site", "status", "main")
+	home.wantOutput("redfleet site demote main", "site", "status", "main")
 	p.step("old-site-back", len(stray.stop()), 0, 0, "")
 	home.Fails("--discard main", "site", "demote", "main", "--yes")
-	home.switches("demote", "--discard", "main")
-	home.is(fleet.SiteStandby)
+	home.runSwitch("demote", "--discard", "main")
+	home.waitSiteState(fleet.SiteStandby)
 	writes = l.stop()
 	p.awaitSync(away, home, home.all()...)
-	home.kept(old, lost)
-	p.step("demoted", len(home.lacks(old, writes)), 0, 3, fmt.Sprintf("kept_in_a_file=%d", len(lost)))
+	home.checkSaved(old, lost)
+	p.step("demoted", len(home.missingWrites(old, writes)), 0, 3, fmt.Sprintf("kept_in_a_file=%d", len(lost)))
 
-	p.planned("home-again", away, home)
+	p.plannedSwitch("home-again", away, home)
 	home.Fails("already the active site", "site", "promote", "main", "--yes")
 	home.Fails("promote the other site first", "site", "demote", "main", "--yes")
 
 	// The new sentinels must be able to fail over.
 	home.kill(home.master())
-	waittest.For(p.t, patience, "a failover at home", func() bool { return home.master() > 0 })
+	waittest.For(p.t, waitLimit, "a failover at home", func() bool { return home.master() > 0 })
 	l = p.load(home, away)
-	p.more(l, 100)
-	p.step("crash-at-home", p.behind(l), 0, 3, "")
+	p.waitWrites(l, 100)
+	p.step("crash-at-home", p.countMissing(l), 0, 3, "")
 }
 
-// behind stops l, waits for the standby to sync, and counts the writes it lacks.
-func (p *pair) behind(l *load) (lost int) {
+// countMissing stops l, waits for the standby to sync, and counts the writes it lacks.
+func (p *pair) countMissing(l *load) (lost int) {
 	p.t.Helper()
 	writes := l.stop()
 	p.awaitSync(p.home, p.away, p.away.all()...)
 	for _, n := range p.away.all() {
-		lost = max(lost, len(p.away.lacks(n, writes)))
+		lost = max(lost, len(p.away.missingWrites(n, writes)))
 	}
 	return lost
 }
 
-// promotedByHand promotes the standby's upstream and keeps the standby attached while the sentinels
+// promoteManually promotes the standby's upstream and keeps the standby attached while the sentinels
 // poll it.
-func (p *pair) promotedByHand(upstream int) {
+func (p *pair) promoteManually(upstream int) {
 	p.away.stopAgents(1)
 	p.home.Run("failover", "main", "--to", fmt.Sprintf("n%d", upstream), "--yes")
 	p.awaitSync(p.home, p.away, 1)
 	linked := time.Now()
 	for _, n := range p.home.all() {
 		c := redis.DialSentinel(fleet.Addr{Host: p.home.Host(n), Port: 26379}, password)
-		waittest.For(p.t, patience, "a sentinel reads the master's replicas", func() bool {
+		waittest.For(p.t, waitLimit, "a sentinel reads the master's replicas", func() bool {
 			m, err := c.Master(p.t.Context(), "main")
 			return err == nil && m.InfoAge < time.Since(linked)
 		})
@@ -142,17 +142,17 @@ func (p *pair) promotedByHand(upstream int) {
 		}
 		_ = c.Close()
 	}
-	p.home.is(fleet.SiteActive)
+	p.home.waitSiteState(fleet.SiteActive)
 	p.away.start(1)
-	waittest.For(p.t, patience, "the standby leaves the master", func() bool { s := p.away.ask(1); return s.Link && s.Follows.String() != p.home.outside(upstream) })
+	waittest.For(p.t, waitLimit, "the standby leaves the master", func() bool { s := p.away.send(1); return s.Link && s.Follows.String() != p.home.externalAddr(upstream) })
 }
 
 // standbyRefuses checks that a standby refuses only commands that need a master.
 func (p *pair) standbyRefuses() {
 	s := p.away
-	s.prints("standby replicating from the other site", "status")
-	s.prints(`"name": "site", "group": "main", "ok": true`, "verify", "-o", "json")
-	s.prints("Nothing is lost", "site", "status", "main")
+	s.wantOutput("standby replicating from the other site", "status")
+	s.wantOutput(`"name": "site", "group": "main", "ok": true`, "verify", "-o", "json")
+	s.wantOutput("Nothing is lost", "site", "status", "main")
 	for _, command := range []string{"failover main --yes", "restart main --yes", "drain n1", "node remove n3 --yes"} {
 		s.Fails("not the active site", strings.Fields(command)...)
 	}
@@ -165,8 +165,8 @@ func (p *pair) standbyRefuses() {
 	}
 }
 
-// kept checks that node n saved the writes in a file.
-func (s *place) kept(n int, writes []write) {
+// checkSaved checks that node n saved the writes in a file.
+func (s *location) checkSaved(n int, writes []write) {
 	s.t.Helper()
 	b, err := os.ReadFile(filepath.Join(s.AgentConfig(n).DataDir, "redis-main-6379", "kept-1.rdb"))
 	if err != nil || slices.ContainsFunc(writes, func(w write) bool { return !bytes.Contains(b, []byte(w.key)) }) {
@@ -174,24 +174,24 @@ func (s *place) kept(n int, writes []write) {
 	}
 }
 
-// planned switches sites with load on both and demotes the old site.
-func (p *pair) planned(name string, from, to *place) {
+// plannedSwitch switches sites with load on both and demotes the old site.
+func (p *pair) plannedSwitch(name string, from, to *location) {
 	p.t.Helper()
 	l := p.load(from, to)
-	p.more(l, 200)
-	if said := to.switches("promote").Promote; !said.Planned {
+	p.waitWrites(l, 200)
+	if said := to.runSwitch("promote").Promote; !said.Planned {
 		p.t.Errorf("it was announced so: %s", said.Says)
 	}
-	to.is(fleet.SiteActive)
-	p.more(l, 200)
-	from.is(fleet.SiteFenced)
-	if said := from.switches("demote").Demote; said.Discards {
+	to.waitSiteState(fleet.SiteActive)
+	p.waitWrites(l, 200)
+	from.waitSiteState(fleet.SiteFenced)
+	if said := from.runSwitch("demote").Demote; said.Discards {
 		p.t.Errorf("it was announced so: %s", said.Says)
 	}
-	from.is(fleet.SiteStandby)
+	from.waitSiteState(fleet.SiteStandby)
 	writes := l.stop()
 	p.awaitSync(to, from, from.all()...)
-	p.step(name, len(from.lacks(1, writes))+len(to.lacks(to.master(), writes)), 0, 0, fmt.Sprintf("written=%d pause_s=%.1f", len(writes), pause(writes).Seconds()))
+	p.step(name, len(from.missingWrites(1, writes))+len(to.missingWrites(to.master(), writes)), 0, 0, fmt.Sprintf("written=%d pause_s=%.1f", len(writes), longestGap(writes).Seconds()))
 }
 
 // TestSitePartitionLong checks a partition in which both sites accept writes and which heals while
@@ -212,40 +212,40 @@ func TestSitePartitionLong(t *testing.T) {
 	home, away := p.home, p.away
 	away.apply()
 	l := p.load(home)
-	p.more(l, 200)
+	p.waitWrites(l, 200)
 	p.awaitSync(home, away, away.all()...)
-	p.way.cut.Store(true)
-	p.more(l, 200)
-	away.WaitFor(patience, "the link is missed", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded && a.Site.Link == "down" })
-	home.is(fleet.SiteActive)
+	p.link.partitioned.Store(true)
+	p.waitWrites(l, 200)
+	away.WaitFor(waitLimit, "the link is missed", func(a fleet.Assessment) bool { return a.State == fleet.GroupDegraded && a.Site.Link == "down" })
+	home.waitSiteState(fleet.SiteActive)
 	p.fullSyncs(home)
 	p.fullSyncs(away)
-	said := away.switches("promote", "--accept-loss").Promote
+	said := away.runSwitch("promote", "--accept-loss").Promote
 	old := home.master()
 	home.stopAgents(home.all()...)
-	p.way.cut.Store(false)
+	p.link.partitioned.Store(false)
 	healed := time.Now()
-	waittest.For(p.t, patience, "the old master stops", func() bool { return home.master() == 0 })
+	waittest.For(p.t, waitLimit, "the old master stops", func() bool { return home.master() == 0 })
 	took, writes := time.Since(healed), l.stop()
 	for _, n := range home.all() {
 		c := redis.Dial(home.addr(n), password)
-		waittest.For(p.t, patience, "its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
+		waittest.For(p.t, waitLimit, "its sentinels can promote nobody", func() bool { info, err := c.Observe(t.Context()); return err == nil && info.ReplicaPriority == 0 })
 		_ = c.Close()
 	}
-	lost := away.lacks(away.master(), writes)
-	p.step("partition", len(lost), beyond(writes, said.Offset), 0, fmt.Sprintf("written=%d fenced_s=%.1f", len(writes), took.Seconds()))
+	lost := away.missingWrites(away.master(), writes)
+	p.step("partition", len(lost), countAfter(writes, said.Offset), 0, fmt.Sprintf("written=%d fenced_s=%.1f", len(writes), took.Seconds()))
 
 	home.start(home.all()...)
-	home.is(fleet.SiteFenced)
-	past := home.ask(old).Offset - said.Offset
-	if d := home.switches("demote", "--discard", "main").Demote; d.Past == nil || *d.Past != past {
+	home.waitSiteState(fleet.SiteFenced)
+	past := home.send(old).Offset - said.Offset
+	if d := home.runSwitch("demote", "--discard", "main").Demote; d.Past == nil || *d.Past != past {
 		t.Errorf("%d bytes are past the fork; it says: %s", past, d.Says)
 	}
-	home.is(fleet.SiteStandby)
-	home.kept(old, lost)
+	home.waitSiteState(fleet.SiteStandby)
+	home.checkSaved(old, lost)
 	p.awaitSync(away, home, home.all()...)
-	p.step("partition-demoted", len(home.lacks(old, writes))-len(lost), 0, 3, fmt.Sprintf("past_fork_bytes=%d", past))
-	p.planned("partition-home-again", away, home)
+	p.step("partition-demoted", len(home.missingWrites(old, writes))-len(lost), 0, 3, fmt.Sprintf("past_fork_bytes=%d", past))
+	p.plannedSwitch("partition-home-again", away, home)
 	for _, label := range apply.SiteLabels() {
 		if _, was := cut.Load(label); !was {
 			t.Errorf("never cut: %s", label)
@@ -261,10 +261,10 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	home, away := p.home, p.away
 	away.apply()
 	p.fullSyncs(home)
-	p.planned("one-server-there", home, away)
-	p.planned("one-server-back", away, home)
+	p.plannedSwitch("one-server-there", home, away)
+	p.plannedSwitch("one-server-back", away, home)
 	l := p.load(home)
-	p.more(l, 500)
+	p.waitWrites(l, 500)
 	writes := l.stop()
 	p.awaitSync(home, away, 1)
 
@@ -272,26 +272,26 @@ func TestSiteEmptyHomeLong(t *testing.T) {
 	home.kill(1)
 	home.start(1)
 	l = p.load(home)
-	p.more(l, 1)
+	p.waitWrites(l, 1)
 	l.stop()
 	c := redis.Dial(home.addr(1), password)
 	defer c.Close()
-	waittest.For(p.t, patience, "the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
+	waittest.For(p.t, waitLimit, "the standby tries home again", func() bool { hosts, _ := c.FailedLogins(t.Context(), time.Minute); return len(hosts) > 0 })
 	away.start(1)
-	away.is(fleet.SiteStopped)
+	away.waitSiteState(fleet.SiteStopped)
 	away.Fails("lost most of its data", "verify")
-	away.switches("promote", "--accept-loss")
-	away.is(fleet.SiteActive)
-	p.step("home-comes-back-empty", len(away.lacks(1, writes)), 0, 0, "")
-	home.is(fleet.SiteFenced)
-	home.switches("demote", "--discard", "main")
+	away.runSwitch("promote", "--accept-loss")
+	away.waitSiteState(fleet.SiteActive)
+	p.step("home-comes-back-empty", len(away.missingWrites(1, writes)), 0, 0, "")
+	home.waitSiteState(fleet.SiteFenced)
+	home.runSwitch("demote", "--discard", "main")
 	p.awaitSync(away, home, 1)
-	p.step("home-gets-its-data-back", len(home.lacks(1, writes)), 0, 1, "")
+	p.step("home-gets-its-data-back", len(home.missingWrites(1, writes)), 0, 1, "")
 }
 
-// TestSiteKeptLong checks that a standby keeps replicating and can be promoted after new settings,
+// TestStandbySurvivesChangesLong checks that a standby keeps replicating and can be promoted after new settings,
 // a new password and the loss of its Consul.
-func TestSiteKeptLong(t *testing.T) {
+func TestStandbySurvivesChangesLong(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 2, noSentinels+"\non_drift = \"revert\"", nil)
 	home, away := p.home, p.away
@@ -301,7 +301,7 @@ func TestSiteKeptLong(t *testing.T) {
 	p.fullSyncs(home)
 	p.fullSyncs(away)
 	l := p.load(home)
-	p.more(l, 100)
+	p.waitWrites(l, 100)
 
 	_ = away.coordinator.Stop()
 	keys, err := away.Client.Keys(t.Context(), away.Keys.Prefix())
@@ -314,20 +314,20 @@ func TestSiteKeptLong(t *testing.T) {
 	}
 	away.stopAgents(away.all()...)
 	away.start(away.all()...)
-	waittest.For(p.t, patience, "the standby's records are rebuilt", func() bool { return away.Try("recover", "--yes").Code == 0 })
+	waittest.For(p.t, waitLimit, "the standby's records are rebuilt", func() bool { return away.Try("recover", "--yes").Code == 0 })
 	away.StartCoordinator(1, nil)
-	away.is(fleet.SiteStandby)
+	away.waitSiteState(fleet.SiteStandby)
 	away.apply()
-	p.step("standby-recovered", p.behind(l), 0, 0, "")
+	p.step("standby-recovered", p.countMissing(l), 0, 0, "")
 
-	for _, s := range []*place{home, away} {
+	for _, s := range []*location{home, away} {
 		s.Run("credentials", "rotate", "main", "--password-file", s.WriteFile("next", "another-for-both-sites-0123456789"), "--grace", "1h", "--yes", "--wait")
 	}
-	home.is(fleet.SiteActive)
-	away.is(fleet.SiteStandby)
-	p.planned("rotated-and-switched", home, away)
+	home.waitSiteState(fleet.SiteActive)
+	away.waitSiteState(fleet.SiteStandby)
+	p.plannedSwitch("rotated-and-switched", home, away)
 
-	opens := func(s *place) (servers int) {
+	opens := func(s *location) (servers int) {
 		for _, n := range s.all() {
 			if (redis.Network{User: site.Login("n1")}).Probe(t.Context(), s.addr(n), password) == nil {
 				servers++
@@ -338,7 +338,7 @@ func TestSiteKeptLong(t *testing.T) {
 	if opens(home) == 0 {
 		t.Error("the standby's login has lost the old password within the grace")
 	}
-	for _, s := range []*place{home, away} {
+	for _, s := range []*location{home, away} {
 		s.Run("credentials", "finish", "main", "--yes", "--wait")
 		if n := opens(s); n > 0 {
 			t.Errorf("the old password still opens the standby's login on %d servers at %s", n, s.name)

@@ -125,8 +125,8 @@ func (a *application) use(kinds ...kind) {
 		work.Go(func() { a.write(ctx, k, w) })
 		a.writers[k] = w
 	}
-	if !a.goesOn() {
-		a.t.Fatalf("the clients %+v do not write: %v", kinds, a.failed())
+	if !a.keepsWriting() {
+		a.t.Fatalf("the clients %+v do not write: %v", kinds, a.takeErrors())
 	}
 }
 
@@ -147,9 +147,9 @@ func (a *application) write(ctx context.Context, k kind, w *writer) {
 	}
 }
 
-// goesOn reports whether every client completes 30 consecutive writes, enough to reach all shards,
+// keepsWriting reports whether every client completes 30 consecutive writes, enough to reach all shards,
 // within a minute.
-func (a *application) goesOn() bool {
+func (a *application) keepsWriting() bool {
 	a.mu.Lock()
 	for _, w := range a.writers {
 		w.run = 0
@@ -163,8 +163,8 @@ func (a *application) goesOn() bool {
 	}) == nil
 }
 
-// failed returns the errors since the last call.
-func (a *application) failed() []error {
+// takeErrors returns the errors since the last call.
+func (a *application) takeErrors() []error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	errs := a.errors
@@ -211,9 +211,9 @@ func (a *application) lost() (n int) {
 func (a *application) step(stage fleet.Stage, failOver func() bool) {
 	a.t.Helper()
 	a.use(kindsAt(stage)...)
-	errs := a.failed()
-	ok := failOver() && a.goesOn()
-	a.failed()
+	errs := a.takeErrors()
+	ok := failOver() && a.keepsWriting()
+	a.takeErrors()
 	lost := a.lost()
 	a.t.Logf("tls step=%s errors=%d lost=%d failover_ok=%t", stage, len(errs), lost, ok)
 	if len(errs) > 0 || lost > 0 || !ok {

@@ -45,7 +45,7 @@ func (r *rig) capture() (end func() []byte) {
 	// mark waits until all traffic so far is in the file.
 	mark := func() {
 		word := rand.Text()
-		for until := time.Now().Add(patience); !bytes.Contains(read(packets), []byte(word)); {
+		for until := time.Now().Add(waitLimit); !bytes.Contains(read(packets), []byte(word)); {
 			_, _, _ = r.Client.Get(ctx, word)
 			select {
 			case <-ended:

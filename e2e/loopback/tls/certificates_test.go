@@ -49,24 +49,24 @@ func (r *rig) instances() (all []string) {
 	return all
 }
 
-// line is a connection that never reconnects.
-type line struct {
+// persistentConn is a connection that never reconnects.
+type persistentConn struct {
 	*tls.Conn
 	in *bufio.Reader
 }
 
-func (r *rig) connect(addr string, config *tls.Config) (*line, error) {
+func (r *rig) connect(addr string, config *tls.Config) (*persistentConn, error) {
 	conn, err := (&tls.Dialer{Config: config}).DialContext(r.t.Context(), "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
 	r.t.Cleanup(func() { _ = conn.Close() })
-	l := &line{conn.(*tls.Conn), bufio.NewReader(conn)}
-	return l, l.say("AUTH " + r.Password())
+	l := &persistentConn{conn.(*tls.Conn), bufio.NewReader(conn)}
+	return l, l.send("AUTH " + r.Password())
 }
 
-func (l *line) say(command string) error {
-	_ = l.SetDeadline(time.Now().Add(patience))
+func (l *persistentConn) send(command string) error {
+	_ = l.SetDeadline(time.Now().Add(waitLimit))
 	_, _ = fmt.Fprintf(l, "%s\r\n", command)
 	answer, err := l.in.ReadString('\n')
 	if err == nil && answer[0] == '-' {
@@ -75,8 +75,8 @@ func (l *line) say(command string) error {
 	return err
 }
 
-// taken counts the instances that accept a new connection.
-func (r *rig) taken(config *tls.Config) (n int) {
+// countAccepting counts the instances that accept a new connection.
+func (r *rig) countAccepting(config *tls.Config) (n int) {
 	for _, addr := range r.instances() {
 		if _, err := r.connect(addr, config); err == nil {
 			n++
@@ -89,7 +89,7 @@ func (r *rig) taken(config *tls.Config) (n int) {
 // a replica reconnected.
 func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 	r.t.Helper()
-	lines := map[string]*line{}
+	lines := map[string]*persistentConn{}
 	for _, addr := range addrs {
 		l, err := r.connect(addr, config)
 		if err != nil {
@@ -101,7 +101,7 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 	syncs := func() (counts []string) {
 		l, err := r.connect(master.String(), r.issuer().ClientConfig())
 		if err == nil {
-			err = l.say("INFO stats")
+			err = l.send("INFO stats")
 		}
 		for text := ""; err == nil && !strings.HasPrefix(text, "sync_partial_err"); {
 			if text, err = l.in.ReadString('\n'); strings.HasPrefix(text, "sync_") {
@@ -116,7 +116,7 @@ func (r *rig) undisturbed(config *tls.Config, addrs []string) (check func()) {
 	return func() {
 		r.t.Helper()
 		for addr, l := range lines {
-			if err := l.say("PING"); err != nil {
+			if err := l.send("PING"); err != nil {
 				r.t.Fatalf("the connection to %s broke: %v", addr, err)
 			}
 		}
@@ -141,7 +141,7 @@ func TestRenewalsLong(t *testing.T) {
 	config.ServerName = "redis.example.com"
 	_ = r.coordinator.Stop()
 	seen, handshakes := map[string]map[string]bool{}, 0
-	for until := time.Now().Add(time.Duration(renewals)*20*time.Second + patience); ; time.Sleep(time.Second) {
+	for until := time.Now().Add(time.Duration(renewals)*20*time.Second + waitLimit); ; time.Sleep(time.Second) {
 		least := renewals
 		for _, addr := range r.instances()[:3] {
 			l, err := r.connect(addr, config)
@@ -162,7 +162,7 @@ func TestRenewalsLong(t *testing.T) {
 			break
 		}
 	}
-	r.WaitServing(patience)
+	r.WaitServing(waitLimit)
 	t.Logf("tls renewals=%d servers=3 new_connections=%d: none failed, and no open one broke", renewals, handshakes)
 }
 
@@ -177,21 +177,21 @@ func TestCertificatesLong(t *testing.T) {
 		ended, endedFile := r.issue("main", "brief", "--for", "1s")
 		revoked, revokedFile := r.issue("main", "report")
 		stranger, strangerFile := r.issue("other", "checkout")
-		if n := r.taken(revoked); n != 6 {
+		if n := r.countAccepting(revoked); n != 6 {
 			t.Fatalf("%d instances take a new client", n)
 		}
 		check()
 
 		check, fewest := r.undisturbed(stays, r.instances()[:3]), r.fewestSentinels()
 		r.Run("tls", "revoke", "main", "report", "--yes", "--wait")
-		r.WaitServing(patience)
+		r.WaitServing(waitLimit)
 		r.Run("verify", "main", "--certificate", file, "--wait")
 		for says, c := range map[string]struct {
 			config *tls.Config
 			file   string
 		}{"was revoked at": {revoked, revokedFile}, "expired at": {ended, endedFile}, "belongs to another group": {stranger, strangerFile}} {
 			out := r.Try("verify", "main", "--certificate", c.file, "-o", "json")
-			if n := r.taken(c.config); n > 0 || out.Code == 0 || !out.Contains(says) {
+			if n := r.countAccepting(c.config); n > 0 || out.Code == 0 || !out.Contains(says) {
 				t.Errorf("one that %s: %d instances take it; %s", says, n, out)
 			}
 		}
@@ -199,14 +199,14 @@ func TestCertificatesLong(t *testing.T) {
 		old := r.issuer()
 		anybody := old.Asking(func(*x509.Certificate) error { return nil })
 		r.Run("tls", "new-issuer", "main", "--grace", "0", "--yes", "--wait")
-		r.WaitServing(patience)
-		if gone, kept := r.taken(anybody), r.taken(stays); gone > 0 || kept != 6 {
+		r.WaitServing(waitLimit)
+		if gone, kept := r.countAccepting(anybody), r.countAccepting(stays); gone > 0 || kept != 6 {
 			t.Errorf("after a new issuer %d instances take a machine with the old one, and %d the client", gone, kept)
 		}
 		if check(); fewest() != 2 {
 			t.Errorf("%d sentinels ran at one time", fewest())
 		}
-		r.foreign(old)
+		r.loadInvalidCertificates(old)
 	})
 }
 
@@ -231,9 +231,9 @@ func (r *rig) fewestSentinels() (fewest func() int) {
 	return func() int { return int(least.Load()) }
 }
 
-// foreign loads invalid certificates into a replica while its agent is stopped. verify must report
+// loadInvalidCertificates loads invalid certificates into a replica while its agent is stopped. verify must report
 // foreign ones, and the agent must renew an expired one.
-func (r *rig) foreign(former *pki.Issuer) {
+func (r *rig) loadInvalidCertificates(former *pki.Issuer) {
 	r.t.Helper()
 	_, master := r.master()
 	node, own := master%3+1, r.issuer()
@@ -249,7 +249,7 @@ func (r *rig) foreign(former *pki.Issuer) {
 		}
 		r.Agents[node] = r.StartAgent(node, nil)
 	}
-	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "belongs to another group": r.issuerOf("other"), "belongs to another fleet": r.farIssuer()} {
+	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "belongs to another group": r.issuerOf("other"), "belongs to another fleet": r.otherFleetIssuer()} {
 		show(by, time.Now())
 		r.WaitState("verify says that it "+says, func(fleet.World) bool {
 			out := r.Try("verify", "main", "-o", "json").Stdout
@@ -257,7 +257,7 @@ func (r *rig) foreign(former *pki.Issuer) {
 		})
 	}
 	show(own, time.Now().Add(-2*fleet.DefaultCertificateLife.Std()))
-	r.Run("verify", "--wait", "--timeout", patience.String())
+	r.Run("verify", "--wait", "--timeout", waitLimit.String())
 	if _, err := r.connect(addr.String(), own.ClientConfig()); err != nil {
 		r.t.Errorf("its agent has not renewed one that had ended: %v", err)
 	}
@@ -272,8 +272,8 @@ func (r *rig) issuerOf(group string) *pki.Issuer {
 	return issuer
 }
 
-// farIssuer returns the issuer of group main in another fleet of the same name.
-func (r *rig) farIssuer() *pki.Issuer {
+// otherFleetIssuer returns the issuer of group main in another fleet of the same name.
+func (r *rig) otherFleetIssuer() *pki.Issuer {
 	r.t.Helper()
 	ca, err := pki.NewAuthority(r.Key, pki.FleetName(r.Name), time.Now())
 	fleettest.Must(r.t, err)

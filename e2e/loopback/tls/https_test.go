@@ -34,7 +34,7 @@ func TestOwnCAAndHTTPSLong(t *testing.T) {
 	yours := client.Clone()
 	yours.RootCAs = x509.NewCertPool()
 	yours.RootCAs.AppendCertsFromPEM(text)
-	if before, now := r.taken(client), r.taken(yours); before != 0 || now != 3 {
+	if before, now := r.countAccepting(client), r.countAccepting(yours); before != 0 || now != 3 {
 		t.Fatalf("%d servers are known by the fleet's own CA, and %d by the user's", before, now)
 	}
 	check()

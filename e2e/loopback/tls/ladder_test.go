@@ -43,16 +43,16 @@ func eachEngine(t *testing.T, test func(t *testing.T, engine string)) {
 //
 //suite:ci
 func TestLadderLong(t *testing.T) {
-	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).walk() })
+	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Sentinel, engine).migrateAndRevert() })
 }
 
 func TestLadderOfClusterLong(t *testing.T) {
-	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Cluster, engine).walk() })
+	eachEngine(t, func(t *testing.T, engine string) { newRig(t, fleet.Cluster, engine).migrateAndRevert() })
 }
 
-func (r *rig) walk() {
+func (r *rig) migrateAndRevert() {
 	r.apply(fleet.TLSOff, "--wait")
-	r.byStage()
+	r.pauseAtEachStage()
 	app, at := r.application(fleet.TLSOff), fleet.TLSOff
 	for _, end := range []fleet.Stage{fleet.TLSBoth, fleet.TLSOn, fleet.TLSBoth, fleet.TLSOff} {
 		for first := true; at != end; first = false {
@@ -63,7 +63,7 @@ func (r *rig) walk() {
 			} else {
 				r.resume()
 			}
-			r.reach(next)
+			r.waitStage(next)
 			app.step(next, func() bool { return r.failOver(app) })
 			at = next
 		}
@@ -79,18 +79,18 @@ func (r *rig) failOver(app *application) bool {
 	old, node := r.master()
 	_ = r.coordinator.Stop()
 	app.crash(func() { r.kill(node) })
-	if !app.goesOn() {
-		errs := app.failed()
+	if !app.keepsWriting() {
+		errs := app.takeErrors()
 		r.t.Errorf("no writes without n%d: %v", node, errs[:min(len(errs), 1)])
 		return false
 	}
-	start, err := boot.Fence(r.t.Context(), boot.Options{Config: r.AgentConfig(node), Instance: fleet.NewInstanceID(fleet.KindRedis, "main", old.Port), Wait: patience})
+	start, err := boot.Fence(r.t.Context(), boot.Options{Config: r.AgentConfig(node), Instance: fleet.NewInstanceID(fleet.KindRedis, "main", old.Port), Wait: waitLimit})
 	if err != nil || start.Follow == (fleet.Addr{}) {
 		r.t.Errorf("the fence on n%d: %v, %v", node, start, err)
 		return false
 	}
 	r.Agents[node], r.coordinator = r.StartAgent(node, nil), r.StartCoordinator(1, r.pause)
-	r.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
+	r.WaitFor(waitLimit, "another master", func(a fleet.Assessment) bool { return masterOf(a) != nil && masterOf(a).Addr != old })
 	now, _ := r.master()
 	return now != old || r.topology == fleet.Cluster // a cluster spreads its masters again
 }
@@ -99,7 +99,7 @@ func (r *rig) failOver(app *application) bool {
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
 	r.WaitState("an operation that says "+text, func(w fleet.World) bool {
-		open := moves(w)
+		open := openMigrations(w)
 		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
 	})
 }
@@ -142,7 +142,7 @@ func (r *rig) plaintextEnds() {
 		}
 	}
 	app.use(kindsAt(fleet.TLSOn)...)
-	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 || len(before) < 3 {
+	if errs, lost := app.takeErrors(), app.lost(); len(errs)+lost > 0 || len(before) < 3 {
 		r.t.Errorf("%d plaintext connections, %d writes lost, errors: %v", len(before), lost, errs)
 	}
 	if r.topology != fleet.Replication {
@@ -167,20 +167,20 @@ func (r *rig) connections() (all []string) {
 	return all
 }
 
-// TestSwitchIsCutLong checks agents that hang or exit while the primary ports change protocol.
-func TestSwitchIsCutLong(t *testing.T) {
+// TestSwitchInterruptedLong checks agents that hang or exit while the primary ports change protocol.
+func TestSwitchInterruptedLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, fleet.Sentinel, "")
 	r.apply(fleet.TLSBoth, "--wait")
 	app := r.application(fleet.TLSBoth)
 	app.only(shared(fleet.TLSReady, fleet.TLSSwitched)...)
-	r.byStage()
+	r.pauseAtEachStage()
 	r.apply(fleet.TLSOn)
-	r.reach(fleet.TLSReady)
+	r.waitStage(fleet.TLSReady)
 
 	// The master's agent hangs before switching: no other node switches or fails over.
 	old, node := r.master()
-	r.cutAt(node, effect.Before)
+	r.hangAgentAt(node, effect.Before)
 	r.resume()
 	r.WaitState("the others wait for the master", func(w fleet.World) bool {
 		all := w.Reports[fmt.Sprint("n", node%3+1)].Report.Instances
@@ -188,15 +188,15 @@ func TestSwitchIsCutLong(t *testing.T) {
 	})
 	time.Sleep(4 * time.Second) // more than down-after
 	now, _ := r.master()
-	if errs := app.failed(); now != old || len(errs) > 0 {
+	if errs := app.takeErrors(); now != old || len(errs) > 0 {
 		t.Fatalf("the master is %s, and was %s; errors: %v", now, old, errs)
 	}
 	// The master's node dies: the others switch and fail over.
-	if !r.failOver(app) || !app.goesOn() {
+	if !r.failOver(app) || !app.keepsWriting() {
 		t.Fatal("no failover")
 	}
-	app.failed()
-	r.reach(fleet.TLSSwitched)
+	app.takeErrors()
+	r.waitStage(fleet.TLSSwitched)
 	r.stepwise.Store(false)
 	r.resume()
 	r.apply(fleet.TLSOn, "--wait")
@@ -204,7 +204,7 @@ func TestSwitchIsCutLong(t *testing.T) {
 	// When reverting, the master's agent exits right after switching.
 	recorded, _, _ := r.Client.Get(t.Context(), r.Keys.Group("main"))
 	_, node = r.master()
-	r.cutAt(node, effect.After)
+	r.hangAgentAt(node, effect.After)
 	r.apply(fleet.TLSBoth)
 	r.WaitState("the others have followed", func(w fleet.World) bool {
 		way := w.Groups["main"].TLS
@@ -213,14 +213,14 @@ func TestSwitchIsCutLong(t *testing.T) {
 	_ = r.Agents[node].Stop()
 	r.Agents[node] = r.StartAgent(node, nil)
 	r.apply(fleet.TLSBoth, "--wait")
-	if errs, lost := app.failed(), app.lost(); len(errs)+lost > 0 {
+	if errs, lost := app.takeErrors(), app.lost(); len(errs)+lost > 0 {
 		t.Errorf("%d writes lost, errors: %v", lost, errs)
 	}
 
 	// When enabling TLS, the agent exits before recording the last plaintext connection. The
 	// migration must still finish.
 	_, node = r.master()
-	r.cutAt(node, effect.After)
+	r.hangAgentAt(node, effect.After)
 	r.apply(fleet.TLSOn)
 	r.WaitState("the others have followed", func(w fleet.World) bool {
 		way := w.Groups["main"].TLS
@@ -228,11 +228,11 @@ func TestSwitchIsCutLong(t *testing.T) {
 	})
 	_ = r.Agents[node].Stop()
 	r.Agents[node] = r.StartAgent(node, nil)
-	r.reach(fleet.TLSOn)
+	r.waitStage(fleet.TLSOn)
 	r.apply(fleet.TLSOn, "--wait")
-	app.failed() // in this case TLS connections older than the agent's are closed too
-	if !app.goesOn() || app.lost() > 0 {
-		t.Errorf("%d writes lost, errors: %v", app.lost(), app.failed())
+	app.takeErrors() // in this case TLS connections older than the agent's are closed too
+	if !app.keepsWriting() || app.lost() > 0 {
+		t.Errorf("%d writes lost, errors: %v", app.lost(), app.takeErrors())
 	}
 	r.apply(fleet.TLSBoth, "--wait")
 
@@ -247,8 +247,8 @@ func TestSwitchIsCutLong(t *testing.T) {
 	r.WaitState("the record has the stage again", func(w fleet.World) bool { return w.Groups["main"].TLS == is })
 }
 
-// cutAt restarts an agent so that it hangs before or after changing its server's listeners.
-func (r *rig) cutAt(node int, point effect.Point) {
+// hangAgentAt restarts an agent so that it hangs before or after changing its server's listeners.
+func (r *rig) hangAgentAt(node int, point effect.Point) {
 	_ = r.Agents[node].Stop()
 	r.Agents[node] = r.StartAgent(node, func(o *agent.Options) {
 		o.Hook = func(ctx context.Context, l effect.Label, at effect.Point) error {

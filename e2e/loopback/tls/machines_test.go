@@ -42,7 +42,7 @@ func TestOnMachines(t *testing.T) {
 				o := o
 				o.Nodes = 4
 				ctx := machinetest.Context(t, 15*time.Minute)
-				newMachines(ctx, t, o, topology).walk(ctx)
+				newMachines(ctx, t, o, topology).migrateAndRevert(ctx)
 			})
 		}
 	}
@@ -51,17 +51,17 @@ func TestOnMachines(t *testing.T) {
 // machines is three nodes for the group and a fourth for the proxy and the CLI.
 type machines struct {
 	*machinetest.Fleet
-	t        *testing.T
-	desk     *machine.Node
-	topology fleet.Topology
-	engine   string
-	// move is the ID of the TLS operation.
-	move string
+	t            *testing.T
+	operatorHost *machine.Node
+	topology     fleet.Topology
+	engine       string
+	// operationID is the ID of the TLS operation.
+	operationID string
 }
 
 func newMachines(ctx context.Context, t *testing.T, o machinetest.Options, topology fleet.Topology) *machines {
 	f := machinetest.New(ctx, t, o)
-	m := &machines{Fleet: f, t: t, desk: f.Nodes[3], topology: topology, engine: cmp.Or(o.Engine, fleet.EngineRedis)}
+	m := &machines{Fleet: f, t: t, operatorHost: f.Nodes[3], topology: topology, engine: cmp.Or(o.Engine, fleet.EngineRedis)}
 	f.Install(ctx, t)
 	f.Join(ctx, t)
 	m.apply(ctx, fleet.TLSOff)
@@ -73,7 +73,7 @@ func newMachines(ctx context.Context, t *testing.T, o machinetest.Options, topol
 
 func (m *machines) run(ctx context.Context, args ...string) string {
 	m.t.Helper()
-	r := m.Redfleet(ctx, m.t, m.desk, args...)
+	r := m.Redfleet(ctx, m.t, m.operatorHost, args...)
 	if r.Code != 0 {
 		m.t.Fatalf("redfleet %s: exit status %d:\n%s%s", strings.Join(args, " "), r.Code, r.Stdout, r.Stderr)
 	}
@@ -97,16 +97,16 @@ name = "app"
 commands = ["+set", "+exists", "+@connection", "+cluster|slots"]
 keys = ["~written:*"]
 `, machinetest.FleetName, machinetest.GroupName, m.topology, m.engine, stage, times[m.topology])
-	if err := m.desk.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644); err != nil {
+	if err := m.operatorHost.PutFile(ctx, "/root/fleet.toml", []byte(spec), 0o644); err != nil {
 		m.t.Fatal(err)
 	}
 	m.run(ctx, "apply", "/root/fleet.toml", "--yes")
 }
 
-func (m *machines) walk(ctx context.Context) {
+func (m *machines) migrateAndRevert(ctx context.Context) {
 	app := &application{t: m.t, user: "app", password: strings.TrimSpace(m.run(ctx, "credentials", "show", machinetest.GroupName, "--user", "app")),
 		dial: m.Lab.Dial, topology: m.topology,
-		proxy: fmt.Sprintf("%s:%d", m.desk.Address, machinetest.RedisPort+fleet.ProxyOffset), config: sync.OnceValue(func() *tls.Config { return m.certificate(ctx) })}
+		proxy: fmt.Sprintf("%s:%d", m.operatorHost.Address, machinetest.RedisPort+fleet.ProxyOffset), config: sync.OnceValue(func() *tls.Config { return m.certificate(ctx) })}
 	port := map[fleet.Topology]int{fleet.Sentinel: machinetest.SentinelPort, fleet.Cluster: machinetest.RedisPort}[m.topology]
 	for _, n := range m.Nodes[:3] {
 		app.direct = append(app.direct, fmt.Sprintf("%s:%d", n.Address, port))
@@ -118,37 +118,37 @@ func (m *machines) walk(ctx context.Context) {
 			next := at.Towards(end)
 			if app.only(shared(at, next)...); first {
 				m.apply(ctx, end)
-				m.findMove(ctx)
+				m.findOperation(ctx)
 			} else {
-				m.run(ctx, "operations", "resume", m.move)
+				m.run(ctx, "operations", "resume", m.operationID)
 			}
-			m.reach(ctx, next, end)
+			m.waitStage(ctx, next, end)
 			app.step(next, func() bool { return m.failOver(ctx, app) })
 			at = next
 		}
 	}
 }
 
-func (m *machines) findMove(ctx context.Context) {
+func (m *machines) findOperation(ctx context.Context) {
 	m.t.Helper()
 	var status fleetstatus.Status
-	if err := json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.desk, "status", "-o", "json").Stdout), &status); err != nil {
+	if err := json.Unmarshal([]byte(m.Redfleet(ctx, m.t, m.operatorHost, "status", "-o", "json").Stdout), &status); err != nil {
 		m.t.Fatal(err)
 	}
 	for _, r := range status.Requests {
 		if r.Kind == fleet.RequestTLS {
-			m.move = r.ID
+			m.operationID = r.ID
 		}
 	}
 }
 
-// reach pauses the operation at stage, which lasts two seconds, and waits for every instance to
+// waitStage pauses the operation at stage, which lasts two seconds, and waits for every instance to
 // reach it.
-func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
+func (m *machines) waitStage(ctx context.Context, stage, end fleet.Stage) {
 	m.t.Helper()
 	keys := fleet.KeysOf(machinetest.FleetName)
 	read := func(key string, into any) bool {
-		value, err := m.Consul(ctx, m.desk, "GET", "/v1/kv/"+key+"?raw", nil)
+		value, err := m.Consul(ctx, m.operatorHost, "GET", "/v1/kv/"+key+"?raw", nil)
 		return err == nil && json.Unmarshal(value, into) == nil
 	}
 	var rec fleet.Group
@@ -156,7 +156,7 @@ func (m *machines) reach(ctx context.Context, stage, end fleet.Stage) {
 		return read(keys.Group(machinetest.GroupName), &rec) && rec.TLS.Stage == stage
 	})
 	if stage != end {
-		m.run(ctx, "operations", "pause", m.move)
+		m.run(ctx, "operations", "pause", m.operationID)
 	}
 	for _, n := range m.Nodes[:3] {
 		waittest.For(m.t, time.Minute, n.Name+" at the stage "+string(stage), func() bool {
@@ -175,7 +175,7 @@ func (m *machines) failOver(ctx context.Context, app *application) bool {
 	if app.crash(func() { err = old.PowerOff(ctx) }); err != nil {
 		m.t.Fatal(err)
 	}
-	served := app.goesOn()
+	served := app.keepsWriting()
 	if err := old.BootAgain(ctx); err != nil {
 		m.t.Fatal(err)
 	}
@@ -186,7 +186,9 @@ func (m *machines) failOver(ctx context.Context, app *application) bool {
 // certificate issues a client certificate for the application.
 func (m *machines) certificate(ctx context.Context) *tls.Config {
 	m.run(ctx, "tls", "issue", machinetest.GroupName, "app", "--out", "/root/app", "--wait")
-	file := func(name string) []byte { return []byte(machinetest.Run(ctx, m.t, m.desk, "cat", "/root/app/"+name)) }
+	file := func(name string) []byte {
+		return []byte(machinetest.Run(ctx, m.t, m.operatorHost, "cat", "/root/app/"+name))
+	}
 	own, err := tls.X509KeyPair(file("cert.pem"), file("key.pem"))
 	roots := x509.NewCertPool()
 	if err != nil || !roots.AppendCertsFromPEM(file("ca.pem")) {

@@ -27,8 +27,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// patience is a timeout that allows for a busy host.
-const patience = 90 * time.Second
+// waitLimit is a timeout that allows for a busy host.
+const waitLimit = 90 * time.Second
 
 // rig is a three-node fleet with group main and a proxy.
 type rig struct {
@@ -72,8 +72,8 @@ func (r *rig) apply(stage fleet.Stage, flags ...string) string {
 	return r.Run(append([]string{"apply", r.spec(fmt.Sprintf("tls = %q", stage)), "--yes"}, flags...)...)
 }
 
-// reach waits until every instance reports stage.
-func (r *rig) reach(stage fleet.Stage) {
+// waitStage waits until every instance reports stage.
+func (r *rig) waitStage(stage fleet.Stage) {
 	r.t.Helper()
 	r.WaitState("all at the stage "+string(stage), func(w fleet.World) bool {
 		way := w.Groups["main"].TLS
@@ -100,7 +100,7 @@ func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error 
 	if err != nil || r.step.Swap(step) == step || !r.stepwise.Load() {
 		return err
 	}
-	for _, open := range moves(w) {
+	for _, open := range openMigrations(w) {
 		open.Paused = "the test"
 		value, errEncode := records.Encode(open)
 		_, errWrite := r.Client.Txn(ctx, consul.Set(r.Keys.Request(open.ID), value))
@@ -109,21 +109,21 @@ func (r *rig) pause(ctx context.Context, l effect.Label, at effect.Point) error 
 	return err
 }
 
-// byStage pauses later TLS operations after each stage.
-func (r *rig) byStage() {
+// pauseAtEachStage pauses later TLS operations after each stage.
+func (r *rig) pauseAtEachStage() {
 	r.step.Store(int64(r.State().Groups["main"].TLS.Step))
 	r.stepwise.Store(true)
 }
 
-// moves returns the unfinished TLS operations.
-func moves(w fleet.World) []fleet.Request {
+// openMigrations returns the unfinished TLS operations.
+func openMigrations(w fleet.World) []fleet.Request {
 	return slices.DeleteFunc(operation.Open(w), func(r fleet.Request) bool { return r.Kind != fleet.RequestTLS })
 }
 
 // resume resumes the paused TLS operation.
 func (r *rig) resume() {
 	r.t.Helper()
-	r.Run("operations", "resume", moves(r.State())[0].ID)
+	r.Run("operations", "resume", openMigrations(r.State())[0].ID)
 }
 
 func (r *rig) issuer() *pki.Issuer {
@@ -140,7 +140,7 @@ func (r *rig) issuer() *pki.Issuer {
 // master returns the address and node number of the master of the group or its first shard.
 func (r *rig) master() (fleet.Addr, int) {
 	r.t.Helper()
-	m := masterOf(r.WaitServing(patience))
+	m := masterOf(r.WaitServing(waitLimit))
 	return m.Addr, int(m.Node[1] - '0')
 }
 

@@ -60,11 +60,11 @@ type restorePoint struct {
 }
 
 // restorePoint waits for new writes and for the logs to include them.
-func (f *old) restorePoint() restorePoint {
+func (f *releasedFleet) restorePoint() restorePoint {
 	f.t.Helper()
 	p := restorePoint{map[string]time.Time{}, map[*writer][]string{}}
 	for _, w := range f.writers {
-		w.more(f.t, "before a restore point")
+		w.waitWrite(f.t, "before a restore point")
 		p.keys[w] = w.keys()
 	}
 	now := time.Now()
@@ -80,7 +80,7 @@ func (f *old) restorePoint() restorePoint {
 }
 
 // restore overwrites each group with a backup and its log up to p, using the current binary.
-func (f *old) restore(backups map[string]string, p restorePoint) {
+func (f *releasedFleet) restore(backups map[string]string, p restorePoint) {
 	f.t.Helper()
 	for group, id := range backups {
 		f.run(f.present, "restore", group, "--backup", id, "--to", p.at[group].Format(time.RFC3339), "--overwrite", group).Must(f.t)

@@ -8,7 +8,7 @@ import (
 
 // sameCommands checks that commands that change nothing have the same exit codes and JSON fields in
 // both versions.
-func (f *old) sameCommands(when string) {
+func (f *releasedFleet) sameCommands(when string) {
 	f.t.Helper()
 	for _, args := range [][]string{
 		{"version", "-o", "json"},

@@ -31,7 +31,7 @@ func captures(pattern *regexp.Regexp, text string) (out []string) {
 
 func (s *site) get(node int, portAndPath string) []byte {
 	s.t.Helper()
-	client := http.Client{Timeout: answersFor, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: replyTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + s.host(node) + portAndPath)
 	fleettest.Must(s.t, err)
 	defer resp.Body.Close()
@@ -110,7 +110,7 @@ func (api openAPI) contract() (out []string) {
 
 // sameResults compares the exit codes and JSON fields of both versions, for each read-only command
 // of the API and for other invocations that change nothing.
-func (f *old) sameResults(api openAPI) {
+func (f *releasedFleet) sameResults(api openAPI) {
 	f.t.Helper()
 	for _, unconfirmed := range []string{"restart sessions", "failover carts --all", "group remove carts"} {
 		if change := f.differs(strings.Fields(unconfirmed)...); change != "" {

@@ -12,7 +12,7 @@ import (
 
 // migrate converts a 0.1.0 spec to per-group storage while 0.1.0 agents run and clients write. A
 // 0.1.0 coordinator can lead before the conversion and after it is undone.
-func (f *old) migrate() {
+func (f *releasedFleet) migrate() {
 	f.t.Helper()
 	migrate := func(more ...string) fleettest.Result {
 		return f.run(f.present, append([]string{"fleet", "migrate", "shop", "--yes"}, more...)...)
@@ -20,14 +20,14 @@ func (f *old) migrate() {
 	if o := migrate(); o.Code != 1 || !strings.Contains(o.Stderr, "upgrade all coordinators") {
 		f.t.Fatalf("while the release leads: %s", o)
 	}
-	f.leads(f.present)
-	f.look("a present coordinator leads, and nothing is confirmed")
-	f.leads(f.released)
+	f.setOnlyCoordinator(f.present)
+	f.checkUndisturbed("a present coordinator leads, and nothing is confirmed")
+	f.setOnlyCoordinator(f.released)
 	f.failover(f.released)
 
-	f.leads(f.present)
+	f.setOnlyCoordinator(f.present)
 	was := f.run(f.present, "spec", "show").Must(f.t)
-	eventually(f.t, standsFor, "the spec is kept by group", func() string {
+	eventually(f.t, waitLimit, "the spec is kept by group", func() string {
 		if o := migrate(); o.Code != 0 {
 			return o.Stderr
 		}
@@ -36,24 +36,24 @@ func (f *old) migrate() {
 	if now := f.run(f.present, "spec", "show").Must(f.t); now != was {
 		f.t.Errorf("the spec is\n%s\nand was\n%s", now, was)
 	}
-	f.refusedByTheRelease()
-	f.leads(f.present)
-	f.write("fleet.toml", spec+later)
+	f.checkReleaseRefuses()
+	f.setOnlyCoordinator(f.present)
+	f.write("fleet.toml", spec+laterGroup)
 	f.run(f.present, "apply", "fleet.toml", "--wait", "--timeout", "1m").Must(f.t) // two of the agents run 0.1.0
 	f.run(f.present, "failover", "sessions", "--yes").Must(f.t)
 
 	migrate("--back").Must(f.t)
-	f.leads(f.released)
+	f.setOnlyCoordinator(f.released)
 	f.services = f.registered()
-	f.look("the spec is one record again, and the release leads")
+	f.checkUndisturbed("the spec is one record again, and the release leads")
 	if o := f.run(f.released, "apply", "fleet.toml").Must(f.t); !strings.Contains(o, "nothing to change") {
 		f.t.Errorf("the spec that came back is another one to the release:\n%s", o)
 	}
 }
 
-// refusedByTheRelease checks that 0.1.0 commands ask for an upgrade and its coordinator changes no
+// checkReleaseRefuses checks that 0.1.0 commands ask for an upgrade and its coordinator changes no
 // goal.
-func (f *old) refusedByTheRelease() {
+func (f *releasedFleet) checkReleaseRefuses() {
 	f.t.Helper()
 	for _, command := range [][]string{{"apply", "fleet.toml"}, {"verify"}} {
 		if o := f.run(f.released, command...); o.Code == 0 || !strings.Contains(o.Stdout+o.Stderr, "upgrade redfleet here") {
@@ -61,8 +61,8 @@ func (f *old) refusedByTheRelease() {
 		}
 	}
 	before, servers := f.world(), f.servers()
-	f.leads(f.released)
-	eventually(f.t, standsFor, "the release leads", func() string {
+	f.setOnlyCoordinator(f.released)
+	eventually(f.t, waitLimit, "the release leads", func() string {
 		if leader := f.world().Leader; leader == nil || *leader == "" {
 			return "nobody does"
 		}

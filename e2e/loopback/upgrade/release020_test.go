@@ -97,7 +97,7 @@ func TestUpgradeFrom020Long(t *testing.T) {
 		t.Errorf("missing from the OpenAPI document:\n%s", lost)
 	}
 	f.sameResults(api)
-	eventually(t, standsFor, "all metrics of 0.2.0 are exported", func() string { return removed(metrics, f.metricNames()) })
+	eventually(t, waitLimit, "all metrics of 0.2.0 are exported", func() string { return removed(metrics, f.metricNames()) })
 
 	f.run(present, "plan", "fleet.toml", "--detailed-exitcode").Must(t)
 	f.run(present, "apply", "saved.plan", "--wait").Must(t)
@@ -111,14 +111,14 @@ func TestUpgradeFrom020Long(t *testing.T) {
 	}
 	f.restore(backups, afterUpgrade) // both versions wrote parts of this log
 	f.writers = nil
-	f.look("the plan is applied and the backups are restored")
+	f.checkUndisturbed("the plan is applied and the backups are restored")
 }
 
 // bringUp020 creates the fleet using only 0.2.0.
-func bringUp020(t *testing.T, released, present program) *old {
+func bringUp020(t *testing.T, released, present program) *releasedFleet {
 	t.Helper()
 	acl := consultest.StartACL(t)
-	f := &old{site: newSite(t, acl.Addr, released, present), began: time.Now()}
+	f := &releasedFleet{site: newSite(t, acl.Addr, released, present), began: time.Now()}
 	f.client.Close()
 	f.client = acl.Root(t)
 	f.env = []string{"CONSUL_HTTP_TOKEN_FILE=" + acl.RootFile(t)}
@@ -138,12 +138,12 @@ func bringUp020(t *testing.T, released, present program) *old {
 	f.start(f.install(released), "proxy n1")
 	f.start(released, "proxy n2")
 	f.startWriters020()
-	f.look("the release alone")
+	f.checkUndisturbed("the release alone")
 	return f
 }
 
 // configure020 creates the tokens of a node's daemons and completes their settings.
-func (f *old) configure020(i int) {
+func (f *releasedFleet) configure020(i int) {
 	f.t.Helper()
 	node := fmt.Sprintf("n%d", i)
 	// init finds a node's Consul agent by address, and here all nodes share the one on 127.0.0.1.
@@ -166,7 +166,7 @@ func (s *site) read(name string) string {
 
 // startWriters020 writes to both groups through both proxies, and to the Sentinel group directly
 // with a client certificate from 0.2.0.
-func (f *old) startWriters020() {
+func (f *releasedFleet) startWriters020() {
 	f.t.Helper()
 	f.run(f.released, "tls", "issue", "sessions", "app", "--out", "app", "--wait").Must(f.t)
 	certificate, err := tls.LoadX509KeyPair(f.file("app", "cert.pem"), f.file("app", "key.pem"))
@@ -175,7 +175,7 @@ func (f *old) startWriters020() {
 	roots.AppendCertsFromPEM([]byte(f.read("app/ca.pem")))
 	f.addWriter("sessions-via-sentinel", goredis.NewFailoverClient(&goredis.FailoverOptions{
 		MasterName: "sessions", SentinelAddrs: []string{f.host(1) + ":26379"}, SentinelUsername: "app", SentinelPassword: password,
-		Username: "app", Password: password, ReadTimeout: answersFor, MaxRetries: -1,
+		Username: "app", Password: password, ReadTimeout: replyTimeout, MaxRetries: -1,
 		TLSConfig: &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: roots},
 	}))
 	for group := range proxyPorts {
@@ -184,7 +184,7 @@ func (f *old) startWriters020() {
 	}
 }
 
-func (f *old) addWriter(prefix string, c *goredis.Client) {
+func (f *releasedFleet) addWriter(prefix string, c *goredis.Client) {
 	f.t.Helper()
 	w := &writer{prefix: prefix, client: c}
 	f.writers = append(f.writers, w.start(f.t))
@@ -192,7 +192,7 @@ func (f *old) addWriter(prefix string, c *goredis.Client) {
 
 func (s *site) proxyClient(node int, group string) *goredis.Client {
 	return goredis.NewClient(&goredis.Options{
-		Addr: s.host(node) + ":" + proxyPorts[group], Username: "app", Password: password, ReadTimeout: answersFor, MaxRetries: -1,
+		Addr: s.host(node) + ":" + proxyPorts[group], Username: "app", Password: password, ReadTimeout: replyTimeout, MaxRetries: -1,
 	})
 }
 
@@ -205,7 +205,7 @@ func (s *site) install(p program) program {
 
 // reloadProxy upgrades a proxy that runs the installed binary, and checks that the new version
 // takes over its client connections.
-func (f *old) reloadProxy(node int) {
+func (f *releasedFleet) reloadProxy(node int) {
 	f.t.Helper()
 	var connections []*goredis.Conn
 	for group := range proxyPorts {
@@ -217,7 +217,7 @@ func (f *old) reloadProxy(node int) {
 	}
 	installed, proxy := f.install(f.present), f.daemons[fmt.Sprintf("proxy n%d", node)].Process
 	fleettest.Must(f.t, proxy.Signal(syscall.SIGUSR2))
-	eventually(f.t, standsFor, "the proxy runs the new binary", func() string {
+	eventually(f.t, waitLimit, "the proxy runs the new binary", func() string {
 		if path, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", proxy.Pid)); path != installed.path {
 			return fmt.Sprintf("it runs %q (%v)", path, err) // the old path ends in "(deleted)"
 		}
@@ -226,5 +226,5 @@ func (f *old) reloadProxy(node int) {
 	for _, c := range connections {
 		fleettest.Must(f.t, c.Set(f.t.Context(), "reload", "after", 0).Err())
 	}
-	f.look("a proxy was reloaded")
+	f.checkUndisturbed("a proxy was reloaded")
 }

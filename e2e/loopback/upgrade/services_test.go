@@ -27,7 +27,7 @@ func (s *site) registered() map[string]string {
 
 // sameServices checks that the Consul services remain as 0.1.0 registered them and that their role
 // checks pass.
-func (f *old) sameServices(when string) {
+func (f *releasedFleet) sameServices(when string) {
 	f.t.Helper()
 	now := f.registered()
 	for id, was := range f.services {
@@ -37,12 +37,12 @@ func (f *old) sameServices(when string) {
 	}
 	f.services = now
 	for _, service := range []string{"shop-sessions", "shop-cache"} {
-		eventually(f.t, standsFor, when+": Consul's checks of "+service+" hold", func() string { return f.missingFrom(service) })
+		eventually(f.t, waitLimit, when+": Consul's checks of "+service+" hold", func() string { return f.missingFrom(service) })
 	}
 }
 
 // missingFrom describes what is wrong with a Consul service, or returns "".
-func (f *old) missingFrom(service string) string {
+func (f *releasedFleet) missingFrom(service string) string {
 	f.t.Helper()
 	entries, err := f.client.Services(f.t.Context(), service)
 	if err != nil {
@@ -55,7 +55,7 @@ func (f *old) missingFrom(service string) string {
 		}
 		tags = append(tags, e.Tags...)
 		for _, tag := range []string{"master", "replica", "sentinel"} {
-			if holds, has := f.roleHolds(e.Addr.Host, e.ID, tag), slices.Contains(e.Tags, tag); holds != has {
+			if holds, has := f.runRoleCheck(e.Addr.Host, e.ID, tag), slices.Contains(e.Tags, tag); holds != has {
 				return fmt.Sprintf("the agent says %v to tag %s of %s, which has the tags %v", holds, tag, e.ID, e.Tags)
 			}
 		}
@@ -71,8 +71,8 @@ func (f *old) missingFrom(service string) string {
 	return ""
 }
 
-// roleHolds runs the role check that 0.1.0 registered. id has the form fleet-node-instance.
-func (f *old) roleHolds(host, id, tag string) bool {
+// runRoleCheck runs the role check that 0.1.0 registered. id has the form fleet-node-instance.
+func (f *releasedFleet) runRoleCheck(host, id, tag string) bool {
 	instance := strings.SplitN(id, "-", 3)[2]
 	resp, err := http.Get(fmt.Sprintf("http://%s:6480/role/%s?tag=%s", host, instance, tag))
 	if err != nil {

@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	nodes      = 3
-	standsFor  = 40 * time.Second // time for a fleet to become healthy on a busy host
-	answersFor = 30 * time.Second // how long one command may take
+	nodes        = 3
+	waitLimit    = 40 * time.Second // time for a fleet to become healthy on a busy host
+	replyTimeout = 30 * time.Second // how long one command may take
 )
 
 // site is a three-node fleet on loopback, configured by `redfleet init` of a release. Each daemon
@@ -113,12 +113,12 @@ func (s *site) start(p program, who string) {
 	s.daemons[who] = fleettest.StartProcess(s.t, cmd)
 }
 
-// reported waits until the restarted agents have replaced their earlier reports.
-func (s *site) reported(before map[string]fleet.ReportRecord, agents ...string) {
+// waitReported waits until the restarted agents have replaced their earlier reports.
+func (s *site) waitReported(before map[string]fleet.ReportRecord, agents ...string) {
 	s.t.Helper()
 	for _, who := range agents {
 		_, node, _ := strings.Cut(who, " ")
-		eventually(s.t, standsFor, who+" reports after its start", func() string {
+		eventually(s.t, waitLimit, who+" reports after its start", func() string {
 			if r := s.world().Reports[node]; r.Report.Boot == before[node].Report.Boot || !r.Alive {
 				return fmt.Sprintf("its last report is from %s", r.Report.At)
 			}
@@ -134,7 +134,7 @@ func (s *site) stop(who string, signal syscall.Signal) {
 
 func (s *site) run(p program, args ...string) fleettest.Result {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 3*answersFor)
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*replyTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.path, args...)
 	cmd.Dir = s.dir
@@ -179,7 +179,7 @@ func (s *site) killAll() {
 	for who := range s.daemons {
 		s.stop(who, syscall.SIGKILL)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), answersFor)
+	ctx, cancel := context.WithTimeout(context.Background(), replyTimeout)
 	defer cancel()
 	s.eachInstance(func(units *process.Supervisor, node string, name fleet.InstanceID) {
 		if err := units.Kill(ctx, name); err != nil {

@@ -60,7 +60,7 @@ func (w *writer) start(t *testing.T) *writer {
 	w.stop, w.ended = stop, make(chan struct{})
 	go w.run(ctx)
 	t.Cleanup(func() { w.end(); _ = w.client.Close() })
-	w.more(t, "at the beginning")
+	w.waitWrite(t, "at the beginning")
 	return w
 }
 
@@ -99,11 +99,11 @@ func (w *writer) keys() []string {
 	return w.written[:len(w.written):len(w.written)]
 }
 
-// more waits for another acknowledged write.
-func (w *writer) more(t *testing.T, when string) {
+// waitWrite waits for another acknowledged write.
+func (w *writer) waitWrite(t *testing.T, when string) {
 	t.Helper()
 	had := len(w.keys())
-	eventually(t, standsFor, fmt.Sprintf("%s: the client %s writes", when, w.prefix), func() string {
+	eventually(t, waitLimit, fmt.Sprintf("%s: the client %s writes", when, w.prefix), func() string {
 		if len(w.keys()) <= had {
 			return fmt.Sprintf("%d keys, and no more", had)
 		}
@@ -111,12 +111,12 @@ func (w *writer) more(t *testing.T, when string) {
 	})
 }
 
-// nothingLost checks that every server has every key.
-func (w *writer) nothingLost(t *testing.T, when string) {
+// checkNothingLost checks that every server has every key.
+func (w *writer) checkNothingLost(t *testing.T, when string) {
 	t.Helper()
 	keys := w.keys()
 	for i := 1; i <= nodes; i++ {
-		c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(w.s.host(i), w.port), Password: password, ReadTimeout: answersFor})
+		c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(w.s.host(i), w.port), Password: password, ReadTimeout: replyTimeout})
 		lost := absentKeys(t, c, keys)
 		_ = c.Close()
 		if len(lost) > 0 {

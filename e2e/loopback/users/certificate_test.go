@@ -47,17 +47,17 @@ func TestLoginByCertificateLong(t *testing.T) {
 			s.Fails("has no password", "credentials", "show", "main", "--user", "shop")
 
 			s.issue("stranger")
-			s.says(slices.Concat(s.servers(), s.sentinels()), login{}, "NOAUTH", "PING")
+			s.wantReply(slices.Concat(s.servers(), s.sentinels()), login{}, "NOAUTH", "PING")
 			s.issue("shop")
-			was := s.WaitServing(patience).Master.Addr
-			s.says([]fleet.Addr{was}, login{}, "OK", "SET", "cart:1", "x")
+			was := s.WaitServing(waitLimit).Master.Addr
+			s.wantReply([]fleet.Addr{was}, login{}, "OK", "SET", "cart:1", "x")
 			s.kill(fleet.KindRedis, was)
-			s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
-			s.WaitServing(patience)
-			s.says(s.servers(), login{}, "x", "GET", "cart:1")
-			s.says(s.servers(), login{}, "NOPERM", "GET", "other")
-			s.onlyAsks(login{})
-			s.loggedIn()
+			s.WaitFor(waitLimit, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
+			s.WaitServing(waitLimit)
+			s.wantReply(s.servers(), login{}, "x", "GET", "cart:1")
+			s.wantReply(s.servers(), login{}, "NOPERM", "GET", "other")
+			s.checkQueryOnly(login{})
+			s.checkInternalLogins()
 		})
 	}
 }

@@ -25,7 +25,7 @@ func TestUserThroughAProxyLong(t *testing.T) {
 		s.group, s.users = three+`sentinel = { down_after = "30s", failover_timeout = "5s" }`, map[string]string{"shop": shop}
 		s.apply()
 		as, through := s.login("shop"), s.proxy()
-		s.upgradeFromFewerRights()
+		s.upgradeFromFewerPermissions()
 		c := proxytest.Connect(t, through.String())
 		c.Want("AUTH shop "+as.password, "+OK")
 		c.Want("SET cart:1 1", "+OK")
@@ -35,32 +35,32 @@ func TestUserThroughAProxyLong(t *testing.T) {
 			s.Run("credentials", "rotate", "main", "--user", "shop", "--grace", "1h", "--yes", "--wait")
 			s.Run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
 		}
-		s.says([]fleet.Addr{through}, as, "WRONGPASS", "PING")
+		s.wantReply([]fleet.Addr{through}, as, "WRONGPASS", "PING")
 		s.Run("failover", "main", "--yes")
 		c.Want("INCR cart:1", ":2")
 
 		s.group += "\n[group.config]\nmaxmemory-clients = \"16mb\""
 		s.apply()
-		master := s.WaitServing(patience).Master.Addr
-		waittest.For(s.t, patience, "each client has its own connection to a server that limits client buffers", func() bool {
+		master := s.WaitServing(waitLimit).Master.Addr
+		waittest.For(s.t, waitLimit, "each client has its own connection to a server that limits client buffers", func() bool {
 			for range 2 {
 				c := proxytest.Connect(t, through.String())
 				defer c.Close()
 				c.Want("AUTH "+s.Password(), "+OK")
 				c.Want("GET cart:1", "2")
 			}
-			return strings.Count(s.ask(master, s.root(), "CLIENT", "LIST"), " cmd=get user=default") >= 2
+			return strings.Count(s.send(master, s.root(), "CLIENT", "LIST"), " cmd=get user=default") >= 2
 		})
 	})
 }
 
-// upgradeFromFewerRights resets the servers and agent state to that of version 0.2.0 and restarts
+// upgradeFromFewerPermissions resets the servers and agent state to that of version 0.2.0 and restarts
 // the agents.
-func (s *site) upgradeFromFewerRights() {
+func (s *site) upgradeFromFewerPermissions() {
 	for _, at := range s.servers() {
 		node := s.node(at)
 		fleettest.Must(s.t, s.Agents[node].Stop())
-		s.says([]fleet.Addr{at}, s.root(), "OK", "ACL", "SETUSER", string(fleet.ForProxy), "-spublish")
+		s.wantReply([]fleet.Addr{at}, s.root(), "OK", "ACL", "SETUSER", string(fleet.ForProxy), "-spublish")
 		path := filepath.Join(s.AgentConfig(node).StateDir, "instances", string(fleet.NewInstanceID(fleet.KindRedis, "main", at.Port))+".json")
 		state, err := os.ReadFile(path)
 		if err == nil {
@@ -68,8 +68,8 @@ func (s *site) upgradeFromFewerRights() {
 		}
 		fleettest.Must(s.t, err)
 		s.Agents[node] = s.StartAgent(node, nil)
-		waittest.For(s.t, patience, "the proxy user has its rights", func() bool {
-			return strings.Contains(s.ask(at, s.root(), "ACL", "DRYRUN", string(fleet.ForProxy), "SPUBLISH", "__redfleet__:wait", ""), "OK")
+		waittest.For(s.t, waitLimit, "the proxy user has its rights", func() bool {
+			return strings.Contains(s.send(at, s.root(), "ACL", "DRYRUN", string(fleet.ForProxy), "SPUBLISH", "__redfleet__:wait", ""), "OK")
 		})
 	}
 }

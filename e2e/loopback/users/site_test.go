@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-const patience = time.Minute
+const waitLimit = time.Minute
 
 // site is a fleet with group main, driven through the CLI.
 type site struct {
@@ -74,8 +74,8 @@ func (s *site) login(user string) login {
 
 func (s *site) root() login { return login{"default", s.Password()} }
 
-// ask returns an instance's reply or error as text.
-func (s *site) ask(at fleet.Addr, as login, command ...any) string {
+// send returns an instance's reply or error as text.
+func (s *site) send(at fleet.Addr, as login, command ...any) string {
 	c := goredis.NewClient(&goredis.Options{Addr: at.String(), Username: as.user, Password: as.password, Protocol: 2, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true, TLSConfig: s.tls})
 	defer c.Close()
 	answer, err := c.Do(s.t.Context(), command...).Result()
@@ -85,11 +85,11 @@ func (s *site) ask(at fleet.Addr, as login, command ...any) string {
 	return fmt.Sprint(answer)
 }
 
-// says checks that each instance's reply contains text.
-func (s *site) says(on []fleet.Addr, as login, text string, command ...any) {
+// wantReply checks that each instance's reply contains text.
+func (s *site) wantReply(on []fleet.Addr, as login, text string, command ...any) {
 	s.t.Helper()
 	for _, at := range on {
-		if answer := s.ask(at, as, command...); !strings.Contains(answer, text) {
+		if answer := s.send(at, as, command...); !strings.Contains(answer, text) {
 			s.t.Fatalf("%s answers %v of %s without %q: %s", at, command, as.user, text, answer)
 		}
 	}
@@ -112,17 +112,17 @@ func (s *site) instances(kind fleet.Kind) (all []fleet.Addr) {
 func (s *site) servers() []fleet.Addr   { return s.instances(fleet.KindRedis) }
 func (s *site) sentinels() []fleet.Addr { return s.instances(fleet.KindSentinel) }
 
-// alike checks that all instances of a kind have exactly the spec's users, with identical
+// checkSameUsers checks that all instances of a kind have exactly the spec's users, with identical
 // permissions and working passwords.
-func (s *site) alike(step string) {
+func (s *site) checkSameUsers(step string) {
 	s.t.Helper()
-	s.WaitServing(patience)
+	s.WaitServing(waitLimit)
 	for _, all := range [][]fleet.Addr{s.servers(), s.sentinels()} {
 		for _, at := range all {
 			if first, list := s.acl(all[0]), s.acl(at); first != list {
 				s.t.Fatalf("after %s %s has\n%s\nand %s has\n%s", step, all[0], first, at, list)
 			}
-			names := slices.DeleteFunc(strings.Fields(strings.Trim(s.ask(at, s.root(), "ACL", "USERS"), "[]")), func(name string) bool {
+			names := slices.DeleteFunc(strings.Fields(strings.Trim(s.send(at, s.root(), "ACL", "USERS"), "[]")), func(name string) bool {
 				return name == "default" || strings.HasPrefix(name, fleet.OwnPrefix)
 			})
 			if want := slices.Sorted(maps.Keys(s.users)); !slices.Equal(names, want) {
@@ -132,7 +132,7 @@ func (s *site) alike(step string) {
 	}
 	all := slices.Concat(s.servers(), s.sentinels())
 	for name := range s.users {
-		s.says(all, s.login(name), "PONG", "PING")
+		s.wantReply(all, s.login(name), "PONG", "PING")
 	}
 	s.t.Logf("users step=%s users=%d instances=%d same=true", step, len(s.users), len(all))
 }
@@ -141,7 +141,7 @@ func (s *site) alike(step string) {
 // processes can print equal permissions differently.
 func (s *site) acl(at fleet.Addr) string {
 	words := func(command ...any) []string {
-		return strings.Fields(strings.Trim(s.ask(at, s.root(), command...), "[]"))
+		return strings.Fields(strings.Trim(s.send(at, s.root(), command...), "[]"))
 	}
 	commands := words("COMMAND", "LIST")
 	commands = slices.DeleteFunc(slices.Clone(commands), func(c string) bool {
@@ -185,7 +185,7 @@ func (s *site) kill(kind fleet.Kind, at fleet.Addr) {
 func (s *site) recover() {
 	s.t.Helper()
 	s.standIn.LoseAll()
-	waittest.For(s.t, patience, "the agents offer what they keep", func() bool { return s.Try("recover", "--yes").Code == 0 })
+	waittest.For(s.t, waitLimit, "the agents offer what they keep", func() bool { return s.Try("recover", "--yes").Code == 0 })
 }
 
 // proxy starts a proxy that has the proxy key but not the group password.
@@ -194,6 +194,6 @@ func (s *site) proxy() fleet.Addr {
 	s.Run("key", "proxy", key)
 	s.StartProxy(key, func(c *specfile.ProxyConfig) { c.Notice = fleet.Duration(time.Millisecond) })
 	at := fleet.Addr{Host: s.Host(9), Port: fleet.DefaultPort + fleet.ProxyOffset}
-	waittest.For(s.t, patience, "the proxy listens", func() bool { return !strings.Contains(s.ask(at, login{}, "PING"), "refused") })
+	waittest.For(s.t, waitLimit, "the proxy listens", func() bool { return !strings.Contains(s.send(at, login{}, "PING"), "refused") })
 	return at
 }

@@ -42,14 +42,14 @@ func engines(t *testing.T, usual string, test func(*testing.T, *site)) {
 	}
 }
 
-// TestUsersStayLong checks that users survive everything that replaces a group's processes or
+// TestUsersPersistLong checks that users survive everything that replaces a group's processes or
 // nodes.
-func TestUsersStayLong(t *testing.T) {
+func TestUsersPersistLong(t *testing.T) {
 	t.Parallel()
 	engines(t, "", func(t *testing.T, s *site) {
 		s.group, s.users = three+sentinel, map[string]string{"shop": shop, "audit": reader + fmt.Sprintf("\npassword = { file = %q }", s.WriteFile("audit.pass", "of-the-audit\r\n"))}
 		s.apply()
-		s.alike("made")
+		s.checkSameUsers("made")
 		as, through := s.login("shop"), []fleet.Addr{s.proxy()}
 		if audit := s.login("audit"); audit.password != "of-the-audit" {
 			t.Fatalf("the user from a file has the password %q", audit.password)
@@ -59,22 +59,22 @@ func TestUsersStayLong(t *testing.T) {
 		defer app.Close()
 		step := func(name string) {
 			t.Helper()
-			s.alike(name)
-			waittest.For(s.t, patience, "the application writes", func() bool { return app.Set(t.Context(), "cart:1", name, 0).Err() == nil })
-			s.says(through, as, name, "GET", "cart:1")
-			s.says(append(s.servers(), through...), as, "NOPERM", "SET", "price:1", "0")
+			s.checkSameUsers(name)
+			waittest.For(s.t, waitLimit, "the application writes", func() bool { return app.Set(t.Context(), "cart:1", name, 0).Err() == nil })
+			s.wantReply(through, as, name, "GET", "cart:1")
+			s.wantReply(append(s.servers(), through...), as, "NOPERM", "SET", "price:1", "0")
 			other := goredis.NewClient(&goredis.Options{Addr: through[0].String(), Username: as.user, Password: as.password, DB: 1})
 			defer other.Close()
 			if err := other.Set(t.Context(), "cart:2", name, 0).Err(); err != nil {
 				t.Fatalf("database 1 through the proxy: %v", err)
 			}
-			s.onlyAsks(as)
-			s.loggedIn()
+			s.checkQueryOnly(as)
+			s.checkInternalLogins()
 		}
 
-		was := s.WaitServing(patience).Master.Addr
+		was := s.WaitServing(waitLimit).Master.Addr
 		s.kill(fleet.KindRedis, was)
-		s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
+		s.WaitFor(waitLimit, "another master", func(a fleet.Assessment) bool { return a.Master != nil && a.Master.Addr != was })
 		step("failover")
 
 		s.Run("backup", "main", "--to", t.TempDir())
@@ -95,29 +95,29 @@ func TestUsersStayLong(t *testing.T) {
 		step("recover")
 		s.Run("plan", s.spec(), "--detailed-exitcode")
 
-		s.says(through, s.root(), "recover", "GET", "cart:1") // the first client with the group's password
+		s.wantReply(through, s.root(), "recover", "GET", "cart:1") // the first client with the group's password
 
 		if s.engine == `"redis"` {
 			s.engine = inSpec("redis-8.8.0")
 			s.apply()
-			s.says(slices.Concat(s.servers(), s.sentinels()), s.root(), "redis_version:8.8", "INFO", "server")
+			s.wantReply(slices.Concat(s.servers(), s.sentinels()), s.root(), "redis_version:8.8", "INFO", "server")
 			step("upgrade")
 		}
 	})
 }
 
-// onlyAsks checks that a user can query the sentinels for the master but not control them.
-func (s *site) onlyAsks(as login) {
+// checkQueryOnly checks that a user can query the sentinels for the master but not control them.
+func (s *site) checkQueryOnly(as login) {
 	s.t.Helper()
 	all := s.sentinels()
-	s.says(all, as, "6379", "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")
+	s.wantReply(all, as, "6379", "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")
 	for _, command := range []string{"SENTINEL FAILOVER main", "SENTINEL SET main quorum 1", "SENTINEL REMOVE main", "SENTINEL RESET main", "SENTINEL CONFIG GET *",
 		"SENTINEL IS-MASTER-DOWN-BY-ADDR 127.0.0.1 6379 9 *", "PUBLISH __sentinel__:hello x", "ACL LIST", "CLIENT KILL TYPE normal", "SHUTDOWN"} {
 		var args []any
 		for _, word := range strings.Fields(command) {
 			args = append(args, word)
 		}
-		s.says(all, as, "NOPERM", args...)
+		s.wantReply(all, as, "NOPERM", args...)
 	}
 }
 
@@ -128,11 +128,11 @@ func TestUsersChangeLong(t *testing.T) {
 	s.group = three + sentinel
 	s.apply()
 	servers, all := s.servers(), slices.Concat(s.servers(), s.sentinels())
-	s.says(all, s.root(), "[default]", "ACL", "USERS")
+	s.wantReply(all, s.root(), "[default]", "ACL", "USERS")
 
 	s.users = map[string]string{"shop": shop}
 	s.apply()
-	s.alike("added")
+	s.checkSameUsers("added")
 	as := s.login("shop")
 
 	// The operator's engine has a command that the nodes' engine lacks.
@@ -140,43 +140,43 @@ func TestUsersChangeLong(t *testing.T) {
 	s.users["audit"], s.users["shop"] = reader, strings.Replace(shop, "+@write", "+hexpire", 1)
 	s.Fails(`refuses "+hexpire"`, "apply", s.spec())
 	s.Fails("no server was changed", "apply", s.spec(), "--wait", "--redis-server", filepath.Join(cache, "redfleet", "engines", "redis-8.8.0", "bin", "redis-server"))
-	s.says(all, s.root(), "redis: nil", "ACL", "GETUSER", "audit")
-	s.says(servers, s.root(), "OK", "ACL", "DRYRUN", "shop", "SET", "cart:1", "x")
+	s.wantReply(all, s.root(), "redis: nil", "ACL", "GETUSER", "audit")
+	s.wantReply(servers, s.root(), "OK", "ACL", "DRYRUN", "shop", "SET", "cart:1", "x")
 	s.Fails("users differ from the spec", "verify")
 	s.users["shop"] = shop
 	s.apply()
-	s.alike("refused")
+	s.checkSameUsers("refused")
 
 	s.Run("credentials", "rotate", "main", "--user", "shop", "--yes", "--wait")
 	next := s.login("shop")
-	s.says(all, as, "PONG", "PING")
-	s.says(all, next, "PONG", "PING")
+	s.wantReply(all, as, "PONG", "PING")
+	s.wantReply(all, next, "PONG", "PING")
 	s.recover() // the rotation resumes
-	waittest.For(s.t, patience, "the grace period restarts", func() bool { return strings.Contains(s.Run("operations", "-o", "json"), `"phase": "grace"`) })
+	waittest.For(s.t, waitLimit, "the grace period restarts", func() bool { return strings.Contains(s.Run("operations", "-o", "json"), `"phase": "grace"`) })
 	s.Run("credentials", "finish", "main", "--user", "shop", "--yes", "--wait")
-	s.says(all, as, "WRONGPASS", "PING")
-	s.alike("rotation")
+	s.wantReply(all, as, "WRONGPASS", "PING")
+	s.checkSameUsers("rotation")
 
-	s.says(servers[1:2], s.root(), "OK", "ACL", "SETUSER", "shop", "+flushall")
-	s.says(all[5:], s.root(), "1", "ACL", "DELUSER", "audit")
-	s.says(servers[:1], s.root(), "OK", "ACL", "SETUSER", "guest")
-	waittest.For(s.t, patience, "status tells all three", func() bool {
+	s.wantReply(servers[1:2], s.root(), "OK", "ACL", "SETUSER", "shop", "+flushall")
+	s.wantReply(all[5:], s.root(), "1", "ACL", "DELUSER", "audit")
+	s.wantReply(servers[:1], s.root(), "OK", "ACL", "SETUSER", "guest")
+	waittest.For(s.t, waitLimit, "status tells all three", func() bool {
 		return strings.Count(strings.Join(strings.Fields(s.Run("status")), " "), "users changed manually in") == 3
 	})
 	t.Log(s.Run("status"))
 	for _, words := range []string{"on n2: user shop was changed to", "on n3: user audit was deleted", `on n1: user "guest" is not in the spec`} {
 		s.Fails(words, "verify")
 	}
-	s.says(servers[:1], s.root(), "1", "ACL", "DELUSER", "guest")
+	s.wantReply(servers[:1], s.root(), "1", "ACL", "DELUSER", "guest")
 	s.apply("--settings", "main")
-	s.alike("by-hand")
+	s.checkSameUsers("by-hand")
 	s.group += "\n" + `on_drift = "revert"`
 	s.apply()
-	s.says(servers[1:2], s.root(), "1", "ACL", "DELUSER", "shop")
-	waittest.For(s.t, patience, "it is set back", func() bool { return s.ask(servers[1], next, "PING") == "PONG" })
+	s.wantReply(servers[1:2], s.root(), "1", "ACL", "DELUSER", "shop")
+	waittest.For(s.t, waitLimit, "it is set back", func() bool { return s.send(servers[1], next, "PING") == "PONG" })
 
 	// An offline node misses one user's removal and another's creation.
-	away := s.WaitServing(patience).Replicas[0].Addr
+	away := s.WaitServing(waitLimit).Replicas[0].Addr
 	audit := s.login("audit")
 	_ = s.Agents[s.node(away)].Stop()
 	s.kill(fleet.KindRedis, away)
@@ -184,23 +184,23 @@ func TestUsersChangeLong(t *testing.T) {
 	s.users = map[string]string{"shop": shop, "late": reader}
 	s.Run("apply", s.spec(), "--yes")
 	node := fmt.Sprint("n", s.node(away))
-	waittest.For(s.t, patience, "it waits", func() bool {
+	waittest.For(s.t, waitLimit, "it waits", func() bool {
 		return strings.Contains(strings.Join(strings.Fields(s.Run("status")), " "), "--without "+node)
 	})
 	others := slices.DeleteFunc(slices.Clone(all), func(at fleet.Addr) bool { return at.Host == away.Host })
-	s.says(others, audit, "PONG", "PING")
+	s.wantReply(others, audit, "PONG", "PING")
 	s.Run("apply", s.spec(), "--yes", "--without", node)
-	waittest.For(s.t, patience, "the operation continues", func() bool {
+	waittest.For(s.t, waitLimit, "the operation continues", func() bool {
 		return strings.Contains(s.Run("operations", "--all"), "skipped until their agents reach Consul")
 	})
-	s.says(others, audit, "WRONGPASS", "PING")
+	s.wantReply(others, audit, "WRONGPASS", "PING")
 	s.Agents[s.node(away)] = s.StartAgent(s.node(away), nil)
-	s.alike("node-away")
+	s.checkSameUsers("node-away")
 
 	s.users = nil
 	s.Fails("user shop will be removed", "apply", s.spec())
 	s.apply()
-	s.says(all, s.root(), "[default]", "ACL", "USERS")
+	s.wantReply(all, s.root(), "[default]", "ACL", "USERS")
 	if log := s.Log.String() + s.Run("events"); strings.Contains(log, next.password) || strings.Contains(log, as.password) {
 		t.Error("a user's password is in a log")
 	}
@@ -214,32 +214,32 @@ func TestUsersOfClusterLong(t *testing.T) {
 		const cluster = "topology = \"cluster\"\ninstances = 3\ncluster = { node_timeout = \"2s\" }\n"
 		s.group, s.users = three+cluster, map[string]string{"shop": strings.Replace(shop, `"-@dangerous"`, `"-@dangerous", "+cluster|slots"`, 1)}
 		s.apply()
-		s.alike("made")
+		s.checkSameUsers("made")
 		as := s.login("shop")
 		app := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: strings.Fields(strings.Trim(fmt.Sprint(s.servers()), "[]")), Username: as.user, Password: as.password})
 		defer app.Close()
 		through := s.proxy()
 		step := func(name string) {
 			t.Helper()
-			s.alike(name)
+			s.checkSameUsers(name)
 			for i := range 100 {
-				waittest.For(s.t, patience, "the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
+				waittest.For(s.t, waitLimit, "the application writes", func() bool { return app.Set(t.Context(), fmt.Sprint("cart:", i), name, 0).Err() == nil })
 			}
-			waittest.For(s.t, patience, "it reads through the proxy, from masters and replicas", func() bool {
+			waittest.For(s.t, waitLimit, "it reads through the proxy, from masters and replicas", func() bool {
 				reads := fleet.Addr{Host: through.Host, Port: fleet.DefaultPort + fleet.ProxyReadOffset}
-				return s.ask(through, as, "GET", "cart:1") == name && s.ask(reads, as, "GET", "cart:1") == name
+				return s.send(through, as, "GET", "cart:1") == name && s.send(reads, as, "GET", "cart:1") == name
 			})
-			s.says(s.servers(), as, "NOPERM", "SET", "price:1", "0")
-			s.loggedIn()
+			s.wantReply(s.servers(), as, "NOPERM", "SET", "price:1", "0")
+			s.checkInternalLogins()
 		}
 
 		s.users["audit"] = reader
 		s.apply()
 		step("added")
 
-		was := s.WaitServing(patience).Shards[0].Master.Addr
+		was := s.WaitServing(waitLimit).Shards[0].Master.Addr
 		s.kill(fleet.KindRedis, was)
-		s.WaitFor(patience, "another master", func(a fleet.Assessment) bool { return a.Shards[0].Master != nil && a.Shards[0].Master.Addr != was })
+		s.WaitFor(waitLimit, "another master", func(a fleet.Assessment) bool { return a.Shards[0].Master != nil && a.Shards[0].Master.Addr != was })
 		step("failover")
 
 		s.group = `nodes = ["n1", "n2", "n3", "n4"]` + "\nshards = 4\n" + cluster

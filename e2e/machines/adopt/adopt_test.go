@@ -22,11 +22,11 @@ import (
 func TestAdopt(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
-	t.Cleanup(func() { explain(t, f) })
-	byHand(ctx, t, f)
+	t.Cleanup(func() { logJournals(t, f) })
+	buildManually(ctx, t, f)
 	before := machinetest.Units(ctx, t, f.Nodes, server, sentinel)
 	clients := connect(ctx, t, f)
-	sums := files(ctx, t, f)
+	sums := fileChecksums(ctx, t, f)
 
 	f.Install(ctx, t)
 	f.Join(ctx, t)
@@ -49,10 +49,10 @@ func TestAdopt(t *testing.T) {
 	}
 	machinetest.SameRuns(t, before, machinetest.Units(ctx, t, f.Nodes, server, sentinel))
 	clients.same(ctx, t)
-	if now := files(ctx, t, f); now != sums {
+	if now := fileChecksums(ctx, t, f); now != sums {
 		t.Errorf("files were changed by the adoption; they were\n%sand are\n%s", sums, now)
 	}
-	applied(ctx, t, f, out)
+	checkApplyChangesNothing(ctx, t, f, out)
 
 	machinetest.Run(ctx, t, n1, "systemctl", "restart", sentinel)
 	waitMoved(ctx, t, f, 1)
@@ -73,7 +73,7 @@ func TestAdopt(t *testing.T) {
 	if master := f.Master(ctx, t); master == n1 {
 		t.Errorf("the master was restarted without a failover")
 	}
-	ended(ctx, t, f)
+	checkFinalState(ctx, t, f)
 }
 
 // dryRun checks that a dry run describes the group, a wrong password is refused, and nothing
@@ -107,8 +107,8 @@ func dryRun(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 }
 
-// applied checks that applying the spec printed by adopt changes nothing.
-func applied(ctx context.Context, t *testing.T, f *machinetest.Fleet, out string) {
+// checkApplyChangesNothing checks that applying the spec printed by adopt changes nothing.
+func checkApplyChangesNothing(ctx context.Context, t *testing.T, f *machinetest.Fleet, out string) {
 	t.Helper()
 	_, group, found := strings.Cut(out, "[[group]]")
 	group, _, ended := strings.Cut(group, "adopted; follow it")
@@ -147,9 +147,9 @@ func waitMoved(ctx context.Context, t *testing.T, f *machinetest.Fleet, moved in
 	t.Logf("%d moved and verified after %.1f s", moved, time.Since(start).Seconds())
 }
 
-// ended checks that the distribution's units are masked, no data remains in their directory, and
+// checkFinalState checks that the distribution's units are masked, no data remains in their directory, and
 // clients connect as before.
-func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
+func checkFinalState(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	for _, n := range f.Nodes {
 		for _, unit := range []string{server, sentinel} {
@@ -169,8 +169,8 @@ func ended(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	}
 }
 
-// files returns the owners, modes and checksums of all files in /etc/redis and of the original units.
-func files(ctx context.Context, t *testing.T, f *machinetest.Fleet) string {
+// fileChecksums returns the owners, modes and checksums of all files in /etc/redis and of the original units.
+func fileChecksums(ctx context.Context, t *testing.T, f *machinetest.Fleet) string {
 	t.Helper()
 	var out strings.Builder
 	for _, n := range f.Nodes {
@@ -180,20 +180,20 @@ func files(ctx context.Context, t *testing.T, f *machinetest.Fleet) string {
 	return out.String()
 }
 
-// connected holds connections that never reconnect, with their client IDs.
-type connected map[string]*held
+// connections holds connections that never reconnect, with their client IDs.
+type connections map[string]*connection
 
-type held struct {
+type connection struct {
 	conn *goredis.Conn
 	id   int64
 }
 
-func connect(ctx context.Context, t *testing.T, f *machinetest.Fleet) connected {
+func connect(ctx context.Context, t *testing.T, f *machinetest.Fleet) connections {
 	t.Helper()
-	out := connected{}
+	out := connections{}
 	for _, n := range f.Nodes {
 		for unit, port := range map[string]int{server: 6379, sentinel: 26379} {
-			h := &held{conn: dial(t, f, n, port)}
+			h := &connection{conn: dial(t, f, n, port)}
 			var err error
 			if h.id, err = h.conn.ClientID(ctx).Result(); err != nil {
 				t.Fatal(err)
@@ -204,14 +204,14 @@ func connect(ctx context.Context, t *testing.T, f *machinetest.Fleet) connected 
 	return out
 }
 
-func (c connected) same(ctx context.Context, t *testing.T) {
+func (c connections) same(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for name := range c {
 		c.sameOn(ctx, t, name)
 	}
 }
 
-func (c connected) sameOn(ctx context.Context, t *testing.T, name string) {
+func (c connections) sameOn(ctx context.Context, t *testing.T, name string) {
 	t.Helper()
 	if id, err := c[name].conn.ClientID(ctx).Result(); err != nil || id != c[name].id {
 		t.Errorf("the connection to %s was number %d, is %d, %v", name, c[name].id, id, err)

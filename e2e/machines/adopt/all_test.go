@@ -18,10 +18,10 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// roleFleet is a fleet built by byRole, with redfleet installed.
+// roleFleet is a fleet built by buildLikeAnsible, with redfleet installed.
 type roleFleet struct {
 	*machinetest.Fleet
-	cache, queue watched
+	cache, queue masterSpec
 }
 
 // TestAdoptAll checks that two masters with shared sentinels are adopted under write load, without
@@ -32,13 +32,13 @@ func TestAdoptAll(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := roleFleet{Fleet: machinetest.New(ctx, t, machinetest.Options{})}
 	f.cache, f.queue = roleMasters()
-	byRole(ctx, t, f.Fleet, f.cache, f.queue)
+	buildLikeAnsible(ctx, t, f.Fleet, f.cache, f.queue)
 	before, clients := f.asBuilt(ctx, t)
 	f.Install(ctx, t)
 	f.Join(ctx, t)
 	n1, n3 := f.Nodes[0], f.Nodes[2]
 
-	f.look(ctx, t)
+	f.dryRun(ctx, t)
 	old := []*application{startApplication(ctx, t, f.Fleet, f.cache, sharedPort), startApplication(ctx, t, f.Fleet, f.queue, sharedPort)}
 	f.adoptAll(ctx, t)
 	if r := f.Redfleet(ctx, t, n1, "adopt", "--all", "--leave-shared", "--yes"); r.Code != 1 || !strings.Contains(r.Stderr, "has clients from") {
@@ -55,7 +55,7 @@ func TestAdoptAll(t *testing.T) {
 	f.leave(ctx, t)
 	moved.stop()
 	acked, lost, errors, longest := 0, 0, 0, time.Duration(0)
-	for a, m := range map[*application]watched{old[0]: f.cache, old[1]: f.queue, moved: f.cache} {
+	for a, m := range map[*application]masterSpec{old[0]: f.cache, old[1]: f.queue, moved: f.cache} {
 		acked, lost, errors, longest = acked+len(a.acked), lost+a.lost(ctx, t, f.Fleet, m), errors+a.errors, max(longest, a.longest)
 	}
 	fmt.Printf("change kind=adopt acked=%d lost=%d errors=%d longest_stall_ms=%d\n", acked, lost, errors, longest.Milliseconds())
@@ -67,11 +67,11 @@ func TestAdoptAll(t *testing.T) {
 	}
 
 	f.restart(ctx, t, n3)
-	f.dies(ctx, t, n1, moved)
+	f.loseMaster(ctx, t, n1, moved)
 }
 
-// dies powers off the first group's master and checks that the group's own sentinels replace it.
-func (f roleFleet) dies(ctx context.Context, t *testing.T, n *machine.Node, wrote *application) {
+// loseMaster powers off the first group's master and checks that the group's own sentinels replace it.
+func (f roleFleet) loseMaster(ctx context.Context, t *testing.T, n *machine.Node, wrote *application) {
 	t.Helper()
 	machinetest.Check(t, n.PowerOff(ctx))
 	f.Fleet = &machinetest.Fleet{Lab: f.Lab, Nodes: f.Others(n)} // a pending dial would outlast the test
@@ -85,13 +85,13 @@ func (f roleFleet) dies(ctx context.Context, t *testing.T, n *machine.Node, wrot
 }
 
 // asBuilt returns the processes of the original units and a connection to each server.
-func (f roleFleet) asBuilt(ctx context.Context, t *testing.T) (map[string]machinetest.Instance, connected) {
+func (f roleFleet) asBuilt(ctx context.Context, t *testing.T) (map[string]machinetest.Instance, connections) {
 	t.Helper()
-	processes, clients := map[string]machinetest.Instance{}, connected{}
+	processes, clients := map[string]machinetest.Instance{}, connections{}
 	for _, n := range f.Nodes {
 		processes[n.Name+" "+sharedUnit] = machinetest.Unit(ctx, t, n, sharedUnit)
-		for _, m := range []watched{f.cache, f.queue} {
-			h := &held{conn: f.Connect(t, n, m.port, m.password).Conn()}
+		for _, m := range []masterSpec{f.cache, f.queue} {
+			h := &connection{conn: f.Connect(t, n, m.port, m.password).Conn()}
 			h.id = h.conn.ClientID(ctx).Val()
 			processes[n.Name+" "+m.unit()], clients[n.Name+" "+m.unit()] = machinetest.Unit(ctx, t, n, m.unit()), h
 		}
@@ -99,8 +99,8 @@ func (f roleFleet) asBuilt(ctx context.Context, t *testing.T) (map[string]machin
 	return processes, clients
 }
 
-// look checks that a dry run finds both groups and assigns each a sentinel port.
-func (f roleFleet) look(ctx context.Context, t *testing.T) {
+// dryRun checks that a dry run finds both groups and assigns each a sentinel port.
+func (f roleFleet) dryRun(ctx context.Context, t *testing.T) {
 	t.Helper()
 	var r machine.Result
 	defer func() {
@@ -116,7 +116,7 @@ func (f roleFleet) look(ctx context.Context, t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Stdout), &s); err != nil || len(s.Groups) != 2 {
 		t.Fatalf("%v:\n%s", err, r.Stdout)
 	}
-	for i, m := range []watched{f.cache, f.queue} {
+	for i, m := range []masterSpec{f.cache, f.queue} {
 		if g := s.Groups[i].Spec; g.Name != m.group || g.Sentinel.Port != m.own || strings.Contains(r.Stdout, m.password) {
 			t.Errorf("%s is found as %+v", m.name, g)
 		}
@@ -128,7 +128,7 @@ func (f roleFleet) look(ctx context.Context, t *testing.T) {
 func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n, command := f.Nodes[0], []string{"adopt", "--all", "--yes"}
-	with := func(m watched) {
+	with := func(m masterSpec) {
 		machinetest.Check(t, n.PutFile(ctx, "/root/"+m.group, []byte(m.password+"\n"), 0o600))
 		command = append(command, "--password-file", "/root/"+m.group)
 	}
@@ -142,20 +142,20 @@ func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 	if t.Logf("adopt --all:\n%s%s", r.Stdout, r.Stderr); r.Code != 0 {
 		t.Fatalf("exit status %d", r.Code)
 	}
-	f.verified(ctx, t)
+	f.waitVerified(ctx, t)
 	t.Logf("both sets of sentinels watch after %.1f s:\n%s", time.Since(start).Seconds(), f.MustRedfleet(ctx, t, n, "status"))
 	if said := f.MustRedfleet(ctx, t, n, command...); said != "already adopted: cache, job-queue\n" {
 		t.Errorf("once more: %s", said)
 	}
 }
 
-func (f roleFleet) verified(ctx context.Context, t *testing.T) {
+func (f roleFleet) waitVerified(ctx context.Context, t *testing.T) {
 	t.Helper()
 	f.MustRedfleet(ctx, t, f.Nodes[0], "verify", "--wait", "--timeout", "60s")
 }
 
 // views returns the given fields of master m, one string for each sentinel on port.
-func (f roleFleet) views(ctx context.Context, m watched, port int, fields ...string) (out []string) {
+func (f roleFleet) views(ctx context.Context, m masterSpec, port int, fields ...string) (out []string) {
 	for _, n := range f.Nodes {
 		c := goredis.NewSentinelClient(&goredis.Options{Addr: fmt.Sprintf("%s:%d", n.Address, port), Dialer: f.Lab.Dial})
 		is, err := c.Master(ctx, m.name).Result()
@@ -186,20 +186,20 @@ func (f roleFleet) failsWhileShared(ctx context.Context, t *testing.T) {
 	if lost := a.lost(ctx, t, f.Fleet, m); lost > 0 {
 		t.Errorf("a planned failover lost %d of %d writes", lost, len(a.acked))
 	}
-	f.verified(ctx, t)
+	f.waitVerified(ctx, t)
 	once := f.promotions(ctx, t)
 
 	machinetest.Run(ctx, t, old, "systemctl", "kill", "--signal=SIGSTOP", m.unit())
 	f.successor(ctx, t, m, old)
 	machinetest.Run(ctx, t, old, "systemctl", "kill", "--signal=SIGKILL", m.unit())
-	f.verified(ctx, t)
+	f.waitVerified(ctx, t)
 	if twice := f.promotions(ctx, t); once == 0 || twice != 2*once {
 		t.Errorf("the journals have %d lines of promotions after one failover, and %d after two", once, twice)
 	}
 }
 
 // successor waits until all six sentinels agree on a new master and its config epoch.
-func (f roleFleet) successor(ctx context.Context, t *testing.T, m watched, old *machine.Node) (master *machine.Node) {
+func (f roleFleet) successor(ctx context.Context, t *testing.T, m masterSpec, old *machine.Node) (master *machine.Node) {
 	t.Helper()
 	waittest.For(t, time.Minute, "both sets of sentinels name one new master", func() bool {
 		fields := []string{"ip", "num-other-sentinels", "config-epoch"}
@@ -234,13 +234,13 @@ func (f roleFleet) leave(ctx context.Context, t *testing.T) {
 	if t.Logf("left after %.1f s:\n%s%s", time.Since(start).Seconds(), r.Stdout, r.Stderr); r.Code != 0 {
 		t.Fatalf("exit status %d", r.Code)
 	}
-	for _, m := range []watched{f.cache, f.queue} {
+	for _, m := range []masterSpec{f.cache, f.queue} {
 		shared, own := f.views(ctx, m, sharedPort), f.views(ctx, m, m.own, "num-other-sentinels", "num-slaves")
 		if !allAre(shared, "ERR No such master with that name") || !allAre(own, "<nil> 2 2") {
 			t.Errorf("of %s the shared sentinels say %q, its own %q", m.name, shared, own)
 		}
 	}
-	f.verified(ctx, t)
+	f.waitVerified(ctx, t)
 }
 
 // restart checks that a restarted replica moves, its old unit is disabled, and its socket keeps its
@@ -252,7 +252,7 @@ func (f roleFleet) restart(ctx context.Context, t *testing.T, n *machine.Node) {
 		r, err := n.Run(ctx, "systemctl", "is-enabled", f.cache.unit())
 		return err == nil && r.Stdout == "disabled\n"
 	})
-	f.verified(ctx, t)
+	f.waitVerified(ctx, t)
 	for user, let := range map[string]bool{"app": true, "nobody": false} {
 		r, err := n.Run(ctx, "runuser", "-u", user, "--", "redis-cli", "-s", roleSocket, "-a", f.cache.password, "--no-auth-warning", "CONFIG", "GET", "dir")
 		if err != nil || strings.Contains(r.Stdout, "/var/lib/redfleet/redis-cache-6379") != let {

@@ -45,7 +45,7 @@ func TestAdoptCluster(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{})
 	n1, n2, n3 := f.Nodes[0], f.Nodes[1], f.Nodes[2]
-	clusterByHand(ctx, t, f)
+	buildClusterManually(ctx, t, f)
 	ids, before := clusterIDs(ctx, t, f), machinetest.Units(ctx, t, f.Nodes, clusterUnit(7000), clusterUnit(7001))
 	f.Install(ctx, t)
 	f.Join(ctx, t)
@@ -102,7 +102,7 @@ func TestAdoptCluster(t *testing.T) {
 		}
 	}
 	machinetest.SameRuns(t, before, machinetest.Units(ctx, t, f.Nodes, clusterUnit(7000), clusterUnit(7001)))
-	applied(ctx, t, f, out)
+	checkApplyChangesNothing(ctx, t, f, out)
 
 	machinetest.Run(ctx, t, n1, "systemctl", "restart", clusterUnit(7001))
 	moved(1)
@@ -123,7 +123,7 @@ func TestAdoptCluster(t *testing.T) {
 	}
 }
 
-func clusterByHand(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
+func buildClusterManually(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	create := []string{"redis-cli", "-a", password, "--no-auth-warning", "--cluster-yes", "--cluster-replicas", "1", "--cluster", "create"}
 	for _, port := range clusterPorts() {

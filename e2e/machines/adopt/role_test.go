@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// watched describes a master and its replicas for byRole.
-type watched struct {
+// masterSpec describes a master and its replicas for buildLikeAnsible.
+type masterSpec struct {
 	// name is the Sentinel master name, and group the name in redfleet.
 	name, group string
 	port        int
@@ -31,16 +31,16 @@ type watched struct {
 	kind, conf string
 }
 
-func (w watched) unit() string { return fmt.Sprintf("redis_%d.service", w.port) }
+func (w masterSpec) unit() string { return fmt.Sprintf("redis_%d.service", w.port) }
 
 const (
 	sharedPort, sharedUnit = 26379, "sentinel_26379.service"
 	roleSocket             = "/run/redis_6379/redis.sock"
 )
 
-func roleMasters() (cache, queue watched) {
-	return watched{"cache", "cache", 6379, 26380, "cache-Secret.1", 0, "forking", "daemonize yes\nsave 900 1\nunixsocket " + roleSocket + "\nunixsocketperm 770\n"},
-		watched{"Job_Queue", "job-queue", 6380, 26381, "queue-Secret.2", 1, "notify", "supervised systemd\nappendonly yes\n"}
+func roleMasters() (cache, queue masterSpec) {
+	return masterSpec{"cache", "cache", 6379, 26380, "cache-Secret.1", 0, "forking", "daemonize yes\nsave 900 1\nunixsocket " + roleSocket + "\nunixsocketperm 770\n"},
+		masterSpec{"Job_Queue", "job-queue", 6380, 26381, "queue-Secret.2", 1, "notify", "supervised systemd\nappendonly yes\n"}
 }
 
 // roleUnit is a typical Ansible unit, with a binary under /opt, its own user and a sandbox.
@@ -66,9 +66,9 @@ ReadWriteDirectories=-/srv/kv/%[1]s -/etc/kv -/run/%[1]s
 WantedBy=multi-user.target
 `
 
-// byRole builds a fleet as an Ansible role would. Each node runs one server per master and one
+// buildLikeAnsible builds a fleet as an Ansible role would. Each node runs one server per master and one
 // shared sentinel, and replicaof and monitor use host names.
-func byRole(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...watched) {
+func buildLikeAnsible(ctx context.Context, t *testing.T, f *machinetest.Fleet, masters ...masterSpec) {
 	t.Helper()
 	hosts, monitors := "", "daemonize yes\nprotected-mode no\nsentinel resolve-hostnames yes\n"
 	for i, n := range f.Nodes {
@@ -117,7 +117,7 @@ type application struct {
 	longest time.Duration
 }
 
-func through(f *machinetest.Fleet, m watched, port int) *goredis.Client {
+func through(f *machinetest.Fleet, m masterSpec, port int) *goredis.Client {
 	var sentinels []string
 	for _, n := range f.Nodes {
 		sentinels = append(sentinels, fmt.Sprintf("%s:%d", n.Address, port))
@@ -126,7 +126,7 @@ func through(f *machinetest.Fleet, m watched, port int) *goredis.Client {
 		Dialer: f.Lab.Dial, DialTimeout: time.Second, MaxRetries: -1, DialerRetries: 1})
 }
 
-func startApplication(ctx context.Context, t *testing.T, f *machinetest.Fleet, m watched, port int) *application {
+func startApplication(ctx context.Context, t *testing.T, f *machinetest.Fleet, m masterSpec, port int) *application {
 	a := &application{client: through(f, m, port), prefix: rand.Text(), quit: make(chan struct{}), ended: make(chan struct{})}
 	go func() {
 		defer close(a.ended)
@@ -159,7 +159,7 @@ func (a *application) stop() {
 }
 
 // lost counts the acknowledged writes missing from the master that the group's own sentinels name.
-func (a *application) lost(ctx context.Context, t *testing.T, f *machinetest.Fleet, m watched) int {
+func (a *application) lost(ctx context.Context, t *testing.T, f *machinetest.Fleet, m masterSpec) int {
 	t.Helper()
 	first := fmt.Sprintf("%s:%d", f.Nodes[0].Address, m.own)
 	s := goredis.NewSentinelClient(&goredis.Options{Addr: first, Dialer: f.Lab.Dial})

@@ -35,8 +35,8 @@ func TestBoots(t *testing.T) {
 	}{
 		{"each machine is rebooted", eachRebooted},
 		{"two machines lose their power, the master's among them", twoLosePower},
-		{"all machines boot without Consul and without an agent", allBootAlone},
-		{"the master's machine boots where it reaches nobody", bootsCutOff},
+		{"all machines boot without Consul and without an agent", bootWithoutDaemons},
+		{"the master's machine boots where it reaches nobody", bootsPartitioned},
 	} {
 		ok := t.Run(c.name, func(t *testing.T) {
 			g.write(ctx, t)
@@ -44,8 +44,8 @@ func TestBoots(t *testing.T) {
 			c.test(ctx, t, g)
 			t.Logf("took %.1f s", time.Since(began).Seconds())
 			g.WaitServing(ctx, t)
-			g.Whole(ctx, t)
-			g.KeepsAll(ctx, t, g.kept)
+			g.WaitReplicated(ctx, t)
+			g.CheckWrites(ctx, t, g.kept)
 		})
 		if !ok {
 			return // later scenarios need a healthy group
@@ -60,17 +60,17 @@ func (g *group) write(ctx context.Context, t *testing.T) {
 	w.WaitMore(t, 200)
 	g.kept = w.Stop()
 	g.kept.NoError(t)
-	g.Settled(ctx, t, g.password)
-	g.KeepsAll(ctx, t, g.kept)
+	g.WaitSettled(ctx, t, g.password)
+	g.CheckWrites(ctx, t, g.kept)
 }
 
 // eachRebooted cleanly reboots each node in turn. The master hands over and returns as a replica.
 func eachRebooted(ctx context.Context, t *testing.T, g *group) {
 	for _, n := range g.Nodes {
-		was := g.Settled(ctx, t, g.password)
+		was := g.WaitSettled(ctx, t, g.password)
 		machinetest.Check(t, n.Shutdown(ctx))
 		machinetest.Check(t, n.BootAgain(ctx))
-		now := g.Settled(ctx, t, g.password)
+		now := g.WaitSettled(ctx, t, g.password)
 		if n != was && now != was {
 			t.Errorf("the reboot of a replica's machine, %s, moved the master from %s to %s", n.Name, was.Name, now.Name)
 		}
@@ -80,7 +80,7 @@ func eachRebooted(ctx context.Context, t *testing.T, g *group) {
 
 // twoLosePower power-cycles the master and a replica, leaving a minority that must not take over.
 func twoLosePower(ctx context.Context, t *testing.T, g *group) {
-	master := g.Settled(ctx, t, g.password)
+	master := g.WaitSettled(ctx, t, g.password)
 	off := []*machine.Node{master, g.Others(master)[0]}
 	g.Each(t, off, func(n *machine.Node) error { return n.PowerOff(ctx) })
 	left := g.Others(master)[1]
@@ -95,5 +95,5 @@ func twoLosePower(ctx context.Context, t *testing.T, g *group) {
 		return downMS > 10_000
 	})
 	g.Each(t, off, func(n *machine.Node) error { return n.BootAgain(ctx) })
-	g.Settled(ctx, t, g.password)
+	g.WaitSettled(ctx, t, g.password)
 }

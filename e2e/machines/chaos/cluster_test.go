@@ -18,14 +18,14 @@ import (
 const (
 	// nodeTimeout equals down-after, so faults last equally long in both topologies.
 	nodeTimeout = downAfter
-	// minorityEnds bounds how long an isolated master accepts writes: up to half a node timeout
+	// minorityWriteLimit bounds how long an isolated master accepts writes: up to half a node timeout
 	// until its next ping, then a full one, plus a 100 ms timer tick for each.
-	minorityEnds = nodeTimeout*3/2 + 200*time.Millisecond + countsLate
-	// deafEnds is the bound for a master that can receive but not send. Each peer pings it once
+	minorityWriteLimit = nodeTimeout*3/2 + 200*time.Millisecond + lagMargin
+	// oneWayWriteLimit is the bound for a master that can receive but not send. Each peer pings it once
 	// more, up to half a node timeout and a tick into the partition. The master treats the gossip
 	// as pongs from other nodes and delays its own ping (clusterProcessGossipSection;
 	// TestCutOffInACluster in e2e/sim/redismodel).
-	deafEnds = minorityEnds + nodeTimeout/2 + 100*time.Millisecond
+	oneWayWriteLimit = minorityWriteLimit + nodeTimeout/2 + 100*time.Millisecond
 )
 
 // clustered reports whether TOPOLOGY selects a cluster.
@@ -52,46 +52,46 @@ func clusterKinds() []kind {
 	})
 	return append(common,
 		kind{"kill one master", always, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.oneMasterPlace(ctx)
+			places, err := r.oneMasterUnit(ctx)
 			return killed(places, crash), err
 		}},
 		kind{"freeze one master", always, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.oneMasterPlace(ctx)
-			return frozen(places, minorityEnds+2*time.Second, stalled), err
+			places, err := r.oneMasterUnit(ctx)
+			return frozen(places, minorityWriteLimit+2*time.Second, stalled), err
 		}},
 		kind{"restart one master in order", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.oneMasterPlace(ctx)
+			places, err := r.oneMasterUnit(ctx)
 			return restarted(places), err
 		}},
 		kind{"corrupt nodes.conf of a master", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.oneMasterPlace(ctx)
+			places, err := r.oneMasterUnit(ctx)
 			return corrupted(places, filesOf(places, nodesconf.File), crash), err
 		}},
 		kind{"corrupt nodes.conf of replicas", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.replicaPlaces(ctx)
+			places, err := r.replicaUnits(ctx)
 			return corrupted(places, filesOf(places, nodesconf.File), harmless), err
 		}},
-		kind{"bus of a machine blocked", sometimes, func(_ context.Context, r *run) (*fault, error) { return busBlocked(r.aNode()), nil }})
+		kind{"bus of a machine blocked", sometimes, func(_ context.Context, r *run) (*fault, error) { return busBlocked(r.randomNode()), nil }})
 }
 
 // busBlocked blocks n's cluster bus, but not clients, replication or Consul (hazard R3).
 func busBlocked(n *machine.Node) *fault {
 	const ports = "tcp dport 16379-16380 drop;"
-	hold := minorityEnds + 2*time.Second
-	return &fault{target: n.Name, hold: hold, isolated: n.Name, claim: parted(hold),
+	hold := minorityWriteLimit + 2*time.Second
+	return &fault{target: n.Name, hold: hold, isolated: n.Name, claim: partitioned(hold),
 		start: func(ctx context.Context) error {
 			return n.Nft(ctx, "table ip bus { chain in { type filter hook input priority 0; "+ports+" }; chain out { type filter hook output priority 0; "+ports+" }; }")
 		},
 		heal: func(ctx context.Context) error { return n.Nft(ctx, "delete table ip bus") }}
 }
 
-func (r *run) oneMasterPlace(ctx context.Context) ([]place, error) {
+func (r *run) oneMasterUnit(ctx context.Context) ([]unitRef, error) {
 	g := r.groups[r.random.IntN(len(r.groups))]
 	n, err := r.master(ctx, g)
 	if err != nil {
 		return nil, err
 	}
-	return []place{g.on(n)}, nil
+	return []unitRef{g.on(n)}, nil
 }
 
 func clusterSpec(f *machinetest.Fleet) string {
@@ -102,9 +102,9 @@ func clusterSpec(f *machinetest.Fleet) string {
 func (r *run) shards(ctx context.Context) (all []group) {
 	keys := machinetest.SlotKeys()
 	for _, s := range r.WaitServing(ctx, r.t).Shards {
-		g := group{name: fmt.Sprintf("shard-%d", s.Shard), shard: s.Shard, tag: keys[s.Slots[0].First], seats: map[string]int{s.Master.Node: s.Master.Addr.Port}}
+		g := group{name: fmt.Sprintf("shard-%d", s.Shard), shard: s.Shard, tag: keys[s.Slots[0].First], ports: map[string]int{s.Master.Node: s.Master.Addr.Port}}
 		for _, replica := range s.Replicas {
-			g.seats[replica.Node] = replica.Addr.Port
+			g.ports[replica.Node] = replica.Addr.Port
 		}
 		all = append(all, g)
 	}

@@ -32,7 +32,7 @@ func consulKinds() []kind {
 			return r.consulStopped([]*machine.Node{n}, 5*time.Second, nil, harmless), err
 		}},
 		{"consul gone and master killed", always, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.masterPlaces(ctx)
+			places, err := r.masterUnits(ctx)
 			return r.consulStopped(r.Nodes, 5*time.Second, places, crash), err
 		}},
 		{"consul restored", longOnly, func(_ context.Context, r *run) (*fault, error) {
@@ -44,7 +44,7 @@ func consulKinds() []kind {
 
 // consulStopped returns a fault that stops Consul on nodes and kills processes meanwhile.
 // Afterwards the tags must be correct within tagsLimit, and the committed epoch unchanged.
-func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []place, claim func(group) history.Claim) *fault {
+func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []unitRef, claim func(group) history.Claim) *fault {
 	f := &fault{target: nodeNames(nodes), hold: hold, claim: claim, touches: touchesOf(killed)}
 	if len(killed) > 0 {
 		f.target = namesOf(killed)
@@ -69,7 +69,7 @@ func (r *run) consulStopped(nodes []*machine.Node, hold time.Duration, killed []
 		// Wait for a master first, because Sentinel's second failover attempt comes after
 		// tagsLimit.
 		for _, g := range r.groups {
-			if err := waittest.Poll(ctx, wholeLimit, func() error { _, err := g.oneMaster(ctx, r.Nodes); return err }); err != nil {
+			if err := waittest.Poll(ctx, recoveryLimit, func() error { _, err := g.oneMaster(ctx, r.Nodes); return err }); err != nil {
 				return fmt.Errorf("group %s: %w", g.name, err)
 			}
 		}

@@ -47,7 +47,7 @@ type fault struct {
 	after func(ctx context.Context) []string
 	// seen describes what start and heal measured.
 	seen []string
-	// within limits the recovery time. Zero means wholeLimit.
+	// within limits the recovery time. Zero means recoveryLimit.
 	within  time.Duration
 	touches []history.Touch
 	// takes lists nodes that lose their proxy, besides the entire nodes in touches.
@@ -59,17 +59,17 @@ type fault struct {
 func nothing(context.Context) error { return nil }
 
 const (
-	// wholeLimit bounds recovery after a fault is healed, with a wide margin for a busy host.
+	// recoveryLimit bounds recovery after a fault is healed, with a wide margin for a busy host.
 	// Sentinel needs 10 s to demote an old master and 30 s to leave TILT.
-	wholeLimit = 75 * time.Second
+	recoveryLimit = 75 * time.Second
 	// healthyGap is the write gap allowed for a harmless fault: one timed-out call and one more.
 	healthyGap = 1500 * time.Millisecond
 	// sentinelRepair bounds the time until Sentinel demotes a reachable old master. It waits 8 s
 	// for updates from its peers, and polls INFO every second.
 	sentinelRepair = 12 * time.Second
-	// countsLate is the margin on maxLag + 1 s for a busy host, which delays both the timer that
+	// lagMargin is the margin on maxLag + 1 s for a busy host, which delays both the timer that
 	// counts replicas and the reading of replies. Runs have used 3.94 s of the 4 s.
-	countsLate = 100 * time.Millisecond
+	lagMargin = 100 * time.Millisecond
 )
 
 // harmless claims that no client notices the fault.
@@ -96,47 +96,47 @@ func stalled(g group) history.Claim {
 	c := crash(g)
 	c.Dual, c.Reason = sentinelRepair, "until Sentinel has made it a replica"
 	if g.bounds() {
-		c.Dual, c.Reason = maxLag+time.Second+countsLate, "until it has seen that no replica follows it"
+		c.Dual, c.Reason = maxLag+time.Second+lagMargin, "until it has seen that no replica follows it"
 	}
 	if g.shard > 0 {
-		c.Dual, c.Reason = minorityEnds, "until it has heard of the new master, or of nobody for the node timeout"
+		c.Dual, c.Reason = minorityWriteLimit, "until it has heard of the new master, or of nobody for the node timeout"
 	}
 	return c
 }
 
-// parted returns the claim for a master that clients can reach but replicas cannot. It accepts
+// partitioned returns the claim for a master that clients can reach but replicas cannot. It accepts
 // writes until the partition heals and Sentinel demotes it. With bounded loss it stops after maxLag
 // + 1 s, and has no successor before down-after. Proxied writes stop when the write lease expires,
 // but a cluster has no lease.
-func parted(hold time.Duration) func(g group) history.Claim {
+func partitioned(hold time.Duration) func(g group) history.Claim {
 	return func(g group) history.Claim {
 		c := crash(g)
 		c.Fenced = routing.Fence
 		c.Dual, c.Reason = hold+sentinelRepair, "as long as the cut lasts, and until Sentinel has made it a replica"
 		if g.bounds() {
-			c.Dual, c.Isolated = maxLag+time.Second+countsLate-downAfter, maxLag+time.Second+countsLate
+			c.Dual, c.Isolated = maxLag+time.Second+lagMargin-downAfter, maxLag+time.Second+lagMargin
 			c.Reason = "L + 1 s after the cut, less down-after"
 		}
 		if g.shard > 0 {
-			c.Dual, c.Isolated, c.Reason = minorityEnds-nodeTimeout, minorityEnds, "the node timeout after its next ping; no other is elected before the node timeout"
+			c.Dual, c.Isolated, c.Reason = minorityWriteLimit-nodeTimeout, minorityWriteLimit, "the node timeout after its next ping; no other is elected before the node timeout"
 			c.Fenced = c.Isolated
 		}
 		return c
 	}
 }
 
-// deaf is like parted for a master whose outgoing packets are dropped. Redis counts any replica
+// oneWayPartitioned is like parted for a master whose outgoing packets are dropped. Redis counts any replica
 // acknowledgement, whatever its offset. Replicas send one per second, and their data arrives until
 // the first TCP retransmission timeout (0.2 s), so one can arrive up to 1 s into the partition.
-func deaf(hold time.Duration) func(g group) history.Claim {
+func oneWayPartitioned(hold time.Duration) func(g group) history.Claim {
 	return func(g group) history.Claim {
-		c := parted(hold)(g)
+		c := partitioned(hold)(g)
 		if g.bounds() {
-			c.Dual, c.Isolated = maxLag+2*time.Second+countsLate-downAfter, maxLag+2*time.Second+countsLate
+			c.Dual, c.Isolated = maxLag+2*time.Second+lagMargin-downAfter, maxLag+2*time.Second+lagMargin
 			c.Reason = "L + 1 s after its replicas' last acknowledgement, which may come 1 s after the cut"
 		}
 		if g.shard > 0 {
-			c.Dual, c.Isolated, c.Fenced = deafEnds-nodeTimeout, deafEnds, deafEnds
+			c.Dual, c.Isolated, c.Fenced = oneWayWriteLimit-nodeTimeout, oneWayWriteLimit, oneWayWriteLimit
 			c.Reason = "the node timeout after its next ping, which its peers' last word of each other puts off"
 		}
 		return c
@@ -150,7 +150,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 	if err != nil {
 		r.t.Fatalf("fault %d (%s): %v", number, k.name, err)
 	}
-	h := history.Fault{Number: number, Kind: k.name, Target: f.target, Touches: f.touches, Takes: f.taken(), Isolated: f.isolated, Start: r.now()}
+	h := history.Fault{Number: number, Kind: k.name, Target: f.target, Touches: f.touches, Takes: f.stoppedProxies(), Isolated: f.isolated, Start: r.now()}
 	for _, g := range r.groups {
 		h.Claims = append(h.Claims, f.claim(g.group))
 	}
@@ -171,8 +171,8 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 		h.Broken = append(h.Broken, err.Error())
 	}
 	last := "" // what took longest, for the log
-	err = waittest.Poll(ctx, cmp.Or(f.within, wholeLimit), func() error {
-		err := r.whole(ctx, h.Healed)
+	err = waittest.Poll(ctx, cmp.Or(f.within, recoveryLimit), func() error {
+		err := r.checkHealth(ctx, h.Healed)
 		if err != nil {
 			last = err.Error()
 		}
@@ -197,7 +197,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 }
 
 // master returns the node of g's master. The fleet must be healthy.
-func (r *run) master(ctx context.Context, g *watched) (*machine.Node, error) {
+func (r *run) master(ctx context.Context, g *recordedGroup) (*machine.Node, error) {
 	n, err := g.oneMaster(ctx, r.Nodes)
 	if err != nil {
 		return nil, fmt.Errorf("group %s: %w", g.name, err)
@@ -218,15 +218,15 @@ func (r *run) masters(ctx context.Context) ([]*machine.Node, error) {
 	return all, nil
 }
 
-// aMaster returns the master's node of a random group.
-func (r *run) aMaster(ctx context.Context) (*machine.Node, error) {
+// randomMaster returns the master's node of a random group.
+func (r *run) randomMaster(ctx context.Context) (*machine.Node, error) {
 	return r.master(ctx, r.groups[r.random.IntN(len(r.groups))])
 }
 
-// aBoundedMaster is like aMaster for shards and groups with bounded loss, so that isolating the
+// randomBoundedMaster is like randomMaster for shards and groups with bounded loss, so that isolating the
 // node tests the bound.
-func (r *run) aBoundedMaster(ctx context.Context) (*machine.Node, error) {
-	var bounded []*watched
+func (r *run) randomBoundedMaster(ctx context.Context) (*machine.Node, error) {
+	var bounded []*recordedGroup
 	for _, g := range r.groups {
 		if g.bounds() || g.shard > 0 {
 			bounded = append(bounded, g)
@@ -235,8 +235,8 @@ func (r *run) aBoundedMaster(ctx context.Context) (*machine.Node, error) {
 	return r.master(ctx, bounded[r.random.IntN(len(bounded))])
 }
 
-// aNode returns a random node.
-func (r *run) aNode() *machine.Node { return r.Nodes[r.random.IntN(len(r.Nodes))] }
+// randomNode returns a random node.
+func (r *run) randomNode() *machine.Node { return r.Nodes[r.random.IntN(len(r.Nodes))] }
 
 // other returns a random node other than n.
 func (r *run) other(n *machine.Node) *machine.Node {

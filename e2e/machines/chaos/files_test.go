@@ -25,21 +25,21 @@ const garbage = "\\000 this is no file of anybody \\377"
 func diskKinds() []kind {
 	return []kind{
 		{"full disk on master", always, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return r.fullDisk(n), err
 		}},
-		{"full disk anywhere", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.fullDisk(r.aNode()), nil }},
-		{"folders not writable", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.notWritable(r.aNode()), nil }},
+		{"full disk anywhere", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.fullDisk(r.randomNode()), nil }},
+		{"folders not writable", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.notWritable(r.randomNode()), nil }},
 		{"read-only disk", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return r.readOnlyDisk(n), err
 		}},
 		{"lost data of replicas", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.replicaPlaces(ctx)
+			places, err := r.replicaUnits(ctx)
 			return lostData(places, harmless), err
 		}},
 		{"lost data of masters", always, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.masterPlaces(ctx)
+			places, err := r.masterUnits(ctx)
 			return lostData(places, crash), err
 		}},
 	}
@@ -65,10 +65,10 @@ func (r *run) fullDisk(n *machine.Node) *fault {
 				if server == nil {
 					continue
 				}
-				if err := shell(ctx, n, damagedAOFAway(g.on(n))); err != nil {
+				if err := shell(ctx, n, moveDamagedAOF(g.on(n))); err != nil {
 					return err
 				}
-				if err := waittest.Poll(ctx, wholeLimit, func() error { return rewritten(ctx, server) }); err != nil {
+				if err := waittest.Poll(ctx, recoveryLimit, func() error { return rewritten(ctx, server) }); err != nil {
 					return fmt.Errorf("group %s: %w", g.name, err)
 				}
 			}
@@ -82,7 +82,7 @@ func rewritten(ctx context.Context, server *goredis.Client) error {
 		return err // loading, or already rewriting
 	}
 	var info *goredis.StringCmd
-	err := waittest.Poll(ctx, wholeLimit, func() error {
+	err := waittest.Poll(ctx, recoveryLimit, func() error {
 		info = server.Info(ctx, "persistence")
 		if strings.Contains(info.Val(), "aof_rewrite_in_progress:1") || strings.Contains(info.Val(), "aof_rewrite_scheduled:1") {
 			return errors.New("the AOF rewrite has not finished")
@@ -101,10 +101,10 @@ func rewritten(ctx context.Context, server *goredis.Client) error {
 func (r *run) notWritable(n *machine.Node) *fault {
 	servers, folders := r.serversOn(n), ""
 	for _, p := range servers {
-		folders += " " + p.folder + " " + p.folder + "/appendonlydir"
+		folders += " " + p.dir + " " + p.dir + "/appendonlydir"
 	}
 	for _, p := range r.sentinelsOn(n) {
-		folders += " " + p.folder
+		folders += " " + p.dir
 	}
 	return &fault{target: n.Name, hold: 4 * time.Second, claim: unwritable, touches: touchesOf(servers),
 		start: func(ctx context.Context) error { return shell(ctx, n, "chmod u-w"+folders) },
@@ -128,7 +128,7 @@ func (r *run) readOnlyDisk(n *machine.Node) *fault {
 				return err
 			}
 			for _, p := range r.serversOn(n) {
-				if err := shell(ctx, n, damagedAOFAway(p)); err != nil {
+				if err := shell(ctx, n, moveDamagedAOF(p)); err != nil {
 					return err
 				}
 			}
@@ -136,19 +136,19 @@ func (r *run) readOnlyDisk(n *machine.Node) *fault {
 		}}
 }
 
-// damagedAOFAway returns a shell command that moves a damaged AOF aside if the server does not
+// moveDamagedAOF returns a shell command that moves a damaged AOF aside if the server does not
 // start within 5 s.
-func damagedAOFAway(p place) string {
+func moveDamagedAOF(p unitRef) string {
 	return fmt.Sprintf("for i in $(seq 50); do systemctl --quiet is-active %s && exit 0; sleep 0.1; done; cd %s && "+
-		"{ redis-check-aof appendonlydir/appendonly.aof.manifest >&2 || mv appendonlydir appendonlydir.damaged.$$; }", p.unit, p.folder)
+		"{ redis-check-aof appendonlydir/appendonly.aof.manifest >&2 || mv appendonlydir appendonlydir.damaged.$$; }", p.unit, p.dir)
 }
 
 // lostData returns a fault that deletes the servers' directories and kills the servers.
-func lostData(places []place, claim func(group) history.Claim) *fault {
+func lostData(places []unitRef, claim func(group) history.Claim) *fault {
 	f := killed(places, claim)
 	f.start = func(ctx context.Context) error {
 		for _, p := range places {
-			if err := machinetest.Try(ctx, p.node, "rm", "-rf", p.folder); err != nil {
+			if err := machinetest.Try(ctx, p.node, "rm", "-rf", p.dir); err != nil {
 				return err
 			}
 		}
@@ -160,27 +160,27 @@ func lostData(places []place, claim func(group) history.Claim) *fault {
 func fileKinds() []kind {
 	return []kind{
 		{"corrupt sentinel.conf", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			places := r.sentinelsOn(r.aNode())
+			places := r.sentinelsOn(r.randomNode())
 			return corrupted(places, filesOf(places, "sentinel.conf"), harmless), nil
 		}},
 		{"corrupt redis.conf", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.replicaPlaces(ctx)
+			places, err := r.replicaUnits(ctx)
 			return corrupted(places, filesOf(places, "redis.conf"), harmless), err
 		}},
 		{"corrupt goal cache", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			n := r.aNode()
-			return corrupted([]place{{node: n, unit: agentUnit}}, []string{dataDir + "/state/goal.json"}, harmless), nil
+			n := r.randomNode()
+			return corrupted([]unitRef{{node: n, unit: agentUnit}}, []string{dataDir + "/state/goal.json"}, harmless), nil
 		}},
 		{"corrupt instance state", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			n := r.aNode()
-			return corrupted([]place{{node: n, unit: agentUnit}}, []string{dataDir + "/state/instances/" + path.Base(r.serversOn(n)[0].folder) + ".json"}, harmless), nil
+			n := r.randomNode()
+			return corrupted([]unitRef{{node: n, unit: agentUnit}}, []string{dataDir + "/state/instances/" + path.Base(r.serversOn(n)[0].dir) + ".json"}, harmless), nil
 		}},
 	}
 }
 
-func filesOf(places []place, name string) (files []string) {
+func filesOf(places []unitRef, name string) (files []string) {
 	for _, p := range places {
-		files = append(files, p.folder+"/"+name)
+		files = append(files, p.dir+"/"+name)
 	}
 	return files
 }
@@ -188,7 +188,7 @@ func filesOf(places []place, name string) (files []string) {
 // corrupted returns a fault that overwrites a file of each process and kills the process, so that
 // it reads the file. If the file is not repaired automatically, healing follows the manual: it
 // moves the file aside, or removes the sentinel's directory.
-func corrupted(places []place, files []string, claim func(group) history.Claim) *fault {
+func corrupted(places []unitRef, files []string, claim func(group) history.Claim) *fault {
 	f := killed(places, claim)
 	f.hold = 4 * time.Second
 	file := func(i int) string { return files[min(i, len(files)-1)] }

@@ -28,7 +28,7 @@ type group struct {
 	port, sentinel int
 	// Shards only: the number, the ports by node, and a hash tag.
 	shard int
-	seats map[string]int
+	ports map[string]int
 	tag   string
 }
 
@@ -55,19 +55,19 @@ func (g group) inSpec() string {
 }
 
 // portOn returns the port of the group's server on n, or 0 if there is none.
-func (g group) portOn(n *machine.Node) int { return cmp.Or(g.port, g.seats[n.Name]) }
+func (g group) portOn(n *machine.Node) int { return cmp.Or(g.port, g.ports[n.Name]) }
 
 // on returns the group's server on n.
-func (g group) on(n *machine.Node) place {
+func (g group) on(n *machine.Node) unitRef {
 	id := fmt.Sprintf("%s-%d", g.inSpec(), g.portOn(n))
-	return place{node: n, unit: "redfleet-redis@" + id + ".service", folder: dataDir + "/redis-" + id}
+	return unitRef{node: n, unit: "redfleet-redis@" + id + ".service", dir: dataDir + "/redis-" + id}
 }
 
 func (g group) sentinelUnit() string {
 	return fmt.Sprintf("redfleet-sentinel@%s-%d.service", g.name, g.sentinel)
 }
 
-func (g group) sentinelFolder() string {
+func (g group) sentinelDir() string {
 	return fmt.Sprintf("%s/sentinel-%s-%d", dataDir, g.name, g.sentinel)
 }
 

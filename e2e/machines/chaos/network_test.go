@@ -16,53 +16,53 @@ const isolatedFor = maxLag + 3*time.Second
 func networkKinds() []kind {
 	return []kind{
 		{"cut master", always, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return &fault{target: n.Name, hold: frozenFor, claim: stalled, start: n.Cut, heal: n.Heal}, err
 		}},
 		{"part master", always, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aBoundedMaster(ctx)
-			return &fault{target: n.Name + " from its peers", hold: isolatedFor, isolated: n.Name, claim: parted(isolatedFor), heal: n.Heal,
+			n, err := r.randomBoundedMaster(ctx)
+			return &fault{target: n.Name + " from its peers", hold: isolatedFor, isolated: n.Name, claim: partitioned(isolatedFor), heal: n.Heal,
 				start: func(ctx context.Context) error { return errors.Join(r.cutFrom(ctx, n), r.cutTo(ctx, n)) }}, err
 		}},
 		{"cut one way from master", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aBoundedMaster(ctx)
+			n, err := r.randomBoundedMaster(ctx)
 			hold := isolatedFor
 			if r.groups[0].shard > 0 {
-				hold = deafEnds + time.Second
+				hold = oneWayWriteLimit + time.Second
 			}
-			return &fault{target: n.Name + " to its peers", hold: hold, isolated: n.Name, claim: deaf(hold), heal: n.Heal,
+			return &fault{target: n.Name + " to its peers", hold: hold, isolated: n.Name, claim: oneWayPartitioned(hold), heal: n.Heal,
 				start: func(ctx context.Context) error { return r.cutFrom(ctx, n) }}, err
 		}},
 		{"cut one way to master", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aBoundedMaster(ctx)
-			return &fault{target: "its peers to " + n.Name, hold: isolatedFor, isolated: n.Name, claim: parted(isolatedFor), heal: n.Heal,
+			n, err := r.randomBoundedMaster(ctx)
+			return &fault{target: "its peers to " + n.Name, hold: isolatedFor, isolated: n.Name, claim: partitioned(isolatedFor), heal: n.Heal,
 				start: func(ctx context.Context) error { return r.cutTo(ctx, n) }}, err
 		}},
 		{"flapping link", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return &fault{target: n.Name, claim: stalled, heal: n.Heal, start: func(ctx context.Context) error { return flap(ctx, n) }}, err
 		}},
 		{"delay", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
-			return disturbed(n, machine.Line{Delay: 20 * time.Millisecond, Jitter: 10 * time.Millisecond}), err
+			n, err := r.randomMaster(ctx)
+			return impairedLink(n, machine.Impairment{Delay: 20 * time.Millisecond, Jitter: 10 * time.Millisecond}), err
 		}},
 		{"loss", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
-			return disturbed(n, machine.Line{Loss: 0.05}), err
+			n, err := r.randomMaster(ctx)
+			return impairedLink(n, machine.Impairment{Loss: 0.05}), err
 		}},
 	}
 }
 
 func (r *run) cutFrom(ctx context.Context, n *machine.Node) (err error) {
 	for _, peer := range r.Others(n) {
-		err = errors.Join(err, r.Lab.CutOneWay(ctx, n, peer))
+		err = errors.Join(err, r.Lab.BlockOneWay(ctx, n, peer))
 	}
 	return err
 }
 
 func (r *run) cutTo(ctx context.Context, n *machine.Node) (err error) {
 	for _, peer := range r.Others(n) {
-		err = errors.Join(err, r.Lab.CutOneWay(ctx, peer, n))
+		err = errors.Join(err, r.Lab.BlockOneWay(ctx, peer, n))
 	}
 	return err
 }
@@ -75,9 +75,9 @@ func flap(ctx context.Context, n *machine.Node) (err error) {
 	return err
 }
 
-// disturbed returns a fault that makes n's link slow or lossy. That alone loses no write, but
+// impairedLink returns a fault that makes n's link slow or lossy. That alone loses no write, but
 // Sentinel may decide to fail over.
-func disturbed(n *machine.Node, line machine.Line) *fault {
+func impairedLink(n *machine.Node, line machine.Impairment) *fault {
 	return &fault{target: n.Name, hold: 5 * time.Second, heal: n.Heal, claim: stalled,
-		start: func(ctx context.Context) error { return n.Disturb(ctx, line) }}
+		start: func(ctx context.Context) error { return n.Impair(ctx, line) }}
 }

@@ -30,8 +30,8 @@ func nodeNames(nodes []*machine.Node) string {
 	return strings.Join(names, ", ")
 }
 
-// off returns a fault that powers off the nodes simultaneously, then boots them in order.
-func off(nodes []*machine.Node, hold time.Duration, claim func(group) history.Claim) *fault {
+// poweredOff returns a fault that powers off the nodes simultaneously, then boots them in order.
+func poweredOff(nodes []*machine.Node, hold time.Duration, claim func(group) history.Claim) *fault {
 	return &fault{target: nodeNames(nodes), touches: allOf(nodes), hold: hold, claim: claim,
 		start: func(ctx context.Context) error {
 			return machinetest.Parallel(nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
@@ -63,30 +63,30 @@ func (r *run) shuffled() []*machine.Node {
 func powerKinds() []kind {
 	return []kind{
 		{"power off master", always, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
-			return off([]*machine.Node{n}, frozenFor, crash), err
+			n, err := r.randomMaster(ctx)
+			return poweredOff([]*machine.Node{n}, frozenFor, crash), err
 		}},
 		{"power off briefly", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
-			return off([]*machine.Node{n}, 0, crash), err
+			n, err := r.randomMaster(ctx)
+			return poweredOff([]*machine.Node{n}, 0, crash), err
 		}},
 		{"power off two", always, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			if err != nil {
 				return nil, err
 			}
-			f := off([]*machine.Node{n, r.other(n)}, frozenFor, crash)
-			f.during = func(ctx context.Context) []string { return r.saysWhy(ctx) }
+			f := poweredOff([]*machine.Node{n, r.other(n)}, frozenFor, crash)
+			f.during = func(ctx context.Context) []string { return r.checkStatusExplains(ctx) }
 			return f, nil
 		}},
-		{"power off all", always, func(_ context.Context, r *run) (*fault, error) { return r.dark(r.shuffled(), true), nil }},
-		{"power off all without Consul", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.dark(r.shuffled(), false), nil }},
+		{"power off all", always, func(_ context.Context, r *run) (*fault, error) { return r.powerLoss(r.shuffled(), true), nil }},
+		{"power off all without Consul", sometimes, func(_ context.Context, r *run) (*fault, error) { return r.powerLoss(r.shuffled(), false), nil }},
 		{"freeze node", longOnly, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return frozenNode(n, frozenFor, stalled), err
 		}},
 		{"freeze node briefly", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return frozenNode(n, downAfter/2, func(g group) history.Claim {
 				c := harmless(g)
 				c.Gap += downAfter / 2
@@ -94,20 +94,20 @@ func powerKinds() []kind {
 			}), err
 		}},
 		{"reboot in order", always, func(ctx context.Context, r *run) (*fault, error) {
-			n, err := r.aMaster(ctx)
+			n, err := r.randomMaster(ctx)
 			return &fault{target: n.Name, touches: allOf([]*machine.Node{n}), claim: planned,
 				start: n.Shutdown, heal: n.BootAgain}, err
 		}},
 		{"restart masters in order", always, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.masterPlaces(ctx)
+			places, err := r.masterUnits(ctx)
 			return restarted(places), err
 		}},
 		{"restart replicas in order", sometimes, func(ctx context.Context, r *run) (*fault, error) {
-			places, err := r.replicaPlaces(ctx)
+			places, err := r.replicaUnits(ctx)
 			return restarted(places), err
 		}},
 		{"planned failover", always, func(_ context.Context, r *run) (*fault, error) {
-			return r.plannedFailover(r.groups[r.random.IntN(len(r.groups))].group), nil
+			return r.switchover(r.groups[r.random.IntN(len(r.groups))].group), nil
 		}},
 		{"reinstall package", always, func(_ context.Context, r *run) (*fault, error) { return r.reinstall(), nil }},
 	}
@@ -117,11 +117,11 @@ func frozenNode(n *machine.Node, hold time.Duration, claim func(group) history.C
 	return &fault{target: n.Name, hold: hold, claim: claim, start: n.Freeze, heal: n.Thaw}
 }
 
-// plannedFailover returns a fault that runs a switchover drill. Writes are paused until the old
+// switchover returns a fault that runs a switchover drill. Writes are paused until the old
 // master is a replica (hazard S13), so none is lost and only one server accepts writes at a time.
 // The drill's own clients check this too.
-func (r *run) plannedFailover(g group) *fault {
-	within := wholeLimit
+func (r *run) switchover(g group) *fault {
+	within := recoveryLimit
 	if g.shard > 0 {
 		within += time.Minute // a cluster's masters stay in place this long after a switchover
 	}
@@ -164,9 +164,9 @@ func (r *run) reinstall() *fault {
 	return f
 }
 
-// saysWhy checks that status fails with an explanation while only a minority of the nodes is up. It
+// checkStatusExplains checks that status fails with an explanation while only a minority of the nodes is up. It
 // returns the violations.
-func (r *run) saysWhy(ctx context.Context) (broken []string) {
+func (r *run) checkStatusExplains(ctx context.Context) (broken []string) {
 	n, err := r.RunningNode()
 	if err != nil {
 		return []string{err.Error()}

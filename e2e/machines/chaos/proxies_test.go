@@ -33,16 +33,16 @@ func (g group) proxyOn(n *machine.Node) string {
 func proxyKinds() []kind {
 	return []kind{
 		{"kill proxy", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			n := r.aNode()
-			f := killed([]place{{node: n, unit: proxyUnit}}, harmless)
+			n := r.randomNode()
+			f := killed([]unitRef{{node: n, unit: proxyUnit}}, harmless)
 			f.takes = []string{n.Name}
 			return f, nil
 		}},
 		{"freeze proxy", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			return frozen([]place{{node: r.aNode(), unit: proxyUnit}}, 3*time.Second, harmless), nil
+			return frozen([]unitRef{{node: r.randomNode(), unit: proxyUnit}}, 3*time.Second, harmless), nil
 		}},
 		{"freeze proxy over a failover", sometimes, func(_ context.Context, r *run) (*fault, error) {
-			f, stop := r.plannedFailover(r.groups[r.random.IntN(len(r.groups))].group), frozen([]place{{node: r.aNode(), unit: proxyUnit}}, 0, nil)
+			f, stop := r.switchover(r.groups[r.random.IntN(len(r.groups))].group), frozen([]unitRef{{node: r.randomNode(), unit: proxyUnit}}, 0, nil)
 			move := f.start
 			f.target, f.heal = stop.target+", "+f.target, stop.heal
 			f.start = func(ctx context.Context) error { return errors.Join(stop.start(ctx), move(ctx)) }
@@ -61,8 +61,8 @@ func proxyKinds() []kind {
 	}
 }
 
-// taken returns the nodes whose proxies the fault takes down.
-func (f *fault) taken() []string {
+// stoppedProxies returns the nodes whose proxies the fault takes down.
+func (f *fault) stoppedProxies() []string {
 	nodes := f.takes
 	for _, t := range f.touches {
 		if t.Unit == "" {

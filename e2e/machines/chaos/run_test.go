@@ -25,7 +25,7 @@ type run struct {
 	t      *testing.T
 	epoch  time.Time
 	random *rand.Rand
-	groups []*watched
+	groups []*recordedGroup
 	units  []history.Unit
 	faults []history.Fault
 	// snapshot is Consul's state when the groups formed, at snapshotEpoch.
@@ -33,8 +33,8 @@ type run struct {
 	snapshotEpoch uint64
 }
 
-// watched is a group with its recorder and a connection to each of its processes.
-type watched struct {
+// recordedGroup is a group with its recorder and a connection to each of its processes.
+type recordedGroup struct {
 	group
 	recorder  *recorder.Recorder
 	servers   map[*machine.Node]*goredis.Client
@@ -67,9 +67,9 @@ func start(ctx context.Context, t *testing.T, seed uint64) *run {
 
 const bringUpLimit = 90 * time.Second
 
-func (r *run) watch(ctx context.Context, g group) *watched {
+func (r *run) watch(ctx context.Context, g group) *recordedGroup {
 	password := strings.TrimRight(r.MustRedfleet(ctx, r.t, r.Nodes[0], "credentials", "show", g.inSpec()), "\n")
-	w := &watched{group: g, servers: map[*machine.Node]*goredis.Client{}}
+	w := &recordedGroup{group: g, servers: map[*machine.Node]*goredis.Client{}}
 	o := recorder.Options{Group: g.name, Durability: g.durability(), Servers: map[string]string{}, Proxies: map[string]string{}, Password: password,
 		Dial: r.Lab.Dial, Epoch: r.epoch, Writers: 1, WaitWriters: 1, WritePause: 20 * time.Millisecond, ProbePause: 50 * time.Millisecond, ReadPause: 200 * time.Millisecond}
 	for _, n := range r.Nodes {

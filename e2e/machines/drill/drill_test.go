@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// cut is how long the master's node is isolated, which is enough for a failover.
-const cut = 12 * time.Second
+// isolatedFor is how long the master's node is isolated, which is enough for a failover.
+const isolatedFor = 12 * time.Second
 
 // maxLag is the max_lag of the bounded group.
 const maxLag = 3 * time.Second
@@ -59,13 +59,13 @@ func TestDrillIsolate(t *testing.T) {
 	if tight.GapMS <= tight.CalmGapMS || tight.GapMS < 500 {
 		t.Errorf("no gap is shown, although the isolated master stopped before there was another: %+v", tight)
 	}
-	f.Whole(ctx, t)
+	f.WaitReplicated(ctx, t)
 }
 
 // isolate runs a drill, and checks its cleanup and the results common to all durability levels.
 func (o *operator) isolate(ctx context.Context, t *testing.T, group string) drill.Report {
 	t.Helper()
-	r, err := o.f.Lab.Run(ctx, o.binary, "drill", "isolate", group, "--yes", "--for", cut.String(), "--via", o.via+" {address}",
+	r, err := o.f.Lab.Run(ctx, o.binary, "drill", "isolate", group, "--yes", "--for", isolatedFor.String(), "--via", o.via+" {address}",
 		"--fleet", machinetest.FleetName, "--consul", o.f.Nodes[0].ConsulAddress(), "--key", o.key, "-o", "json")
 	var report drill.Report
 	if err == nil {
@@ -79,13 +79,13 @@ func (o *operator) isolate(ctx context.Context, t *testing.T, group string) dril
 	if report.MasterBefore == report.MasterAfter || report.MasterAfter == "" {
 		t.Errorf("nobody took over: %+v", report)
 	}
-	if !report.Whole || !report.Looked || !report.Cleaned || report.WholeMS < cut.Milliseconds() {
+	if !report.Whole || !report.Looked || !report.Cleaned || report.WholeMS < isolatedFor.Milliseconds() {
 		t.Errorf("the group did not heal after the cut, or nobody looked: %+v", report)
 	}
 	if report.Waited == 0 || report.LostWaited != 0 {
 		t.Errorf("of the writes that every replica had some are lost, or there were none: %+v", report)
 	}
-	gone(ctx, t, o.f)
+	waitCleanedUp(ctx, t, o.f)
 	o.f.WaitServing(ctx, t)
 	return report
 }
@@ -122,8 +122,8 @@ func newOperator(ctx context.Context, t *testing.T, f *machinetest.Fleet) *opera
 	return o
 }
 
-// gone waits until no node has the drill's nftables table or timer.
-func gone(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
+// waitCleanedUp waits until no node has the drill's nftables table or timer.
+func waitCleanedUp(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	for _, n := range f.Nodes {
 		for what, argv := range map[string][]string{

@@ -21,25 +21,25 @@ const downAfter = 5 * time.Second
 type crash struct {
 	name string
 	// before runs before the kill, and after once a new master is agreed. Either may be nil.
-	before, after func(context.Context, *scene) error
-	// again is the delay from the kill to starting the unit. If negative, systemd restarts it after
+	before, after func(context.Context, *scenario) error
+	// restartAfter is the delay from the kill to starting the unit. If negative, systemd restarts it after
 	// 1 s.
-	again time.Duration
-	// must is the expected number of failover requests, or anyNumber.
-	must int
+	restartAfter time.Duration
+	// requests is the expected number of failover requests, or anyNumber.
+	requests int
 }
 
 // anyNumber allows zero or one request, for cases in which the agent and the boot fence race.
 const anyNumber = -1
 
 func crashes() []crash {
-	list := []crash{{name: "its unit starts it again", again: -1, must: 1}}
+	list := []crash{{name: "its unit starts it again", restartAfter: -1, requests: 1}}
 	for _, delay := range []time.Duration{0, 20 * time.Millisecond, 50 * time.Millisecond, 300 * time.Millisecond, time.Second} {
-		list = append(list, crash{name: "it is started again after " + delay.String(), again: delay, must: anyNumber})
+		list = append(list, crash{name: "it is started again after " + delay.String(), restartAfter: delay, requests: anyNumber})
 	}
 	return append(list,
-		crash{name: "another asker holds the claim", before: holdClaim, after: endClaim, again: -1},
-		crash{name: "the claim cannot be had: Consul is gone", before: stopConsul, after: startConsul, again: -1})
+		crash{name: "another asker holds the claim", before: holdClaim, after: releaseClaim, restartAfter: -1},
+		crash{name: "the claim cannot be had: Consul is gone", before: stopConsul, after: startConsul, restartAfter: -1})
 }
 
 // TestEvidence checks that in every crash scenario only one server accepts writes at a time, no
@@ -54,29 +54,29 @@ func TestEvidence(t *testing.T) {
 			break // later cases depend on this one
 		}
 	}
-	s.judge(t)
+	s.checkHistory(t)
 }
 
 // crash runs one scenario and waits for the group to recover.
-func (s *scene) crash(ctx context.Context, t *testing.T, number int, c crash) {
-	old := s.Settled(ctx, t, s.password)
+func (s *scenario) crash(ctx context.Context, t *testing.T, number int, c crash) {
+	old := s.WaitSettled(ctx, t, s.password)
 	s.WaitServing(ctx, t)
 	machinetest.Check(t, s.ready(ctx, c.before))
-	asked, earlier := s.asked(ctx, t, old), machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit())
+	asked, earlier := s.countRequests(ctx, t, old), machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit())
 	f := history.Fault{Number: number, Kind: "kill -9 of the master", Target: old.Name + ", " + c.name, Start: s.recorder.Now(),
 		Claims: []history.Claim{claim()}}
-	machinetest.Check(t, kill(ctx, old, c.again))
+	machinetest.Check(t, kill(ctx, old, c.restartAfter))
 	f.Healed = s.recorder.Now()
-	now := s.other(ctx, t, old)
+	now := s.waitOtherMaster(ctx, t, old)
 	if log := strings.TrimPrefix(machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()), earlier); !strings.Contains(log, "by the rule follow") {
 		t.Errorf("the fence of %s did not make it a replica:\n%s", old.Name, log)
 	}
 	machinetest.Check(t, s.ready(ctx, c.after))
-	s.whole(ctx, t)
+	s.waitHealthy(ctx, t)
 	f.Whole = s.recorder.Now()
-	requests := s.asked(ctx, t, old) - asked
-	if requests > 1 || c.must != anyNumber && requests != c.must {
-		t.Errorf("%d requests to a sentinel for one crash\n%s", requests, s.said(ctx, t, old))
+	requests := s.countRequests(ctx, t, old) - asked
+	if requests > 1 || c.requests != anyNumber && requests != c.requests {
+		t.Errorf("%d requests to a sentinel for one crash\n%s", requests, s.agentJournal(ctx, t, old))
 	}
 	if requests == 0 { // Sentinel must detect the crash first
 		f.Claims[0].Gap = history.Unclaimed
@@ -102,8 +102,8 @@ func kill(ctx context.Context, n *machine.Node, again time.Duration) error {
 	return machinetest.Try(ctx, n, "/bin/sh", "-c", line)
 }
 
-// judge checks the clients' history against the claims and prints it.
-func (s *scene) judge(t *testing.T) {
+// checkHistory checks the clients' history against the claims and prints it.
+func (s *scenario) checkHistory(t *testing.T) {
 	h := history.History{Title: "kill -9 of the master", Groups: []history.Group{s.recorder.Stop()}, Faults: s.faults, Length: s.recorder.Now()}
 	result := history.Check(h)
 	for _, v := range result.Violations {

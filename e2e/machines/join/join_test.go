@@ -120,8 +120,8 @@ func TestJoin(t *testing.T) {
 	for _, n := range s.Nodes {
 		s.copyTo(ctx, t, n)
 	}
-	s.refusedBefore(ctx, t)
-	s.engineComesAlone(ctx, t)
+	s.checkInvalidJoins(ctx, t)
+	s.checkEngineInstall(ctx, t)
 
 	began := time.Now()
 	s.Each(t, s.Nodes, func(n *machine.Node) error {
@@ -135,7 +135,7 @@ func TestJoin(t *testing.T) {
 		return err
 	})
 	t.Logf("three machines joined, engines installed, in %.1f s", time.Since(began).Seconds())
-	s.noServerOfTheDistribution(ctx, t)
+	s.checkDistroUnitsMasked(ctx, t)
 
 	want(t, s.host(ctx, t, "apply", filepath.Join(s.dir, "fleet.toml"), "--key", filepath.Join(s.dir, "fleet.key"), "--token-file", s.token("operator")), 0, "applied")
 	var last machine.Result
@@ -148,10 +148,10 @@ func TestJoin(t *testing.T) {
 		last = s.host(ctx, t, "events", "--fleet", fleetName, "--token-file", s.token("viewer"))
 		return last.Code == 0 && strings.Contains(last.Stdout, "state is serving")
 	})
-	want(t, s.host(ctx, t, "apply", changed(t, s.dir), "--key", filepath.Join(s.dir, "fleet.key"), "--token-file", s.token("viewer")),
+	want(t, s.host(ctx, t, "apply", extendedSpec(t, s.dir), "--key", filepath.Join(s.dir, "fleet.key"), "--token-file", s.token("viewer")),
 		1, `missing permission key "redfleet/shop/spec" write`)
-	s.onceMore(ctx, t)
-	s.refusedAfter(ctx, t)
+	s.checkSecondJoin(ctx, t)
+	s.checkConflictingJoins(ctx, t)
 	t.Run("upgrade", func(t *testing.T) { s.upgradeWithACLs(ctx, t) })
 	for _, n := range s.Nodes {
 		for _, unit := range []string{"redfleet-agent", "redfleet-coordinator"} {
@@ -162,8 +162,8 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// changed writes a copy of the spec with an extra valid group and returns its path.
-func changed(t *testing.T, dir string) string {
+// extendedSpec writes a copy of the spec with an extra valid group and returns its path.
+func extendedSpec(t *testing.T, dir string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(dir, "fleet.toml"))
 	machinetest.Check(t, err)
@@ -173,8 +173,8 @@ func changed(t *testing.T, dir string) string {
 	return path
 }
 
-// refusedBefore checks that invalid joins are explained and change nothing.
-func (s *site) refusedBefore(ctx context.Context, t *testing.T) {
+// checkInvalidJoins checks that invalid joins are explained and change nothing.
+func (s *site) checkInvalidJoins(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n := s.Nodes[0]
 	before := s.etc(ctx, t, n)
@@ -206,9 +206,9 @@ func (s *site) refusedBefore(ctx context.Context, t *testing.T) {
 	}
 }
 
-// engineComesAlone checks that apt survives a killed join, so that the next join waits for it
+// checkEngineInstall checks that apt survives a killed join, so that the next join waits for it
 // (hazard M5), and that an apt failure points to the journal.
-func (s *site) engineComesAlone(ctx context.Context, t *testing.T) {
+func (s *site) checkEngineInstall(ctx context.Context, t *testing.T) {
 	t.Helper()
 	const unit = "redfleet-engine-install.service"
 	n := s.Nodes[2]
@@ -229,9 +229,9 @@ func (s *site) etc(ctx context.Context, t *testing.T, n *machine.Node) string {
 		"cd /etc/redfleet && ls -l --full-time && cat *.toml && ls /etc/systemd/system /etc/systemd/system/multi-user.target.wants")
 }
 
-// noServerOfTheDistribution checks that Debian's Redis units are masked and never started, and that
+// checkDistroUnitsMasked checks that Debian's Redis units are masked and never started, and that
 // the standard ports are free (hazard E2).
-func (s *site) noServerOfTheDistribution(ctx context.Context, t *testing.T) {
+func (s *site) checkDistroUnitsMasked(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for _, n := range s.Nodes {
 		for _, unit := range []string{"redis-server.service", "redis-sentinel.service"} {
@@ -249,8 +249,8 @@ func (s *site) noServerOfTheDistribution(ctx context.Context, t *testing.T) {
 	}
 }
 
-// onceMore checks that a second join succeeds without changing files or restarting Redis.
-func (s *site) onceMore(ctx context.Context, t *testing.T) {
+// checkSecondJoin checks that a second join succeeds without changing files or restarting Redis.
+func (s *site) checkSecondJoin(ctx context.Context, t *testing.T) {
 	t.Helper()
 	n := s.Nodes[1]
 	files := machinetest.Run(ctx, t, n, "sh", "-c", "cd /etc/redfleet && ls -l --full-time")
@@ -266,9 +266,9 @@ func (s *site) onceMore(ctx context.Context, t *testing.T) {
 	}
 }
 
-// refusedAfter checks that join refuses the key of another fleet with the same name, and a node
+// checkConflictingJoins checks that join refuses the key of another fleet with the same name, and a node
 // name that is in use.
-func (s *site) refusedAfter(ctx context.Context, t *testing.T) {
+func (s *site) checkConflictingJoins(ctx context.Context, t *testing.T) {
 	t.Helper()
 	other := filepath.Join(t.TempDir(), "other")
 	r, err := s.Lab.Run(ctx, s.binary, "init", "--fleet", fleetName, "--dir", other, "--nodes", "n1=198.51.100.11,n2=198.51.100.12,n3=198.51.100.13")

@@ -25,7 +25,7 @@ func TestJoinBehindNAT(t *testing.T) {
 	}
 	f.Install(ctx, t)
 	f.Join(ctx, t, f.Nodes[:2]...)
-	f.HaveKey(ctx, t, n)
+	f.CopyKey(ctx, t, n)
 	machinetest.Run(ctx, t, n, "redfleet", "join", "--key", "/root/fleet.key", "--ignore", "hugepages", "--coordinator", "--proxy",
 		"--address", outside, "--bind", n.Address.String())
 	f.Apply(ctx, t, f.Spec(""))

@@ -21,7 +21,7 @@ import (
 )
 
 // clusterRow selects the suite's engine or, if beside is set, an engine from .ci/engines.
-type clusterRow struct{ engine, version, suite, beside string }
+type clusterRow struct{ engine, version, suite, additional string }
 
 // TestClusters checks creation, failover and growth from three to four shards on each engine,
 // comparing a key in every slot after each step. It prints a table of timings.
@@ -34,29 +34,29 @@ func TestClusters(t *testing.T) {
 		{"valkey", "8.1", "trixie", ""},
 		{"valkey", "9.1", "trixie", "valkey-9.1.0"},
 	} {
-		t.Run(r.engine+" "+r.version, func(t *testing.T) { table = append(table, r.live(t)) })
+		t.Run(r.engine+" "+r.version, func(t *testing.T) { table = append(table, r.lifeCycle(t)) })
 	}
 	fmt.Println(strings.Join(table, "\n"))
 }
 
-func (r clusterRow) live(t *testing.T) string {
+func (r clusterRow) lifeCycle(t *testing.T) string {
 	ctx := machinetest.Context(t, 6*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 4, Suite: r.suite, Engine: r.engine})
 	f.Install(ctx, t)
 	spec := fmt.Sprintf("engine = %q\n", r.engine)
-	if r.beside != "" {
-		putEngine(ctx, t, f, r.beside)
+	if r.additional != "" {
+		putEngine(ctx, t, f, r.additional)
 		spec = fmt.Sprintf("engine = { name = %q, version = %q }\n", r.engine, r.version)
 	}
 	f.Join(ctx, t)
 	began := time.Now()
-	c := f.MakeCluster(ctx, t, spec+"[group.cluster]\nnode_timeout = \"2s\"\n")
+	c := f.CreateCluster(ctx, t, spec+"[group.cluster]\nnode_timeout = \"2s\"\n")
 	created := time.Since(began)
 	c.Fill(ctx, t)
 
 	began = time.Now()
 	failover := c.KillMaster(ctx, t, 0)
-	c.Verified(ctx, t)
+	c.WaitVerified(ctx, t)
 	spread := time.Since(began)
 	c.Fill(ctx, t)
 
@@ -66,18 +66,18 @@ func (r clusterRow) live(t *testing.T) string {
 	if out.Code != 0 {
 		t.Fatalf("redfleet cluster scale: exit status %d", out.Code)
 	}
-	shards := c.Verified(ctx, t).Shards
+	shards := c.WaitVerified(ctx, t).Shards
 	scaled := time.Since(began)
 	if len(shards) != 4 || slices.ContainsFunc(shards, func(s fleet.ShardStatus) bool { return s.Slots.Count() != fleet.SlotCount/4 || len(s.Replicas) != 1 }) {
 		t.Fatalf("the shards are %+v, want four with a replica and a quarter of the slots each", shards)
 	}
 	c.Fill(ctx, t)
-	return fmt.Sprintf("| %s %s | %s | %.1f s | %.1f s | %.1f s | %.1f s |", r.engine, r.runs(ctx, t, c), r.suite,
+	return fmt.Sprintf("| %s %s | %s | %.1f s | %.1f s | %.1f s | %.1f s |", r.engine, r.checkEngine(ctx, t, c), r.suite,
 		created.Seconds(), failover.Seconds(), spread.Seconds(), scaled.Seconds())
 }
 
-// runs checks that all instances run the row's engine, and returns its version.
-func (r clusterRow) runs(ctx context.Context, t *testing.T, c *machinetest.Cluster) (version string) {
+// checkEngine checks that all instances run the row's engine, and returns its version.
+func (r clusterRow) checkEngine(ctx context.Context, t *testing.T, c *machinetest.Cluster) (version string) {
 	t.Helper()
 	for _, s := range slices.Concat(c.Shards...) {
 		says, err := c.Info(ctx, s, "INFO", "server")

@@ -90,7 +90,7 @@ func testTooOld(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: 1, Suite: "bookworm", Engines: machine.BullseyeRedis})
 	f.Install(ctx, t)
-	f.HaveKey(ctx, t, f.Nodes...)
+	f.CopyKey(ctx, t, f.Nodes...)
 	for _, n := range f.Nodes {
 		r, err := f.TryJoin(ctx, n)
 		const reason = "6.2 or later is required: older versions lack sentinel-pass"

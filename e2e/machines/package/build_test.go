@@ -72,8 +72,8 @@ func TestLintian(t *testing.T) {
 // umask, and that a later commit has a higher version.
 func TestReproducible(t *testing.T) {
 	ctx := machinetest.Context(t, 4*time.Minute)
-	one := next(ctx, t, t.TempDir(), "022", "TZ=Asia/Tokyo")
-	two := next(ctx, t, filepath.Join(t.TempDir(), "deeper", "down"), "077", "TZ=America/New_York", "LANG=de_DE.UTF-8")
+	one := nextPackage(ctx, t, t.TempDir(), "022", "TZ=Asia/Tokyo")
+	two := nextPackage(ctx, t, filepath.Join(t.TempDir(), "deeper", "down"), "077", "TZ=America/New_York", "LANG=de_DE.UTF-8")
 	a, err := os.ReadFile(one)
 	machinetest.Check(t, err)
 	b, err := os.ReadFile(two)
@@ -86,9 +86,9 @@ func TestReproducible(t *testing.T) {
 	command(ctx, t, nil, "dpkg", "--compare-versions", strings.TrimSpace(follows), "gt", strings.TrimSpace(is))
 }
 
-// next builds an upgrade package from an empty commit on top of HEAD, in a clone. Uncommitted
+// nextPackage builds an upgrade package from an empty commit on top of HEAD, in a clone. Uncommitted
 // changes are not included.
-func next(ctx context.Context, t testing.TB, dir, umask string, env ...string) string {
+func nextPackage(ctx context.Context, t testing.TB, dir, umask string, env ...string) string {
 	t.Helper()
 	env = append(env, "GIT_AUTHOR_DATE=2099-01-01T00:00:00Z", "GIT_COMMITTER_DATE=2099-01-01T00:00:00Z")
 	return packageOf(ctx, t, dir, umask, env, "-c", "user.name=test", "-c", "user.email=test@example.com",

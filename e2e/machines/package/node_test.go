@@ -68,8 +68,8 @@ func (h host) audit() {
 	}
 }
 
-// says checks that out contains each string in want.
-func (h host) says(out string, want ...string) {
+// wantOutput checks that out contains each string in want.
+func (h host) wantOutput(out string, want ...string) {
 	h.t.Helper()
 	for _, text := range want {
 		if !strings.Contains(out, text) {
@@ -137,8 +137,8 @@ func (h host) member() {
 	h.run("redis-cli", "set", "kept", "data")
 }
 
-// data checks that Redis still has the key that member wrote.
-func (h host) data() {
+// checkData checks that Redis still has the key that member wrote.
+func (h host) checkData() {
 	h.t.Helper()
 	if got := strings.TrimSpace(h.run("redis-cli", "get", "kept")); got != "data" {
 		h.t.Errorf("the key that was written is %q now", got)

@@ -18,9 +18,9 @@ func removeAndReinstall(h host) {
 	servers := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
 	data := h.files("/var/lib/redfleet")
 	out := h.run("apt-get", "remove", "--yes", "redfleet")
-	h.says(out, "these instances keep running", redis, sentinel, "systemctl stop UNIT", "or the host reboots", "Reinstall the package")
-	h.same(servers)
-	h.data()
+	h.wantOutput(out, "these instances keep running", redis, sentinel, "systemctl stop UNIT", "or the host reboots", "Reinstall the package")
+	h.checkNotRestarted(servers)
+	h.checkData()
 	for _, unit := range []string{agent, coordinator} {
 		if got := h.state(unit); got != "inactive" {
 			h.t.Errorf("%s is %s after a removal", unit, got)
@@ -45,11 +45,11 @@ func removeAndReinstall(h host) {
 	if got := h.files("/var/lib/redfleet"); got != data {
 		h.t.Errorf("the data changed by removal and boot:\n%s\nwas\n%s", got, data)
 	}
-	h.says(h.install(deb), "redfleet was reinstalled")
+	h.wantOutput(h.install(deb), "redfleet was reinstalled")
 	h.unit(agent)
 	h.unit(coordinator)
 	h.run("systemctl", "start", redis, sentinel)
-	h.data()
+	h.checkData()
 	if got := h.property(redis, "Restart"); got != "always" {
 		h.t.Errorf("the unit of the time without the package is still there: Restart=%s", got)
 	}
@@ -65,12 +65,12 @@ func failedRemoval(h host) {
 		h.t.Errorf("it is removed although its prerm failed:\n%s", out)
 	}
 	h.unit(agent)
-	h.same(before)
+	h.checkNotRestarted(before)
 	h.audit()
 	// An upgrade still works, because dpkg falls back to the new prerm.
 	h.install(variant{version: "9999:2"}.build(h.ctx, h.t))
-	h.same(before)
-	h.data()
+	h.checkNotRestarted(before)
+	h.checkData()
 }
 
 // purgeAndReinstall checks that a purge keeps and lists the data and keys.
@@ -83,8 +83,8 @@ func purgeAndReinstall(h host) {
 	servers := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
 	data, key := h.files("/var/lib/redfleet"), h.files("/etc/redfleet/fleet.key")
 	out := h.run("apt-get", "purge", "--yes", "redfleet")
-	h.says(out, "data and keys are not purged", "/var/lib/redfleet/redis-main-6379", "/etc/redfleet/fleet.key", "/etc/redfleet/consul.token")
-	h.same(servers)
+	h.wantOutput(out, "data and keys are not purged", "/var/lib/redfleet/redis-main-6379", "/etc/redfleet/fleet.key", "/etc/redfleet/consul.token")
+	h.checkNotRestarted(servers)
 	if h.files("/var/lib/redfleet") != data || h.files("/etc/redfleet/fleet.key") != key {
 		h.t.Error("the purge changed data or key")
 	}
@@ -93,10 +93,10 @@ func purgeAndReinstall(h host) {
 		h.t.Errorf("what is left besides data and keys:\n%s", got)
 	}
 	out = h.install(deb)
-	h.says(out, "installed but not running yet", "/var/lib/redfleet has data of an earlier installation")
-	h.same(servers)
+	h.wantOutput(out, "installed but not running yet", "/var/lib/redfleet has data of an earlier installation")
+	h.checkNotRestarted(servers)
 	if h.files("/var/lib/redfleet") != data || h.state(agent) != "inactive" {
 		h.t.Errorf("an installation over what was left changed it, or started the agent (%s)", h.state(agent))
 	}
-	h.data()
+	h.checkData()
 }

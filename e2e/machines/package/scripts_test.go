@@ -53,7 +53,7 @@ func maintainerScripts(t *testing.T, suite string) {
 
 func freshInstall(h host) {
 	deb := machinetest.Package(h.ctx, h.t)
-	h.says(h.install(deb), "installed but not running yet", "redfleet join")
+	h.wantOutput(h.install(deb), "installed but not running yet", "redfleet join")
 	for unit, want := range map[string]string{agent: "disabled", coordinator: "disabled", redis: "disabled", sentinel: "disabled"} {
 		if got, _ := h.try("systemctl", "is-enabled", unit); strings.TrimSpace(got) != want {
 			h.t.Errorf("%s is %s", unit, got)
@@ -69,8 +69,8 @@ func freshInstall(h host) {
 			h.t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
-	h.says(h.run("getent", "passwd", "redfleet"), "/var/lib/redfleet:/usr/sbin/nologin")
-	h.says(h.run("redfleet", "version"), "redfleet ")
+	h.wantOutput(h.run("getent", "passwd", "redfleet"), "/var/lib/redfleet:/usr/sbin/nologin")
+	h.wantOutput(h.run("redfleet", "version"), "redfleet ")
 	// Reinstalling the same package must change nothing.
 	before := h.files("/etc")
 	h.install(deb)
@@ -84,7 +84,7 @@ func withoutSystemd(h host) {
 	deb := h.put(machinetest.Package(h.ctx, h.t))
 	h.run("mount", "--bind", "/", "/mnt") // without /run, /proc and /dev
 	out := h.run("chroot", "/mnt", "dpkg", "--install", deb)
-	h.says(out, "systemd is not running", "redfleet join")
+	h.wantOutput(out, "systemd is not running", "redfleet join")
 	h.run("chroot", "/mnt", "dpkg", "--remove", "redfleet")
 	h.run("chroot", "/mnt", "dpkg", "--install", deb)
 	h.run("umount", "/mnt")
@@ -103,7 +103,7 @@ func distributionsRedis(h host) {
 	h.run("redis-cli", "save")
 	before := h.unit("redis-server.service")
 	out := h.install(machinetest.Package(h.ctx, h.t))
-	h.says(out, "The distribution's redis-server.service is running; it and its data were not changed", "is refused on this host")
+	h.wantOutput(out, "The distribution's redis-server.service is running; it and its data were not changed", "is refused on this host")
 	if after := h.unit("redis-server.service"); after != before {
 		h.t.Errorf("the distribution's server was %+v and is %+v", before, after)
 	}
@@ -128,7 +128,7 @@ func upgrade(h host) {
 	servers := []machinetest.Instance{h.unit(redis), h.unit(sentinel)}
 	daemons := []machinetest.Instance{h.unit(agent), h.unit(coordinator)}
 	h.install(variant{version: "9999:1"}.build(h.ctx, h.t))
-	h.same(servers)
+	h.checkNotRestarted(servers)
 	for _, was := range daemons {
 		if is := h.unit(was.Unit); is.PID == was.PID || is.Invocation == was.Invocation {
 			h.t.Errorf("%s is not restarted by an upgrade: %+v", was.Unit, is)
@@ -146,16 +146,16 @@ func upgrade(h host) {
 	if got := h.state(coordinator); got != "inactive" {
 		h.t.Errorf("a coordinator that was stopped is %s after an upgrade", got)
 	}
-	h.same(append(servers, before))
+	h.checkNotRestarted(append(servers, before))
 	// Run the engine's maintainer scripts, as its upgrade would.
 	machinetest.Check(h.t, h.PutFile(h.ctx, "/usr/sbin/policy-rc.d", []byte("#!/bin/sh\nexit 0\n"), 0o755))
 	h.run("env", "DPKG_ROOT=", "dpkg-reconfigure", "redis-server")
-	h.same(append(servers, before))
-	h.data()
+	h.checkNotRestarted(append(servers, before))
+	h.checkData()
 }
 
-// same checks that none of the units was restarted.
-func (h host) same(before []machinetest.Instance) {
+// checkNotRestarted checks that none of the units was restarted.
+func (h host) checkNotRestarted(before []machinetest.Instance) {
 	h.t.Helper()
 	for _, was := range before {
 		if is := h.unit(was.Unit); is != was {
@@ -175,7 +175,7 @@ func failedUpgrade(h host) {
 		h.t.Errorf("a package whose preinst fails is installed:\n%s", out)
 	}
 	h.audit()
-	h.same(before)
+	h.checkNotRestarted(before)
 	if got := h.run("dpkg-query", "--show", "redfleet"); got != version {
 		h.t.Errorf("after the failed upgrade it is %q, before it was %q", got, version)
 	}
@@ -183,14 +183,14 @@ func failedUpgrade(h host) {
 	if out, code := h.try("dpkg", "--install", h.put(variant{version: "9999:2", fail: "postinst"}.build(h.ctx, h.t))); code == 0 {
 		h.t.Errorf("a package whose postinst fails is installed:\n%s", out)
 	}
-	h.says(h.run("dpkg", "--audit"), "redfleet")
-	h.same(before)
+	h.wantOutput(h.run("dpkg", "--audit"), "redfleet")
+	h.checkNotRestarted(before)
 	h.install(variant{version: "9999:3"}.build(h.ctx, h.t))
-	h.same(before[:2])
+	h.checkNotRestarted(before[:2])
 	if is := h.unit(agent); is == before[2] {
 		h.t.Error("the repairing upgrade did not restart the agent")
 	}
-	h.data()
+	h.checkData()
 }
 
 func changedConffile(h host) {
@@ -206,8 +206,8 @@ func changedConffile(h host) {
 	if code == 0 {
 		h.t.Errorf("dpkg replaced or kept a changed file without being told:\n%s", out)
 	}
-	h.says(out, "/etc/redfleet/agent.toml")
-	h.same(before)
+	h.wantOutput(out, "/etc/redfleet/agent.toml")
+	h.checkNotRestarted(before)
 	h.unit(agent)
 	// Keep the local file, as with unattended-upgrades; the new one is saved next to it.
 	h.run("dpkg", "--configure", "--force-confold", "redfleet")
@@ -215,8 +215,8 @@ func changedConffile(h host) {
 	if got := h.run("cat", "/etc/redfleet/agent.toml"); got != mine {
 		h.t.Errorf("agent.toml was changed by an upgrade:\n%s", got)
 	}
-	h.says(h.run("cat", "/etc/redfleet/agent.toml.dpkg-dist"), "# new in this version")
-	h.same(before)
+	h.wantOutput(h.run("cat", "/etc/redfleet/agent.toml.dpkg-dist"), "# new in this version")
+	h.checkNotRestarted(before)
 	h.unit(agent)
-	h.data()
+	h.checkData()
 }

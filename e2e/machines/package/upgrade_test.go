@@ -19,12 +19,12 @@ import (
 //suite:ci
 func TestUpgradeWhileAClientWrites(t *testing.T) {
 	ctx := machinetest.Context(t, 6*time.Minute)
-	upgradeTo(ctx, t, next(ctx, t, t.TempDir(), "022"))
+	upgradeTo(ctx, t, nextPackage(ctx, t, t.TempDir(), "022"))
 }
 
-// TestUpgradeOfTheFirstRelease checks the upgrade from 0.1.0. agent.toml has changed both in the
+// TestUpgradeFrom010 checks the upgrade from 0.1.0. agent.toml has changed both in the
 // package and on the node, whose copy is kept.
-func TestUpgradeOfTheFirstRelease(t *testing.T) {
+func TestUpgradeFrom010(t *testing.T) {
 	const release = "01d2c8b"
 	ctx := machinetest.Context(t, 8*time.Minute)
 	newer := machinetest.Package(ctx, t)

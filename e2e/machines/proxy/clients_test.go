@@ -18,8 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// patience is how long a command may take.
-const patience = 5 * time.Second
+// commandTimeout is how long a command may take.
+const commandTimeout = 5 * time.Second
 
 // counter increments a key until a command fails, is lost or is applied twice.
 type counter struct {
@@ -50,13 +50,13 @@ func startCounter(ctx context.Context, t *testing.T, name string, incr func() (i
 		}
 	})
 	t.Cleanup(func() { stop(); running.Wait() })
-	c.goesOn(t)
+	c.checkProgress(t)
 	return c
 }
 
-// goesOn waits for 100 more commands and checks that none has failed. It returns the highest
+// checkProgress waits for 100 more commands and checks that none has failed. It returns the highest
 // latency since the last call.
-func (c *counter) goesOn(t *testing.T) (longest time.Duration) {
+func (c *counter) checkProgress(t *testing.T) (longest time.Duration) {
 	t.Helper()
 	var want int64
 	waittest.For(t, time.Minute, "more commands of "+c.name, func() bool {
@@ -74,23 +74,23 @@ func (c *counter) goesOn(t *testing.T) (longest time.Duration) {
 	return longest
 }
 
-// hearing starts a counter on go-redis, with maintenance notifications and no retries.
-func (s *site) hearing(ctx context.Context, t *testing.T, addr string) *counter {
+// notifiedCounter starts a counter on go-redis, with maintenance notifications and no retries.
+func (s *site) notifiedCounter(ctx context.Context, t *testing.T, addr string) *counter {
 	t.Helper()
 	client := goredis.NewClient(&goredis.Options{
-		Addr: addr, Password: s.password, Protocol: 3, Dialer: s.Lab.Dial, MaxRetries: -1, ReadTimeout: patience,
+		Addr: addr, Password: s.password, Protocol: 3, Dialer: s.Lab.Dial, MaxRetries: -1, ReadTimeout: commandTimeout,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeEnabled},
 	})
 	t.Cleanup(func() { _ = client.Close() })
 	return startCounter(ctx, t, "go-redis", func() (int64, error) { return client.Incr(ctx, t.Name()+":go-redis").Result() })
 }
 
-// deaf starts a counter on one RESP2 connection that never reconnects.
-func (s *site) deaf(ctx context.Context, t *testing.T, addr string) *counter {
+// plainCounter starts a counter on one RESP2 connection that never reconnects.
+func (s *site) plainCounter(ctx context.Context, t *testing.T, addr string) *counter {
 	t.Helper()
 	conn, replies := s.logIn(ctx, t, addr)
 	return startCounter(ctx, t, "the plain client", func() (n int64, err error) {
-		reply, err := ask(conn, replies, "INCR", t.Name()+":plain")
+		reply, err := send(conn, replies, "INCR", t.Name()+":plain")
 		if _, unread := fmt.Sscanf(reply, ":%d", &n); err == nil && unread != nil {
 			err = fmt.Errorf("the reply is %q", reply)
 		}
@@ -108,7 +108,7 @@ func (s *site) idle(ctx context.Context, t *testing.T, addr string, n int) (stil
 	}
 	return func() {
 		for conn, replies := range all {
-			if reply, err := ask(conn, replies, "EXISTS", "nothing"); reply != ":0\r\n" {
+			if reply, err := send(conn, replies, "EXISTS", "nothing"); reply != ":0\r\n" {
 				t.Fatalf("an idle connection gets %q, %v", reply, err)
 			}
 		}
@@ -121,19 +121,19 @@ func (s *site) logIn(ctx context.Context, t *testing.T, addr string) (net.Conn, 
 	machinetest.Check(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	replies := bufio.NewReader(conn)
-	if reply, err := ask(conn, replies, "AUTH", s.password); reply != "+OK\r\n" {
+	if reply, err := send(conn, replies, "AUTH", s.password); reply != "+OK\r\n" {
 		t.Fatalf("logging in at %s: %q, %v", addr, reply, err)
 	}
 	return conn, replies
 }
 
-// ask sends a command and reads a one-line reply.
-func ask(conn net.Conn, replies *bufio.Reader, words ...string) (string, error) {
+// send sends a command and reads a one-line reply.
+func send(conn net.Conn, replies *bufio.Reader, words ...string) (string, error) {
 	command := fmt.Sprintf("*%d\r\n", len(words))
 	for _, w := range words {
 		command += fmt.Sprintf("$%d\r\n%s\r\n", len(w), w)
 	}
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(commandTimeout)); err != nil {
 		return "", err
 	}
 	if _, err := conn.Write([]byte(command)); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// virtual is an unused address in the lab network.
-const virtual = "198.51.100.100"
+// virtualAddress is an unused address in the lab network.
+const virtualAddress = "198.51.100.100"
 
 // site is a three-node group with a proxy on each node, and an application host with only a proxy.
 type site struct {
@@ -41,7 +41,7 @@ func newSite(ctx context.Context, t *testing.T) *site {
 	f.WaitServing(ctx, t)
 	s.password = f.Password(ctx, t)
 	f.Each(t, f.Nodes, func(n *machine.Node) error {
-		flags, want := []string{"--virtual-address", virtual}, at(virtual)
+		flags, want := []string{"--virtual-address", virtualAddress}, at(virtualAddress)
 		switch n {
 		case s.app:
 			flags, want = []string{"--fleet", machinetest.FleetName}, at(n.Address)
@@ -94,8 +94,8 @@ func (s *site) noKey(ctx context.Context, t *testing.T) {
 	}
 }
 
-// named waits until Consul DNS resolves a tag of the proxy service to nodes.
-func (s *site) named(ctx context.Context, t *testing.T, tag string, nodes []*machine.Node) {
+// waitDNS waits until Consul DNS resolves a tag of the proxy service to nodes.
+func (s *site) waitDNS(ctx context.Context, t *testing.T, tag string, nodes []*machine.Node) {
 	t.Helper()
 	var want []string
 	for _, n := range nodes {
@@ -109,25 +109,25 @@ func (s *site) named(ctx context.Context, t *testing.T, tag string, nodes []*mac
 }
 
 func (s *site) name(ctx context.Context, t *testing.T) {
-	s.named(ctx, t, "main", s.Nodes)
-	s.named(ctx, t, "main-read", s.Nodes)
+	s.waitDNS(ctx, t, "main", s.Nodes)
+	s.waitDNS(ctx, t, "main-read", s.Nodes)
 }
 
-// unnoticed checks that no command through the application host's proxy fails during change.
-func (s *site) unnoticed(ctx context.Context, t *testing.T, change func()) {
+// checkNoErrors checks that no command through the application host's proxy fails during change.
+func (s *site) checkNoErrors(ctx context.Context, t *testing.T, change func()) {
 	t.Helper()
-	hearing, deaf := s.hearing(ctx, t, at(s.app.Address)), s.deaf(ctx, t, at(s.app.Address))
+	hearing, deaf := s.notifiedCounter(ctx, t, at(s.app.Address)), s.plainCounter(ctx, t, at(s.app.Address))
 	began := time.Now()
 	change()
 	took := time.Since(began)
 	fmt.Printf("proxied change=%s failed=0 broken=0 took_ms=%d longest_plain_ms=%d longest_go_redis_ms=%d\n", t.Name()[len("TestProxies/"):],
-		took.Milliseconds(), deaf.goesOn(t).Milliseconds(), hearing.goesOn(t).Milliseconds())
+		took.Milliseconds(), deaf.checkProgress(t).Milliseconds(), hearing.checkProgress(t).Milliseconds())
 }
 
 // reload checks that a reload rejects an invalid file and applies a valid one, whose Unix socket
 // any user can reach.
 func (s *site) reload(ctx context.Context, t *testing.T) {
-	s.unnoticed(ctx, t, func() {
+	s.checkNoErrors(ctx, t, func() {
 		machinetest.Shell(ctx, t, s.app, `printf '[group.main]\nsoket = "/run/redfleet-proxy/main.sock"\n' >>/etc/redfleet/proxy.toml`)
 		if r, err := s.app.Run(ctx, "systemctl", "reload", join.ProxyUnit); err != nil || r.Code == 0 {
 			t.Errorf("a faulty file is reloaded (%v)", err)
@@ -147,7 +147,7 @@ func (s *site) socketAnswers(ctx context.Context, t *testing.T) {
 func (s *site) restart(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
 	stillThere := s.idle(ctx, t, at(s.app.Address), 2000)
-	s.unnoticed(ctx, t, func() { machinetest.Shell(ctx, t, s.app, "systemctl restart "+join.ProxyUnit) })
+	s.checkNoErrors(ctx, t, func() { machinetest.Shell(ctx, t, s.app, "systemctl restart "+join.ProxyUnit) })
 	stillThere()
 	if after, _ := program(ctx, t, s.app); after == before {
 		t.Error("it is the same process")
@@ -157,7 +157,7 @@ func (s *site) restart(ctx context.Context, t *testing.T) {
 
 func (s *site) upgrade(ctx context.Context, t *testing.T) {
 	before, _ := program(ctx, t, s.app)
-	s.unnoticed(ctx, t, func() {
+	s.checkNoErrors(ctx, t, func() {
 		machinetest.Shell(ctx, t, s.app, "dpkg --install /root/redfleet.deb")
 		waittest.For(t, waittest.Limit, "the same process runs the new file", func() bool {
 			pid, file := program(ctx, t, s.app)
@@ -167,12 +167,12 @@ func (s *site) upgrade(ctx context.Context, t *testing.T) {
 }
 
 func (s *site) stop(ctx context.Context, t *testing.T) {
-	hearing := s.hearing(ctx, t, at(s.app.Address))
+	hearing := s.notifiedCounter(ctx, t, at(s.app.Address))
 	began := time.Now()
 	machinetest.Shell(ctx, t, s.app, "systemctl stop "+join.ProxyUnit)
 	took := time.Since(began)
-	fmt.Printf("proxied change=stop failed=0 took_ms=%d longest_go_redis_ms=%d\n", took.Milliseconds(), hearing.goesOn(t).Milliseconds())
-	s.named(ctx, t, "main", s.nodes)
+	fmt.Printf("proxied change=stop failed=0 took_ms=%d longest_go_redis_ms=%d\n", took.Milliseconds(), hearing.checkProgress(t).Milliseconds())
+	s.waitDNS(ctx, t, "main", s.nodes)
 	if all := s.WaitServing(ctx, t).Proxies; len(all) != 4 || all[3].State != string(fleet.ProxyStopped) {
 		t.Errorf("status shows the proxies %+v", all)
 	}
@@ -183,21 +183,21 @@ func (s *site) withoutConsul(ctx context.Context, t *testing.T) {
 	began := time.Now()
 	machinetest.Shell(ctx, t, s.app, "systemctl start "+join.ProxyUnit)
 	fmt.Printf("proxied change=start_without_consul took_ms=%d\n", time.Since(began).Milliseconds())
-	s.deaf(ctx, t, at(s.app.Address))
+	s.plainCounter(ctx, t, at(s.app.Address))
 	machinetest.Shell(ctx, t, s.app, "redfleet proxy --ready; systemctl start consul")
-	s.named(ctx, t, "main", s.Nodes)
+	s.waitDNS(ctx, t, "main", s.Nodes)
 }
 
-// holder waits until exactly one running node has the virtual address and accepts connections, and
+// waitAddressOwner waits until exactly one running node has the virtual address and accepts connections, and
 // returns that node.
-func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
+func (s *site) waitAddressOwner(ctx context.Context, t *testing.T) *machine.Node {
 	t.Helper()
 	var have []*machine.Node
 	waittest.For(t, waittest.Limit, "one machine has the virtual address", func() bool {
 		have = slices.DeleteFunc(slices.Clone(s.nodes), func(n *machine.Node) bool {
-			return !n.On() || machinetest.Shell(ctx, t, n, "ip -brief address show to "+virtual) == ""
+			return !n.On() || machinetest.Shell(ctx, t, n, "ip -brief address show to "+virtualAddress) == ""
 		})
-		return len(have) == 1 && s.connects(ctx, at(virtual))
+		return len(have) == 1 && s.connects(ctx, at(virtualAddress))
 	})
 	return have[0]
 }
@@ -205,12 +205,12 @@ func (s *site) holder(ctx context.Context, t *testing.T) *machine.Node {
 // addressStays checks that the virtual address and its connections survive a proxy restart, an
 // upgrade and a repeated join.
 func (s *site) addressStays(ctx context.Context, t *testing.T) {
-	n := s.holder(ctx, t)
-	deaf := s.deaf(ctx, t, at(virtual))
-	machinetest.Shell(ctx, t, n, "systemctl restart "+join.ProxyUnit+"; dpkg --install /root/redfleet.deb; redfleet join --proxy --virtual-address "+virtual)
+	n := s.waitAddressOwner(ctx, t)
+	deaf := s.plainCounter(ctx, t, at(virtualAddress))
+	machinetest.Shell(ctx, t, n, "systemctl restart "+join.ProxyUnit+"; dpkg --install /root/redfleet.deb; redfleet join --proxy --virtual-address "+virtualAddress)
 	time.Sleep(5 * time.Second) // keepalived would have moved it by now
-	deaf.goesOn(t)
-	if now := s.holder(ctx, t); now != n {
+	deaf.checkProgress(t)
+	if now := s.waitAddressOwner(ctx, t); now != n {
 		t.Errorf("it went from %s to %s", n.Name, now.Name)
 	}
 }
@@ -224,41 +224,41 @@ func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
 			return r.Code == code && strings.Contains(r.Stdout, text)
 		})
 	}
-	holder := s.holder(ctx, t)
-	verifySays(0, holder.Name+" has "+virtual)
+	holder := s.waitAddressOwner(ctx, t)
+	verifySays(0, holder.Name+" has "+virtualAddress)
 	other := s.nodes[(slices.Index(s.nodes, holder)+1)%len(s.nodes)]
-	machinetest.Shell(ctx, t, other, "ip address add "+virtual+"/32 dev lo")
-	verifySays(3, virtual+" is on several nodes")
-	machinetest.Shell(ctx, t, other, "ip address del "+virtual+"/32 dev lo")
+	machinetest.Shell(ctx, t, other, "ip address add "+virtualAddress+"/32 dev lo")
+	verifySays(3, virtualAddress+" is on several nodes")
+	machinetest.Shell(ctx, t, other, "ip address del "+virtualAddress+"/32 dev lo")
 	for _, n := range s.nodes {
 		machinetest.Shell(ctx, t, n, "systemctl stop "+join.AddressUnit)
 		machinetest.Check(t, n.Sysctl(ctx, "net.ipv4.ip_nonlocal_bind", "1")) // common with keepalived
 	}
-	verifySays(3, "no running proxy of the group has "+virtual)
+	verifySays(3, "no running proxy of the group has "+virtualAddress)
 	for _, n := range s.nodes {
 		machinetest.Shell(ctx, t, n, "systemctl start "+join.AddressUnit)
 	}
-	verifySays(0, s.holder(ctx, t).Name+" has "+virtual)
+	verifySays(0, s.waitAddressOwner(ctx, t).Name+" has "+virtualAddress)
 }
 
 func (s *site) addressMoves(ctx context.Context, t *testing.T) {
 	moves := func(change string, from *machine.Node, do func()) *machine.Node {
 		began := time.Now()
 		do()
-		waittest.For(t, waittest.Limit, "the virtual address accepts connections", func() bool { return s.connects(ctx, at(virtual)) })
+		waittest.For(t, waittest.Limit, "the virtual address accepts connections", func() bool { return s.connects(ctx, at(virtualAddress)) })
 		took := time.Since(began)
-		to := s.holder(ctx, t)
+		to := s.waitAddressOwner(ctx, t)
 		if to == from {
 			t.Fatalf("after %s it is still on %s", change, from.Name)
 		}
 		fmt.Printf("proxied change=%s address_moved_ms=%d\n", change, took.Milliseconds())
 		return to
 	}
-	first := s.holder(ctx, t)
+	first := s.waitAddressOwner(ctx, t)
 	second := moves("proxy_stopped", first, func() { machinetest.Shell(ctx, t, first, "systemctl stop "+join.ProxyUnit) })
 	machinetest.Shell(ctx, t, first, "systemctl start "+join.ProxyUnit)
 	time.Sleep(4 * time.Second)
-	if now := s.holder(ctx, t); now != second {
+	if now := s.waitAddressOwner(ctx, t); now != second {
 		t.Errorf("it went on from %s to %s when the proxy of %s came back", second.Name, now.Name, first.Name)
 	}
 	wasMaster := s.Master(ctx, t) == second
@@ -266,5 +266,5 @@ func (s *site) addressMoves(ctx context.Context, t *testing.T) {
 	if wasMaster {
 		s.WaitOtherMaster(ctx, t, second)
 	}
-	s.deaf(ctx, t, at(virtual))
+	s.plainCounter(ctx, t, at(virtualAddress))
 }

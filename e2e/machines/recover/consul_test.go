@@ -50,8 +50,8 @@ func readRecord(ctx context.Context, n *machine.Node, key string, record any) er
 	return json.Unmarshal([]byte(r.Stdout), record)
 }
 
-// lose stops all Consul servers, writes files, deletes their data and starts them again.
-func lose(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[string]string) {
+// wipeConsul stops all Consul servers, writes files, deletes their data and starts them again.
+func wipeConsul(ctx context.Context, t *testing.T, f *machinetest.Fleet, files map[string]string) {
 	t.Helper()
 	machinetest.Check(t, machinetest.StopConsul(ctx, f.Nodes))
 	f.Each(t, f.Nodes, func(n *machine.Node) error {

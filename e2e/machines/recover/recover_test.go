@@ -27,10 +27,10 @@ func TestRecover(t *testing.T) {
 	n, watched := f.Nodes[0], watch(ctx, t, f)
 	sameGoals := watchGoals(ctx, t, f)
 
-	lose(ctx, t, f, nil)
+	wipeConsul(ctx, t, f, nil)
 	began := time.Now()
 	shown := recoverFleet(ctx, t, n)
-	told(ctx, t, f, shown)
+	checkRecoverOutput(ctx, t, f, shown)
 	f.WaitServing(ctx, t)
 	fmt.Printf("e2e recover acl=no verified_s=%.1f\n", time.Since(began).Seconds())
 	sameGoals()
@@ -81,10 +81,10 @@ func (s *site) restored(ctx context.Context, t *testing.T, old uint64) {
 func (s *site) lost(ctx context.Context, t *testing.T) {
 	sameGoals := watchGoals(ctx, t, s.Fleet)
 	const management = "66666666-7777-8888-9999-000000000000"
-	lose(ctx, t, s.Fleet, map[string]string{aclFile: machinetest.DenyingACLs(management)})
+	wipeConsul(ctx, t, s.Fleet, map[string]string{aclFile: machinetest.DenyingACLs(management)})
 	began := time.Now()
 	s.put(ctx, t, s.first, managementFile, management)
-	machinetest.Run(ctx, t, s.first, "mv", folder+"/tokens", folder+"/tokens.old")
+	machinetest.Run(ctx, t, s.first, "mv", fleetDir+"/tokens", fleetDir+"/tokens.old")
 	s.init(ctx, t)
 	coordinator := s.read(ctx, t, "tokens/coordinator.token")
 	for _, n := range s.Nodes {
@@ -94,8 +94,8 @@ func (s *site) lost(ctx context.Context, t *testing.T) {
 	s.Each(t, s.Nodes, func(n *machine.Node) error {
 		return machinetest.Try(ctx, n, "systemctl", "restart", "redfleet-agent", "redfleet-coordinator")
 	})
-	shown := recoverFleet(ctx, t, s.first, "--token-file", folder+"/tokens/recovery.token")
-	told(ctx, t, s.Fleet, shown)
+	shown := recoverFleet(ctx, t, s.first, "--token-file", fleetDir+"/tokens/recovery.token")
+	checkRecoverOutput(ctx, t, s.Fleet, shown)
 	s.WaitServing(ctx, t)
 	fmt.Printf("e2e recover acl=yes verified_s=%.1f\n", time.Since(began).Seconds())
 	sameGoals()
@@ -130,11 +130,11 @@ func watchGoals(ctx context.Context, t *testing.T, f *machinetest.Fleet) (check 
 	}
 }
 
-// told checks that the output of recover names each node, the group, its current master and the
+// checkRecoverOutput checks that the output of recover names each node, the group, its current master and the
 // keys to be written.
-func told(ctx context.Context, t *testing.T, f *machinetest.Fleet, shown string) {
+func checkRecoverOutput(ctx context.Context, t *testing.T, f *machinetest.Fleet, shown string) {
 	t.Helper()
-	master := f.Settled(ctx, t, f.Password(ctx, t))
+	master := f.WaitSettled(ctx, t, f.Password(ctx, t))
 	wants := []string{machinetest.GroupName, fmt.Sprintf("%s %s:%d", master.Name, master.Address, machinetest.RedisPort),
 		fleet.KeysOf(machinetest.FleetName).Control()}
 	for _, n := range f.Nodes {
@@ -166,7 +166,7 @@ func (w watchedRun) undisturbed(ctx context.Context, t *testing.T) {
 	t.Helper()
 	writes := w.writer.Stop()
 	writes.NoError(t)
-	w.f.KeepsAll(ctx, t, writes)
+	w.f.CheckWrites(ctx, t, writes)
 	t.Logf("%d writes acknowledged, %d failed, the longest time without one %.2f s", len(writes.Acknowledged), len(writes.Failed), writes.Gap.Seconds())
 	machinetest.SameRuns(t, w.runs, w.f.Runs(ctx, t))
 }

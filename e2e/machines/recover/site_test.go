@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// folder is the operator's fleet directory on the first node.
-	folder = "/root/" + machinetest.FleetName
+	// fleetDir is the operator's fleet directory on the first node.
+	fleetDir = "/root/" + machinetest.FleetName
 	// managementFile exists on the first node, and operatorFile on all nodes.
 	managementFile = "/root/management.token"
 	operatorFile   = "/root/operator.token"
@@ -67,7 +67,7 @@ func (s *site) init(ctx context.Context, t *testing.T) {
 	waittest.For(t, time.Minute, "Consul knows the management token", func() bool {
 		return machinetest.Try(ctx, s.first, "consul", "acl", "token", "read", "-self", "-token-file", managementFile) == nil
 	})
-	machinetest.Run(ctx, t, s.first, "redfleet", "init", "--fleet", machinetest.FleetName, "--dir", folder,
+	machinetest.Run(ctx, t, s.first, "redfleet", "init", "--fleet", machinetest.FleetName, "--dir", fleetDir,
 		"--nodes", strings.Join(nodes, ","), "--consul", "127.0.0.1:8500", "--token-file", managementFile)
 	operator := s.read(ctx, t, "tokens/operator.token")
 	for _, n := range s.Nodes {
@@ -78,7 +78,7 @@ func (s *site) init(ctx context.Context, t *testing.T) {
 // read returns a file from the fleet directory.
 func (s *site) read(ctx context.Context, t *testing.T, name string) string {
 	t.Helper()
-	return machinetest.Run(ctx, t, s.first, "cat", folder+"/"+name)
+	return machinetest.Run(ctx, t, s.first, "cat", fleetDir+"/"+name)
 }
 
 func (s *site) put(ctx context.Context, t *testing.T, n *machine.Node, path, text string) {

@@ -54,8 +54,8 @@ func TestNewAddresses(t *testing.T) {
 	began := time.Now()
 	f.Each(t, f.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	servesAt(first(master))
-	f.Whole(ctx, t)
-	f.KeepsAll(ctx, t, writes)
+	f.WaitReplicated(ctx, t)
+	f.CheckWrites(ctx, t, writes)
 	fmt.Printf("e2e replace new_addresses_s=%.0f\n", time.Since(began).Seconds())
 }
 

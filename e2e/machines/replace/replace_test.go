@@ -18,8 +18,8 @@ import (
 // can forget it.
 const settings = "[group.config]\nrepl-timeout = 10\nrepl-ping-replica-period = 2\n"
 
-// scene is a three-node group with a writing client. The last node is a replica.
-type scene struct {
+// scenario is a three-node group with a writing client. The last node is a replica.
+type scenario struct {
 	*machinetest.Fleet
 	first, dead *machine.Node
 	writer      *machinetest.Writer
@@ -27,11 +27,11 @@ type scene struct {
 }
 
 // start brings up a group on n1, n2 and the last node. A node in between runs only a Consul server.
-func start(ctx context.Context, t *testing.T, last int) *scene {
+func start(ctx context.Context, t *testing.T, last int) *scenario {
 	t.Helper()
 	f := machinetest.New(ctx, t, machinetest.Options{Nodes: last})
 	f.Nodes = []*machine.Node{f.Nodes[0], f.Nodes[1], f.Nodes[last-1]}
-	s := &scene{Fleet: f, first: f.Nodes[0], dead: f.Nodes[2]}
+	s := &scenario{Fleet: f, first: f.Nodes[0], dead: f.Nodes[2]}
 	s.BringUp(ctx, t, settings)
 	if m := s.Master(ctx, t); m == s.dead {
 		t.Fatalf("%s is the master; the test takes it for a replica", m.Name)
@@ -41,12 +41,12 @@ func start(ctx context.Context, t *testing.T, last int) *scene {
 }
 
 // end checks that no surviving instance restarted and that no write failed or was lost.
-func (s *scene) end(ctx context.Context, t *testing.T) machinetest.Writes {
+func (s *scenario) end(ctx context.Context, t *testing.T) machinetest.Writes {
 	t.Helper()
-	s.Whole(ctx, t)
+	s.WaitReplicated(ctx, t)
 	writes := s.writer.Stop()
 	writes.NoError(t)
-	s.KeepsAll(ctx, t, writes)
+	s.CheckWrites(ctx, t, writes)
 	machinetest.SameRuns(t, s.before, s.survivors(ctx, t))
 	return writes
 }
@@ -59,17 +59,17 @@ func TestReplace(t *testing.T) {
 	s := start(ctx, t, 3)
 	began := time.Now()
 	machinetest.Check(t, s.dead.PowerOff(ctx))
-	fresh := newMachine(ctx, t, s.Fleet, "n4")
+	fresh := newHost(ctx, t, s.Fleet, "n4")
 	s.Join(ctx, t, fresh)
 	remove(ctx, t, s.Fleet, s.first, "n3", "n4")
 	s.Nodes = []*machine.Node{s.first, s.Node(t, "n2"), fresh}
 	s.WaitServing(ctx, t)
 	replaced := time.Since(began)
-	units(ctx, t, fresh, "active")
+	waitUnits(ctx, t, fresh, "active")
 
 	// The dead node returns with its old configuration.
 	machinetest.Check(t, s.dead.BootAgain(ctx))
-	units(ctx, t, s.dead, "inactive")
+	waitUnits(ctx, t, s.dead, "inactive")
 	s.WaitServing(ctx, t) // any stale peer entry is removed, immediately or by a coordinator operation
 	writes := s.end(ctx, t)
 	fmt.Printf("e2e replace other_name_s=%.0f writes=%d failed=%d\n", replaced.Seconds(), len(writes.Acknowledged), len(writes.Failed))
@@ -86,7 +86,7 @@ func TestReplaceSameName(t *testing.T) {
 	machinetest.Check(t, s.dead.Destroy(ctx))
 	s.Nodes = s.Nodes[:2]
 	forceLeave(ctx, t, s.first, "n4")
-	again := newMachine(ctx, t, s.Fleet, "n4")
+	again := newHost(ctx, t, s.Fleet, "n4")
 	if again.Address == old {
 		t.Fatal("the new machine has the old one's address")
 	}
@@ -105,8 +105,8 @@ func TestReplaceSameName(t *testing.T) {
 	fmt.Printf("e2e replace same_name_s=%.0f writes=%d failed=%d\n", same.Seconds(), len(writes.Acknowledged), len(writes.Failed))
 }
 
-// newMachine boots a host with Consul and the redfleet package.
-func newMachine(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) *machine.Node {
+// newHost boots a host with Consul and the redfleet package.
+func newHost(ctx context.Context, t *testing.T, f *machinetest.Fleet, name string) *machine.Node {
 	t.Helper()
 	n, err := f.Lab.Create(ctx, name, machine.CreateOptions{Consul: machine.ConsulClient})
 	machinetest.Check(t, err)
@@ -130,12 +130,12 @@ func remove(ctx context.Context, t *testing.T, f *machinetest.Fleet, n *machine.
 }
 
 // survivors returns the instances of n1 and n2.
-func (s *scene) survivors(ctx context.Context, t *testing.T) map[string]machinetest.Instance {
+func (s *scenario) survivors(ctx context.Context, t *testing.T) map[string]machinetest.Instance {
 	return machinetest.Units(ctx, t, s.Nodes[:2], machinetest.RedisUnit(), machinetest.SentinelUnit())
 }
 
-// units waits until both of the node's units are active and enabled, or inactive and disabled.
-func units(ctx context.Context, t *testing.T, n *machine.Node, want string) {
+// waitUnits waits until both of the node's units are active and enabled, or inactive and disabled.
+func waitUnits(ctx context.Context, t *testing.T, n *machine.Node, want string) {
 	t.Helper()
 	enabled := map[string]string{"active": "enabled", "inactive": "disabled"}[want]
 	for _, unit := range []string{machinetest.RedisUnit(), machinetest.SentinelUnit()} {

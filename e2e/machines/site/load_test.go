@@ -37,7 +37,7 @@ type load struct {
 	refused map[*machine.Node]bool // nodes that replied READONLY
 }
 
-func (p *pair) load(ctx context.Context, t *testing.T, at ...*place) *load {
+func (p *pair) load(ctx context.Context, t *testing.T, at ...*location) *load {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &load{pair: p, refused: map[*machine.Node]bool{}}
 	var wg sync.WaitGroup
@@ -91,18 +91,18 @@ func (l *load) session(ctx context.Context, n *machine.Node) {
 	}
 }
 
-// more waits for n more writes.
-func (l *load) more(t *testing.T, n int) {
+// waitWrites waits for n more writes.
+func (l *load) waitWrites(t *testing.T, n int) {
 	t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.writes) }
 	want := count() + n
-	waittest.For(t, patience, "writes are taken", func() bool { return count() >= want })
+	waittest.For(t, waitLimit, "writes are taken", func() bool { return count() >= want })
 }
 
 // refusedBy waits until each server of a site has refused a write.
-func (l *load) refusedBy(t *testing.T, s *place) {
+func (l *load) refusedBy(t *testing.T, s *location) {
 	t.Helper()
-	waittest.For(t, patience, "each server at "+s.name+" refuses a write", func() bool {
+	waittest.For(t, waitLimit, "each server at "+s.name+" refuses a write", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return !slices.ContainsFunc(s.Nodes, func(n *machine.Node) bool { return !l.refused[n] })

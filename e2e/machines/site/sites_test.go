@@ -18,7 +18,7 @@ import (
 
 // pair is two sites and the state shared between steps.
 type pair struct {
-	home, away *place
+	home, away *location
 	keys       atomic.Int64
 	// kept holds the writes that must survive; lost holds those lost with old, home's master.
 	kept, lost []write
@@ -30,18 +30,18 @@ type pair struct {
 func TestSites(t *testing.T) {
 	ctx := machinetest.Context(t, 8*time.Minute)
 	first := machinetest.New(ctx, t, machinetest.Options{})
-	p := &pair{home: &place{Fleet: first, name: "home"}, away: &place{Fleet: first.Twin(ctx, t), name: "away"}}
-	t.Cleanup(func() { p.home.explain(t) })
-	t.Cleanup(func() { p.away.explain(t) })
+	p := &pair{home: &location{Fleet: first, name: "home"}, away: &location{Fleet: first.Twin(ctx, t), name: "away"}}
+	t.Cleanup(func() { p.home.logDiagnostics(t) })
+	t.Cleanup(func() { p.away.logDiagnostics(t) })
 	for _, step := range []struct {
 		name string
 		test func(context.Context, *testing.T)
 	}{
-		{"the standby follows", p.follows},
+		{"the standby follows", p.addStandby},
 		{"a machine of the standby is rebooted", p.standbyReboots},
 		{"home loses its power, and the standby is promoted", p.homeIsLost},
 		{"home boots, and is demoted", p.homeBoots},
-		{"a planned switch back", p.backHome},
+		{"a planned switch back", p.failBack},
 		{"a failover at home", p.failsOver},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.test(ctx, t) }) {
@@ -53,14 +53,14 @@ func TestSites(t *testing.T) {
 // keep stops l and waits until both sites have all writes in p.kept.
 func (p *pair) keep(ctx context.Context, t *testing.T, l *load) {
 	t.Helper()
-	l.more(t, 100)
+	l.waitWrites(t, 100)
 	p.kept = append(p.kept, l.stop()...)
-	p.home.has(ctx, t, p.kept)
-	p.away.has(ctx, t, p.kept)
+	p.home.waitWrites(ctx, t, p.kept)
+	p.away.waitWrites(ctx, t, p.kept)
 }
 
-// follows adds a standby to a serving group, as in docs/guides/standby-site.md.
-func (p *pair) follows(ctx context.Context, t *testing.T) {
+// addStandby adds a standby to a serving group, as in docs/guides/standby-site.md.
+func (p *pair) addStandby(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	home.BringUp(ctx, t)
 	away.Install(ctx, t)
@@ -68,13 +68,13 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 	home.password = home.Password(ctx, t)
 	away.password = home.password
 	l := p.load(ctx, t, home, away)
-	l.more(t, 100)
-	home.Apply(ctx, t, home.Spec(away.named()))
+	l.waitWrites(t, 100)
+	home.Apply(ctx, t, home.Spec(away.specSection()))
 	machinetest.Check(t, away.Nodes[0].PutFile(ctx, "/root/main.pass", []byte(home.password+"\n"), 0o600))
-	away.Apply(ctx, t, away.Spec("[group.password]\nfile = \"/root/main.pass\"\n\n"+home.named()+"standby = true\n"))
-	away.is(ctx, t, fleet.SiteStandby)
-	home.is(ctx, t, fleet.SiteActive)
-	away.sentinels(ctx, t, false)
+	away.Apply(ctx, t, away.Spec("[group.password]\nfile = \"/root/main.pass\"\n\n"+home.specSection()+"standby = true\n"))
+	away.waitSiteState(ctx, t, fleet.SiteStandby)
+	home.waitSiteState(ctx, t, fleet.SiteActive)
+	away.waitSentinels(ctx, t, false)
 	p.keep(ctx, t, l)
 }
 
@@ -82,12 +82,12 @@ func (p *pair) follows(ctx context.Context, t *testing.T) {
 func (p *pair) standbyReboots(ctx context.Context, t *testing.T) {
 	l, n := p.load(ctx, t, p.home, p.away), p.away.Nodes[0]
 	machinetest.Check(t, n.Shutdown(ctx))
-	l.more(t, 100)
+	l.waitWrites(t, 100)
 	machinetest.Check(t, n.BootAgain(ctx))
 	p.keep(ctx, t, l)
 	startedParked(ctx, t, n)
-	p.away.is(ctx, t, fleet.SiteStandby)
-	p.away.sentinels(ctx, t, false)
+	p.away.waitSiteState(ctx, t, fleet.SiteStandby)
+	p.away.waitSentinels(ctx, t, false)
 }
 
 // homeIsLost partitions the sites before powering off home, so that writes are lost.
@@ -95,21 +95,21 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	p.old = home.Master(ctx, t)
 	l := p.load(ctx, t, home)
-	l.more(t, 100)
+	l.waitWrites(t, 100)
 	for _, from := range home.Nodes {
 		for _, to := range away.Nodes {
-			machinetest.Check(t, home.Lab.CutOneWay(ctx, from, to))
+			machinetest.Check(t, home.Lab.BlockOneWay(ctx, from, to))
 		}
 	}
-	l.more(t, 300)
+	l.waitWrites(t, 300)
 	home.Each(t, home.Nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
 	writes := l.stop()
 
-	said := away.switches(ctx, t, "promote", "--accept-loss").Promote
-	away.is(ctx, t, fleet.SiteActive)
-	away.sentinels(ctx, t, true)
+	said := away.runSwitch(ctx, t, "promote", "--accept-loss").Promote
+	away.waitSiteState(ctx, t, fleet.SiteActive)
+	away.waitSentinels(ctx, t, true)
 	var err error
-	p.lost, err = away.lacks(ctx, away.Master(ctx, t), writes)
+	p.lost, err = away.missingWrites(ctx, away.Master(ctx, t), writes)
 	machinetest.Check(t, err)
 	announced := slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= said.Offset })
 	t.Logf("written=%d lost=%d announced=%d", len(writes), len(p.lost), len(announced))
@@ -117,7 +117,7 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 		t.Errorf("want the announced ones lost and no others, with the 300 that could not cross; it said: %s", said.Says)
 	}
 	p.kept = append(p.kept, slices.DeleteFunc(writes, func(w write) bool { return w.offset > said.Offset })...)
-	away.has(ctx, t, p.kept)
+	away.waitWrites(ctx, t, p.kept)
 }
 
 // homeBoots checks that home refuses stray clients' writes from boot until it is a standby.
@@ -129,20 +129,20 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	l, stray := p.load(ctx, t, away), p.load(ctx, t, home)
 	home.Each(t, home.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
 	stray.refusedBy(t, home)
-	home.sentinels(ctx, t, false)
-	home.is(ctx, t, fleet.SiteFenced)
+	home.waitSentinels(ctx, t, false)
+	home.waitSiteState(ctx, t, fleet.SiteFenced)
 	for _, n := range home.Nodes {
 		startedParked(ctx, t, n)
 	}
-	unwritten, err := home.lacks(ctx, p.old, p.lost) // the AOF may lack the last writes
+	unwritten, err := home.missingWrites(ctx, p.old, p.lost) // the AOF may lack the last writes
 	machinetest.Check(t, err)
 
-	if said := home.switches(ctx, t, "demote", "--discard", group).Demote; !said.Discards {
+	if said := home.runSwitch(ctx, t, "demote", "--discard", group).Demote; !said.Discards {
 		t.Errorf("it was announced so: %s", said.Says)
 	}
-	home.is(ctx, t, fleet.SiteStandby)
+	home.waitSiteState(ctx, t, fleet.SiteStandby)
 	p.keep(ctx, t, l)
-	home.sentinels(ctx, t, false)
+	home.waitSentinels(ctx, t, false)
 	if taken := stray.stop(); len(taken) > 0 {
 		t.Errorf("home has taken %d writes since its boot", len(taken))
 	}
@@ -156,31 +156,31 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	}
 }
 
-// backHome checks that failback with load on both sites loses nothing.
-func (p *pair) backHome(ctx context.Context, t *testing.T) {
+// failBack checks that failback with load on both sites loses nothing.
+func (p *pair) failBack(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	l := p.load(ctx, t, home, away)
-	l.more(t, 100)
-	if said := home.switches(ctx, t, "promote").Promote; !said.Planned {
+	l.waitWrites(t, 100)
+	if said := home.runSwitch(ctx, t, "promote").Promote; !said.Planned {
 		t.Errorf("it was announced so: %s", said.Says)
 	}
-	l.more(t, 100)
-	away.is(ctx, t, fleet.SiteFenced)
-	if said := away.switches(ctx, t, "demote").Demote; said.Discards {
+	l.waitWrites(t, 100)
+	away.waitSiteState(ctx, t, fleet.SiteFenced)
+	if said := away.runSwitch(ctx, t, "demote").Demote; said.Discards {
 		t.Errorf("it was announced so: %s", said.Says)
 	}
 	p.keep(ctx, t, l)
-	home.is(ctx, t, fleet.SiteActive)
-	away.is(ctx, t, fleet.SiteStandby)
-	home.sentinels(ctx, t, true)
-	away.sentinels(ctx, t, false)
+	home.waitSiteState(ctx, t, fleet.SiteActive)
+	away.waitSiteState(ctx, t, fleet.SiteStandby)
+	home.waitSentinels(ctx, t, true)
+	away.waitSentinels(ctx, t, false)
 }
 
 // failsOver checks that the sentinels started by the promotion fail over and the standby follows.
 func (p *pair) failsOver(ctx context.Context, t *testing.T) {
-	p.home.Settled(ctx, t, p.home.password)
+	p.home.WaitSettled(ctx, t, p.home.password)
 	p.home.FailOver(ctx, t)
 	p.keep(ctx, t, p.load(ctx, t, p.home, p.away))
-	p.home.is(ctx, t, fleet.SiteActive)
-	p.away.is(ctx, t, fleet.SiteStandby)
+	p.home.waitSiteState(ctx, t, fleet.SiteActive)
+	p.away.waitSiteState(ctx, t, fleet.SiteStandby)
 }

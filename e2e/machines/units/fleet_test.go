@@ -34,7 +34,7 @@ func TestFleet(t *testing.T) {
 	t.Run("status", func(t *testing.T) { statusText(ctx, t, f) })
 	t.Run("notifications", func(t *testing.T) { notifications(ctx, t, f) })
 	t.Run("watchdog", func(t *testing.T) { watchdog(ctx, t, f) })
-	t.Run("refuses to end", func(t *testing.T) { refusesToEnd(ctx, t, f.Nodes[2]) })
+	t.Run("refuses to end", func(t *testing.T) { refusesToStop(ctx, t, f.Nodes[2]) })
 }
 
 // TestTrixie checks the units under the newest systemd, with one node and logging to files.

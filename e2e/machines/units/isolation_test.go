@@ -43,7 +43,7 @@ func isolation(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	w := f.StartWriter(ctx, t)
 	w.WaitMore(t, 50)
 	writes := w.Stop()
-	f.KeepsAll(ctx, t, writes)
+	f.CheckWrites(ctx, t, writes)
 
 	// The agent is stopped meanwhile, since it rewrites the drop-in of an instance that it sees down.
 	restart := "systemctl restart " + machinetest.SentinelUnit() + " " + machinetest.RedisUnit()
@@ -61,7 +61,7 @@ func isolation(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		f.WaitServing(ctx, t)
 		isolated(ctx, t, f, n)
 	}
-	f.KeepsAll(ctx, t, writes)
+	f.CheckWrites(ctx, t, writes)
 	hardened(ctx, t, f)
 }
 

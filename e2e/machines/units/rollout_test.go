@@ -28,7 +28,7 @@ func rollout(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		writes := w.Stop()
 		atMostOneError(t, writes)
 		fmt.Printf("| rollout of tcp-backlog %s | no write for %.2f s | %d errors |\n", tt.want, writes.Gap.Seconds(), len(writes.Failed))
-		f.KeepsAll(ctx, t, writes)
+		f.CheckWrites(ctx, t, writes)
 		for name, now := range f.Runs(ctx, t) {
 			if restarted := now.Invocation != before[name].Invocation; restarted != strings.HasSuffix(name, machinetest.RedisUnit()) {
 				t.Errorf("%s was restarted: %v", name, restarted)

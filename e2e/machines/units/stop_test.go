@@ -16,9 +16,9 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-// refusesToEnd checks that when a server refuses SIGTERM because it cannot save, Stop fails at the
+// refusesToStop checks that when a server refuses SIGTERM because it cannot save, Stop fails at the
 // caller's deadline and kills nothing (hazard D2).
-func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
+func refusesToStop(ctx context.Context, t *testing.T, n *machine.Node) {
 	before := machinetest.Unit(ctx, t, n, machinetest.RedisUnit())
 	dir := "/var/lib/redfleet/redis-main-6379"
 	machinetest.Run(ctx, t, n, "chown", "root:root", dir, dir+"/appendonlydir")
@@ -36,7 +36,7 @@ func refusesToEnd(ctx context.Context, t *testing.T, n *machine.Node) {
 	})
 }
 
-// stopInside is the part of refusesToEnd that runs on the node.
+// stopInside is the part of refusesToStop that runs on the node.
 func stopInside(t *testing.T) {
 	ctx, s := open(t)
 	const id fleet.InstanceID = "redis-main-6379"

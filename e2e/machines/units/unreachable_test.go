@@ -19,12 +19,12 @@ import (
 // unreachable checks that while systemd is unreachable, the supervisor gets the status of running
 // units from the kernel and starts nothing, and that it then recovers (promise fail-static).
 func unreachable(t *testing.T) {
-	line := newLine(t)
+	line := newBusProxy(t)
 	ctx, s := open(t)
 	u, other := sleeper(t, "sentinel-unreachable-1"), sleeper(t, "sentinel-unreachable-2")
 	machinetest.Check(t, s.Start(ctx, u))
 	before := await(ctx, t, s, u.Name, fleet.UnitActive)
-	restore := line.cut()
+	restore := line.disconnect()
 	defer restore()
 	waittest.For(t, waittest.Limit, "systemd cannot be reached", func() bool {
 		_, err := s.Status(ctx, other.Name)
@@ -44,8 +44,8 @@ func unreachable(t *testing.T) {
 	machinetest.Check(t, s.Stop(ctx, u.Name))
 }
 
-// line is an interruptible proxy for the system D-Bus.
-type line struct {
+// busProxy is an interruptible proxy for the system D-Bus.
+type busProxy struct {
 	t       *testing.T
 	address string
 
@@ -59,17 +59,17 @@ const (
 	privateSocket = "/run/systemd/private"
 )
 
-// newLine routes only this process's D-Bus connections through a proxy.
-func newLine(t *testing.T) *line {
+// newBusProxy routes only this process's D-Bus connections through a proxy.
+func newBusProxy(t *testing.T) *busProxy {
 	t.Helper()
-	l := &line{t: t, address: filepath.Join(t.TempDir(), "bus")}
+	l := &busProxy{t: t, address: filepath.Join(t.TempDir(), "bus")}
 	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", "unix:path="+l.address)
 	l.listen()
 	t.Cleanup(l.hangUp)
 	return l
 }
 
-func (l *line) listen() {
+func (l *busProxy) listen() {
 	at, err := net.Listen("unix", l.address)
 	machinetest.Check(l.t, err)
 	l.mu.Lock()
@@ -95,7 +95,7 @@ func (l *line) listen() {
 	}()
 }
 
-func (l *line) hangUp() {
+func (l *busProxy) hangUp() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_ = l.at.Close()
@@ -105,8 +105,8 @@ func (l *line) hangUp() {
 	l.conns = nil
 }
 
-// cut disconnects D-Bus and hides systemd's private socket from the whole host.
-func (l *line) cut() (restore func()) {
+// disconnect disconnects D-Bus and hides systemd's private socket from the whole host.
+func (l *busProxy) disconnect() (restore func()) {
 	machinetest.Check(l.t, os.Rename(privateSocket, privateSocket+".away"))
 	l.hangUp()
 	return sync.OnceFunc(func() {

@@ -89,7 +89,7 @@ func TestUpgradeByApt(t *testing.T) {
 	redfleet(0, "", apply)
 	writes := w.Stop()
 	fmt.Printf("| upgrade to Redis 8.0 by apt | no write for %.2f s | %d errors |\n", writes.Gap.Seconds(), len(writes.Failed))
-	f.KeepsAll(ctx, t, writes)
+	f.CheckWrites(ctx, t, writes)
 	redfleet(0, `engine = { name = "valkey", version = "8.1", install = "apt" }`, "spec show")
 	redfleet(1, "whose data", "spec revert 1 --yes")
 

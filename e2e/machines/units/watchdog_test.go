@@ -77,10 +77,10 @@ func watchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	signal(ctx, t, f.Nodes[1], "STOP", before[f.Nodes[1]])
 	signal(ctx, t, f.Nodes[0], "STOP", coordinators[0])
 	release := hang(ctx, t, f.Nodes[2])
-	awaitAnother(ctx, t, f.Nodes[0], before[f.Nodes[0]])
-	awaitAnother(ctx, t, f.Nodes[1], before[f.Nodes[1]])
-	awaitAnother(ctx, t, f.Nodes[2], before[f.Nodes[2]])
-	awaitAnother(ctx, t, f.Nodes[0], coordinators[0])
+	awaitNewPID(ctx, t, f.Nodes[0], before[f.Nodes[0]])
+	awaitNewPID(ctx, t, f.Nodes[1], before[f.Nodes[1]])
+	awaitNewPID(ctx, t, f.Nodes[2], before[f.Nodes[2]])
+	awaitNewPID(ctx, t, f.Nodes[0], coordinators[0])
 	release()
 	for i, unit := range map[int]string{1: agentUnit, 2: agentUnit, 0: coordinatorUnit} {
 		if journal, err := f.Nodes[i].Journal(ctx, unit); err != nil || !strings.Contains(journal, "Watchdog timeout") {
@@ -114,8 +114,8 @@ func hang(ctx context.Context, t *testing.T, n *machine.Node) (release func()) {
 	}
 }
 
-// awaitAnother waits until the unit has a new PID.
-func awaitAnother(ctx context.Context, t *testing.T, n *machine.Node, before machinetest.Instance) {
+// awaitNewPID waits until the unit has a new PID.
+func awaitNewPID(ctx context.Context, t *testing.T, n *machine.Node, before machinetest.Instance) {
 	t.Helper()
 	start := time.Now()
 	waittest.For(t, waittest.Limit, before.Unit+" of "+n.Name+" is restarted", func() bool {

@@ -25,7 +25,7 @@ func TestYield(t *testing.T) {
 	f.BringUp(ctx, t, longDownAfter)
 	t.Run("rollout", func(t *testing.T) { rollout(ctx, t, f) })
 	f.WaitServing(ctx, t)
-	f.Whole(ctx, t)
+	f.WaitReplicated(ctx, t)
 	for _, tt := range []struct {
 		name       string
 		switchover bool // false if the server stops first, so that writes fail until the promotion
@@ -61,16 +61,16 @@ func TestYield(t *testing.T) {
 			if now := f.Master(ctx, t); now == old {
 				t.Errorf("%s is master still", old.Name)
 			}
-			f.Whole(ctx, t)
-			f.KeepsAll(ctx, t, writes)
+			f.WaitReplicated(ctx, t)
+			f.CheckWrites(ctx, t, writes)
 		})
 	}
-	t.Run("the machine of the leading coordinator is down", func(t *testing.T) { yieldBesideADeadOne(ctx, t, f) })
+	t.Run("the machine of the leading coordinator is down", func(t *testing.T) { yieldWithoutLeader(ctx, t, f) })
 }
 
-// yieldBesideADeadOne shuts down the master's node after the leading coordinator's node was lost.
+// yieldWithoutLeader shuts down the master's node after the leading coordinator's node was lost.
 // Without a switchover, the last sentinel could not elect a master.
-func yieldBesideADeadOne(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
+func yieldWithoutLeader(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	f.Apply(ctx, t, f.Spec(""), "--yes", "--wait") // the default down-after, so that Sentinel detects the lost node
 	old := f.Master(ctx, t)
 	waittest.For(t, time.Minute, "a coordinator leads elsewhere than on "+old.Name, func() bool {

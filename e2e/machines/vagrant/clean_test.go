@@ -37,7 +37,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 			before, err := machine.Snapshot()
 			machinetest.Check(t, err)
 			dir := t.TempDir()
-			out := cutOff(ctx, t, dir, c.signal)
+			out := interruptUp(ctx, t, dir, c.signal)
 			if c.sweep {
 				l, err := machine.New(ctx, machine.Options{Bare: true, Dir: dir})
 				machinetest.Check(t, err)
@@ -54,9 +54,9 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}
 }
 
-// cutOff runs TestUp in a subprocess and signals it while `vagrant up` is provisioning a container.
+// interruptUp runs TestUp in a subprocess and signals it while `vagrant up` is provisioning a container.
 // The run must fail.
-func cutOff(ctx context.Context, t *testing.T, dir string, signal syscall.Signal) string {
+func interruptUp(ctx context.Context, t *testing.T, dir string, signal syscall.Signal) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

@@ -48,8 +48,8 @@ func clusterUp(ctx context.Context, t *testing.T, nodes int) *lab {
 	start := time.Now()
 	l.vagrant(ctx, t, "up")
 	fmt.Printf("vagrant topology=cluster nodes=%d up_to_verified_s=%.1f\n", nodes, time.Since(start).Seconds())
-	l.learnToLogIn(ctx, t)
-	holds(ctx, t, l, "n2")
+	l.saveSSHConfig(ctx, t)
+	checkVerified(ctx, t, l, "n2")
 	group, err := l.status(ctx, "n2")
 	machinetest.Check(t, err)
 	var on []string

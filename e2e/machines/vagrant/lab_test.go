@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// folder is the Vagrantfile's directory.
-	folder = "../../../vagrant"
+	// vagrantDir is the Vagrantfile's directory.
+	vagrantDir = "../../../vagrant"
 	// boxVariable names the box file, which `make vagrant-test` builds.
 	boxVariable = "REDFLEET_BOX_FILE"
 	boxName     = "redfleet/bookworm"
@@ -36,7 +36,7 @@ var enterScript string
 type lab struct {
 	*machine.Lab
 	environment []string
-	sshConfig   string // file written by learnToLogIn
+	sshConfig   string // file written by saveSSHConfig
 }
 
 // newLab creates a Vagrant environment with the box but no nodes, and removes it when the test
@@ -52,7 +52,7 @@ func newLab(ctx context.Context, t *testing.T, dir string) *lab {
 	machinetest.Check(t, err)
 	l := &lab{Lab: bare, sshConfig: filepath.Join(bare.Dir(), "ssh-config")}
 	l.environment = []string{
-		"VAGRANT_CWD=" + absolute(t, folder), "VAGRANT_HOME=" + bare.Dir() + "/home", "VAGRANT_DOTFILE_PATH=" + bare.Dir() + "/state",
+		"VAGRANT_CWD=" + absolute(t, vagrantDir), "VAGRANT_HOME=" + bare.Dir() + "/home", "VAGRANT_DOTFILE_PATH=" + bare.Dir() + "/state",
 		"VAGRANT_DEFAULT_PROVIDER=lxc", "VAGRANT_CHECKPOINT_DISABLE=1", "VAGRANT_BOX_UPDATE_CHECK_DISABLE=1",
 		"TOPOLOGY=sentinel", "NODES=3", "REDFLEET_ADDRESS=198.51.100.11", "REDFLEET_LXC_BRIDGE=" + bridge, "REDFLEET_LXC_BOX=" + boxName,
 		"REDFLEET_DEB=" + machinetest.Package(ctx, t), "CONSUL_BINARY=" + consul,
@@ -92,9 +92,9 @@ func (l *lab) enter(ctx context.Context, argv ...string) (machine.Result, error)
 	return l.Run(ctx, append(command, argv...)...)
 }
 
-// learnToLogIn saves the SSH configuration, because going through Vagrant costs over a second per
+// saveSSHConfig saves the SSH configuration, because going through Vagrant costs over a second per
 // command.
-func (l *lab) learnToLogIn(ctx context.Context, t *testing.T) {
+func (l *lab) saveSSHConfig(ctx context.Context, t *testing.T) {
 	t.Helper()
 	machinetest.Check(t, os.WriteFile(l.sshConfig, []byte(l.vagrant(ctx, t, "ssh-config")), 0o600))
 }

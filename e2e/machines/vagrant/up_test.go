@@ -31,8 +31,8 @@ func TestUp(t *testing.T) {
 	start := time.Now()
 	out := l.vagrant(ctx, t, "up")
 	up := time.Since(start)
-	l.learnToLogIn(ctx, t)
-	holds(ctx, t, l, "n2")
+	l.saveSSHConfig(ctx, t)
+	checkVerified(ctx, t, l, "n2")
 	keyIsKept(ctx, t, l, out)
 
 	master, err := l.master(ctx, "n3")
@@ -72,8 +72,8 @@ func TestUp(t *testing.T) {
 		len(nodes()), up.Seconds(), failover.Seconds(), rejoin.Seconds(), destroy.Seconds())
 }
 
-// holds fails the test unless verify passes on the first try.
-func holds(ctx context.Context, t *testing.T, l *lab, node string) {
+// checkVerified fails the test unless verify passes on the first try.
+func checkVerified(ctx context.Context, t *testing.T, l *lab, node string) {
 	t.Helper()
 	if why := l.verified(ctx, node); why != "" {
 		t.Fatalf("the group is not verified: %s", why)
@@ -125,7 +125,7 @@ func provisionAgain(ctx context.Context, t *testing.T, l *lab, master string) {
 			t.Errorf("provisioning %s again started its instances again:\n%s\nbefore:\n%s", node, now, before[node])
 		}
 	}
-	holds(ctx, t, l, master)
+	checkVerified(ctx, t, l, master)
 	if now, err := l.master(ctx, "n1"); err != nil || now != master {
 		t.Errorf("after provisioning again the master is %q (%v), before it was %s", now, err, master)
 	}

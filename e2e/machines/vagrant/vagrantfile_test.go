@@ -20,7 +20,7 @@ import (
 // prints a version.
 func TestVagrantfile(t *testing.T) {
 	ctx := machinetest.Context(t, 5*time.Minute)
-	text, err := os.ReadFile(filepath.Join(folder, "Vagrantfile"))
+	text, err := os.ReadFile(filepath.Join(vagrantDir, "Vagrantfile"))
 	machinetest.Check(t, err)
 	deb := filepath.Join(t.TempDir(), "redfleet.deb")
 	machinetest.Check(t, os.WriteFile(deb, nil, 0o600))
@@ -30,7 +30,7 @@ func TestVagrantfile(t *testing.T) {
 		home := t.TempDir()
 		machinetest.Check(t, os.WriteFile(filepath.Join(home, "VBoxManage"), []byte("#!/bin/sh\necho 7.0.20r163906\n"), 0o755))
 		cmd := exec.CommandContext(ctx, "vagrant", append([]string{"validate"}, more...)...)
-		cmd.Env = append(os.Environ(), "VAGRANT_CWD="+absolute(t, folder), "VAGRANT_VAGRANTFILE="+vagrantfile,
+		cmd.Env = append(os.Environ(), "VAGRANT_CWD="+absolute(t, vagrantDir), "VAGRANT_VAGRANTFILE="+vagrantfile,
 			"VAGRANT_HOME="+home, "VAGRANT_DOTFILE_PATH="+home, "VAGRANT_DEFAULT_PROVIDER="+provider,
 			"VAGRANT_CHECKPOINT_DISABLE=1", "REDFLEET_DEB="+deb, "PATH="+home+":"+os.Getenv("PATH"))
 		out, err := cmd.CombinedOutput()
@@ -47,7 +47,7 @@ func TestVagrantfile(t *testing.T) {
 				}
 			}
 			bad := strings.Replace(string(text), typo, typo+"_of_old", 1)
-			path := writeBeside(t, bad)
+			path := writeSibling(t, bad)
 			setting := typo[strings.Index(typo, ".")+1:] + "_of_old"
 			if out, err := validate(t, provider, path); err == nil || !strings.Contains(out, setting) {
 				t.Errorf("%s was not found: %v:\n%s", setting, err, out)
@@ -56,11 +56,11 @@ func TestVagrantfile(t *testing.T) {
 	}
 }
 
-// writeBeside writes a Vagrantfile next to the real one, whose sibling files it loads, and returns
+// writeSibling writes a Vagrantfile next to the real one, whose sibling files it loads, and returns
 // its name.
-func writeBeside(t *testing.T, text string) string {
+func writeSibling(t *testing.T, text string) string {
 	t.Helper()
-	f, err := os.CreateTemp(folder, ".Vagrantfile-")
+	f, err := os.CreateTemp(vagrantDir, ".Vagrantfile-")
 	machinetest.Check(t, err)
 	t.Cleanup(func() { machinetest.Check(t, os.Remove(f.Name())) })
 	_, err = f.WriteString(text)
@@ -72,7 +72,7 @@ func writeBeside(t *testing.T, text string) string {
 // TestAddresses checks that the default addresses are in VirtualBox's default host-only range and
 // skip the first, which the host takes.
 func TestAddresses(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(folder, "Vagrantfile"))
+	text, err := os.ReadFile(filepath.Join(vagrantDir, "Vagrantfile"))
 	machinetest.Check(t, err)
 	found := regexp.MustCompile(`ENV\.fetch\("REDFLEET_ADDRESS", "([^"]+)"\)`).FindSubmatch(text)
 	if found == nil {
@@ -108,7 +108,7 @@ func TestRefusals(t *testing.T) {
 			deb := filepath.Join(home, "redfleet.deb")
 			machinetest.Check(t, os.WriteFile(deb, nil, 0o600))
 			cmd := exec.CommandContext(ctx, "vagrant", "up")
-			cmd.Env = append(os.Environ(), "VAGRANT_CWD="+absolute(t, folder), "VAGRANT_HOME="+home, "VAGRANT_DOTFILE_PATH="+home,
+			cmd.Env = append(os.Environ(), "VAGRANT_CWD="+absolute(t, vagrantDir), "VAGRANT_HOME="+home, "VAGRANT_DOTFILE_PATH="+home,
 				"VAGRANT_DEFAULT_PROVIDER=lxc", "VAGRANT_CHECKPOINT_DISABLE=1", "REDFLEET_DEB="+deb)
 			cmd.Env = append(cmd.Env, strings.Fields(c.variable)...)
 			out, err := cmd.CombinedOutput()

@@ -21,8 +21,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// patience is the timeout for one step, long enough for a switchover.
-const patience = 90 * time.Second
+// stepTimeout is the timeout for one step, long enough for a switchover.
+const stepTimeout = 90 * time.Second
 
 // Page is one tab in a browser of its own.
 type Page struct {
@@ -46,13 +46,13 @@ func Open(t testing.TB, address string) *Page {
 		// Block Chromium's background traffic. The page's requests are recorded before name
 		// resolution.
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.*"), chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("disable-lcd-text", true), chromedp.Flag("font-render-hinting", "none"), chromedp.StartTimeout(patience))
+		chromedp.Flag("disable-lcd-text", true), chromedp.Flag("font-render-hinting", "none"), chromedp.StartTimeout(stepTimeout))
 	browser, end := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
 	t.Cleanup(end)
 	tab, closeTab := chromedp.NewContext(browser)
 	t.Cleanup(closeTab)
 	p := &Page{t: t, tab: tab}
-	if err := chromedp.Listen(tab, p.hear); err != nil {
+	if err := chromedp.Listen(tab, p.handleEvent); err != nil {
 		t.Fatalf("starting %s: %v", program, err)
 	}
 	p.watchConsole()
@@ -61,7 +61,7 @@ func Open(t testing.TB, address string) *Page {
 	return p
 }
 
-func (p *Page) hear(event any) {
+func (p *Page) handleEvent(event any) {
 	sent, ok := event.(*network.EventRequestWillBeSent)
 	if !ok {
 		return
@@ -154,7 +154,7 @@ func Quote(text string) string {
 
 func run[T any](p *Page, action chromedp.Action[T]) T {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.tab, patience+10*time.Second)
+	ctx, cancel := context.WithTimeout(p.tab, stepTimeout+10*time.Second)
 	defer cancel()
 	value, err := chromedp.Run(ctx, action)
 	if err != nil {

@@ -20,8 +20,8 @@ const (
 // Has returns a condition that is true if an element matches selector.
 func Has(selector string) string { return fmt.Sprintf("!!document.querySelector(%s)", Quote(selector)) }
 
-// Says returns a condition that is true if a matching element contains text.
-func Says(selector, text string) string {
+// HasText returns a condition that is true if a matching element contains text.
+func HasText(selector, text string) string {
 	return fmt.Sprintf("[...document.querySelectorAll(%s)].some((e) => e.innerText.includes(%s))", Quote(selector), Quote(text))
 }
 
@@ -32,12 +32,12 @@ func (p *Page) Expect(condition string) (held func() time.Time) {
 	n := Eval[int](p, fmt.Sprintf(`(window.expected ??= []).push(new Promise((tell) => {
 		const end = Date.now() + %d, look = () => (%s) ? tell(Date.now()) : Date.now() > end ? tell(0) : requestAnimationFrame(look);
 		look();
-	})) - 1`, patience.Milliseconds(), condition))
+	})) - 1`, stepTimeout.Milliseconds(), condition))
 	return func() time.Time {
 		p.t.Helper()
 		at := Eval[int64](p, fmt.Sprintf("window.expected[%d]", n))
 		if at == 0 {
-			p.t.Fatalf("not within %s: %s\nthe page shows:\n%s", patience, condition, p.Text("body"))
+			p.t.Fatalf("not within %s: %s\nthe page shows:\n%s", stepTimeout, condition, p.Text("body"))
 		}
 		return time.UnixMilli(at)
 	}
@@ -123,8 +123,8 @@ func (p *Page) Commands(views ...string) (commands []string) {
 // Button returns the selector for a command's buttons.
 func Button(command string) string { return fmt.Sprintf("[data-verb=%q]", command) }
 
-// Ask clicks a button and returns the dialog's text once the command prompts or exits.
-func (p *Page) Ask(button string) string {
+// OpenDialog clicks a button and returns the dialog's text once the command prompts or exits.
+func (p *Page) OpenDialog(button string) string {
 	p.t.Helper()
 	p.Click(button)
 	p.Await(Has(`dialog [data-step]:not([data-step="running"])`))
@@ -139,9 +139,9 @@ func (p *Page) Answer(answer string) {
 	}
 }
 
-// End waits for the command to exit and closes its dialog. exit is -1 if the API refused the
+// WaitExit waits for the command to exit and closes its dialog. exit is -1 if the API refused the
 // request.
-func (p *Page) End() (exit int, text string) {
+func (p *Page) WaitExit() (exit int, text string) {
 	p.t.Helper()
 	p.Await(Has(`dialog [data-step="ended"]`))
 	exit, text = Eval[int](p, "Number(document.querySelector('dialog [data-step]').dataset.exit ?? -1)"), p.Text("dialog")
@@ -159,7 +159,7 @@ func (p *Page) Close() {
 // Press clicks a button, confirms and returns the result of End.
 func (p *Page) Press(button string) (exit int, text string) {
 	p.t.Helper()
-	p.Ask(button)
+	p.OpenDialog(button)
 	p.Answer("yes")
-	return p.End()
+	return p.WaitExit()
 }

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The address plan and the password of e2e/bench/byhand/common.sh.
+const manualPassword = "by-hand-and-throwaway"
+
+func manualHost(node int) string { return fmt.Sprintf("127.0.0.%d", 50+node) }
+
+// manualGroup is a group that e2e/bench/byhand built.
+type manualGroup struct {
+	m   *machine
+	dir string
+}
+
+// manualUp runs bringup.sh and returns the time that it reports, counted from its first process.
+func (m *machine) manualUp(ctx context.Context, nodes int, kind string) (*manualGroup, time.Duration, error) {
+	b := &manualGroup{m: m, dir: filepath.Join(m.temp, "byhand")}
+	out, err := command(ctx, filepath.Join(m.scripts, "bringup.sh"), b.dir, strconv.Itoa(nodes), kind)
+	if err != nil {
+		return b, 0, err
+	}
+	took, err := time.ParseDuration(strings.TrimSpace(out) + "s")
+	return b, took, err
+}
+
+func (b *manualGroup) down() error {
+	if _, err := os.Stat(filepath.Join(b.dir, "nodes")); err != nil {
+		return nil // nothing was started
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupLimit)
+	defer cancel()
+	_, err := command(ctx, filepath.Join(b.m.scripts, "stop.sh"), b.dir)
+	return err
+}
+
+func (b *manualGroup) start(ctx context.Context, node int) error {
+	_, err := command(ctx, filepath.Join(b.m.scripts, "start.sh"), b.dir, strconv.Itoa(node))
+	return err
+}
+
+// pids returns the PIDs of a node's server and sentinel.
+func (b *manualGroup) pids(node int) ([]int, error) {
+	var pids []int
+	for _, name := range []string{"redis", "sentinel"} {
+		text, err := os.ReadFile(filepath.Join(b.dir, "n"+strconv.Itoa(node), name+".pid"))
+		if err != nil {
+			return nil, err
+		}
+		pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+		if err != nil {
+			return nil, err
+		}
+		pids = append(pids, pid)
+	}
+	return pids, nil
+}

@@ -1,0 +1,64 @@
+//go:build e2e
+
+package boot
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/e2e/harness/machinetest"
+	"github.com/redfleet/redfleet/internal/sys/waittest"
+)
+
+// bootWithoutDaemons checks that systemd and the fence recover the group after a boot without Consul or
+// agents (promise fail-static).
+func bootWithoutDaemons(ctx context.Context, t *testing.T, g *group) {
+	was := g.WaitSettled(ctx, t, g.password)
+	machinetest.Check(t, machinetest.DisableDaemonsAndPowerOff(ctx, g.Nodes))
+	began := time.Now()
+	g.Each(t, g.Nodes, func(n *machine.Node) error { return n.BootAgain(ctx) })
+	master := g.WaitSettled(ctx, t, g.password)
+	t.Logf("from power on to whole, alone: %.1f s", time.Since(began).Seconds())
+	for _, n := range g.Nodes {
+		// If the master boots a few seconds late, the sentinels may already have promoted a server
+		// that started as its replica.
+		role := "starts as a replica of " + was.Address.String()
+		if n == was {
+			role = "starts as the master"
+		}
+		said := machinetest.BootJournal(ctx, t, n, machinetest.RedisUnit())
+		follows := master != was && strings.Contains(said, "starts as a replica of "+master.Address.String())
+		if !strings.Contains(said, role) && !follows {
+			t.Errorf("the fence of %s said nothing of %q; the master was %s and is %s:\n%s", n.Name, role, was.Name, master.Name, said)
+		}
+	}
+	machinetest.Check(t, machinetest.EnableDaemons(ctx, g.Nodes))
+}
+
+// bootsPartitioned checks that a replaced master that boots into a partition does not start from its
+// stale configuration, and becomes a replica once the partition heals.
+func bootsPartitioned(ctx context.Context, t *testing.T, g *group) {
+	old := g.WaitSettled(ctx, t, g.password)
+	machinetest.Check(t, old.PowerOff(ctx))
+	now := g.WaitOtherMaster(ctx, t, old)
+	machinetest.Check(t, old.Cut(ctx))
+	machinetest.Check(t, old.BootAgain(ctx))
+	waittest.For(t, time.Minute, "the fence has refused once and is run again", func() bool {
+		return strings.Count(machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()), "nothing was started") >= 1
+	})
+	if i := machinetest.Unit(ctx, t, old, machinetest.RedisUnit()); i.PID != 0 {
+		t.Errorf("a server runs on %s, which reaches nobody:\n%s", old.Name, machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()))
+	}
+	if said := machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()); !strings.Contains(said, "the rule no-majority") {
+		t.Errorf("the fence did not say why:\n%s", said)
+	}
+	machinetest.Check(t, old.Heal(ctx))
+	if again := g.WaitSettled(ctx, t, g.password); again != now {
+		t.Errorf("the master moved from %s to %s", now.Name, again.Name)
+	}
+	// A Consul server that booted in isolation waits minutes before retrying its peers.
+	machinetest.Check(t, machinetest.Try(ctx, old, "systemctl", "restart", "consul.service"))
+}
