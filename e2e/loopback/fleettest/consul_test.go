@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -103,7 +103,7 @@ func requestConsul(t *testing.T, method, addr, path string, body io.Reader) []by
 }
 
 // startOutage makes Consul fail all requests, and waits until each agent has noticed.
-func startOutage(t *testing.T, f *Fleet, s *devconsul.Server) {
+func startOutage(t *testing.T, f *Fleet, s *devconsultest.Server) {
 	t.Helper()
 	s.SetError(http.StatusInternalServerError)
 	for i := 1; i <= 3; i++ {

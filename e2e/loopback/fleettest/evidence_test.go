@@ -13,7 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent"
 	"github.com/redfleet/redfleet/agent/publish"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	clients "github.com/redfleet/redfleet/internal/drill/history"
 	"github.com/redfleet/redfleet/internal/drill/recorder"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -34,7 +34,7 @@ func withEvidenceTimeouts(g *fleet.GroupSpec) {
 type crashScenario struct {
 	*Fleet
 	t      *testing.T
-	consul *devconsul.Server
+	consul *devconsultest.Server
 	// old is the node of the master that dies.
 	old int
 	rec *recorder.Recorder
@@ -238,10 +238,10 @@ func TestEvidence(t *testing.T) {
 	t.Run("Consul's answer is lost", func(t *testing.T) {
 		t.Parallel()
 		s := newCrash(t, nil, withEvidenceTimeouts)
-		s.consul.SetFaults(devconsul.Faults{Path: "/v1/txn", AfterEffect: true, Drop: true})
+		s.consul.SetFaults(devconsultest.Faults{Path: "/v1/txn", AfterEffect: true, Drop: true})
 		kill(t, s.Fleet, s.old, fleet.KindRedis)
 		s.waitLog("(no-claim)")
-		s.consul.SetFaults(devconsul.Faults{})
+		s.consul.SetFaults(devconsultest.Faults{})
 		s.checkNoRequest()
 		s.waitHealthy()
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/dcs/policy"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -105,9 +106,9 @@ func (l *Log) String() string {
 }
 
 // StandIn starts an in-memory Consul that allows short session TTLs.
-func StandIn(t *testing.T) (*devconsul.Server, string) {
+func StandIn(t *testing.T) (*devconsultest.Server, string) {
 	t.Helper()
-	s := devconsul.New(devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1, MinInterval: 50 * time.Millisecond})
+	s := devconsultest.New(devconsul.Options{MinTTL: 100 * time.Millisecond, TTLFactor: 1, MinInterval: 50 * time.Millisecond})
 	h := httptest.NewServer(s.Handler())
 	t.Cleanup(func() { s.Close(); h.CloseClientConnections(); h.Close() })
 	return s, strings.TrimPrefix(h.URL, "http://")

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
@@ -207,11 +207,11 @@ func TestConsulRefuses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name  string
-		fault devconsul.Faults
+		fault devconsultest.Faults
 		says  string
 	}{
-		{"unreachable", devconsul.Faults{Drop: true}, "cannot reach Consul"},
-		{"refusing the token", devconsul.Faults{Error: http.StatusForbidden}, "Consul refused the token"},
+		{"unreachable", devconsultest.Faults{Drop: true}, "cannot reach Consul"},
+		{"refusing the token", devconsultest.Faults{Error: http.StatusForbidden}, "Consul refused the token"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -232,7 +232,7 @@ func TestConsulRefuses(t *testing.T) {
 					t.Errorf("%s said %d times %q, want %d at most:\n%s", who, n, c.says, most, tail(f.Log.String()))
 				}
 			}
-			s.SetFaults(devconsul.Faults{})
+			s.SetFaults(devconsultest.Faults{})
 			f.WaitServing(servingIn + 10*time.Second)
 		})
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/drill"
 	"github.com/redfleet/redfleet/coordinator/operation/shardfailover"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
@@ -48,14 +48,14 @@ func TestReplayWithoutConsulLong(t *testing.T) {
 	old := f.master(t)
 	s := newWriteProbe(t, f, "n", threeServers(f))
 	time.Sleep(masterPollDelay)
-	server.SetFaults(devconsul.Faults{Error: 500})
+	server.SetFaults(devconsultest.Faults{Error: 500})
 	stopAgent(t, f, old)
 	kill(t, f, old, fleet.KindSentinel)
 	kill(t, f, old, fleet.KindRedis)
 	master := s.waitOtherMaster(t, old)
 	time.Sleep(5 * time.Second)
 	back := time.Now()
-	server.SetFaults(devconsul.Faults{})
+	server.SetFaults(devconsultest.Faults{})
 	other := 6 - old - master
 	r := waitReplay(t, f, fmt.Sprintf("n%d +switch-master", master), fmt.Sprintf("n%d +switch-master", other), "+elected-leader")
 	checkElection(t, f, r)

@@ -21,7 +21,7 @@ import (
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/e2e/harness/prebuilt"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -99,7 +99,7 @@ func TestVerifyBinary(t *testing.T) {
 // startForVerify starts a group. The returned function waits until exactly the broken checks fail,
 // and runs verify once. Consul's contents are frozen meanwhile, because on a busy host an agent's
 // poll can time out and briefly fail another check.
-func startForVerify(t *testing.T, f *Fleet, s *devconsul.Server, bin string) func(want int, broken ...string) verifyOutput {
+func startForVerify(t *testing.T, f *Fleet, s *devconsultest.Server, bin string) func(want int, broken ...string) verifyOutput {
 	var writes sync.RWMutex
 	handler := s.Handler()
 	forAgents := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

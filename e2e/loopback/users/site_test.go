@@ -16,7 +16,7 @@ import (
 
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/config/specfile"
-	"github.com/redfleet/redfleet/internal/dcs/devconsul"
+	"github.com/redfleet/redfleet/internal/dcs/devconsul/devconsultest"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
@@ -27,7 +27,7 @@ const waitLimit = time.Minute
 type site struct {
 	*fleettest.Rig
 	t       *testing.T
-	standIn *devconsul.Server
+	standIn *devconsultest.Server
 	// tls configures the test's clients; nil means plaintext.
 	tls *tls.Config
 	// engine, group and users are TOML fragments of the spec.
