@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/coordinator/keeper"
 	"github.com/redfleet/redfleet/coordinator/operation"
+	"github.com/redfleet/redfleet/coordinator/slotmove"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
@@ -56,7 +57,7 @@ func (j *jobs) end(job operation.Job, result any, err error) {
 	done := operation.Done{Task: job.Task}
 	done.Result, _ = json.Marshal(result) // only strings and numbers
 	if err != nil {
-		done.Err = err.Error()
+		done.Err, done.Code = err.Error(), slotmove.CodeOf(err)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -79,6 +79,9 @@ func told(keys fleet.Keys, entries []consul.Entry, move fleet.Event) bool {
 			return false
 		}
 		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)
-		return err == nil && e.Group == move.Group && e.What == move.What && e.At.Sub(move.At).Abs() < time.Minute
+		m, moved := e.MasterChange()
+		// An agent does not always know the previous master of a shard.
+		same := moved && m.To == move.Move.To && m.Shard == move.Move.Shard && (m.Shard > 0 || m.From == move.Move.From)
+		return err == nil && same && e.Group == move.Group && e.At.Sub(move.At).Abs() < time.Minute
 	})
 }

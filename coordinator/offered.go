@@ -37,7 +37,7 @@ type restore struct {
 // divergedNodes returns the live nodes whose reports show a goal that Consul lacks.
 func divergedNodes(w fleet.World) (nodes []string) {
 	for node, r := range w.Reports {
-		if r.Alive && (r.Report.Problem == fleet.GoalDiverged || r.Report.Epoch > w.Goals[node].Epoch) {
+		if r.Alive && (r.Report.ProblemCode() == fleet.CodeGoalDiverged || r.Report.Epoch > w.Goals[node].Epoch) {
 			nodes = append(nodes, node)
 		}
 	}

@@ -98,7 +98,7 @@ func (v *view) voteOf(node string, m *member) vote {
 
 func (o *member) triedInVain(m *member) bool {
 	return o.kind == fleet.KindRedis && slices.ContainsFunc(o.inst.Redis.Peers, func(p fleet.PeerProbe) bool {
-		return p.Addr == m.addr && strings.Contains(p.Error, fleet.NotReachable)
+		return p.Addr == m.addr && p.ErrorCode() == fleet.CodeUnreachable
 	})
 }
 

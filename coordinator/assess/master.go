@@ -3,7 +3,6 @@ package assess
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -187,6 +186,6 @@ func (v *view) slow(m *member) bool {
 		observers, opinion = filter(live(v.servers), func(o *member) bool { return o.inst.Redis.Cluster != nil }), byBus
 	}
 	timedOut := m.heard() && m.inst != nil && m.inst.Unit.State == fleet.UnitActive && m.inst.Redis == nil &&
-		strings.Contains(m.inst.Reason, "timeout")
+		m.inst.ReasonCode() == fleet.CodeTimeout
 	return timedOut && len(observers) > 0 && !slices.ContainsFunc(observers, func(o *member) bool { return opinion(o, m) != seesUp })
 }

@@ -41,7 +41,8 @@ func Resume(r fleet.Request) (fleet.Request, error) {
 	case r.Paused == "" && !r.Halted:
 		return r, fmt.Errorf("%s is not paused", r.ID)
 	}
-	r.Paused, r.Waits, r.Halted, r.Resumed = "", "", false, r.Halted
+	r.Paused, r.Halted, r.Resumed = "", false, r.Halted
+	r.SetWaits("")
 	return r, nil
 }
 

@@ -37,8 +37,9 @@ type Job struct {
 // Done is a job's outcome. The step that consumes it increments the operation's Round.
 type Done struct {
 	Task Task
-	// Err is empty on success.
-	Err string
+	// Err is empty on success. Code classifies it.
+	Err  string
+	Code fleet.Code
 	// Result is task-specific.
 	Result json.RawMessage
 }

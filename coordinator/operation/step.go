@@ -11,7 +11,8 @@ func Advance(w fleet.World, r fleet.Request, next fleet.RequestPhase, waits stri
 	if waits != "" {
 		return Wait(r, waits)
 	}
-	r.Phase, r.Since, r.Waits = next, w.Now, ""
+	r.Phase, r.Since = next, w.Now
+	r.SetWaits("")
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
@@ -20,20 +21,21 @@ func Wait(r fleet.Request, why string) (Step, bool) {
 	if r.Waits == why {
 		return Step{}, false
 	}
-	r.Waits = why
+	r.SetWaits(why)
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
 // Halt stops r until an operator resumes it. A halted operation blocks no others.
 func Halt(r fleet.Request, why string) (Step, bool) {
-	r.Halted, r.Waits = true, "halted: "+why
+	r.Halted = true
+	r.SetWaits("halted: " + why)
 	return Step{Requests: []fleet.Request{r}}, true
 }
 
 // Finish completes r. refused marks it as not carried out.
 func Finish(w fleet.World, r fleet.Request, refused bool, outcome string) (Step, bool) {
-	r.Phase, r.Since, r.Waits, r.Outcome, r.Refused = fleet.RequestDone, w.Now, "", outcome, refused
-	r.Halted = false
+	r.Phase, r.Since, r.Outcome, r.Refused, r.Halted = fleet.RequestDone, w.Now, outcome, refused, false
+	r.SetWaits("")
 	return Step{Requests: []fleet.Request{r}}, true
 }
 

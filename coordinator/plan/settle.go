@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/redfleet/redfleet/coordinator/elect"
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -82,7 +81,7 @@ func lookedSince(w fleet.World, g fleet.GroupSpec, rec fleet.Group) (looked, beg
 			}
 			// An agent without the password or directory has not checked the disk yet. An unfit
 			// host never creates the directory.
-			looked = looked && (in.Kind != fleet.KindRedis || in.State != fleet.Absent || strings.HasPrefix(in.Reason, fleet.Unfit))
+			looked = looked && (in.Kind != fleet.KindRedis || in.State != fleet.Absent || in.ReasonCode() == fleet.CodePreflightFailed)
 			begun = begun || in.State == fleet.Running || in.Unit.State == fleet.UnitActive
 		}
 	}

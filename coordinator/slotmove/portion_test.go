@@ -105,7 +105,7 @@ func TestLargeKeys(t *testing.T) {
 		"raise cluster.node_timeout to 11s": r.Blocks("a", 15*limit, true),
 		ErrTimeout.Error():                  r.TooSlow("a", 1<<20+1),
 	} {
-		if text := fmt.Sprint(err); !Permanent(text) || !strings.Contains(text, `key "a" in slot 15495`) || !strings.Contains(text, want) {
+		if text := fmt.Sprint(err); GiveUp(fleet.ClusterRequest{}, text, CodeOf(err), 5) != text || !strings.Contains(text, `key "a" in slot 15495`) || !strings.Contains(text, want) {
 			t.Errorf("%s, want %s", text, want)
 		}
 	}
@@ -115,17 +115,19 @@ func TestLargeKeys(t *testing.T) {
 
 func TestRetriesAreBounded(t *testing.T) {
 	errs := map[rune]string{'f': "no answer", 't': "x: " + ErrTimeout.Error(), 'p': "cannot be moved: a key", '.': ""}
+	codes := map[rune]fleet.Code{'t': CodeOf(fmt.Errorf("x: %w", ErrTimeout)), 'p': CodeOf(ErrCannot)}
 	for history, want := range map[string]string{
 		"ffff": "", "fffff": "no answer (5 attempts failed in a row): fix the cause", "ffff.f": "", "p": errs['p'],
 		"tft": "", "tftt": errs['t'] + " (3 timeouts in a row): " + timeoutAdvice, "tt.t": "", "tttf": "",
 	} {
 		var r fleet.ClusterRequest
 		var err string
+		var code fleet.Code
 		for _, job := range history {
-			err = errs[job]
-			r = Count(r, err)
+			err, code = errs[job], codes[job]
+			r = Count(r, err, code)
 		}
-		if got := GiveUp(r, err, 5); got != want {
+		if got := GiveUp(r, err, code, 5); got != want {
 			t.Errorf("after %s: %q, want %q", history, got, want)
 		}
 	}

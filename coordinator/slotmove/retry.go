@@ -3,12 +3,11 @@ package slotmove
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// A job's error is stored as text, so these are matched by message.
+// The errors that CodeOf classifies.
 var (
 	// ErrCannot begins each error that no retry fixes.
 	ErrCannot = errors.New("cannot be moved")
@@ -21,26 +20,36 @@ const mostTimeouts = 3
 
 const timeoutAdvice = "check the load of both masters and the network between them, split or delete large keys, or raise cluster.node_timeout"
 
-// Permanent reports whether a job's error would only recur.
-func Permanent(err string) bool { return strings.HasPrefix(err, ErrCannot.Error()) }
+// CodeOf returns the code under which a job's error is stored.
+func CodeOf(err error) fleet.Code {
+	switch permanent, timeout := errors.Is(err, ErrCannot), errors.Is(err, ErrTimeout); {
+	case permanent && timeout:
+		return fleet.CodeKeyTooSlow
+	case permanent:
+		return fleet.CodeCannotMove
+	case timeout:
+		return fleet.CodeTransferTimeout
+	}
+	return ""
+}
 
 // Count returns a request with its counters updated for a job that ended with err, which is empty on success.
-func Count(r fleet.ClusterRequest, err string) fleet.ClusterRequest {
+func Count(r fleet.ClusterRequest, err string, code fleet.Code) fleet.ClusterRequest {
 	r.Failures++
 	if err == "" {
 		r.Failures, r.Timeouts = 0, 0
-	} else if strings.Contains(err, ErrTimeout.Error()) {
+	} else if code == fleet.CodeTransferTimeout || code == fleet.CodeKeyTooSlow {
 		r.Timeouts++
 	}
 	return r
 }
 
 // GiveUp returns why a job that failed with err must not be retried, or an empty string if it may be. r has counted it.
-func GiveUp(r fleet.ClusterRequest, err string, mostFailures int) string {
+func GiveUp(r fleet.ClusterRequest, err string, code fleet.Code, mostFailures int) string {
 	switch {
-	case Permanent(err):
+	case code == fleet.CodeCannotMove, code == fleet.CodeKeyTooSlow:
 		return err
-	case r.Timeouts >= mostTimeouts && strings.Contains(err, ErrTimeout.Error()):
+	case r.Timeouts >= mostTimeouts && code == fleet.CodeTransferTimeout:
 		return fmt.Sprintf("%s (%d timeouts in a row): %s", err, r.Timeouts, timeoutAdvice)
 	case r.Failures >= mostFailures:
 		return fmt.Sprintf("%s (%d attempts failed in a row): fix the cause", err, r.Failures)

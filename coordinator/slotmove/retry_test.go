@@ -1,6 +1,7 @@
 package slotmove
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/redfleet/redfleet/internal/fleet"
@@ -11,7 +12,7 @@ func TestGiveUpNamesTheMostSpecificCause(t *testing.T) {
 	r := fleet.ClusterRequest{Failures: 5, Timeouts: mostTimeouts}
 	timeout := ErrTimeout.Error()
 	permanent := ErrCannot.Error() + ": " + timeout
-	same(t, permanent, GiveUp(r, permanent, 5))
-	same(t, timeout+" (3 timeouts in a row): "+timeoutAdvice, GiveUp(r, timeout, 5))
-	same(t, "refused (5 attempts failed in a row): fix the cause", GiveUp(r, "refused", 5))
+	same(t, permanent, GiveUp(r, permanent, CodeOf(errors.Join(ErrCannot, ErrTimeout)), 5))
+	same(t, timeout+" (3 timeouts in a row): "+timeoutAdvice, GiveUp(r, timeout, CodeOf(ErrTimeout), 5))
+	same(t, "refused (5 attempts failed in a row): fix the cause", GiveUp(r, "refused", "", 5))
 }

@@ -9,9 +9,6 @@ import (
 // SignedGoal is the name under which a Goal is signed.
 const SignedGoal = "goal of a node"
 
-// GoalDiverged is the problem that an agent reports while Consul's goal does not descend from its own.
-const GoalDiverged = "Consul was restored from an older snapshot and lacks this node's last goal; the node keeps that goal until a coordinator has merged it (see redfleet events)"
-
 const (
 	// maxAncestors is how many earlier goals a goal lists.
 	maxAncestors = 16

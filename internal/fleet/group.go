@@ -130,6 +130,8 @@ type Event struct {
 	Group string `json:"group,omitempty"`
 	What  string `json:"what"`
 	Why   string `json:"why,omitempty"`
+	// Code identifies the message independently of its wording. Most events have none.
+	Code Code `json:"code,omitempty"`
 	// SharedWhy is set if Why can mention other groups, as in an operation on several. Tokens for one group do not get it.
 	SharedWhy bool `json:"shared_why,omitempty"`
 	// Kind is `failover`, `sentinel` or `trace`. Most events have none.

@@ -34,7 +34,7 @@ func (g Goal) visibleTo(group string) Goal {
 func (r Report) visibleTo(group string, adopted Adoption) Report {
 	return Report{Format: r.Format, Node: r.Node, Agent: r.Agent, Boot: r.Boot, MachineID: r.MachineID, Address: r.Address,
 		Hostname: r.Hostname, HTTP: r.HTTP, At: r.At, News: r.News, FleetID: r.FleetID, Epoch: r.Epoch, Problem: r.Problem,
-		Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
+		Code: r.Code, Zone: r.Zone, Cores: r.Cores, Memory: r.Memory, KnowsTLS: r.KnowsTLS, Labels: r.Labels, Priority: r.Priority,
 		Engines: r.Engines, Beside: r.Beside, Keys: r.Keys, OwnKey: r.OwnKey, DeletedBinary: r.DeletedBinary,
 		Instances: those(r.Instances, func(i *InstanceReport) bool { return i.Group == group }),
 		Foreign: those(r.Foreign, func(f *Foreign) bool {
@@ -45,6 +45,7 @@ func (r Report) visibleTo(group string, adopted Adoption) Report {
 // visibleTo returns an operation as one of its groups may see it. all are the operations that it may be waiting for.
 func (r Request) visibleTo(group string, all map[string]Request) Request {
 	v := Request{Format: r.Format, ID: r.ID, Kind: r.Kind, By: r.By, At: r.At, Node: r.Node, With: r.With, To: r.To,
+		Code: r.Code, Parent: r.Parent,
 		Agreed: r.Agreed, Force: r.Force, Within: r.Within, Ask: r.Ask, Rollout: r.Rollout, Windows: r.Windows, Part: r.Part,
 		Groups: []string{group}, Phase: r.Phase, Since: r.Since, Paused: r.Paused, Halted: r.Halted, Resumed: r.Resumed, Refused: r.Refused,
 		Rotation: Rotation{Back: r.Rotation.Back, Grace: r.Rotation.Grace, Without: r.Rotation.Without, Recipient: r.Rotation.Recipient, Machines: r.Rotation.Machines}}
@@ -90,9 +91,9 @@ func (e Event) VisibleTo(group string) (Event, bool) {
 	case len(groups) > 1:
 		v.What = actionOf(e.What, slices.DeleteFunc(groups, func(name string) bool { return name == group })) + withheld
 	case e.SharedWhy:
-		v.What, v.Why = e.What, withhold(e.Why)
+		v.What, v.Code, v.Why = e.What, e.Code, withhold(e.Why)
 	default:
-		v.What, v.Why, v.Move, v.Marks = e.What, e.Why, e.Move, e.Marks
+		v.What, v.Code, v.Why, v.Move, v.Marks = e.What, e.Code, e.Why, e.Move, e.Marks
 	}
 	return v, true
 }

@@ -2,22 +2,19 @@ package fleet
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
-
-// plannedBy is the prefix by which a switchover event is recognized.
-const plannedBy = "a planned failover was asked for"
 
 // PlannedFailover returns the event that a command records before a switchover. The new master's
 // agent uses it to explain the promotion.
 func PlannedFailover(at time.Time, who, verb, group, from string) Event {
-	return Event{At: at, Who: who, Group: group, Node: from, What: plannedBy, Why: verb + ", by " + who}
+	return Event{At: at, Who: who, Group: group, Node: from, What: plannedBy, Code: CodeSwitchoverRequested,
+		Why: verb + ", by " + who}
 }
 
 // Planned reports whether e is a PlannedFailover of group from the given node.
 func (e *Event) Planned(group, from string) bool {
-	return e.Group == group && e.Node == from && strings.HasPrefix(e.What, plannedBy)
+	return e.Group == group && e.Node == from && e.WhatCode() == CodeSwitchoverRequested
 }
 
 // Moved returns the event text for a change of master.

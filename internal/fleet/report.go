@@ -24,8 +24,9 @@ type Report struct {
 	FleetID string `json:"fleet_id,omitempty"`
 	// Epoch is the highest goal epoch that the node ever accepted.
 	Epoch uint64 `json:"epoch"`
-	// Problem is the reason why the node does not follow its goal, if any.
+	// Problem is the reason why the node does not follow its goal, if any. See ProblemCode for Code.
 	Problem string `json:"problem,omitempty"`
+	Code    Code   `json:"problem_code,omitempty"`
 	Zone    string `json:"zone,omitempty"`
 	// Cores and Memory (in bytes) describe the host. Agents without cluster support omit both.
 	Cores  int   `json:"cores,omitempty"`
@@ -69,8 +70,9 @@ type InstanceReport struct {
 	Kind    Kind       `json:"kind"`
 	Addr    Addr       `json:"addr"`
 	State   State      `json:"state"`
-	// Reason explains why State differs from the assigned state.
+	// Reason explains why State differs from the assigned state. See ReasonCode for Code.
 	Reason string     `json:"reason,omitempty"`
+	Code   Code       `json:"reason_code,omitempty"`
 	Unit   UnitStatus `json:"unit"`
 	// TLS is set once the group has used TLS.
 	TLS TLSReport `json:"tls,omitzero"`
@@ -112,10 +114,6 @@ type Failure struct {
 	Action string `json:"action"`
 	Error  string `json:"error"`
 }
-
-// Unfit prefixes the Reason of an instance that was not installed because preflight failed. Version
-// 0.1.0 reports the same text.
-const Unfit = "preflight found errors"
 
 // FormerInstance is what an instance of a removed cluster was, according to its last nodes.conf.
 type FormerInstance struct {
@@ -224,14 +222,11 @@ type FullMemory struct {
 	Policy string `json:"policy"`
 }
 
-// NotReachable appears in the error of a probe that got no response. Version 0.1.0 reports the same
-// text.
-const NotReachable = "not reachable"
-
 // PeerProbe is an AUTH and PING from one node to one peer.
 type PeerProbe struct {
 	Addr  Addr   `json:"addr"`
 	Error string `json:"error,omitempty"`
+	Code  Code   `json:"error_code,omitempty"`
 }
 
 // SentinelReport is a running sentinel's own view.

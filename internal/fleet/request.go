@@ -80,6 +80,9 @@ type Request struct {
 	Kind   RequestKind `json:"kind"`
 	By     string      `json:"by,omitempty"`
 	At     time.Time   `json:"at"`
+	// Code and Parent identify an automatic requester. See ByCode and ParentID.
+	Code   Code   `json:"by_code,omitempty"`
+	Parent string `json:"parent,omitempty"`
 	// Node is the affected node. With is its replacement: empty for none, or equal to Node for a
 	// new host of the same name.
 	Node string `json:"node"`
@@ -136,6 +139,8 @@ type Request struct {
 	Resumed bool `json:"resumed,omitempty"`
 	// Waits describes what the phase is waiting for, if anything.
 	Waits string `json:"waits,omitempty"`
+	// AwaitsUndrain is the drained node that Waits refers to, if any. SetWaits clears it.
+	AwaitsUndrain string `json:"awaits_undrain,omitempty"`
 	// Outcome describes what was done, or why nothing was.
 	Outcome string `json:"outcome,omitempty"`
 	// Refused is set if the operation ended without being carried out.
@@ -143,6 +148,9 @@ type Request struct {
 	// Result is the kind-specific result for the requesting command.
 	Result json.RawMessage `json:"result,omitempty"`
 }
+
+// SetWaits replaces what r is waiting for.
+func (r *Request) SetWaits(text string) { r.Waits, r.AwaitsUndrain = text, "" }
 
 // Lasts reports whether r may be idle for days or wait for a failover itself, and so must not block
 // failovers.

@@ -67,9 +67,6 @@ type Rolling struct {
 	Since time.Time `json:"since"`
 }
 
-// EndsAtStart prefixes the Reason of an instance that keeps exiting during startup.
-const EndsAtStart = "it ends at each start"
-
 // Alike reports whether d and other are textually equal.
 func (d Directives) Alike(other Directives) bool { return maps.EqualFunc(d, other, slices.Equal) }
 

@@ -65,16 +65,13 @@ const RequestTLS RequestKind = "change-tls"
 // ForceClearClients lets a RequestTLS lock out plaintext clients.
 const ForceClearClients = "clear-clients"
 
-// WaitsForMaster is the TLSReport.Waits of a replica whose master must switch first. Do not reword it:
-// 0.2.0 agents send this text, and the coordinator treats any other as a failure.
-const WaitsForMaster = "its master goes first"
-
 // TLSReport is an instance's progress through the stages.
 type TLSReport struct {
 	// Way is the last observed mode.
 	Way
-	// Waits explains why the goal's mode is not reached yet.
+	// Waits explains why the goal's mode is not reached yet. See WaitsCode for Code.
 	Waits string `json:"waits,omitempty"`
+	Code  Code   `json:"waits_code,omitempty"`
 	// ClearClients lists some hosts with plaintext connections, at TLSReady.
 	ClearClients []string `json:"clear_clients,omitempty"`
 }

@@ -20,17 +20,15 @@ func For(w fleet.World, asker fleet.Request, id, group, node string, force ...st
 	if w.Groups[group].Cluster != nil {
 		kind = fleet.RequestShardFailover
 	}
-	r := operation.New(id, by(asker), w.Now, kind, []string{group})
-	r.Node, r.Force = node, force
+	r := operation.New(id, fleet.ByOperation+asker.ID, w.Now, kind, []string{group})
+	r.Parent, r.Node, r.Force = asker.ID, node, force
 	return r
 }
-
-func by(asker fleet.Request) string { return "operation " + asker.ID }
 
 // AskedBy returns the switchovers that asker requested, oldest first.
 func AskedBy(w fleet.World, asker fleet.Request) (moves []fleet.Request) {
 	for _, r := range w.Requests {
-		if r.By == by(asker) {
+		if r.ParentID() == asker.ID && asker.ID != "" {
 			moves = append(moves, r)
 		}
 	}

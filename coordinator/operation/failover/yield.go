@@ -2,7 +2,6 @@ package failover
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -44,7 +43,8 @@ func yields(w fleet.World, o operation.Options) (operation.Step, bool) {
 			if !stopped || !able(w, g.Name) || inUse(w, g.Name, node) {
 				continue
 			}
-			r := operation.New(o.ID(), fmt.Sprintf("systemd on %s, which is to stop %s", node, id), w.Now, fleet.RequestFailover, []string{g.Name})
+			r := operation.New(o.ID(), fleet.BySystemd+node+", which is to stop "+string(id), w.Now, fleet.RequestFailover, []string{g.Name})
+			r.Code = fleet.CodeUnitStopping
 			r.Node, r.Within, r.Force = node, fleet.Duration(yieldsWhole), append(Soft(), fleet.ForceNoReturn)
 			return operation.Step{Requests: []fleet.Request{r}}, true
 		}

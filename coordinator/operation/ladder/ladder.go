@@ -83,7 +83,7 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 // failing lists the running instances whose agents report an error for the group's stage.
 func failing(w fleet.World, rec fleet.Group) (failures []string) {
 	for _, i := range instances(w, rec) {
-		if why := i.report.TLS.Waits; !i.away && i.report.State == fleet.Running && why != "" && why != fleet.WaitsForMaster {
+		if why := i.report.TLS.Waits; !i.away && i.report.State == fleet.Running && why != "" && i.report.TLS.WaitsCode() != fleet.CodeWaitsForMaster {
 			failures = append(failures, fmt.Sprintf("%s cannot apply the TLS stage %s: %s", i.name, stage(rec.TLS), why))
 		}
 	}

@@ -15,7 +15,6 @@ import (
 )
 
 const (
-	byItself = "the coordinator"
 	// lasts is how long a fault must stay unchanged. Gossip and active migrations change the
 	// reports sooner.
 	lasts = 3 * time.Second
@@ -33,7 +32,8 @@ func own(w fleet.World, o operation.Options) (operation.Step, bool) {
 		if rec := w.Groups[g.Name]; rec.Cluster == nil || rec.Phase != fleet.PhaseServing || o.Shown == nil {
 			continue
 		}
-		r := New("", byItself, w.Now, g.Name, fleet.RepairChoice{})
+		r := New("", fleet.ByAutoRepair, w.Now, g.Name, fleet.RepairChoice{})
+		r.Code = fleet.CodeAutoRepair
 		_, busy := o.Job(r)
 		slots, sign := fault(assess.Cluster(w, g.Name), uncheckedMove(w, g.Name))
 		if o.Shown(g.Name, sign) < lasts || sign == "" || busy || !rested(w, g.Name) {
@@ -108,7 +108,7 @@ func attempt(w fleet.World, group string, slots faultySlots) (next fleet.Cluster
 		case !slices.Contains(r.Groups, group):
 		case r.Halted && r.Cluster.Timeouts > 0 && len(slots.unowned) == 0 && len(slots.open) > 0:
 			return next, false
-		case r.Kind == fleet.RequestRepair && r.ID > last.ID && (r.By == byItself || ResultOf(r).Error == ""):
+		case r.Kind == fleet.RequestRepair && r.ID > last.ID && (r.ByCode() == fleet.CodeAutoRepair || ResultOf(r).Error == ""):
 			last = r
 		}
 	}
@@ -116,7 +116,8 @@ func attempt(w fleet.World, group string, slots faultySlots) (next fleet.Cluster
 		return next, true
 	}
 	next.Failures, next.Timeouts = last.Cluster.Failures, last.Cluster.Timeouts
-	return next, slotmove.GiveUp(next, ResultOf(last).Error, mostFailures) == ""
+	result := ResultOf(last)
+	return next, slotmove.GiveUp(next, result.Error, result.Code, mostFailures) == ""
 }
 
 // rested reports whether no repair is pending and the backoff has elapsed.
@@ -132,7 +133,7 @@ func rested(w fleet.World, group string) bool {
 			return false
 		case !r.Refused && len(ResultOf(r).Mended) > 0:
 			vain = 0
-		case r.By == byItself:
+		case r.ByCode() == fleet.CodeAutoRepair:
 			vain++
 		}
 		until = r.Since.Add(backOff << min(vain, doublings))

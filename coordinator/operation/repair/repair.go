@@ -40,8 +40,9 @@ type Result struct {
 	Left   []Finding `json:"left"`
 	// Retire lists the node IDs that all instances must forget.
 	Retire []string `json:"retire,omitempty"`
-	// Error is why the repair stopped early.
-	Error string `json:"error,omitempty"`
+	// Error is why the repair stopped early. Code classifies it.
+	Error string     `json:"error,omitempty"`
+	Code  fleet.Code `json:"error_code,omitempty"`
 }
 
 // ResultOf returns r's result, which is zero until its job has run.
@@ -71,9 +72,9 @@ func next(w fleet.World, r fleet.Request, o operation.Options) (operation.Step, 
 func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done) (operation.Step, bool) {
 	r.Result = done.Result
 	result := ResultOf(r)
-	result.Error = done.Err
+	result.Error, result.Code = done.Err, done.Code
 	r.Result, _ = json.Marshal(result) // cannot fail
-	r.Cluster = slotmove.Count(r.Cluster, done.Err)
+	r.Cluster = slotmove.Count(r.Cluster, done.Err, done.Code)
 	r.Cluster.Round++
 	var told []string
 	var events []fleet.Event
@@ -85,7 +86,8 @@ func finish(w fleet.World, r fleet.Request, rec fleet.Group, done operation.Done
 		told = append(told, "not repaired: "+f.What)
 	}
 	failed := len(result.Left) > 0 || done.Err != ""
-	if why := slotmove.GiveUp(r.Cluster, done.Err, mostFailures); why != "" && r.By == byItself {
+	why := slotmove.GiveUp(r.Cluster, done.Err, done.Code, mostFailures)
+	if why != "" && r.ByCode() == fleet.CodeAutoRepair {
 		why += "; then run redfleet cluster repair " + rec.Name
 		told, events = append(told, "automatic repair has stopped: "+why), append(events, operation.Event(w, rec.Name, r, "automatic repair has stopped", why))
 	} else if done.Err != "" {

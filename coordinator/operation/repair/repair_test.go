@@ -79,7 +79,7 @@ func TestOwn(t *testing.T) {
 			w.Requests["0"] = fleet.Request{Kind: fleet.RequestRepair, Groups: []string{"other"}}
 			w.Requests["00"] = fleet.Request{Kind: fleet.RequestScale, Groups: []string{at.Group}, Phase: fleet.RequestMoving}
 			for i, how := range past {
-				r := New(fmt.Sprint(i+1), byItself, w.Now, at.Group, fleet.RepairChoice{})
+				r := New(fmt.Sprint(i+1), fleet.ByAutoRepair, w.Now, at.Group, fleet.RepairChoice{})
 				r.Phase, r.Since, r.Refused = fleet.RequestDone, w.Now.Add(-ago), how == 'r'
 				if how == 'm' || how == 'r' {
 					r.Result = repaired
@@ -161,6 +161,7 @@ func TestOwn(t *testing.T) {
 // TestAutomaticRepairStops checks that automatic repair gives up on a fault with an event, and
 // resumes for a new fault or after a manual repair.
 func TestAutomaticRepairStops(t *testing.T) {
+	codes := map[string]fleet.Code{"cannot be moved: a key": fleet.CodeCannotMove, "a transfer of keys timed out": fleet.CodeTransferTimeout}
 	for err, want := range map[string]int{"cannot be moved: a key": 1, "a transfer of keys timed out": 3, "no answer": 8} {
 		w := at.HealthyCluster(3, 3, 1)
 		w.Requests = map[string]fleet.Request{"zz": {ID: "zz", Kind: fleet.RequestRepair, Phase: fleet.RequestDone, Groups: []string{"other"}}}
@@ -172,7 +173,7 @@ func TestAutomaticRepairStops(t *testing.T) {
 		}
 		end := func(r fleet.Request, err string) operation.Step {
 			r.ID = fmt.Sprintf("%02d", len(w.Requests))
-			s, _ := next(w, r, options(&operation.Done{Err: err}, false, 0))
+			s, _ := next(w, r, options(&operation.Done{Err: err, Code: codes[err]}, false, 0))
 			w.Requests[r.ID] = s.Requests[0]
 			return s
 		}
@@ -224,7 +225,7 @@ func TestRepairLeavesSlotsThatTimedOut(t *testing.T) {
 
 func TestTimeoutsBlockRepairsOfTheirGroupOnly(t *testing.T) {
 	for group, want := range map[string]bool{at.Group: false, "other": true} {
-		r := fleet.Request{ID: "a", Kind: fleet.RequestRepair, By: byItself, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterRequest{Timeouts: 1}}
+		r := fleet.Request{ID: "a", Kind: fleet.RequestRepair, By: fleet.ByAutoRepair, Groups: []string{group}, Halted: true, Cluster: fleet.ClusterRequest{Timeouts: 1}}
 		if _, allowed := attempt(fleet.World{Requests: map[string]fleet.Request{"a": r}}, at.Group, faultySlots{open: set("1")}); allowed != want {
 			t.Errorf("halted in %s: allowed is %t", group, allowed)
 		}

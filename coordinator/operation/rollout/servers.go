@@ -104,7 +104,7 @@ func (g group) illness(i instance) (why string, final bool) {
 	case rep == nil:
 		return "there is no report for " + on, false
 	case rep.State != fleet.Running || rep.Redis == nil:
-		return on + " is not serving (" + cmp.Or(rep.Reason, "no reason reported") + ")", strings.Contains(rep.Reason, fleet.EndsAtStart)
+		return on + " is not serving (" + cmp.Or(rep.Reason, "no reason reported") + ")", rep.ReasonCode() == fleet.CodeCrashLoop
 	case rep.Redis.Settings < g.rec.Settings.Change:
 		return on + " is not running with the new settings yet", false
 	case rep.Redis.SettingsError != "":

@@ -47,14 +47,15 @@ func (c run) takeUp(done operation.Done) (operation.Step, bool) {
 	at.Round, at.Ended = at.Round+1, c.w.Now
 	var p fleet.SlotProgress
 	if json.Unmarshal(done.Result, &p) == nil && done.Task == operation.TaskMove && p.Of > 0 {
-		at.Progress, c.r.Waits = p, progress(p)
+		at.Progress = p
+		c.r.SetWaits(progress(p))
 	}
-	*at = slotmove.Count(*at, done.Err)
+	*at = slotmove.Count(*at, done.Err, done.Code)
 	most := mostFailures
 	if done.Task == operation.TaskFailover {
 		most = mostFailedSwitchovers
 	}
-	switch why := slotmove.GiveUp(*at, done.Err, most); {
+	switch why := slotmove.GiveUp(*at, done.Err, done.Code, most); {
 	case why != "":
 		at.Failures = 0
 		if c.r.Kind == fleet.RequestScale {
@@ -62,7 +63,7 @@ func (c run) takeUp(done operation.Done) (operation.Step, bool) {
 		}
 		return operation.Halt(c.r, fmt.Sprintf("%s; then run redfleet operations resume %s, or start another move, which replaces this one", why, c.r.ID))
 	case done.Err != "":
-		c.r.Waits = fmt.Sprintf("%s (attempt %d of %d)", done.Err, at.Failures, most)
+		c.r.SetWaits(fmt.Sprintf("%s (attempt %d of %d)", done.Err, at.Failures, most))
 	case done.Task == operation.TaskProveEmpty:
 		return c.unseat(c.leavers(func(s health.Shard) bool { return s.Leaves }))
 	}

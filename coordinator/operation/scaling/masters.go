@@ -29,7 +29,7 @@ func (c run) beforeMove() (s operation.Step, due, first bool) {
 	settled := c.unsettled() == ""
 	switch {
 	case drained >= 0 && !open && !recent:
-		s, due = c.wait(untilUndrained(empty[drained].Master.Node))
+		s, due = c.awaitUndrain(empty[drained].Master.Node)
 	case drained < 0 && !crowded, !settled && !recent, open && c.r.Cluster.Failures > 0: // a job finishes open slots first
 		return s, false, false
 	case drained >= 0 || !settled:
@@ -43,14 +43,19 @@ func (c run) beforeMove() (s operation.Step, due, first bool) {
 	return s, due, true
 }
 
-func untilUndrained(node string) string {
-	return fmt.Sprintf("%s is drained, and would get a master with slots; it continues after redfleet undrain %[1]s", node)
+func (c run) awaitUndrain(node string) (operation.Step, bool) {
+	if c.r.AwaitsUndrain == node {
+		return operation.Step{}, false
+	}
+	c.r.AwaitsUndrain = node
+	c.r.Waits = node + " is drained, and would get a master with slots; it continues after redfleet undrain " + node
+	return operation.Step{Requests: []fleet.Request{c.r}}, true
 }
 
 // CanPlaceMasterOn reports whether a running scale or move could still put a master with slots on a node that was just
 // drained. Otherwise the drain need not wait for it: its switchovers run between the operation's jobs.
 func CanPlaceMasterOn(w fleet.World, r fleet.Request, node string) bool {
-	if r.Waits == untilUndrained(node) {
+	if r.AwaitsUndrain == node {
 		return false
 	}
 	v, _ := look(w, r.Groups[0]) // on failure, v has no shards

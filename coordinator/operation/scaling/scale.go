@@ -96,7 +96,7 @@ func (c run) waitForInstances(why string) (operation.Step, bool) {
 		if i.Up || i.Report == nil || !c.heard(i.Node) || c.w.Now.Sub(c.r.Since) < startsWithin {
 			continue
 		}
-		if i.Report.Failure.Error != "" || strings.Contains(i.Report.Reason, fleet.EndsAtStart) {
+		if i.Report.Failure.Error != "" || i.Report.ReasonCode() == fleet.CodeCrashLoop {
 			return operation.Halt(c.r, fmt.Sprintf("%s fails to start: %s. Fix that, and once it is running: redfleet operations resume %s",
 				i.Name(), cmp.Or(i.Report.Failure.Error, i.Report.Reason), c.r.ID))
 		}
@@ -134,7 +134,7 @@ func (c run) part() (operation.Step, bool) {
 		if len(slots(s)) > 0 && !slices.Contains(stay(s), s.Master) {
 			heir := c.heir(s)
 			if c.w.Drained(heir.Node) {
-				return c.wait(untilUndrained(heir.Node))
+				return c.awaitUndrain(heir.Node)
 			}
 			if cluster.Says(heir).Stood || cluster.Says(s.Master).Replaced {
 				return c.wait(fmt.Sprintf("shard %d failed over recently, and the engine does not allow another election yet", s.Number))

@@ -112,7 +112,8 @@ func (to *town) follow() { at.Relayout(to.w, at.Layout(to.w)) }
 
 func (to *town) end(err string, result any) {
 	b, _ := json.Marshal(result)
-	to.done = &operation.Done{Task: to.job.Task, Err: err, Result: b}
+	codes := map[string]fleet.Code{"cannot be moved: a key": fleet.CodeCannotMove, "a transfer of keys timed out": fleet.CodeTransferTimeout}
+	to.done = &operation.Done{Task: to.job.Task, Err: err, Code: codes[err], Result: b}
 }
 
 // endMoves completes the job's slot moves and updates the reports.

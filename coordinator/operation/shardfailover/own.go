@@ -11,13 +11,6 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/cluster"
 )
 
-// Requesters of automatic switchovers.
-const (
-	byApart     = "the coordinator, to bring masters apart"
-	bySystemd   = "systemd on "
-	byOperation = "operation "
-)
-
 const (
 	// respect is how long an operator's placement of masters is always kept.
 	respect = time.Minute
@@ -74,7 +67,8 @@ func (c Cluster) yields() (fleet.Request, bool) {
 		if !Owns(s) || !s.Master.Report.Unit.Stopping || s.Master.Report.Redis.Ending {
 			continue
 		}
-		r := New("", bySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.w.Now, c.Spec.Name, s.Number)
+		r := New("", fleet.BySystemd+s.Master.Node+", which is to stop "+string(s.Master.Report.ID), c.w.Now, c.Spec.Name, s.Number)
+		r.Code = fleet.CodeUnitStopping
 		if r.Node, r.Force = s.Master.Node, []string{fleet.ForceNoReturn}; c.can(r) { // the unit's stop timeout bounds the attempts
 			return r, true
 		}
@@ -112,8 +106,8 @@ func (c Cluster) nextApart(preferred, all []cluster.Choice) (fleet.Request, bool
 	if !due {
 		shard, to, due = cluster.Apart(all)
 	}
-	r := New("", byApart, c.w.Now, c.Spec.Name, shard)
-	r.To, r.Cluster.Failures = to, c.failures()
+	r := New("", fleet.BySpreadMasters, c.w.Now, c.Spec.Name, shard)
+	r.Code, r.To, r.Cluster.Failures = fleet.CodeSpreadMasters, to, c.failures()
 	return r, due && r.Cluster.Failures < mostAttempts
 }
 
@@ -122,7 +116,7 @@ func (c Cluster) failures() (n int) {
 	for _, r := range c.past() {
 		if !r.Refused {
 			n = 0
-		} else if r.By == byApart {
+		} else if r.ByCode() == fleet.CodeSpreadMasters {
 			n = max(n, r.Cluster.Failures) + 1 // earlier attempts may have been pruned
 		}
 	}
@@ -137,12 +131,12 @@ func (c Cluster) recalls() (chosen map[int]string, waits bool) {
 	var until time.Time
 	for _, r := range c.past() {
 		switch {
-		case r.By == byApart && r.Refused:
+		case r.ByCode() == fleet.CodeSpreadMasters && r.Refused:
 			until = r.Since.Add(backOff << min(failures, mostAttempts))
 			failures++
-		case r.By == byApart:
+		case r.ByCode() == fleet.CodeSpreadMasters:
 			failures = 0
-		case !strings.HasPrefix(r.By, bySystemd) && !strings.HasPrefix(r.By, byOperation):
+		case r.ByCode() != fleet.CodeUnitStopping && r.ParentID() == "":
 			waits = waits || c.w.Now.Sub(r.Since) < respect
 			for _, m := range Moves(r) {
 				chosen[m.Shard] = m.ID

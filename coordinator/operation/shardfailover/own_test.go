@@ -43,10 +43,10 @@ func TestApart(t *testing.T) {
 	}
 	failed := func(n int, ago time.Duration) func(*town) {
 		return func(to *town) {
-			to.was(byApart, true, time.Hour)
-			to.was(byApart, false, time.Hour)
+			to.was(fleet.BySpreadMasters, true, time.Hour)
+			to.was(fleet.BySpreadMasters, false, time.Hour)
 			for range n {
-				to.was(byApart, true, ago)
+				to.was(fleet.BySpreadMasters, true, ago)
 			}
 		}
 	}
@@ -84,7 +84,7 @@ func TestApart(t *testing.T) {
 		{failed(4, 4*time.Minute), back}, {failed(4, 4*time.Minute-1), ""},
 		{failed(5, time.Hour), ""},
 		{func(to *town) { // the first four attempts were pruned
-			to.was(byApart, true, time.Hour)
+			to.was(fleet.BySpreadMasters, true, time.Hour)
 			last := to.Requests["00"]
 			last.Cluster.Failures = 4
 			to.Requests["00"] = last
@@ -156,6 +156,6 @@ func TestTheLastAutomaticAttemptSaysSo(t *testing.T) {
 				t.Errorf("attempt %d: %s", attempt, got)
 			}
 		}
-		to.was(byApart, true, time.Hour)
+		to.was(fleet.BySpreadMasters, true, time.Hour)
 	}
 }

@@ -83,8 +83,9 @@ const toldTwice = time.Minute
 func List(events map[string]fleet.Event) []Failover {
 	all := []Failover{}
 	for _, id := range slices.Sorted(maps.Keys(events)) {
-		if m, moved := moveOf(events[id]); moved {
-			all = append(all, Failover{Event: id, At: events[id].At, Move: m, Why: events[id].Why})
+		e := events[id]
+		if m, moved := e.MasterChange(); moved {
+			all = append(all, Failover{Event: id, At: e.At, Move: m, Why: e.Why})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Failover) int { return a.At.Compare(b.At) })
@@ -97,17 +98,6 @@ func List(events map[string]fleet.Event) []Failover {
 		last[f.Shard], list = len(list), append(list, f)
 	}
 	return list
-}
-
-// moveOf extracts a change of master, parsing the text of events from older versions.
-func moveOf(e fleet.Event) (m fleet.Move, moved bool) {
-	if e.Move != nil {
-		return *e.Move, e.Kind == fleet.EventFailover
-	}
-	if n, _ := fmt.Sscanf(e.What, "master is %s was %s", &m.To, &m.From); n == 2 {
-		m.To = m.To[:len(m.To)-1]
-	}
-	return m, e.What == fleet.Moved(m.To, m.From)
 }
 
 // Nearest returns the failover closest to at. list must not be empty.

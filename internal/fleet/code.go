@@ -1,0 +1,48 @@
+package fleet
+
+// Code identifies the meaning of a stored message, so that no decision depends on its wording. Most messages have
+// none. Writers set the field next to the message. Readers call the record's method, which also understands records
+// from versions that store no codes.
+type Code string
+
+// The codes of InstanceReport.Reason.
+const (
+	// CodePreflightFailed means that the instance was not installed because preflight found errors.
+	CodePreflightFailed Code = "preflight-failed"
+	// CodeCrashLoop means that the instance exits at every start.
+	CodeCrashLoop Code = "crash-loop"
+	// CodeTimeout means that the instance did not answer its agent in time.
+	CodeTimeout Code = "timeout"
+)
+
+// The codes of other messages.
+const (
+	// CodeGoalDiverged is the Report.Problem of a node whose goal in Consul does not descend from its own.
+	CodeGoalDiverged Code = "goal-diverged"
+	// CodeUnreachable is the PeerProbe.Error of a probe that got no response.
+	CodeUnreachable Code = "unreachable"
+	// CodeWaitsForMaster is the TLSReport.Waits of a replica whose master must switch first.
+	CodeWaitsForMaster Code = "waits-for-master"
+	// CodeSwitchoverRequested is the Event.What of a PlannedFailover.
+	CodeSwitchoverRequested Code = "switchover-requested"
+)
+
+// The codes of Request.By, for operations that no operator requested.
+const (
+	// CodeAutoRepair is a cluster repair that the coordinator started.
+	CodeAutoRepair Code = "auto-repair"
+	// CodeSpreadMasters is a switchover that spreads a cluster's masters over its nodes.
+	CodeSpreadMasters Code = "spread-masters"
+	// CodeUnitStopping is a switchover away from a master that systemd is stopping.
+	CodeUnitStopping Code = "unit-stopping"
+)
+
+// The codes of a cluster job's error.
+const (
+	// CodeCannotMove means that no retry can move the slots.
+	CodeCannotMove Code = "cannot-move"
+	// CodeTransferTimeout means that a transfer of keys blocked the masters for most of node_timeout.
+	CodeTransferTimeout Code = "transfer-timeout"
+	// CodeKeyTooSlow is a transfer timeout that no retry can avoid.
+	CodeKeyTooSlow Code = "key-too-slow"
+)

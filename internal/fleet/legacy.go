@@ -1,0 +1,90 @@
+package fleet
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// Versions 0.1.0 and 0.2.0 store no codes, and match these texts instead. They also drop the codes when they rewrite a
+// record. Writers must therefore keep the texts unchanged. Only this file reads them.
+const (
+	// Unfit prefixes a message with CodePreflightFailed.
+	Unfit = "preflight found errors"
+	// EndsAtStart appears in a message with CodeCrashLoop.
+	EndsAtStart = "it ends at each start"
+	// NotReachable appears in a message with CodeUnreachable.
+	NotReachable = "not reachable"
+	// WaitsForMaster is the message with CodeWaitsForMaster.
+	WaitsForMaster = "its master goes first"
+	// GoalDiverged is the message with CodeGoalDiverged.
+	GoalDiverged = "Consul was restored from an older snapshot and lacks this node's last goal; " +
+		"the node keeps that goal until a coordinator has merged it (see redfleet events)"
+	// ByAutoRepair and BySpreadMasters are the requesters with CodeAutoRepair and CodeSpreadMasters.
+	ByAutoRepair    = "the coordinator"
+	BySpreadMasters = "the coordinator, to bring masters apart"
+	// BySystemd prefixes a requester with CodeUnitStopping, and ByOperation the ID of a parent operation.
+	BySystemd   = "systemd on "
+	ByOperation = "operation "
+
+	plannedBy = "a planned failover was asked for"
+)
+
+func codeIf(matches bool, code Code) Code {
+	if matches {
+		return code
+	}
+	return ""
+}
+
+// ReasonCode returns the code of r.Reason.
+func (r *InstanceReport) ReasonCode() Code {
+	return cmp.Or(r.Code, codeIf(strings.HasPrefix(r.Reason, Unfit), CodePreflightFailed),
+		codeIf(strings.Contains(r.Reason, EndsAtStart), CodeCrashLoop),
+		codeIf(strings.Contains(r.Reason, "timeout"), CodeTimeout))
+}
+
+// ProblemCode returns the code of r.Problem.
+func (r *Report) ProblemCode() Code {
+	return cmp.Or(r.Code, codeIf(r.Problem == GoalDiverged, CodeGoalDiverged))
+}
+
+// ErrorCode returns the code of p.Error.
+func (p PeerProbe) ErrorCode() Code {
+	return cmp.Or(p.Code, codeIf(strings.Contains(p.Error, NotReachable), CodeUnreachable))
+}
+
+// WaitsCode returns the code of r.Waits.
+func (r TLSReport) WaitsCode() Code {
+	return cmp.Or(r.Code, codeIf(r.Waits == WaitsForMaster, CodeWaitsForMaster))
+}
+
+// WhatCode returns the code of e.What.
+func (e *Event) WhatCode() Code {
+	return cmp.Or(e.Code, codeIf(strings.HasPrefix(e.What, plannedBy), CodeSwitchoverRequested))
+}
+
+// ByCode returns the code of r.By.
+func (r Request) ByCode() Code {
+	return cmp.Or(r.Code, codeIf(r.By == ByAutoRepair, CodeAutoRepair),
+		codeIf(r.By == BySpreadMasters, CodeSpreadMasters), codeIf(strings.HasPrefix(r.By, BySystemd), CodeUnitStopping))
+}
+
+// ParentID returns the ID of the operation that requested r, if any.
+func (r Request) ParentID() string {
+	if id, ok := strings.CutPrefix(r.By, ByOperation); ok && r.Parent == "" {
+		return id
+	}
+	return r.Parent
+}
+
+// MasterChange returns the change of master that e records, if any. Version 0.1.0 stores only the text.
+func (e *Event) MasterChange() (m Move, ok bool) {
+	if e.Move != nil {
+		return *e.Move, e.Kind == EventFailover
+	}
+	if n, _ := fmt.Sscanf(e.What, "master is %s was %s", &m.To, &m.From); n == 2 {
+		m.To = m.To[:len(m.To)-1]
+	}
+	return m, e.What == Moved(m.To, m.From)
+}
