@@ -170,9 +170,9 @@ func (f fault) try(t *testing.T, s *site) {
 // the prompt.
 func (s *site) runSuggested(t *testing.T, annotation, yes string, env ...string) remedy {
 	return func(a alert) string {
-		s.spec.Lock()
-		defer s.spec.Unlock()
-		s.insist(t, a.Annotations[annotation]+yes, env...)
+		s.changes.Lock()
+		defer s.changes.Unlock()
+		s.submit(t, a.Annotations[annotation]+yes, env...)
 		return fmt.Sprintf("command=%q", a.Annotations[annotation]+yes)
 	}
 }

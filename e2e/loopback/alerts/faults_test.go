@@ -156,9 +156,7 @@ func manualConfigSet(nth int, directive, value string) injection {
 
 // canaryDies leaves a rollout soaking, so its stage must run last.
 func canaryDies(t *testing.T, s *site, g *group) ([]string, remedy) {
-	s.spec.Lock()
 	s.run(t, "restart", g.name, "--soak 1h --yes")
-	s.spec.Unlock()
 	s.waitState(t, func(w fleet.World) (bool, string) {
 		for _, r := range w.Requests {
 			if r.Phase == fleet.RequestSoak && r.Canary.Group == g.name {

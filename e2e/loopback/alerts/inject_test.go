@@ -104,7 +104,8 @@ func (s *site) restart(t *testing.T, a alert) {
 // connect returns a function that sends commands over one connection and fails the test on error.
 func (s *site) connect(t *testing.T, g *group, node, port int) func(command ...any) string {
 	t.Helper()
-	c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(s.Host(node), strconv.Itoa(port)), Password: s.run(t, "credentials show", g.name),
+	password := s.shell(t.Context(), s.commandLine("credentials show", g.name)).Must(t)
+	c := goredis.NewClient(&goredis.Options{Addr: net.JoinHostPort(s.Host(node), strconv.Itoa(port)), Password: password,
 		Protocol: 2, PoolSize: 1, ReadTimeout: 10 * time.Second})
 	t.Cleanup(func() { _ = c.Close() })
 	return func(command ...any) string {

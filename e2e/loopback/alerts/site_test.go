@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redfleet/redfleet/admin"
 	"github.com/redfleet/redfleet/coordinator/assess"
 	"github.com/redfleet/redfleet/e2e/loopback/fleettest"
 	"github.com/redfleet/redfleet/internal/dcs/consul/consultest"
@@ -61,12 +62,12 @@ type site struct {
 	*fleettest.Rig
 	*watcher
 	nodes []int
-	// agents and coordinators reach Consul through separate gates.
+	// agents and coordinators reach Consul through separate proxies.
 	agents, coordinators *consulProxy
 
-	// spec guards writes to the fleet's spec and to groups, which mirrors it.
-	spec   sync.Mutex
-	groups []*group
+	// changes serializes the commands that change the fleet, and guards groups, which mirrors the spec.
+	changes sync.Mutex
+	groups  []*group
 
 	mu      sync.Mutex
 	daemons map[string]*fleettest.Process
@@ -152,35 +153,43 @@ func (s *site) shell(ctx context.Context, line string, env ...string) fleettest.
 	return fleettest.Exec(cmd)
 }
 
-// insist runs a line that must succeed, retrying after a conflict (exit code 5).
-func (s *site) insist(t *testing.T, line string, env ...string) string {
+// submit runs a line that changes the fleet and must succeed. The caller holds s.changes, because concurrent
+// changes conflict. A node removal is also refused while another operation has not started.
+func (s *site) submit(t *testing.T, line string, env ...string) {
 	t.Helper()
-	var r fleettest.Result
-	waittest.NoError(t, alertTimeout, func() error {
-		r = s.shell(t.Context(), line, env...)
-		return fleettest.Expect(r.Code != 5, "%s", r)
-	})
-	return r.Must(t)
+	if strings.Contains(line, "node remove") {
+		s.waitState(t, func(w fleet.World) (bool, string) {
+			err := admin.Queued(w)
+			return err == nil, fmt.Sprint(err)
+		})
+	}
+	s.shell(t.Context(), line, env...).Must(t)
 }
 
-// run runs a redfleet command that must succeed.
-func (s *site) run(t *testing.T, words ...string) string {
+func (s *site) commandLine(words ...string) string {
+	return "redfleet " + strings.Join(words, " ") + " --fleet " + s.Name
+}
+
+// run runs a redfleet command that changes the fleet and must succeed.
+func (s *site) run(t *testing.T, words ...string) {
 	t.Helper()
-	return s.insist(t, "redfleet "+strings.Join(words, " ")+" --fleet "+s.Name)
+	s.changes.Lock()
+	defer s.changes.Unlock()
+	s.submit(t, s.commandLine(words...))
 }
 
 // change runs a command that writes the spec. edit makes the same change to s.groups.
 func (s *site) change(t *testing.T, edit func(), words ...string) {
 	t.Helper()
-	s.spec.Lock()
-	defer s.spec.Unlock()
+	s.changes.Lock()
+	defer s.changes.Unlock()
 	edit()
 	text := ""
 	for _, g := range s.groups {
 		text += g.toml()
 	}
 	s.WriteSpec("%s", text)
-	s.run(t, append(words, "--yes")...)
+	s.submit(t, s.commandLine(append(words, "--yes")...))
 }
 
 func (s *site) apply(t *testing.T, edit func(), flags ...string) {
