@@ -89,8 +89,8 @@ func TestUsageOfThisProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if used, most := after.cpu-before.cpu, cpuTime(t); used < 50*time.Millisecond || used > most+50*time.Millisecond {
-		t.Errorf("100 ms of work on one core came out as %s, all work until now is %s", used, most)
+	if used, maximum := after.cpu-before.cpu, cpuTime(t); used < 50*time.Millisecond || used > maximum+50*time.Millisecond {
+		t.Errorf("100 ms of work on one core came out as %s, all work until now is %s", used, maximum)
 	}
 	if after.rss < 1<<20 || after.rss > 1<<31 {
 		t.Errorf("resident: %d bytes", after.rss)
@@ -144,7 +144,7 @@ func TestLeftoversAreKilled(t *testing.T) {
 	}
 	select {
 	case <-stranger:
-		t.Error("a process of another folder was ended")
+		t.Error("a process of another directory was ended")
 	default:
 	}
 }

@@ -99,9 +99,9 @@ func refuseWrites(ctx context.Context, l *lab, g *group, master int) error {
 type unresponsiveNode struct{ held []net.Conn }
 
 func (d *unresponsiveNode) make(ctx context.Context, addrs ...fleet.Addr) error {
-	const most = 5000 // tcp-backlog is 511, and the kernel's own limit 4096
+	const maximum = 5000 // tcp-backlog is 511, and the kernel's own limit 4096
 	for _, addr := range addrs {
-		for range most {
+		for range maximum {
 			conn, err := (&net.Dialer{Timeout: 100 * time.Millisecond}).DialContext(ctx, "tcp", addr.String())
 			if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
 				break

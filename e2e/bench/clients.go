@@ -211,13 +211,13 @@ type result struct {
 }
 
 func (r result) String() string {
-	errs, most := 0, 0
+	errs, maximum := 0, 0
 	var gaps []time.Duration
 	for _, s := range r.seen {
-		gaps, errs, most = append(gaps, s.gap), errs+len(s.errors), max(most, len(s.errors))
+		gaps, errs, maximum = append(gaps, s.gap), errs+len(s.errors), max(maximum, len(s.errors))
 	}
 	return fmt.Sprintf("clients change=%s client=%s rounds=%d errors=%d most_errors=%d median_ms=%d longest_ms=%d acked=%d lost=%d",
-		r.change, r.client, len(r.seen), errs, most, median(gaps).Milliseconds(), slices.Max(gaps).Milliseconds(), r.acked, r.lost)
+		r.change, r.client, len(r.seen), errs, maximum, median(gaps).Milliseconds(), slices.Max(gaps).Milliseconds(), r.acked, r.lost)
 }
 
 // goals returns the maximum median write gap for each change. After SHUTDOWN, a server checks only

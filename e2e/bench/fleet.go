@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // gcPercent is GOGC while all agents share this process, trading memory for CPU.
@@ -130,10 +131,10 @@ func (b fleetBench) measure(ctx context.Context, f *modelFleet) (r fleetResult, 
 		return r, err
 	}
 	progress("agents=%d: all groups are serving after %.1f s; measuring for %s", r.agents, r.took.Seconds(), b.window)
-	if err := sleep(ctx, settle); err != nil {
+	if err := ctxtime.Sleep(ctx, settle); err != nil {
 		return r, err
 	}
-	if r.idle, err = f.measureUsage(func() error { return sleep(ctx, b.window) }); err != nil {
+	if r.idle, err = f.measureUsage(func() error { return ctxtime.Sleep(ctx, b.window) }); err != nil {
 		return r, err
 	}
 	if r, err = b.change(ctx, f, spec, r); r.missed != nil || err != nil {
@@ -157,7 +158,7 @@ func (b fleetBench) change(ctx context.Context, f *modelFleet, spec fleet.Spec, 
 	if r.missed != nil || err != nil {
 		return r, err
 	}
-	if err := sleep(ctx, time.Second); err != nil { // let watches see the last write
+	if err := ctxtime.Sleep(ctx, time.Second); err != nil { // let watches see the last write
 		return r, err
 	}
 	for _, n := range f.nodes[perGroup:] {
@@ -202,13 +203,4 @@ func (f *modelFleet) measureUsage(do func() error) (resourceUsage, error) {
 		len(f.nodes), s.took.Seconds(), used(agents).Seconds(), used(consul).Seconds(), used(coordinator).Seconds())
 	s.coordinator = processUsage{cpu: used(coordinator), peak: after[coordinator].peak}
 	return s, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

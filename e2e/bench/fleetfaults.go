@@ -15,6 +15,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // One in killedOf masters is killed.
@@ -178,15 +179,15 @@ func (b fleetBench) restartConsul(ctx context.Context, f *modelFleet, r *fleetFa
 // peak per second.
 func (f *modelFleet) watchSeconds(ctx context.Context) (worst func() int64) {
 	ctx, stop := context.WithCancel(ctx)
-	most := make(chan int64, 1)
+	maximum := make(chan int64, 1)
 	count := func() int64 { return f.agents.count().plus(f.coordinators.count()).requests }
 	go func() {
 		var n int64
-		defer func() { most <- n }()
-		for last := count(); sleep(ctx, time.Second) == nil; {
+		defer func() { maximum <- n }()
+		for last := count(); ctxtime.Sleep(ctx, time.Second) == nil; {
 			now := count()
 			n, last = max(n, now-last), now
 		}
 	}()
-	return func() int64 { stop(); return <-most }
+	return func() int64 { stop(); return <-maximum }
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // idleClients measures a new proxy's memory for connections that idle after AUTH and one command.
@@ -51,7 +53,7 @@ func (b speedBench) hold(ctx context.Context, s *standalone, e *endpoint, n int)
 			return 0, 0, fmt.Errorf("%s, after %d connections: %w", e.name, len(conns), err)
 		}
 	}
-	if err := sleep(ctx, max(time.Second, 3*b.window)); err != nil {
+	if err := ctxtime.Sleep(ctx, max(time.Second, 3*b.window)); err != nil {
 		return 0, 0, err
 	}
 	after, err := usageOf(e.pid())

@@ -167,12 +167,12 @@ func run(ctx context.Context, args []string) error {
 	return errors.New(usage)
 }
 
-func parseSizes(flag, list string, least, most int) ([]int, error) {
+func parseSizes(flag, list string, least, maximum int) ([]int, error) {
 	var sizes []int
 	for word := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(word)
-		if err != nil || n < least || n > most {
-			return nil, fmt.Errorf("%s %s: each size must be a number from %d to %d", flag, list, least, most)
+		if err != nil || n < least || n > maximum {
+			return nil, fmt.Errorf("%s %s: each size must be a number from %d to %d", flag, list, least, maximum)
 		}
 		sizes = append(sizes, n)
 	}

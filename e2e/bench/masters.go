@@ -19,6 +19,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -118,7 +119,7 @@ func (l *lab) addGroups(ctx context.Context, client *consul.Client, n int) (adde
 		return nil, w, err
 	}
 	progress("%d groups are serving", n)
-	if err := sleep(ctx, settle); err != nil {
+	if err := ctxtime.Sleep(ctx, settle); err != nil {
 		return nil, w, err
 	}
 	w, err = records.LoadWorld(ctx, client, "lab", time.Now(), false)

@@ -20,6 +20,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/loopback/page/pagetest"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // TestPageLong benchmarks the web UI on a simulated fleet. It is a test so that it can use the UI
@@ -65,7 +66,7 @@ func (b pageBench) bringUp(ctx context.Context) {
 	b.must(b.f.migrate(ctx))
 	b.must(b.f.apply(ctx, spec))
 	b.must(b.await(ctx, "all groups are serving", func() error { _, err := b.f.serving(ctx, len(spec.Groups)); return err }))
-	b.must(sleep(ctx, min(settle, b.window)))
+	b.must(ctxtime.Sleep(ctx, min(settle, b.window)))
 }
 
 func (b pageBench) loadPage(ctx context.Context) {
@@ -93,7 +94,7 @@ func (b pageBench) loadPage(ctx context.Context) {
 
 // measureIdle logs the idle coordinator's resource usage.
 func (b pageBench) measureIdle(ctx context.Context, page string) {
-	s, err := b.f.measureUsage(func() error { return sleep(ctx, b.window) })
+	s, err := b.f.measureUsage(func() error { return ctxtime.Sleep(ctx, b.window) })
 	b.must(err)
 	now, err := usageOf(b.f.coordinator.cmd.Process.Pid)
 	b.must(err)

@@ -12,6 +12,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // reshard fills the slots, times their move under client load, and verifies every key.
@@ -36,7 +37,7 @@ func (c *benchedCluster) reshard(ctx context.Context, move func(ctx context.Cont
 	}
 	client := goredis.NewClusterClient(&goredis.ClusterOptions{Addrs: []string{c.addr(1).String(), c.addr(2).String()}, Password: c.password})
 	defer func() { _ = client.Close() }()
-	if err := errors.Join(forKeys(ctx, client, keys, true), sleep(ctx, time.Second)); err != nil {
+	if err := errors.Join(forKeys(ctx, client, keys, true), ctxtime.Sleep(ctx, time.Second)); err != nil {
 		return 0, 0, err
 	}
 	took, err = timed(ctx, func(ctx context.Context) error { return move(ctx, from, to) }, func(ctx context.Context) error {
@@ -88,7 +89,7 @@ func forKeys(ctx context.Context, client *goredis.ClusterClient, keys []string, 
 func useKeys(ctx context.Context, client *goredis.ClusterClient, keys []string) (time.Duration, error) {
 	const stride = 7919
 	var took []time.Duration
-	for i, whole := 0, context.WithoutCancel(ctx); i == 0 || sleep(ctx, time.Millisecond) == nil; i++ {
+	for i, whole := 0, context.WithoutCancel(ctx); i == 0 || ctxtime.Sleep(ctx, time.Millisecond) == nil; i++ {
 		key, began := keys[i*stride%len(keys)], time.Now()
 		args := []any{"get", key}
 		if i%2 == 0 {

@@ -127,8 +127,8 @@ func (s *standalone) with(ctx context.Context, name string, port int, config str
 	}
 	defer func() {
 		if died := e.checkRunning(); died != nil {
-			said, _ := os.ReadFile(log)
-			err = errors.Join(err, fmt.Errorf("%s: %w:\n%s", name, died, said[max(0, len(said)-3000):]))
+			output, _ := os.ReadFile(log)
+			err = errors.Join(err, fmt.Errorf("%s: %w:\n%s", name, died, output[max(0, len(output)-3000):]))
 		}
 		err = errors.Join(err, e.stop())
 	}()

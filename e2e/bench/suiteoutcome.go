@@ -64,8 +64,8 @@ func (o outcome) lostIn(other outcome) (tests []string) {
 
 // why explains why test did not pass.
 func (o outcome) why(test string) string {
-	if said, is := o.failed[test]; is {
-		return said
+	if output, is := o.failed[test]; is {
+		return output
 	}
 	return "it was not run: " + o.broke
 }

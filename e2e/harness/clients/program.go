@@ -171,8 +171,8 @@ func (r Refused) Error() string { return string(r) }
 func (w *Writer) Append(key string, value int) error {
 	_, _ = fmt.Fprintln(w.input, key, value) // Scan detects an exited program
 	if !w.replies.Scan() {
-		said, _ := os.ReadFile(w.log)
-		return fmt.Errorf("%s ended: %s", strings.Join(w.cmd.Args, " "), said)
+		logged, _ := os.ReadFile(w.log)
+		return fmt.Errorf("%s ended: %s", strings.Join(w.cmd.Args, " "), logged)
 	}
 	answer := w.replies.Text()
 	if refusal, is := strings.CutPrefix(answer, "error "); is {

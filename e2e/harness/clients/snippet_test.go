@@ -31,7 +31,7 @@ func TestEachSnippetHasAProgram(t *testing.T) {
 	}
 	for _, s := range sections {
 		if !slices.Contains(Names(), s[1]) && !strings.HasPrefix(s[2], "Not tested.") {
-			t.Errorf("the code for %s is run by no program, and the page does not say so", s[1])
+			t.Errorf("the code for %s is run by no program, and the page does not mention that", s[1])
 		}
 	}
 	if code, err := snippet(string(page), "nobody", site); err == nil {

@@ -67,7 +67,7 @@ func testNetworkIsolation(ctx context.Context, t *testing.T, nodes []*Node) {
 func testPartition(ctx context.Context, t *testing.T, nodes []*Node) {
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	if !reaches(ctx, t, n1, n2) {
-		t.Fatal("n2 does not answer n1 before the cut")
+		t.Fatal("n2 does not answer n1 before the partition")
 	}
 	check(t, n2.Cut(ctx))
 	if pings(ctx, t, n1, n2) || pings(ctx, t, n2, n3) {

@@ -35,7 +35,7 @@ func TestLeftoversAreFound(t *testing.T) {
 		"mount":  func() error { return unix.Mount("tmpfs", dir, "tmpfs", 0, "") },
 		"cgroup": func() error { return os.Mkdir(group, 0o755) },
 	}
-	var said strings.Builder
+	var output strings.Builder
 	code := NothingLeft(func() int {
 		for what, do := range leave {
 			if err := do(); err != nil {
@@ -43,16 +43,16 @@ func TestLeftoversAreFound(t *testing.T) {
 			}
 		}
 		return 0
-	}, &said)
+	}, &output)
 	if code == 0 {
 		t.Error("the run passes")
 	}
 	for _, what := range []string{"process ", "namespace net:", "mount " + dir, "cgroup " + group} {
-		if !strings.Contains(said.String(), "left behind: "+what) {
-			t.Errorf("%q is not named in:\n%s", what, said.String())
+		if !strings.Contains(output.String(), "left behind: "+what) {
+			t.Errorf("%q is not named in:\n%s", what, output.String())
 		}
 	}
-	if NothingLeft(func() int { return 3 }, &said) != 3 {
+	if NothingLeft(func() int { return 3 }, &output) != 3 {
 		t.Error("the status of tests that leave nothing is changed")
 	}
 }

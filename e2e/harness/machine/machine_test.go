@@ -180,7 +180,7 @@ func testFullDisk(ctx context.Context, t *testing.T, nodes []*Node) {
 	check(t, n.FreeDisk("/var/lib/redis"))
 	run(ctx, t, n, write...)
 	if err := n.FillDisk(ctx, "/etc"); err == nil {
-		t.Error("a folder that is no small disk is filled")
+		t.Error("a directory that is no small disk is filled")
 	}
 }
 

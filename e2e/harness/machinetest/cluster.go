@@ -80,11 +80,11 @@ func (c *Cluster) WaitVerified(ctx context.Context, t testing.TB) fleet.Assessme
 	})
 	c.Shards = nil
 	for _, s := range a.Shards {
-		seats := []ClusterInstance{{c.Node(t, s.Master.Node), s.Master.Addr.Port}}
+		members := []ClusterInstance{{c.Node(t, s.Master.Node), s.Master.Addr.Port}}
 		for _, r := range s.Replicas {
-			seats = append(seats, ClusterInstance{c.Node(t, r.Node), r.Addr.Port})
+			members = append(members, ClusterInstance{c.Node(t, r.Node), r.Addr.Port})
 		}
-		c.Shards = append(c.Shards, seats)
+		c.Shards = append(c.Shards, members)
 	}
 	return a
 }
@@ -114,8 +114,8 @@ func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []ClusterI
 	t.Helper()
 	waittest.NoError(t, FailoverLimit, func() error {
 		masters = nil
-		for i, seats := range c.Shards {
-			master, err := c.master(ctx, seats)
+		for i, members := range c.Shards {
+			master, err := c.master(ctx, members)
 			if err != nil {
 				return fmt.Errorf("shard %d: %w", i+1, err)
 			}
@@ -126,10 +126,10 @@ func (c *Cluster) Masters(ctx context.Context, t testing.TB) (masters []ClusterI
 	return masters
 }
 
-func (c *Cluster) master(ctx context.Context, seats []ClusterInstance) (ClusterInstance, error) {
+func (c *Cluster) master(ctx context.Context, members []ClusterInstance) (ClusterInstance, error) {
 	var masters []ClusterInstance
 	follows := map[ClusterInstance]string{}
-	for _, s := range seats {
+	for _, s := range members {
 		if !s.Node.On() {
 			continue
 		}
@@ -160,11 +160,11 @@ func (c *Cluster) master(ctx context.Context, seats []ClusterInstance) (ClusterI
 // returns how long the replica took to be promoted.
 func (c *Cluster) KillMaster(ctx context.Context, t testing.TB, shard int) (failover time.Duration) {
 	t.Helper()
-	old, heir := c.Shards[shard][0], c.Shards[shard][1]
+	old, successor := c.Shards[shard][0], c.Shards[shard][1]
 	Run(ctx, t, old.Node, "systemctl", "kill", "--kill-who=main", "--signal=KILL", old.Unit())
 	began := time.Now()
-	waittest.For(t, FailoverLimit, fmt.Sprintf("%s takes over from %s", heir, old), func() bool {
-		says, _ := c.Info(ctx, heir, "INFO", "replication")
+	waittest.For(t, FailoverLimit, fmt.Sprintf("%s takes over from %s", successor, old), func() bool {
+		says, _ := c.Info(ctx, successor, "INFO", "replication")
 		return says["role"] == "master"
 	})
 	failover = time.Since(began)

@@ -58,7 +58,7 @@ func moduleRoot(t testing.TB) string {
 			return dir
 		}
 		if dir == filepath.Dir(dir) {
-			t.Fatal("there is no go.mod above the working folder")
+			t.Fatal("there is no go.mod above the working directory")
 		}
 	}
 }

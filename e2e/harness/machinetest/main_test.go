@@ -32,6 +32,6 @@ func TestEveryPackageLooksForLeftovers(t *testing.T) {
 		}
 	}
 	if len(looks) < 8 {
-		t.Errorf("only %d packages with tests on machines were found: the test looks at the wrong folder", len(looks))
+		t.Errorf("only %d packages with tests on machines were found: the test looks at the wrong directory", len(looks))
 	}
 }

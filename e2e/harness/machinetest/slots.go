@@ -62,7 +62,7 @@ func (c *Cluster) Fill(ctx context.Context, t testing.TB) {
 }
 
 // waitCopied waits until the running instances reach the master's current offset.
-func (c *Cluster) waitCopied(ctx context.Context, t testing.TB, master ClusterInstance, seats []ClusterInstance) {
+func (c *Cluster) waitCopied(ctx context.Context, t testing.TB, master ClusterInstance, members []ClusterInstance) {
 	t.Helper()
 	offset := func(s ClusterInstance) int {
 		says, err := c.Info(ctx, s, "INFO", "replication")
@@ -70,7 +70,7 @@ func (c *Cluster) waitCopied(ctx context.Context, t testing.TB, master ClusterIn
 		return number(t, says["master_repl_offset"])
 	}
 	want := offset(master)
-	for _, s := range seats {
+	for _, s := range members {
 		waittest.For(t, waittest.Limit, s.String()+" has all that was written", func() bool { return !s.Node.On() || offset(s) >= want })
 	}
 }

@@ -101,7 +101,7 @@ func (f *Fleet) Leader(ctx context.Context, t testing.TB, n *machine.Node) strin
 	doc, err := f.document(ctx, n)
 	Check(t, err)
 	if doc.Leader == nil {
-		t.Fatalf("status on %s does not say who leads", n.Name)
+		t.Fatalf("status on %s does not mention who leads", n.Name)
 	}
 	return *doc.Leader
 }

@@ -169,7 +169,8 @@ func (w workload) rotate(l *lab) {
 	for _, user := range users {
 		l.credentials("rotate", user, "--grace", "1h", "--wait", "--timeout", "2m", "--yes")
 	}
-	// RQ strands a job that it has just fetched when it gets SIGTERM, also with a plain server, so the queues are emptied first.
+	// RQ strands a job that it has just fetched when it gets SIGTERM, also with a plain server, so the queues
+	// are emptied first.
 	w.drain()
 	for _, d := range w.deployments {
 		if d.reconnects {

@@ -34,12 +34,12 @@ func (r *rig) beginImport(into, of, from string) runningImport {
 	password := filepath.Join(r.t.TempDir(), "password")
 	fleettest.Must(r.t, os.WriteFile(password, []byte(r.PasswordOf(of)+"\r\n"), 0o600))
 	cmd := r.Command(r.t.Context(), "import", into, "--from", from, "--password-file", password)
-	said, err := cmd.StderrPipe()
+	output, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
 	fleettest.Must(r.t, err)
-	i := runningImport{r, bufio.NewScanner(said), sync.OnceValue(cmd.Wait)}
+	i := runningImport{r, bufio.NewScanner(output), sync.OnceValue(cmd.Wait)}
 	r.t.Cleanup(func() { _ = i.wait() })
 	return i
 }
@@ -142,7 +142,7 @@ func TestImportLong(t *testing.T) {
 	paused := i.cutOver("wide")
 	last, writes := refused()
 	unequal := countDifferences(t, r.contents("old"), r.contents("wide"))
-	report(t, "import-into-cluster", r.lostSince("wide", "%dcounter:0", last)+unequal, "keys=%d unequal=%d transactions=%d in_step_s=%.1f paused_ms=%d",
+	report(t, "import-into-cluster", r.lostSince("wide", "%dcounter:0", last)+unequal, "keys=%d unequal=%d transactions=%d in_sync_s=%.1f paused_ms=%d",
 		keys, unequal, writes, took.Seconds(), paused)
 	if log := r.Run("audit", "wide"); !strings.Contains(log, "import") {
 		t.Errorf("the audit log lacks it:\n%s", log)

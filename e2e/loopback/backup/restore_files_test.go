@@ -64,9 +64,9 @@ func TestRestoreFromShardFilesLong(t *testing.T) {
 		cmd := r.Command(r.t.Context(), strings.Fields("restore "+tc.args)...)
 		cmd.Stdin = strings.NewReader(string(tc.input))
 		out, _ := cmd.CombinedOutput()
-		said, code := string(out), cmd.ProcessState.ExitCode()
-		if code != tc.code || !strings.Contains(said, tc.words) || strings.Contains(said, "Type the") {
-			t.Errorf("%s: %v\n%s", tc.args, cmd.ProcessState, said)
+		output, code := string(out), cmd.ProcessState.ExitCode()
+		if code != tc.code || !strings.Contains(output, tc.words) || strings.Contains(output, "Type the") {
+			t.Errorf("%s: %v\n%s", tc.args, cmd.ProcessState, output)
 		}
 	}
 	countDifferences(t, want, r.contents("three"))

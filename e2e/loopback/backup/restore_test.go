@@ -214,17 +214,17 @@ func TestRestoreRefusesLong(t *testing.T) {
 		r.wantExit(1, words, append([]string{"restore", group, "--overwrite", group}, args...)...)
 		report(t, "refused-"+name, countDifferences(t, before, r.contents(group)), "keys=%d", len(before))
 	}
-	// folder unpacks the backup and returns its AOF directory.
+	// dir unpacks the backup and returns its AOF directory.
 	found, err := r.repoOf("main").Find(t.Context(), "", time.Time{})
-	folder := func() string {
+	directory := func() string {
 		dir := t.TempDir()
 		fleettest.Must(t, errors.Join(err, r.repoOf("main").Unpack(t.Context(), found, 0, dir)))
 		return filepath.Join(dir, "appendonlydir")
 	}
-	dir := folder()
+	dir := directory()
 	os.Remove(filepath.Join(dir, "appendonly.aof.manifest"))
 	refuses("no-manifest", "main", "no readable manifest", "--from", dir)
-	dir = folder()
+	dir = directory()
 	os.Truncate(filepath.Join(dir, "appendonly.aof.1.base.rdb"), 2000)
 	refuses("torn-file", "main", "snapshot is truncated", "--from", dir)
 
@@ -339,7 +339,7 @@ func TestRestoreInterruptedLong(t *testing.T) {
 	cmd.Wait()
 	had := client.DBSize(t.Context()).Val()
 	if out := r.Run(again...); !strings.Contains(out, "is in the middle of a restore") {
-		t.Errorf("with %d keys it says:\n%s", had, out)
+		t.Errorf("with %d keys it prints:\n%s", had, out)
 	}
 	if left, _ := filepath.Glob(filepath.Join(r.temp, "redfleet-scratch-*")); len(left) > 0 {
 		t.Errorf("%s is left", left)

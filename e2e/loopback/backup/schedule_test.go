@@ -149,7 +149,7 @@ func TestScheduleLong(t *testing.T) {
 	s.apply(main+fmt.Sprintf("[group.backup]\nto = %q\nkeep = 9\n", s3.Where), copied) // avoids waiting up to a minute for the next poll
 	s.waitStatus("a command's backup counts", func(b fleet.BackupStatus) bool { return b.Proven.At.After(typed) })
 	s.apply(main, copied)
-	waittest.For(s.t, scheduleLimit, "the record tells of no backups", func() bool {
+	waittest.For(s.t, scheduleLimit, "the record mentions no backups", func() bool {
 		w, err := s.World(t.Context())
 		return err == nil && w.Groups["main"].Backups == nil
 	})
@@ -159,8 +159,8 @@ func TestScheduleLong(t *testing.T) {
 // then its coordinator. The log must continue across a switchover and the loss of another
 // coordinator.
 func TestScheduleSurvivesNodeLossLong(t *testing.T) {
-	folder := t.TempDir()
-	ssh := storetest.SSH(t, folder)
+	directory := t.TempDir()
+	ssh := storetest.SSH(t, directory)
 	main, copied := withDownAfter("5s", strings.Replace(sentinelGroup("main", 6379), `"5s"`, `"10s"`, 1)), withDownAfter("2s", sentinelGroup("copy", 6380))
 	s := newScheduled(t, ssh.Access, main, copied)
 	killFirst := s.startCoordinator(2)
@@ -194,11 +194,11 @@ func TestScheduleSurvivesNodeLossLong(t *testing.T) {
 	}
 	s.waitStatus("the backup has failed", func(b fleet.BackupStatus) bool { return b.Error != "" && b.Count == 0 })
 	waittest.For(s.t, scheduleLimit, "the next is on its way to the store", func() bool {
-		parts, _ := filepath.Glob(filepath.Join(folder, s.Name, "main", "backups", "*", ".part-*"))
+		parts, _ := filepath.Glob(filepath.Join(directory, s.Name, "main", "backups", "*", ".part-*"))
 		return len(parts) > 0
 	})
 	killFirst()
-	halves := len(s.listed("--from", folder).Backups)
+	halves := len(s.listed("--from", directory).Backups)
 	s.Agents[source] = s.StartAgent(source, nil)
 	killSecond := s.startCoordinator(3)
 	first := s.waitStatus("the next leader has a proven backup", func(b fleet.BackupStatus) bool { return b.Proven != nil && b.Followed && b.Error == "" })
@@ -215,15 +215,15 @@ func TestScheduleSurvivesNodeLossLong(t *testing.T) {
 	var moment time.Time
 	waittest.For(s.t, scheduleLimit, "the log reaches beyond all that", func() bool {
 		time.Sleep(time.Second)
-		if windows := s.listed("--from", folder).Windows; len(windows) > 0 {
+		if windows := s.listed("--from", directory).Windows; len(windows) > 0 {
 			moment = windows[len(windows)-1].To
 		}
 		return moment.After(since)
 	})
 	s.fill("main", "later-", 100)
-	if all := s.listed("--from", folder).Backups; len(all) != first.Count {
+	if all := s.listed("--from", directory).Backups; len(all) != first.Count {
 		t.Errorf("the log needed another backup: there were %d, and are %d", first.Count, len(all))
 	}
-	s.Run("restore", "copy", "--from", folder, "--of", "main", "--to", moment.Format(time.RFC3339), "--yes")
+	s.Run("restore", "copy", "--from", directory, "--of", "main", "--to", moment.Format(time.RFC3339), "--yes")
 	report(t, "schedule-log", countDifferences(t, want, s.contents("copy")), "failovers=1 leaders=2 keys=%d", len(want))
 }

@@ -72,7 +72,7 @@ func TestTakingBackupsLong(t *testing.T) {
 		list := exec.CommandContext(t.Context(), r.Binary, append([]string{"backup", "list", "main", "--from", r.store, "--fleet", r.Name,
 			"--consul", nobody.String(), "--key", filepath.Join(r.temp, "new.key")}, more...)...)
 		if out, err := list.CombinedOutput(); err != nil || !strings.Contains(string(out), words) {
-			t.Errorf("it does not say %q: %v\n%s", words, err, out)
+			t.Errorf("it does not mention %q: %v\n%s", words, err, out)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestClusterEveryChangeLong(t *testing.T) {
 	app.during("scale-4-6", anyKey, func() {
 		spec := s.spec(group + "shards = 6")
 		if plan := s.Run("plan", spec); !strings.Contains(plan, "moves data") {
-			t.Errorf("the plan does not say that data moves:\n%s", plan)
+			t.Errorf("the plan does not mention that data moves:\n%s", plan)
 		}
 		s.do("apply " + spec)
 		s.Run("plan", spec, "--detailed-exitcode")

@@ -187,7 +187,7 @@ func TestBootInterrupted(t *testing.T) {
 	}
 	for _, label := range boot.Labels() {
 		if reached[label] != 2 {
-			t.Errorf("%s was cut %d times, want before and after", label, reached[label])
+			t.Errorf("%s was interrupted %d times, want before and after", label, reached[label])
 		}
 	}
 	start, err := fenceOn(t, f, master, servingIn)

@@ -92,12 +92,12 @@ func TestBootAfterAStall(t *testing.T) {
 	f, master := poweredOffFleet(t, longDownAfter)
 	startUnit(t, f, master, sentinelID)
 	startUnit(t, f, master%3+1, sentinelID)
-	still, noted, most, rules := true, 0, 1, []string{}
+	still, noted, maximum, rules := true, 0, 1, []string{}
 	start, err := boot.Fence(t.Context(), boot.Options{
 		Config: f.AgentConfig(master), Instance: redisID, Wait: servingIn,
 		Tell: func(h boot.Held) {
 			if rules = append(rules, h.Rule); noted > 0 && h.Rule != "stale-answers" {
-				most++ // a sentinel can reply late on a busy host, which causes another start attempt
+				maximum++ // a sentinel can reply late on a busy host, which causes another start attempt
 			}
 		},
 		Hook: func(_ context.Context, l effect.Label, at effect.Point) error {
@@ -112,8 +112,8 @@ func TestBootAfterAStall(t *testing.T) {
 		},
 	})
 	wantStart(t, start, err, fleet.Addr{}, "young-sentinels")
-	if still || !slices.Contains(rules, "stale-answers") || noted < 1 || noted > most {
-		t.Errorf("stood still: %v; held by %q; the start was noted %d times, want %d: each time takes a slow disk as long again", !still, rules, noted, most)
+	if still || !slices.Contains(rules, "stale-answers") || noted < 1 || noted > maximum {
+		t.Errorf("stood still: %v; held by %q; the start was noted %d times, want %d: each time takes a slow disk as long again", !still, rules, noted, maximum)
 	}
 }
 

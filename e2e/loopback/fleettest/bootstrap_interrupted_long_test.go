@@ -9,7 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// TestBootstrapInterruptedLong covers the scenes and points that TestBootstrapInterrupted leaves out.
+// TestBootstrapInterruptedLong covers the scenarios and points that TestBootstrapInterrupted leaves out.
 func TestBootstrapInterruptedLong(t *testing.T) {
 	t.Parallel()
 	interruptEach(t, scenarios(t), effect.Before)

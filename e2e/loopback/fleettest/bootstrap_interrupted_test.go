@@ -31,7 +31,7 @@ const (
 	// to expire, but a busy host must be able to renew within a quarter of it.
 	//
 	// Losing the lease discards the reply to a write in flight. The stored decision is not
-	// repeated, so the cut after it never happens. Each loss also starts the 1 s lock-delay. With a
+	// repeated, so the interruption after it never happens. Each loss also starts the 1 s lock-delay. With a
 	// TTL near that, no leader lasts long enough to see a group's state change and write its event.
 	shortLeaseTTL = 3 * time.Second
 )
@@ -44,7 +44,7 @@ func TestBootstrapInterrupted(t *testing.T) {
 	interruptEach(t, []scenario{existingData(t)}, effect.After)
 }
 
-// interruptEach interrupts every label of the scenes once at the given point.
+// interruptEach interrupts every label of the scenarios once at the given point.
 func interruptEach(t *testing.T, scenes []scenario, at effect.Point) {
 	var workers errgroup.Group
 	workers.SetLimit(maxConcurrentFleets)

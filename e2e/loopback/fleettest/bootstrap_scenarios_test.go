@@ -41,7 +41,7 @@ type scenario struct {
 	then func(t *testing.T, f *Fleet) map[string]int
 	// rebuild recovers the records after the killed daemon restarts, if then wiped Consul.
 	rebuild func(t *testing.T, f *Fleet)
-	// check makes the scene's own final assertions.
+	// check makes the scenario's own final assertions.
 	check func(t *testing.T, f *Fleet)
 }
 
@@ -84,7 +84,7 @@ func serverStartLabels() []effect.Label {
 
 const keptKey, keptValue = "kept", "from before redfleet"
 
-// existingData returns a scene in which one node already has a snapshot.
+// existingData returns a scenario in which one node already has a snapshot.
 func existingData(t *testing.T) scenario {
 	dump := snapshot(t)
 	return scenario{
@@ -134,7 +134,7 @@ func snapshot(t *testing.T) []byte {
 	return b
 }
 
-// lostState returns a scene in which an agent lost its state directory after reporting.
+// lostState returns a scenario in which an agent lost its state directory after reporting.
 func lostState() scenario {
 	return scenario{
 		name: "lost state folder", coordinators: 1, labels: []effect.Label{publish.LabelTakeOver},
@@ -151,7 +151,7 @@ func lostState() scenario {
 	}
 }
 
-// staleService returns a scene in which Consul has a stale service from an earlier agent run.
+// staleService returns a scenario in which Consul has a stale service from an earlier agent run.
 func staleService() scenario {
 	return scenario{
 		name: "left service", coordinators: 1, labels: []effect.Label{publish.LabelDeregister},
@@ -171,7 +171,7 @@ func staleService() scenario {
 	}
 }
 
-// crashedReplica returns a scene in which a replica crashes, causing an event.
+// crashedReplica returns a scenario in which a replica crashes, causing an event.
 func crashedReplica() scenario {
 	return scenario{
 		name: "crashed replica", coordinators: 1, labels: []effect.Label{publish.LabelEvents},
@@ -183,7 +183,7 @@ func crashedReplica() scenario {
 	}
 }
 
-// manyEvents returns a scene with enough events to be pruned.
+// manyEvents returns a scenario with enough events to be pruned.
 func manyEvents() scenario {
 	const before, kept = 360, 300
 	return scenario{
@@ -215,7 +215,7 @@ func eventOps(t *testing.T, f *Fleet, n int) []consul.Op {
 	return ops
 }
 
-// spareNode returns a scene with a node that is in no group.
+// spareNode returns a scenario with a node that is in no group.
 func spareNode() scenario {
 	return scenario{
 		name: "spare node", coordinators: 1, labels: []effect.Label{coordinator.LabelKeys},
@@ -229,7 +229,7 @@ func spareNode() scenario {
 	}
 }
 
-// lostRecords returns a scene in which Consul loses all records and an agent is killed while
+// lostRecords returns a scenario in which Consul loses all records and an agent is killed while
 // offering its state.
 func lostRecords() scenario {
 	return scenario{
@@ -238,7 +238,7 @@ func lostRecords() scenario {
 	}
 }
 
-// lateOffers returns a scene in which offers arrive after the records are back. There are several,
+// lateOffers returns a scenario in which offers arrive after the records are back. There are several,
 // in case the reply to one removal is lost.
 func lateOffers() scenario {
 	return scenario{
@@ -271,7 +271,7 @@ func rebuild(t *testing.T, f *Fleet) {
 	Must(t, recovery.Write(t.Context(), o, offered(t, f, o)))
 }
 
-// largePlan returns a scene with more goals than fit in one transaction. The second group's nodes
+// largePlan returns a scenario with more goals than fit in one transaction. The second group's nodes
 // only report, and the first group must still come up.
 func largePlan() scenario {
 	var names []string

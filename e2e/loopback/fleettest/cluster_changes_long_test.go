@@ -97,7 +97,7 @@ func (c *clusterUnderChange) submit(kind fleet.RequestKind) string {
 }
 
 // waitOperation waits until an operation satisfies so.
-func (c *clusterUnderChange) waitOperation(id string, so func(fleet.Request) bool) (r fleet.Request) {
+func (c *clusterUnderChange) waitOperation(id string, cond func(fleet.Request) bool) (r fleet.Request) {
 	c.t.Helper()
 	last := ""
 	c.waitUntil(c.t, rolloutTimeout, "operation "+id+" goes on", func() bool {
@@ -106,10 +106,10 @@ func (c *clusterUnderChange) waitOperation(id string, so func(fleet.Request) boo
 			last = now
 			c.t.Log(time.Now().Format(time.TimeOnly), now)
 		}
-		if !so(r) && (r.Halted || r.Refused) {
+		if !cond(r) && (r.Halted || r.Refused) {
 			c.t.Fatal("it has not ended well")
 		}
-		return so(r)
+		return cond(r)
 	})
 	return r
 }
@@ -170,7 +170,7 @@ func (c *clusterUnderChange) checkVersion(version string) {
 	c.t.Helper()
 	for _, i := range c.f.Cluster().Servers {
 		if info := cli(c.t, c.f, instanceNode(i), i.Addr.Port, "INFO server"); !strings.Contains(info, version) {
-			c.t.Errorf("%s does not say %s:\n%s", i.Addr, version, info)
+			c.t.Errorf("%s does not mention %s:\n%s", i.Addr, version, info)
 		}
 	}
 }
@@ -252,7 +252,7 @@ func TestClusterSettingsLong(t *testing.T) {
 	c.f.Apply(fleet.SpecRecord{Spec: c.spec})
 	id = c.submit(fleet.RequestRollout)
 	if r := c.waitOperation(id, func(r fleet.Request) bool { return r.Halted }); !strings.Contains(r.Waits, fleet.EndsAtStart) {
-		t.Error("it does not say why")
+		t.Error("it does not mention why")
 	}
 	c.waitDone(c.apply(fleet.RequestRollout, func(g *fleet.GroupSpec) { g.Config = working }))
 	done()

@@ -59,20 +59,20 @@ func (c *fenceCluster) readLayout() {
 // checkViews returns an error unless the instances form one healthy cluster.
 func (c *fenceCluster) checkViews() error {
 	maps, masters := map[string]bool{}, 0
-	for _, seat := range c.layout.Seats() {
-		s := redis.DialTimeout(seat.Addr(), c.Password(), replyTimeout)
+	for _, member := range c.layout.Seats() {
+		s := redis.DialTimeout(member.Addr(), c.Password(), replyTimeout)
 		v, ok, err := s.Cluster(c.t.Context())
 		info, errInfo := s.Observe(c.t.Context())
 		_ = s.Close()
 		r := v.Report(c.layout)
-		_, shard, _ := c.layout.Seat(seat.ID)
+		_, shard, _ := c.layout.Seat(member.ID)
 		switch {
-		case err != nil || errInfo != nil || !ok || r.ID != seat.ID || len(v.Nodes) != len(c.layout.Seats()) || len(r.Missing)+len(r.Failing)+len(r.Unreached)+len(r.Open) > 0:
-			return fmt.Errorf("%s says %+v, %w", seat.Name(), r, errors.Join(err, errInfo))
+		case err != nil || errInfo != nil || !ok || r.ID != member.ID || len(v.Nodes) != len(c.layout.Seats()) || len(r.Missing)+len(r.Failing)+len(r.Unreached)+len(r.Open) > 0:
+			return fmt.Errorf("%s says %+v, %w", member.Name(), r, errors.Join(err, errInfo))
 		case info.Role == fleet.RoleMaster && r.Slots.String() == shard.Begins.String():
 			masters++
 		case !info.LinkUp || !shard.Has(r.Follows):
-			return fmt.Errorf("%s is a %s without a link in its shard: %+v", seat.Name(), info.Role, r)
+			return fmt.Errorf("%s is a %s without a link in its shard: %+v", member.Name(), info.Role, r)
 		}
 		maps[r.Map] = true
 	}
@@ -176,7 +176,7 @@ func TestClusterBootstrapInterruptedLong(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		r.startNode(i, i)
 	}
-	r.waitUntil(t, 2*servingIn, "it serves after every cut", func() bool {
+	r.waitUntil(t, 2*servingIn, "it serves after every interruption", func() bool {
 		a, err := f.Assessment(t.Context())
 		return err == nil && a.State == fleet.GroupServing && failingChecks(a) == "" && !slices.ContainsFunc(r.armed(), func(c *crashPoint) bool { return !c.taken.Load() })
 	})
@@ -268,11 +268,11 @@ func TestClusterRejoinsLong(t *testing.T) {
 // their nodes.conf lost.
 func majorityLost(t *testing.T, c *fenceCluster) {
 	c.waitPersisted()
-	one, heir := c.pair(0)
+	one, successor := c.pair(0)
 	two, _ := c.pair(1)
 	c.powerCycle(noDamage, one, two)
 	c.waitHealthy("two masters were killed")
-	c.wantMaster(heir)
+	c.wantMaster(successor)
 	c.waitPersisted()
 	c.powerCycle(noDamage, c.Cluster().Servers...)
 	c.waitHealthy("all were killed")
@@ -295,7 +295,7 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	c := newFenceCluster(t, 6, func(g *fleet.GroupSpec) {
 		g.Config, g.Cluster.NodeTimeout = fleet.Directives{"appendonly": {"no"}}, fleet.Duration(30*time.Second)
 	})
-	empty, heir := c.pair(0)
+	empty, successor := c.pair(0)
 	stale, _ := c.pair(1)
 	c.send(stale, "SAVE")
 	c.kept = fillCluster(t, c.Fleet, 2000)
@@ -303,14 +303,14 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 	c.waitHealthy("an empty master")
 
 	stopAgent(t, c.Fleet, instanceNode(empty))
-	stopAgent(t, c.Fleet, instanceNode(heir))
+	stopAgent(t, c.Fleet, instanceNode(successor))
 	restarted := time.Now()
 	c.StartAgent(instanceNode(empty), nil)
-	c.StartAgent(instanceNode(heir), nil)
+	c.StartAgent(instanceNode(successor), nil)
 	waittest.For(t, servingIn, "new agents know who has just changed roles", func() bool {
 		w, _ := c.World(t.Context())
 		master, replica := c.pair(0)
-		return time.Since(restarted) > time.Second && w.Reports[heir.Node].Alive && cluster.Says(master).Stood && cluster.Says(replica).Replaced
+		return time.Since(restarted) > time.Second && w.Reports[successor.Node].Alive && cluster.Says(master).Stood && cluster.Says(replica).Replaced
 	})
 	killClusterInstance(t, c.Fleet, stale)
 	c.waitHealthy("a master with an old snapshot")
@@ -319,7 +319,7 @@ func TestClusterWithoutAOFLong(t *testing.T) {
 // unseenEpoch kills a master whose nodes.conf has an epoch that no peer has seen,
 // as just after it received a slot.
 func unseenEpoch(t *testing.T, c *fenceCluster) {
-	old, heir := c.pair(0)
+	old, successor := c.pair(0)
 	c.powerCycle(func(dir string) error {
 		path := filepath.Join(dir, nodesconf.File)
 		text, err := os.ReadFile(path)
@@ -327,7 +327,7 @@ func unseenEpoch(t *testing.T, c *fenceCluster) {
 		return errors.Join(err, os.WriteFile(path, own.ReplaceAll(text, []byte("$1 9")), 0o600))
 	}, old)
 	c.waitHealthy("an epoch that nobody has heard of")
-	c.wantMaster(heir)
+	c.wantMaster(successor)
 }
 
 // TestClusterCrashAfterFailoversLong kills a master right after it took over from a recently
@@ -336,8 +336,8 @@ func unseenEpoch(t *testing.T, c *fenceCluster) {
 func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	t.Parallel()
 	c := newFenceCluster(t, 6, slowDetection)
-	old, heir := c.pair(0)
-	for _, next := range []*health.Instance{heir, old} {
+	old, successor := c.pair(0)
+	for _, next := range []*health.Instance{successor, old} {
 		waittest.For(t, failoverTimeout, "the voters know it as a replica", func() bool {
 			return !slices.ContainsFunc(c.Cluster().Shards, func(s health.Shard) bool {
 				v, _, _ := c.At(s.Master.Addr).Cluster(t.Context())
@@ -351,7 +351,7 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 	}
 	killClusterInstance(t, c.Fleet, old)
 	c.waitHealthy("the crash")
-	c.wantMaster(heir)
+	c.wantMaster(successor)
 }
 
 // TestClusterSourceWithoutAOFLong checks that a replica that replaces a migration source knows the
@@ -359,7 +359,7 @@ func TestClusterCrashAfterFailoversLong(t *testing.T) {
 func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	t.Parallel()
 	c := newFenceCluster(t, 6, func(g *fleet.GroupSpec) { g.Config = fleet.Directives{"appendonly": {"no"}} })
-	source, heir := c.pair(0)
+	source, successor := c.pair(0)
 	target, _ := c.pair(1)
 	slot := fleet.SlotOf("b")
 	c.send(source, "SET b moved", "SET {b}stays 1")
@@ -367,8 +367,8 @@ func TestClusterSourceWithoutAOFLong(t *testing.T) {
 	c.send(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
 		fmt.Sprintf(`MIGRATE %s %d b 0 5000 AUTH %s`, target.Addr.Host, target.Addr.Port, c.Password()), "WAIT 1 2000")
 	killClusterInstance(t, c.Fleet, source)
-	waittest.For(t, failoverTimeout, "the replica takes over", func() bool { return strings.Contains(c.send(heir, "INFO replication"), "role:master") })
-	if reply := c.send(heir, "GET b"); !strings.Contains(reply, fmt.Sprintf(" %d %s", slot, target.Addr)) {
+	waittest.For(t, failoverTimeout, "the replica takes over", func() bool { return strings.Contains(c.send(successor, "INFO replication"), "role:master") })
+	if reply := c.send(successor, "GET b"); !strings.Contains(reply, fmt.Sprintf(" %d %s", slot, target.Addr)) {
 		t.Errorf("a client that asks for the key gets %q", reply)
 	}
 }
@@ -563,10 +563,10 @@ func TestClusterShardWithoutSlotsLong(t *testing.T) {
 
 	slot := fleet.SlotOf(key)
 	c.send(target, fmt.Sprintf("CLUSTER SETSLOT %d IMPORTING %s", slot, source.ID))
-	said := c.send(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
+	output := c.send(source, fmt.Sprintf("CLUSTER SETSLOT %d MIGRATING %s", slot, target.ID),
 		fmt.Sprintf("MIGRATE %s %d %s 0 5000 AUTH %s", target.Addr.Host, target.Addr.Port, key, c.Password()))
-	if said != "OK\nOK\nOK\n" {
-		t.Fatalf("the key was not moved: %s", said)
+	if output != "OK\nOK\nOK\n" {
+		t.Fatalf("the key was not moved: %s", output)
 	}
 	one := func(i *health.Instance) bool { return holds(c.send(i, "INFO keyspace"), "db0:keys=1,") }
 	waittest.For(t, servingIn, "the replica has the key", func() bool { return one(replica) })

@@ -38,25 +38,25 @@ func moveEngines(t *testing.T, test func(t *testing.T, engine string)) {
 }
 
 func (r *moveRig) kill(id string) error {
-	seat, _, _ := r.layout.Seat(id)
-	n, _ := strconv.Atoi(seat.Node[1:])
-	return r.Units(n).Kill(r.t.Context(), seat.Instance("main"))
+	member, _, _ := r.layout.Seat(id)
+	n, _ := strconv.Atoi(member.Node[1:])
+	return r.Units(n).Kill(r.t.Context(), member.Instance("main"))
 }
 
 func (r *moveRig) restartAgent(id string) {
-	seat, _, _ := r.layout.Seat(id)
-	n, _ := strconv.Atoi(seat.Node[1:])
-	r.must(r.agents[seat.Node].Stop())
-	r.agents[seat.Node] = r.StartAgent(n, nil)
+	member, _, _ := r.layout.Seat(id)
+	n, _ := strconv.Atoi(member.Node[1:])
+	r.must(r.agents[member.Node].Stop())
+	r.agents[member.Node] = r.StartAgent(n, nil)
 }
 
 // failOver promotes the replica of master.
 func (r *moveRig) failOver(master string) {
 	r.t.Helper()
-	heir := slotmove.Followers(r.keeper(nil).Look(r.t.Context()), master)[0]
-	r.must(r.send(heir, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
+	successor := slotmove.Followers(r.keeper(nil).Look(r.t.Context()), master)[0]
+	r.must(r.send(successor, "CLUSTER", "FAILOVER", "TAKEOVER").Err())
 	waittest.NoError(r.t, failoverTimeout, func() error {
-		if !slices.Contains(slotmove.Followers(r.keeper(nil).Look(r.t.Context()), heir), master) {
+		if !slices.Contains(slotmove.Followers(r.keeper(nil).Look(r.t.Context()), successor), master) {
 			return errors.New("the old master does not follow the new one")
 		}
 		return nil

@@ -116,8 +116,8 @@ func (r *moveRig) masters() (masters slotmove.Masters) {
 
 // send sends one command, or two separated by ";", to an instance and returns the last reply.
 func (r *moveRig) send(id string, args ...any) *goredis.Cmd {
-	seat, _, _ := r.layout.Seat(id)
-	c := goredis.NewClient(&goredis.Options{Addr: seat.Addr().String(), Password: r.pw.Reveal(), Protocol: 2, MaxRetries: -1, PoolSize: 1, DisableIdentity: true})
+	member, _, _ := r.layout.Seat(id)
+	c := goredis.NewClient(&goredis.Options{Addr: member.Addr().String(), Password: r.pw.Reveal(), Protocol: 2, MaxRetries: -1, PoolSize: 1, DisableIdentity: true})
 	defer func() { _ = c.Close() }()
 	if i := slices.Index(args, any(";")); i >= 0 {
 		c.Do(r.t.Context(), args[:i]...)

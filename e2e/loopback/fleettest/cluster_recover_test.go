@@ -40,7 +40,7 @@ func TestClusterRecoverLong(t *testing.T) {
 	o.Spec = &spec
 	found := offered(t, f, o)
 	if shards := found.Document(f.Name).Groups[0].Shards; len(shards) != 3 {
-		t.Errorf("it tells of the shards %+v", shards)
+		t.Errorf("it mentions the shards %+v", shards)
 	}
 	recoverTo(t, f, o, found, stored)
 	if d := cmp.Diff(before, state()); d != "" {

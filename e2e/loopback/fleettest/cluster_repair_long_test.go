@@ -243,8 +243,8 @@ func checkClusterYield(t *testing.T, f *Fleet) {
 		t.Errorf("while nobody moves it: %v", err)
 	}
 	submit(t, f, shardfailover.New(ulid.Make().String(), "a test", time.Now(), "main", s.Number))
-	if said, err := yields(failoverTimeout); err != nil || said != "it is a replica of "+replica.Addr.String() {
-		t.Errorf("%q, %v", said, err)
+	if output, err := yields(failoverTimeout); err != nil || output != "it is a replica of "+replica.Addr.String() {
+		t.Errorf("%q, %v", output, err)
 	}
 }
 

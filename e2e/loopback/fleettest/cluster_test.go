@@ -60,7 +60,7 @@ func TestClusterMastersRejoin(t *testing.T) {
 		killClusterInstance(t, f, old)
 		f.WaitFor(failoverTimeout, "another master", func(a fleet.Assessment) bool { return a.Shards[n].Master != nil && a.Shards[n].Master.Addr != old.Addr })
 		t.Logf("shard %d has another master after %s", n+1, time.Since(began))
-		f.WaitFor(failoverTimeout, "whole", func(a fleet.Assessment) bool { return clusterHealthy(a) && a.Shards[n].Replicas[0].Addr == old.Addr })
+		f.WaitFor(failoverTimeout, "healthy", func(a fleet.Assessment) bool { return clusterHealthy(a) && a.Shards[n].Replicas[0].Addr == old.Addr })
 		kept()
 	}
 }

@@ -20,7 +20,7 @@ type consulLink struct {
 	conns map[net.Conn]bool
 }
 
-// newConsulLink forwards from Addr to the Consul at to, until cut or the test's end.
+// newConsulLink forwards from Addr to the Consul at to, until disconnect or the end of the test.
 func newConsulLink(t *testing.T, to string) *consulLink {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", "127.0.0.1:0")
@@ -53,7 +53,7 @@ func (p *consulLink) accept() {
 	}
 }
 
-// track tracks conns. If the line is cut, it closes them and returns false.
+// track records conns. If the link is down, it closes them and returns false.
 func (p *consulLink) track(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -188,7 +188,7 @@ func (s *crashScenario) checkHistory() {
 // waitLog waits until the daemons' log contains text.
 func (s *crashScenario) waitLog(text string) {
 	s.t.Helper()
-	waittest.For(s.t, failoverTimeout, "the log says "+text, func() bool { return strings.Contains(s.Log.String(), text) })
+	waittest.For(s.t, failoverTimeout, "the log contains "+text, func() bool { return strings.Contains(s.Log.String(), text) })
 }
 
 // acquireClaim acquires the group's claim with another session.

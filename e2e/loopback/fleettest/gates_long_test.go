@@ -79,7 +79,7 @@ func (s gatesScenario) waitHalted(id, why string) {
 	s.t.Helper()
 	r := waitOperation(s.t, s.Fleet, id, rolloutTimeout, func(r fleet.Request) bool { return r.Halted })
 	if s.t.Log(r.Waits); !strings.Contains(r.Waits, why) {
-		s.t.Errorf("it does not say %q", why)
+		s.t.Errorf("it does not mention %q", why)
 	}
 	if err := s.Redis(1).Set(s.t.Context(), "after the halt", "it serves"); err != nil {
 		s.t.Error(err)

@@ -26,7 +26,8 @@ func forceFullSync(t *testing.T, f *Fleet, replica, master int) {
 	cli(t, f, replica, redisPort, "REPLICAOF NO ONE", "SET diverged yes", fmt.Sprint("REPLICAOF ", f.Host(master), " ", redisPort))
 }
 
-// replaceDirectory moves the files into a new directory of the same name. A server that runs in the old one can create no file.
+// replaceDirectory moves the files into a new directory of the same name. A server that runs in the old one can
+// create no file.
 func replaceDirectory(t *testing.T, dir string) {
 	t.Helper()
 	files, err := os.ReadDir(dir)
@@ -63,7 +64,7 @@ func TestSyncLoopLong(t *testing.T) {
 		return slices.ContainsFunc(a.Checks, func(c fleet.Check) bool { return strings.Contains(c.Seen, "kept requesting full syncs") })
 	})
 	if !strings.Contains(a.Reason, "No such file or directory") {
-		t.Errorf("status says %q", a.Reason)
+		t.Errorf("status reports %q", a.Reason)
 	}
 	syncs := func() int64 {
 		info, err := f.Redis(master).Observe(t.Context())

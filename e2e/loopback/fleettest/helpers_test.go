@@ -48,8 +48,8 @@ func withoutFailover(t *testing.T, f *Fleet, i int) {
 func withFailover(t *testing.T, f *Fleet, nodes ...int) {
 	t.Helper()
 	for _, i := range nodes {
-		if said := cli(t, f, i, sentinelPort, "SENTINEL SET main quorum 2"); strings.TrimSpace(said) != "OK\nOK" {
-			t.Fatalf("the quorum of n%d: %s", i, said)
+		if output := cli(t, f, i, sentinelPort, "SENTINEL SET main quorum 2"); strings.TrimSpace(output) != "OK\nOK" {
+			t.Fatalf("the quorum of n%d: %s", i, output)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func powerOffAll(t *testing.T, f *Fleet) {
 	f.killAll()
 }
 
-// poweredOffFleet brings up a group with data, calls darken, and returns the fleet and its last master.
+// poweredOffFleet brings up a group with data, calls powerOffAll, and returns the fleet and its last master.
 func poweredOffFleet(t *testing.T, downAfter time.Duration) (f *Fleet, master int) {
 	t.Helper()
 	f = bringUp(t, 3, func(g *fleet.GroupSpec) { g.Sentinel.DownAfter = fleet.Duration(downAfter) })
@@ -418,7 +418,7 @@ func (f *Fleet) runKillable(m *killableDaemon, name string, run func(context.Con
 	return m
 }
 
-// killPlanVariable names an order file. If it is set, the test binary runs as a daemon.
+// killPlanVariable names a killPlan file. If it is set, the test binary runs as a daemon.
 const killPlanVariable = "REDFLEET_TEST_ORDER"
 
 // killPlan configures a daemon subprocess and the point at which it gets SIGKILL.
@@ -436,7 +436,7 @@ func (o killPlan) daemonName() string {
 	return "coordinator " + o.Coordinator.Name
 }
 
-// runKillPlan runs the daemon of an order file until it is killed, or the parent test exits and so closes
+// runKillPlan runs the daemon of a killPlan file until it is killed, or the parent test exits and so closes
 // stdin.
 func runKillPlan(path string) error {
 	b, err := os.ReadFile(path)
@@ -461,7 +461,7 @@ func runKillPlan(path string) error {
 	return coordinator.Run(ctx, coordinator.Options{Config: *o.Coordinator, Log: log.WithField("who", o.daemonName()), Hook: o.hook})
 }
 
-// hook sends SIGKILL to the current process at the order's point.
+// hook sends SIGKILL to the current process at the plan's point.
 func (o killPlan) hook(_ context.Context, l effect.Label, at effect.Point) error {
 	if l != o.Label || at != o.At {
 		return nil

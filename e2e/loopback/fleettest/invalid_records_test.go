@@ -67,7 +67,7 @@ func TestUnreadableRecords(t *testing.T) {
 	same := undisturbed(t, f)
 	t.Run("a corrupted report", func(t *testing.T) {
 		var a fleet.Assessment
-		waittest.For(t, toldIn, "told that n2's report cannot be read", func() bool {
+		waittest.For(t, toldIn, "status reports that n2's report cannot be read", func() bool {
 			put(t, f, f.Keys.Report("n2"), "{half a rep") // repeated, since the agent overwrites it on any change
 			var err error
 			a, err = f.Assessment(t.Context())
@@ -107,7 +107,7 @@ func TestUnreadableRecords(t *testing.T) {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Control())
 		Must(t, err)
 		put(t, f, f.Keys.Control(), "nonsense")
-		waittest.For(t, toldIn, "the coordinator says why it writes nothing", func() bool {
+		waittest.For(t, toldIn, "the coordinator reports why it writes nothing", func() bool {
 			return holds(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Control()+": the record cannot be read")
 		})
 		for _, node := range []string{"n1", "n2", "n3"} { // agents read control when their goal changes
@@ -126,13 +126,13 @@ func TestUnreadableRecords(t *testing.T) {
 		e, _, err := f.Client.Get(t.Context(), f.Keys.Group("main"))
 		Must(t, err)
 		put(t, f, f.Keys.Group("main"), "nonsense")
-		a := f.WaitFor(toldIn, "told by status", func(a fleet.Assessment) bool {
+		a := f.WaitFor(toldIn, "reported by status", func(a fleet.Assessment) bool {
 			return holds(a.Reason, "the group's record "+f.Keys.Group("main")+" cannot be read", "nothing will be changed")
 		})
 		if a.State != fleet.GroupDegraded || a.Master == nil {
 			t.Errorf("%s with master %v: the group serves on", a.State, a.Master)
 		}
-		waittest.For(t, toldIn, "told by the coordinator", func() bool {
+		waittest.For(t, toldIn, "reported by the coordinator", func() bool {
 			return holds(f.Log.String(), "writes to Consul are suspended: "+f.Keys.Group("main"))
 		})
 		same()
@@ -152,7 +152,7 @@ func TestDamagedFiles(t *testing.T) {
 		restore := damage(t, filepath.Join(f.AgentConfig(2).StateDir, name))
 		err := f.StartAgent(2, nil).Wait(t, toldIn)
 		if path := filepath.Join(f.AgentConfig(2).StateDir, name); err == nil || !holds(err.Error(), path, "damaged", "move it away") {
-			t.Errorf("with a damaged %s the agent says %v", name, err)
+			t.Errorf("with a damaged %s the agent reports %v", name, err)
 		}
 		restore()
 		f.StartAgent(2, nil)
@@ -164,7 +164,7 @@ func TestDamagedFiles(t *testing.T) {
 		path := filepath.Join(f.AgentConfig(2).StateDir, name)
 		restore := damage(t, path)
 		f.StartAgent(2, nil)
-		f.WaitFor(toldIn, "told that "+name+" is damaged", func(a fleet.Assessment) bool {
+		f.WaitFor(toldIn, "status reports that "+name+" is damaged", func(a fleet.Assessment) bool {
 			return holds(failingChecks(a), "on n2", path, "damaged")
 		})
 		stopAgent(t, f, 2)
@@ -180,7 +180,7 @@ func TestDamagedFiles(t *testing.T) {
 	Must(t, os.WriteFile(identity, []byte("another-group"), 0o600))
 	kill(t, f, 2, fleet.KindRedis)
 	f.StartAgent(2, nil)
-	f.WaitFor(toldIn, "told that the folder is another group's", func(a fleet.Assessment) bool {
+	f.WaitFor(toldIn, "status reports that the directory is another group's", func(a fleet.Assessment) bool {
 		return holds(failingChecks(a), "n2: redis-main-6379 has group ID another-group",
 			"the directory of redis-main-6379 belongs to group another-group")
 	})

@@ -115,7 +115,7 @@ type killedProcess struct {
 	ctx       context.Context
 }
 
-// startKilled starts an order's daemon, which is stopped when the test ends.
+// startKilled starts a plan's daemon, which is stopped when the test ends.
 func startKilled(t *testing.T, f *Fleet, o killPlan) *killedProcess {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -146,7 +146,7 @@ func startKilled(t *testing.T, f *Fleet, o killPlan) *killedProcess {
 	return k
 }
 
-// start runs this test binary with an order. Canceling k.ctx kills it.
+// start runs this test binary with a plan. Canceling k.ctx kills it.
 func (k *killedProcess) start(o killPlan) (*exec.Cmd, error) {
 	b, err := json.Marshal(o)
 	if err != nil {

@@ -178,7 +178,7 @@ func TestChangeDriftLong(t *testing.T) {
 	waitLive(t, server, was)
 	f.WaitServing(servingIn)
 	if _, hz := setting(t, f, replica, "hz"); hz != "10" || countEvents(t, f, `reverted failover-timeout from \"7000\" to \"5000\"`) != 1 {
-		t.Errorf("its file says hz %s, and the events are\n%s", hz, eventLines(t, f))
+		t.Errorf("its file has hz %s, and the events are\n%s", hz, eventLines(t, f))
 	}
 
 	// Exceed the spec's maxmemory, and keep changing hz as a script would.

@@ -26,11 +26,11 @@ import (
 // each server restarts once, one per group at a time, and that all masters switch within one
 // window.
 func TestChangeManyGroupsLong(t *testing.T) {
-	groups, nodes, most, limit := 4, 5, 2, rolloutTimeout
+	groups, nodes, maximum, limit := 4, 5, 2, rolloutTimeout
 	if !Full() {
 		t.Parallel()
 	} else {
-		groups, nodes, most, limit = 50, 30, 10, 12*time.Minute
+		groups, nodes, maximum, limit = 50, 30, 10, 12*time.Minute
 	}
 	f := newFleet(t)
 	f.Apply(fleet.SpecRecord{Spec: manySpec(f, groups, nodes, nil)})
@@ -55,7 +55,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		load[c] = startWriters(t, 1, 100*time.Millisecond, setOn(t, c))
 	}
 	done := application(t, f)
-	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutTimeout), MaxUnavailable: most,
+	r.Rollout = fleet.Rollout{Soak: fleet.Duration(time.Second), Deadline: fleet.Duration(rolloutTimeout), MaxUnavailable: maximum,
 		MastersTogether: fleet.Duration(time.Minute), Notice: fleet.Duration(2 * time.Second)}
 	f.Apply(fleet.SpecRecord{Spec: next})
 	submit(t, f, r)
@@ -69,7 +69,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 
 	win := r.Windows[0]
 	atOnce, span := summarizeOutages(t, servers, win)
-	if atOnce > most || win.Switched != groups {
+	if atOnce > maximum || win.Switched != groups {
 		t.Errorf("%d servers were down at once, and %d masters switched in the window", atOnce, win.Switched)
 	}
 	acked := 0
@@ -78,7 +78,7 @@ func TestChangeManyGroupsLong(t *testing.T) {
 		acked += len(w.acked)
 	}
 	t.Logf("change kind=many-groups %s groups=%d nodes=%d acked_in_all_groups=%d max_unavailable=%d most_down=%d total_s=%.0f window_span_ms=%d seen_span_ms=%d",
-		done(), groups, nodes, acked, most, atOnce, r.Since.Sub(r.At).Seconds(), win.Span.Std().Milliseconds(), span.Milliseconds())
+		done(), groups, nodes, acked, maximum, atOnce, r.Since.Sub(r.At).Seconds(), win.Span.Std().Milliseconds(), span.Milliseconds())
 }
 
 // manySpec places group main on n1 to n3, and each further group on the next three nodes.

@@ -35,7 +35,7 @@ func reshapeTo(t *testing.T, f *Fleet, edit func(*fleet.GroupSpec)) string {
 	return applySpec(t, f, next, newOperation(fleet.RequestReshape))
 }
 
-// waitReshaped waits for an operation to finish and checks that every armed cut occurred. It shortens
+// waitReshaped waits for an operation to finish and checks that every armed interruption occurred. It shortens
 // the sentinels' INFO period so that discovering replicas does not take 10 s.
 func (s *interruptedRun) waitReshaped(t *testing.T, id string) (outcome string) {
 	t.Helper()

@@ -91,7 +91,7 @@ func TestPortInUse(t *testing.T) {
 	comm, err := os.ReadFile("/proc/self/comm")
 	Must(t, err)
 	who := fmt.Sprintf("port 6379 is in use by %s (pid %d)", strings.TrimSpace(string(comm)), os.Getpid())
-	a := f.WaitFor(toldIn, "told who has the port", func(a fleet.Assessment) bool {
+	a := f.WaitFor(toldIn, "status names the owner of the port", func(a fleet.Assessment) bool {
 		return a.State != fleet.GroupServing && holds(a.Reason, "redis-main-6379 on n2", who)
 	})
 	t.Log(a.Reason)
@@ -105,7 +105,7 @@ func TestPortInUse(t *testing.T) {
 	Must(t, os.Rename(run, run+".lost"))
 	before := invocations(t, f, 3)
 	f.StartAgent(2, nil)
-	a = f.WaitFor(toldIn, "told that the process is the instance's own", func(a fleet.Assessment) bool {
+	a = f.WaitFor(toldIn, "status reports that the process is the instance's own", func(a fleet.Assessment) bool {
 		return holds(failingChecks(a), "redis-main-6379 on n2", "an earlier process of this instance")
 	})
 	t.Log(failingChecks(a))
@@ -138,7 +138,7 @@ func TestFleetKey(t *testing.T) {
 	} {
 		d := f.StartAgent(1, func(o *agent.Options) { o.Config.KeyFile = c.file })
 		if err := d.Wait(t, toldIn); err == nil || !holds(err.Error(), c.says...) || strings.Contains(err.Error(), "AGE-SECRET") {
-			t.Errorf("%s: the agent says %v, want %q", name, err, c.says)
+			t.Errorf("%s: the agent reports %v, want %q", name, err, c.says)
 		}
 	}
 
@@ -147,7 +147,7 @@ func TestFleetKey(t *testing.T) {
 	wrong := filepath.Join(f.Dir, "other.key")
 	Must(t, other.WriteKey(wrong))
 	f = startForming(t, func(_ *Fleet, o *agent.Options) { o.Config.KeyFile = wrong })
-	a := f.WaitFor(toldIn, "told that the key is another", func(a fleet.Assessment) bool {
+	a := f.WaitFor(toldIn, "status reports that the key is another", func(a fleet.Assessment) bool {
 		return holds(failingChecks(a), "redis-main-6379 on n2", secret.ErrWrongKey.Error(), f.Key.Recipient(), other.Recipient())
 	})
 	t.Log(a.Reason)
@@ -227,9 +227,9 @@ func TestConsulRefuses(t *testing.T) {
 			if got := invocations(t, f, 3); len(got) > 0 {
 				t.Errorf("something was started: %v", got)
 			}
-			for who, most := range map[string]int{"agent n1": 3, "coordinator c1": 1} { // two watches and the report; the lease
-				if n := warnings(f, who, c.says); n > most {
-					t.Errorf("%s said %d times %q, want %d at most:\n%s", who, n, c.says, most, tail(f.Log.String()))
+			for who, maximum := range map[string]int{"agent n1": 3, "coordinator c1": 1} { // two watches and the report; the lease
+				if n := warnings(f, who, c.says); n > maximum {
+					t.Errorf("%s logged %d times %q, want %d at most:\n%s", who, n, c.says, maximum, tail(f.Log.String()))
 				}
 			}
 			s.SetFaults(devconsultest.Faults{})

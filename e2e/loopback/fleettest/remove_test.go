@@ -114,7 +114,7 @@ func TestRemoveAndRecreate(t *testing.T) {
 			t.Errorf("the data of n%d: %v", i+1, err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "identity")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("the folder of n%d belongs to a group still: %v", i+1, err)
+			t.Errorf("the directory of n%d belongs to a group still: %v", i+1, err)
 		}
 	}
 	if n := len(invocations(t, f, 3)); n > 0 {

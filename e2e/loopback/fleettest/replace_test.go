@@ -34,8 +34,8 @@ func replaceLabels() []effect.Label {
 	return []effect.Label{coordinator.LabelRequest, apply.LabelRetire, apply.LabelQuorum, apply.LabelForget}
 }
 
-// interruptedRun is a run in which each armed cut occurs once. A killed daemon is restarted and is subject
-// to the remaining cuts.
+// interruptedRun is a run in which each armed interruption occurs once. A killed daemon is restarted and is subject
+// to the remaining ones.
 type interruptedRun struct {
 	f       *Fleet
 	victims chan *killableDaemon
@@ -48,7 +48,7 @@ type interruptedRun struct {
 }
 
 func newInterruptedRun(f *Fleet, labels []effect.Label) *interruptedRun {
-	// Buffer enough for cuts armed later, or a daemon would block forever after the test fails.
+	// Buffer enough for points armed later, or a daemon would block forever after the test fails.
 	s := &interruptedRun{f: f, victims: make(chan *killableDaemon, 1024)}
 	s.arm(labels)
 	return s
@@ -76,7 +76,7 @@ func (s *interruptedRun) checkAllInterrupted(t *testing.T) {
 	}
 }
 
-// arm replaces the cuts with the given ones, and one before and one after each label.
+// arm replaces the points with the given ones, and one before and one after each label.
 func (s *interruptedRun) arm(labels []effect.Label, cuts ...*crashPoint) {
 	for _, l := range labels {
 		cuts = append(cuts, newCrashPoint(l, effect.Before), newCrashPoint(l, effect.After))
@@ -304,11 +304,11 @@ func checkReplaced(t *testing.T, f *Fleet, a fleet.Assessment, leaving int) {
 		t.Errorf("n4 is no replica: %+v", a.Replicas)
 	}
 	if got, found, err := f.Redis(4).Get(t.Context(), "kept"); got != "value" || err != nil {
-		t.Errorf("the newcomer says %q, %v, %v", got, found, err)
+		t.Errorf("the newcomer reports %q, %v, %v", got, found, err)
 	}
 	for _, kind := range []fleet.Kind{fleet.KindRedis, fleet.KindSentinel} {
 		if _, err := os.Stat(filepath.Join(instanceDir(f, leaving, kind), "identity")); err != nil {
-			t.Errorf("a folder of %s is not kept: %v", left, err)
+			t.Errorf("a directory of %s is not kept: %v", left, err)
 		}
 	}
 	w := f.state(t)

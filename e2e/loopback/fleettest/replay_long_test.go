@@ -34,7 +34,7 @@ func TestReplayOfACrashLong(t *testing.T) {
 	}
 	for _, step := range r.Steps {
 		if step.Word == fleet.MarkEnded && (step.At.Before(killed) || step.At.Sub(killed) > masterPollDelay) {
-			t.Errorf("it was killed at %s, and the replay says %s", killed, step.At)
+			t.Errorf("it was killed at %s, and the replay has %s", killed, step.At)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestReplayOfASwitchoverLong(t *testing.T) {
 	checkElection(t, c.Fleet, r)
 	s.checkGap(t, r)
 	if l := r.Clients.Lost; !r.Decided.Asked || r.Summary[0].Text != "redfleet failover, by Ann" || *r.Clients.HeldMS-d.HeldMS > 1 || l == nil || !l.Exact {
-		t.Errorf("held for %d ms; the replay says %+v", d.HeldMS, r.Summary)
+		t.Errorf("held for %d ms; the replay has %+v", d.HeldMS, r.Summary)
 	}
 }
 
@@ -101,11 +101,11 @@ func TestClusterReplayLong(t *testing.T) {
 	s.checkGap(t, r)
 	v, _, err := f.At(servers[r.To]).Cluster(t.Context())
 	if want := fmt.Sprintf("the cluster in epoch %d", v.Self().Epoch); err != nil || r.Shard != shard.Number || servers[r.From] != shard.Master.Addr || !strings.Contains(retold(r), want) {
-		t.Errorf("want shard %d from %s, %s (%v); the replay says %+v", shard.Number, shard.Master.Addr, want, err, r.Move)
+		t.Errorf("want shard %d from %s, %s (%v); the replay has %+v", shard.Number, shard.Master.Addr, want, err, r.Move)
 	}
 	signal(t, f, old, fleet.KindRedis, syscall.SIGCONT)
 	waitReplay(t, f, shard.Master.Node+" "+fleet.MarkFollows)
-	f.WaitFor(failoverTimeout, "the cluster is whole", clusterHealthy)
+	f.WaitFor(failoverTimeout, "the cluster is healthy", clusterHealthy)
 	submit(t, f, shardfailover.New(ulid.Make().String(), "Ann", time.Now(), "main", shard.Number))
 	if back := waitReplay(t, f, fleet.MarkPlanned, fleet.MarkPromoted); back.To != r.From || !strings.HasSuffix(back.Summary[0].Text, "by Ann") || back.Clients.HeldMS == nil {
 		t.Errorf("the way back: %+v, %+v", back.Move, back.Summary)

@@ -79,20 +79,20 @@ func threeServers(f *Fleet) map[string]fleet.Addr {
 	return map[string]fleet.Addr{"n1": addrOf(f, 1), "n2": addrOf(f, 2), "n3": addrOf(f, 3)}
 }
 
-// gapTolerance is the slack for the scribe's write interval and a busy host.
+// gapTolerance is the slack for the probe's write interval and a busy host.
 const gapTolerance = 300 * time.Millisecond
 
-// checkGap checks that the replay's gap matches the scribe's, to within two agent polls.
+// checkGap checks that the replay's gap matches the probe's, to within two agent polls.
 func (s *writeProbe) checkGap(t *testing.T, r replay.Replay) {
 	t.Helper()
 	s.mu.Lock()
 	felt := s.first[r.To].Sub(s.last[r.From])
 	s.mu.Unlock()
 	g := r.Clients.Gap
-	least, most := time.Duration(g.LeastMS)*time.Millisecond, time.Duration(g.MostMS)*time.Millisecond
-	t.Logf("the client could not write for %s; the replay says %s to %s", felt.Round(time.Millisecond), least, most)
-	if felt < least-gapTolerance || felt > most+gapTolerance || most > felt+2*masterPollDelay {
-		t.Errorf("the client could not write for %s, and the replay says %s to %s:\n%s", felt, least, most, retold(r))
+	least, maximum := time.Duration(g.LeastMS)*time.Millisecond, time.Duration(g.MostMS)*time.Millisecond
+	t.Logf("the client could not write for %s; the replay has %s to %s", felt.Round(time.Millisecond), least, maximum)
+	if felt < least-gapTolerance || felt > maximum+gapTolerance || maximum > felt+2*masterPollDelay {
+		t.Errorf("the client could not write for %s, and the replay has %s to %s:\n%s", felt, least, maximum, retold(r))
 	}
 }
 
@@ -148,11 +148,11 @@ func checkElection(t *testing.T, f *Fleet, r replay.Replay) {
 		}
 		chose := regexp.MustCompile(`\+selected-slave slave ` + regexp.QuoteMeta(addrOf(f, nodeNumber(t, r.To)).String()))
 		if led := chose.MatchString(log); led != (node == r.Decided.Sentinel) {
-			t.Errorf("the replay says that %s decided; the log of %s says %t of it:\n%s", r.Decided.Sentinel, node, led, log)
+			t.Errorf("the replay claims that %s decided; the log of %s reports %t of it:\n%s", r.Decided.Sentinel, node, led, log)
 		}
 	}
 	if len(voters) == 0 || !slices.Equal(voters, r.Decided.Votes) {
-		t.Errorf("the replay says %+v, and by the logs %q voted so", r.Decided, voters)
+		t.Errorf("the replay has %+v, and by the logs %q voted so", r.Decided, voters)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestReplayOfAFrozenMaster(t *testing.T) {
 	signal(t, f, old, fleet.KindRedis, syscall.SIGSTOP)
 	r := waitReplay(t, f, "n1 +switch-master", "n2 +switch-master", "n3 +switch-master", "+sdown", "+odown", "+elected-leader", fleet.MarkSilent, fleet.MarkFollows)
 	if r.From != node(old) || r.To != fmt.Sprintf("n%d", s.waitOtherMaster(t, old)) {
-		t.Errorf("it moved from n%d, and the replay says %+v", old, r.Move)
+		t.Errorf("it moved from n%d, and the replay has %+v", old, r.Move)
 	}
 	checkElection(t, f, r)
 	s.checkGap(t, r)

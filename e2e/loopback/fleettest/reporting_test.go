@@ -57,7 +57,7 @@ func TestSilentAgents(t *testing.T) {
 		m.kill()
 	}
 	f.killAll()
-	a = f.WaitFor(servingIn, "nobody is heard", func(a fleet.Assessment) bool {
+	a = f.WaitFor(servingIn, "no agent reports", func(a fleet.Assessment) bool {
 		if took := elapsed(); took > statusDelay {
 			t.Fatalf("the status still shows a master after %s, want %s", took, statusDelay)
 		}

@@ -224,7 +224,7 @@ func TestNoEmptyMaster(t *testing.T) {
 				}
 				return
 			}
-			a := f.WaitFor(failoverTimeout, "the wiped master is held, and says why", func(a fleet.Assessment) bool {
+			a := f.WaitFor(failoverTimeout, "the wiped master is held, and reports why", func(a fleet.Assessment) bool {
 				w, err := f.World(t.Context())
 				if err != nil {
 					return false

@@ -75,7 +75,7 @@ func TestRolloutHalts(t *testing.T) {
 		return err == nil && r.Halted
 	})
 	if t.Log(r.Waits); !strings.Contains(r.Waits, fleet.EndsAtStart) {
-		t.Error("it does not say why")
+		t.Error("it does not mention why")
 	}
 	waittest.For(t, rolloutTimeout, "it is taken back", isDone(t, f, rollOut(t, f, nil)))
 	f.WaitServing(servingIn)

@@ -178,7 +178,7 @@ func TestChangeRotationLong(t *testing.T) {
 	t.Log("change kind=rotation", done())
 	checkNoFailedLogins(t, f, redisPort, sentinelPort)
 	if n := countRestarted(before, invocations(t, f, 3)); n != 0 || strings.Contains(eventLines(t, f), "a login from") {
-		t.Errorf("%d processes were restarted, or a login is said to have failed:\n%s", n, eventLines(t, f))
+		t.Errorf("%d processes were restarted, or a login failed:\n%s", n, eventLines(t, f))
 	}
 	checkOnlyPassword(t, f, password, old, false)
 	for _, place := range (searcher{t: t, f: f}).locations() {
@@ -346,7 +346,8 @@ func replaceKey(t *testing.T, f *Fleet, key secret.Key) {
 	Must(t, errors.Join(os.Remove(f.KeyFile()), key.WriteKey(f.KeyFile())))
 }
 
-// TestChangeKeyConsulRestoreLong restores Consul to before a rotation of the fleet key, after the old key was dropped everywhere.
+// TestChangeKeyConsulRestoreLong restores Consul to before a rotation of the fleet key, after the old key was
+// dropped everywhere.
 func TestChangeKeyConsulRestoreLong(t *testing.T) {
 	t.Parallel()
 	s, addr := StandIn(t)

@@ -110,7 +110,7 @@ func TestChangeSettings(t *testing.T) {
 	s.waitUntil(t, servingIn, "the request is done", isDone(t, f, id))
 	s.waitUntil(t, servingIn, "each server has 48mb", everywhere("maxmemory", fmt.Sprint(48<<20), "48mb"))
 	if live, file := setting(t, f, replica, "hz"); live != "10" || file == "33" {
-		t.Errorf("hz is %s, and %q in its file: what was changed by hand is to be taken back", live, file)
+		t.Errorf("hz is %s, and %q in its file: what was changed manually is to be taken back", live, file)
 	}
 	if live, _ := setting(t, f, replica, "replica-serve-stale-data"); live != "yes" {
 		t.Errorf("replica-serve-stale-data is %s", live)

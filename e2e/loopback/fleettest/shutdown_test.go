@@ -121,7 +121,7 @@ func TestShutdownPromptsReplicas(t *testing.T) {
 	waittest.For(t, failoverTimeout, "n2 is asked to acknowledge", asked.Load)
 }
 
-// bringUpWithMasterAgent is like bring, with the master on n1. edit changes the options of its agent.
+// bringUpWithMasterAgent is like bringUp, with the master on n1. edit changes the options of its agent.
 func bringUpWithMasterAgent(t *testing.T, edit func(*Fleet, *agent.Options)) *Fleet {
 	t.Helper()
 	f := newFleet(t)
@@ -207,8 +207,8 @@ func TestYieldWaits(t *testing.T) {
 		t.Errorf("%v, %v", ids, err)
 	}
 	replica := others(master)[0]
-	if said, err := yields(replica, time.Minute); err != nil || said != "it is a replica of "+addrOf(f, master).String() {
-		t.Errorf("a replica: %q, %v", said, err)
+	if output, err := yields(replica, time.Minute); err != nil || output != "it is a replica of "+addrOf(f, master).String() {
+		t.Errorf("a replica: %q, %v", output, err)
 	}
 	if _, err := yields(master, 200*time.Millisecond); !errors.Is(err, boot.ErrNotYielded) || !strings.Contains(err.Error(), "after 200ms") {
 		t.Errorf("the master: %v", err)
@@ -226,7 +226,7 @@ func TestYieldWaits(t *testing.T) {
 	})
 	signal(t, f, master, fleet.KindRedis, syscall.SIGKILL)
 	waittest.For(t, failoverTimeout, "it has ended", func() bool {
-		said, err := yields(master, time.Minute)
-		return err == nil && strings.Contains(said, "already exited")
+		output, err := yields(master, time.Minute)
+		return err == nil && strings.Contains(output, "already exited")
 	})
 }

@@ -45,7 +45,7 @@ func TestStrandedInterrupted(t *testing.T) {
 	f.WaitServing(servingIn)
 	s.checkAllInterrupted(t)
 	if got, _, err := f.Redis(lost).Get(t.Context(), "kept"); got != "value" || err != nil {
-		t.Errorf("the replica says %q, %v", got, err)
+		t.Errorf("the replica reports %q, %v", got, err)
 	}
 	one := fmt.Sprintf("n%d/%s", lost, redisID)
 	for who, pid := range invocations(t, f, 3) {

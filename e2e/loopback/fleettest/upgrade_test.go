@@ -77,7 +77,7 @@ func checkVersions(t *testing.T, f *Fleet, version string, starts int) {
 	for i := 1; i <= 3; i++ {
 		for kind, port := range map[fleet.Kind]int{fleet.KindRedis: redisPort, fleet.KindSentinel: sentinelPort} {
 			if info := cli(t, f, i, port, "INFO server"); !strings.Contains(info, version) {
-				t.Errorf("the %s on n%d does not say %s:\n%s", kind, i, version, info)
+				t.Errorf("the %s on n%d does not mention %s:\n%s", kind, i, version, info)
 			}
 			log, err := os.ReadFile(filepath.Join(instanceDir(f, i, kind), string(kind)+".log"))
 			if n := strings.Count(string(log), "just started"); err != nil || starts > 0 && n != starts {

@@ -60,7 +60,7 @@ func TestVerifyBinary(t *testing.T) {
 
 	v := verifies(exitGood) // without a coordinator
 	if !v.OK {
-		t.Errorf("a whole group: ok %v", v.OK)
+		t.Errorf("a healthy group: ok %v", v.OK)
 	}
 	var names []string
 	for _, c := range v.Checks {

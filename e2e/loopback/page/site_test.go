@@ -65,27 +65,27 @@ func (s *site) operations(kind fleet.RequestKind) []operation.Entry {
 }
 
 // until polls so and returns the start time of the first successful poll.
-func (s *site) until(what string, so func() bool) (began time.Time) {
+func (s *site) until(what string, cond func() bool) (began time.Time) {
 	s.t.Helper()
 	// After a split vote, sentinels retry only after two minutes.
-	waittest.For(s.t, 150*time.Second, what, func() bool { began = time.Now(); return so() })
+	waittest.For(s.t, 150*time.Second, what, func() bool { began = time.Now(); return cond() })
 	return began
 }
 
 // checkUpdate calls cause and checks that the UI shows the result within a second of the CLI.
-func (s *site) checkUpdate(what, shows string, cause func(), so func() bool) {
+func (s *site) checkUpdate(what, shows string, cause func(), cond func() bool) {
 	s.t.Helper()
 	if pagetest.Eval[bool](s.Page, shows) {
 		s.t.Fatalf("%s: the page shows it beforehand", what)
 	}
 	shown := s.Expect(shows)
 	cause()
-	s.compare(what, shown, so)
+	s.compare(what, shown, cond)
 }
 
-func (s *site) compare(what string, shown func() time.Time, so func() bool) {
+func (s *site) compare(what string, shown func() time.Time, cond func() bool) {
 	s.t.Helper()
-	found := s.until(what, so)
+	found := s.until(what, cond)
 	delay := max(0, shown().Sub(found))
 	s.t.Logf("page followed=%s delay_ms=%d", what, delay.Milliseconds())
 	if delay > time.Second {

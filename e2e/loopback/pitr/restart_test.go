@@ -36,8 +36,8 @@ func (l *lab) stop(t *testing.T) restore.Source {
 	return files(t, l.master.dir, time.Time{})
 }
 
-// TestRestartFromAnAOFLong shows hazard E7: after an expiry has passed, a restore from an append-only file is exact, and
-// a restart from the same file is not.
+// TestRestartFromAnAOFLong shows hazard E7: after an expiry has passed, a restore from an append-only file is
+// exact, and a restart from the same file is not.
 func TestRestartFromAnAOFLong(t *testing.T) {
 	const fields = `HSET h kept 1 count 41; HPEXPIRE h 1500 FIELDS 2 kept count; HPERSIST h FIELDS 1 kept
 		HINCRBY h count 1; HEXPIRE h 9000 FIELDS 1 count`
@@ -51,7 +51,7 @@ func TestRestartFromAnAOFLong(t *testing.T) {
 			l.check(t, "the restore", l.stop(t), held)
 			restarted := redistest.Start(t, filepath.Join(l.master.dir, "redis.conf"), l.master.addr.String(), "")
 			if got := fmt.Sprint(restarted.Do("HMGET", "h", "kept", "count")); got != want {
-				t.Errorf("after a restart the fields are %s, and docs/internals/hazards.md says %s", got, want)
+				t.Errorf("after a restart the fields are %s, and docs/internals/hazards.md states %s", got, want)
 			}
 		})
 	}
@@ -94,6 +94,6 @@ func TestRedis8ReplicationFaultsLong(t *testing.T) {
 	restart := exec.CommandContext(ctx, "redis-server", "redis.conf")
 	restart.Dir = l.master.dir
 	if log, err := restart.CombinedOutput(); !strings.Contains(string(log), "CLIENT_BLOCKED") {
-		t.Errorf("the restart did not crash as docs/internals/hazards.md says: %v\n%s", err, log)
+		t.Errorf("the restart did not crash as docs/internals/hazards.md states: %v\n%s", err, log)
 	}
 }

@@ -72,7 +72,7 @@ func (s *site) resetFunc(spec, paused string) func() {
 
 func (s *site) waitHealthy() { s.must("verify", "main", "--wait") }
 
-// liveCases returns the trials that act on the servers or need an unblocked queue.
+// liveCases returns the cases that act on the servers or need an unblocked queue.
 func (s *site) liveCases() []commandCase {
 	main, node := []string{"group=main"}, []string{"node=n4"}
 	return []commandCase{
@@ -84,7 +84,7 @@ func (s *site) liveCases() []commandCase {
 	}
 }
 
-// rotationCases returns three trials that must run in sequence.
+// rotationCases returns three cases that must run in sequence.
 func (s *site) rotationCases() []commandCase {
 	params, n := []string{"group=main", "yes=true", "wait=true"}, 0
 	return []commandCase{
@@ -97,7 +97,7 @@ func (s *site) rotationCases() []commandCase {
 	}
 }
 
-// queuedCases returns the read-only trials and those whose operations queue behind blockQueues.
+// queuedCases returns the read-only cases and those whose operations queue behind blockQueues.
 func (s *site) queuedCases(own string) []commandCase {
 	spec := s.state()[s.Keys.Spec()]
 	fresh, main, shards := s.resetFunc(spec, ""), []string{"group=main", "yes=true"}, []string{"group=shards", "yes=true"}
@@ -137,7 +137,7 @@ func (s *site) queuedCases(own string) []commandCase {
 	}
 }
 
-// commandLine returns the trial's command line.
+// commandLine returns the case's command line.
 func (t commandCase) commandLine() []string {
 	words := strings.Fields(t.command)
 	for i, p := range t.params {

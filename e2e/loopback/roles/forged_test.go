@@ -42,7 +42,7 @@ func (s *site) ownGroup() {
 	}
 	s.must("apply", s.WriteFile("all.toml", strings.Replace(s.must("spec", "show"), "66", "55", 1)+"\n"), "--yes", "--wait") // for spec diff and revert
 	s.wantExit(operator, 0, "shard 2", "failover", "shards", "--shard", "2", "--yes")
-	s.must("failover", "shards", "--shard", "2", "--yes") // switch back, or the coordinator would spread the masters during later trials
+	s.must("failover", "shards", "--shard", "2", "--yes") // switch back, or the coordinator would spread the masters during later cases
 	s.wantExit(s.createToken("operator", "main"), 0, "", "restart", "main", "--yes", "--soak", "0", "--skip-gate", "fsync,latency,disk,memory", "--wait")
 
 	var log audit.Log

@@ -92,7 +92,7 @@ func (s *site) deletedToken() aclToken {
 }
 
 // command runs the CLI with h's token. Only fleet admins get the fleet key.
-func (s *site) command(h aclToken, args ...string) (exit int, said string) {
+func (s *site) command(h aclToken, args ...string) (exit int, output string) {
 	s.t.Helper()
 	key := filepath.Join(s.Dir, "no.key")
 	if h.name == "admin" || h.name == "root" {
@@ -111,11 +111,11 @@ func (s *site) must(args ...string) string {
 
 func (s *site) wantExit(h aclToken, code int, text string, args ...string) string {
 	s.t.Helper()
-	exit, said := s.command(h, args...)
-	if exit != code || !strings.Contains(said, text) {
-		s.t.Fatalf("%s: redfleet %s: exit code %d, want %d and %q\n%s", h.name, strings.Join(args, " "), exit, code, text, said)
+	exit, output := s.command(h, args...)
+	if exit != code || !strings.Contains(output, text) {
+		s.t.Fatalf("%s: redfleet %s: exit code %d, want %d and %q\n%s", h.name, strings.Join(args, " "), exit, code, text, output)
 	}
-	return said
+	return output
 }
 
 func (s *site) send(method, url string, h aclToken, body []byte) (status int, _ http.Header, text string) {

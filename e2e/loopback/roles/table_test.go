@@ -28,13 +28,13 @@ type table struct {
 	*site
 	tokens []aclToken
 	page   *pagetest.Page
-	// signed is the holder signed in to the web UI. out holds those that were rejected.
+	// signed is the token signed in to the web UI. out holds those that were rejected.
 	signed string
 	out    map[string]bool
 	cells  map[[2]string]string
 	onPage map[string]bool
 	tried  int
-	// used is true if a command may have changed state since trial.before last ran.
+	// used is true if a command may have changed state since commandCase.before last ran.
 	used bool
 }
 
@@ -66,7 +66,7 @@ func TestRolesLong(t *testing.T) {
 	tb.checkDocs(text)
 }
 
-// each runs the trials in order with every token and interface.
+// each runs the cases in order with every token and interface.
 func (tb *table) each(trials ...commandCase) {
 	began := time.Now()
 	tb.used = true
@@ -109,25 +109,25 @@ var (
 
 // checkAuthorized checks the outcome of an authorized command and reports whether its output covers group
 // main.
-func (tb *table) checkAuthorized(h aclToken, tr commandCase, exit int, said string) bool {
+func (tb *table) checkAuthorized(h aclToken, tr commandCase, exit int, output string) bool {
 	tb.t.Helper()
 	// For a fleet-wide role, a single-group spec omits the other groups.
 	if (tr.command == "plan" || tr.command == "apply") && !strings.HasSuffix(h.name, " of main") {
 		tr.refused = "missing from the new spec"
 	}
-	if tr.refused == "" && exit != 0 || tr.refused != "" && (exit != 1 || !strings.Contains(said, tr.refused)) {
-		tb.t.Errorf("%s, %s: exit code %d\n%s", tr.command, h.name, exit, said)
+	if tr.refused == "" && exit != 0 || tr.refused != "" && (exit != 1 || !strings.Contains(output, tr.refused)) {
+		tb.t.Errorf("%s, %s: exit code %d\n%s", tr.command, h.name, exit, output)
 	}
-	return strings.Contains(said, tr.shows)
+	return strings.Contains(output, tr.shows)
 }
 
 func (tb *table) byCommand(h aclToken, tr commandCase) bool {
-	exit, said := tb.command(h, tr.commandLine()...)
-	if !denied.MatchString(said) {
-		return tb.checkAuthorized(h, tr, exit, said)
+	exit, output := tb.command(h, tr.commandLine()...)
+	if !denied.MatchString(output) {
+		return tb.checkAuthorized(h, tr, exit, output)
 	}
-	if exit != 1 || !wayOn.MatchString(said) {
-		tb.t.Errorf("%s, %s: it is refused with exit code %d, and has to say how to go on:\n%s", tr.command, h.name, exit, said)
+	if exit != 1 || !wayOn.MatchString(output) {
+		tb.t.Errorf("%s, %s: it is refused with exit code %d, and has to say how to go on:\n%s", tr.command, h.name, exit, output)
 	}
 	return false
 }
@@ -158,7 +158,7 @@ func (tb *table) byAPI(h aclToken, tr commandCase) bool {
 	return tb.checkAuthorized(h, tr, exit, text)
 }
 
-// byPage runs a trial in the web UI. It waits for the element only if the API allowed the command.
+// byPage runs a case in the web UI. It waits for the element only if the API allowed the command.
 func (tb *table) byPage(h aclToken, tr commandCase) bool {
 	p, selector := tb.page, cmp.Or(tr.button, tr.sight)
 	if !tb.out[h.name] && tb.signed != h.name {
@@ -186,8 +186,8 @@ func (tb *table) byPage(h aclToken, tr commandCase) bool {
 		p.Close()
 		return true
 	}
-	exit, said := p.Press(tr.button)
-	return tb.checkAuthorized(h, tr, exit, said)
+	exit, output := p.Press(tr.button)
+	return tb.checkAuthorized(h, tr, exit, output)
 }
 
 func (tb *table) text() string {

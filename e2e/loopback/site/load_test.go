@@ -187,9 +187,9 @@ func countAfter(writes []write, offset int64) int {
 }
 
 // longestGap returns the longest gap between writes.
-func longestGap(writes []write) (most time.Duration) {
+func longestGap(writes []write) (limit time.Duration) {
 	for i := 1; i < len(writes); i++ {
-		most = max(most, writes[i].at.Sub(writes[i-1].at))
+		limit = max(limit, writes[i].at.Sub(writes[i-1].at))
 	}
-	return most
+	return limit
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestSiteOverlapLong checks that a standby survives the demotion of a replaced master at the active site, and that a
-// promotion completes without loss although it meets a password rotation, a rollout and the loss of the standby's Consul.
+// TestSiteOverlapLong checks that a standby survives the demotion of a replaced master at the active site, and
+// that a promotion completes without loss although it meets a password rotation, a rollout and the loss of the
+// standby's Consul.
 func TestSiteOverlapLong(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 3, withSentinels, nil)

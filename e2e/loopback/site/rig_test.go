@@ -184,11 +184,11 @@ func (p *pair) fullSyncs(s *location) (sum int64) {
 
 // step logs a step's result. It fails the test if lost differs from announced or the full syncs
 // exceed most.
-func (p *pair) step(name string, lost, announced int, most int64, more string) {
+func (p *pair) step(name string, lost, announced int, limit int64, more string) {
 	p.t.Helper()
 	syncs := p.fullSyncs(p.home) + p.fullSyncs(p.away)
 	p.t.Logf("site step=%s lost=%d announced=%d full_syncs=%d %s", name, lost, announced, syncs, more)
-	if lost != announced || syncs > most {
-		p.t.Errorf("%s: want lost=%d, and %d full syncs at most", name, announced, most)
+	if lost != announced || syncs > limit {
+		p.t.Errorf("%s: want lost=%d, and %d full syncs at most", name, announced, limit)
 	}
 }

@@ -71,13 +71,13 @@ func TestSiteLostLong(t *testing.T) {
 	writes = l.stop()
 	away.Fails("--accept-loss", "site", "promote", "main", "--yes")
 	began := time.Now()
-	said := away.runSwitch("promote", "--accept-loss").Promote
+	output := away.runSwitch("promote", "--accept-loss").Promote
 	took := time.Since(began)
 	away.waitSiteState(fleet.SiteActive)
 	lost := away.missingWrites(away.master(), writes)
-	p.step("lost-and-promoted", len(lost), countAfter(writes, said.Offset), 0, fmt.Sprintf("written=%d promote_s=%.1f", len(writes), took.Seconds()))
-	if len(lost) < 299 || said.Planned || said.HeardS == nil {
-		t.Errorf("%d writes are lost of the 300 that could not cross, after: %s", len(lost), said.Says)
+	p.step("lost-and-promoted", len(lost), countAfter(writes, output.Offset), 0, fmt.Sprintf("written=%d promote_s=%.1f", len(writes), took.Seconds()))
+	if len(lost) < 299 || output.Planned || output.HeardS == nil {
+		t.Errorf("%d writes are lost of the 300 that could not cross, after: %s", len(lost), output.Says)
 	}
 
 	p.link.partitioned.Store(false)
@@ -179,14 +179,14 @@ func (p *pair) plannedSwitch(name string, from, to *location) {
 	p.t.Helper()
 	l := p.load(from, to)
 	p.waitWrites(l, 200)
-	if said := to.runSwitch("promote").Promote; !said.Planned {
-		p.t.Errorf("it was announced so: %s", said.Says)
+	if output := to.runSwitch("promote").Promote; !output.Planned {
+		p.t.Errorf("it was announced so: %s", output.Says)
 	}
 	to.waitSiteState(fleet.SiteActive)
 	p.waitWrites(l, 200)
 	from.waitSiteState(fleet.SiteFenced)
-	if said := from.runSwitch("demote").Demote; said.Discards {
-		p.t.Errorf("it was announced so: %s", said.Says)
+	if output := from.runSwitch("demote").Demote; output.Discards {
+		p.t.Errorf("it was announced so: %s", output.Says)
 	}
 	from.waitSiteState(fleet.SiteStandby)
 	writes := l.stop()
@@ -220,7 +220,7 @@ func TestSitePartitionLong(t *testing.T) {
 	home.waitSiteState(fleet.SiteActive)
 	p.fullSyncs(home)
 	p.fullSyncs(away)
-	said := away.runSwitch("promote", "--accept-loss").Promote
+	output := away.runSwitch("promote", "--accept-loss").Promote
 	old := home.master()
 	home.stopAgents(home.all()...)
 	p.link.partitioned.Store(false)
@@ -233,13 +233,13 @@ func TestSitePartitionLong(t *testing.T) {
 		_ = c.Close()
 	}
 	lost := away.missingWrites(away.master(), writes)
-	p.step("partition", len(lost), countAfter(writes, said.Offset), 0, fmt.Sprintf("written=%d fenced_s=%.1f", len(writes), took.Seconds()))
+	p.step("partition", len(lost), countAfter(writes, output.Offset), 0, fmt.Sprintf("written=%d fenced_s=%.1f", len(writes), took.Seconds()))
 
 	home.start(home.all()...)
 	home.waitSiteState(fleet.SiteFenced)
-	past := home.send(old).Offset - said.Offset
+	past := home.send(old).Offset - output.Offset
 	if d := home.runSwitch("demote", "--discard", "main").Demote; d.Past == nil || *d.Past != past {
-		t.Errorf("%d bytes are past the fork; it says: %s", past, d.Says)
+		t.Errorf("%d bytes are past the fork; it prints: %s", past, d.Says)
 	}
 	home.waitSiteState(fleet.SiteStandby)
 	home.checkSaved(old, lost)
@@ -248,7 +248,7 @@ func TestSitePartitionLong(t *testing.T) {
 	p.plannedSwitch("partition-home-again", away, home)
 	for _, label := range apply.SiteLabels() {
 		if _, was := cut.Load(label); !was {
-			t.Errorf("never cut: %s", label)
+			t.Errorf("never interrupted: %s", label)
 		}
 	}
 }

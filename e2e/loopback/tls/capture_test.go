@@ -24,17 +24,17 @@ func (r *rig) capture() (end func() []byte) {
 	r.t.Helper()
 	dir := r.t.TempDir()
 	packets, errPackets := os.Create(filepath.Join(dir, "packets"))
-	said, errSaid := os.Create(filepath.Join(dir, "said"))
+	output, errSaid := os.Create(filepath.Join(dir, "said"))
 	host, port, err := net.SplitHostPort(r.Consul)
 	if errPackets != nil || errSaid != nil || err != nil {
 		r.t.Fatal(errPackets, errSaid, err)
 	}
 	defer packets.Close()
-	defer said.Close()
+	defer output.Close()
 	ctx, stop := context.WithCancel(r.t.Context())
 	cmd := exec.CommandContext(ctx, "tcpdump", "-i", "lo", "-p", "-n", "-U", "-B", "65536", "-w", "-",
 		"net "+r.Net+"0/24 or (host "+host+" and tcp port "+port+")")
-	cmd.Stdout, cmd.Stderr, cmd.Cancel = packets, said, func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.Stdout, cmd.Stderr, cmd.Cancel = packets, output, func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if err := cmd.Start(); err != nil {
 		r.t.Fatalf("%v; .ci/install capture installs it", err)
 	}
@@ -49,11 +49,11 @@ func (r *rig) capture() (end func() []byte) {
 			_, _, _ = r.Client.Get(ctx, word)
 			select {
 			case <-ended:
-				r.t.Fatalf("tcpdump, which needs root or CAP_NET_RAW, has ended: %s", read(said))
+				r.t.Fatalf("tcpdump, which needs root or CAP_NET_RAW, has ended: %s", read(output))
 			case <-time.After(200 * time.Millisecond):
 			}
 			if time.Now().After(until) {
-				r.t.Fatalf("tcpdump records nothing: %s", read(said))
+				r.t.Fatalf("tcpdump records nothing: %s", read(output))
 			}
 		}
 	}
@@ -61,8 +61,8 @@ func (r *rig) capture() (end func() []byte) {
 	return func() []byte {
 		mark()
 		stop()
-		if <-ended; !bytes.Contains(read(said), []byte("\n0 packets dropped by kernel")) {
-			r.t.Fatalf("the capture is not whole: %s", read(said))
+		if <-ended; !bytes.Contains(read(output), []byte("\n0 packets dropped by kernel")) {
+			r.t.Fatalf("the capture is incomplete: %s", read(output))
 		}
 		return read(packets)
 	}
@@ -131,7 +131,7 @@ func TestCaptureLong(t *testing.T) {
 					t.Errorf("%q is in the capture: %v", word, seen)
 				}
 			}
-			t.Logf("capture tls=%s bytes=%d secrets=%d in_clear=%d", stage, len(packets), len(secrets), found)
+			t.Logf("capture tls=%s bytes=%d secrets=%d plaintext=%d", stage, len(packets), len(secrets), found)
 		})
 	}
 }

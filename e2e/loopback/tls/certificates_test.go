@@ -251,7 +251,7 @@ func (r *rig) loadInvalidCertificates(former *pki.Issuer) {
 	}
 	for says, by := range map[string]*pki.Issuer{"was revoked with its issuer": former, "belongs to another group": r.issuerOf("other"), "belongs to another fleet": r.otherFleetIssuer()} {
 		show(by, time.Now())
-		r.WaitState("verify says that it "+says, func(fleet.World) bool {
+		r.WaitState("verify reports that it "+says, func(fleet.World) bool {
 			out := r.Try("verify", "main", "-o", "json").Stdout
 			return strings.Contains(out, fmt.Sprintf("the certificate of redis-main-6379 on n%d %s", node, says))
 		})

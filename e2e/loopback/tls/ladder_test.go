@@ -98,7 +98,7 @@ func (r *rig) failOver(app *application) bool {
 // waitsFor waits until the newest TLS operation's wait reason contains text.
 func (r *rig) waitsFor(text string) {
 	r.t.Helper()
-	r.WaitState("an operation that says "+text, func(w fleet.World) bool {
+	r.WaitState("an operation that reports "+text, func(w fleet.World) bool {
 		open := openMigrations(w)
 		return len(open) > 0 && strings.Contains(open[len(open)-1].Waits, text)
 	})

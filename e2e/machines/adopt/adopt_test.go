@@ -81,19 +81,19 @@ func TestAdopt(t *testing.T) {
 func dryRun(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	t.Helper()
 	n := f.Nodes[0]
-	said := ""
+	output := ""
 	waittest.For(t, time.Minute, "a dry run finds the group", func() bool {
 		r := f.Redfleet(ctx, t, n, "adopt", machinetest.GroupName, "--dry-run")
-		said = r.Stdout + r.Stderr
+		output = r.Stdout + r.Stderr
 		return r.Code == 0
 	})
-	t.Logf("the dry run:\n%s", said)
+	t.Logf("the dry run:\n%s", output)
 	for _, want := range []string{`"mymaster"`, "6379", "26379", "redis-server.service", `down_after = "4s"`, `appendonly = "no"`, `maxmemory = `, "open = true"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("the dry run does not say %q", want)
+		if !strings.Contains(output, want) {
+			t.Errorf("the dry run does not mention %q", want)
 		}
 	}
-	if strings.Contains(said, password) {
+	if strings.Contains(output, password) {
 		t.Error("the dry run shows the password")
 	}
 	write(ctx, t, n, "/root/wrong.password", "another\n")

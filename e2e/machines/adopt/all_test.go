@@ -144,8 +144,8 @@ func (f roleFleet) adoptAll(ctx context.Context, t *testing.T) {
 	}
 	f.waitVerified(ctx, t)
 	t.Logf("both sets of sentinels watch after %.1f s:\n%s", time.Since(start).Seconds(), f.MustRedfleet(ctx, t, n, "status"))
-	if said := f.MustRedfleet(ctx, t, n, command...); said != "already adopted: cache, job-queue\n" {
-		t.Errorf("once more: %s", said)
+	if output := f.MustRedfleet(ctx, t, n, command...); output != "already adopted: cache, job-queue\n" {
+		t.Errorf("once more: %s", output)
 	}
 }
 
@@ -237,7 +237,7 @@ func (f roleFleet) leave(ctx context.Context, t *testing.T) {
 	for _, m := range []masterSpec{f.cache, f.queue} {
 		shared, own := f.views(ctx, m, sharedPort), f.views(ctx, m, m.own, "num-other-sentinels", "num-slaves")
 		if !allAre(shared, "ERR No such master with that name") || !allAre(own, "<nil> 2 2") {
-			t.Errorf("of %s the shared sentinels say %q, its own %q", m.name, shared, own)
+			t.Errorf("of %s the shared sentinels report %q, its own %q", m.name, shared, own)
 		}
 	}
 	f.waitVerified(ctx, t)

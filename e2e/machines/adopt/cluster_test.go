@@ -55,7 +55,7 @@ func TestAdoptCluster(t *testing.T) {
 		t.Helper()
 		var r machine.Result
 		defer func() { t.Logf("the dry run:\n%s%s", r.Stdout, r.Stderr) }()
-		waittest.For(t, time.Minute, "a dry run says "+want, func() bool {
+		waittest.For(t, time.Minute, "a dry run reports "+want, func() bool {
 			r = f.Redfleet(ctx, t, n1, "adopt", machinetest.GroupName, "--dry-run")
 			return r.Code == code && strings.Contains(r.Stdout, want)
 		})

@@ -60,7 +60,7 @@ func buildManually(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	for i := range keys {
 		machinetest.Check(t, conn.Set(ctx, fmt.Sprintf("theirs:%d", i), i, 0).Err())
 	}
-	waittest.For(t, time.Minute, "the group built by hand is whole", func() bool {
+	waittest.For(t, time.Minute, "the group built manually is healthy", func() bool {
 		for _, n := range f.Nodes {
 			out, _ := machinetest.Output(ctx, n, "redis-cli", "-p", "26379", "SENTINEL", "MASTER", masterName)
 			if !strings.Contains(out, "num-slaves\n2\n") || !strings.Contains(out, "num-other-sentinels\n2\n") {

@@ -29,10 +29,10 @@ func bootWithoutDaemons(ctx context.Context, t *testing.T, g *group) {
 		if n == was {
 			role = "starts as the master"
 		}
-		said := machinetest.BootJournal(ctx, t, n, machinetest.RedisUnit())
-		follows := master != was && strings.Contains(said, "starts as a replica of "+master.Address.String())
-		if !strings.Contains(said, role) && !follows {
-			t.Errorf("the fence of %s said nothing of %q; the master was %s and is %s:\n%s", n.Name, role, was.Name, master.Name, said)
+		output := machinetest.BootJournal(ctx, t, n, machinetest.RedisUnit())
+		follows := master != was && strings.Contains(output, "starts as a replica of "+master.Address.String())
+		if !strings.Contains(output, role) && !follows {
+			t.Errorf("the fence of %s logged nothing of %q; the master was %s and is %s:\n%s", n.Name, role, was.Name, master.Name, output)
 		}
 	}
 	machinetest.Check(t, machinetest.EnableDaemons(ctx, g.Nodes))
@@ -52,8 +52,8 @@ func bootsPartitioned(ctx context.Context, t *testing.T, g *group) {
 	if i := machinetest.Unit(ctx, t, old, machinetest.RedisUnit()); i.PID != 0 {
 		t.Errorf("a server runs on %s, which reaches nobody:\n%s", old.Name, machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()))
 	}
-	if said := machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()); !strings.Contains(said, "the rule no-majority") {
-		t.Errorf("the fence did not say why:\n%s", said)
+	if output := machinetest.BootJournal(ctx, t, old, machinetest.RedisUnit()); !strings.Contains(output, "the rule no-majority") {
+		t.Errorf("the fence did not say why:\n%s", output)
 	}
 	machinetest.Check(t, old.Heal(ctx))
 	if again := g.WaitSettled(ctx, t, g.password); again != now {

@@ -11,6 +11,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 	"github.com/redfleet/redfleet/proxy/routing"
 )
@@ -125,7 +126,7 @@ func partitioned(hold time.Duration) func(g group) history.Claim {
 	}
 }
 
-// oneWayPartitioned is like parted for a master whose outgoing packets are dropped. Redis counts any replica
+// oneWayPartitioned is like partitioned for a master whose outgoing packets are dropped. Redis counts any replica
 // acknowledgement, whatever its offset. Replicas send one per second, and their data arrives until
 // the first TCP retransmission timeout (0.2 s), so one can arrive up to 1 s into the partition.
 func oneWayPartitioned(hold time.Duration) func(g group) history.Claim {
@@ -157,7 +158,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 	err = f.start(ctx)
 	h.Made = r.now()
 	if err == nil {
-		err = pause(ctx, f.hold)
+		err = ctxtime.Sleep(ctx, f.hold)
 	}
 	if err == nil && f.during != nil {
 		h.Broken = append(h.Broken, f.during(ctx)...)
@@ -191,7 +192,7 @@ func (r *run) inject(ctx context.Context, number int, k kind) bool {
 		h.Broken = append(h.Broken, err.Error())
 	}
 	r.faults = append(r.faults, h)
-	r.t.Logf("%6.1f s fault %d: %s, %s: healed after %.1f s, whole after %.1f s; last %q %q", h.Start.Seconds(), number, k.name, f.target,
+	r.t.Logf("%6.1f s fault %d: %s, %s: healed after %.1f s, healthy after %.1f s; last %q %q", h.Start.Seconds(), number, k.name, f.target,
 		(h.Healed - h.Start).Seconds(), (h.Whole - h.Start).Seconds(), last, h.Broken)
 	return h.Whole > 0
 }

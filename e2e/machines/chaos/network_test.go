@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/e2e/harness/machine"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // isolatedFor is longer than a bounded group's isolated master may accept writes.
@@ -70,7 +71,7 @@ func (r *run) cutTo(ctx context.Context, n *machine.Node) (err error) {
 // flap takes n's link down and up for about 4 s.
 func flap(ctx context.Context, n *machine.Node) (err error) {
 	for range 6 {
-		err = errors.Join(err, n.Cut(ctx), pause(ctx, 400*time.Millisecond), n.Heal(ctx), pause(ctx, 300*time.Millisecond))
+		err = errors.Join(err, n.Cut(ctx), ctxtime.Sleep(ctx, 400*time.Millisecond), n.Heal(ctx), ctxtime.Sleep(ctx, 300*time.Millisecond))
 	}
 	return err
 }

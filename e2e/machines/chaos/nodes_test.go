@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/e2e/harness/machine"
 	"github.com/redfleet/redfleet/e2e/harness/machinetest"
 	"github.com/redfleet/redfleet/internal/drill/history"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 func allOf(nodes []*machine.Node) (touches []history.Touch) {
@@ -44,7 +45,7 @@ const bootStagger = 500 * time.Millisecond
 
 func bootInOrder(ctx context.Context, nodes []*machine.Node) error {
 	return machinetest.Parallel(nodes, func(n *machine.Node) error {
-		if err := pause(ctx, time.Duration(slices.Index(nodes, n))*bootStagger); err != nil {
+		if err := ctxtime.Sleep(ctx, time.Duration(slices.Index(nodes, n))*bootStagger); err != nil {
 			return err
 		}
 		return n.BootAgain(ctx)
@@ -179,6 +180,6 @@ func (r *run) checkStatusExplains(ctx context.Context) (broken []string) {
 	if result.Code == 0 || strings.TrimSpace(text) == "" {
 		broken = append(broken, fmt.Sprintf("with two machines off, redfleet status says exit status %d: %s", result.Code, text))
 	}
-	r.t.Logf("with a minority left, redfleet status says (exit status %d): %s", result.Code, strings.TrimSpace(text))
+	r.t.Logf("with a minority left, redfleet status reports (exit status %d): %s", result.Code, strings.TrimSpace(text))
 	return broken
 }

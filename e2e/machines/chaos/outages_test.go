@@ -86,7 +86,7 @@ func faults(t *testing.T, seed uint64, name string, list []kind) {
 	waittest.NoError(t, recoveryLimit, func() error { return r.checkHealth(ctx, 0) })
 	for i, k := range list {
 		if !r.inject(ctx, i+1, k) {
-			t.Errorf("after fault %d of %d the fleet is not whole: the others are left out", i+1, len(list))
+			t.Errorf("after fault %d of %d the fleet is not healthy: the others are left out", i+1, len(list))
 			break
 		}
 	}

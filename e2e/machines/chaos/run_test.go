@@ -111,15 +111,3 @@ func (r *run) now() time.Duration { return time.Since(r.epoch) }
 func shell(ctx context.Context, n *machine.Node, line string) error {
 	return machinetest.Try(ctx, n, "/bin/sh", "-c", line)
 }
-
-// pause sleeps for d or until ctx is done.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-timer.C:
-		return nil
-	}
-}

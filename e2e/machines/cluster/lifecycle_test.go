@@ -81,15 +81,15 @@ func waitSpread(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 	t.Helper()
 	waittest.For(t, machinetest.ServingLimit, "status names the masters that there are", func() bool {
 		c.WaitVerified(ctx, t)
-		return slices.EqualFunc(c.Masters(ctx, t), c.Shards, func(master machinetest.ClusterInstance, seats []machinetest.ClusterInstance) bool {
-			return master == seats[0]
+		return slices.EqualFunc(c.Masters(ctx, t), c.Shards, func(master machinetest.ClusterInstance, members []machinetest.ClusterInstance) bool {
+			return master == members[0]
 		})
 	})
 	on := map[*machine.Node]bool{}
-	for _, seats := range c.Shards {
-		on[seats[0].Node] = true
-		if len(seats) != 2 || seats[0].Node == seats[1].Node {
-			t.Fatalf("a shard is %v", seats)
+	for _, members := range c.Shards {
+		on[members[0].Node] = true
+		if len(members) != 2 || members[0].Node == members[1].Node {
+			t.Fatalf("a shard is %v", members)
 		}
 	}
 	if len(on) != 3 {
@@ -105,8 +105,8 @@ func eachKilled(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 		waitSpread(ctx, t, c)
 		fmt.Printf("cluster_kill nodes=%d shard=%d failover_s=%.2f rejoin_s=%.2f spread_s=%.2f\n",
 			len(c.Nodes), i+1, failover.Seconds(), rejoin.Seconds(), time.Since(began).Seconds())
-		if said := machinetest.BootJournal(ctx, t, old.Node, old.Unit()); !strings.Contains(said, "by the rule follow") {
-			t.Errorf("the fence of %s did not make it a replica:\n%s", old, said)
+		if output := machinetest.BootJournal(ctx, t, old.Node, old.Unit()); !strings.Contains(output, "by the rule follow") {
+			t.Errorf("the fence of %s did not make it a replica:\n%s", old, output)
 		}
 		c.Fill(ctx, t)
 	}

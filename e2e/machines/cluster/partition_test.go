@@ -31,7 +31,7 @@ func TestPartitionWithTheDefaultTimeout(t *testing.T) {
 func partitionMaster(timeout time.Duration) func(context.Context, *testing.T, *machinetest.Cluster) {
 	return func(ctx context.Context, t *testing.T, c *machinetest.Cluster) {
 		shard := shardOnLastNode(c)
-		old, heir := c.Shards[shard][0], c.Shards[shard][1]
+		old, successor := c.Shards[shard][0], c.Shards[shard][1]
 		list := "{" + machinetest.SlotKeys()[c.WaitVerified(ctx, t).Shards[shard].Slots[0].First] + "}cut"
 		client := c.At(old)
 		defer func() { _ = client.Close() }()
@@ -39,7 +39,7 @@ func partitionMaster(timeout time.Duration) func(context.Context, *testing.T, *m
 		defer func() { _ = conn.Close() }()
 		machinetest.Check(t, conn.RPush(ctx, list, "before").Err())
 		if copies, err := conn.Wait(ctx, 1, 10*time.Second).Result(); copies != 1 {
-			t.Fatalf("%s has not got the write before the cut: %v", heir, err)
+			t.Fatalf("%s has not got the write before the partition: %v", successor, err)
 		}
 
 		partition(ctx, t, old.Node, c.Others(old.Node))
@@ -55,10 +55,10 @@ func partitionMaster(timeout time.Duration) func(context.Context, *testing.T, *m
 			}
 		}
 		if err == nil || err.Error() != "CLUSTERDOWN The cluster is down" {
-			t.Errorf("%s after the cut a write gives %v; want CLUSTERDOWN within %s", took, err, bound)
+			t.Errorf("%s after the partition a write gives %v; want CLUSTERDOWN within %s", took, err, bound)
 		}
-		waittest.For(t, machinetest.FailoverLimit, heir.String()+" takes over", func() bool {
-			says, _ := c.Info(ctx, heir, "INFO", "replication")
+		waittest.For(t, machinetest.FailoverLimit, successor.String()+" takes over", func() bool {
+			says, _ := c.Info(ctx, successor, "INFO", "replication")
 			return says["role"] == "master"
 		})
 		failover := time.Since(cut)
@@ -68,7 +68,7 @@ func partitionMaster(timeout time.Duration) func(context.Context, *testing.T, *m
 		defer func() { _ = master.Close() }()
 		kept, err := master.LRange(ctx, list, 0, -1).Result()
 		if len(kept) == 0 || kept[0] != "before" {
-			t.Fatalf("the write before the cut is lost: %q, %v", kept, err)
+			t.Fatalf("the write before the partition is lost: %q, %v", kept, err)
 		}
 		fmt.Printf("cluster_cut node_timeout_s=%.0f took_writes_s=%.2f acked=%d lost=%d failover_s=%.2f\n",
 			timeout.Seconds(), took.Seconds(), acked, acked-len(kept[1:]), failover.Seconds())
@@ -78,8 +78,8 @@ func partitionMaster(timeout time.Duration) func(context.Context, *testing.T, *m
 // shardOnLastNode returns the shard whose master is on the highest-numbered node, to avoid Consul
 // servers if possible.
 func shardOnLastNode(c *machinetest.Cluster) (shard int) {
-	for i, seats := range c.Shards {
-		if seats[0].Node.Name > c.Shards[shard][0].Node.Name {
+	for i, members := range c.Shards {
+		if members[0].Node.Name > c.Shards[shard][0].Node.Name {
 			shard = i
 		}
 	}

@@ -32,7 +32,7 @@ func TestDistributionsUnits(t *testing.T) {
 	f.Join(ctx, t)
 	check := f.Preflight(ctx, t, empty).Result("distribution")
 	if check.Status != preflight.OK || !strings.Contains(check.Found, server) || !strings.Contains(check.Found, sentinel) {
-		t.Errorf("preflight says of unused units: %+v", check)
+		t.Errorf("preflight reports for unused units: %+v", check)
 	}
 	f.Apply(ctx, t, f.Spec(""))
 	for n, units := range map[*machine.Node][]string{empty: {server, sentinel}, locked: {server}} {
@@ -42,16 +42,16 @@ func TestDistributionsUnits(t *testing.T) {
 			})
 		}
 	}
-	waittest.For(t, time.Minute, "the fleet's history tells of it", func() bool {
+	waittest.For(t, time.Minute, "the fleet's history mentions it", func() bool {
 		r := f.Redfleet(ctx, t, empty, "events")
 		return strings.Contains(r.Stdout, server+" was stopped and masked") && strings.Contains(r.Stdout, "systemctl unmask")
 	})
 
-	var said string
+	var output string
 	waittest.For(t, time.Minute, "the journal of "+used.Name+" tells what is in the way", func() bool {
-		said = machinetest.Run(ctx, t, used, "journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=redfleet-agent.service")
-		return strings.Contains(said, "distribution: "+server+": it holds 1 key") &&
-			strings.Contains(said, "systemctl disable --now redis-server") && !strings.Contains(said, "geheim")
+		output = machinetest.Run(ctx, t, used, "journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=redfleet-agent.service")
+		return strings.Contains(output, "distribution: "+server+": it holds 1 key") &&
+			strings.Contains(output, "systemctl disable --now redis-server") && !strings.Contains(output, "geheim")
 	})
 	if after := machinetest.Unit(ctx, t, used, server); after != before {
 		t.Errorf("the used server was touched: it was %+v, is %+v", before, after)

@@ -41,7 +41,7 @@ func lateKey(t *testing.T) {
 	var told []string
 	machinetest.Check(t, distro.Clear(t.Context(), effects, nil, func(what string) { told = append(told, what) }))
 	if !written || len(told) > 0 {
-		t.Errorf("a key was written: %v; told: %q", written, told)
+		t.Errorf("a key was written: %v; output: %q", written, told)
 	}
 	units, err := systemd.Units(t.Context(), server)
 	if err != nil || len(units) != 1 || !units[0].Running || !units[0].Enabled || units[0].Masked {

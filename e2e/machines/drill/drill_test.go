@@ -54,7 +54,7 @@ func TestDrillIsolate(t *testing.T) {
 	tight := o.isolate(ctx, t, "bounded")
 	// Allow 100 ms for a busy host, since the server counts its replicas on a timer.
 	if limit := maxLag + 1100*time.Millisecond; tight.AfterCutMS > limit.Milliseconds() {
-		t.Errorf("with max_lag %s the isolated master took a write %d ms after the cut", maxLag, tight.AfterCutMS)
+		t.Errorf("with max_lag %s the isolated master took a write %d ms after the partition", maxLag, tight.AfterCutMS)
 	}
 	if tight.GapMS <= tight.CalmGapMS || tight.GapMS < 500 {
 		t.Errorf("no gap is shown, although the isolated master stopped before there was another: %+v", tight)
@@ -80,7 +80,7 @@ func (o *operator) isolate(ctx context.Context, t *testing.T, group string) dril
 		t.Errorf("nobody took over: %+v", report)
 	}
 	if !report.Whole || !report.Looked || !report.Cleaned || report.WholeMS < isolatedFor.Milliseconds() {
-		t.Errorf("the group did not heal after the cut, or nobody looked: %+v", report)
+		t.Errorf("the group did not heal after the partition, or nobody looked: %+v", report)
 	}
 	if report.Waited == 0 || report.LostWaited != 0 {
 		t.Errorf("of the writes that every replica had some are lost, or there were none: %+v", report)

@@ -82,7 +82,7 @@ func (s *scenario) crash(ctx context.Context, t *testing.T, number int, c crash)
 		f.Claims[0].Gap = history.Unclaimed
 	}
 	s.faults, s.requests = append(s.faults, f), append(s.requests, requests)
-	t.Logf("%s took over from %s; %d requests; whole %.1f s after the kill", now.Name, old.Name, requests, (f.Whole - f.Start).Seconds())
+	t.Logf("%s took over from %s; %d requests; healthy %.1f s after the kill", now.Name, old.Name, requests, (f.Whole - f.Start).Seconds())
 }
 
 // claim returns the limits for a crash. Each writer has one write in flight, so no more can be

@@ -25,7 +25,7 @@ func (s *site) upgradeWithACLs(ctx context.Context, t *testing.T) {
 	machinetest.Run(ctx, t, n, joinArgs("--proxy", "--proxy-token-file", "/root/proxy.token")...)
 	verifySays := func(code int, text string) {
 		t.Helper()
-		waittest.For(t, waittest.Limit, "verify says "+text, func() bool {
+		waittest.For(t, waittest.Limit, "verify reports "+text, func() bool {
 			r := s.host(ctx, t, "verify", "-o", "json", "--fleet", fleetName, "--token-file", s.token("viewer"))
 			return r.Code == code && strings.Contains(r.Stdout, text)
 		})
@@ -39,7 +39,7 @@ func (s *site) upgradeWithACLs(ctx context.Context, t *testing.T) {
 	verifySays(3, "running a deleted binary: redfleet-agent on n1, redfleet-coordinator on n1, redfleet-proxy on n1")
 
 	if out := machinetest.Run(ctx, t, n, "sh", "-c", "dpkg --install /root/redfleet.deb 2>&1"); strings.Contains(out, "did not") {
-		t.Errorf("the upgrade says:\n%s", out)
+		t.Errorf("the upgrade reports:\n%s", out)
 	}
 	verifySays(0, `"proxies"`)
 	if now := machinetest.Unit(ctx, t, n, proxy).PID; now != pid {

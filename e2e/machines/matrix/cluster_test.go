@@ -20,7 +20,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
-// clusterRow selects the suite's engine or, if beside is set, an engine from .ci/engines.
+// clusterRow selects the suite's engine or, if additional is set, an engine from .ci/engines.
 type clusterRow struct{ engine, version, suite, additional string }
 
 // TestClusters checks creation, failover and growth from three to four shards on each engine,

@@ -48,7 +48,7 @@ func TestOneVersion(t *testing.T) {
 	ctx := machinetest.Context(t, 2*time.Minute)
 	deb, says := machinetest.Package(ctx, t), strings.Fields(command(ctx, t, nil, machinetest.Binary(ctx, t), "version"))
 	if is := command(ctx, t, nil, "dpkg-deb", "--field", deb, "Version"); len(says) < 2 || says[1]+"-1\n" != is {
-		t.Errorf("the program says %q, its package %q", says, is)
+		t.Errorf("the program reports %q, its package %q", says, is)
 	}
 }
 

@@ -73,7 +73,7 @@ func (h host) wantOutput(out string, want ...string) {
 	h.t.Helper()
 	for _, text := range want {
 		if !strings.Contains(out, text) {
-			h.t.Errorf("the message does not say %q:\n%s", text, out)
+			h.t.Errorf("the message does not mention %q:\n%s", text, out)
 		}
 	}
 }

@@ -204,7 +204,7 @@ func changedConffile(h host) {
 	newer := h.put(variant{version: "9999:2", conffile: "# new in this version\n"}.build(h.ctx, h.t))
 	out, code := h.try("dpkg", "--install", newer)
 	if code == 0 {
-		h.t.Errorf("dpkg replaced or kept a changed file without being told:\n%s", out)
+		h.t.Errorf("dpkg replaced or kept a changed file without being output:\n%s", out)
 	}
 	h.wantOutput(out, "/etc/redfleet/agent.toml")
 	h.checkNotRestarted(before)

@@ -36,12 +36,12 @@ func testCloned(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	waittest.For(t, time.Minute, "the events tell why", func() bool {
 		return strings.Contains(f.Redfleet(ctx, t, n3, "events").Stdout, "is blocked from installing new instances")
 	})
-	waittest.For(t, time.Minute, "the status tells why", func() bool {
+	waittest.For(t, time.Minute, "the status shows the reason", func() bool {
 		group, err := f.TryStatus(ctx, n3)
 		return err == nil && strings.Contains(group.Reason, "machine-id")
 	})
 	// So far, status and events may mention only n2.
-	waittest.For(t, time.Minute, "the report of n1 tells why", func() bool {
+	waittest.For(t, time.Minute, "the report of n1 shows the reason", func() bool {
 		r, err := n1.Run(ctx, "consul", "kv", "get", "redfleet/"+machinetest.FleetName+"/report/n1")
 		return err == nil && strings.Contains(r.Stdout, reason)
 	})

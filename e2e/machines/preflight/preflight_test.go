@@ -99,7 +99,7 @@ func testFix(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	fixSomaxconn(ctx, t, f, n)
 	text := machinetest.Run(ctx, t, n, "cat", "/etc/sysctl.d/61-redfleet-preflight.conf")
 	if !strings.Contains(text, "net.core.somaxconn = 4096\n") {
-		t.Errorf("the file says %q", text)
+		t.Errorf("the file contains %q", text)
 	}
 	machinetest.Check(t, n.Sysctl(ctx, "net.core.somaxconn", "4096")) // what systemd-sysctl does at boot
 	d := f.PreflightUnjoined(ctx, t, n)

@@ -219,7 +219,7 @@ func (s *site) addressStays(ctx context.Context, t *testing.T) {
 func (s *site) addressIsChecked(ctx context.Context, t *testing.T) {
 	verifySays := func(code int, text string) {
 		t.Helper()
-		waittest.For(t, waittest.Limit, "verify says "+text, func() bool {
+		waittest.For(t, waittest.Limit, "verify reports "+text, func() bool {
 			r := s.Redfleet(ctx, t, s.nodes[0], "verify", "-o", "json")
 			return r.Code == code && strings.Contains(r.Stdout, text)
 		})

@@ -119,9 +119,9 @@ func (s *location) waitWrites(ctx context.Context, t *testing.T, writes []write)
 // master.
 func startedParked(ctx context.Context, t *testing.T, n *machine.Node) {
 	t.Helper()
-	said := machinetest.Run(ctx, t, n, "journalctl", "--boot", "--no-pager", "--output=cat", "--identifier", fmt.Sprintf("redis-%s-%d", group, machinetest.RedisPort))
-	if parked := strings.Count(said, "starts as a detached replica"); parked == 0 || parked != strings.Count(said, "starts as ") {
-		t.Errorf("the boot fence of %s has not parked its server:\n%s", n.Name, said)
+	output := machinetest.Run(ctx, t, n, "journalctl", "--boot", "--no-pager", "--output=cat", "--identifier", fmt.Sprintf("redis-%s-%d", group, machinetest.RedisPort))
+	if parked := strings.Count(output, "starts as a detached replica"); parked == 0 || parked != strings.Count(output, "starts as ") {
+		t.Errorf("the boot fence of %s has not parked its server:\n%s", n.Name, output)
 	}
 }
 
@@ -138,7 +138,7 @@ func (s *location) logDiagnostics(t *testing.T) {
 	}
 	for _, n := range s.Nodes { // filter by unit, as a parked server floods the journal
 		if r, err := n.Run(ctx, "journalctl", "--no-pager", "--output=short-precise", "--lines=40", "--unit=redfleet-agent", "--unit="+machinetest.SentinelUnit()); err == nil {
-			t.Logf("the sentinel of %s is %s and %s; it and the agent said:\n%s", n.Name, sentinel(ctx, n, "is-active"), sentinel(ctx, n, "is-enabled"), r.Stdout)
+			t.Logf("the sentinel of %s is %s and %s; it and the agent logged:\n%s", n.Name, sentinel(ctx, n, "is-active"), sentinel(ctx, n, "is-enabled"), r.Stdout)
 		}
 	}
 }

@@ -105,18 +105,18 @@ func (p *pair) homeIsLost(ctx context.Context, t *testing.T) {
 	home.Each(t, home.Nodes, func(n *machine.Node) error { return n.PowerOff(ctx) })
 	writes := l.stop()
 
-	said := away.runSwitch(ctx, t, "promote", "--accept-loss").Promote
+	output := away.runSwitch(ctx, t, "promote", "--accept-loss").Promote
 	away.waitSiteState(ctx, t, fleet.SiteActive)
 	away.waitSentinels(ctx, t, true)
 	var err error
 	p.lost, err = away.missingWrites(ctx, away.Master(ctx, t), writes)
 	machinetest.Check(t, err)
-	announced := slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= said.Offset })
+	announced := slices.DeleteFunc(slices.Clone(writes), func(w write) bool { return w.offset <= output.Offset })
 	t.Logf("written=%d lost=%d announced=%d", len(writes), len(p.lost), len(announced))
 	if !slices.Equal(p.lost, announced) || len(p.lost) < 299 {
-		t.Errorf("want the announced ones lost and no others, with the 300 that could not cross; it said: %s", said.Says)
+		t.Errorf("want the announced ones lost and no others, with the 300 that could not cross; it printed: %s", output.Says)
 	}
-	p.kept = append(p.kept, slices.DeleteFunc(writes, func(w write) bool { return w.offset > said.Offset })...)
+	p.kept = append(p.kept, slices.DeleteFunc(writes, func(w write) bool { return w.offset > output.Offset })...)
 	away.waitWrites(ctx, t, p.kept)
 }
 
@@ -137,8 +137,8 @@ func (p *pair) homeBoots(ctx context.Context, t *testing.T) {
 	unwritten, err := home.missingWrites(ctx, p.old, p.lost) // the AOF may lack the last writes
 	machinetest.Check(t, err)
 
-	if said := home.runSwitch(ctx, t, "demote", "--discard", group).Demote; !said.Discards {
-		t.Errorf("it was announced so: %s", said.Says)
+	if output := home.runSwitch(ctx, t, "demote", "--discard", group).Demote; !output.Discards {
+		t.Errorf("it was announced so: %s", output.Says)
 	}
 	home.waitSiteState(ctx, t, fleet.SiteStandby)
 	p.keep(ctx, t, l)
@@ -161,13 +161,13 @@ func (p *pair) failBack(ctx context.Context, t *testing.T) {
 	home, away := p.home, p.away
 	l := p.load(ctx, t, home, away)
 	l.waitWrites(t, 100)
-	if said := home.runSwitch(ctx, t, "promote").Promote; !said.Planned {
-		t.Errorf("it was announced so: %s", said.Says)
+	if output := home.runSwitch(ctx, t, "promote").Promote; !output.Planned {
+		t.Errorf("it was announced so: %s", output.Says)
 	}
 	l.waitWrites(t, 100)
 	away.waitSiteState(ctx, t, fleet.SiteFenced)
-	if said := away.runSwitch(ctx, t, "demote").Demote; said.Discards {
-		t.Errorf("it was announced so: %s", said.Says)
+	if output := away.runSwitch(ctx, t, "demote").Demote; output.Discards {
+		t.Errorf("it was announced so: %s", output.Says)
 	}
 	p.keep(ctx, t, l)
 	home.waitSiteState(ctx, t, fleet.SiteActive)

@@ -43,10 +43,10 @@ func backups(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 	f.Apply(ctx, t, f.Spec("[group.backup]\nto = \"s3://backups?endpoint=http://127.0.0.1:8333\"\n"), "--yes")
 	until("the store is asked", func(b fleet.BackupStatus) bool { return strings.Contains(b.Error, "connection refused") })
 
-	const folder = "[group.backup]\nto = \"/mnt/backups/redfleet\"\n"
+	const dir = "[group.backup]\nto = \"/mnt/backups/redfleet\"\n"
 	f.MustRedfleet(ctx, t, f.Node(t, f.Leader(ctx, t, f.Nodes[0])), "backup", machinetest.GroupName, "--to", "/mnt/backups/redfleet", "--spool", "/root/spool")
 	made := time.Now()
-	f.Apply(ctx, t, f.Spec(folder+"every = \"5s\"\nkeep = 1\nlog = true\n"), "--yes")
+	f.Apply(ctx, t, f.Spec(dir+"every = \"5s\"\nkeep = 1\nlog = true\n"), "--yes")
 	until("a proven backup has taken the place of root's", func(b fleet.BackupStatus) bool {
 		return b.Proven != nil && b.Proven.At.After(made) && b.Count == 1 && b.Followed && b.Error == ""
 	})

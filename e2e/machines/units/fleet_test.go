@@ -70,7 +70,7 @@ func security(ctx context.Context, t *testing.T, n *machine.Node) {
 		_, rest, found := strings.Cut(out, "Overall exposure level for "+unit+": ")
 		var level float64
 		if _, err := fmt.Sscanf(rest, "%f", &level); err != nil || !found {
-			t.Fatalf("systemd-analyze says of %s: %s", unit, out)
+			t.Fatalf("systemd-analyze reports for %s: %s", unit, out)
 		}
 		t.Logf("%s: exposure %.1f, at most %.1f", unit, level, limit)
 		if level > limit || level == 0 {

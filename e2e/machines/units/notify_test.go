@@ -65,7 +65,7 @@ func notifications(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 		w.Stop()
 		to := f.WaitOtherMaster(ctx, t, from)
 		what := "master is " + to.Name + ", was " + from.Name
-		waittest.For(t, waittest.Limit, "the webhook and the command are told: "+what, func() bool {
+		waittest.For(t, waittest.Limit, "the webhook and the command receive: "+what, func() bool {
 			return strings.Contains(all("cat", "/root/requests"), what) && strings.Contains(all("journalctl", "-o", "cat", "-t", "told"), what)
 		})
 		if i == 0 {

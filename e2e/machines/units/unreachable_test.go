@@ -105,7 +105,7 @@ func (l *busProxy) hangUp() {
 	l.conns = nil
 }
 
-// disconnect disconnects D-Bus and hides systemd's private socket from the whole host.
+// disconnect closes the D-Bus connections and hides systemd's private socket from the whole host.
 func (l *busProxy) disconnect() (restore func()) {
 	machinetest.Check(l.t, os.Rename(privateSocket, privateSocket+".away"))
 	l.hangUp()

@@ -36,20 +36,20 @@ func shortWatchdog(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
 // statusText checks each daemon's StatusText. It polls, because the text reflects the last pass and
 // may be stale.
 func statusText(ctx context.Context, t *testing.T, f *machinetest.Fleet) {
-	said := func(n *machine.Node, unit string) string {
+	output := func(n *machine.Node, unit string) string {
 		return machinetest.Systemctl(ctx, n, "show", "--property=StatusText", unit)
 	}
 	var agents, coordinators []string
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Logf("the agents say %q, the coordinators %q", agents, coordinators)
+			t.Logf("the agents report %q, the coordinators %q", agents, coordinators)
 		}
 	})
-	waittest.For(t, waittest.Limit, "every daemon says how it is, one coordinator that it leads", func() bool {
+	waittest.For(t, waittest.Limit, "every daemon reports how it is, one coordinator that it leads", func() bool {
 		agents, coordinators = nil, nil
 		leads, good := 0, true
 		for _, n := range f.Nodes {
-			agent, coordinator := said(n, agentUnit), said(n, coordinatorUnit)
+			agent, coordinator := output(n, agentUnit), output(n, coordinatorUnit)
 			agents, coordinators = append(agents, agent), append(coordinators, coordinator)
 			good = good && strings.Contains(agent, "2 of 2 instances running")
 			if strings.Contains(coordinator, "leader, 1 of 1 groups serving") {
