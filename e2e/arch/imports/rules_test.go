@@ -108,7 +108,7 @@ func libraryOwners() map[string][]string {
 		"github.com/spf13/cobra":       {"cmd/redfleet/..."},
 		"github.com/coreos/go-systemd": {"systemd"},
 		"github.com/godbus/dbus":       {"systemd"},
-		"github.com/prometheus":        {"internal/sys/metrics", "internal/sys/netport"},
+		"github.com/prometheus":        {"internal/sys/metrics"},
 		"filippo.io/age":               {"internal/security/secret"},
 		"github.com/minio":             {"internal/data/storage", "internal/data/storage/storetest"},
 		"github.com/pkg/sftp":          {"internal/data/storage"},
