@@ -35,12 +35,12 @@ func (a *agent) do(ctx context.Context, s converge.Step) error {
 		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
 	}
 	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a unit's fence detects the engine itself
-		a.otherAt = time.Time{} // the engine determines which files are readable
+		a.engines.otherAt = time.Time{} // the engine determines which files are readable
 		a.renewEngines(ctx, true)
 	}
 	began := a.now()
 	err = unwritable(a.applier.Do(ctx, s, t), a.cfg.DataDir)
-	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.series[g.ID] { // tellHeld reports starts by systemd
+	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.instances.of(g.ID).series { // tellHeld reports starts by systemd
 		a.pub.Tell(fleet.Event{Group: g.Group, What: started(g, s), Why: s.Reason})
 	}
 	a.tellMembers(g, s, err)
@@ -120,7 +120,7 @@ func started(g fleet.InstanceGoal, s converge.Step) string {
 // tellHeld records why a previously started instance stays down, once per reason.
 func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Outcome) {
 	for _, g := range a.goal.Instances {
-		s, why := seen[g.ID], out.Reasons[g.ID]
+		in, s, why := a.instances.of(g.ID), seen[g.ID], out.Reasons[g.ID]
 		if s.Facts.Unit.State == "" {
 			continue // the supervisor query failed
 		}
@@ -130,13 +130,13 @@ func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Ou
 		if s.Facts.Unit.State == fleet.UnitActive || !s.Facts.Memory.Started {
 			why = ""
 		}
-		if why == a.held[g.ID] {
+		if why == in.held {
 			continue
 		}
 		if a.applier.UnitsFence && s.Facts.Unit.State == fleet.UnitActive {
 			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "systemd started it, and the boot fence allowed the start"})
 		}
-		a.held[g.ID] = why
+		in.held = why
 		if why != "" {
 			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is down" + exitOf(s), Why: why})
 		}
@@ -146,16 +146,16 @@ func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Ou
 // tellSeries reports whether an instance is in a crash loop. It records events only when the loop
 // begins and ends, so that the restarts do not displace other groups' events.
 func (a *agent) tellSeries(g fleet.InstanceGoal, s observe.Seen, out converge.Outcome) bool {
+	in := a.instances.of(g.ID)
 	switch {
-	case a.series[g.ID] && s.Facts.Memory.Tries == converge.Tries{}:
-		delete(a.series, g.ID)
-		delete(a.held, g.ID)
+	case in.series && s.Facts.Memory.Tries == converge.Tries{}:
+		in.series, in.held = false, ""
 		a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "it no longer exits at startup"})
-	case !a.series[g.ID] && out.Rules[g.ID] == converge.RuleEndsAtStart:
-		a.series[g.ID] = true
+	case !in.series && out.Rules[g.ID] == converge.RuleEndsAtStart:
+		in.series = true
 		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s keeps exiting at startup%s", g.ID, a.cfg.Node, exitOf(s)), Why: out.Reasons[g.ID]})
 	}
-	return a.series[g.ID]
+	return in.series
 }
 
 // cameShort returns an event if a master restarted with fewer keys than a replica had, which the

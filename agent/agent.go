@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/publish"
@@ -34,20 +36,8 @@ import (
 
 // agent is the daemon's state. The main loop owns all fields not documented as shared.
 type agent struct {
-	cfg     specfile.AgentConfig
-	log     logrus.FieldLogger
-	keys    fleet.Keys
-	key     secret.Key
-	client  *consul.Client
-	store   *state.Store
-	units   Supervisor
-	notify  systemd.Notifier
-	effects effect.Runner
-	now     func() time.Time
-	boot    string
-	outside Outside
+	environment
 
-	engines  []fleet.EngineReport
 	applier  *apply.Applier
 	observer *observe.Observer
 	pub      *publish.Publisher
@@ -56,50 +46,40 @@ type agent struct {
 	gate     *gate
 	foreign  *foreign
 	ears     *ears
+	claims   *claims
 	exported exported
 	binaries deletedBinaries
 
-	node      state.Node
-	goal      *fleet.Goal
-	problem   string
+	node    state.Node
+	goal    *fleet.Goal
+	problem string
+	// passwords holds the secrets by group ID.
 	passwords map[string]opened
-	logins    map[fleet.InstanceID]logins
-	failed    map[fleet.InstanceID]failure
-	// expected caches each server's expected CONFIG GET values for the current goal.
-	expected   map[fleet.InstanceID]expectation
-	expectedAt time.Time
+	instances instanceStates
+	engines   engineInventory
 	// purged lists the purge operations already executed.
 	purged []string
-	// meters measure servers during a rollout.
-	meters       map[fleet.InstanceID]meter
-	byHand       map[fleet.InstanceID]byHand
-	certificates map[fleet.InstanceID]certificate
-	users        map[fleet.InstanceID]users
-	// missedAt is the time of the last search for missing engines, and otherAt of the last version
-	// check of all engines.
-	missedAt, otherAt time.Time
-	beside            beside
-	lastRole          map[fleet.InstanceID]fleet.Role
-	// troubles holds the server problems that were reported and are unresolved.
-	troubles map[string]trouble
-	// acted is when a step was last executed.
-	acted time.Time
-	// reigns tracks the servers last seen as masters, followed each replica's last master, and
-	// succeeded the failover claims that affect each server.
-	reigns    map[fleet.InstanceID]reign
-	followed  map[fleet.InstanceID]fleet.Addr
-	succeeded map[fleet.InstanceID]succeeded
-	claims    *claims
+	// acted is when a step was last executed, and expectedAt when expected settings were last computed.
+	acted, expectedAt time.Time
+	// releaseAt is the earliest time of the next attempt to release a claim.
 	releaseAt time.Time
-	// doubted rate-limits checking whether a master without a local sentinel was replaced.
-	doubted map[fleet.InstanceID]doubted
-	// gaveWay holds the reason for a demotion by this agent until the new role is reported.
-	gaveWay map[fleet.InstanceID]string
-	// held is the last reported reason why each instance stays down.
-	held map[fleet.InstanceID]string
-	// series marks the instances reported as crash-looping; said caches their last log output.
-	series map[fleet.InstanceID]bool
-	said   map[fleet.InstanceID]said
+}
+
+// environment holds the agent's settings and dependencies. prepare sets them, and all goroutines share them.
+type environment struct {
+	cfg      specfile.AgentConfig
+	log      logrus.FieldLogger
+	keys     fleet.Keys
+	key      secret.Key
+	client   *consul.Client
+	store    *state.Store
+	platform platform.Platform
+	units    Supervisor
+	notify   systemd.Notifier
+	effects  effect.Runner
+	now      func() time.Time
+	boot     string
+	outside  Outside
 }
 
 // Run runs the agent until ctx is canceled. It returns only errors that retrying cannot fix:
@@ -130,15 +110,15 @@ func Run(ctx context.Context, o Options) error {
 
 // prepare builds the agent, so that setup errors occur before any instance is touched.
 func prepare(ctx context.Context, o Options) (*agent, error) {
+	host := platform.For(o.Config)
 	a := &agent{
-		cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
-		outside: o.Outside.withDefaults(), offers: newOffers(), roles: &roles{}, foreign: &foreign{},
-		passwords: map[string]opened{}, logins: map[fleet.InstanceID]logins{}, failed: map[fleet.InstanceID]failure{}, held: map[fleet.InstanceID]string{}, series: map[fleet.InstanceID]bool{}, said: map[fleet.InstanceID]said{}, troubles: map[string]trouble{}, lastRole: map[fleet.InstanceID]fleet.Role{},
-		reigns: map[fleet.InstanceID]reign{}, followed: map[fleet.InstanceID]fleet.Addr{}, succeeded: map[fleet.InstanceID]succeeded{}, doubted: map[fleet.InstanceID]doubted{}, gaveWay: map[fleet.InstanceID]string{},
+		environment: environment{
+			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
+			platform: host, outside: o.Outside.withDefaults(host),
+		},
+		offers: newOffers(), roles: &roles{}, foreign: &foreign{}, ears: newEars(o.Config.Node), passwords: map[string]opened{},
 	}
-	a.ears, a.certificates = newEars(a.cfg.Node), map[fleet.InstanceID]certificate{}
-	a.claims, a.byHand = newClaims(a.offers.wakeUp), map[fleet.InstanceID]byHand{}
-	a.exported.version, a.users = o.Version, map[fleet.InstanceID]users{}
+	a.claims, a.exported.version = newClaims(a.offers.wakeUp), o.Version
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -173,7 +153,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.gate = a.newGate()
 	engines := a.findEngines(ctx, nil, true)
-	a.missedAt = a.now()
+	a.engines.missedAt = a.now()
 	a.applier = &apply.Applier{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
 		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
@@ -182,6 +162,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		return nil, err
 	}
 	a.applier.Starter = a.units
+	a.applier.Adopter, _ = a.units.(apply.Adopter)
 	a.observer = observe.New(a.cfg.DataDir, a.store, a.units, a.now)
 	a.observer.OwnUsers = a.ownUsers
 	a.observer.Address, a.observer.Hostname, a.observer.Bind = a.cfg.Address, a.cfg.AnnounceHostname, a.cfg.Bind
@@ -193,6 +174,28 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		Random: a.outside.Random, Jitter: a.outside.Jitter,
 	})
 	return a, nil
+}
+
+// supervise creates the supervisor, unless Outside has one, and configures the applier for it.
+func (a *agent) supervise(configFile string) (err error) {
+	if a.outside.Supervisor != nil {
+		a.units, a.applier.UnitsFence = a.outside.Supervisor, a.platform.RunsBootFence()
+		return nil
+	}
+	if err := a.platform.ConfigureApplier(a.applier); err != nil {
+		return err
+	}
+	a.units, err = a.platform.NewSupervisor(configFile, a.log)
+	return err
+}
+
+// unwritable adds advice to err if the agent's unit makes dir read-only.
+func unwritable(err error, dir string) error {
+	if errors.Is(err, syscall.EROFS) {
+		return fmt.Errorf("%w; the path is read-only in the agent's unit: run systemctl edit redfleet-agent, and under [Service] add "+
+			"the line ReadWritePaths=%s", err, dir)
+	}
+	return err
 }
 
 // remembered loads the agent's identity and goal from disk, creating the identity if needed.
@@ -216,7 +219,7 @@ func (a *agent) remembered(ctx context.Context) error {
 	if err != nil {
 		a.refuse(err.Error()) // wait for the goal from Consul
 	} else if found {
-		a.goal, a.expected = &goal, map[fleet.InstanceID]expectation{}
+		a.goal = &goal
 	}
 	return nil
 }

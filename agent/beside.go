@@ -8,11 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/sys/effect"
-	"github.com/redfleet/redfleet/systemd"
 )
 
 // LabelFetch labels an engine download, which occurs only if the spec requests it.
@@ -46,7 +44,7 @@ type failedFetch struct {
 // lookBeside scans the engines directory. It runs the binaries only if they changed or were
 // unusable.
 func (a *agent) lookBeside(ctx context.Context) {
-	b := &a.beside
+	b := &a.engines.beside
 	if a.now().Sub(b.at) < besideAgain {
 		return
 	}
@@ -62,7 +60,7 @@ func (a *agent) lookBeside(ctx context.Context) {
 	b.programs, b.unusable, b.askedAt = programs, unusable, a.now()
 	if !slices.EqualFunc(found, a.applier.Beside, sameProgram) {
 		a.applier.Upgraded(a.applier.Engines, found)
-		a.expected = map[fleet.InstanceID]expectation{}
+		a.instances.resetExpected()
 	}
 }
 
@@ -70,7 +68,7 @@ func sameProgram(x, y engine.Engine) bool { return x.Server == y.Server && x.Ver
 
 // fetchEngines downloads the goal's missing engines with apt, one at a time, in the background.
 func (a *agent) fetchEngines(ctx context.Context) {
-	b := &a.beside
+	b := &a.engines.beside
 	if b.fetched != nil {
 		select {
 		case err := <-b.fetched:
@@ -87,7 +85,6 @@ func (a *agent) fetchEngines(ctx context.Context) {
 	}
 	want, done := lacking[i], make(chan error, 1)
 	b.fetching, b.fetched = want, done
-	a.log.Infof("downloading %s with apt; see journalctl -fu %s", want, fetchUnit(want))
 	go func() {
 		done <- a.effects.Do(ctx, LabelFetch, func(ctx context.Context) error { return a.fetch(ctx, want) })
 		a.offers.wakeUp()
@@ -113,20 +110,12 @@ func (a *agent) fetch(ctx context.Context, e fleet.EngineSpec) error {
 	if !e.Valid() { // e is used in paths that root writes to
 		return errors.New("invalid engine name or version")
 	}
-	if a.cfg.Supervisor != specfile.SupervisorSystemd {
-		return errors.New("installing with apt requires systemd, which this node does not use; put the engine at " + engine.Place(a.cfg.EnginesDir, e))
-	}
-	units, err := systemd.Dial(ctx)
-	if err != nil {
-		return err
-	}
-	defer units.Close()
-	return downloadEngine(ctx, units, e, a.cfg.EnginesDir)
+	return a.platform.DownloadEngine(ctx, e, a.log)
 }
 
 // afterFetch records the result of a download. A failure produces one event per reason.
 func (a *agent) afterFetch(ctx context.Context, err error) {
-	b := &a.beside
+	b := &a.engines.beside
 	b.fetched, b.at = nil, time.Time{}
 	a.lookBeside(ctx)
 	if err == nil && !slices.Contains(a.lacking(), b.fetching) {
@@ -152,9 +141,9 @@ func (a *agent) besideReport() (out []fleet.EngineReport) {
 	for _, e := range a.applier.Beside {
 		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version.String()})
 	}
-	out = append(out, a.beside.unusable...)
-	for _, e := range slices.SortedFunc(maps.Keys(a.beside.failed), func(x, y fleet.EngineSpec) int { return strings.Compare(x.String(), y.String()) }) {
-		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version, Problem: a.beside.failed[e].why})
+	out = append(out, a.engines.beside.unusable...)
+	for _, e := range slices.SortedFunc(maps.Keys(a.engines.beside.failed), func(x, y fleet.EngineSpec) int { return strings.Compare(x.String(), y.String()) }) {
+		out = append(out, fleet.EngineReport{Name: e.Name, Version: e.Version, Problem: a.engines.beside.failed[e].why})
 	}
 	return out
 }

@@ -44,17 +44,15 @@ type certificateCase struct {
 // seeCertificate renews the instance's certificate files, reloads them on a server, and adds the
 // presented certificate to s. No progress is stored, so it is safe to interrupt.
 func (a *agent) seeCertificate(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	issuer := a.passwords[g.GroupID].Issuer
+	c, issuer := &a.instances.of(g.ID).certificate, a.passwords[g.GroupID].Issuer
 	if issuer == nil || !g.TLS.Certified() || g.Assigned != fleet.Running || s.Facts.Identity != g.GroupID || s.Unmoved {
-		delete(a.certificates, g.ID)
+		*c = certificate{}
 		return
 	}
 	now := certificateCase{issuer.Trust(), s.Facts.Unit.Invocation, g.Addr, g.TLS.Step, s.Info != nil || s.Sentinel != nil}
-	c := a.certificates[g.ID]
 	if c.of != now || !a.now().Before(c.until) {
-		c = a.renew(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s, c)
+		*c = a.renew(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s, *c)
 		c.of = now
-		a.certificates[g.ID] = c
 	}
 	s.Facts.Certificate = c.report
 }

@@ -134,7 +134,7 @@ func (a *agent) heedClaims(ctx context.Context, seen map[fleet.InstanceID]observ
 			a.heed(g, s, claim)
 		}
 		if s.Info != nil && s.Info.Role == fleet.RoleReplica {
-			a.followed[g.ID] = s.Info.Master
+			a.instances.of(g.ID).followed = s.Info.Master
 		}
 		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() && (over(g, s) || s.Info != nil && a.now().Sub(claim.At) > alertFor) {
 			a.release(ctx, g, entry)
@@ -144,15 +144,15 @@ func (a *agent) heedClaims(ctx context.Context, seen map[fleet.InstanceID]observ
 
 // heed starts fast polling for a new claim, and records the server's promotion under it.
 func (a *agent) heed(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
-	n := a.succeeded[g.ID]
+	in := a.instances.of(g.ID)
+	n := &in.succeeded
 	if n.claim != claim.ID {
-		n = succeeded{claim: claim.ID, alert: a.now().Add(alertFor), master: claim.Master}
+		*n = succeeded{claim: claim.ID, alert: a.now().Add(alertFor), master: claim.Master}
 		a.log.WithField("instance", g.ID).Infof("the agent on %s is requesting a failover from %s", claim.Node, claim.Master)
 	}
-	if s.Info != nil && s.Info.Role == fleet.RoleMaster && a.followed[g.ID] == claim.Master && n.old == (fleet.Addr{}) {
+	if s.Info != nil && s.Info.Role == fleet.RoleMaster && in.followed == claim.Master && n.old == (fleet.Addr{}) {
 		n.old, n.vouched = claim.Master, a.now().Add(vouchFor)
 	}
-	a.succeeded[g.ID] = n
 }
 
 // over reports whether this agent's claim is obsolete: the GaveUp marker is cleared, or a majority
@@ -185,14 +185,14 @@ func (a *agent) release(ctx context.Context, g fleet.InstanceGoal, e consul.Entr
 
 // vouchedFor reports whether a claim explains why the local sentinel still names the old master.
 func (a *agent) vouchedFor(g fleet.InstanceGoal, named fleet.Addr) bool {
-	n := a.succeeded[g.ID]
+	n := a.instances.of(g.ID).succeeded
 	return n.old != (fleet.Addr{}) && n.old == named && a.now().Before(n.vouched)
 }
 
 // alert reports whether a local replica may be about to be promoted.
 func (a *agent) alert(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, g := range a.goal.Instances {
-		n := a.succeeded[g.ID]
+		n := a.instances.of(g.ID).succeeded
 		info := seen[g.ID].Info
 		if a.now().Before(n.alert) && info != nil && info.Role == fleet.RoleReplica && info.Master == n.master {
 			return true

@@ -48,7 +48,7 @@ func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.D
 	if s.Info != nil {
 		d.Used, d.Limit, d.Replicas = s.Info.UsedMemory-s.Info.Uncounted, s.Info.MaxMemory, len(s.Info.Replicas)
 	}
-	h := a.byHand[g.ID]
+	h := &a.instances.of(g.ID).byHand
 	if len(d.Settings) == 0 && h.left == nil {
 		return
 	}
@@ -73,7 +73,6 @@ func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.D
 				What: fmt.Sprintf("%s on %s keeps %s %q, which is not reverted to %q", g.ID, a.cfg.Node, one.Name, one.Is, one.Want)})
 		}
 	}
-	a.byHand[g.ID] = h
 }
 
 // sentinelDrifted returns the sentinel's failover settings that differ from the spec, named as in
@@ -145,9 +144,8 @@ func (a *agent) setBack(ctx context.Context, s converge.Step, t apply.Target) er
 		default:
 			return err
 		}
-		h := a.byHand[s.Instance]
+		h := &a.instances.of(s.Instance).byHand
 		h.tries = append(h.tries, try)
-		a.byHand[s.Instance] = h
 		if err != nil {
 			return err
 		}

@@ -14,12 +14,21 @@ import (
 // enginesAgain is the minimum interval between engine searches.
 const enginesAgain = time.Minute
 
+// engineInventory tracks the searches for engines. The engines that were found are in the applier.
+type engineInventory struct {
+	reports []fleet.EngineReport
+	// missedAt is the time of the last search for missing engines, and otherAt of the last version
+	// check of all engines.
+	missedAt, otherAt time.Time
+	beside            beside
+}
+
 // findEngines detects the installed engines and updates their reports. Detection runs the binary,
 // so known engines are rechecked only on request. A known engine that does not respond, as on a
 // busy node, is kept.
 func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine, anew bool) map[string]engine.Engine {
 	found := map[string]engine.Engine{}
-	a.engines = nil
+	a.engines.reports = nil
 	paths := map[string]string{fleet.EngineRedis: a.cfg.RedisServer, fleet.EngineValkey: a.cfg.ValkeyServer}
 	for _, name := range fleet.Engines() {
 		was, is := known[name]
@@ -33,13 +42,13 @@ func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine,
 		switch {
 		case err == nil:
 			found[name] = e
-			a.engines = append(a.engines, fleet.EngineReport{Name: name, Version: e.Version.String()})
+			a.engines.reports = append(a.engines.reports, fleet.EngineReport{Name: name, Version: e.Version.String()})
 		case paths[name] != "" || !errors.Is(err, engine.ErrMissing):
-			a.engines = append(a.engines, fleet.EngineReport{Name: name, Problem: err.Error()})
+			a.engines.reports = append(a.engines.reports, fleet.EngineReport{Name: name, Problem: err.Error()})
 		}
 	}
-	if len(a.engines) == 0 {
-		a.engines = append(a.engines, fleet.EngineReport{Name: fleet.EngineRedis,
+	if len(a.engines.reports) == 0 {
+		a.engines.reports = append(a.engines.reports, fleet.EngineReport{Name: fleet.EngineRedis,
 			Problem: fmt.Sprintf("neither redis-server nor valkey-server is installed on %s: apt-get install redis-server", a.cfg.Node)})
 	}
 	return found
@@ -47,9 +56,9 @@ func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine,
 
 // renewEngines detects newly installed engines and, if upgraded is set, version changes.
 func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
-	last := &a.missedAt
+	last := &a.engines.missedAt
 	if upgraded {
-		last = &a.otherAt
+		last = &a.engines.otherAt
 	}
 	if a.now().Sub(*last) < enginesAgain {
 		return
@@ -60,7 +69,7 @@ func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
 		return
 	}
 	a.applier.Upgraded(found, a.applier.Beside)
-	a.expected = map[fleet.InstanceID]expectation{}
+	a.instances.resetExpected()
 }
 
 // sameEngine reports whether a server runs the installed engine version. Its expected settings can

@@ -17,7 +17,7 @@ import (
 // keeps an engine whose probe times out.
 func TestEnginesThatCome(t *testing.T) {
 	versions, slow, now := map[string]string{}, false, time.Now()
-	a := &agent{applier: &apply.Applier{}, now: func() time.Time { return now }}
+	a := &agent{applier: &apply.Applier{}, environment: environment{now: func() time.Time { return now }}}
 	a.outside.FindEngine = func(_ context.Context, name, _ string) (engine.Engine, error) {
 		switch version, installed := versions[name]; {
 		case slow:
@@ -28,7 +28,7 @@ func TestEnginesThatCome(t *testing.T) {
 			return engine.Engine{Name: name, Version: semver.MustParse(version)}, nil
 		}
 	}
-	a.applier.Engines, a.missedAt = a.findEngines(t.Context(), nil, true), now
+	a.applier.Engines, a.engines.missedAt = a.findEngines(t.Context(), nil, true), now
 	for _, step := range []struct {
 		name string
 		does func()
@@ -54,8 +54,8 @@ func TestEnginesThatCome(t *testing.T) {
 			}
 		}
 		e, found := a.applier.Engines[fleet.EngineRedis]
-		if found != (step.reported != "") || found && e.Version.String() != step.reported || a.engines[0].Version != step.reported {
-			t.Errorf("%s: %v, reported %+v, want %q", step.name, e, a.engines, step.reported)
+		if found != (step.reported != "") || found && e.Version.String() != step.reported || a.engines.reports[0].Version != step.reported {
+			t.Errorf("%s: %v, reported %+v, want %q", step.name, e, a.engines.reports, step.reported)
 		}
 	}
 }

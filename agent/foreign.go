@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/agent/distro"
-	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
@@ -82,7 +81,7 @@ func adoptedUnits(goal *fleet.Goal) (units []string) {
 // survey inspects the distribution's units periodically until ctx is canceled. It does nothing
 // without systemd.
 func (a *agent) survey(ctx context.Context) error {
-	if a.cfg.Supervisor != specfile.SupervisorSystemd || a.outside.Units == nil {
+	if a.outside.Units == nil {
 		return nil
 	}
 	engines := &asked{find: a.findEngine, defaults: map[string]map[string]string{}, verdicts: map[string]engine.Verdict{}}

@@ -11,7 +11,6 @@ import (
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/distro"
 	"github.com/redfleet/redfleet/agent/preflight"
-	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -45,9 +44,9 @@ type verdict struct {
 	document preflight.Document
 }
 
-// newGate returns the agent's gate, or nil without systemd, as in the lab.
+// newGate returns the agent's gate, or nil if the platform requires no preflight.
 func (a *agent) newGate() *gate {
-	if a.cfg.Supervisor != specfile.SupervisorSystemd {
+	if !a.platform.RequiresPreflight() {
 		return nil
 	}
 	g := &gate{now: a.now, wake: a.offers.wakeUp, check: a.outside.Preflight}

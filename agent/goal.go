@@ -163,7 +163,8 @@ func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 		return err
 	}
 	a.forgetRoles(goal)
-	a.goal, a.expected = &goal, map[fleet.InstanceID]expectation{}
+	a.goal = &goal
+	a.instances.resetExpected()
 	a.log.WithField("epoch", goal.Epoch).Info("accepted a new goal")
 	return nil
 }
@@ -171,14 +172,13 @@ func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 // forgetRoles drops the roles of instances not in next, so that recreating a group is not reported
 // as a failover.
 func (a *agent) forgetRoles(next fleet.Goal) {
-	for id := range a.lastRole {
+	for id, in := range a.instances {
 		same := func(g fleet.InstanceGoal) bool {
 			was, known := a.instance(id)
 			return g.ID == id && known && g.GroupID == was.GroupID
 		}
 		if !slices.ContainsFunc(next.Instances, same) {
-			delete(a.lastRole, id)
-			delete(a.followed, id)
+			in.lastRole, in.followed = "", fleet.Addr{}
 		}
 	}
 }

@@ -26,11 +26,12 @@ func TestForgetRoles(t *testing.T) {
 		next fleet.Goal
 		kept bool
 	}{"the same group": {first, true}, "made again": {goal("g2"), false}, "removed": {fleet.Goal{}, false}} {
-		a := &agent{goal: &first, lastRole: map[fleet.InstanceID]fleet.Role{"redis-main-6379": fleet.RoleReplica},
-			followed: map[fleet.InstanceID]fleet.Addr{"redis-main-6379": {Host: "10.0.0.1", Port: 6379}}}
+		a := &agent{goal: &first}
+		in := a.instances.of("redis-main-6379")
+		in.lastRole, in.followed = fleet.RoleReplica, fleet.Addr{Host: "10.0.0.1", Port: 6379}
 		a.forgetRoles(c.next)
-		if (len(a.lastRole) == 1) != c.kept || (len(a.followed) == 1) != c.kept {
-			t.Errorf("%s: %v, %v", name, a.lastRole, a.followed)
+		if (in.lastRole != "") != c.kept || (in.followed != fleet.Addr{}) != c.kept {
+			t.Errorf("%s: %v, %v", name, in.lastRole, in.followed)
 		}
 	}
 }
@@ -53,8 +54,10 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	}
 	kept, want := goal(false, 0), goal(true, 1)
 	written := 0
-	a := &agent{cfg: specfile.AgentConfig{Node: "n1"}, offers: newOffers(), log: log, store: store, goal: &kept, node: state.Node{FleetID: "f", Epoch: 7},
-		effects: effect.New(func(context.Context, effect.Label, effect.Point) error { written++; return nil })}
+	a := &agent{offers: newOffers(), goal: &kept, node: state.Node{FleetID: "f", Epoch: 7}, environment: environment{
+		cfg: specfile.AgentConfig{Node: "n1"}, log: log, store: store,
+		effects: effect.New(func(context.Context, effect.Label, effect.Point) error { written++; return nil }),
+	}}
 	inConsul, err := records.Encode(want)
 	if err != nil {
 		t.Fatal(err)

@@ -28,15 +28,15 @@ func (l logins) reported() []string { return l.hosts[:min(len(l.hosts), mostRepo
 
 // watchLogins records one event per host that fails to log in after a rotation.
 func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
+	l := &a.instances.of(g.ID).logins
 	p, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
 	rotated := p.Changed != 0 && (p.Users == nil || p.Users.Change != p.Changed)
 	if !rotated || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginsFor {
-		delete(a.logins, g.ID)
+		*l = logins{}
 		return
 	}
-	l := a.logins[g.ID]
 	if l.asked.IsZero() {
-		a.logins[g.ID] = logins{asked: now}
+		l.asked = now
 		return
 	}
 	var hosts []string
@@ -54,5 +54,5 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 				Why: "a password of the group was rotated, and a client on that host may still use the old one"})
 		}
 	}
-	a.logins[g.ID] = logins{hosts: l.hosts, asked: now}
+	l.asked = now
 }

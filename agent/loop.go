@@ -3,9 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -53,7 +51,7 @@ func (f failure) again(kind converge.Kind, err error, now time.Time) failure {
 	if f.kind != kind {
 		f.kind, f.since = kind, now
 	}
-	f.text, f.until = string(kind)+" failed: "+err.Error(), now.Add(retryFailed)
+	f.text, f.until = err.Error(), now.Add(retryFailed)
 	return f
 }
 
@@ -62,7 +60,15 @@ func (f failure) reported() fleet.Failure {
 	if f.until.Sub(f.since) <= failingAfter {
 		return fleet.Failure{}
 	}
-	return fleet.Failure{Action: string(f.kind), Error: strings.TrimPrefix(f.text, string(f.kind)+" failed: ")}
+	return fleet.Failure{Action: string(f.kind), Error: f.text}
+}
+
+// String returns the failure as the reason in a report, or "" for the zero value.
+func (f failure) String() string {
+	if f.kind == "" {
+		return ""
+	}
+	return string(f.kind) + " failed: " + f.text
 }
 
 // loop runs reconciliation passes until ctx is canceled.
@@ -227,9 +233,11 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 
 // forgetFailed drops the expired failures of instances with no pending step.
 func (a *agent) forgetFailed(steps []converge.Step) {
-	maps.DeleteFunc(a.failed, func(id fleet.InstanceID, f failure) bool {
-		return !a.now().Before(f.until) && !slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Instance == id })
-	})
+	for id, in := range a.instances {
+		if !a.now().Before(in.failure.until) && !slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Instance == id }) {
+			in.failure = failure{}
+		}
+	}
 }
 
 // afresh replans a start that other instances or a frozen node have made stale. It observes only
@@ -260,7 +268,7 @@ func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen,
 	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
 		return nil
 	}
-	e := a.expected[g.ID]
+	e := &a.instances.of(g.ID).expected
 	if e.values == nil || e.partial && a.now().Sub(e.at) > e.wait && a.now().Sub(a.expectedAt) > expectAgain {
 		a.expectedAt = a.now()
 		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.rotated(g), Password: password})
@@ -270,8 +278,7 @@ func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen,
 		if err != nil {
 			a.log.WithError(err).Warnf("cannot determine the expected settings of %s from the spec", g.ID)
 		}
-		e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectAgain, 2*e.wait)}
-		a.expected[g.ID] = e
+		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectAgain, 2*e.wait)}
 	}
 	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
 }
@@ -370,12 +377,16 @@ func keys(s observe.Seen) int64 {
 // planned.
 func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err error) {
 	a.forgetFailed(steps)
-	before := maps.Clone(a.failed)
+	before := map[fleet.InstanceID]failure{}
 	for _, s := range steps {
-		if f, ok := a.failed[s.Instance]; ok && a.now().Before(f.until) {
+		before[s.Instance] = a.instances.of(s.Instance).failure
+	}
+	for _, s := range steps {
+		in := a.instances.of(s.Instance)
+		if a.now().Before(in.failure.until) {
 			continue
 		}
-		delete(a.failed, s.Instance)
+		in.failure = failure{}
 		a.notify.Alive()
 		if s.Stale(a.now()) && !a.applier.UnitsFence {
 			s = a.afresh(ctx, s)
@@ -394,7 +405,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 			return acted, nil
 		default:
 			a.log.WithError(err).WithField("instance", s.Instance).Warnf("%s failed", s.Kind)
-			a.failed[s.Instance] = before[s.Instance].again(s.Kind, err, a.now())
+			in.failure = before[s.Instance].again(s.Kind, err, a.now())
 		}
 	}
 	return acted, nil

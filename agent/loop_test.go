@@ -14,12 +14,16 @@ import (
 // planned.
 func TestForgetFailed(t *testing.T) {
 	now := time.Unix(1000, 0)
-	a := &agent{now: func() time.Time { return now }, failed: map[fleet.InstanceID]failure{
-		"just-now": {until: now.Add(time.Second)}, "to-be-done": {until: now}, "done-with": {until: now},
+	a := &agent{environment: environment{now: func() time.Time { return now }}, instances: instanceStates{
+		"just-now":   {failure: failure{until: now.Add(time.Second)}},
+		"to-be-done": {failure: failure{until: now}},
+		"done-with":  {failure: failure{until: now}},
 	}}
 	a.forgetFailed([]converge.Step{{Instance: "to-be-done"}})
-	if _, told := a.failed["done-with"]; told || len(a.failed) != 2 {
-		t.Errorf("told is %v", a.failed)
+	for id, in := range a.instances {
+		if dropped := in.failure == (failure{}); dropped != (id == "done-with") {
+			t.Errorf("%s: dropped is %t", id, dropped)
+		}
 	}
 }
 

@@ -13,20 +13,18 @@ import (
 // measure returns a server's measurements if its goal requests them. They reset when the server
 // restarts or misses a poll.
 func (a *agent) measure(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) *fleet.Vitals {
+	m := &a.instances.of(g.ID).meter
 	if !g.Measure || s.Info == nil || s.Info.Loading {
-		delete(a.meters, g.ID)
+		*m = meter{}
 		return nil
 	}
-	if a.meters == nil {
-		a.meters = map[fleet.InstanceID]meter{}
-	}
-	if m, known := a.meters[g.ID]; !known || m.run != s.Info.RunID {
-		a.meters[g.ID] = meter{run: s.Info.RunID, Meter: &vitals.Meter{
+	if m.Meter == nil || m.run != s.Info.RunID {
+		*m = meter{run: s.Info.RunID, Meter: &vitals.Meter{
 			Dir: apply.Dir(a.cfg.DataDir, g.ID), PID: s.Facts.Unit.PID, Root: os.DirFS("/"), Now: a.now, Effects: a.effects,
 		}}
 	}
 	server, _ := a.observer.Connections(g.ID)
-	return a.meters[g.ID].Look(ctx, s.Info, server.Ping)
+	return m.Look(ctx, s.Info, server.Ping)
 }
 
 // meter measures one server process, identified by run ID.

@@ -28,15 +28,15 @@ const (
 // first, even without a coordinator. Only the new master's agent records the failover itself.
 func (a *agent) tellRoles(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
 	for _, g := range a.goal.Instances {
-		info := seen[g.ID].Info
-		if info == nil || info.Role == a.lastRole[g.ID] {
+		in, info := a.instances.of(g.ID), seen[g.ID].Info
+		if info == nil || info.Role == in.lastRole {
 			continue
 		}
-		before := a.lastRole[g.ID]
-		a.lastRole[g.ID] = info.Role
-		why := cmp.Or(a.gaveWay[g.ID], "the server's ROLE changed; redfleet does not assign roles in a serving group")
-		delete(a.gaveWay, g.ID)
-		from, known := serverAt(g, a.followed[g.ID])
+		before := in.lastRole
+		in.lastRole = info.Role
+		why := cmp.Or(in.gaveWay, "the server's ROLE changed; redfleet does not assign roles in a serving group")
+		in.gaveWay = ""
+		from, known := serverAt(g, in.followed)
 		switch {
 		case before == "":
 		case g.Cluster != nil && info.Role == fleet.RoleMaster:

@@ -9,13 +9,13 @@ import (
 	"net/http"
 
 	"github.com/redfleet/redfleet/agent/distro"
+	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
-	"github.com/redfleet/redfleet/systemd"
 )
 
 // Outside holds the agent's external dependencies, which the simulation replaces. Zero fields
@@ -27,7 +27,7 @@ type Outside struct {
 	Consul http.RoundTripper
 	// Supervisor overrides the supervisor named in Config.
 	Supervisor Supervisor
-	// Units lists the distribution's units. It has no default if Supervisor is set.
+	// Units lists the distribution's units. It has no default if Supervisor is set, and is ignored without systemd.
 	Units distro.Units
 	// Preflight checks the node before a new instance is installed.
 	Preflight func(ctx context.Context, goal fleet.Goal) preflight.Document
@@ -39,6 +39,13 @@ type Outside struct {
 	Size      Size
 	// Clock distinguishes boots of the host.
 	Clock state.Clock
+}
+
+// Size describes a node's capacity.
+type Size struct {
+	Cores int
+	// Memory is in bytes, or 0 if unknown.
+	Memory int64
 }
 
 // Network provides the agent's outgoing connections and listeners.
@@ -55,16 +62,16 @@ func (machine) Listen(ctx context.Context, network, addr string) (net.Listener, 
 	return (&net.ListenConfig{}).Listen(ctx, network, addr)
 }
 
-// withDefaults fills in zero fields, except Supervisor and Preflight, which depend on Config.
-func (o Outside) withDefaults() Outside {
+// withDefaults fills in zero fields, except Supervisor and Preflight, which need the agent.
+func (o Outside) withDefaults(p platform.Platform) Outside {
 	if o.Network == nil {
 		o.Network = machine{}
 	}
 	if o.FindEngine == nil {
 		o.FindEngine = engine.Find
 	}
-	if o.Units == nil && o.Supervisor == nil {
-		o.Units = systemd.Units
+	if units := p.DistroUnits(); units == nil || o.Units == nil && o.Supervisor == nil {
+		o.Units = units
 	}
 	if o.Random == nil {
 		o.Random = rand.Reader
@@ -72,7 +79,9 @@ func (o Outside) withDefaults() Outside {
 	if o.Jitter == nil {
 		o.Jitter = consul.RandomJitter
 	}
-	o.Size = cmp.Or(o.Size, machineSize())
-	o.MachineID = cmp.Or(o.MachineID, machineID())
+	if o.Size == (Size{}) {
+		o.Size.Cores, o.Size.Memory = p.Size()
+	}
+	o.MachineID = cmp.Or(o.MachineID, p.MachineID())
 	return o
 }

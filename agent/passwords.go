@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/agent/apply"
@@ -133,7 +132,7 @@ func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
 // seePasswords adds the password rotation facts to s.
 func (a *agent) seePasswords(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	s.Facts.Passwords = converge.Passwords{
-		Changed: a.passwords[g.GroupID].Changed, Refused: strings.Contains(s.Answer, redis.ErrAuth.Error()),
+		Changed: a.passwords[g.GroupID].Changed, Refused: errors.Is(s.Err, redis.ErrAuth),
 		FailsOver: s.Sentinel != nil && s.Sentinel.Master.Has("failover_in_progress"),
 	}
 	a.watchLogins(ctx, g, *s)

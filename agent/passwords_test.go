@@ -38,8 +38,10 @@ func TestSecretsBesideAnOlderRelease(t *testing.T) {
 	withTLS.TLS = &fleet.Certificates{Authority: ca.Record, Issuer: must(ca.NewIssuer("main", key.Recipient(), now))}
 	withUsers.Users = &fleet.Users{Change: 2}
 	for stage, whole := range map[fleet.Stage]fleet.Secret{fleet.TLSOn: withTLS, fleet.TLSOff: withUsers} {
-		a := &agent{log: log, key: key, keys: keys, client: client, store: must(state.Open(t.TempDir())), offers: newOffers(), effects: effect.New(nil),
-			passwords: map[string]opened{}, now: func() time.Time { now = now.Add(time.Minute); return now }}
+		a := &agent{offers: newOffers(), passwords: map[string]opened{}, environment: environment{
+			log: log, key: key, keys: keys, client: client, store: must(state.Open(t.TempDir())), effects: effect.New(nil),
+			now: func() time.Time { now = now.Add(time.Minute); return now },
+		}}
 		a.offers.set(func(o *offer) { o.goal.there = stage == fleet.TLSOff })
 		follows := func(sec fleet.Secret, version, keeps int, offers bool) {
 			t.Helper()

@@ -46,20 +46,21 @@ func (a *agent) watchMasters(ctx context.Context, seen map[fleet.InstanceID]obse
 // reignOf updates and returns a master's last observed state. ended is true if the master has just
 // exited or begun to shut down, and any restart will pass through the fence.
 func (a *agent) reignOf(g fleet.InstanceGoal, s observe.Seen) (_ reign, ended bool) {
+	in := a.instances.of(g.ID)
 	switch {
 	case s.Info != nil && s.Info.Role == fleet.RoleMaster && !s.Info.Loading:
 		r := reign{last: lastOf(s.Info), starts: s.Facts.Memory.Starts, ending: s.Info.Ending}
-		first := r.ending && !a.reigns[g.ID].ending
-		a.reigns[g.ID] = r
+		first := r.ending && (in.reign == nil || !in.reign.ending)
+		in.reign = &r
 		return r, first && !s.Unmoved && g.Seed == nil
 	case s.Info != nil:
-		delete(a.reigns, g.ID)
+		in.reign = nil
 	case s.Facts.Problem == "" && s.Facts.Unit.State != fleet.UnitActive && s.Facts.Unit.State != "":
-		r, known := a.reigns[g.ID]
-		if !known || g.Seed != nil {
+		if in.reign == nil || g.Seed != nil {
 			break
 		}
-		delete(a.reigns, g.ID) // at most one request per crash
+		r := *in.reign
+		in.reign = nil // at most one request per crash
 		r.ending = false
 		fenced := !s.Unmoved || s.Facts.Origin != nil && s.Facts.Origin.GivesWay
 		return r, fenced && s.Facts.Memory.GaveUp == converge.GaveUp{} // a marker means it was requested during shutdown

@@ -55,7 +55,7 @@ func TestReignOf(t *testing.T) {
 		"adopted, and nobody knows its unit": {serves, []observe.Seen{master, unmoved(nil)}, false},
 		"its unit gave way after the end":    {serves, []observe.Seen{master, unmoved(&converge.Origin{}), unmoved(&converge.Origin{GivesWay: true})}, false},
 	} {
-		a, got := &agent{reigns: map[fleet.InstanceID]reign{}}, false
+		a, got := &agent{}, false
 		for _, s := range tt.looks {
 			_, got = a.reignOf(tt.goal, s)
 		}

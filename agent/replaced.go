@@ -53,7 +53,7 @@ func (a *agent) depose(ctx context.Context, seen map[fleet.InstanceID]observe.Se
 			if err := a.effects.Do(ctx, LabelDepose, func(ctx context.Context) error { return group.Depose(ctx, old.Addr, by.Addr) }); err != nil {
 				log.WithError(err).Warn("the demotion failed; it is retried, and Sentinel also demotes that server")
 			} else if old.Addr == g.Addr {
-				a.gaveWay[g.ID] = "most sentinels had replaced it with the server on " + by.Node + ", so its agent made it a replica of that server"
+				a.instances.of(g.ID).gaveWay = "most sentinels had replaced it with the server on " + by.Node + ", so its agent made it a replica of that server"
 			} else {
 				a.pub.Tell(fleet.Event{Group: g.Group, What: "demoted the old master on " + old.Node, Why: "most sentinels had replaced it with the server on " + by.Node})
 			}
@@ -77,7 +77,7 @@ func (a *agent) doubt(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Se
 			}
 		}
 	}
-	last, next := a.doubted[g.ID], doubted{at: a.now(), gap: doubtEvery, replicas: len(seen[g.ID].Info.Replicas)}
+	last, next := &a.instances.of(g.ID).doubted, doubted{at: a.now(), gap: doubtEvery, replicas: len(seen[g.ID].Info.Replicas)}
 	if next.replicas >= len(g.Servers)-1 {
 		return false
 	}
@@ -87,6 +87,6 @@ func (a *agent) doubt(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Se
 		}
 		next.gap = min(2*last.gap, doubtMost)
 	}
-	a.doubted[g.ID] = next
+	*last = next
 	return true
 }

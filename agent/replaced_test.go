@@ -33,7 +33,7 @@ func TestDoubt(t *testing.T) {
 		"no sentinel answers, and a replica is off": {observe.Seen{}, 1, "!.!...!"},
 	} {
 		now := time.Unix(1e9, 0)
-		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{server, sentinel}}, doubted: map[fleet.InstanceID]doubted{}, now: func() time.Time { return now }}
+		a := &agent{goal: &fleet.Goal{Instances: []fleet.InstanceGoal{server, sentinel}}, environment: environment{now: func() time.Time { return now }}}
 		seen := map[fleet.InstanceID]observe.Seen{
 			sentinel.ID: tt.sentinel, server.ID: {Info: &redis.Info{Role: fleet.RoleMaster, Replicas: make([]redis.Replica, tt.replicas)}},
 		}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	r := fleet.Report{
 		Format: fleet.Format, Node: a.cfg.Node, Agent: a.node.Agent, Boot: a.boot, MachineID: a.outside.MachineID,
 		Address: a.cfg.Address, Hostname: a.cfg.AnnounceHostname, HTTP: a.cfg.HTTP, FleetID: a.node.FleetID, Epoch: a.node.Epoch,
-		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines, KnowsTLS: true,
+		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines.reports, KnowsTLS: true,
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
 	r.Beside, r.Keys, r.OwnKey = a.besideReport(), a.key.Origins(), a.key.Machine() != ""
@@ -48,19 +49,21 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 }
 
 func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason string) fleet.InstanceReport {
+	in := a.instances.of(g.ID)
+	failed := in.failure.String()
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
-		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: a.logins[g.ID].reported(),
-		Reason: firstOf(a.failed[g.ID].text, s.Facts.Problem, silence(g, s), reason), Retired: converge.Retired(&g, s.Facts),
+		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: in.logins.reported(),
+		Reason: cmp.Or(failed, s.Facts.Problem, silence(g, s), reason), Retired: converge.Retired(&g, s.Facts),
 	}
-	r.Shared, r.Site = s.Facts.Shared, siteReport(s, firstOf(a.failed[g.ID].text, reason))
+	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, reason))
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {
 		r.Under = g.Adopted.Unit
 	}
 	r.Certificate = s.Facts.Certificate
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
-	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, a.failed[g.ID].text)
-	r.Users, r.Failure = a.usersReport(g.ID), a.failed[g.ID].reported()
+	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, failed)
+	r.Users, r.Failure = in.users.reported(), in.failure.reported()
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // an unreadable file would block the next start
 	}
@@ -93,15 +96,6 @@ func silence(g fleet.InstanceGoal, s observe.Seen) string {
 		return "it is loading its data"
 	}
 	return s.Answer
-}
-
-func firstOf(texts ...string) string {
-	for _, t := range texts {
-		if t != "" {
-			return t
-		}
-	}
-	return ""
 }
 
 func redisReport(s observe.Seen) *fleet.RedisReport {

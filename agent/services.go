@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -41,7 +42,7 @@ func (a *agent) services(seen map[fleet.InstanceID]observe.Seen, reasons map[fle
 		if serves {
 			tags[g.ID] = tag
 		} else {
-			said[g.ID] = firstOf(s.Answer, reasons[g.ID], "it does not serve")
+			said[g.ID] = cmp.Or(s.Answer, reasons[g.ID], "it does not serve")
 		}
 		out = append(out, publish.Service{Service: a.service(g, tag, serves), Serves: serves})
 	}

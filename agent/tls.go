@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -22,7 +23,7 @@ func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSRep
 		r.Way = s.Facts.Memory.TLS
 	}
 	if g.TLS.Step > 0 && !s.AtStage {
-		r.Waits = firstOf(failed, s.Answer)
+		r.Waits = cmp.Or(failed, s.Answer)
 		if s.Facts.TLS.MasterBehind {
 			r.Waits = fleet.WaitsForMaster
 		}

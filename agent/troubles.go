@@ -56,13 +56,13 @@ func (a *agent) tellTroubles(seen map[fleet.InstanceID]observe.Seen) {
 		if g.Kind != fleet.KindRedis || s.Info == nil && !s.Lingers {
 			continue
 		}
+		reported := a.instances.of(g.ID).troubles
 		for name, now := range troublesOf(s) {
-			key := string(g.ID) + "/" + name
-			before := a.troubles[key]
+			before := reported[name]
 			if before == now {
 				continue
 			}
-			a.troubles[key] = now
+			reported[name] = now
 			e := fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, now.what), Why: now.why}
 			if now == (trouble{}) {
 				e.What, e.Why = fmt.Sprintf("%s on %s %s", g.ID, a.cfg.Node, before.over), "the agent's latest check passed"

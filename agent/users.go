@@ -25,15 +25,15 @@ type users struct {
 
 // seeUsers detects manual ACL changes and validates proposed users with the engine.
 func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	all := a.passwords[g.GroupID].Users
+	u, all := &a.instances.of(g.ID).users, a.passwords[g.GroupID].Users
 	if all == nil || g.Assigned != fleet.Running {
-		delete(a.users, g.ID)
+		*u = users{}
 		return
 	}
 	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.RightsVersion {
 		s.Facts.Memory.PasswordsOf = "" // an earlier release set the users, so they are set again as for a new process
 	}
-	u, m := a.users[g.ID], s.Facts.Memory
+	m := s.Facts.Memory
 	if u.Judged != all.Proposal && a.now().Sub(u.asked) >= usersEvery {
 		refused, err := a.judgeUsers(ctx, g, *s, all.Proposed)
 		if err == nil {
@@ -54,7 +54,6 @@ func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.S
 			s.Facts.Passwords.SetBack = mends && g.OnDrift == fleet.OnDriftRevert
 		}
 	}
-	a.users[g.ID] = u
 }
 
 func (a *agent) liveUsers(ctx context.Context, g fleet.InstanceGoal) (map[string]string, error) {
@@ -88,9 +87,9 @@ func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.
 	return v.Problems[0].Message, nil
 }
 
-// usersReport returns nil if there is nothing to report.
-func (a *agent) usersReport(id fleet.InstanceID) *fleet.UsersReport {
-	if u := a.users[id]; u.Judged != 0 || len(u.ByHand) > 0 {
+// reported returns a copy of the results for the publisher, or nil if there are none.
+func (u users) reported() *fleet.UsersReport {
+	if u.Judged != 0 || len(u.ByHand) > 0 {
 		return &u.UsersReport
 	}
 	return nil
@@ -98,10 +97,9 @@ func (a *agent) usersReport(id fleet.InstanceID) *fleet.UsersReport {
 
 // tellUsers records that users were reverted, and forces a new comparison.
 func (a *agent) tellUsers(g fleet.InstanceGoal, why string) {
-	u := a.users[g.ID]
+	u := &a.instances.of(g.ID).users
 	a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s had its users reverted: %s", g.ID, a.cfg.Node, strings.Join(u.ByHand, "; ")), Why: why})
 	u.of = ""
-	a.users[g.ID] = u
 }
 
 func (a *agent) ownUsers(g fleet.InstanceGoal) fleet.OwnUsers {

@@ -4,15 +4,12 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"regexp"
 	"strings"
 
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
-	"github.com/redfleet/redfleet/internal/sys/safefile"
-	"github.com/redfleet/redfleet/systemd"
 )
 
 // said is an instance's last log output from start attempt number try.
@@ -28,10 +25,9 @@ func (a *agent) addLastWords(ctx context.Context, facts converge.Facts, out conv
 		if out.Rules[g.ID] != converge.RuleEndsAtStart {
 			continue
 		}
-		last, try := a.said[g.ID], facts.Instances[g.ID].Memory.Tries.N
+		last, try := &a.instances.of(g.ID).said, facts.Instances[g.ID].Memory.Tries.N
 		if last.try != try {
-			last = said{try, lastWords(a.output(ctx, g), a.passwords[g.GroupID].Shown.Reveal())}
-			a.said[g.ID] = last
+			*last = said{try, lastWords(a.output(ctx, g), a.passwords[g.GroupID].Shown.Reveal())}
 		}
 		if last.text != "" {
 			out.Reasons[g.ID] += "; last log output: " + last.text
@@ -41,21 +37,7 @@ func (a *agent) addLastWords(ctx context.Context, facts converge.Facts, out conv
 
 // output returns the tail of an instance's log, or nil if unavailable.
 func (a *agent) output(ctx context.Context, g fleet.InstanceGoal) []byte {
-	const most = 8 << 10
-	path := a.applier.LogFile(g)
-	if path == "" {
-		return systemd.Output(ctx, g.ID)
-	}
-	f, err := safefile.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err == nil && info.Size() > most {
-		_, _ = f.Seek(-most, io.SeekEnd) // on failure, the start of the log is read
-	}
-	b, _ := io.ReadAll(io.LimitReader(f, most))
-	return b
+	return a.platform.LogTail(ctx, g.ID, a.applier.LogFile(g))
 }
 
 // warning matches an engine warning, such as "4711:M 01 Jan 2026 00:00:00.000 # Can't handle RDB

@@ -18,6 +18,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/observe"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
@@ -217,11 +218,8 @@ func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.
 	if err != nil {
 		return err
 	}
-	if m.config.Supervisor == specfile.SupervisorSystemd {
-		// Set the owner for backups placed by root. If the user is missing, the unit cannot start
-		// anyway.
-		_ = a.UnderUnits(m.config.User, m.config.InstanceLog == specfile.LogFile)
-	}
+	// Set the owner for backups placed by root. If the user is missing, the unit cannot start anyway.
+	_ = platform.For(m.config).ConfigureApplier(a)
 	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password, Rotated: m.rotated, Issuer: m.issuer})
 }
 

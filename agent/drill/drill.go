@@ -5,22 +5,16 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/sirupsen/logrus"
-	"golang.org/x/sys/unix"
-
+	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
-	"github.com/redfleet/redfleet/internal/sys/process"
-	"github.com/redfleet/redfleet/systemd"
 )
 
 // Effect labels of a drill.
@@ -66,54 +60,7 @@ func Instance(cfg specfile.AgentConfig, group string, shard int) (fleet.Instance
 
 // Kill sends SIGKILL to the server. It returns an error if the server is not running.
 func Kill(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, effects effect.Runner) (pid int, err error) {
-	if cfg.Supervisor == specfile.SupervisorProcess {
-		return killPlain(ctx, cfg, g, effects)
-	}
-	units := systemd.New(systemd.Options{User: cfg.User, Log: logrus.StandardLogger()})
-	defer func() { _ = units.Close() }()
-	status := func() (fleet.UnitStatus, error) {
-		if g.Adopted != nil {
-			f, err := units.Foreign(ctx, g.Adopted.Unit)
-			if err != nil || f.Status.State == fleet.UnitActive {
-				return f.Status, err
-			}
-		}
-		return units.Status(ctx, g.ID)
-	}
-	st, err := running(g, status)
-	if err != nil {
-		return 0, err
-	}
-	fd, err := unix.PidfdOpen(st.PID, 0)
-	if err != nil {
-		return 0, fmt.Errorf("the process of %s (pid %d): %w", g.ID, st.PID, err)
-	}
-	defer func() { _ = unix.Close(fd) }()
-	// Recheck the unit, in case the PID was reused before the pidfd was opened.
-	if again, err := running(g, status); err != nil || again.PID != st.PID {
-		return 0, errors.Join(err, fmt.Errorf("%s has just restarted; nothing was changed", g.ID))
-	}
-	return st.PID, effects.Do(ctx, LabelKill, func(context.Context) error {
-		return unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
-	})
-}
-
-func killPlain(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, effects effect.Runner) (int, error) {
-	units := process.New(filepath.Join(cfg.StateDir, "run"), logrus.StandardLogger())
-	defer func() { _ = units.Close() }()
-	st, err := running(g, func() (fleet.UnitStatus, error) { return units.Status(ctx, g.ID) })
-	if err != nil {
-		return 0, err
-	}
-	return st.PID, effects.Do(ctx, LabelKill, func(ctx context.Context) error { return units.Kill(ctx, g.ID) })
-}
-
-func running(g fleet.InstanceGoal, status func() (fleet.UnitStatus, error)) (fleet.UnitStatus, error) {
-	st, err := status()
-	if err == nil && (st.State != fleet.UnitActive || st.PID <= 1) {
-		err = fmt.Errorf("%s is not running on this node; nothing was changed", g.ID)
-	}
-	return st, err
+	return platform.For(cfg).Kill(ctx, g, effects, LabelKill)
 }
 
 // peersOf returns the resolved addresses of the group's other nodes, and all ports that the group

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redfleet/redfleet/agent/internal/platform"
 	"github.com/redfleet/redfleet/internal/config/specfile"
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/sys/effect"
@@ -28,7 +29,7 @@ const (
 // The isolation ends even if this process dies: the kernel expires the peer addresses, and a
 // systemd timer, set in advance, deletes the table. A reboot also ends it.
 func Isolate(ctx context.Context, cfg specfile.AgentConfig, g fleet.InstanceGoal, cut time.Duration, effects effect.Runner) error {
-	if cfg.Supervisor == specfile.SupervisorProcess {
+	if !platform.For(cfg).RequiresSystemd() {
 		return errors.New("isolating a node requires that systemd runs the instances, because a systemd timer ends the isolation; nothing was changed")
 	}
 	peers, ports, err := peersOf(ctx, cfg, g)

@@ -130,7 +130,8 @@ type Seen struct {
 	Unmoved bool
 	// AtStage is set if the instance has reached the goal's TLS stage.
 	AtStage bool
-	// Answer is the query error, or empty if the process responded.
+	// Err is the query error, or nil if the process responded. Answer is its text.
+	Err    error
 	Answer string
 }
 
@@ -201,7 +202,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	} else {
 		o.server(ctx, g, w, &s)
 	}
-	if s.Answer == "" {
+	if s.Err == nil {
 		w.downSince = time.Time{}
 		o.tls(ctx, g, w, &s)
 	}

@@ -18,7 +18,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	}
 	info, err := w.server.Observe(ctx)
 	if err != nil {
-		s.Answer = err.Error()
+		s.Answer, s.Err = err.Error(), err
 		return
 	}
 	info.Master = fleet.Unalias(g.Servers, info.Master)
@@ -64,7 +64,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	}
 	s.Probes = w.probes.look(ctx, w.via, o.Now(), g, w.password)
 	if err := o.cluster(ctx, g, w, s); err != nil {
-		s.Answer, s.Info, s.Facts.Redis = err.Error(), nil, nil
+		s.Answer, s.Err, s.Info, s.Facts.Redis = err.Error(), err, nil, nil
 	}
 }
 
@@ -87,7 +87,7 @@ func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *watche
 	}
 	info, err := w.sentinel.Observe(ctx, g.Monitor.MasterName, true)
 	if err != nil {
-		s.Answer = err.Error()
+		s.Answer, s.Err = err.Error(), err
 		return
 	}
 	if g.Monitor.Open {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/redfleet/redfleet/internal/config/specfile"
+	"github.com/redfleet/redfleet/agent/internal/platform"
 )
 
 // leastSystemd is the minimum version for the units and the package. The coordinator's dynamic user
@@ -34,7 +34,7 @@ func gatherSystemd(ctx context.Context, in *Input) (systemdFacts, error) {
 
 func judgeSystemd(in *Input, f systemdFacts) Finding {
 	if !f.booted {
-		if in.Config.Supervisor == specfile.SupervisorSystemd {
+		if platform.For(in.Config).RequiresSystemd() {
 			return fail(`boot the node with systemd; or set supervisor = "process" in agent.toml, as in a container`,
 				"systemd is not running, but the instances are configured to run as its units")
 		}

@@ -60,7 +60,10 @@ func OpenExisting(dir string) (*Store, error) {
 }
 
 // RunDir returns the directory for the process supervisor's records.
-func (s *Store) RunDir() string { return filepath.Join(s.dir, "run") }
+func (s *Store) RunDir() string { return RunDir(s.dir) }
+
+// RunDir is Store.RunDir for the state directory dir.
+func RunDir(dir string) string { return filepath.Join(dir, "run") }
 
 // Node reads node.json, returning the zero Node if it is missing.
 func (s *Store) Node() (Node, error) {

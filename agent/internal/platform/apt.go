@@ -1,4 +1,4 @@
-package agent
+package platform
 
 import (
 	"cmp"
@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/sirupsen/logrus"
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/engine"
@@ -48,20 +50,22 @@ const (
 	changesSystemEngine = 64
 )
 
-// fetchUnit returns the name of the transient unit that fetches e.
-func fetchUnit(e fleet.EngineSpec) string {
-	return "redfleet-engine-" + e.Name + "-" + e.Version + ".service"
-}
-
-// downloadEngine downloads an engine from apt's sources and unpacks it alongside the system engine, in
+// DownloadEngine downloads an engine from apt's sources and unpacks it alongside the system engine, in
 // a transient unit (hazard M5). If ctx is canceled, the unit keeps running and the next call waits
 // for it.
-func downloadEngine(ctx context.Context, units *systemd.Manager, e fleet.EngineSpec, dir string) error {
-	argv := []string{"/bin/sh", "-c", fetchScript, "redfleet-engine-fetch", e.Name, e.Version, cmp.Or(dir, engine.UsualFolder)}
+func (p systemdPlatform) DownloadEngine(ctx context.Context, e fleet.EngineSpec, log logrus.FieldLogger) error {
+	unit, dir := "redfleet-engine-"+e.Name+"-"+e.Version+".service", cmp.Or(p.cfg.EnginesDir, engine.UsualFolder)
+	log.Infof("downloading %s with apt; see journalctl -fu %s", e, unit)
+	units, err := systemd.Dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer units.Close()
+	argv := []string{"/bin/sh", "-c", fetchScript, "redfleet-engine-fetch", e.Name, e.Version, dir}
 	for i := range argv {
 		argv[i] = strings.ReplaceAll(argv[i], "$", "$$") // escape systemd's variable expansion
 	}
-	err := units.RunJob(ctx, systemd.Job{Unit: fetchUnit(e), Description: "Download " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
+	err = units.RunJob(ctx, systemd.Job{Unit: unit, Description: "Download " + e.String() + " for redfleet", Argv: argv}, func(time.Duration) {})
 	var failed *systemd.JobError
 	switch {
 	case !errors.As(err, &failed):

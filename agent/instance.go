@@ -1,0 +1,60 @@
+package agent
+
+import (
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// instanceState is what the agent keeps in memory about one instance. Only the main loop uses it. It outlives the
+// instance's removal from the goal: each field is reset by the code that maintains it, and zero means not known.
+type instanceState struct {
+	failure failure
+	// expected caches the server's expected CONFIG GET values for the current goal and engines.
+	expected    expectation
+	byHand      byHand
+	certificate certificate
+	users       users
+	logins      logins
+	// meter measures the server during a rollout.
+	meter meter
+
+	// lastRole is the last reported role, and followed the server's master when it was last seen as a replica.
+	lastRole fleet.Role
+	followed fleet.Addr
+	// reign is set while the server was last seen as a master.
+	reign *reign
+	// succeeded is the last failover claim that affected the server.
+	succeeded succeeded
+	// doubted rate-limits checking whether a master without a local sentinel was replaced.
+	doubted doubted
+	// gaveWay is the reason for a demotion by this agent, until the new role is reported.
+	gaveWay string
+
+	// troubles holds the server's problems that were reported and are unresolved, by name.
+	troubles map[string]trouble
+	// held is the last reported reason why the instance stays down.
+	held string
+	// series is set while the instance is reported as crash-looping.
+	series bool
+	said   said
+}
+
+// instanceStates holds the state of every instance that the agent has seen. The zero value is ready to use.
+type instanceStates map[fleet.InstanceID]*instanceState
+
+// of returns an instance's state, creating it on first use.
+func (s *instanceStates) of(id fleet.InstanceID) *instanceState {
+	if *s == nil {
+		*s = instanceStates{}
+	}
+	if (*s)[id] == nil {
+		(*s)[id] = &instanceState{troubles: map[string]trouble{}}
+	}
+	return (*s)[id]
+}
+
+// resetExpected discards the expected settings, which depend on the goal and the engines.
+func (s *instanceStates) resetExpected() {
+	for _, in := range *s {
+		in.expected = expectation{}
+	}
+}

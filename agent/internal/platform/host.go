@@ -1,0 +1,54 @@
+package platform
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"syscall"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/safefile"
+)
+
+// host implements the part of Platform that is common to nodes that have a whole machine.
+type host struct{}
+
+func (host) Size() (cores int, memory int64) {
+	var info syscall.Sysinfo_t
+	_ = syscall.Sysinfo(&info) // fails only for a bad pointer
+	return runtime.NumCPU(), int64(info.Totalram) * int64(info.Unit)
+}
+
+func (host) MachineID() string {
+	b, err := os.ReadFile("/etc/machine-id")
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(b))
+}
+
+func (host) LogTail(_ context.Context, _ fleet.InstanceID, path string) []byte {
+	const maxBytes = 8 << 10
+	f, err := safefile.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err == nil && info.Size() > maxBytes {
+		_, _ = f.Seek(-maxBytes, io.SeekEnd) // on failure, the start of the log is read
+	}
+	b, _ := io.ReadAll(io.LimitReader(f, maxBytes))
+	return b
+}
+
+// runningPID returns the process ID from status, or an error if the instance is not running.
+func runningPID(id fleet.InstanceID, status func() (fleet.UnitStatus, error)) (int, error) {
+	st, err := status()
+	if err == nil && (st.State != fleet.UnitActive || st.PID <= 1) {
+		err = fmt.Errorf("%s is not running on this node; nothing was changed", id)
+	}
+	return st.PID, err
+}
