@@ -211,7 +211,7 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		a.notify.Alive() // each observation has its own deadlines
 		password, err := a.password(ctx, g)
 		if err != nil && !g.Removed { // a removed instance is only stopped, and its secret may be deleted
-			s := observe.Seen{Facts: converge.Instance{Problem: err.Error()}, Answer: err.Error()}
+			s := observe.Seen{Facts: converge.Instance{Problem: err.Error()}, Err: err, Answer: err.Error()}
 			seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 			continue
 		}

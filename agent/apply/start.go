@@ -99,10 +99,16 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if err != nil {
 		return err
 	}
+	return a.recordStart(ctx, s, t, follow == nil, appendonly == "no", errors.Is(errConf, fs.ErrNotExist))
+}
+
+// recordStart saves a prepared start in the instance's state, unless its plan is outdated. newConf is set if redis.conf
+// was just created.
+func (a *Applier) recordStart(ctx context.Context, s converge.Step, t Target, asMaster, aofOff, newConf bool) error {
 	var outdated error
-	err = a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+	err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
 		switch {
-		case follow == nil && m.GaveUp != s.GaveUp:
+		case asMaster && m.GaveUp != s.GaveUp:
 			outdated = ErrOutdated
 		case Filled(a.DataDir, s):
 			outdated = ErrFilled
@@ -111,7 +117,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			return
 		}
 		m.Started, m.Retired, m.Restarted = true, false, converge.NextStart(&t.Goal, *m)
-		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, appendonly == "no" && t.Goal.Config.Persistent()
+		m.LoadedAOF, m.LoadedRDB = s.AOFFirst, aofOff && t.Goal.Config.Persistent()
 		m.Lineages = m.Lineages.With(s.Lineage)
 		m.Starts++
 		if t.Goal.Site != nil {
@@ -119,7 +125,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 			m.Site.Yielded = false
 		}
 		// An existing file keeps removed directives until the server is running.
-		if t.Goal.Settings > m.Settings && errors.Is(errConf, fs.ErrNotExist) {
+		if t.Goal.Settings > m.Settings && newConf {
 			m.Settings, m.SettingsError = t.Goal.Settings, ""
 		}
 		m.Tries = m.Tries.Another(s.Asked)

@@ -29,40 +29,47 @@ func (w *watched) caughtUp(ctx context.Context, replica redis.Info) bool {
 		master.Offset-replica.Offset <= caughtUpWithin
 }
 
+// keyCheck holds a replica's key count at the last poll, and the last comparison with its master's.
+type keyCheck struct {
+	count      int64
+	comparedAt time.Time
+	lacking    bool
+}
+
 // lacksKeys reports whether a replica is at its master's offset with less than half its keys, as
 // after a direct FLUSHALL. It queries the master once a minute, or immediately if most keys have
 // just disappeared.
 func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) bool {
-	before, fell := w.keys, 2*info.Keys < w.keys
-	w.keys = info.Keys
+	before, fell := w.keys.count, 2*info.Keys < w.keys.count
+	w.keys.count = info.Keys
 	if info.Role != fleet.RoleReplica || !info.LinkUp || info.Loading {
-		w.lacksKeys = false
+		w.keys.lacking = false
 		return false
 	}
-	if !fell && !w.lacksKeys && o.Now().Sub(w.keysAt) < rewriteEvery {
+	if !fell && !w.keys.lacking && o.Now().Sub(w.keys.comparedAt) < rewriteEvery {
 		return false
 	}
-	w.keysAt = o.Now()
+	w.keys.comparedAt = o.Now()
 	ctx, cancel := context.WithTimeout(ctx, max(askTimeout, o.timeout))
 	defer cancel()
 	c := w.via.Server(info.Master, w.password.Reveal())
 	defer c.Close()
 	master, err := c.Observe(ctx)
 	if err != nil {
-		w.keys = before // so that a drop is checked again at the next poll
-		return w.lacksKeys
+		w.keys.count = before // so that a drop is checked again at the next poll
+		return w.keys.lacking
 	}
 	if 2*info.Keys >= master.Keys {
-		w.lacksKeys = false
+		w.keys.lacking = false
 		return false
 	}
 	after, err := w.server.Observe(ctx) // bracket the master's offset, which moves under load
-	w.lacksKeys = w.lacksKeys || err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
+	w.keys.lacking = w.keys.lacking || err == nil && master.Role == fleet.RoleMaster && master.ReplID == info.ReplID && after.ReplID == info.ReplID &&
 		info.Offset <= master.Offset && master.Offset <= after.Offset && 2*after.Keys < master.Keys
-	if !w.lacksKeys { // the replica lagged, if only by a hello: retry at the next poll
-		w.keysAt = time.Time{}
+	if !w.keys.lacking { // the replica lagged, if only by a hello: retry at the next poll
+		w.keys.comparedAt = time.Time{}
 	}
-	return w.lacksKeys
+	return w.keys.lacking
 }
 
 // askForBranches is the interval between divergence checks. An unresponsive peer costs askTimeout.

@@ -87,7 +87,7 @@ func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
 	o := New(t.TempDir(), nil, nil, time.Now)
 	o.timeout = waittest.Limit
 	defer o.Close()
-	w := &watched{keys: 3, via: o.redis(), server: o.redis().Server(its, "")}
+	w := &watched{keys: keyCheck{count: 3}, connection: connection{via: o.redis(), server: o.redis().Server(its, "")}}
 	defer w.close()
 	info, err := w.server.Observe(t.Context())
 	if err != nil {

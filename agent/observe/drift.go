@@ -57,6 +57,12 @@ func cutByFiles(name, got string, pid int) bool {
 	return false
 }
 
+// driftCheck caches the last result of Drift.
+type driftCheck struct {
+	found []fleet.Drifted
+	at    time.Time
+}
+
 // Drift returns the directives whose live values differ from expected, which must be normalized by
 // the engine. Results are cached for a few seconds.
 func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[string]string) []fleet.Drifted {
@@ -65,33 +71,33 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 		return nil
 	}
 	every := driftEvery
-	if len(w.drift) > 0 {
+	if len(w.drift.found) > 0 {
 		every = driftAgain
 	}
-	outdated := slices.ContainsFunc(w.drift, func(d fleet.Drifted) bool { return d.Want != expected[d.Name] })
-	if o.Now().Sub(w.driftAt) < every && !outdated {
-		return w.drift
+	outdated := slices.ContainsFunc(w.drift.found, func(d fleet.Drifted) bool { return d.Want != expected[d.Name] })
+	if o.Now().Sub(w.drift.at) < every && !outdated {
+		return w.drift.found
 	}
 	live, err := w.server.ConfigGet(ctx, "*")
 	if err != nil && outdated {
 		return nil
 	}
 	if err != nil {
-		return w.drift
+		return w.drift.found
 	}
-	w.driftAt, w.drift = o.Now(), nil
+	w.drift.at, w.drift.found = o.Now(), nil
 	for name, want := range expected {
 		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) && !cutByFiles(name, got, w.pid) && !olderBacklog(name, got) {
-			w.drift = append(w.drift, fleet.Drifted{Name: name, Is: got, Want: want})
+			w.drift.found = append(w.drift.found, fleet.Drifted{Name: name, Is: got, Want: want})
 		}
 	}
-	slices.SortFunc(w.drift, func(a, b fleet.Drifted) int { return strings.Compare(a.Name, b.Name) })
-	return w.drift
+	slices.SortFunc(w.drift.found, func(a, b fleet.Drifted) int { return strings.Compare(a.Name, b.Name) })
+	return w.drift.found
 }
 
 // DriftAnew clears an instance's cached drift.
 func (o *Observer) DriftAnew(id fleet.InstanceID) {
 	if w := o.watched[id]; w != nil {
-		w.drift, w.driftAt = nil, time.Time{}
+		w.drift = driftCheck{}
 	}
 }

@@ -17,6 +17,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
+// aofCheck is the state of the checks on a running server's AOF.
+type aofCheck struct {
+	// sharedAt and goneAt are when sharedBase and aofIsGone last inspected the files.
+	sharedAt, goneAt time.Time
+	// failedInRewrite is set if the current write error was seen during a rewrite.
+	failedInRewrite bool
+	// fingerprint is the last result of aofMark.
+	fingerprint string
+}
+
 // aofMark returns a fingerprint of an instance's AOF that changes with every write, or "" if there
 // is no AOF.
 //
@@ -50,7 +60,7 @@ func (o *Observer) aofFiles(id fleet.InstanceID) []string {
 // sharedBase reports whether the AOF's base is a hard link to dump.rdb (rdb.Begin). The rewrite
 // that separates them delays full syncs, so it is false until all replicas are online.
 func (o *Observer) sharedBase(g fleet.InstanceGoal, w *watched, info *redis.Info) bool {
-	due := w.sharedAt.IsZero() || o.Now().Sub(w.sharedAt) >= rewriteEvery
+	due := w.aof.sharedAt.IsZero() || o.Now().Sub(w.aof.sharedAt) >= rewriteEvery
 	if !due || g.Seed != nil || !info.AOF || info.Loading || info.Role != fleet.RoleMaster || info.OnlineReplicas() < len(g.Servers)-1 {
 		return false
 	}
@@ -61,16 +71,16 @@ func (o *Observer) sharedBase(g fleet.InstanceGoal, w *watched, info *redis.Info
 	}) {
 		return false
 	}
-	w.sharedAt = o.Now()
+	w.aof.sharedAt = o.Now()
 	return true
 }
 
 // aofIsGone reports whether a running server is writing to a deleted AOF. It checks once a minute.
 func (o *Observer) aofIsGone(g fleet.InstanceGoal, w *watched, info *redis.Info) bool {
-	if !info.AOF || info.Loading || info.AOFRewrite || o.Now().Sub(w.goneAt) < rewriteEvery {
+	if !info.AOF || info.Loading || info.AOFRewrite || o.Now().Sub(w.aof.goneAt) < rewriteEvery {
 		return false
 	}
-	w.goneAt = o.Now()
+	w.aof.goneAt = o.Now()
 	return o.aofMark(g.ID) == ""
 }
 
@@ -78,8 +88,8 @@ func (o *Observer) aofIsGone(g fleet.InstanceGoal, w *watched, info *redis.Info)
 // Only a successful write clears the error. If the first rewrite fails, the server discards what it had to write, and
 // then refuses writes permanently.
 func (w *watched) aofErrorIsStale(info *redis.Info) bool {
-	w.failedInRewrite = info.AOF && !info.AOFOK && (w.failedInRewrite || info.AOFRewrite)
-	return w.failedInRewrite && !info.AOFRewrite && !info.AOFRewriteFailed && !info.AOFPending
+	w.aof.failedInRewrite = info.AOF && !info.AOFOK && (w.aof.failedInRewrite || info.AOFRewrite)
+	return w.aof.failedInRewrite && !info.AOFRewrite && !info.AOFRewriteFailed && !info.AOFPending
 }
 
 // newestOf returns the latest modification time and total size of the existing paths.
@@ -107,15 +117,15 @@ func emptyAOF(info *redis.Info) bool {
 // intervened. The fingerprint must be the same before and after a query, so a new one requires a
 // second query.
 func (o *Observer) emptyMark(ctx context.Context, g fleet.InstanceGoal, w *watched) string {
-	before := w.lastMark
-	if w.lastMark = o.aofMark(g.ID); w.lastMark == before {
+	before := w.aof.fingerprint
+	if w.aof.fingerprint = o.aofMark(g.ID); w.aof.fingerprint == before {
 		return before
 	}
 	info, err := w.server.Observe(ctx)
-	if err != nil || !emptyAOF(&info) || w.lastMark != o.aofMark(g.ID) {
+	if err != nil || !emptyAOF(&info) || w.aof.fingerprint != o.aofMark(g.ID) {
 		return ""
 	}
-	return w.lastMark
+	return w.aof.fingerprint
 }
 
 // emptied classifies the files of a server that was last seen empty.

@@ -94,7 +94,7 @@ func TestRewriteOfANewRole(t *testing.T) {
 		}
 	}
 	o.Rewrote(g.ID, fmt.Errorf("the new role ended its connection: %w", redis.ErrUnreachable))
-	if !due() || o.watched[g.ID].rewriteError != "" {
-		t.Errorf("a connection that ended counts as the answer %q", o.watched[g.ID].rewriteError)
+	if !due() || o.watched[g.ID].rewrite.failure != "" {
+		t.Errorf("a connection that ended counts as the answer %q", o.watched[g.ID].rewrite.failure)
 	}
 }

@@ -26,7 +26,7 @@ func TestEmptyMark(t *testing.T) {
 	}
 	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nappendonly yes\nappendfsync always\n", g.Addr.Port, dir))
 	s := redistest.Start(t, conf, g.Addr.String(), "")
-	w := &watched{server: redis.DialTimeout(g.Addr, "", waittest.Limit)}
+	w := &watched{connection: connection{server: redis.DialTimeout(g.Addr, "", waittest.Limit)}}
 	defer w.close()
 	first := o.emptyMark(t.Context(), g, w)
 	if first == "" {

@@ -53,48 +53,45 @@ type Observer struct {
 	timeout time.Duration
 }
 
-// watched is the state kept for an instance between polls.
+// watched is the state kept for an instance between polls. A new process resets all of it except the connection's
+// settings, downSince and terms.
 type watched struct {
+	connection
+	downSince time.Time
+	terms     terms
+
+	memory     state.Reread[converge.Memory]
+	invocation string
+	pid        int
+	stopping   time.Time // when the unit was first seen stopping
+	// listens is the last TLS mode confirmed for this process.
+	listens      fleet.Way
+	writeRefused bool
+	probeClear   bool
+	branchesAt   time.Time
+	chose        map[string]bool // by sentinel node; see chosen
+
+	rewrite  rewriteCheck
+	aof      aofCheck
+	keys     keyCheck
+	drift    driftCheck
+	probes   probes
+	stranded stranded
+	past     past
+	feed     feed
+	syncs    syncWatch
+	joined   joined
+}
+
+// connection holds the clients of an instance, and the settings with which they connect.
+type connection struct {
 	server   *redis.Server
 	sentinel *redis.SentinelClient
 	password secret.Password
 	addr     fleet.Addr
-	memory   state.Reread[converge.Memory]
-	// failedInRewrite is set if the current AOF write error was seen during a rewrite.
-	failedInRewrite bool
-	// via connects to the group in TLS mode way. listens is the last mode confirmed for this
-	// process.
-	via          redis.Network
-	way, listens fleet.Way
-
-	downSince  time.Time
-	invocation string
-	pid        int
-	stopping   time.Time // when the unit was first seen stopping
-	// Results valid for this invocation.
-	rewriteAt    time.Time
-	rewriteFile  fileMark
-	rewriteError string
-	follows      fleet.Addr // last observed master
-	sharedAt     time.Time
-	writeRefused bool
-	probeClear   bool
-	probes       probes
-	drift        []fleet.Drifted
-	driftAt      time.Time
-	stranded     stranded
-	branchesAt   time.Time
-	goneAt       time.Time
-	keys         int64 // at the last poll
-	keysAt       time.Time
-	lacksKeys    bool
-	lastMark     string // last AOF fingerprint
-	past         past
-	feed         feed
-	syncs        syncWatch
-	joined       joined
-	terms        terms
-	chose        map[string]bool // by sentinel node; see chosen
+	// via connects to the group in TLS mode way.
+	via redis.Network
+	way fleet.Way
 }
 
 // Seen is one observation of an instance.
@@ -194,7 +191,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	if w.invocation != unit.Invocation {
 		w.close()
-		*w = watched{password: password, addr: g.Addr, way: g.TLS, via: w.via, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
+		*w = watched{connection: w.connection, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
 	}
 	s.Lingers = w.lingers(unit, o.Now())
 	if g.Kind == fleet.KindSentinel {
@@ -247,11 +244,11 @@ func (o *Observer) Rewrote(id fleet.InstanceID, err error) {
 	if w == nil || errors.Is(err, redis.ErrUnreachable) {
 		return
 	}
-	w.rewriteAt, w.rewriteError = o.Now(), ""
+	w.rewrite.at, w.rewrite.failure = o.Now(), ""
 	if err != nil {
-		w.rewriteError = err.Error()
+		w.rewrite.failure = err.Error()
 	}
-	w.rewriteFile = o.mark(id)
+	w.rewrite.file = o.mark(id)
 }
 
 // TriedWrite records whether a replica rejected a test write.

@@ -12,6 +12,15 @@ import (
 // rewriteEvery is the interval of CONFIG REWRITE while process, file and role are unchanged.
 const rewriteEvery = time.Minute
 
+// rewriteCheck is the last CONFIG REWRITE of a process.
+type rewriteCheck struct {
+	at      time.Time
+	file    fileMark
+	failure string
+	// master is the last observed master. A change makes a rewrite due.
+	master fleet.Addr
+}
+
 func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
 	if w.server == nil {
 		w.server = w.via.Server(g.Addr, w.password.Reveal())
@@ -34,17 +43,17 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if emptyAOF(&info) {
 		s.EmptyMark = o.emptyMark(ctx, g, w)
 	}
-	if w.follows != info.Master { // persist the new role, whatever assigned it
-		w.follows, w.rewriteAt = info.Master, time.Time{}
+	if w.rewrite.master != info.Master { // persist the new role, whatever assigned it
+		w.rewrite.master, w.rewrite.at = info.Master, time.Time{}
 	}
-	s.RewriteError, s.WriteRefused = w.rewriteError, w.writeRefused
+	s.RewriteError, s.WriteRefused = w.rewrite.failure, w.writeRefused
 	s.ProbeSeen = o.probeKey(ctx, g, w)
 	s.Facts.Redis = &converge.Redis{
 		Role: info.Role, LinkUp: info.LinkUp, Priority: info.ReplicaPriority,
 		AOF: info.AOF, Loading: info.Loading, ProbeSeen: s.ProbeSeen, WriteTried: w.writeRefused,
 		RefusesWrites: info.RefusesWrites(),
 		Master:        info.Master, DiskError: info.AOF && !info.AOFOK || !info.SaveOK,
-		RewriteDue: w.rewriteAt.IsZero() || o.Now().Sub(w.rewriteAt) >= rewriteEvery || w.rewriteFile != o.mark(g.ID),
+		RewriteDue: w.rewrite.at.IsZero() || o.Now().Sub(w.rewrite.at) >= rewriteEvery || w.rewrite.file != o.mark(g.ID),
 	}
 	s.Facts.Redis.SharedBase = o.sharedBase(g, w, &info)
 	s.Facts.Redis.AOFIsGone, s.Facts.Redis.AOFErrorIsStale = o.aofIsGone(g, w, &info), w.aofErrorIsStale(&info)

@@ -31,7 +31,7 @@ import (
 func driftOf(t *testing.T, a *apply.Applier, target apply.Target, server *redis.Server, expected map[string]string) []string {
 	t.Helper()
 	o := New(a.DataDir, a.Store, nil, time.Now)
-	o.watched[target.Goal.ID] = &watched{server: server}
+	o.watched[target.Goal.ID] = &watched{connection: connection{server: server}}
 	var names []string
 	for _, d := range o.Drift(t.Context(), target.Goal.ID, expected) {
 		names = append(names, d.Name)

@@ -1,9 +1,13 @@
 package preflight
 
+import "slices"
+
 // checks returns all checks in display order: the host, the network, then leftovers of other
 // installations. Each why explains in full sentences what the check prevents. The comment above a
 // check is its requirement in docs/reference/checks.md.
-func checks() []check {
+func checks() []check { return slices.Concat(hostChecks(), networkChecks(), leftoverChecks()) }
+
+func hostChecks() []check {
 	return []check{
 		// The agent's settings and key are valid.
 		{"config", "The agent does not start without a valid settings file and the fleet key.",
@@ -43,6 +47,11 @@ func checks() []check {
 		{"disk", "A full or read-only disk stops writes on the master, prevents Redis from shutting down, and prevents Sentinel from " +
 			"recording the current master.",
 			by(gatherDisk, judgeDisk)},
+	}
+}
+
+func networkChecks() []check {
+	return []check{
 		// Consul is reachable.
 		{"consul", "Without Consul, a node receives no goal. Running instances are unaffected.",
 			by(gatherConsul, judgeConsul)},
@@ -66,6 +75,11 @@ func checks() []check {
 		// Announced host names resolve to the nodes' addresses. It warns above 500 ms.
 		{"names", "If a name resolves differently on one node, the sentinels disagree. Slow name resolution stalls Sentinel (TILT).",
 			by(gatherNames, judgeNames)},
+	}
+}
+
+func leftoverChecks() []check {
+	return []check{
 		// The disk has no state of another fleet.
 		{"fleet-id", "Data of another fleet on this disk is never taken over: its groups stay down.",
 			by(gatherFleetID, judgeFleetID)},
