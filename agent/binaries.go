@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // binariesEvery is how often the agent checks which binaries the node's daemons run.
@@ -30,10 +32,8 @@ func (d *deletedBinaries) watch(ctx context.Context, units Supervisor) error {
 		return nil
 	}
 	for {
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, binariesEvery) != nil {
 			return nil
-		case <-time.After(binariesEvery):
 		}
 		if found, err := daemons.DaemonsWithDeletedBinary(ctx); err == nil { // the agent's loop reports an unreachable systemd
 			d.record(found)

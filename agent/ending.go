@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"syscall"
-	"time"
 
 	"github.com/oklog/ulid/v2"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 	"github.com/redfleet/redfleet/internal/ha/switchover"
 	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -71,10 +71,8 @@ func (x *succession) holdOn(ctx context.Context) {
 	defer server.Close()
 	half := switchover.Pause(x.g.Monitor.DownAfter.Std()) / 2
 	for again := half; ; {
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, again) != nil {
 			return
-		case <-time.After(again):
 		}
 		info, err := server.Observe(ctx)
 		if errors.Is(err, syscall.ECONNREFUSED) || err == nil && (info.Role != fleet.RoleMaster || !info.Ending && x.alone(ctx)) {

@@ -29,12 +29,11 @@ type engineInventory struct {
 func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine, anew bool) map[string]engine.Engine {
 	found := map[string]engine.Engine{}
 	a.engines.reports = nil
-	paths := map[string]string{fleet.EngineRedis: a.cfg.RedisServer, fleet.EngineValkey: a.cfg.ValkeyServer}
 	for _, name := range fleet.Engines() {
 		was, is := known[name]
 		e, err := was, error(nil)
 		if !is || anew {
-			e, err = a.outside.FindEngine(ctx, name, paths[name])
+			e, err = a.findEngine(ctx, name)
 		}
 		if is && err != nil && !errors.Is(err, engine.ErrMissing) && !errors.Is(err, engine.ErrOther) && !errors.Is(err, engine.ErrTooOld) {
 			e, err = was, nil
@@ -43,7 +42,7 @@ func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine,
 		case err == nil:
 			found[name] = e
 			a.engines.reports = append(a.engines.reports, fleet.EngineReport{Name: name, Version: e.Version.String()})
-		case paths[name] != "" || !errors.Is(err, engine.ErrMissing):
+		case a.enginePath(name) != "" || !errors.Is(err, engine.ErrMissing):
 			a.engines.reports = append(a.engines.reports, fleet.EngineReport{Name: name, Problem: err.Error()})
 		}
 	}
@@ -52,6 +51,15 @@ func (a *agent) findEngines(ctx context.Context, known map[string]engine.Engine,
 			Problem: fmt.Sprintf("neither redis-server nor valkey-server is installed on %s: apt-get install redis-server", a.cfg.Node)})
 	}
 	return found
+}
+
+// enginePath returns an engine's binary as set in agent.toml, or "".
+func (a *agent) enginePath(name string) string {
+	return map[string]string{fleet.EngineRedis: a.cfg.RedisServer, fleet.EngineValkey: a.cfg.ValkeyServer}[name]
+}
+
+func (a *agent) findEngine(ctx context.Context, name string) (engine.Engine, error) {
+	return a.outside.FindEngine(ctx, name, a.enginePath(name))
 }
 
 // renewEngines detects newly installed engines and, if upgraded is set, version changes.

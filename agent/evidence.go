@@ -17,6 +17,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -107,10 +108,8 @@ func (x *succession) await(ctx context.Context, seen evidence.Case) (evidence.De
 		case evidence.Leave:
 			return d, &leftError{d.Rule, d.Reason}
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, lookAgain) != nil {
 			return d, ctx.Err()
-		case <-time.After(lookAgain):
 		}
 		x.a.notify.Alive()
 		seen = x.look(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/engine"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/templates"
 )
 
@@ -106,10 +107,8 @@ func (a *agent) survey(ctx context.Context) error {
 		if len(found) > 0 {
 			pause = surveyEvery
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, pause) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }
@@ -127,11 +126,6 @@ func errorText(err error) string {
 		return ""
 	}
 	return err.Error()
-}
-
-func (a *agent) findEngine(ctx context.Context, name string) (engine.Engine, error) {
-	path := map[string]string{fleet.EngineRedis: a.cfg.RedisServer, fleet.EngineValkey: a.cfg.ValkeyServer}[name]
-	return a.outside.FindEngine(ctx, name, path)
 }
 
 // asked caches engine queries, because each starts a temporary server.

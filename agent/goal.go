@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/dcs/consul"
@@ -189,4 +190,44 @@ func (a *agent) keepNode(ctx context.Context, n state.Node) error {
 	}
 	a.node = n
 	return nil
+}
+
+// instance returns an instance of the current goal.
+func (a *agent) instance(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
+	for _, g := range a.goal.Instances {
+		if g.ID == id {
+			return g, true
+		}
+	}
+	return fleet.InstanceGoal{}, false
+}
+
+// offers holds the latest watch results and wakes the loop.
+type offers struct {
+	mu   sync.Mutex
+	now  offer
+	wake chan struct{}
+}
+
+func newOffers() *offers { return &offers{wake: make(chan struct{}, 1)} }
+
+func (o *offers) set(change func(*offer)) {
+	o.mu.Lock()
+	change(&o.now)
+	o.mu.Unlock()
+	o.wakeUp()
+}
+
+// wakeUp triggers a pass without blocking.
+func (o *offers) wakeUp() {
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (o *offers) get() offer {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.now
 }

@@ -9,10 +9,7 @@ import (
 	"github.com/redfleet/redfleet/agent/apply"
 	"github.com/redfleet/redfleet/agent/converge"
 	"github.com/redfleet/redfleet/agent/observe"
-	"github.com/redfleet/redfleet/agent/state"
 	"github.com/redfleet/redfleet/internal/fleet"
-	"github.com/redfleet/redfleet/internal/redis"
-	"github.com/redfleet/redfleet/internal/security/secret"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -260,116 +257,6 @@ func (a *agent) afresh(ctx context.Context, s converge.Step) converge.Step {
 		}
 	}
 	return s
-}
-
-// drift compares a running server with its rendered configuration. Template errors are left for the
-// next start to report.
-func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []fleet.Drifted {
-	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
-		return nil
-	}
-	e := &a.instances.of(g.ID).expected
-	if e.values == nil || e.partial && a.now().Sub(e.at) > e.wait && a.now().Sub(a.expectedAt) > expectAgain {
-		a.expectedAt = a.now()
-		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.rotated(g), Password: password})
-		if values == nil {
-			return nil
-		}
-		if err != nil {
-			a.log.WithError(err).Warnf("cannot determine the expected settings of %s from the spec", g.ID)
-		}
-		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectAgain, 2*e.wait)}
-	}
-	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
-}
-
-// expectation holds a server's expected CONFIG GET values. It is partial if the engine query
-// failed, as on a busy node.
-type expectation struct {
-	values  map[string]string
-	at      time.Time
-	partial bool
-	wait    time.Duration
-}
-
-// expectAgain is the initial backoff for a partial expectation, doubled on each retry. It is also
-// the minimum interval between any two retries, which block the loop.
-const expectAgain = time.Minute
-
-// remember persists, outside the data directory, what a later start needs: whether the instance had
-// data, and its replication IDs (no-empty-master).
-func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
-	if s.Facts.Origin != nil && s.Facts.Origin.Gone { // nothing to move: the instance is new on this node
-		a.note(ctx, g, s, func(m *converge.Memory) { m.Moved = true })
-	}
-	if s.Sentinel != nil && s.Sentinel.Uptime >= converge.Settled {
-		a.note(ctx, g, s, func(m *converge.Memory) { m.Tries = converge.Tries{} })
-	}
-	if s.Info == nil || s.Facts.Problem != "" {
-		return
-	}
-	if g.Seed == nil && !s.Unmoved && s.Info.Role == fleet.RoleReplica && s.Info.SyncInProgress {
-		// The replica's files are stale until the sync has loaded (hazard D3).
-		a.note(ctx, g, s, func(m *converge.Memory) { m.RaisePriority = true })
-	}
-	if !s.Info.Loading || s.Info.SyncInProgress { // a server reports AOF as off while loading it
-		a.note(ctx, g, s, func(m *converge.Memory) { m.AOFWasOff = withoutAOF(m.AOFWasOff, s.Info) })
-	}
-	if s.Info.Loading {
-		return
-	}
-	e, short := cameShort(g, a.cfg.Node, *s)
-	a.note(ctx, g, s, func(m *converge.Memory) {
-		m.HadData, m.ReplID, m.Begun, m.Beside = keys(*s) > 0, s.Info.ReplID, "", converge.Beside{}
-		m.Lineages = m.Lineages.With(s.Info.ReplID2, s.FileLineage, s.Info.ReplID)
-		m.Served = m.Served || g.Seed == nil
-		m.Boot = s.Facts.Boot
-		if s.Cluster != nil {
-			m.Seat = m.Seat.Seen(g.Cluster, s.Facts.Cluster.View, s.Cluster)
-		}
-		m.Retried = m.Retried && s.Info.Uptime < trustedAfter
-		if s.EmptyMark != "" {
-			m.EmptyMark = s.EmptyMark
-		}
-		if s.Info.Uptime >= converge.Settled {
-			m.Tries = converge.Tries{}
-		}
-	})
-	if short && s.Facts.Memory.Beside == (converge.Beside{}) { // report only once
-		a.pub.Tell(e)
-	}
-}
-
-// withoutAOF reports whether the server's AOF is off or still stale. Enabling AOF starts a rewrite,
-// which may have to wait for other saves.
-func withoutAOF(was bool, info *redis.Info) bool {
-	return !info.AOF || was && info.AOFRewrite
-}
-
-// note updates an instance's persistent state, and writes it only if it changed.
-func (a *agent) note(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen, note func(*converge.Memory)) {
-	m := s.Facts.Memory
-	if note(&m); m == s.Facts.Memory {
-		return
-	}
-	err := a.effects.Do(ctx, LabelMemory, func(context.Context) (err error) {
-		m, err = state.UpdateInstance(a.store, g.ID, note)
-		return err
-	})
-	if err != nil {
-		a.log.WithError(err).Warn("cannot save the instance's state")
-		return
-	}
-	s.Facts.Memory = m
-}
-
-// keys returns an instance's key count, excluding redfleet's probe key.
-func keys(s observe.Seen) int64 {
-	n := s.Info.Keys
-	if s.ProbeSeen != "" {
-		n--
-	}
-	return n
 }
 
 // act executes steps in order. After a failure, the instance's steps are skipped for retryFailed

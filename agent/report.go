@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
 	"math/bits"
 	"slices"
 	"strings"
@@ -143,4 +144,25 @@ func roundLag(n int64) int64 {
 		return 0
 	}
 	return 1 << bits.Len64(uint64(n-1))
+}
+
+// statusLine summarizes a report for `systemctl status redfleet-agent`.
+func statusLine(r fleet.Report, assigned int) string {
+	var down []string
+	running := 0
+	for _, i := range r.Instances[:assigned] {
+		if i.State == fleet.Running {
+			running++
+			continue
+		}
+		down = append(down, fmt.Sprintf("%s is %s: %s", i.ID, i.State, i.Reason))
+	}
+	line := fmt.Sprintf("node %s, plan %d, %d of %d instances running", r.Node, r.Epoch, running, assigned)
+	if assigned == 0 {
+		line = fmt.Sprintf("node %s, no instances assigned", r.Node)
+	}
+	if r.Problem != "" {
+		down = append(down, r.Problem)
+	}
+	return strings.Join(append([]string{line}, down...), "; ")
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/redfleet/redfleet/agent/preflight"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
@@ -86,10 +87,8 @@ func listenSoon(ctx context.Context, via Network, addr string) (net.Listener, er
 		if !errors.Is(err, syscall.EADDRINUSE) {
 			return l, err
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, 20*time.Millisecond) != nil {
 			return nil, err
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/announce"
 	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -75,10 +76,8 @@ func (x *succession) tellAll(ctx context.Context, g *announce.Group, asked switc
 		if w.Soon {
 			rest = lookSoon
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, rest) != nil {
 			return w.Why
-		case <-time.After(rest):
 		}
 	}
 }

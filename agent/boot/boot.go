@@ -26,6 +26,7 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/site"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/security/pki"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -140,10 +141,8 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 		if !time.Now().Add(askAgain).Before(deadline) {
 			return Start{}, held
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, askAgain) != nil {
 			return Start{}, errors.Join(held, context.Cause(ctx))
-		case <-time.After(askAgain):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/format/rdb"
+	"github.com/redfleet/redfleet/internal/ha/health"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/systemd"
 )
@@ -144,18 +145,11 @@ func (f fact) reasons() (why []string) {
 	add(!shipped(f.unit.Fragment), "its unit %s does not belong to a package", f.unit.Fragment)
 	add(f.data != "", "%s", f.data)
 	add(f.askErr != nil, "it is running but cannot be checked for data (%v)", f.askErr)
-	add(f.use.keys > 0, "it holds %s", count(f.use.keys, "key"))
-	add(f.use.clients > 0, "it has %s", count(int64(f.use.clients), "client"))
-	add(f.use.replicas > 0, "it has %s", count(int64(f.use.replicas), "replica"))
+	add(f.use.keys > 0, "it holds %s", health.Count(int(f.use.keys), "key"))
+	add(f.use.clients > 0, "it has %s", health.Count(f.use.clients, "client"))
+	add(f.use.replicas > 0, "it has %s", health.Count(f.use.replicas, "replica"))
 	add(f.use.replica, "it is a replica of another server")
 	return append(why, f.settings.watches...)
-}
-
-func count(n int64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprintf("%d %s", n, what)
 }
 
 // shipped reports whether a unit file was installed by a package.

@@ -3,11 +3,9 @@ package preflight
 import (
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -96,5 +94,3 @@ func reason(argv []string, out []byte, err error) string {
 	}
 	return strings.Join(argv, " ") + ": " + said
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -120,7 +121,7 @@ func (in *Input) overridden(name, want string) string {
 		}
 	}
 	last, value := "", want
-	for _, base := range sortedKeys(files) {
+	for _, base := range slices.Sorted(maps.Keys(files)) {
 		text, err := in.read(files[base])
 		if err != nil {
 			continue // dangling symlink

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // answer is the outcome of a connection attempt.
@@ -88,10 +90,8 @@ func (in *Input) try(ctx context.Context, w *wayFact) {
 		if w.answer != refused || !time.Now().Before(until) {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, dialAgain) != nil {
 			return
-		case <-time.After(dialAgain):
 		}
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -236,7 +237,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 		tell("reporting", nil)
 		wait, outage = retryLeast, false
 		again.Reset(signEvery)
-		pause(ctx, reportGap)
+		_ = ctxtime.Sleep(ctx, reportGap) // await notices the cancellation
 	}
 }
 
@@ -286,15 +287,6 @@ func (p *Publisher) hear(what string, err error) {
 		return
 	}
 	p.Log.WithError(err).Warnf("%s failed; retrying, and the node keeps running unchanged", what)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
 
 // renew renews the session, forgetting it if expired, and reports whether Consul responded. A
