@@ -38,34 +38,34 @@ import (
 type agent struct {
 	environment
 
-	applier  *apply.Applier
-	observer *observe.Observer
-	pub      *publish.Publisher
-	offers   *offers
-	roles    *roles
-	gate     *gate
-	foreign  *foreign
-	ears     *ears
-	claims   *claims
-	exported exported
-	binaries deletedBinaries
+	applier    *apply.Applier
+	observer   *observe.Observer
+	pub        *publish.Publisher
+	updates    *goalUpdates
+	roles      *roleChecks
+	gate       *preflightGate
+	unmanaged  *unmanagedInstances
+	subscriber *sentinelSubscriber
+	claims     *claims
+	exported   metricsState
+	binaries   deletedBinaries
 
 	node    state.Node
 	goal    *fleet.Goal
 	problem string
 	// passwords holds the secrets by group ID.
-	passwords map[string]opened
+	passwords map[string]groupSecret
 	instances instanceStates
 	engines   engineInventory
 	// purged lists the purge operations already executed.
 	purged []string
-	// acted is when a step was last executed, and expectedAt when expected settings were last computed.
-	acted, expectedAt time.Time
+	// lastStepAt is when a step was last executed, and expectedAt when expected settings were last computed.
+	lastStepAt, expectedAt time.Time
 	// releaseAt is the earliest time of the next attempt to release a claim.
 	releaseAt time.Time
 }
 
-// environment holds the agent's settings and dependencies. prepare sets them, and all goroutines share them.
+// environment holds the agent's settings and dependencies. newAgent sets them, and all goroutines share them.
 type environment struct {
 	cfg      specfile.AgentConfig
 	log      logrus.FieldLogger
@@ -85,20 +85,20 @@ type environment struct {
 // Run runs the agent until ctx is canceled. It returns only errors that retrying cannot fix:
 // invalid configuration, an unusable key, or a name or address in use by another agent.
 func Run(ctx context.Context, o Options) error {
-	a, err := prepare(ctx, o)
+	a, err := newAgent(ctx, o)
 	if err != nil {
 		return err
 	}
 	defer a.close()
-	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, httpd.Secure(metrics.Handler(a.collect)))
+	server, err := a.roles.listen(ctx, a.outside.Network, a.cfg.HTTP, httpd.Secure(metrics.Handler(a.collectMetrics)))
 	if err != nil {
 		return err
 	}
-	server.listener = httpd.Either(server.listener, a.https())
+	server.listener = httpd.Either(server.listener, a.httpsConfig())
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return server.serve(ctx) })
 	group.Go(func() error { return a.pub.Run(ctx) })
-	group.Go(func() error { return a.watches(ctx) })
+	group.Go(func() error { return a.watchGoal(ctx) })
 	group.Go(func() error { return a.loop(ctx) })
 	group.Go(func() error { return a.survey(ctx) })
 	group.Go(func() error { return a.binaries.watch(ctx, a.units) })
@@ -108,17 +108,17 @@ func Run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// prepare builds the agent, so that setup errors occur before any instance is touched.
-func prepare(ctx context.Context, o Options) (*agent, error) {
+// newAgent builds the agent, so that setup errors occur before any instance is touched.
+func newAgent(ctx context.Context, o Options) (*agent, error) {
 	host := platform.For(o.Config)
 	a := &agent{
 		environment: environment{
 			cfg: o.Config, log: o.Log, keys: fleet.KeysOf(o.Config.Fleet), effects: effect.New(o.Hook), now: time.Now,
 			platform: host, outside: o.Outside.withDefaults(host),
 		},
-		offers: newOffers(), roles: &roles{}, foreign: &foreign{}, ears: newEars(o.Config.Node), passwords: map[string]opened{},
+		updates: newGoalUpdates(), roles: &roleChecks{}, unmanaged: &unmanagedInstances{}, subscriber: newSentinelSubscriber(o.Config.Node), passwords: map[string]groupSecret{},
 	}
-	a.claims, a.exported.version = newClaims(a.offers.wakeUp), o.Version
+	a.claims, a.exported.version = newClaims(a.updates.wakeUp), o.Version
 	boot, err := ulid.New(ulid.Timestamp(a.now()), a.outside.Random)
 	if err != nil {
 		return nil, err
@@ -132,10 +132,10 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 		return nil, err
 	}
 	if a.store, err = state.Open(a.cfg.StateDir); err != nil {
-		return nil, unwritable(err, a.cfg.StateDir)
+		return nil, explainReadOnly(err, a.cfg.StateDir)
 	}
 	a.store.Clock = a.outside.Clock
-	if err := a.remembered(ctx); err != nil {
+	if err := a.loadState(ctx); err != nil {
 		return nil, err
 	}
 	session, err := a.store.Session()
@@ -144,7 +144,7 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	access := a.cfg.Consul.Options()
 	access.Transport, access.Jitter, access.AnyServer = a.outside.Consul, a.outside.Jitter, true
-	access.OnError, access.OnBack = consul.Once(a.hearConsul), func() { a.pub.Anew() }
+	access.OnError, access.OnBack = consul.Once(a.handleConsulError), func() { a.pub.Anew() }
 	if a.client, err = consul.New(access); err != nil {
 		return nil, err
 	}
@@ -153,12 +153,12 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	}
 	a.gate = a.newGate()
 	engines := a.findEngines(ctx, nil, true)
-	a.engines.missedAt = a.now()
+	a.engines.searchedAt = a.now()
 	a.applier = &apply.Applier{
 		Node: a.cfg.Node, DataDir: a.cfg.DataDir, Bind: a.cfg.Bind, Engines: engines, Hosts: []string{a.cfg.Address, a.cfg.AnnounceHostname},
 		Templates: set, Store: a.store, Effects: a.effects, Network: redis.Network{Dialer: a.outside.Network},
 	}
-	if err := a.supervise(o.ConfigFile); err != nil {
+	if err := a.setUpSupervisor(o.ConfigFile); err != nil {
 		return nil, err
 	}
 	a.applier.Starter = a.units
@@ -176,8 +176,8 @@ func prepare(ctx context.Context, o Options) (*agent, error) {
 	return a, nil
 }
 
-// supervise creates the supervisor, unless Outside has one, and configures the applier for it.
-func (a *agent) supervise(configFile string) (err error) {
+// setUpSupervisor creates the supervisor, unless Outside has one, and configures the applier for it.
+func (a *agent) setUpSupervisor(configFile string) (err error) {
 	if a.outside.Supervisor != nil {
 		a.units, a.applier.UnitsFence = a.outside.Supervisor, a.platform.RunsBootFence()
 		return nil
@@ -189,8 +189,8 @@ func (a *agent) supervise(configFile string) (err error) {
 	return err
 }
 
-// unwritable adds advice to err if the agent's unit makes dir read-only.
-func unwritable(err error, dir string) error {
+// explainReadOnly adds advice to err if the agent's unit makes dir read-only.
+func explainReadOnly(err error, dir string) error {
 	if errors.Is(err, syscall.EROFS) {
 		return fmt.Errorf("%w; the path is read-only in the agent's unit: run systemctl edit redfleet-agent, and under [Service] add "+
 			"the line ReadWritePaths=%s", err, dir)
@@ -198,8 +198,8 @@ func unwritable(err error, dir string) error {
 	return err
 }
 
-// remembered loads the agent's identity and goal from disk, creating the identity if needed.
-func (a *agent) remembered(ctx context.Context) error {
+// loadState loads the agent's identity and goal from disk, creating the identity if needed.
+func (a *agent) loadState(ctx context.Context) error {
 	n, err := a.store.Node()
 	if err != nil {
 		return err
@@ -211,24 +211,24 @@ func (a *agent) remembered(ctx context.Context) error {
 			return err
 		}
 		n.Agent = id.String()
-		if err := a.keepNode(ctx, n); err != nil {
+		if err := a.saveNode(ctx, n); err != nil {
 			return err
 		}
 	}
 	goal, found, err := a.store.Goal()
 	if err != nil {
-		a.refuse(err.Error()) // wait for the goal from Consul
+		a.rejectGoal(err.Error()) // wait for the goal from Consul
 	} else if found {
 		a.goal = &goal
 	}
 	return nil
 }
 
-// hearConsul logs the failure or recovery of a watch. After a recovery it rechecks the node's
+// handleConsulError logs the failure or recovery of a watch. After a recovery it rechecks the node's
 // session, because Consul drops a failed Consul server together with its sessions (hazard K5).
-func (a *agent) hearConsul(what string, err error) {
+func (a *agent) handleConsulError(what string, err error) {
 	if strings.HasSuffix(what, a.keys.Goal(a.cfg.Node)) { // the only permanent watch
-		a.exported.hearsConsul.Store(err == nil)
+		a.exported.consulUp.Store(err == nil)
 	}
 	if err == nil {
 		a.log.Infof("%s is working again", what)
@@ -242,7 +242,7 @@ func (a *agent) hearConsul(what string, err error) {
 func (a *agent) close() {
 	a.gate.close()
 	a.claims.close()
-	a.ears.work.Wait()
+	a.subscriber.work.Wait()
 	a.observer.Close()
 	a.exported.instances.Set(nil)
 	if err := a.units.Close(); err != nil {

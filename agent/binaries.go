@@ -9,8 +9,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// binariesEvery is how often the agent checks which binaries the node's daemons run.
-const binariesEvery = 5 * time.Second
+// binaryCheckInterval is how often the agent checks which binaries the node's daemons run.
+const binaryCheckInterval = 5 * time.Second
 
 // daemonInspector is a Supervisor that also runs redfleet's daemons.
 type daemonInspector interface {
@@ -32,7 +32,7 @@ func (d *deletedBinaries) watch(ctx context.Context, units Supervisor) error {
 		return nil
 	}
 	for {
-		if ctxtime.Sleep(ctx, binariesEvery) != nil {
+		if ctxtime.Sleep(ctx, binaryCheckInterval) != nil {
 			return nil
 		}
 		if found, err := daemons.DaemonsWithDeletedBinary(ctx); err == nil { // the agent's loop reports an unreachable systemd

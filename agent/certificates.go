@@ -13,16 +13,16 @@ import (
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
-// A certificate is checked on any change, when renewal is due, and at least every certificateLook.
-// A failed check may have blocked the loop, so the retry waits for certificateAgain.
+// A certificate is checked on any change, when renewal is due, and at least every certificateCheckInterval.
+// A failed check may have blocked the loop, so the retry waits for certificateRetry.
 const (
-	certificateLook  = time.Minute
-	certificateAgain = 5 * time.Second
+	certificateCheckInterval = time.Minute
+	certificateRetry         = 5 * time.Second
 )
 
-// certificate caches the last check of an instance's certificate.
-type certificate struct {
-	of     certificateCase
+// certificateCheck caches the last check of an instance's certificate.
+type certificateCheck struct {
+	key    certificateKey
 	until  time.Time
 	report *fleet.CertificateReport
 	// unloaded is a certificate on disk that the sentinel invocation unloadedBy did not present.
@@ -32,35 +32,35 @@ type certificate struct {
 	failure    string
 }
 
-// certificateCase is the cache key of a certificate check.
-type certificateCase struct {
+// certificateKey is the cache key of a certificate check.
+type certificateKey struct {
 	trust      *pki.Trust
 	invocation string
 	addr       fleet.Addr
 	step       int
-	answers    bool
+	responds   bool
 }
 
-// seeCertificate renews the instance's certificate files, reloads them on a server, and adds the
+// checkCertificate renews the instance's certificate files, reloads them on a server, and adds the
 // presented certificate to s. No progress is stored, so it is safe to interrupt.
-func (a *agent) seeCertificate(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+func (a *agent) checkCertificate(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	c, issuer := &a.instances.of(g.ID).certificate, a.passwords[g.GroupID].Issuer
 	if issuer == nil || !g.TLS.Certified() || g.Assigned != fleet.Running || s.Facts.Identity != g.GroupID || s.Unmoved {
-		*c = certificate{}
+		*c = certificateCheck{}
 		return
 	}
-	now := certificateCase{issuer.Trust(), s.Facts.Unit.Invocation, g.Addr, g.TLS.Step, s.Info != nil || s.Sentinel != nil}
-	if c.of != now || !a.now().Before(c.until) {
-		*c = a.renew(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s, *c)
-		c.of = now
+	now := certificateKey{issuer.Trust(), s.Facts.Unit.Invocation, g.Addr, g.TLS.Step, s.Info != nil || s.Sentinel != nil}
+	if c.key != now || !a.now().Before(c.until) {
+		*c = a.renewCertificate(ctx, apply.Target{Goal: g, Password: a.passwords[g.GroupID].Shown, Issuer: issuer}, *s, *c)
+		c.key = now
 	}
 	s.Facts.Certificate = c.report
 }
 
-func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was certificate) certificate {
+func (a *agent) renewCertificate(ctx context.Context, t apply.Target, s observe.Seen, was certificateCheck) certificateCheck {
 	trust, holder := t.Issuer.Trust(), a.applier.Holder(t.Goal)
 	err := a.applier.Certify(ctx, t)
-	shown, unseen := a.shownBy(ctx, t, s)
+	shown, unseen := a.presentedCertificate(ctx, t, s)
 	if err == nil && shown != nil && t.Goal.Kind == fleet.KindRedis && trust.Due(holder, shown, a.now()) {
 		t.Redis, _ = a.observer.Connections(t.Goal.ID)
 		if s.Info == nil { // for example, the certificate expired while the agent was down
@@ -68,10 +68,10 @@ func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was c
 			defer t.Redis.Close()
 		}
 		if err = a.applier.LoadCertificate(ctx, t); err == nil {
-			shown, unseen = a.shownBy(ctx, t, s)
+			shown, unseen = a.presentedCertificate(ctx, t, s)
 		}
 	}
-	c, filed := certificate{until: a.now().Add(certificateAgain), unloaded: was.unloaded, unloadedBy: was.unloadedBy}, trust.Filed(holder, a.now())
+	c, filed := certificateCheck{until: a.now().Add(certificateRetry), unloaded: was.unloaded, unloadedBy: was.unloadedBy}, trust.Filed(holder, a.now())
 	if err == nil && unseen == nil && filed != nil {
 		c.until = a.nextRenewal(filed, shown)
 	}
@@ -96,7 +96,7 @@ func (a *agent) renew(ctx context.Context, t apply.Target, s observe.Seen, was c
 }
 
 func (a *agent) nextRenewal(certificates ...*x509.Certificate) time.Time {
-	wait := certificateLook
+	wait := certificateCheckInterval
 	for _, c := range certificates {
 		if c != nil && pki.RenewAt(c).After(a.now()) {
 			wait = min(wait, pki.RenewAt(c).Sub(a.now()))
@@ -105,9 +105,9 @@ func (a *agent) nextRenewal(certificates ...*x509.Certificate) time.Time {
 	return a.now().Add(wait)
 }
 
-// shownBy returns the certificate that an instance presents, or nil if it is down or uses
+// presentedCertificate returns the certificate that an instance presents, or nil if it is down or uses
 // plaintext.
-func (a *agent) shownBy(ctx context.Context, t apply.Target, s observe.Seen) (*x509.Certificate, error) {
+func (a *agent) presentedCertificate(ctx context.Context, t apply.Target, s observe.Seen) (*x509.Certificate, error) {
 	if s.Facts.Unit.State != fleet.UnitActive || t.Goal.Kind == fleet.KindSentinel && !t.Goal.TLS.Switched() {
 		return nil, nil
 	}

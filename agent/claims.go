@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// lookAlert is the poll interval after a failover claim, when a local replica may be promoted
+	// pollFailover is the poll interval after a failover claim, when a local replica may be promoted
 	// at any moment.
-	lookAlert = 15 * time.Millisecond
-	// alertFor limits polling at lookAlert. A requested failover reaches every sentinel within this
+	pollFailover = 15 * time.Millisecond
+	// fastPollFor limits polling at pollFailover. A requested failover reaches every sentinel within this
 	// time.
-	alertFor = 5 * time.Second
-	// vouchFor is how long a claim justifies a new master that its local sentinel does not name
+	fastPollFor = 5 * time.Second
+	// claimTrustFor is how long a claim justifies a new master that its local sentinel does not name
 	// yet. The sentinel running the failover sees the promotion within a second.
-	vouchFor = 10 * time.Second
+	claimTrustFor = 10 * time.Second
 )
 
 // claims caches the groups' failover claims from Consul. It is safe for concurrent use.
@@ -41,8 +41,8 @@ func newClaims(wake func()) *claims {
 	return &claims{wake: wake, seen: map[string]consul.Entry{}, stop: map[string]context.CancelFunc{}}
 }
 
-// follow watches the claims of groups and stops all other watches.
-func (c *claims) follow(ctx context.Context, client *consul.Client, keys fleet.Keys, groups []string) {
+// watchGroups watches the claims of groups and stops all other watches.
+func (c *claims) watchGroups(ctx context.Context, client *consul.Client, keys fleet.Keys, groups []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for group, stop := range c.stop {
@@ -75,8 +75,8 @@ func (c *claims) set(group string, e consul.Entry) {
 	}
 }
 
-// inForce returns the group's claim and its entry, and whether a session holds it.
-func (c *claims) inForce(g fleet.InstanceGoal) (fleet.Claim, consul.Entry, bool) {
+// active returns the group's claim and its entry, and whether a session holds it.
+func (c *claims) active(g fleet.InstanceGoal) (fleet.Claim, consul.Entry, bool) {
 	c.mu.Lock()
 	e := c.seen[g.Group]
 	c.mu.Unlock()
@@ -97,8 +97,8 @@ func (c *claims) close() {
 	c.work.Wait()
 }
 
-// watched returns the groups whose claims the node watches: Sentinel groups past bootstrap.
-func watched(goal fleet.Goal) []string {
+// watchedGroups returns the groups whose claims the node watches: Sentinel groups past bootstrap.
+func watchedGroups(goal fleet.Goal) []string {
 	var groups []string
 	for _, g := range goal.Instances {
 		if g.Monitor != nil && g.Seed == nil && !slices.Contains(groups, g.Group) {
@@ -108,56 +108,56 @@ func watched(goal fleet.Goal) []string {
 	return groups
 }
 
-// succeeded tracks how a failover claim affects a local server.
-type succeeded struct {
-	// claim is the ID of the last claim handled.
-	claim string
-	// Fast polling lasts until alert, while the server replicates from master.
-	alert  time.Time
-	master fleet.Addr
-	// old is the failed master that this server replaced. It justifies the role until vouched.
-	old     fleet.Addr
-	vouched time.Time
+// claimState tracks how a failover claim affects a local server.
+type claimState struct {
+	// id is the ID of the last claim handled.
+	id string
+	// Fast polling lasts until fastPollUntil, while the server replicates from master.
+	fastPollUntil time.Time
+	master        fleet.Addr
+	// oldMaster is the failed master that this server replaced. It justifies the role until trustedUntil.
+	oldMaster    fleet.Addr
+	trustedUntil time.Time
 }
 
-// heedClaims handles other agents' claims on the node's groups, and releases this agent's claims
+// handleClaims handles other agents' claims on the node's groups, and releases this agent's claims
 // once they are obsolete.
-func (a *agent) heedClaims(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
-	a.claims.follow(ctx, a.client, a.keys, watched(*a.goal))
+func (a *agent) handleClaims(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
+	a.claims.watchGroups(ctx, a.client, a.keys, watchedGroups(*a.goal))
 	for _, g := range a.goal.Instances {
 		if g.Kind != fleet.KindRedis || g.Monitor == nil {
 			continue
 		}
 		s := seen[g.ID]
-		claim, entry, held := a.claims.inForce(g)
+		claim, entry, held := a.claims.active(g)
 		if held && claim.Node != a.cfg.Node {
-			a.heed(g, s, claim)
+			a.handleClaim(g, s, claim)
 		}
 		if s.Info != nil && s.Info.Role == fleet.RoleReplica {
-			a.instances.of(g.ID).followed = s.Info.Master
+			a.instances.of(g.ID).lastMaster = s.Info.Master
 		}
-		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() && (over(g, s) || s.Info != nil && a.now().Sub(claim.At) > alertFor) {
-			a.release(ctx, g, entry)
+		if held && claim.Node == a.cfg.Node && entry.Session == a.pub.Session() && (claimObsolete(g, s) || s.Info != nil && a.now().Sub(claim.At) > fastPollFor) {
+			a.releaseClaim(ctx, g, entry)
 		}
 	}
 }
 
-// heed starts fast polling for a new claim, and records the server's promotion under it.
-func (a *agent) heed(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
+// handleClaim starts fast polling for a new claim, and records the server's promotion under it.
+func (a *agent) handleClaim(g fleet.InstanceGoal, s observe.Seen, claim fleet.Claim) {
 	in := a.instances.of(g.ID)
-	n := &in.succeeded
-	if n.claim != claim.ID {
-		*n = succeeded{claim: claim.ID, alert: a.now().Add(alertFor), master: claim.Master}
+	n := &in.claim
+	if n.id != claim.ID {
+		*n = claimState{id: claim.ID, fastPollUntil: a.now().Add(fastPollFor), master: claim.Master}
 		a.log.WithField("instance", g.ID).Infof("the agent on %s is requesting a failover from %s", claim.Node, claim.Master)
 	}
-	if s.Info != nil && s.Info.Role == fleet.RoleMaster && in.followed == claim.Master && n.old == (fleet.Addr{}) {
-		n.old, n.vouched = claim.Master, a.now().Add(vouchFor)
+	if s.Info != nil && s.Info.Role == fleet.RoleMaster && in.lastMaster == claim.Master && n.oldMaster == (fleet.Addr{}) {
+		n.oldMaster, n.trustedUntil = claim.Master, a.now().Add(claimTrustFor)
 	}
 }
 
-// over reports whether this agent's claim is obsolete: the GaveUp marker is cleared, or a majority
+// claimObsolete reports whether this agent's claim is obsolete: the GaveUp marker is cleared, or a majority
 // of sentinels name another master.
-func over(g fleet.InstanceGoal, s observe.Seen) bool {
+func claimObsolete(g fleet.InstanceGoal, s observe.Seen) bool {
 	if s.Facts.Problem != "" || s.Facts.Unit.State == "" {
 		return false
 	}
@@ -170,9 +170,9 @@ func over(g fleet.InstanceGoal, s observe.Seen) bool {
 	return s.Facts.Memory.GaveUp == converge.GaveUp{} || elsewhere >= fleet.Majority(len(g.Sentinels))
 }
 
-// release releases this node's claim. A later pass retries on failure.
-func (a *agent) release(ctx context.Context, g fleet.InstanceGoal, e consul.Entry) {
-	ctx, cancel := context.WithTimeout(ctx, claimPatience)
+// releaseClaim releases this node's claim. A later pass retries on failure.
+func (a *agent) releaseClaim(ctx context.Context, g fleet.InstanceGoal, e consul.Entry) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	if a.now().Before(a.releaseAt) {
 		return
@@ -183,18 +183,18 @@ func (a *agent) release(ctx context.Context, g fleet.InstanceGoal, e consul.Entr
 	}
 }
 
-// vouchedFor reports whether a claim explains why the local sentinel still names the old master.
-func (a *agent) vouchedFor(g fleet.InstanceGoal, named fleet.Addr) bool {
-	n := a.instances.of(g.ID).succeeded
-	return n.old != (fleet.Addr{}) && n.old == named && a.now().Before(n.vouched)
+// claimExplains reports whether a claim explains why the local sentinel still names the old master.
+func (a *agent) claimExplains(g fleet.InstanceGoal, named fleet.Addr) bool {
+	n := a.instances.of(g.ID).claim
+	return n.oldMaster != (fleet.Addr{}) && n.oldMaster == named && a.now().Before(n.trustedUntil)
 }
 
-// alert reports whether a local replica may be about to be promoted.
-func (a *agent) alert(seen map[fleet.InstanceID]observe.Seen) bool {
+// promotionImminent reports whether a local replica may be about to be promoted.
+func (a *agent) promotionImminent(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, g := range a.goal.Instances {
-		n := a.instances.of(g.ID).succeeded
+		n := a.instances.of(g.ID).claim
 		info := seen[g.ID].Info
-		if a.now().Before(n.alert) && info != nil && info.Role == fleet.RoleReplica && info.Master == n.master {
+		if a.now().Before(n.fastPollUntil) && info != nil && info.Role == fleet.RoleReplica && info.Master == n.master {
 			return true
 		}
 	}

@@ -17,27 +17,27 @@ import (
 
 // Report limits: drifted settings per instance, and bytes per value.
 const (
-	mostDrifted = 5
-	mostValue   = 60
+	maxDrifted    = 5
+	maxValueBytes = 60
 )
 
-// setBack is one attempt to revert a setting.
-type setBack struct {
+// revertDrift is one attempt to revert a setting.
+type revertAttempt struct {
 	name    string
 	at      time.Time
 	refused string
 }
 
-// byHand tracks an instance's manually changed settings. It is not persisted.
-type byHand struct {
-	// tries holds the attempts of the last hour.
-	tries []setBack
-	// left maps the settings reported as not reverted to the reason.
-	left map[string]string
+// driftState tracks an instance's manually changed settings. It is not persisted.
+type driftState struct {
+	// attempts holds the attempts of the last hour.
+	attempts []revertAttempt
+	// unreverted maps the settings reported as not reverted to the reason.
+	unreverted map[string]string
 }
 
-// seeDrift adds drift to the facts, and records one event per setting that cannot be reverted.
-func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.Drifted) {
+// checkDrift adds drift to the facts, and records one event per setting that cannot be reverted.
+func (a *agent) checkDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.Drifted) {
 	d := converge.Drift{Settings: server}
 	for _, one := range server {
 		s.Drift = append(s.Drift, one.Name)
@@ -48,27 +48,27 @@ func (a *agent) seeDrift(g fleet.InstanceGoal, s *observe.Seen, server []fleet.D
 	if s.Info != nil {
 		d.Used, d.Limit, d.Replicas = s.Info.UsedMemory-s.Info.Uncounted, s.Info.MaxMemory, len(s.Info.Replicas)
 	}
-	h := &a.instances.of(g.ID).byHand
-	if len(d.Settings) == 0 && h.left == nil {
+	h := &a.instances.of(g.ID).drift
+	if len(d.Settings) == 0 && h.unreverted == nil {
 		return
 	}
-	h.tries = slices.DeleteFunc(h.tries, func(t setBack) bool { return a.now().Sub(t.at) > time.Hour })
+	h.attempts = slices.DeleteFunc(h.attempts, func(t revertAttempt) bool { return a.now().Sub(t.at) > time.Hour })
 	d.Times, d.Refused = map[string]int{}, map[string]string{}
-	for _, t := range h.tries {
+	for _, t := range h.attempts {
 		d.Times[t.name]++
 		d.Refused[t.name] = t.refused
 	}
 	s.Facts.Drift = d
-	told := h.left
-	h.left = nil
+	told := h.unreverted
+	h.unreverted = nil
 	for _, one := range converge.Drifted(&g, s.Facts) {
 		if one.Left == "" {
 			continue
 		}
-		if h.left == nil {
-			h.left = map[string]string{}
+		if h.unreverted == nil {
+			h.unreverted = map[string]string{}
 		}
-		if h.left[one.Name] = one.Left; told[one.Name] != one.Left {
+		if h.unreverted[one.Name] = one.Left; told[one.Name] != one.Left {
 			a.pub.Tell(fleet.Event{Group: g.Group, Why: one.Left,
 				What: fmt.Sprintf("%s on %s keeps %s %q, which is not reverted to %q", g.ID, a.cfg.Node, one.Name, one.Is, one.Want)})
 		}
@@ -108,32 +108,32 @@ func sentinelDrift(want *fleet.Monitor, is redis.Instance) (drift []string) {
 	return drift
 }
 
-// reportedByHand returns the drifted settings, truncated to the report limits.
-func reportedByHand(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
+// driftReport returns the drifted settings, truncated to the report limits.
+func driftReport(g fleet.InstanceGoal, s observe.Seen) []fleet.Drifted {
 	short := func(value string) string {
-		if len(value) > mostValue {
-			return strings.ToValidUTF8(value[:mostValue], "") + "…"
+		if len(value) > maxValueBytes {
+			return strings.ToValidUTF8(value[:maxValueBytes], "") + "…"
 		}
 		return value
 	}
 	all := converge.Drifted(&g, s.Facts)
-	all = all[:min(len(all), mostDrifted)]
+	all = all[:min(len(all), maxDrifted)]
 	for i, d := range all {
 		all[i].Is, all[i].Want = short(d.Is), short(d.Want)
 	}
 	return all
 }
 
-// setBack reverts drifted settings. It reverts maxmemory first, so that a reverted policy does not
+// revertDrift reverts drifted settings. It reverts maxmemory first, so that a reverted policy does not
 // evict keys to meet the drifted limit.
-func (a *agent) setBack(ctx context.Context, s converge.Step, t apply.Target) error {
+func (a *agent) revertDrift(ctx context.Context, s converge.Step, t apply.Target) error {
 	defer a.observer.DriftAnew(s.Instance)
 	if i := slices.IndexFunc(s.Drift, func(d fleet.Drifted) bool { return d.Name == "maxmemory" }); i >= 0 {
 		s.Drift = s.Drift[i : i+1]
 	}
 	for _, d := range s.Drift {
 		done, err := a.applier.SetBack(ctx, d, t)
-		try := setBack{name: d.Name, at: a.now()}
+		try := revertAttempt{name: d.Name, at: a.now()}
 		switch {
 		case done:
 			what := fmt.Sprintf("%s on %s: reverted %s from %q to %q", s.Instance, a.cfg.Node, d.Name, d.Is, d.Want)
@@ -144,8 +144,8 @@ func (a *agent) setBack(ctx context.Context, s converge.Step, t apply.Target) er
 		default:
 			return err
 		}
-		h := &a.instances.of(s.Instance).byHand
-		h.tries = append(h.tries, try)
+		h := &a.instances.of(s.Instance).drift
+		h.attempts = append(h.attempts, try)
 		if err != nil {
 			return err
 		}

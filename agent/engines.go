@@ -11,16 +11,16 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/engine"
 )
 
-// enginesAgain is the minimum interval between engine searches.
-const enginesAgain = time.Minute
+// engineSearchInterval is the minimum interval between engine searches.
+const engineSearchInterval = time.Minute
 
 // engineInventory tracks the searches for engines. The engines that were found are in the applier.
 type engineInventory struct {
 	reports []fleet.EngineReport
-	// missedAt is the time of the last search for missing engines, and otherAt of the last version
+	// searchedAt is the time of the last search for missing engines, and versionsCheckedAt of the last version
 	// check of all engines.
-	missedAt, otherAt time.Time
-	beside            beside
+	searchedAt, versionsCheckedAt time.Time
+	extra                         extraEngines
 }
 
 // findEngines detects the installed engines and updates their reports. Detection runs the binary,
@@ -62,18 +62,18 @@ func (a *agent) findEngine(ctx context.Context, name string) (engine.Engine, err
 	return a.outside.FindEngine(ctx, name, a.enginePath(name))
 }
 
-// renewEngines detects newly installed engines and, if upgraded is set, version changes.
-func (a *agent) renewEngines(ctx context.Context, upgraded bool) {
-	last := &a.engines.missedAt
+// refreshEngines detects newly installed engines and, if upgraded is set, version changes.
+func (a *agent) refreshEngines(ctx context.Context, upgraded bool) {
+	last := &a.engines.searchedAt
 	if upgraded {
-		last = &a.engines.otherAt
+		last = &a.engines.versionsCheckedAt
 	}
-	if a.now().Sub(*last) < enginesAgain {
+	if a.now().Sub(*last) < engineSearchInterval {
 		return
 	}
 	*last = a.now()
 	found := a.findEngines(ctx, a.applier.Engines, upgraded)
-	if maps.EqualFunc(found, a.applier.Engines, sameProgram) {
+	if maps.EqualFunc(found, a.applier.Engines, sameBinary) {
 		return
 	}
 	a.applier.Upgraded(found, a.applier.Beside)
@@ -88,7 +88,7 @@ func (a *agent) sameEngine(ctx context.Context, g fleet.InstanceGoal, running st
 		return found && e.Version.String() == running
 	}
 	if !same() {
-		a.renewEngines(ctx, true)
+		a.refreshEngines(ctx, true)
 	}
 	return same()
 }

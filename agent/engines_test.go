@@ -28,7 +28,7 @@ func TestEnginesThatCome(t *testing.T) {
 			return engine.Engine{Name: name, Version: semver.MustParse(version)}, nil
 		}
 	}
-	a.applier.Engines, a.engines.missedAt = a.findEngines(t.Context(), nil, true), now
+	a.applier.Engines, a.engines.searchedAt = a.findEngines(t.Context(), nil, true), now
 	for _, step := range []struct {
 		name string
 		does func()
@@ -38,15 +38,15 @@ func TestEnginesThatCome(t *testing.T) {
 		reported string
 	}{
 		{"a second later", func() { versions[fleet.EngineRedis] = "7.0.15" }, "", time.Second, ""},
-		{"it is installed", func() {}, "", enginesAgain, "7.0.15"},
-		{"it is upgraded, and its server runs on", func() { versions[fleet.EngineRedis] = "8.0.0" }, "7.0.15", enginesAgain, "7.0.15"},
-		{"its server is started again", func() {}, "8.0.0", enginesAgain, "8.0.0"},
-		{"the machine is busy", func() { slow = true }, "7.0.15", enginesAgain, "8.0.0"},
-		{"it is removed", func() { slow = false; clear(versions) }, "7.0.15", enginesAgain, ""},
+		{"it is installed", func() {}, "", engineSearchInterval, "7.0.15"},
+		{"it is upgraded, and its server runs on", func() { versions[fleet.EngineRedis] = "8.0.0" }, "7.0.15", engineSearchInterval, "7.0.15"},
+		{"its server is started again", func() {}, "8.0.0", engineSearchInterval, "8.0.0"},
+		{"the machine is busy", func() { slow = true }, "7.0.15", engineSearchInterval, "8.0.0"},
+		{"it is removed", func() { slow = false; clear(versions) }, "7.0.15", engineSearchInterval, ""},
 	} {
 		step.does()
 		now = now.Add(step.passes)
-		a.renewEngines(t.Context(), false)
+		a.refreshEngines(t.Context(), false)
 		if step.runs != "" {
 			same := a.sameEngine(t.Context(), fleet.InstanceGoal{Engine: fleet.EngineRedis}, step.runs)
 			if same != (step.runs == step.reported) {

@@ -8,11 +8,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// tellMembers records an event for a successful membership, renumbering or restart step.
-func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
+// recordMemberEvent records an event for a successful membership, renumbering or restart step.
+func (a *agent) recordMemberEvent(g fleet.InstanceGoal, s converge.Step, err error) {
 	what := map[converge.Kind]string{
 		converge.Renumber: "was configured with the new addresses and starts with them", converge.Repoint: "uses the new addresses",
-		converge.Retire: "was stopped and stays down; its files are kept", converge.Release: released(g, s), converge.Forget: "was reset to rediscover its peers",
+		converge.Retire: "was stopped and stays down; its files are kept", converge.Release: releasedText(g, s), converge.Forget: "was reset to rediscover its peers",
 		converge.Promote: "is down, and " + s.Master.String() + " was asked to take over", converge.Replicate: "was assigned to a master", converge.ResetReplica: "was reset to an empty master",
 		converge.EndStranded: "was stopped for a restart", converge.Restart: "was stopped for a restart",
 	}[s.Kind]
@@ -21,8 +21,8 @@ func (a *agent) tellMembers(g fleet.InstanceGoal, s converge.Step, err error) {
 	}
 }
 
-// released returns the event text for a released instance directory.
-func released(g fleet.InstanceGoal, s converge.Step) string {
+// releasedText returns the event text for a released instance directory.
+func releasedText(g fleet.InstanceGoal, s converge.Step) string {
 	if g.Cluster != nil && g.Cluster.Left {
 		return "no longer belongs to a group; its directory was set aside with all its files"
 	}
@@ -32,8 +32,8 @@ func released(g fleet.InstanceGoal, s converge.Step) string {
 	return "no longer belongs to a group; it had no data, and its directory was released"
 }
 
-// started returns the event text for a restarted instance.
-func started(g fleet.InstanceGoal, s converge.Step) string {
+// restartedText returns the event text for a restarted instance.
+func restartedText(g fleet.InstanceGoal, s converge.Step) string {
 	switch {
 	case g.Kind == fleet.KindSentinel:
 		return string(g.ID) + " restarted"
@@ -46,51 +46,51 @@ func started(g fleet.InstanceGoal, s converge.Step) string {
 	}
 }
 
-// tellHeld records why a previously started instance stays down, once per reason.
-func (a *agent) tellHeld(seen map[fleet.InstanceID]observe.Seen, out converge.Outcome) {
+// reportBlocked records why a previously started instance stays down, once per reason.
+func (a *agent) reportBlocked(seen map[fleet.InstanceID]observe.Seen, out converge.Outcome) {
 	for _, g := range a.goal.Instances {
 		in, s, why := a.instances.of(g.ID), seen[g.ID], out.Reasons[g.ID]
 		if s.Facts.Unit.State == "" {
 			continue // the supervisor query failed
 		}
-		if a.tellSeries(g, s, out) {
+		if a.reportCrashLoop(g, s, out) {
 			continue
 		}
 		if s.Facts.Unit.State == fleet.UnitActive || !s.Facts.Memory.Started {
 			why = ""
 		}
-		if why == in.held {
+		if why == in.blockedReason {
 			continue
 		}
 		if a.applier.UnitsFence && s.Facts.Unit.State == fleet.UnitActive {
 			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "systemd started it, and the boot fence allowed the start"})
 		}
-		in.held = why
+		in.blockedReason = why
 		if why != "" {
-			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is down" + exitOf(s), Why: why})
+			a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is down" + exitSuffix(s), Why: why})
 		}
 	}
 }
 
-// tellSeries reports whether an instance is in a crash loop. It records events only when the loop
+// reportCrashLoop reports whether an instance is in a crash loop. It records events only when the loop
 // begins and ends, so that the restarts do not displace other groups' events.
-func (a *agent) tellSeries(g fleet.InstanceGoal, s observe.Seen, out converge.Outcome) bool {
+func (a *agent) reportCrashLoop(g fleet.InstanceGoal, s observe.Seen, out converge.Outcome) bool {
 	in := a.instances.of(g.ID)
 	switch {
-	case in.series && s.Facts.Memory.Tries == converge.Tries{}:
-		in.series, in.held = false, ""
+	case in.crashLooping && s.Facts.Memory.Tries == converge.Tries{}:
+		in.crashLooping, in.blockedReason = false, ""
 		a.pub.Tell(fleet.Event{Group: g.Group, What: string(g.ID) + " is running again", Why: "it no longer exits at startup"})
-	case !in.series && out.Rules[g.ID] == converge.RuleEndsAtStart:
-		in.series = true
-		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s keeps exiting at startup%s", g.ID, a.cfg.Node, exitOf(s)), Why: out.Reasons[g.ID]})
+	case !in.crashLooping && out.Rules[g.ID] == converge.RuleEndsAtStart:
+		in.crashLooping = true
+		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s keeps exiting at startup%s", g.ID, a.cfg.Node, exitSuffix(s)), Why: out.Reasons[g.ID]})
 	}
-	return in.series
+	return in.crashLooping
 }
 
-// cameShort returns an event if a master restarted with fewer keys than a replica had, which the
+// keyLossEvent returns an event if a master restarted with fewer keys than a replica had, which the
 // replica loses when it syncs. The data files cannot reveal such a loss, for example after a power
 // failure. A 1% margin allows for expired keys.
-func cameShort(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event, short bool) {
+func keyLossEvent(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event, short bool) {
 	was, has := s.Facts.Memory.Beside, s.Info.Keys
 	if s.Info.Role != fleet.RoleMaster || was.Keys-has <= was.Keys/100 {
 		return e, false
@@ -99,7 +99,7 @@ func cameShort(g fleet.InstanceGoal, node string, s observe.Seen) (e fleet.Event
 		Why: "the other keys were not on its disk; those that had not expired are lost when the replicas sync"}, true
 }
 
-func exitOf(s observe.Seen) string {
+func exitSuffix(s observe.Seen) string {
 	if s.Facts.Unit.Exit == "" {
 		return ""
 	}

@@ -10,23 +10,23 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// drift compares a running server with its rendered configuration. Template errors are left for the
+// serverDrift compares a running server with its rendered configuration. Template errors are left for the
 // next start to report.
-func (a *agent) drift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []fleet.Drifted {
+func (a *agent) serverDrift(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, password secret.Password) []fleet.Drifted {
 	if s.Info == nil || s.Info.Loading || s.Unmoved || !a.sameEngine(ctx, g, s.Info.Version) {
 		return nil
 	}
 	e := &a.instances.of(g.ID).expected
-	if e.values == nil || e.partial && a.now().Sub(e.at) > e.wait && a.now().Sub(a.expectedAt) > expectAgain {
+	if e.values == nil || e.partial && a.now().Sub(e.at) > e.wait && a.now().Sub(a.expectedAt) > expectationBackoff {
 		a.expectedAt = a.now()
-		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.rotated(g), Password: password})
+		values, err := a.applier.Expected(ctx, apply.Target{Goal: g, Rotated: a.credentials(g), Password: password})
 		if values == nil {
 			return nil
 		}
 		if err != nil {
 			a.log.WithError(err).Warnf("cannot determine the expected settings of %s from the spec", g.ID)
 		}
-		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectAgain, 2*e.wait)}
+		*e = expectation{values: values, at: a.now(), partial: err != nil, wait: max(expectationBackoff, 2*e.wait)}
 	}
 	return withoutSite(s, a.observer.Drift(ctx, g.ID, e.values))
 }
@@ -40,6 +40,6 @@ type expectation struct {
 	wait    time.Duration
 }
 
-// expectAgain is the initial backoff for a partial expectation, doubled on each retry. It is also
+// expectationBackoff is the initial backoff for a partial expectation, doubled on each retry. It is also
 // the minimum interval between any two retries, which block the loop.
-const expectAgain = time.Minute
+const expectationBackoff = time.Minute

@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// preflightAgain is the retry interval of a failed preflight, so that fixes are detected
+// preflightRetry is the retry interval of a failed preflight, so that fixes are detected
 // automatically.
-const preflightAgain = 5 * time.Second
+const preflightRetry = 5 * time.Second
 
-// gate blocks new instances until preflight passes, once per goal that adds any. It never blocks a
+// preflightGate blocks new instances until preflight passes, once per goal that adds any. It never blocks a
 // previously started instance (promise fail-static). The main loop owns it; only the check runs in
 // the background.
-type gate struct {
+type preflightGate struct {
 	check func(ctx context.Context, goal fleet.Goal) preflight.Document
 	wake  func()
 	now   func() time.Time
@@ -32,24 +32,24 @@ type gate struct {
 	// reason explains the block, and names lists the failed checks. Both are empty before the first
 	// result.
 	reason, names string
-	again         time.Time
+	retryAt       time.Time
 	// running receives the result of the current check. It is nil if none is running.
-	running chan verdict
+	running chan preflightResult
 	work    sync.WaitGroup
 }
 
-// verdict is the preflight result for one goal.
-type verdict struct {
+// preflightResult is the preflight result for one goal.
+type preflightResult struct {
 	epoch    uint64
 	document preflight.Document
 }
 
 // newGate returns the agent's gate, or nil if the platform requires no preflight.
-func (a *agent) newGate() *gate {
+func (a *agent) newGate() *preflightGate {
 	if !a.platform.RequiresPreflight() {
 		return nil
 	}
-	g := &gate{now: a.now, wake: a.offers.wakeUp, check: a.outside.Preflight}
+	g := &preflightGate{now: a.now, wake: a.updates.wakeUp, check: a.outside.Preflight}
 	if g.check == nil {
 		g.check = a.preflight
 	}
@@ -57,8 +57,8 @@ func (a *agent) newGate() *gate {
 }
 
 func (a *agent) preflight(ctx context.Context, goal fleet.Goal) preflight.Document {
-	a.foreign.asking.Lock()
-	defer a.foreign.asking.Unlock()
+	a.unmanaged.probing.Lock()
+	defer a.unmanaged.probing.Unlock()
 	a.clearDistro(ctx, goal)
 	return preflight.Run(ctx, preflight.ForAgent(ctx, a.cfg, goal, a.client), a.cfg.PreflightIgnore)
 }
@@ -75,21 +75,21 @@ func (a *agent) clearDistro(ctx context.Context, goal fleet.Goal) {
 	}
 }
 
-// hold removes the steps of new instances from out until preflight passes, and returns the reason.
+// blockNew removes the steps of new instances from out until preflight passes, and returns the reason.
 // To limit events, tell is true only if the set of failed checks changed; their details may differ
 // on every run.
-func (g *gate) hold(ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome) (reason string, tell bool) {
+func (g *preflightGate) blockNew(ctx context.Context, goal fleet.Goal, facts converge.Facts, out *converge.Outcome) (reason string, tell bool) {
 	if g == nil {
 		return "", false
 	}
 	fresh := newInstances(facts, out.Steps)
 	before := g.names
-	g.take()
+	g.collectResult()
 	if len(fresh) == 0 {
 		return "", false
 	}
 	if g.epoch != goal.Epoch {
-		g.epoch, g.passed, g.again = goal.Epoch, false, time.Time{}
+		g.epoch, g.passed, g.retryAt = goal.Epoch, false, time.Time{}
 	}
 	if g.passed {
 		return "", false
@@ -120,41 +120,41 @@ func newInstances(facts converge.Facts, steps []converge.Step) map[fleet.Instanc
 	return fresh
 }
 
-// take collects the result of a finished check, if any.
-func (g *gate) take() {
+// collectResult collects the result of a finished check, if any.
+func (g *preflightGate) collectResult() {
 	select {
 	case v := <-g.running:
 		g.running = nil
-		g.reason, g.names = refusal(v.document)
+		g.reason, g.names = preflightFailure(v.document)
 		if v.epoch == g.epoch {
-			g.passed, g.again = v.document.OK, g.now().Add(preflightAgain)
+			g.passed, g.retryAt = v.document.OK, g.now().Add(preflightRetry)
 		}
 	default:
 	}
 }
 
 // start starts a check if one is due and none is running.
-func (g *gate) start(ctx context.Context, goal fleet.Goal) {
-	if g.running != nil || g.now().Before(g.again) {
+func (g *preflightGate) start(ctx context.Context, goal fleet.Goal) {
+	if g.running != nil || g.now().Before(g.retryAt) {
 		return
 	}
-	done := make(chan verdict, 1)
+	done := make(chan preflightResult, 1)
 	g.running = done
 	g.work.Go(func() {
-		done <- verdict{goal.Epoch, g.check(ctx, goal)}
+		done <- preflightResult{goal.Epoch, g.check(ctx, goal)}
 		g.wake()
 	})
 }
 
 // close waits for a running check, whose context must be canceled.
-func (g *gate) close() {
+func (g *preflightGate) close() {
 	if g != nil {
 		g.work.Wait()
 	}
 }
 
-// refusal returns the preflight errors as one sentence, and the names of the failed checks.
-func refusal(d preflight.Document) (reason, names string) {
+// preflightFailure returns the preflight errors as one sentence, and the names of the failed checks.
+func preflightFailure(d preflight.Document) (reason, names string) {
 	var parts []string
 	for _, c := range d.Checks {
 		if c.Status == preflight.Error {

@@ -18,7 +18,7 @@ const (
 
 // gateRig wraps a gate whose check blocks until the test supplies a result.
 type gateRig struct {
-	gate  *gate
+	gate  *preflightGate
 	ends  chan preflight.Document
 	woken chan struct{}
 	now   time.Time
@@ -26,7 +26,7 @@ type gateRig struct {
 
 func newGateRig(t *testing.T) *gateRig {
 	r := &gateRig{ends: make(chan preflight.Document), woken: make(chan struct{}, 1), now: time.Unix(1e9, 0)}
-	r.gate = &gate{
+	r.gate = &preflightGate{
 		now: func() time.Time { return r.now }, wake: func() { r.woken <- struct{}{} },
 		check: func(ctx context.Context, _ fleet.Goal) preflight.Document {
 			select {
@@ -49,7 +49,7 @@ func (r *gateRig) pass(ctx context.Context, epoch uint64) (through, reason strin
 	out := converge.Outcome{Reasons: map[fleet.InstanceID]string{}, Steps: []converge.Step{
 		{Kind: converge.Install, Instance: newOne}, {Kind: converge.StartRedis, Instance: oldOne},
 	}}
-	_, tell = r.gate.hold(ctx, fleet.Goal{Epoch: epoch}, facts, &out)
+	_, tell = r.gate.blockNew(ctx, fleet.Goal{Epoch: epoch}, facts, &out)
 	for _, s := range out.Steps {
 		through += " " + string(s.Instance)
 	}
@@ -84,11 +84,11 @@ func TestGate(t *testing.T) {
 	r.end("disk", "ports")
 	expect("errors", 1, only, "disk: found (do); ports: found (do)", true)
 	expect("told once", 1, only, "disk: found", false)
-	r.now = r.now.Add(preflightAgain)
+	r.now = r.now.Add(preflightRetry)
 	expect("checked again", 1, only, "disk: found", false)
 	r.end("disk")
 	expect("other errors are told", 1, only, "disk: found", true)
-	r.now = r.now.Add(preflightAgain)
+	r.now = r.now.Add(preflightRetry)
 	expect("checked a third time", 1, only, "disk: found", false)
 	r.end()
 	expect("fixed", 1, both, "", false)
@@ -103,9 +103,9 @@ func TestGate(t *testing.T) {
 
 // TestNoGate checks that a nil gate, used without systemd, blocks nothing.
 func TestNoGate(t *testing.T) {
-	var none *gate
+	var none *preflightGate
 	out := converge.Outcome{Steps: []converge.Step{{Kind: converge.Install, Instance: newOne}}}
-	if _, tell := none.hold(t.Context(), fleet.Goal{}, converge.Facts{}, &out); tell || len(out.Steps) != 1 {
+	if _, tell := none.blockNew(t.Context(), fleet.Goal{}, converge.Facts{}, &out); tell || len(out.Steps) != 1 {
 		t.Errorf("%d steps are left, tell %v", len(out.Steps), tell)
 	}
 	none.close()

@@ -14,10 +14,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// offer is the latest state of the goal and control watches.
-type offer struct {
-	goal    told[fleet.Goal]
-	control told[fleet.Control]
+// goalUpdate is the latest state of the goal and control watches.
+type goalUpdate struct {
+	goal    watchedRecord[fleet.Goal]
+	control watchedRecord[fleet.Control]
 	// controlGone is set only if Consul confirmed that the control record is missing, never for
 	// lack of a response (hazard K5).
 	controlGone bool
@@ -25,50 +25,50 @@ type offer struct {
 	goalRead bool
 }
 
-// told is a watched record, decoded once rather than on every pass.
-type told[T any] struct {
-	// there is set if the key has a value. Watched keys are created empty.
-	there  bool
-	record T
-	index  uint64
-	err    error
+// watchedRecord is a watched record, decoded once rather than on every pass.
+type watchedRecord[T any] struct {
+	// present is set if the key has a value. Watched keys are created empty.
+	present bool
+	record  T
+	index   uint64
+	err     error
 }
 
-func tell[T any](e consul.Entry) (t told[T]) {
+func decodeWatched[T any](e consul.Entry) (t watchedRecord[T]) {
 	t.index = e.Index
-	if t.there = len(e.Value) > 0; t.there {
+	if t.present = len(e.Value) > 0; t.present {
 		t.record, t.err = records.Decode[T](e.Key, e.Value)
 	}
 	return t
 }
 
-// counts reports whether the goal's plan is committed, so that the control record is irrelevant
+// committed reports whether the goal's plan is committed, so that the control record is irrelevant
 // until the next goal.
-func (o offer) counts() bool {
+func (o goalUpdate) committed() bool {
 	if o.control.err != nil || o.controlGone || o.control.record.FleetID == "" {
 		return false
 	}
-	return !o.goal.there || o.goal.err == nil && o.goal.record.FleetID == o.control.record.FleetID && o.goal.record.Epoch <= o.control.record.Committed
+	return !o.goal.present || o.goal.err == nil && o.goal.record.FleetID == o.control.record.FleetID && o.goal.record.Epoch <= o.control.record.Committed
 }
 
 // goalMayBeLost reports whether the control record commits the goal although it was written neither with nor after
 // it. Consul was then restored in between, and the goal's watch waits for an index that no longer exists (hazard K4).
-func (o offer) goalMayBeLost() bool {
+func (o goalUpdate) goalMayBeLost() bool {
 	together := o.control.index == o.goal.index && o.control.record.Committed == o.goal.record.Epoch
-	return o.goal.there && o.counts() && o.control.index <= o.goal.index && !together
+	return o.goal.present && o.committed() && o.control.index <= o.goal.index && !together
 }
 
-// watches feeds a.offers from blocking queries on the goal and the control record. The latter
+// watchGoal feeds a.offers from blocking queries on the goal and the control record. The latter
 // changes with every plan for any node, so it is watched only until the goal is committed.
-func (a *agent) watches(ctx context.Context) error {
+func (a *agent) watchGoal(ctx context.Context) error {
 	done, changed := make(chan error, 2), make(chan struct{}, 1)
 	go func() {
 		done <- a.client.WatchKey(ctx, a.keys.Goal(a.cfg.Node), func(e consul.Entry, found bool) {
-			a.exported.hearsConsul.Store(true)
+			a.exported.consulUp.Store(true)
 			if !found {
 				a.pub.Recheck() // Consul may have lost its state, including the session (K5)
 			}
-			a.offers.set(func(o *offer) { o.goal, o.goalRead = tell[fleet.Goal](e), true })
+			a.updates.set(func(o *goalUpdate) { o.goal, o.goalRead = decodeWatched[fleet.Goal](e), true })
 			select {
 			case changed <- struct{}{}:
 			default:
@@ -78,36 +78,36 @@ func (a *agent) watches(ctx context.Context) error {
 	go func() {
 		var rechecked uint64 // a goal that was imported manually keeps looking lost
 		done <- a.client.FollowKey(ctx, a.keys.Control(), changed, func(e consul.Entry, found bool) (more bool) {
-			a.offers.set(func(o *offer) { o.control, o.controlGone = tell[fleet.Control](e), !found })
-			o := a.offers.get()
+			a.updates.set(func(o *goalUpdate) { o.control, o.controlGone = decodeWatched[fleet.Control](e), !found })
+			o := a.updates.get()
 			if o.goalMayBeLost() && rechecked != o.goal.index {
 				rechecked = o.goal.index
 				a.client.LookAgain()
 			}
-			return !o.counts()
+			return !o.committed()
 		})
 	}()
 	err := <-done
 	return errors.Join(err, <-done)
 }
 
-// consider accepts the goal in Consul if it is valid and committed. Otherwise the previous goal
+// reviewGoal accepts the goal in Consul if it is valid and committed. Otherwise the previous goal
 // stays in effect, and the report explains any refusal.
-func (a *agent) consider(ctx context.Context) {
-	o := a.offers.get()
+func (a *agent) reviewGoal(ctx context.Context) {
+	o := a.updates.get()
 	if a.diverged(o) {
-		a.refuse(fleet.GoalDiverged)
+		a.rejectGoal(fleet.GoalDiverged)
 		return
 	}
-	if !o.goal.there || !o.control.there {
+	if !o.goal.present || !o.control.present {
 		return // not written yet, or Consul is empty: keep the last goal (K5)
 	}
 	switch {
 	case o.goal.err != nil:
-		a.refuse(fmt.Sprintf("rejected the goal in Consul and kept the previous one: %v", o.goal.err))
+		a.rejectGoal(fmt.Sprintf("rejected the goal in Consul and kept the previous one: %v", o.goal.err))
 		return
 	case o.control.err != nil:
-		a.refuse(fmt.Sprintf("rejected the control record in Consul: %v", o.control.err))
+		a.rejectGoal(fmt.Sprintf("rejected the control record in Consul: %v", o.control.err))
 		return
 	}
 	goal := o.goal.record
@@ -126,7 +126,7 @@ func (a *agent) consider(ctx context.Context) {
 	}
 	switch verdict {
 	case state.Refuse:
-		a.refuse(reason)
+		a.rejectGoal(reason)
 	case state.Wait:
 		a.problem = ""
 	case state.Take:
@@ -136,21 +136,21 @@ func (a *agent) consider(ctx context.Context) {
 		if a.goal != nil && reflect.DeepEqual(*a.goal, goal) && a.node.Epoch == goal.Epoch && a.node.FleetID == goal.FleetID {
 			return
 		}
-		if err := a.take(ctx, goal); err != nil {
-			a.refuse(fmt.Sprintf("cannot save goal %d to disk: %v", goal.Epoch, err))
+		if err := a.acceptGoal(ctx, goal); err != nil {
+			a.rejectGoal(fmt.Sprintf("cannot save goal %d to disk: %v", goal.Epoch, err))
 		}
 	}
 }
 
-func (a *agent) refuse(reason string) {
+func (a *agent) rejectGoal(reason string) {
 	if a.problem != reason {
 		a.log.Error(reason)
 	}
 	a.problem = reason
 }
 
-// take persists the goal and its epoch, and then makes it current.
-func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
+// acceptGoal persists the goal and its epoch, and then makes it current.
+func (a *agent) acceptGoal(ctx context.Context, goal fleet.Goal) error {
 	if err := a.applier.NoteAddresses(ctx, a.goal, goal); err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 	}
 	next := a.node
 	next.FleetID, next.Epoch = goal.FleetID, goal.Epoch
-	if err := a.keepNode(ctx, next); err != nil {
+	if err := a.saveNode(ctx, next); err != nil {
 		return err
 	}
 	a.forgetRoles(goal)
@@ -175,16 +175,16 @@ func (a *agent) take(ctx context.Context, goal fleet.Goal) error {
 func (a *agent) forgetRoles(next fleet.Goal) {
 	for id, in := range a.instances {
 		same := func(g fleet.InstanceGoal) bool {
-			was, known := a.instance(id)
+			was, known := a.instanceGoal(id)
 			return g.ID == id && known && g.GroupID == was.GroupID
 		}
 		if !slices.ContainsFunc(next.Instances, same) {
-			in.lastRole, in.followed = "", fleet.Addr{}
+			in.lastRole, in.lastMaster = "", fleet.Addr{}
 		}
 	}
 }
 
-func (a *agent) keepNode(ctx context.Context, n state.Node) error {
+func (a *agent) saveNode(ctx context.Context, n state.Node) error {
 	if err := a.effects.Do(ctx, LabelNode, func(context.Context) error { return a.store.SaveNode(n) }); err != nil {
 		return err
 	}
@@ -192,8 +192,8 @@ func (a *agent) keepNode(ctx context.Context, n state.Node) error {
 	return nil
 }
 
-// instance returns an instance of the current goal.
-func (a *agent) instance(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
+// instanceGoal returns an instance of the current goal.
+func (a *agent) instanceGoal(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
 	for _, g := range a.goal.Instances {
 		if g.ID == id {
 			return g, true
@@ -202,32 +202,32 @@ func (a *agent) instance(id fleet.InstanceID) (fleet.InstanceGoal, bool) {
 	return fleet.InstanceGoal{}, false
 }
 
-// offers holds the latest watch results and wakes the loop.
-type offers struct {
-	mu   sync.Mutex
-	now  offer
-	wake chan struct{}
+// goalUpdates holds the latest watch results and wakes the loop.
+type goalUpdates struct {
+	mu     sync.Mutex
+	latest goalUpdate
+	wake   chan struct{}
 }
 
-func newOffers() *offers { return &offers{wake: make(chan struct{}, 1)} }
+func newGoalUpdates() *goalUpdates { return &goalUpdates{wake: make(chan struct{}, 1)} }
 
-func (o *offers) set(change func(*offer)) {
+func (o *goalUpdates) set(change func(*goalUpdate)) {
 	o.mu.Lock()
-	change(&o.now)
+	change(&o.latest)
 	o.mu.Unlock()
 	o.wakeUp()
 }
 
 // wakeUp triggers a pass without blocking.
-func (o *offers) wakeUp() {
+func (o *goalUpdates) wakeUp() {
 	select {
 	case o.wake <- struct{}{}:
 	default:
 	}
 }
 
-func (o *offers) get() offer {
+func (o *goalUpdates) get() goalUpdate {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.now
+	return o.latest
 }

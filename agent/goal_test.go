@@ -28,10 +28,10 @@ func TestForgetRoles(t *testing.T) {
 	}{"the same group": {first, true}, "made again": {goal("g2"), false}, "removed": {fleet.Goal{}, false}} {
 		a := &agent{goal: &first}
 		in := a.instances.of("redis-main-6379")
-		in.lastRole, in.followed = fleet.RoleReplica, fleet.Addr{Host: "10.0.0.1", Port: 6379}
+		in.lastRole, in.lastMaster = fleet.RoleReplica, fleet.Addr{Host: "10.0.0.1", Port: 6379}
 		a.forgetRoles(c.next)
-		if (in.lastRole != "") != c.kept || (in.followed != fleet.Addr{}) != c.kept {
-			t.Errorf("%s: %v, %v", name, in.lastRole, in.followed)
+		if (in.lastRole != "") != c.kept || (in.lastMaster != fleet.Addr{}) != c.kept {
+			t.Errorf("%s: %v, %v", name, in.lastRole, in.lastMaster)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	}
 	kept, want := goal(false, 0), goal(true, 1)
 	written := 0
-	a := &agent{offers: newOffers(), goal: &kept, node: state.Node{FleetID: "f", Epoch: 7}, environment: environment{
+	a := &agent{updates: newGoalUpdates(), goal: &kept, node: state.Node{FleetID: "f", Epoch: 7}, environment: environment{
 		cfg: specfile.AgentConfig{Node: "n1"}, log: log, store: store,
 		effects: effect.New(func(context.Context, effect.Label, effect.Point) error { written++; return nil }),
 	}}
@@ -66,11 +66,11 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.offers.set(func(o *offer) {
-		o.goal = tell[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
-		o.control = tell[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
+	a.updates.set(func(o *goalUpdate) {
+		o.goal = decodeWatched[fleet.Goal](consul.Entry{Key: "redfleet/f/goal/n1", Value: inConsul})
+		o.control = decodeWatched[fleet.Control](consul.Entry{Key: "redfleet/f/control", Value: control})
 	})
-	a.consider(t.Context())
+	a.reviewGoal(t.Context())
 	onDisk, _, err := store.Goal()
 	if err != nil || a.problem != "" {
 		t.Fatalf("%v, %s", err, a.problem)
@@ -81,7 +81,7 @@ func TestAGoalThatAnOlderAgentKept(t *testing.T) {
 		}
 	}
 	written = 0
-	a.consider(t.Context())
+	a.reviewGoal(t.Context())
 	if written > 0 {
 		t.Error("a goal that it follows is taken once more")
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/pki"
 )
 
-// https returns the TLS configuration of the agent's port, or nil if HTTPS is disabled.
-func (a *agent) https() *tls.Config {
+// httpsConfig returns the TLS configuration of the agent's port, or nil if HTTPS is disabled.
+func (a *agent) httpsConfig() *tls.Config {
 	if !a.cfg.HTTPS {
 		return nil
 	}

@@ -10,32 +10,32 @@ type instanceState struct {
 	failure failure
 	// expected caches the server's expected CONFIG GET values for the current goal and engines.
 	expected    expectation
-	byHand      byHand
-	certificate certificate
-	users       users
-	logins      logins
+	drift       driftState
+	certificate certificateCheck
+	users       usersCheck
+	logins      failedLogins
 	// meter measures the server during a rollout.
 	meter meter
 
-	// lastRole is the last reported role, and followed the server's master when it was last seen as a replica.
-	lastRole fleet.Role
-	followed fleet.Addr
-	// reign is set while the server was last seen as a master.
-	reign *reign
-	// succeeded is the last failover claim that affected the server.
-	succeeded succeeded
-	// doubted rate-limits checking whether a master without a local sentinel was replaced.
-	doubted doubted
-	// gaveWay is the reason for a demotion by this agent, until the new role is reported.
-	gaveWay string
+	// lastRole is the last reported role, and lastMaster the last master that it was seen to replicate.
+	lastRole   fleet.Role
+	lastMaster fleet.Addr
+	// masterTerm is set while the server was last seen as a master.
+	masterTerm *masterTerm
+	// claim is the last failover claim that affected the server.
+	claim claimState
+	// masterCheck rate-limits checking whether a master without a local sentinel was replaced.
+	masterCheck masterCheck
+	// demotionReason is the reason for a demotion by this agent, until the new role is reported.
+	demotionReason string
 
-	// troubles holds the server's problems that were reported and are unresolved, by name.
-	troubles map[string]trouble
-	// held is the last reported reason why the instance stays down.
-	held string
-	// series is set while the instance is reported as crash-looping.
-	series bool
-	said   said
+	// problems holds the server's problems that were reported and are unresolved, by name.
+	problems map[string]serverProblem
+	// blockedReason is the last reported reason why the instance stays down.
+	blockedReason string
+	// crashLooping is set while the instance is reported as crash-looping.
+	crashLooping bool
+	lastOutput   logExcerpt
 }
 
 // instanceStates holds the state of every instance that the agent has seen. The zero value is ready to use.
@@ -47,7 +47,7 @@ func (s *instanceStates) of(id fleet.InstanceID) *instanceState {
 		*s = instanceStates{}
 	}
 	if (*s)[id] == nil {
-		(*s)[id] = &instanceState{troubles: map[string]trouble{}}
+		(*s)[id] = &instanceState{problems: map[string]serverProblem{}}
 	}
 	return (*s)[id]
 }

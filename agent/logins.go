@@ -11,41 +11,41 @@ import (
 )
 
 const (
-	// loginsFor is how long failed logins are monitored after a rotation. An authenticated client
+	// loginWatchPeriod is how long failed logins are monitored after a rotation. An authenticated client
 	// fails only when it reconnects.
-	loginsFor = 24 * time.Hour
+	loginWatchPeriod = 24 * time.Hour
 	// Per-instance limits on the hosts named in events and in the report.
-	mostTold, mostReported = 10, 4
+	maxLoginEvents, maxLoginsReported = 10, 4
 )
 
-// logins tracks an instance's failed logins since a password was removed.
-type logins struct {
-	hosts []string
-	asked time.Time
+// failedLogins tracks an instance's failed logins since a password was removed.
+type failedLogins struct {
+	hosts     []string
+	checkedAt time.Time
 }
 
-func (l logins) reported() []string { return l.hosts[:min(len(l.hosts), mostReported)] }
+func (l failedLogins) reported() []string { return l.hosts[:min(len(l.hosts), maxLoginsReported)] }
 
 // watchLogins records one event per host that fails to log in after a rotation.
 func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe.Seen) {
 	l := &a.instances.of(g.ID).logins
 	p, m, now := a.passwords[g.GroupID], s.Facts.Memory, a.now()
 	rotated := p.Changed != 0 && (p.Users == nil || p.Users.Change != p.Changed)
-	if !rotated || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginsFor {
-		*l = logins{}
+	if !rotated || p.Second() != "" || m.Passwords != p.Changed || now.Sub(time.Unix(m.PasswordsAt, 0)) > loginWatchPeriod {
+		*l = failedLogins{}
 		return
 	}
-	if l.asked.IsZero() {
-		l.asked = now
+	if l.checkedAt.IsZero() {
+		l.checkedAt = now
 		return
 	}
 	var hosts []string
 	switch server, sentinel := a.observer.Connections(g.ID); {
-	case len(l.hosts) >= mostTold:
+	case len(l.hosts) >= maxLoginEvents:
 	case s.Info != nil:
-		hosts, _ = server.FailedLogins(ctx, now.Sub(l.asked)) // the next poll reports an unresponsive server
+		hosts, _ = server.FailedLogins(ctx, now.Sub(l.checkedAt)) // the next poll reports an unresponsive server
 	case s.Sentinel != nil:
-		hosts, _ = sentinel.FailedLogins(ctx, now.Sub(l.asked))
+		hosts, _ = sentinel.FailedLogins(ctx, now.Sub(l.checkedAt))
 	}
 	for _, host := range hosts {
 		if !slices.Contains(l.hosts, host) {
@@ -54,5 +54,5 @@ func (a *agent) watchLogins(ctx context.Context, g fleet.InstanceGoal, s observe
 				Why: "a password of the group was rotated, and a client on that host may still use the old one"})
 		}
 	}
-	l.asked = now
+	l.checkedAt = now
 }

@@ -15,14 +15,14 @@ import (
 
 // Poll intervals.
 const (
-	// lookForming applies during bootstrap, when every pass can make progress.
-	lookForming = 15 * time.Millisecond
-	// formingShare backs off bootstrap polling to 1/formingShare of the time waited so far.
-	formingShare = 20
-	// lookWaiting applies while an instance waits for an external event.
-	lookWaiting = 200 * time.Millisecond
-	// lookRest applies in the steady state.
-	lookRest = time.Second
+	// pollBootstrap applies during bootstrap, when every pass can make progress.
+	pollBootstrap = 15 * time.Millisecond
+	// bootstrapBackoffDivisor backs off bootstrap polling to 1/bootstrapBackoffDivisor of the time waited so far.
+	bootstrapBackoffDivisor = 20
+	// pollWaiting applies while an instance waits for an external event.
+	pollWaiting = 200 * time.Millisecond
+	// pollIdle applies in the steady state.
+	pollIdle = time.Second
 	// retryFailed is the delay before a failed step is retried.
 	retryFailed = time.Second
 )
@@ -43,8 +43,8 @@ type failure struct {
 // failingAfter is how long a step must fail before dependent operations halt.
 const failingAfter = time.Minute
 
-// again returns f updated with a new error. A different kind of step resets since.
-func (f failure) again(kind converge.Kind, err error, now time.Time) failure {
+// withError returns f updated with a new error. A different kind of step resets since.
+func (f failure) withError(kind converge.Kind, err error, now time.Time) failure {
 	if f.kind != kind {
 		f.kind, f.since = kind, now
 	}
@@ -78,12 +78,12 @@ func (a *agent) loop(ctx context.Context) error {
 			a.notify.Stopping()
 			return nil
 		case <-timer.C:
-		case <-a.offers.wake:
+		case <-a.updates.wake:
 		case <-a.units.Exits():
 		}
-		a.heard() // one pass covers all pending wake-ups
+		a.drainWakeUps() // one pass covers all pending wake-ups
 		a.notify.Alive()
-		again, err := a.pass(ctx)
+		again, err := a.reconcile(ctx)
 		if err != nil {
 			return err
 		}
@@ -95,11 +95,11 @@ func (a *agent) loop(ctx context.Context) error {
 	}
 }
 
-// heard drains pending wake-ups.
-func (a *agent) heard() {
+// drainWakeUps drains pending wake-ups.
+func (a *agent) drainWakeUps() {
 	for {
 		select {
-		case <-a.offers.wake:
+		case <-a.updates.wake:
 		case _, open := <-a.units.Exits():
 			if !open {
 				return
@@ -110,78 +110,78 @@ func (a *agent) heard() {
 	}
 }
 
-// pass observes, plans, acts and reports once, and returns the delay until the next pass. An error
+// reconcile observes, plans, acts and reports once, and returns the delay until the next pass. An error
 // stops the agent, and is reserved for interruptions by tests.
-func (a *agent) pass(ctx context.Context) (time.Duration, error) {
-	a.consider(ctx)
+func (a *agent) reconcile(ctx context.Context) (time.Duration, error) {
+	a.reviewGoal(ctx)
 	if len(a.applier.Engines) < len(fleet.Engines()) {
-		a.renewEngines(ctx, false)
+		a.refreshEngines(ctx, false)
 	}
-	a.lookBeside(ctx)
+	a.scanExtraEngines(ctx)
 	a.fetchEngines(ctx)
 	if a.goal == nil {
 		a.publish(nil, nil)
-		return lookRest, nil
+		return pollIdle, nil
 	}
 	a.purge(ctx)
-	seen, facts := a.look(ctx)
+	seen, facts := a.observeInstances(ctx)
 	if a.watchMasters(ctx, seen) {
-		seen, facts = a.look(ctx) // time has passed, and a marker may have been written
+		seen, facts = a.observeInstances(ctx) // time has passed, and a marker may have been written
 	}
-	a.hasten(ctx, seen)
+	a.speedUpShutdowns(ctx, seen)
 	outcome := converge.Plan(*a.goal, facts)
-	a.checkMachine(ctx, facts, &outcome)
-	a.tellRoles(ctx, seen)
-	a.tellTroubles(seen)
-	a.addLastWords(ctx, facts, outcome)
-	a.tellHeld(seen, outcome)
-	acted, err := a.act(ctx, outcome.Steps)
+	a.applyPreflightGate(ctx, facts, &outcome)
+	a.reportRoleChanges(ctx, seen)
+	a.reportProblems(seen)
+	a.addLogExcerpts(ctx, facts, outcome)
+	a.reportBlocked(seen, outcome)
+	acted, err := a.executeSteps(ctx, outcome.Steps)
 	if err != nil {
 		return 0, err
 	}
-	a.heedClaims(ctx, seen)
-	a.tellMarks()
+	a.handleClaims(ctx, seen)
+	a.publishTrace()
 	a.publish(seen, outcome.Reasons)
-	a.depose(ctx, seen) // queries the whole group, which must not delay the Consul tag
-	if a.alert(seen) {
-		return lookAlert, nil
+	a.demoteReplacedMasters(ctx, seen) // queries the whole group, which must not delay the Consul tag
+	if a.promotionImminent(seen) {
+		return pollFailover, nil
 	}
-	return a.nextLook(acted, seen, outcome), nil
+	return a.nextPollDelay(acted, seen, outcome), nil
 }
 
-// checkMachine blocks new instances until the node passes preflight.
-func (a *agent) checkMachine(ctx context.Context, facts converge.Facts, out *converge.Outcome) {
-	reason, told := a.gate.hold(ctx, *a.goal, facts, out)
+// applyPreflightGate blocks new instances until the node passes preflight.
+func (a *agent) applyPreflightGate(ctx context.Context, facts converge.Facts, out *converge.Outcome) {
+	reason, told := a.gate.blockNew(ctx, *a.goal, facts, out)
 	if told {
 		a.log.Error(reason)
 		a.pub.Tell(fleet.Event{What: a.cfg.Node + " is blocked from installing new instances", Why: reason})
 	}
 }
 
-func (a *agent) nextLook(acted bool, seen map[fleet.InstanceID]observe.Seen, outcome converge.Outcome) time.Duration {
+func (a *agent) nextPollDelay(acted bool, seen map[fleet.InstanceID]observe.Seen, outcome converge.Outcome) time.Duration {
 	forming := false
 	for _, g := range a.goal.Instances {
 		forming = forming || g.Seed != nil
 	}
 	if acted {
-		a.acted = a.now()
+		a.lastStepAt = a.now()
 	}
 	switch {
 	case acted:
-		return lookForming
+		return pollBootstrap
 	case forming: // back off: a node may be offline for hours
-		return min(max(lookForming, a.now().Sub(a.acted)/formingShare), lookWaiting)
-	case len(outcome.Reasons) > 0 || returning(seen) || unsettled(seen) || switching(seen):
-		return lookWaiting
+		return min(max(pollBootstrap, a.now().Sub(a.lastStepAt)/bootstrapBackoffDivisor), pollWaiting)
+	case len(outcome.Reasons) > 0 || replicaRejoining(seen) || clusterUnsettled(seen) || awaitingTLSSwitch(seen):
+		return pollWaiting
 	default:
-		return lookRest
+		return pollIdle
 	}
 }
 
-// returning reports whether a recently started replica is still ineligible for promotion. Sentinels
+// replicaRejoining reports whether a recently started replica is still ineligible for promotion. Sentinels
 // poll it every second until its link is up and then only every 10 s, so it should have its final
 // priority by then.
-func returning(seen map[fleet.InstanceID]observe.Seen) bool {
+func replicaRejoining(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if s.Facts.Memory.RaisePriority && s.Info != nil && s.Info.Uptime < trustedAfter && !s.Facts.Asleep() {
 			return true
@@ -190,8 +190,8 @@ func returning(seen map[fleet.InstanceID]observe.Seen) bool {
 	return false
 }
 
-// unsettled reports whether a cluster instance is still starting up or is missing peers.
-func unsettled(seen map[fleet.InstanceID]observe.Seen) bool {
+// clusterUnsettled reports whether a cluster instance is still starting up or is missing peers.
+func clusterUnsettled(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if c := s.Cluster; c != nil && (!c.OK || len(c.Missing)+len(c.Unreached) > 0 || c.Follows != "" && !s.Info.LinkUp) {
 			return true
@@ -200,8 +200,8 @@ func unsettled(seen map[fleet.InstanceID]observe.Seen) bool {
 	return false
 }
 
-// look observes every assigned instance and updates its persistent state.
-func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, converge.Facts) {
+// observeInstances observes every assigned instance and updates its persistent state.
+func (a *agent) observeInstances(ctx context.Context) (map[fleet.InstanceID]observe.Seen, converge.Facts) {
 	seen := map[fleet.InstanceID]observe.Seen{}
 	facts := converge.Facts{Now: a.now(), Instances: map[fleet.InstanceID]converge.Instance{}}
 	for _, g := range a.goal.Instances {
@@ -214,22 +214,22 @@ func (a *agent) look(ctx context.Context) (map[fleet.InstanceID]observe.Seen, co
 		}
 		began := a.now()
 		s := a.observer.Look(ctx, g, password)
-		a.witness(ctx, g, password, began, s)
-		a.remember(ctx, g, &s)
-		a.rememberSite(ctx, g, &s)
-		a.rememberTLS(ctx, g, &s)
-		a.seePasswords(ctx, g, &s)
-		a.seeCertificate(ctx, g, &s)
-		a.seeSyncLoop(ctx, g, &s)
-		a.seeDrift(g, &s, a.drift(ctx, g, s, password))
+		a.traceObservation(ctx, g, password, began, s)
+		a.persistObservation(ctx, g, &s)
+		a.persistSite(ctx, g, &s)
+		a.persistTLSStage(ctx, g, &s)
+		a.checkPasswords(ctx, g, &s)
+		a.checkCertificate(ctx, g, &s)
+		a.checkSyncLoop(ctx, g, &s)
+		a.checkDrift(g, &s, a.serverDrift(ctx, g, s, password))
 		s.Vitals = a.measure(ctx, g, s)
 		seen[g.ID], facts.Instances[g.ID] = s, s.Facts
 	}
 	return seen, facts
 }
 
-// forgetFailed drops the expired failures of instances with no pending step.
-func (a *agent) forgetFailed(steps []converge.Step) {
+// dropExpiredFailures drops the expired failures of instances with no pending step.
+func (a *agent) dropExpiredFailures(steps []converge.Step) {
 	for id, in := range a.instances {
 		if !a.now().Before(in.failure.until) && !slices.ContainsFunc(steps, func(s converge.Step) bool { return s.Instance == id }) {
 			in.failure = failure{}
@@ -237,10 +237,10 @@ func (a *agent) forgetFailed(steps []converge.Step) {
 	}
 }
 
-// afresh replans a start that other instances or a frozen node have made stale. It observes only
+// replanStart replans a start that other instances or a frozen node have made stale. It observes only
 // that instance, so the result is fresh however many there are. If the start is no longer planned,
 // it returns s, which package apply rejects.
-func (a *agent) afresh(ctx context.Context, s converge.Step) converge.Step {
+func (a *agent) replanStart(ctx context.Context, s converge.Step) converge.Step {
 	goal := *a.goal
 	goal.Instances = slices.DeleteFunc(slices.Clone(goal.Instances), func(g fleet.InstanceGoal) bool { return g.ID != s.Instance })
 	for _, g := range goal.Instances {
@@ -259,11 +259,11 @@ func (a *agent) afresh(ctx context.Context, s converge.Step) converge.Step {
 	return s
 }
 
-// act executes steps in order. After a failure, the instance's steps are skipped for retryFailed
+// executeSteps executes steps in order. After a failure, the instance's steps are skipped for retryFailed
 // while the others continue. The failure is reported until the step is retried or no longer
 // planned.
-func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err error) {
-	a.forgetFailed(steps)
+func (a *agent) executeSteps(ctx context.Context, steps []converge.Step) (acted bool, err error) {
+	a.dropExpiredFailures(steps)
 	before := map[fleet.InstanceID]failure{}
 	for _, s := range steps {
 		before[s.Instance] = a.instances.of(s.Instance).failure
@@ -276,13 +276,13 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 		in.failure = failure{}
 		a.notify.Alive()
 		if s.Stale(a.now()) && !a.applier.UnitsFence {
-			s = a.afresh(ctx, s)
+			s = a.replanStart(ctx, s)
 		}
-		err := a.do(ctx, s)
+		err := a.executeStep(ctx, s)
 		if errors.Is(err, apply.ErrStale) { // the disk may be slow: do not repeat the writes
-			again := a.afresh(ctx, s)
+			again := a.replanStart(ctx, s)
 			again.Prepared = s.SameStart(again)
-			err = a.do(ctx, again)
+			err = a.executeStep(ctx, again)
 		}
 		switch {
 		case err == nil:
@@ -292,7 +292,7 @@ func (a *agent) act(ctx context.Context, steps []converge.Step) (acted bool, err
 			return acted, nil
 		default:
 			a.log.WithError(err).WithField("instance", s.Instance).Warnf("%s failed", s.Kind)
-			in.failure = before[s.Instance].again(s.Kind, err, a.now())
+			in.failure = before[s.Instance].withError(s.Kind, err, a.now())
 		}
 	}
 	return acted, nil

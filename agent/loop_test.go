@@ -19,7 +19,7 @@ func TestForgetFailed(t *testing.T) {
 		"to-be-done": {failure: failure{until: now}},
 		"done-with":  {failure: failure{until: now}},
 	}}
-	a.forgetFailed([]converge.Step{{Instance: "to-be-done"}})
+	a.dropExpiredFailures([]converge.Step{{Instance: "to-be-done"}})
 	for id, in := range a.instances {
 		if dropped := in.failure == (failure{}); dropped != (id == "done-with") {
 			t.Errorf("%s: dropped is %t", id, dropped)
@@ -48,14 +48,14 @@ func TestWithoutAOF(t *testing.T) {
 
 func TestFailureIsReportedAfterAMinute(t *testing.T) {
 	start, err := time.Unix(1000, 0), errors.New("disk full")
-	f := failure{}.again(converge.SetPasswords, err, start).again(converge.SetPasswords, err, start.Add(30*time.Second))
+	f := failure{}.withError(converge.SetPasswords, err, start).withError(converge.SetPasswords, err, start.Add(30*time.Second))
 	if got := f.reported(); got != (fleet.Failure{}) {
 		t.Errorf("reported after 30 s: %+v", got)
 	}
-	if got := f.again(converge.Retire, err, start.Add(time.Minute)).reported(); got != (fleet.Failure{}) {
+	if got := f.withError(converge.Retire, err, start.Add(time.Minute)).reported(); got != (fleet.Failure{}) {
 		t.Errorf("reported at the first failure of another step: %+v", got)
 	}
-	if got := f.again(converge.SetPasswords, err, start.Add(time.Minute)).reported(); got != (fleet.Failure{Action: "set-passwords", Error: "disk full"}) {
+	if got := f.withError(converge.SetPasswords, err, start.Add(time.Minute)).reported(); got != (fleet.Failure{Action: "set-passwords", Error: "disk full"}) {
 		t.Errorf("after a minute: %+v", got)
 	}
 }

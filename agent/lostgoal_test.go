@@ -7,7 +7,7 @@ import (
 )
 
 func TestGoalMayBeLost(t *testing.T) {
-	goal := told[fleet.Goal]{there: true, index: 50, record: fleet.Goal{FleetID: "f", Epoch: 4}}
+	goal := watchedRecord[fleet.Goal]{present: true, index: 50, record: fleet.Goal{FleetID: "f", Epoch: 4}}
 	for name, tc := range map[string]struct {
 		index, committed uint64
 		want             bool
@@ -18,7 +18,7 @@ func TestGoalMayBeLost(t *testing.T) {
 		"committed at a lower index":        {49, 4, true},
 		"another plan has the goal's index": {50, 5, true},
 	} {
-		o := offer{goal: goal, control: told[fleet.Control]{there: true, index: tc.index, record: fleet.Control{FleetID: "f", Committed: tc.committed}}}
+		o := goalUpdate{goal: goal, control: watchedRecord[fleet.Control]{present: true, index: tc.index, record: fleet.Control{FleetID: "f", Committed: tc.committed}}}
 		if got := o.goalMayBeLost(); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}

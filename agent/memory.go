@@ -10,31 +10,31 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// remember persists, outside the data directory, what a later start needs: whether the instance had
+// persistObservation persists, outside the data directory, what a later start needs: whether the instance had
 // data, and its replication IDs (no-empty-master).
-func (a *agent) remember(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+func (a *agent) persistObservation(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if s.Facts.Origin != nil && s.Facts.Origin.Gone { // nothing to move: the instance is new on this node
-		a.note(ctx, g, s, func(m *converge.Memory) { m.Moved = true })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Moved = true })
 	}
 	if s.Sentinel != nil && s.Sentinel.Uptime >= converge.Settled {
-		a.note(ctx, g, s, func(m *converge.Memory) { m.Tries = converge.Tries{} })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Tries = converge.Tries{} })
 	}
 	if s.Info == nil || s.Facts.Problem != "" {
 		return
 	}
 	if g.Seed == nil && !s.Unmoved && s.Info.Role == fleet.RoleReplica && s.Info.SyncInProgress {
 		// The replica's files are stale until the sync has loaded (hazard D3).
-		a.note(ctx, g, s, func(m *converge.Memory) { m.RaisePriority = true })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.RaisePriority = true })
 	}
 	if !s.Info.Loading || s.Info.SyncInProgress { // a server reports AOF as off while loading it
-		a.note(ctx, g, s, func(m *converge.Memory) { m.AOFWasOff = withoutAOF(m.AOFWasOff, s.Info) })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.AOFWasOff = withoutAOF(m.AOFWasOff, s.Info) })
 	}
 	if s.Info.Loading {
 		return
 	}
-	e, short := cameShort(g, a.cfg.Node, *s)
-	a.note(ctx, g, s, func(m *converge.Memory) {
-		m.HadData, m.ReplID, m.Begun, m.Beside = keys(*s) > 0, s.Info.ReplID, "", converge.Beside{}
+	e, short := keyLossEvent(g, a.cfg.Node, *s)
+	a.updateMemory(ctx, g, s, func(m *converge.Memory) {
+		m.HadData, m.ReplID, m.Begun, m.Beside = keyCount(*s) > 0, s.Info.ReplID, "", converge.Beside{}
 		m.Lineages = m.Lineages.With(s.Info.ReplID2, s.FileLineage, s.Info.ReplID)
 		m.Served = m.Served || g.Seed == nil
 		m.Boot = s.Facts.Boot
@@ -60,8 +60,8 @@ func withoutAOF(was bool, info *redis.Info) bool {
 	return !info.AOF || was && info.AOFRewrite
 }
 
-// note updates an instance's persistent state, and writes it only if it changed.
-func (a *agent) note(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen, note func(*converge.Memory)) {
+// updateMemory updates an instance's persistent state, and writes it only if it changed.
+func (a *agent) updateMemory(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen, note func(*converge.Memory)) {
 	m := s.Facts.Memory
 	if note(&m); m == s.Facts.Memory {
 		return
@@ -77,8 +77,8 @@ func (a *agent) note(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen,
 	s.Facts.Memory = m
 }
 
-// keys returns an instance's key count, excluding redfleet's probe key.
-func keys(s observe.Seen) int64 {
+// keyCount returns an instance's key count, excluding redfleet's probe key.
+func keyCount(s observe.Seen) int64 {
 	n := s.Info.Keys
 	if s.ProbeSeen != "" {
 		n--

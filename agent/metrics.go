@@ -15,21 +15,21 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-// exported is the state shared by the main loop and metrics scrapes. Neither blocks the other.
-type exported struct {
+// metricsState is the state shared by the main loop and metrics scrapes. Neither blocks the other.
+type metricsState struct {
 	version   string
 	instances export.Exporter
-	// hearsConsul is true while the goal watch works.
-	hearsConsul atomic.Bool
-	// looked is when the last poll finished, in Unix milliseconds.
-	looked atomic.Int64
+	// consulUp is true while the goal watch works.
+	consulUp atomic.Bool
+	// polledAt is when the last poll finished, in Unix milliseconds.
+	polledAt atomic.Int64
 	// issuer signs the HTTPS certificate.
 	issuer atomic.Pointer[pki.Issuer]
 }
 
-// export updates the exporter's targets and their passwords.
-func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
-	a.exported.looked.Store(a.now().UnixMilli())
+// updateExporter updates the exporter's targets and their passwords.
+func (a *agent) updateExporter(seen map[fleet.InstanceID]observe.Seen) {
+	a.exported.polledAt.Store(a.now().UnixMilli())
 	if a.goal == nil {
 		a.exported.instances.Set(nil)
 		return
@@ -51,13 +51,13 @@ func (a *agent) export(seen map[fleet.InstanceID]observe.Seen) {
 	a.exported.instances.Set(targets)
 }
 
-// collect gathers the samples for a scrape.
-func (a *agent) collect(ctx context.Context, out metrics.Samples) {
+// collectMetrics gathers the samples for a scrape.
+func (a *agent) collectMetrics(ctx context.Context, out metrics.Samples) {
 	e := &a.exported
 	out = out.With("fleet", a.cfg.Fleet, "node", a.cfg.Node)
 	out.With("version", e.version, "goversion", runtime.Version()).Gauge("redfleet_agent_build_info", "Always 1; the labels identify the running binary.", 1)
-	out.Flag("redfleet_agent_consul_up", "1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", e.hearsConsul.Load())
-	if looked := e.looked.Load(); looked != 0 {
+	out.Flag("redfleet_agent_consul_up", "1 while the agent can read its goal in Consul. A connection that hangs without an error can go unnoticed for 10 minutes.", e.consulUp.Load())
+	if looked := e.polledAt.Load(); looked != 0 {
 		out.Gauge("redfleet_agent_last_look_timestamp_seconds", "Unix time of the agent's last poll of its instances. An idle agent polls every second.", float64(looked)/1e3)
 	}
 	e.instances.Collect(ctx, out)

@@ -54,18 +54,18 @@ type Network interface {
 	Listen(ctx context.Context, network, addr string) (net.Listener, error)
 }
 
-// machine is the host's real network.
-type machine struct{ observe.Machine }
+// hostNetwork is the host's real network.
+type hostNetwork struct{ observe.Machine }
 
 // Listen calls net.ListenConfig.Listen.
-func (machine) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
+func (hostNetwork) Listen(ctx context.Context, network, addr string) (net.Listener, error) {
 	return (&net.ListenConfig{}).Listen(ctx, network, addr)
 }
 
 // withDefaults fills in zero fields, except Supervisor and Preflight, which need the agent.
 func (o Outside) withDefaults(p platform.Platform) Outside {
 	if o.Network == nil {
-		o.Network = machine{}
+		o.Network = hostNetwork{}
 	}
 	if o.FindEngine == nil {
 		o.FindEngine = engine.Find

@@ -18,16 +18,16 @@ import (
 
 // Timeout and retry interval for fetching a newer secret, which blocks the main loop.
 const (
-	secretIn    = 2 * time.Second
-	secretAgain = 3 * time.Second
+	secretTimeout = 2 * time.Second
+	secretRetry   = 3 * time.Second
 )
 
-// opened holds a group's decrypted passwords.
-type opened struct {
+// groupSecret holds a group's decrypted passwords.
+type groupSecret struct {
 	state.Passwords
-	// failed and why are the time and error of the last failed fetch.
-	failed time.Time
-	why    string
+	// failedAt and failure are the time and error of the last failed fetch.
+	failedAt time.Time
+	failure  string
 	// onDisk is set if Consul has not been queried since loading from disk. stripped is set if a
 	// fetch failed with errStripped.
 	onDisk, stripped bool
@@ -36,7 +36,7 @@ type opened struct {
 var (
 	errStripped = errors.New("the secret in Consul has lost its certificates or users, probably because a coordinator of an older " +
 		"release wrote it; upgrade redfleet on all coordinators")
-	errNoMore = errors.New("the secret in Consul is no more complete than the local copy")
+	errNotNewer = errors.New("the secret in Consul is no more complete than the local copy")
 )
 
 // password returns the group's password at the goal's version, or the previous password until that
@@ -57,35 +57,35 @@ func (a *agent) password(ctx context.Context, g fleet.InstanceGoal) (secret.Pass
 			return secret.Password{}, err
 		}
 	}
-	if (p.Version < g.SecretVersion || p.Version == g.SecretVersion && a.partial(g, p)) && a.now().Sub(p.failed) > secretAgain {
-		p = a.renewed(ctx, g, p)
+	if (p.Version < g.SecretVersion || p.Version == g.SecretVersion && a.secretIncomplete(g, p)) && a.now().Sub(p.failedAt) > secretRetry {
+		p = a.refreshSecret(ctx, g, p)
 	}
 	a.passwords[g.GroupID] = p
 	return p.Shown, nil
 }
 
-// partial reports whether an older agent may have stored the secret without its TLS or user fields.
+// secretIncomplete reports whether an older agent may have stored the secret without its TLS or user fields.
 // Goals do not mention users, so a changed secret without any is fetched once, when Consul is known
 // to be reachable.
-func (a *agent) partial(g fleet.InstanceGoal, p opened) bool {
-	return p.TLS == nil && g.TLS.Certified() || p.onDisk && p.Users == nil && p.Changed > 0 && a.offers.get().goal.there
+func (a *agent) secretIncomplete(g fleet.InstanceGoal, p groupSecret) bool {
+	return p.TLS == nil && g.TLS.Certified() || p.onDisk && p.Users == nil && p.Changed > 0 && a.updates.get().goal.present
 }
 
-func (a *agent) renewed(ctx context.Context, g fleet.InstanceGoal, p opened) opened {
-	ctx, cancel := context.WithTimeout(ctx, secretIn)
+func (a *agent) refreshSecret(ctx context.Context, g fleet.InstanceGoal, p groupSecret) groupSecret {
+	ctx, cancel := context.WithTimeout(ctx, secretTimeout)
 	defer cancel()
 	next, err := a.fetchSecret(ctx, g, p.Secret)
-	if p.onDisk = false; errors.Is(err, errNoMore) && !a.partial(g, p) {
+	if p.onDisk = false; errors.Is(err, errNotNewer) && !a.secretIncomplete(g, p) {
 		return p
 	}
 	if err == nil {
 		next.Issuer = p.Issuer.Follow(next.Issuer)
-		return opened{Passwords: next}
+		return groupSecret{Passwords: next}
 	}
-	if err.Error() != p.why {
+	if err.Error() != p.failure {
 		a.log.WithError(err).Warnf("group %s keeps using version %d of its secret", g.Group, p.Version)
 	}
-	p.failed, p.why, p.stripped = a.now(), err.Error(), p.stripped || errors.Is(err, errStripped)
+	p.failedAt, p.failure, p.stripped = a.now(), err.Error(), p.stripped || errors.Is(err, errStripped)
 	return p
 }
 
@@ -112,7 +112,7 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal, had fleet
 		return none, errStripped
 	}
 	if sec.Version == had.Version && !had.Lacks(sec) {
-		return none, errNoMore
+		return none, errNotNewer
 	}
 	p, err := state.OpenSecret(a.key, sec)
 	if err != nil {
@@ -124,19 +124,19 @@ func (a *agent) fetchSecret(ctx context.Context, g fleet.InstanceGoal, had fleet
 	return p, nil
 }
 
-// rotated returns the credentials that a step needs besides the group's password.
-func (a *agent) rotated(g fleet.InstanceGoal) apply.Rotated {
+// credentials returns the credentials that a step needs besides the group's password.
+func (a *agent) credentials(g fleet.InstanceGoal) apply.Rotated {
 	return apply.RotatedBy(a.passwords[g.GroupID].Passwords)
 }
 
-// seePasswords adds the password rotation facts to s.
-func (a *agent) seePasswords(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+// checkPasswords adds the password rotation facts to s.
+func (a *agent) checkPasswords(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	s.Facts.Passwords = converge.Passwords{
 		Changed: a.passwords[g.GroupID].Changed, Refused: errors.Is(s.Err, redis.ErrAuth),
 		FailsOver: s.Sentinel != nil && s.Sentinel.Master.Has("failover_in_progress"),
 	}
 	a.watchLogins(ctx, g, *s)
-	a.seeUsers(ctx, g, s)
+	a.checkUsers(ctx, g, s)
 }
 
 // secretVersion returns the secret version applied to the instance. Rotations wait on it.

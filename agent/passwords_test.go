@@ -38,11 +38,11 @@ func TestSecretsBesideAnOlderRelease(t *testing.T) {
 	withTLS.TLS = &fleet.Certificates{Authority: ca.Record, Issuer: must(ca.NewIssuer("main", key.Recipient(), now))}
 	withUsers.Users = &fleet.Users{Change: 2}
 	for stage, whole := range map[fleet.Stage]fleet.Secret{fleet.TLSOn: withTLS, fleet.TLSOff: withUsers} {
-		a := &agent{offers: newOffers(), passwords: map[string]opened{}, environment: environment{
+		a := &agent{updates: newGoalUpdates(), passwords: map[string]groupSecret{}, environment: environment{
 			log: log, key: key, keys: keys, client: client, store: must(state.Open(t.TempDir())), effects: effect.New(nil),
 			now: func() time.Time { now = now.Add(time.Minute); return now },
 		}}
-		a.offers.set(func(o *offer) { o.goal.there = stage == fleet.TLSOff })
+		a.updates.set(func(o *goalUpdate) { o.goal.present = stage == fleet.TLSOff })
 		follows := func(sec fleet.Secret, version, keeps int, offers bool) {
 			t.Helper()
 			sec.Version = version

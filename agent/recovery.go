@@ -7,7 +7,7 @@ import (
 )
 
 // diverged reports whether Consul has this fleet's records, but no goal that descends from the node's.
-func (a *agent) diverged(o offer) bool {
+func (a *agent) diverged(o goalUpdate) bool {
 	if a.goal == nil || !o.goalRead || o.goal.err != nil || o.control.record.FleetID != a.goal.FleetID {
 		return false
 	}
@@ -18,7 +18,7 @@ func (a *agent) diverged(o offer) bool {
 // otherwise, also while Consul does not answer (hazard K5). A secret that cannot be read
 // from the disk is left out: another node of its group may have it.
 func (a *agent) recovery() *fleet.Recovery {
-	o := a.offers.get()
+	o := a.updates.get()
 	diverged := a.diverged(o)
 	if a.goal == nil || a.node.FleetID == "" || !o.controlGone && !diverged {
 		return nil

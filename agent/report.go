@@ -13,15 +13,15 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// leastLag is the lag in bytes below which a replica counts as in sync.
-const leastLag = 64 << 10
+// minLag is the lag in bytes below which a replica counts as in sync.
+const minLag = 64 << 10
 
 // rejoinedAfter is the uptime at which a sentinel's restart counts as complete. Peers reconnect
 // after a second and their agents poll once a second, so earlier reports may predate the restart.
 const rejoinedAfter = 3 * time.Second
 
-// mostRules limits the ACL rules in a report, in bytes.
-const mostRules = 200
+// maxRulesBytes limits the ACL rules in a report, in bytes.
+const maxRulesBytes = 200
 
 // publish passes the latest observations to the publisher and the role checks.
 func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[fleet.InstanceID]string) {
@@ -31,7 +31,7 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 		Problem: a.problem, Zone: a.cfg.Zone, Labels: a.cfg.Labels, Priority: a.cfg.Priority, Engines: a.engines.reports, KnowsTLS: true,
 	}
 	r.Cores, r.Memory = a.outside.Size.Cores, a.outside.Size.Memory
-	r.Beside, r.Keys, r.OwnKey = a.besideReport(), a.key.Origins(), a.key.Machine() != ""
+	r.Beside, r.Keys, r.OwnKey = a.extraEnginesReport(), a.key.Origins(), a.key.Machine() != ""
 	r.DeletedBinary = a.binaries.units()
 	assigned := map[fleet.InstanceID]bool{}
 	if a.goal != nil {
@@ -43,8 +43,8 @@ func (a *agent) publish(seen map[fleet.InstanceID]observe.Seen, reasons map[flee
 	}
 	a.notify.Status(statusLine(r, len(assigned)))
 	r.Instances = append(r.Instances, a.leftovers(assigned)...)
-	r.Foreign = a.foreign.but(a.goal)
-	a.export(seen)
+	r.Foreign = a.unmanaged.notAdopted(a.goal)
+	a.updateExporter(seen)
 	a.pub.Offer(a.recovery())
 	a.pub.Publish(r, a.services(seen, reasons))
 }
@@ -55,7 +55,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	r := fleet.InstanceReport{
 		ID: g.ID, Group: g.Group, GroupID: s.Facts.Identity, Kind: g.Kind, Addr: g.Addr,
 		State: converge.StateOf(g.Kind, s.Facts), Unit: s.Facts.Unit, SecretVersion: a.secretVersion(g, s), FailedLogins: in.logins.reported(),
-		Reason: cmp.Or(failed, s.Facts.Problem, silence(g, s), reason), Retired: converge.Retired(&g, s.Facts),
+		Reason: cmp.Or(failed, s.Facts.Problem, notServingReason(g, s), reason), Retired: converge.Retired(&g, s.Facts),
 	}
 	r.Shared, r.Site = s.Facts.Shared, siteReport(s, cmp.Or(failed, reason))
 	if r.Moved = g.Adopted != nil && s.Facts.Memory.Moved; s.Unmoved {
@@ -63,7 +63,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	}
 	r.Certificate = s.Facts.Certificate
 	r.Renumbers, r.Stranger = g.Assigned == fleet.Running && s.Facts.Memory.Renumbering.Due(), s.Facts.Stranger
-	r.ByHand, r.TLS = reportedByHand(g, s), tlsReport(g, s, failed)
+	r.ByHand, r.TLS = driftReport(g, s), tlsReport(g, s, failed)
 	r.Users, r.Failure = in.users.reported(), in.failure.reported()
 	if r.State == fleet.Running {
 		r.Reason = s.Facts.Problem // an unreadable file would block the next start
@@ -71,7 +71,7 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	switch {
 	case s.Info != nil:
 		r.Redis = redisReport(s)
-		r.Dataset = &fleet.Dataset{Present: keys(s) > 0, ReplID: s.Info.ReplID}
+		r.Dataset = &fleet.Dataset{Present: keyCount(s) > 0, ReplID: s.Info.ReplID}
 	case s.Sentinel != nil:
 		rep := s.Sentinel.Report
 		rep.Forgot, rep.Drift = s.Facts.Memory.Forgot, sentinelDrift(g.Monitor, s.Sentinel.Master)
@@ -87,9 +87,9 @@ func (a *agent) instanceReport(g fleet.InstanceGoal, s observe.Seen, reason stri
 	return r
 }
 
-// silence returns why a running process is not serving. It returns "" if the directory belongs to
+// notServingReason returns why a running process is not serving. It returns "" if the directory belongs to
 // another group, so that this root cause is reported instead.
-func silence(g fleet.InstanceGoal, s observe.Seen) string {
+func notServingReason(g fleet.InstanceGoal, s observe.Seen) string {
 	switch {
 	case s.Facts.Identity != "" && s.Facts.Identity != g.GroupID:
 		return ""
@@ -113,7 +113,7 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 	if i.Role == fleet.RoleMaster {
 		r.MinReplicas, r.GoodReplicas = i.MinReplicas, i.GoodReplicas
 		r.NoClients = i.Refuses
-		r.Barred = strings.ToValidUTF8(i.Barred[:min(len(i.Barred), mostRules)], "")
+		r.Barred = strings.ToValidUTF8(i.Barred[:min(len(i.Barred), maxRulesBytes)], "")
 	}
 	if i.Role == fleet.RoleReplica {
 		r.Link = "down"
@@ -138,9 +138,9 @@ func redisReport(s observe.Seen) *fleet.RedisReport {
 	return r
 }
 
-// roundLag rounds up to a power of two, and to 0 below leastLag.
+// roundLag rounds up to a power of two, and to 0 below minLag.
 func roundLag(n int64) int64 {
-	if n < leastLag {
+	if n < minLag {
 		return 0
 	}
 	return 1 << bits.Len64(uint64(n-1))

@@ -20,8 +20,8 @@ const (
 )
 
 const (
-	checkEvery   = 2 * time.Second
-	checkTimeout = time.Second
+	checkInterval = 2 * time.Second
+	checkTimeout  = time.Second
 	// checkFailures keeps checks passing during an agent restart (docs/internals/architecture.md).
 	checkFailures = 3
 )
@@ -59,21 +59,21 @@ func (a *agent) tagOf(g fleet.InstanceGoal, s observe.Seen, seen map[fleet.Insta
 		return "", false
 	case s.Info.Role == fleet.RoleReplica:
 		return tagReplica, true
-	case a.deposed(g, seen), s.Facts.Asleep():
+	case a.replacedAsMaster(g, seen), s.Facts.Asleep():
 		return "", true // no tag attracts no clients, and the check keeps passing
 	default:
 		return tagMaster, true
 	}
 }
 
-// deposed reports whether the local sentinel names another master, and no claim explains why.
-func (a *agent) deposed(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
+// replacedAsMaster reports whether the local sentinel names another master, and no claim explains why.
+func (a *agent) replacedAsMaster(g fleet.InstanceGoal, seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, other := range a.goal.Instances {
 		if other.Group != g.Group || other.Kind != fleet.KindSentinel {
 			continue
 		}
 		if s := seen[other.ID].Sentinel; s != nil && s.Report.Master != (fleet.Addr{}) && s.Report.Master != g.Addr {
-			return !a.vouchedFor(g, s.Report.Master)
+			return !a.claimExplains(g, s.Report.Master)
 		}
 	}
 	return false
@@ -87,7 +87,7 @@ func (a *agent) service(g fleet.InstanceGoal, tag string, serves bool) consul.Se
 		Meta: map[string]string{"fleet": a.cfg.Fleet, "group": g.Group, "node": a.cfg.Node, "kind": string(g.Kind), "metrics": a.metricsURL()},
 		Check: &consul.Check{
 			HTTP:     fmt.Sprintf("http://%s/role/%s?tag=%s", a.cfg.HTTP, g.ID, tag),
-			Interval: checkEvery, Timeout: checkTimeout, FailuresBeforeCritical: checkFailures, Status: "critical",
+			Interval: checkInterval, Timeout: checkTimeout, FailuresBeforeCritical: checkFailures, Status: "critical",
 		},
 	}
 	if serves {

@@ -13,10 +13,10 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/site"
 )
 
-// rememberSite persists the site's state before any step acts on it.
-func (a *agent) rememberSite(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+// persistSite persists the site's state before any step acts on it.
+func (a *agent) persistSite(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if c := s.Facts.Site; c != nil && s.Facts.Problem == "" {
-		a.note(ctx, g, s, func(m *converge.Memory) { m.Site = m.Site.With(c.Memory.Site) })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.Site = m.Site.With(c.Memory.Site) })
 	}
 }
 
@@ -39,8 +39,8 @@ func siteReport(s observe.Seen, waits string) *fleet.SiteReport {
 	return &r
 }
 
-// tellSite logs a site step, and records an event if it matters to operators.
-func (a *agent) tellSite(g fleet.InstanceGoal, s site.Step) {
+// reportSiteStep logs a site step, and records an event if it matters to operators.
+func (a *agent) reportSiteStep(g fleet.InstanceGoal, s site.Step) {
 	a.observer.DriftAnew(g.ID)
 	a.log.WithField("instance", g.ID).Infof("site: %s: %s", s.Do, s.Reason)
 	what := map[site.Action]string{
@@ -58,7 +58,7 @@ func (a *agent) tellSite(g fleet.InstanceGoal, s site.Step) {
 // writes.
 func (a *agent) losesSite(next fleet.Goal) bool {
 	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
-		was, known := a.instance(g.ID)
+		was, known := a.instanceGoal(g.ID)
 		return known && was.GroupID == g.GroupID && was.Site != nil && g.Site == nil && g.Assigned == fleet.Running
 	})
 }

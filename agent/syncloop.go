@@ -22,13 +22,13 @@ var (
 	syncFailed  = regexp.MustCompile(`# (Failed trying to (load|rename)|I/O error trying to sync|Write error or short write|Opening the temp file|Timeout receiving bulk data)`)
 )
 
-// seeSyncLoop checks in a replica's own log whether its master's many full syncs are this replica's.
-func (a *agent) seeSyncLoop(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+// checkSyncLoop checks in a replica's own log whether its master's many full syncs are this replica's.
+func (a *agent) checkSyncLoop(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if s.LinkStable {
-		a.note(ctx, g, s, func(m *converge.Memory) { m.SyncLoop = converge.SyncLoop{} })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.SyncLoop = converge.SyncLoop{} })
 	}
 	if s.ManySyncs && s.Facts.Redis != nil {
-		s.Facts.Redis.SyncLoop = syncLoopReason(a.output(ctx, g), s.Facts.Unit.PID, a.passwords[g.GroupID].Shown.Reveal())
+		s.Facts.Redis.SyncLoop = syncLoopReason(a.logTail(ctx, g), s.Facts.Unit.PID, a.passwords[g.GroupID].Shown.Reveal())
 	}
 }
 
@@ -43,7 +43,7 @@ func syncLoopReason(log []byte, pid int, password string) string {
 	if len(found) == 0 {
 		return "its log shows no error; check the master's log and client-output-buffer-limit"
 	}
-	found = found[max(0, len(found)-mostWarnings):]
+	found = found[max(0, len(found)-maxWarnings):]
 	slices.Sort(found) // so that the text does not depend on when the log was read
 	return "its log shows: " + strings.Join(slices.Compact(found), "; ")
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rememberTLS persists the TLS stage that an instance has reached. The next stage waits on it.
-func (a *agent) rememberTLS(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+// persistTLSStage persists the TLS stage that an instance has reached. The next stage waits on it.
+func (a *agent) persistTLSStage(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	if s.AtStage && s.Facts.Problem == "" {
-		a.note(ctx, g, s, func(m *converge.Memory) { m.TLS, m.TLSOf = g.TLS, g.GroupID })
+		a.updateMemory(ctx, g, s, func(m *converge.Memory) { m.TLS, m.TLSOf = g.TLS, g.GroupID })
 	}
 }
 
@@ -31,8 +31,8 @@ func tlsReport(g fleet.InstanceGoal, s observe.Seen, failed string) fleet.TLSRep
 	return r
 }
 
-// switching reports whether an instance is waiting for its master to switch protocols.
-func switching(seen map[fleet.InstanceID]observe.Seen) bool {
+// awaitingTLSSwitch reports whether an instance is waiting for its master to switch protocols.
+func awaitingTLSSwitch(seen map[fleet.InstanceID]observe.Seen) bool {
 	for _, s := range seen {
 		if s.Facts.TLS.MasterBehind {
 			return true
@@ -44,7 +44,7 @@ func switching(seen map[fleet.InstanceID]observe.Seen) bool {
 // losesTLS reports whether next omits a group's TLS state, which would revert it to plaintext.
 func (a *agent) losesTLS(next fleet.Goal) bool {
 	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
-		was, known := a.instance(g.ID)
+		was, known := a.instanceGoal(g.ID)
 		return known && was.GroupID == g.GroupID && was.Assigned == fleet.Running && was.TLS.Secure() && g.TLS.Step == 0 && g.Assigned == fleet.Running
 	})
 }
@@ -53,7 +53,7 @@ func (a *agent) losesTLS(next fleet.Goal) bool {
 // instance would be unreachable.
 func (a *agent) skipsTLS(next fleet.Goal) bool {
 	return a.goal != nil && slices.ContainsFunc(next.Instances, func(g fleet.InstanceGoal) bool {
-		was, known := a.instance(g.ID)
+		was, known := a.instanceGoal(g.ID)
 		return known && was.GroupID == g.GroupID && was.Assigned == fleet.Running && g.Assigned == fleet.Running &&
 			g.TLS.Step < was.TLS.Step && !was.TLS.Stage.Towards(g.TLS.Stage).From(g.TLS.Stage)
 	})

@@ -12,45 +12,45 @@ import (
 	"github.com/redfleet/redfleet/internal/redis"
 )
 
-// usersEvery is the interval between user drift checks, and between retries of a validation.
-const usersEvery = 5 * time.Second
+// usersCheckInterval is the interval between user drift checks, and between retries of a validation.
+const usersCheckInterval = 5 * time.Second
 
-// users caches the checks of an instance's ACL users.
-type users struct {
+// usersCheck caches the checks of an instance's ACL users.
+type usersCheck struct {
 	fleet.UsersReport
-	// of identifies the secret version and process of the last comparison.
-	of              string
-	compared, asked time.Time
+	// key identifies the secret version and process of the last comparison.
+	key                  string
+	comparedAt, failedAt time.Time
 }
 
-// seeUsers detects manual ACL changes and validates proposed users with the engine.
-func (a *agent) seeUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
+// checkUsers detects manual ACL changes and validates proposed users with the engine.
+func (a *agent) checkUsers(ctx context.Context, g fleet.InstanceGoal, s *observe.Seen) {
 	u, all := &a.instances.of(g.ID).users, a.passwords[g.GroupID].Users
 	if all == nil || g.Assigned != fleet.Running {
-		*u = users{}
+		*u = usersCheck{}
 		return
 	}
 	if g.Kind == fleet.KindRedis && all.Own != fleet.NoOwnUsers && s.Facts.Memory.Rights < redis.RightsVersion {
 		s.Facts.Memory.PasswordsOf = "" // an earlier release set the users, so they are set again as for a new process
 	}
 	m := s.Facts.Memory
-	if u.Judged != all.Proposal && a.now().Sub(u.asked) >= usersEvery {
-		refused, err := a.judgeUsers(ctx, g, *s, all.Proposed)
+	if u.Judged != all.Proposal && a.now().Sub(u.failedAt) >= usersCheckInterval {
+		refused, err := a.validateUsers(ctx, g, *s, all.Proposed)
 		if err == nil {
 			u.Judged, u.Refused = all.Proposal, refused
 		} else {
-			u.asked = a.now()
+			u.failedAt = a.now()
 			a.log.WithError(err).Warnf("cannot validate the proposed users of group %s yet", g.Group)
 		}
 	}
 	of := fmt.Sprint(m.Passwords, m.PasswordsOf)
 	switch settled := m.Passwords == a.passwords[g.GroupID].Changed && m.PasswordsOf == s.Facts.Unit.Invocation; {
 	case !settled || !all.Roster().Any() || s.Info == nil && s.Sentinel == nil:
-		u.ByHand, u.of = nil, ""
-	case u.of != of || a.now().Sub(u.compared) >= usersEvery:
+		u.ByHand, u.key = nil, ""
+	case u.key != of || a.now().Sub(u.comparedAt) >= usersCheckInterval:
 		if live, err := a.liveUsers(ctx, g); err == nil { // the next poll reports an unresponsive instance
 			found, mends := apply.Made(m.Users).ByHand(live)
-			u.ByHand, u.of, u.compared = found[:min(len(found), mostDrifted)], of, a.now()
+			u.ByHand, u.key, u.comparedAt = found[:min(len(found), maxDrifted)], of, a.now()
 			s.Facts.Passwords.SetBack = mends && g.OnDrift == fleet.OnDriftRevert
 		}
 	}
@@ -64,9 +64,9 @@ func (a *agent) liveUsers(ctx context.Context, g fleet.InstanceGoal) (map[string
 	return server.Users(ctx)
 }
 
-// judgeUsers validates proposed users with the engine of the instance's next start, and returns the
+// validateUsers validates proposed users with the engine of the instance's next start, and returns the
 // reason for a rejection. It changes nothing.
-func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec) (string, error) {
+func (a *agent) validateUsers(ctx context.Context, g fleet.InstanceGoal, s observe.Seen, proposed []fleet.UserSpec) (string, error) {
 	if len(proposed) == 0 {
 		return "", nil
 	}
@@ -88,18 +88,18 @@ func (a *agent) judgeUsers(ctx context.Context, g fleet.InstanceGoal, s observe.
 }
 
 // reported returns a copy of the results for the publisher, or nil if there are none.
-func (u users) reported() *fleet.UsersReport {
+func (u usersCheck) reported() *fleet.UsersReport {
 	if u.Judged != 0 || len(u.ByHand) > 0 {
 		return &u.UsersReport
 	}
 	return nil
 }
 
-// tellUsers records that users were reverted, and forces a new comparison.
-func (a *agent) tellUsers(g fleet.InstanceGoal, why string) {
+// reportRevertedUsers records that users were reverted, and forces a new comparison.
+func (a *agent) reportRevertedUsers(g fleet.InstanceGoal, why string) {
 	u := &a.instances.of(g.ID).users
 	a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s had its users reverted: %s", g.ID, a.cfg.Node, strings.Join(u.ByHand, "; ")), Why: why})
-	u.of = ""
+	u.key = ""
 }
 
 func (a *agent) ownUsers(g fleet.InstanceGoal) fleet.OwnUsers {

@@ -20,7 +20,7 @@ func (s *Supervisor) DaemonsWithDeletedBinary(ctx context.Context) ([]string, er
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := bounded(ctx, callTimeout)
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
 	running, err := conn.ListUnitsByPatternsContext(ctx, []string{"active"},
 		[]string{"redfleet-agent.service", "redfleet-coordinator.service", "redfleet-proxy.service"})

@@ -65,7 +65,7 @@ func (s *Supervisor) disconnect() {
 func (s *Supervisor) dial(ctx context.Context) (*godbus.Conn, error) {
 	conn, err := godbus.SystemBusPrivate(godbus.WithContext(ctx))
 	if err == nil {
-		if err = s.greet(conn); err == nil {
+		if err = s.authenticate(conn); err == nil {
 			if err = conn.Hello(); err == nil {
 				return conn, nil
 			}
@@ -76,15 +76,15 @@ func (s *Supervisor) dial(ctx context.Context) (*godbus.Conn, error) {
 	if second != nil {
 		return nil, err
 	}
-	if second := s.greet(direct); second != nil {
+	if second := s.authenticate(direct); second != nil {
 		_ = direct.Close()
 		return nil, err
 	}
 	return direct, nil
 }
 
-// greet authenticates by UID and starts a signal listener that exits when the connection closes.
-func (s *Supervisor) greet(conn *godbus.Conn) error {
+// authenticate authenticates by UID and starts a signal listener that exits when the connection closes.
+func (s *Supervisor) authenticate(conn *godbus.Conn) error {
 	signals := make(chan *godbus.Signal, 64)
 	conn.Signal(signals)
 	s.work.Go(func() { s.listen(signals) })

@@ -14,14 +14,14 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// folder is where redfleet writes unit files. Packages use /usr/lib/systemd/system.
-const folder = "/etc/systemd/system"
+// unitDir is where redfleet writes unit files. Packages use /usr/lib/systemd/system.
+const unitDir = "/etc/systemd/system"
 
 // dropInName sorts before an operator's own drop-ins, which therefore win.
 const dropInName = "10-redfleet.conf"
 
-// usualConfig is the settings file that the packaged unit's boot fence reads.
-const usualConfig = "/etc/redfleet/agent.toml"
+// defaultConfig is the settings file that the packaged unit's boot fence reads.
+const defaultConfig = "/etc/redfleet/agent.toml"
 
 // write installs the unit's drop-in, and the template if no package provides it. It reports whether
 // anything changed.
@@ -30,7 +30,7 @@ func (s *Supervisor) write(unit string, u fleet.Unit) (changed bool, err error) 
 	if err != nil {
 		return false, err
 	}
-	dir := filepath.Join(folder, unit+".d")
+	dir := filepath.Join(unitDir, unit+".d")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return false, fmt.Errorf("creating the unit's drop-in directory: %w", err)
 	}
@@ -47,7 +47,7 @@ func (s *Supervisor) write(unit string, u fleet.Unit) (changed bool, err error) 
 	if err != nil {
 		return false, err
 	}
-	installed, err := replace(filepath.Join(folder, name), template)
+	installed, err := replace(filepath.Join(unitDir, name), template)
 	return changed || installed, err
 }
 
@@ -112,7 +112,7 @@ func (b *unitText) line(key string, words ...string) {
 // fenceCommands replaces the commands that a server's unit runs as root, if those of the template would not work.
 func (s *Supervisor) fenceCommands(b *unitText, name fleet.InstanceID) {
 	binary, config := "/usr/bin/redfleet", ""
-	if s.options.Config != "" && s.options.Config != usualConfig {
+	if s.options.Config != "" && s.options.Config != defaultConfig {
 		config = " --config " + quote(s.options.Config)
 	}
 	if !strings.HasPrefix(string(name), string(fleet.KindRedis)+"-") || config == "" && s.hiddenDir() == "" {
@@ -127,11 +127,11 @@ func (s *Supervisor) fenceCommands(b *unitText, name fleet.InstanceID) {
 	b.line("ExecStartPre", "+"+binary, "fence", string(name)+config)
 	b.line("ExecStop")
 	b.line("ExecStop", "-+"+binary, "yield", string(name)+config)
-	b.WriteString(ending())
+	b.WriteString(stopCommands())
 }
 
-// ending returns the template's ExecStop lines that follow `redfleet yield`.
-func ending() string {
+// stopCommands returns the template's ExecStop lines that follow `redfleet yield`.
+func stopCommands() string {
 	template, _ := files.ReadFile("redfleet-redis@.service")
 	var out strings.Builder
 	for l := range strings.Lines(string(template)) {

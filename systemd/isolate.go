@@ -56,7 +56,7 @@ func (s *Supervisor) isolate(b *unitText, name fleet.InstanceID) {
 func (s *Supervisor) IsolateExisting() error {
 	s.op.Lock()
 	defer s.op.Unlock()
-	changed, err := s.isolateDropIns(folder)
+	changed, err := s.isolateDropIns(unitDir)
 	if len(changed) == 0 {
 		return err
 	}

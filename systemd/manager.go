@@ -51,7 +51,7 @@ type Daemon struct {
 
 // Daemon returns a consistent snapshot of a unit's state (hazard M3).
 func (m *Manager) Daemon(ctx context.Context, unit string) (Daemon, error) {
-	ctx, cancel := bounded(ctx, callTimeout)
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
 	p, err := m.conn.GetAllPropertiesContext(ctx, unit)
 	if err != nil {
@@ -76,16 +76,16 @@ func (m *Manager) RunOrReload(ctx context.Context, unit string) error {
 }
 
 func (m *Manager) run(ctx context.Context, unit string, start func(context.Context, string, string, chan<- string) (int, error)) error {
-	call, cancel := bounded(ctx, reloadTimeout)
+	call, cancel := withCallTimeout(ctx, reloadTimeout)
 	defer cancel()
 	if err := m.conn.ReloadContext(call); err != nil {
 		return fmt.Errorf("systemd daemon-reload failed: %w", err)
 	}
 	if _, _, err := m.conn.EnableUnitFilesContext(call, []string{unit}, false, false); err != nil {
-		return fmt.Errorf("systemd cannot enable %s: %w", unit, masked(unit, err))
+		return fmt.Errorf("systemd cannot enable %s: %w", unit, explainMasked(unit, err))
 	}
 	if _, err := start(call, unit, "replace", nil); err != nil {
-		return fmt.Errorf("systemd refuses to start %s: %w", unit, masked(unit, err))
+		return fmt.Errorf("systemd refuses to start %s: %w", unit, explainMasked(unit, err))
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (m *Manager) MaskMissing(ctx context.Context, units ...string) ([]string, e
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	call, cancel := bounded(ctx, reloadTimeout)
+	call, cancel := withCallTimeout(ctx, reloadTimeout)
 	defer cancel()
 	if _, err := m.conn.MaskUnitFilesContext(call, missing, false, false); err != nil {
 		return nil, fmt.Errorf("masking %v: %w", missing, err)

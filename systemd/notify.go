@@ -7,8 +7,8 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 )
 
-// feedAtMost is the minimum interval between watchdog pings, far below any WatchdogSec.
-const feedAtMost = time.Second
+// watchdogInterval is the minimum interval between watchdog pings, far below any WatchdogSec.
+const watchdogInterval = time.Second
 
 // Notifier reports a daemon's state to systemd (sd_notify(3)). It does nothing without
 // NOTIFY_SOCKET. The zero value is ready to use and safe for concurrent use.
@@ -40,7 +40,7 @@ func (n *Notifier) Status(line string) {
 func (n *Notifier) Alive() {
 	n.mu.Lock()
 	now := time.Now()
-	due := now.Sub(n.fed) >= feedAtMost
+	due := now.Sub(n.fed) >= watchdogInterval
 	if due {
 		n.fed = now
 	}

@@ -49,7 +49,7 @@ func writeSocket(g fleet.InstanceGoal, moved string) error {
 		return err
 	}
 	for name, text := range files {
-		path := filepath.Join(folder, name)
+		path := filepath.Join(unitDir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}

@@ -39,7 +39,7 @@ func (s *Supervisor) start(ctx context.Context, u fleet.Unit) error {
 	if err != nil {
 		return err
 	}
-	a := attempt{name: u.Name, unit: unit, exitAt: st.exitAt, ends: s.ends(u.Name), done: make(chan string, 1)}
+	a := attempt{name: u.Name, unit: unit, exitAt: st.exitAt, ends: s.exitCount(u.Name), done: make(chan string, 1)}
 	if err := s.submit(unit, u, a.done); err != nil {
 		return err
 	}
@@ -62,19 +62,19 @@ func (s *Supervisor) submit(unit string, u fleet.Unit, done chan<- string) error
 	if err := s.load(conn, u.Name, changed); err != nil {
 		return err
 	}
-	ctx, cancel := bounded(s.ctx, callTimeout)
+	ctx, cancel := withCallTimeout(s.ctx, callTimeout)
 	defer cancel()
 	if _, _, err := conn.EnableUnitFilesContext(ctx, []string{unit}, false, false); err != nil {
-		return fmt.Errorf("systemd cannot enable %s: %w", unit, masked(unit, err))
+		return fmt.Errorf("systemd cannot enable %s: %w", unit, explainMasked(unit, err))
 	}
 	if _, err := conn.StartUnitContext(ctx, unit, "replace", done); err != nil {
-		return fmt.Errorf("systemd refuses to start %s: %w", unit, masked(unit, err))
+		return fmt.Errorf("systemd refuses to start %s: %w", unit, explainMasked(unit, err))
 	}
 	return nil
 }
 
-// masked adds a hint to the error for a masked unit.
-func masked(unit string, err error) error {
+// explainMasked adds a hint to the error for a masked unit.
+func explainMasked(unit string, err error) error {
 	if strings.Contains(err.Error(), "masked") {
 		return fmt.Errorf("%w; it was masked deliberately; to allow it to run: systemctl unmask %s", err, unit)
 	}
@@ -92,7 +92,7 @@ func (s *Supervisor) load(conn *dbus.Conn, name fleet.InstanceID, changed bool) 
 		if !changed && !st.stale {
 			return nil
 		}
-		ctx, cancel := bounded(s.ctx, reloadTimeout)
+		ctx, cancel := withCallTimeout(s.ctx, reloadTimeout)
 		err = conn.ReloadContext(ctx)
 		cancel()
 		if err != nil {
@@ -114,7 +114,7 @@ type attempt struct {
 
 // awaitStart waits until the process runs, the job fails, or ctx is done.
 func (s *Supervisor) awaitStart(ctx context.Context, a attempt) error {
-	tick := time.NewTicker(lookStarting)
+	tick := time.NewTicker(transitionPoll)
 	defer tick.Stop()
 	for {
 		result := ""
@@ -127,7 +127,7 @@ func (s *Supervisor) awaitStart(ctx context.Context, a attempt) error {
 		}
 		st, err := s.read(s.ctx, a.name)
 		if err == nil {
-			over, err := s.judge(a, st, result)
+			over, err := s.startResult(a, st, result)
 			if over {
 				return err
 			}
@@ -144,9 +144,9 @@ func (s *Supervisor) awaitStart(ctx context.Context, a attempt) error {
 	}
 }
 
-// judge reports whether a start has finished, and its error. result is the job result, or empty
+// startResult reports whether a start has finished, and its error. result is the job result, or empty
 // while the job runs.
-func (s *Supervisor) judge(a attempt, st state, result string) (over bool, err error) {
+func (s *Supervisor) startResult(a attempt, st unitState, result string) (over bool, err error) {
 	switch {
 	case st.pid != 0:
 		return true, nil

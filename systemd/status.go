@@ -20,11 +20,11 @@ import (
 // automatic restart (Restart=), a unit is inactive or failed, so that Start can still apply new
 // settings.
 func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
-	status, err := s.glance(ctx, name)
+	status, err := s.cachedStatus(ctx, name)
 	if err == nil {
 		return status, nil
 	}
-	if known, ok := s.stillThere(name); ok && ctx.Err() == nil {
+	if known, ok := s.statusFromCgroup(name); ok && ctx.Err() == nil {
 		return known, nil
 	}
 	return fleet.UnitStatus{}, fmt.Errorf("status of %s: %w", name, err)
@@ -33,9 +33,9 @@ func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.U
 // changedAt is the property that is updated on every unit state change.
 const changedAt = "StateChangeTimestampMonotonic"
 
-// glance returns a running unit's cached status if its state has not changed. This avoids fetching
+// cachedStatus returns a running unit's cached status if its state has not changed. This avoids fetching
 // about 400 properties every second.
-func (s *Supervisor) glance(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
+func (s *Supervisor) cachedStatus(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error) {
 	s.mu.Lock()
 	m := s.units[name]
 	s.mu.Unlock()
@@ -58,7 +58,7 @@ func (s *Supervisor) lastChange(ctx context.Context, name fleet.InstanceID) (uin
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := bounded(ctx, callTimeout)
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
 	p, err := conn.GetUnitPropertyContext(ctx, unit, changedAt)
 	if err != nil {
@@ -68,9 +68,9 @@ func (s *Supervisor) lastChange(ctx context.Context, name fleet.InstanceID) (uin
 	return at, nil
 }
 
-// stillThere is the fallback when systemd does not respond. It reports the last known process as
+// statusFromCgroup is the fallback when systemd does not respond. It reports the last known process as
 // running if it is still in the unit's cgroup (promise fail-static).
-func (s *Supervisor) stillThere(name fleet.InstanceID) (fleet.UnitStatus, bool) {
+func (s *Supervisor) statusFromCgroup(name fleet.InstanceID) (fleet.UnitStatus, bool) {
 	s.mu.Lock()
 	m := s.units[name]
 	s.mu.Unlock()
@@ -85,8 +85,8 @@ func (s *Supervisor) stillThere(name fleet.InstanceID) (fleet.UnitStatus, bool) 
 	return fleet.UnitStatus{State: fleet.UnitActive, PID: m.pid, Invocation: m.invocation}, true
 }
 
-// state is a consistent snapshot of a unit's properties.
-type state struct {
+// unitState is a consistent snapshot of a unit's properties.
+type unitState struct {
 	active, sub  string
 	load, result string
 	fragment     string
@@ -101,33 +101,33 @@ type state struct {
 }
 
 // read queries a unit's state and reports any new exit on Exits.
-func (s *Supervisor) read(ctx context.Context, name fleet.InstanceID) (state, error) {
+func (s *Supervisor) read(ctx context.Context, name fleet.InstanceID) (unitState, error) {
 	unit, err := UnitName(name)
 	if err != nil {
-		return state{}, err
+		return unitState{}, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	conn, err := s.connected()
 	if err != nil {
-		return state{}, err
+		return unitState{}, err
 	}
-	ctx, cancel := bounded(ctx, callTimeout)
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
 	p, err := conn.GetAllPropertiesContext(ctx, unit)
 	if err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)
 		}
-		return state{}, fmt.Errorf("querying systemd for %s: %w", unit, err)
+		return unitState{}, fmt.Errorf("querying systemd for %s: %w", unit, err)
 	}
 	st := stateOf(p)
 	s.noticeLocked(name, st)
 	return st, nil
 }
 
-func stateOf(p map[string]any) state {
-	st := state{
+func stateOf(p map[string]any) unitState {
+	st := unitState{
 		active: get[string](p, "ActiveState"), sub: get[string](p, "SubState"), load: get[string](p, "LoadState"),
 		result: get[string](p, "Result"), fragment: get[string](p, "FragmentPath"),
 		pid: int(get[uint32](p, "MainPID")), invocation: hex.EncodeToString(get[[]byte](p, "InvocationID")),
@@ -150,7 +150,7 @@ func get[T any](p map[string]any, name string) T {
 	return v
 }
 
-func (st state) status() fleet.UnitStatus {
+func (st unitState) status() fleet.UnitStatus {
 	out := fleet.UnitStatus{State: fleet.UnitInactive, Exit: st.exit()}
 	switch {
 	case st.pid != 0:
@@ -164,12 +164,12 @@ func (st state) status() fleet.UnitStatus {
 }
 
 // waits reports whether the unit is waiting for an automatic restart.
-func (st state) waits() bool { return strings.HasPrefix(st.sub, "auto-restart") }
+func (st unitState) waits() bool { return strings.HasPrefix(st.sub, "auto-restart") }
 
 // neverRan reports whether systemd failed to set up the process, as with a missing user or a failed
 // bind mount. Such failures have exit statuses of 200 and above (systemd.exec(5), "PROCESS EXIT
 // CODES"), which the engines never use.
-func (st state) neverRan() bool { return st.exitCode == exited && st.exitStatus >= 200 }
+func (st unitState) neverRan() bool { return st.exitCode == exited && st.exitStatus >= 200 }
 
 // CLD_EXITED, CLD_KILLED and CLD_DUMPED from sigaction(2).
 const (
@@ -179,7 +179,7 @@ const (
 )
 
 // exit describes the last exit in the format of os/exec, or returns "" if none is recorded.
-func (st state) exit() string {
+func (st unitState) exit() string {
 	switch st.exitCode {
 	case exited:
 		return fmt.Sprintf("exit status %d", st.exitStatus)

@@ -8,8 +8,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// lookStarting is the polling interval while waiting for a start or stop.
-const lookStarting = 20 * time.Millisecond
+// transitionPoll is the polling interval while waiting for a start or stop.
+const transitionPoll = 20 * time.Millisecond
 
 // Stop stops the unit with SIGTERM, cancels any pending restart, and waits for the process to exit.
 // If ctx is done first, it returns ErrStillRunning. Stop never kills the process, since Redis
@@ -50,7 +50,7 @@ func (s *Supervisor) disable(unit string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := bounded(s.ctx, callTimeout)
+	ctx, cancel := withCallTimeout(s.ctx, callTimeout)
 	defer cancel()
 	if _, err := conn.DisableUnitFilesContext(ctx, []string{unit}, false); err != nil {
 		return fmt.Errorf("systemd cannot disable %s: %w", unit, err)
@@ -67,7 +67,7 @@ func (s *Supervisor) submitStop(name fleet.InstanceID) (unit string, err error) 
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := bounded(s.ctx, callTimeout)
+	ctx, cancel := withCallTimeout(s.ctx, callTimeout)
 	defer cancel()
 	if _, err := conn.StopUnitContext(ctx, unit, "replace", nil); err != nil {
 		return "", fmt.Errorf("systemd refuses to stop %s: %w", unit, err)
@@ -76,9 +76,9 @@ func (s *Supervisor) submitStop(name fleet.InstanceID) (unit string, err error) 
 }
 
 func (s *Supervisor) awaitStop(ctx context.Context, name fleet.InstanceID, unit string) error {
-	tick := time.NewTicker(lookStarting)
+	tick := time.NewTicker(transitionPoll)
 	defer tick.Stop()
-	var last state
+	var last unitState
 	for {
 		st, err := s.read(s.ctx, name)
 		if err == nil {
@@ -102,6 +102,6 @@ func (s *Supervisor) awaitStop(ctx context.Context, name fleet.InstanceID, unit 
 }
 
 // down reports whether the unit has no process and no pending start.
-func (st state) down() bool {
+func (st unitState) down() bool {
 	return st.pid == 0 && !st.job && (st.active == "inactive" || st.active == "failed")
 }

@@ -11,11 +11,11 @@ import (
 func TestStopping(t *testing.T) {
 	t.Parallel()
 	for active, want := range map[string]bool{"active": false, "deactivating": true} {
-		if got := (state{active: active, pid: 1}).status(); got.State != fleet.UnitActive || got.Stopping != want {
+		if got := (unitState{active: active, pid: 1}).status(); got.State != fleet.UnitActive || got.Stopping != want {
 			t.Errorf("%s: %+v", active, got)
 		}
 	}
-	if got := (state{active: "deactivating"}).status(); got.Stopping {
+	if got := (unitState{active: "deactivating"}).status(); got.Stopping {
 		t.Errorf("a process that has ended is still being stopped: %+v", got)
 	}
 }

@@ -67,7 +67,7 @@ type Supervisor struct {
 	mu     sync.Mutex
 	conn   *dbus.Conn
 	hangUp context.CancelFunc
-	units  map[fleet.InstanceID]mark
+	units  map[fleet.InstanceID]lastSeen
 }
 
 // New returns a Supervisor that watches the existing instance units without starting or stopping
@@ -75,7 +75,7 @@ type Supervisor struct {
 func New(o Options) *Supervisor {
 	s := &Supervisor{
 		options: o, log: o.Log, exits: make(chan fleet.InstanceID, exitsBuffer), told: newQueue(),
-		wake: make(chan struct{}, 1), units: map[fleet.InstanceID]mark{},
+		wake: make(chan struct{}, 1), units: map[fleet.InstanceID]lastSeen{},
 	}
 	s.ctx, s.close = context.WithCancel(context.Background())
 	s.work.Go(s.watch)
@@ -99,8 +99,8 @@ func (s *Supervisor) Close() error {
 	return nil
 }
 
-// bounded returns ctx with a timeout whose cause is errSlow.
-func bounded(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// withCallTimeout returns ctx with a timeout whose cause is errSlow.
+func withCallTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d, errSlow)
 }
 

@@ -31,9 +31,9 @@ func (e *JobError) Error() string {
 	return fmt.Sprintf("%s failed (%s, exit status %d); its output: journalctl -u %s", e.Unit, e.Result, e.Status, e.Unit)
 }
 
-// systemdAway is how long systemd may be unresponsive during a job. Upgrading a package such as the
+// reexecTimeout is how long systemd may be unresponsive during a job. Upgrading a package such as the
 // C library re-executes it.
-const systemdAway = 10 * time.Second
+const reexecTimeout = 10 * time.Second
 
 // RunJob starts a job unless it is already running, and waits for it. If ctx is done first, the job
 // keeps running. tick is called about once a second with the elapsed time. A failed job returns a
@@ -62,7 +62,7 @@ func (m *Manager) RunJob(ctx context.Context, j Job, tick func(time.Duration)) e
 			tick(time.Since(began))
 		case <-look.C:
 			ended, err := m.jobEnded(ctx, j.Unit)
-			if ended || err != nil && time.Since(heard) > systemdAway {
+			if ended || err != nil && time.Since(heard) > reexecTimeout {
 				return err
 			}
 			if err == nil {
@@ -73,7 +73,7 @@ func (m *Manager) RunJob(ctx context.Context, j Job, tick func(time.Duration)) e
 }
 
 func (m *Manager) submitJob(ctx context.Context, j Job, failedBefore bool) error {
-	call, cancel := bounded(ctx, callTimeout)
+	call, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
 	if failedBefore {
 		if err := m.conn.ResetFailedUnitContext(call, j.Unit); err != nil {
@@ -94,7 +94,7 @@ func (m *Manager) submitJob(ctx context.Context, j Job, failedBefore bool) error
 // jobEnded reports whether a oneshot unit has finished. It is activating while it runs, inactive
 // (and soon unloaded) after success, and failed otherwise.
 func (m *Manager) jobEnded(ctx context.Context, unit string) (bool, error) {
-	call, cancel := bounded(ctx, callTimeout)
+	call, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel()
 	p, err := m.conn.GetAllPropertiesContext(call, unit)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // Version returns the running systemd's version, such as "252.30-1~deb12u2". It needs no
 // privileges.
 func Version(ctx context.Context) (string, error) {
-	ctx, cancel := bounded(ctx, callTimeout)
+	ctx, cancel := withCallTimeout(ctx, callTimeout)
 	defer cancel() // also closes the connection
 	conn, err := dbus.NewWithContext(ctx)
 	if err != nil {

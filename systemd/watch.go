@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// lookAgain is the fallback polling interval, since signals can be coalesced or lost.
-	lookAgain = 5 * time.Second
+	// fallbackPoll is the fallback polling interval, since signals can be coalesced or lost.
+	fallbackPoll = 5 * time.Second
 	// reconnect is the retry delay after systemd fails to respond.
 	reconnect = time.Second
 )
 
-// mark is a unit's last observed state, used to detect exits.
-type mark struct {
+// lastSeen is a unit's last observed state, used to detect exits.
+type lastSeen struct {
 	pid    int // 0 when there is no process
 	exitAt uint64
 	ends   int // number of exits reported
@@ -30,9 +30,9 @@ type mark struct {
 // noticeLocked reports on Exits if the process exited or began to stop since the last observation.
 // It compares PIDs and exit times rather than relying on signals, so it also detects a quick
 // restart. The caller must hold s.mu.
-func (s *Supervisor) noticeLocked(name fleet.InstanceID, st state) {
+func (s *Supervisor) noticeLocked(name fleet.InstanceID, st unitState) {
 	before, known := s.units[name]
-	now := mark{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation, stopping: st.status().Stopping, runsSince: st.runsSince}
+	now := lastSeen{pid: st.pid, exitAt: st.exitAt, ends: before.ends, invocation: st.invocation, stopping: st.status().Stopping, runsSince: st.runsSince}
 	switch {
 	case !known:
 	case before.pid > 0 && st.pid != before.pid, st.exitAt > before.exitAt:
@@ -44,8 +44,8 @@ func (s *Supervisor) noticeLocked(name fleet.InstanceID, st state) {
 	s.units[name] = now
 }
 
-// ends returns the number of exits reported for the unit.
-func (s *Supervisor) ends(name fleet.InstanceID) int {
+// exitCount returns the number of exits reported for the unit.
+func (s *Supervisor) exitCount(name fleet.InstanceID) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.units[name].ends
@@ -78,7 +78,7 @@ func (s *Supervisor) watch() {
 			err = s.readAll()
 		case <-timer.C:
 			err = s.readAll()
-			timer.Reset(lookAgain)
+			timer.Reset(fallbackPoll)
 		}
 		switch {
 		case s.ctx.Err() != nil:
@@ -101,7 +101,7 @@ func (s *Supervisor) readAll() error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := bounded(s.ctx, callTimeout)
+	ctx, cancel := withCallTimeout(s.ctx, callTimeout)
 	defer cancel()
 	loaded, err := conn.ListUnitsByPatternsContext(ctx, nil, []string{"redfleet-redis@*.service", "redfleet-sentinel@*.service"})
 	if err != nil {
@@ -114,7 +114,7 @@ func (s *Supervisor) readAll() error {
 		}
 	}
 	for _, id := range slices.Concat(ids, s.known(ids)) {
-		if _, err := s.glance(s.ctx, id); err != nil {
+		if _, err := s.cachedStatus(s.ctx, id); err != nil {
 			return err
 		}
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// mostBacklog is the backlog size when maxmemory is large or unset.
-	mostBacklog = 64 << 20
-	// leastBacklog is Redis's default. `spec check` rejects a maxmemory too small for it.
-	leastBacklog = 1 << 20
+	// maxBacklog is the backlog size when maxmemory is large or unset.
+	maxBacklog = 64 << 20
+	// minBacklog is Redis's default. `spec check` rejects a maxmemory too small for it.
+	minBacklog = 1 << 20
 	// backlogShare limits the backlog to 1/16 of maxmemory. The backlog counts against that limit
 	// (evict.c, freeMemoryGetNotCountedMemory: its used part since 7.0, all of it in 6.2), causing
 	// evictions and then rejected writes. A small backlog makes full syncs more likely, but
@@ -25,9 +25,9 @@ const (
 func BacklogSize(config fleet.Directives) int64 {
 	limit := maxMemory(config)
 	if limit == 0 {
-		return mostBacklog
+		return maxBacklog
 	}
-	return min(max(limit/backlogShare, leastBacklog), mostBacklog)
+	return min(max(limit/backlogShare, minBacklog), maxBacklog)
 }
 
 // WithBacklog returns config with repl-backlog-size adjusted to maxmemory, for a running server.

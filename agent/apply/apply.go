@@ -58,7 +58,7 @@ type Applier struct {
 	// Network connects to instances on other nodes.
 	Network redis.Network
 
-	// settings and defaults cache the results of judged and usual.
+	// settings and defaults cache the results of normalized and engineDefaults.
 	settings map[string]map[string]engine.Setting
 	defaults map[string]map[string]string
 }
@@ -120,11 +120,11 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	case converge.SetTLS:
 		return a.setTLS(ctx, s, t)
 	case converge.EndClear:
-		return a.endClear(ctx, s, t)
+		return a.closePlaintext(ctx, s, t)
 	case converge.EndStranded:
 		return a.endStranded(ctx, t)
 	case converge.Restart:
-		return a.end(ctx, LabelRestart, t)
+		return a.stopForRestart(ctx, LabelRestart, t)
 	case converge.EndSyncLoop:
 		return a.endSyncLoop(ctx, s, t)
 	case converge.SetEngine:
@@ -132,15 +132,15 @@ func (a *Applier) Do(ctx context.Context, s converge.Step, t Target) error {
 	case converge.GiveWay, converge.Move, converge.MaskOrigin:
 		return a.adopt(ctx, s, t)
 	case converge.LeaveShared, converge.ForgetShared:
-		return a.part(ctx, s, t)
+		return a.leaveShared(ctx, s, t)
 	case converge.ForSite:
 		return a.forSite(ctx, s.Site, t)
 	case converge.Promote:
 		return a.promote(ctx, s, t)
 	case converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica:
-		return a.tend(ctx, s, t)
+		return a.repairCluster(ctx, s, t)
 	default:
-		return a.small(ctx, s, t)
+		return a.runOnLiveInstance(ctx, s, t)
 	}
 }
 
@@ -154,7 +154,7 @@ func (a *Applier) install(ctx context.Context, t Target) error {
 			return err
 		}
 		// The parent is owned by root, so dir cannot be a planted symlink.
-		return errors.Join(os.Lchown(dir, a.Owner.UID, a.Owner.GID), passable(a.DataDir))
+		return errors.Join(os.Lchown(dir, a.Owner.UID, a.Owner.GID), checkSearchable(a.DataDir))
 	})
 	if err != nil {
 		return err
@@ -164,9 +164,9 @@ func (a *Applier) install(ctx context.Context, t Target) error {
 	})
 }
 
-// passable returns an error unless dir and its ancestors are world-searchable, as the instance user
+// checkSearchable returns an error unless dir and its ancestors are world-searchable, as the instance user
 // needs.
-func passable(dir string) error {
+func checkSearchable(dir string) error {
 	for ; dir != "/"; dir = filepath.Dir(dir) {
 		info, err := os.Stat(dir)
 		if err != nil {
@@ -179,8 +179,8 @@ func passable(dir string) error {
 	return nil
 }
 
-// remember updates an instance's persistent state, stored outside its directory.
-func (a *Applier) remember(ctx context.Context, id fleet.InstanceID, edit func(*converge.Memory)) error {
+// updateMemory updates an instance's persistent state, stored outside its directory.
+func (a *Applier) updateMemory(ctx context.Context, id fleet.InstanceID, edit func(*converge.Memory)) error {
 	return a.Effects.Do(ctx, LabelRemember, func(context.Context) error {
 		_, err := state.UpdateInstance(a.Store, id, edit)
 		return err

@@ -72,10 +72,10 @@ func (a *Applier) endStranded(ctx context.Context, t Target) error {
 			return err
 		}
 	}
-	return a.end(ctx, LabelStranded, t)
+	return a.stopForRestart(ctx, LabelStranded, t)
 }
 
-func (a *Applier) tend(ctx context.Context, s converge.Step, t Target) error {
+func (a *Applier) repairCluster(ctx context.Context, s converge.Step, t Target) error {
 	if t.Redis == nil {
 		return nil // exited since planning
 	}

@@ -50,7 +50,7 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 		}
 	}
 	a.expectTLS(&t.Goal, out)
-	set, err := a.judged(ctx, t, redisconf.OneName(t.Goal.Config))
+	set, err := a.normalized(ctx, t, redisconf.OneName(t.Goal.Config))
 	known := map[string]bool{}
 	for _, s := range set {
 		known[redisconf.Canonical(s.Name)] = true
@@ -62,14 +62,14 @@ func (a *Applier) Expected(ctx context.Context, t Target) (map[string]string, er
 	if err != nil || t.Goal.Adopted != nil || t.Goal.Seed != nil {
 		return out, err
 	}
-	return out, a.others(ctx, t, f, data.Backlog(), known, out)
+	return out, a.addOtherDirectives(ctx, t, f, data.Backlog(), known, out)
 }
 
-// others adds to out the directives that are neither owned by redfleet nor in known, with values
+// addOtherDirectives adds to out the directives that are neither owned by redfleet nor in known, with values
 // from the built-in template or else the engine's defaults. It omits values from a custom template,
 // which may have changed since the server was created.
-func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File, backlog string, known map[string]bool, out map[string]string) error {
-	defaults, err := a.usual(ctx, t)
+func (a *Applier) addOtherDirectives(ctx context.Context, t Target, rendered *redisconf.File, backlog string, known map[string]bool, out map[string]string) error {
+	defaults, err := a.engineDefaults(ctx, t)
 	if err != nil || len(defaults) == 0 {
 		return err
 	}
@@ -92,21 +92,21 @@ func (a *Applier) others(ctx context.Context, t Target, rendered *redisconf.File
 		}
 	}
 	known["repl-backlog-size"] = true // a custom template may omit it, and apply sets it
-	set, err := a.judged(ctx, t, config)
+	set, err := a.normalized(ctx, t, config)
 	for _, s := range set {
 		out[s.Name] = s.Value
 	}
 	for name, value := range defaults {
-		if !setsItself(name) && !known[name] && redisconf.Canonical(name) == name {
+		if !writesDirective(name) && !known[name] && redisconf.Canonical(name) == name {
 			out[name] = value
 		}
 	}
 	return err
 }
 
-// setsItself reports whether redfleet owns a directive and writes it to redis.conf. Other owned
+// writesDirective reports whether redfleet owns a directive and writes it to redis.conf. Other owned
 // directives keep the engine's default.
-func setsItself(name string) bool {
+func writesDirective(name string) bool {
 	_, owned := fleet.OwnedDirective(name)
 	return owned && name != "replica-announced" && name != "masteruser" && name != "cluster-replica-no-failover"
 }
@@ -116,9 +116,9 @@ func (a *Applier) Upgraded(own map[string]engine.Engine, beside []engine.Engine)
 	a.Engines, a.Beside, a.settings, a.defaults = own, beside, nil, nil
 }
 
-// judged returns config as normalized by the local engine. Results are cached, because each query
+// normalized returns config as normalized by the local engine. Results are cached, because each query
 // starts a temporary server.
-func (a *Applier) judged(ctx context.Context, t Target, config fleet.Directives) (map[string]engine.Setting, error) {
+func (a *Applier) normalized(ctx context.Context, t Target, config fleet.Directives) (map[string]engine.Setting, error) {
 	if len(config) == 0 {
 		return nil, nil
 	}
@@ -138,8 +138,8 @@ func (a *Applier) judged(ctx context.Context, t Target, config fleet.Directives)
 	return verdicts[0].Settings, nil
 }
 
-// usual returns the engine's defaults, and caches them.
-func (a *Applier) usual(ctx context.Context, t Target) (map[string]string, error) {
+// engineDefaults returns the engine's defaults, and caches them.
+func (a *Applier) engineDefaults(ctx context.Context, t Target) (map[string]string, error) {
 	eng, _ := a.Engine(t.Goal)
 	key := t.Goal.EngineSpec().String()
 	if values, asked := a.defaults[key]; asked {

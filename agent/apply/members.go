@@ -13,14 +13,14 @@ func (a *Applier) retire(ctx context.Context, t Target) error {
 	empty := false
 	err := a.Effects.Do(ctx, LabelRetire, func(ctx context.Context) error {
 		empty = t.Goal.Removed && t.Redis != nil && a.lastKeys(ctx, t) == 0
-		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		return a.Starter.Retire(ctx, t.Goal.ID)
 	})
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Retired, m.EndedEmpty = true, empty })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Retired, m.EndedEmpty = true, empty })
 }
 
 // setQuorum updates the local sentinel's quorum, and is idempotent. SENTINEL SET does not propagate
@@ -32,7 +32,7 @@ func (a *Applier) setQuorum(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
 }
 
 // setMonitor is like setQuorum, but for all monitor settings.
@@ -41,15 +41,15 @@ func (a *Applier) setMonitor(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Change = t.Goal.Change })
 }
 
-// forget resets the sentinel's replicas and peers, and then reintroduces s.Peers. It records the
+// resetSentinel resets the sentinel's replicas and peers, and then reintroduces s.Peers. It records the
 // token first, so that an interruption never causes a second reset (hazard S5). The coordinator
 // detects a missed reset and issues a new token when that is safe.
-func (a *Applier) forget(ctx context.Context, s converge.Step, t Target) error {
+func (a *Applier) resetSentinel(ctx context.Context, s converge.Step, t Target) error {
 	master := t.Goal.Monitor.MasterName
-	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Forgot = t.Goal.Forget }); err != nil {
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Forgot = t.Goal.Forget }); err != nil {
 		return err
 	}
 	err := a.Effects.Do(ctx, LabelForget, func(ctx context.Context) error { return t.Sentinel.Reset(ctx, master) })

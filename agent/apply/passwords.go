@@ -38,22 +38,24 @@ type Rotated struct {
 	Own     fleet.OwnUsers
 }
 
-// valid returns the passwords that the instance must accept.
-func (t Target) valid() []string {
+// validPasswords returns the passwords that the instance must accept.
+func (t Target) validPasswords() []string {
 	if t.Rotated.Second.IsZero() {
 		return []string{t.Password.Reveal()}
 	}
 	return []string{t.Password.Reveal(), t.Rotated.Second.Reveal()}
 }
 
-// open reports whether the instance is a sentinel without authentication.
-func (t Target) open() bool { return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.Open }
+// unauthenticated reports whether the instance is a sentinel without authentication.
+func (t Target) unauthenticated() bool {
+	return t.Goal.Kind == fleet.KindSentinel && t.Goal.Monitor.Open
+}
 
 // withPasswords writes the group's users to f, and the valid passwords to the default user's line,
 // which overrides requirepass at startup. The default user's other rules are kept.
 func (t Target) withPasswords(f *redisconf.File) {
 	t.withUsers(f)
-	if t.Rotated.Changed == 0 || t.open() {
+	if t.Rotated.Changed == 0 || t.unauthenticated() {
 		return
 	}
 	line := []string{"default", "on", "~*", "&*", "+@all"}
@@ -69,7 +71,7 @@ func (t Target) withPasswords(f *redisconf.File) {
 	line = slices.DeleteFunc(line, func(rule string) bool {
 		return strings.HasPrefix(rule, "#") || strings.HasPrefix(rule, ">") || rule == "nopass"
 	})
-	for _, password := range t.valid() {
+	for _, password := range t.validPasswords() {
 		line = append(line, redis.PasswordRule(password))
 	}
 	f.Add("user", line...)
@@ -84,16 +86,16 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 	switch {
 	case err != nil:
 	case s.Invocation == "":
-		err = a.filePasswords(ctx, t, path, conf)
+		err = a.writeSentinelPasswords(ctx, t, path, conf)
 	case t.Goal.Kind == fleet.KindSentinel:
-		made, err = a.sentinelPasswords(ctx, t, path, a.filed(t, conf))
+		made, err = a.sentinelPasswords(ctx, t, path, a.storedPasswords(t, conf))
 	default:
 		made, err = a.serverPasswords(ctx, t, conf)
 	}
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
 		if m.Passwords != t.Rotated.Changed {
 			m.PasswordsAt = time.Now().Unix()
 		}
@@ -104,8 +106,8 @@ func (a *Applier) setPasswords(ctx context.Context, s converge.Step, t Target) e
 	})
 }
 
-// last returns a directive's last argument, or "" if it is absent.
-func last(f *redisconf.File, name string) string {
+// lastArg returns a directive's last argument, or "" if it is absent.
+func lastArg(f *redisconf.File, name string) string {
 	if f == nil {
 		return ""
 	}
@@ -116,13 +118,13 @@ func last(f *redisconf.File, name string) string {
 	return words[len(words)-1]
 }
 
-// filePasswords updates the file of a stopped sentinel.
-func (a *Applier) filePasswords(ctx context.Context, t Target, path string, conf *redisconf.File) error {
+// writeSentinelPasswords updates the file of a stopped sentinel.
+func (a *Applier) writeSentinelPasswords(ctx context.Context, t Target, path string, conf *redisconf.File) error {
 	if conf == nil {
 		return nil // a new file gets the current secret
 	}
 	conf.Set("sentinel auth-pass", t.Goal.Monitor.MasterName, t.Password.Reveal())
-	if !t.open() {
+	if !t.unauthenticated() {
 		conf.Set("requirepass", t.Password.Reveal())
 		conf.Set("sentinel sentinel-pass", t.Password.Reveal())
 	}
@@ -140,7 +142,7 @@ type client interface {
 func login[C client](ctx context.Context, dial func(redis.Network, fleet.Addr, string) C, t Target, filed []string) (C, string, error) {
 	t.Network.As = ""
 	for _, password := range filed {
-		if password == "" || t.open() {
+		if password == "" || t.unauthenticated() {
 			continue
 		}
 		c := dial(t.Network, t.Goal.Addr, password)
@@ -150,7 +152,7 @@ func login[C client](ctx context.Context, dial func(redis.Network, fleet.Addr, s
 		_ = c.Close()
 	}
 	password := t.Password.Reveal()
-	if t.open() {
+	if t.unauthenticated() {
 		password = ""
 	}
 	return dial(t.Network, t.Goal.Addr, password), password, nil
@@ -158,7 +160,7 @@ func login[C client](ctx context.Context, dial func(redis.Network, fleet.Addr, s
 
 func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf.File) (made Made, err error) {
 	var had string
-	t.Redis, had, err = login(ctx, redis.Network.Server, t, a.filed(t, conf))
+	t.Redis, had, err = login(ctx, redis.Network.Server, t, a.storedPasswords(t, conf))
 	defer t.Redis.Close()
 	if err == nil {
 		made, err = a.setUsers(ctx, t, t.Redis)
@@ -166,20 +168,20 @@ func (a *Applier) serverPasswords(ctx context.Context, t Target, conf *redisconf
 	if err != nil {
 		return made, err
 	}
-	return made, a.rotateServer(ctx, t, had, t.Rotated.Own != fleet.NoOwnUsers || last(conf, "masteruser") == string(fleet.ForReplication))
+	return made, a.rotateServer(ctx, t, had, t.Rotated.Own != fleet.NoOwnUsers || lastArg(conf, "masteruser") == string(fleet.ForReplication))
 }
 
 // rotateServer rotates a running server's passwords. The agent logged in with had. If named is set,
 // masteruser is updated too.
 func (a *Applier) rotateServer(ctx context.Context, t Target, had string, named bool) error {
-	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.valid()...) }); err != nil {
+	if err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error { return t.Redis.AcceptAlso(ctx, t.validPasswords()...) }); err != nil {
 		return err
 	}
 	err := a.Effects.Do(ctx, LabelShow, func(ctx context.Context) (err error) {
 		written := []string{"masterauth", "requirepass", "user", fleet.CertificateLogin}
 		if named {
 			written = append(written, "masteruser")
-			err = t.Redis.ShowLogin(ctx, t.as(), t.Password.Reveal(), append(t.valid(), had)...)
+			err = t.Redis.ShowLogin(ctx, t.as(), t.Password.Reveal(), append(t.validPasswords(), had)...)
 		} else {
 			err = t.Redis.ConfigSet(ctx, "masterauth", t.Password.Reveal())
 		}
@@ -192,15 +194,15 @@ func (a *Applier) rotateServer(ctx context.Context, t Target, had string, named 
 		return err
 	}
 	return a.Effects.Do(ctx, LabelOnly, func(ctx context.Context) error {
-		if err := t.Redis.AcceptOnly(ctx, t.valid()...); err != nil {
+		if err := t.Redis.AcceptOnly(ctx, t.validPasswords()...); err != nil {
 			return err
 		}
 		if t.Goal.Site != nil {
-			if err := t.Redis.AdmitOnly(ctx, t.valid()...); err != nil {
+			if err := t.Redis.AdmitOnly(ctx, t.validPasswords()...); err != nil {
 				return err
 			}
 		}
-		if len(t.valid()) == 1 { // requirepass would remove a second password (hazard C1)
+		if len(t.validPasswords()) == 1 { // requirepass would remove a second password (hazard C1)
 			if err := t.Redis.ConfigSet(ctx, "requirepass", t.Password.Reveal()); err != nil {
 				return err
 			}
@@ -223,40 +225,40 @@ func (a *Applier) sentinelPasswords(ctx context.Context, t Target, path string, 
 
 func (a *Applier) rotateSentinel(ctx context.Context, t Target, path string) error {
 	err := a.Effects.Do(ctx, LabelAccept, func(ctx context.Context) error {
-		if !t.open() {
-			if err := t.Sentinel.AcceptAlso(ctx, t.valid()...); err != nil {
+		if !t.unauthenticated() {
+			if err := t.Sentinel.AcceptAlso(ctx, t.validPasswords()...); err != nil {
 				return err
 			}
 		}
 		return t.Sentinel.FlushConfig(ctx) // outgoing credentials can be read only from the file
 	})
 	if err == nil {
-		err = a.keepPassword(ctx, t)
+		err = a.savePassword(ctx, t)
 	}
 	if err != nil {
 		return err
 	}
-	if err := a.showOnSentinel(ctx, t, path); err != nil || t.open() {
+	if err := a.setSentinelCredentials(ctx, t, path); err != nil || t.unauthenticated() {
 		return err
 	}
 	return a.Effects.Do(ctx, LabelOnly, func(ctx context.Context) error {
-		if err := t.Sentinel.AcceptOnly(ctx, t.valid()...); err != nil {
+		if err := t.Sentinel.AcceptOnly(ctx, t.validPasswords()...); err != nil {
 			return err
 		}
 		return t.Sentinel.FlushConfig(ctx)
 	})
 }
 
-// showOnSentinel updates only the outgoing credentials that differ, because each change drops the
+// setSentinelCredentials updates only the outgoing credentials that differ, because each change drops the
 // sentinel's connections.
-func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) error {
+func (a *Applier) setSentinelCredentials(ctx context.Context, t Target, path string) error {
 	conf, err := ReadConf(path)
 	if err != nil {
 		return err
 	}
-	user, password := t.shows()
-	master, named := t.Goal.Monitor.MasterName, user+last(conf, "sentinel auth-user")+last(conf, "sentinel sentinel-user") != ""
-	servers, peers := last(conf, "sentinel auth-pass") != password, !t.open() && last(conf, "sentinel sentinel-pass") != password
+	user, password := t.peerCredentials()
+	master, named := t.Goal.Monitor.MasterName, user+lastArg(conf, "sentinel auth-user")+lastArg(conf, "sentinel sentinel-user") != ""
+	servers, peers := lastArg(conf, "sentinel auth-pass") != password, !t.unauthenticated() && lastArg(conf, "sentinel sentinel-pass") != password
 	if !servers && !peers {
 		return nil
 	}
@@ -280,17 +282,17 @@ func (a *Applier) showOnSentinel(ctx context.Context, t Target, path string) err
 		return err
 	}
 	// Wait for reconnection, or the group would be reported as degraded.
-	for until := time.Now().Add(reconnectsIn); disconnected(ctx, t) > before && time.Now().Before(until); {
-		time.Sleep(reconnectsIn / 50)
+	for until := time.Now().Add(reconnectTimeout); disconnected(ctx, t) > before && time.Now().Before(until); {
+		time.Sleep(reconnectTimeout / 50)
 	}
-	if conf, err = ReadConf(path); err == nil && last(conf, "sentinel auth-pass") != password {
+	if conf, err = ReadConf(path); err == nil && lastArg(conf, "sentinel auth-pass") != password {
 		err = fmt.Errorf("%s does not have the new auth-pass: the sentinel cannot write it; see its log", path)
 	}
 	return err
 }
 
-// reconnectsIn bounds a sentinel's reconnection: at its next 100 ms tick, at most once a second.
-const reconnectsIn = 1200 * time.Millisecond
+// reconnectTimeout bounds a sentinel's reconnection: at its next 100 ms tick, at most once a second.
+const reconnectTimeout = 1200 * time.Millisecond
 
 // disconnected counts the instances that a sentinel flags as disconnected.
 func disconnected(ctx context.Context, t Target) (n int) {

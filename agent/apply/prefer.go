@@ -12,7 +12,7 @@ const replicaPriority = "replica-priority"
 
 // prefer records the priority to restore, and then sets the preferred priority.
 func (a *Applier) prefer(ctx context.Context, s converge.Step, t Target) error {
-	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.PriorityBefore = s.Priority }); err != nil {
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.PriorityBefore = s.Priority }); err != nil {
 		return err
 	}
 	return a.Effects.Do(ctx, LabelPriority, func(ctx context.Context) error {
@@ -36,5 +36,5 @@ func (a *Applier) unprefer(ctx context.Context, s converge.Step, t Target) error
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.PriorityBefore = 0 })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.PriorityBefore = 0 })
 }

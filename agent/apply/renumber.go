@@ -42,7 +42,7 @@ func (a *Applier) NoteAddresses(ctx context.Context, old *fleet.Goal, next fleet
 			continue // the file will be recreated, once a damaged one is moved away
 		}
 		err = a.Effects.Do(ctx, LabelNoteAddresses, func(ctx context.Context) error {
-			return a.remember(ctx, g.ID, func(m *converge.Memory) {
+			return a.updateMemory(ctx, g.ID, func(m *converge.Memory) {
 				if g.Adopted == nil || m.Moved {
 					m.Renumbering = m.Renumbering.Noted(&old.Instances[i], conf.Master(&g), time.Now())
 				}
@@ -58,7 +58,7 @@ func (a *Applier) NoteAddresses(ctx context.Context, old *fleet.Goal, next fleet
 // renumber stops an instance and updates the addresses in its file. It stops even an inactive unit,
 // which systemd or a fence with the old goal may be about to start.
 func (a *Applier) renumber(ctx context.Context, s converge.Step, t Target) error {
-	if err := a.end(ctx, LabelEndRenumbered, t); err != nil {
+	if err := a.stopForRestart(ctx, LabelEndRenumbered, t); err != nil {
 		return err
 	}
 	err := a.Effects.Do(ctx, LabelRenumber, func(context.Context) error {
@@ -103,5 +103,5 @@ func (a *Applier) repoint(ctx context.Context, s converge.Step, t Target) error 
 }
 
 func (a *Applier) renumbered(ctx context.Context, t Target) error {
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Renumbering = converge.Renumbering{} })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Renumbering = converge.Renumbering{} })
 }

@@ -32,7 +32,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	for name, values := range templates.WithBacklog(redisconf.OneName(t.Goal.Config), had) {
 		config[strings.ToLower(name)] = values // CONFIG GET returns lowercase names
 	}
-	judged, err := a.judged(ctx, t, config)
+	judged, err := a.normalized(ctx, t, config)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 			return err
 		}
 		names := slices.Concat(config.Names(), drifted(usual, config, live))
-		for _, name := range inOrder(names, live["maxmemory"], config["maxmemory"]) {
+		for _, name := range orderMaxmemory(names, live["maxmemory"], config["maxmemory"]) {
 			want, asked := usual[name], len(config[name]) > 0
 			if ignored := judged[name]; asked && ignored.Name != "" && ignored.Value == "" && !ignored.Live {
 				continue // the engine ignores it in a file too
@@ -79,7 +79,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 		}
 		var written []string
 		for name := range usual { // a directive removed from the spec is still in the file
-			if !setsItself(name) {
+			if !writesDirective(name) {
 				written = append(written, redisconf.Canonical(name))
 			}
 		}
@@ -91,7 +91,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
 		m.Settings, m.SettingsError = t.Goal.Settings, strings.Join(refused, "; ")
 	})
 }
@@ -101,7 +101,7 @@ func (a *Applier) setConfig(ctx context.Context, t Target) error {
 func drifted(usual map[string]string, config fleet.Directives, live map[string]string) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(usual)) {
-		if got, known := live[name]; known && got != usual[name] && !setsItself(name) && !slices.ContainsFunc(config.Names(), func(n string) bool {
+		if got, known := live[name]; known && got != usual[name] && !writesDirective(name) && !slices.ContainsFunc(config.Names(), func(n string) bool {
 			return redisconf.Canonical(n) == redisconf.Canonical(name)
 		}) {
 			out = append(out, name)
@@ -128,9 +128,9 @@ func liveValue(lines []string) string {
 	return strings.Join(words, " ")
 }
 
-// inOrder puts maxmemory last if it shrinks and otherwise first, so that a mix of old and new limit
+// orderMaxmemory puts maxmemory last if it shrinks and otherwise first, so that a mix of old and new limit
 // and policy evicts no keys.
-func inOrder(names []string, was string, will []string) []string {
+func orderMaxmemory(names []string, was string, will []string) []string {
 	i := slices.Index(names, "maxmemory")
 	if i < 0 {
 		return names
@@ -142,11 +142,11 @@ func inOrder(names []string, was string, will []string) []string {
 	return append([]string{"maxmemory"}, rest...)
 }
 
-// rendered returns a filter for the redis.conf directives that a render may overwrite. Spec
+// overwritable returns a filter for the redis.conf directives that a render may overwrite. Spec
 // directives qualify only if a settings change is pending (including those it removes) or the file
 // lacks them. A manual CONFIG REWRITE thus survives until the group's next `redfleet apply`.
 // Prepare handles appendonly, which determines the data to load.
-func (a *Applier) rendered(t Target, conf string) (func(string) bool, error) {
+func (a *Applier) overwritable(t Target, conf string) (func(string) bool, error) {
 	var m converge.Memory
 	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil {
 		return nil, err

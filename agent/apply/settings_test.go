@@ -37,7 +37,7 @@ func TestRendered(t *testing.T) {
 			if _, err := state.UpdateInstance(store, g.ID, func(m *converge.Memory) { m.Settings = tc.has }); err != nil {
 				t.Fatal(err)
 			}
-			brings, err := (&Applier{Store: store}).rendered(Target{Goal: g}, conf)
+			brings, err := (&Applier{Store: store}).overwritable(Target{Goal: g}, conf)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -16,8 +16,8 @@ const (
 	LabelForgetShared effect.Label = "agent: have a sentinel forget a shared one"
 )
 
-// part executes a LeaveShared or ForgetShared step. Both are idempotent and affect only this group.
-func (a *Applier) part(ctx context.Context, s converge.Step, t Target) error {
+// leaveShared executes a LeaveShared or ForgetShared step. Both are idempotent and affect only this group.
+func (a *Applier) leaveShared(ctx context.Context, s converge.Step, t Target) error {
 	c := redis.DialSentinel(s.Peer.Addr, t.Goal.SentinelPassword(t.Password.Reveal()))
 	defer func() { _ = c.Close() }()
 	master := t.Goal.Monitor.MasterName
@@ -32,9 +32,9 @@ func (a *Applier) part(ctx context.Context, s converge.Step, t Target) error {
 	return nil
 }
 
-// fellowVoters returns the initial peers of a sentinel that joins shared sentinels, so that it
+// initialPeers returns the initial peers of a sentinel that joins shared sentinels, so that it
 // never computes a majority from a subset. All of them are already listening.
-func fellowVoters(g *fleet.InstanceGoal) []fleet.Member {
+func initialPeers(g *fleet.InstanceGoal) []fleet.Member {
 	if len(g.Shared.Watching()) == 0 {
 		return nil
 	}

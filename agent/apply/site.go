@@ -49,7 +49,7 @@ const (
 	// writes, which Redis 7.0 and later also do afterwards.
 	yieldPause = 5 * time.Second
 	yieldWait  = time.Second
-	yieldLook  = 5 * time.Millisecond
+	yieldPoll  = 5 * time.Millisecond
 )
 
 func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
@@ -60,7 +60,7 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 		return a.fenceOther(ctx, s, t)
 	case site.Stop:
 		s.Memory.State = fleet.SiteStopped
-		return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site = m.Site.With(s.Memory.Site) })
+		return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site = m.Site.With(s.Memory.Site) })
 	}
 	if t.Redis == nil {
 		return nil // exited since planning
@@ -73,12 +73,12 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	case site.Yield:
 		return a.yield(ctx, s, t)
 	case site.Hide:
-		if err := a.lower(ctx, t); err != nil {
+		if err := a.lowerPriority(ctx, t); err != nil {
 			return err
 		}
-		return a.announce(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden, "masteruser", site.Login(a.Node))
+		return a.configSet(ctx, LabelSiteHide, t, "replica-announce-ip", site.Hidden, "masteruser", site.Login(a.Node))
 	case site.Keep:
-		return a.keepData(ctx, s, t)
+		return a.preserveData(ctx, s, t)
 	case site.Follow:
 		return a.followSite(ctx, s, t)
 	case site.Attach:
@@ -87,8 +87,8 @@ func (a *Applier) forSite(ctx context.Context, s site.Step, t Target) error {
 	return a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, site.Nowhere()) })
 }
 
-// announce applies name-value pairs with CONFIG SET, in order.
-func (a *Applier) announce(ctx context.Context, label effect.Label, t Target, pairs ...string) error {
+// configSet applies name-value pairs with CONFIG SET, in order.
+func (a *Applier) configSet(ctx context.Context, label effect.Label, t Target, pairs ...string) error {
 	return a.Effects.Do(ctx, label, func(ctx context.Context) (err error) {
 		for i := 0; i < len(pairs) && err == nil; i += 2 {
 			err = t.Redis.ConfigSet(ctx, pairs[i], pairs[i+1])
@@ -101,12 +101,12 @@ func (a *Applier) announce(ctx context.Context, label effect.Label, t Target, pa
 // rediscover the master.
 func (a *Applier) yield(ctx context.Context, s site.Step, t Target) error {
 	// A full disk must not prevent the demotion.
-	noted := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Yielded = true })
+	noted := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Yielded = true })
 	return errors.Join(noted, a.Effects.Do(ctx, LabelSitePark, func(ctx context.Context) error {
 		if err := t.Redis.PauseWrites(ctx, yieldPause); err != nil {
 			return err
 		}
-		a.awaitHeirs(ctx, s.Heirs, t)
+		a.awaitSuccessor(ctx, s.Heirs, t)
 		if err := t.Redis.ReplicaOf(ctx, site.Nowhere()); err != nil {
 			return err
 		}
@@ -114,8 +114,8 @@ func (a *Applier) yield(ctx context.Context, s site.Step, t Target) error {
 	}))
 }
 
-// awaitHeirs waits for a successor to catch up, because Redis 6.2 drops its replicas when demoted.
-func (a *Applier) awaitHeirs(ctx context.Context, heirs site.Servers, t Target) {
+// awaitSuccessor waits for a successor to catch up, because Redis 6.2 drops its replicas when demoted.
+func (a *Applier) awaitSuccessor(ctx context.Context, heirs site.Servers, t Target) {
 	heir, found := heirs.Any(func(s site.Server) bool { return s.Link })
 	if !found {
 		return
@@ -125,7 +125,7 @@ func (a *Applier) awaitHeirs(ctx context.Context, heirs site.Servers, t Target) 
 	c := a.Network.Server(heir.Addr, t.Password.Reveal())
 	defer c.Close()
 	for own := t.Redis.Site(ctx, t.Goal.Group); ctx.Err() == nil && !c.Site(ctx, t.Goal.Group).Continues(own.SiteData); {
-		time.Sleep(yieldLook)
+		time.Sleep(yieldPoll)
 	}
 }
 
@@ -163,7 +163,7 @@ func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 		return c.Admit(ctx, site.Login(a.Node), t.Password.Reveal())
 	})
 	if err == nil {
-		err = a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Own = false })
+		err = a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Own = false })
 	}
 	if err != nil {
 		return err
@@ -171,9 +171,9 @@ func (a *Applier) followSite(ctx context.Context, s site.Step, t Target) error {
 	return a.Effects.Do(ctx, LabelSiteFollow, func(ctx context.Context) error { return t.Redis.ReplicaOf(ctx, s.To.Addr) })
 }
 
-// keepData saves a parked server's data and hard-links the snapshot, so that later saves do not
+// preserveData saves a parked server's data and hard-links the snapshot, so that later saves do not
 // replace it.
-func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
+func (a *Applier) preserveData(ctx context.Context, s site.Step, t Target) error {
 	info, err := t.Redis.Observe(ctx)
 	switch {
 	case err != nil:
@@ -184,7 +184,7 @@ func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
 		if err := a.Effects.Do(ctx, LabelSiteSave, t.Redis.BeginSave); err != nil {
 			return err
 		}
-		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Saving = s.Self.Name() }); err != nil {
+		if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Saving = s.Self.Name() }); err != nil {
 			return err
 		}
 		if !info.SaveOK {
@@ -195,7 +195,7 @@ func (a *Applier) keepData(ctx context.Context, s site.Step, t Target) error {
 	if err := a.Effects.Do(ctx, LabelSiteKeep, func(context.Context) error { return keepSnapshot(Dir(a.DataDir, t.Goal.ID)) }); err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Saving, m.Site.Kept = "", s.Self.Name() })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Saving, m.Site.Kept = "", s.Self.Name() })
 }
 
 func keepSnapshot(dir string) error {
@@ -219,7 +219,7 @@ func keepSnapshot(dir string) error {
 // every 10 s.
 func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
 	if !t.Goal.Drained && s.Memory.State == fleet.SiteStarting && (!s.To.Answered || s.To.Continues(s.Self.SiteData)) {
-		if err := a.raise(ctx, t); err != nil {
+		if err := a.raisePriority(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -231,7 +231,7 @@ func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
 			return err
 		}
 	}
-	if err := a.announce(ctx, LabelSiteShow, t, "masteruser", "", "replica-announce-ip", t.Goal.Addr.Host); err != nil {
+	if err := a.configSet(ctx, LabelSiteShow, t, "masteruser", "", "replica-announce-ip", t.Goal.Addr.Host); err != nil {
 		return err
 	}
 	if err := role(); err != nil {
@@ -240,12 +240,12 @@ func (a *Applier) attach(ctx context.Context, s site.Step, t Target) error {
 	if err := a.Effects.Do(ctx, LabelRewrite, func(ctx context.Context) error { return a.rewrite(ctx, t, "masteruser", "replica-announce-ip") }); err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Detached = false })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Site.Detached = false })
 }
 
 func (a *Applier) dismiss(ctx context.Context, t Target) error {
 	err := a.Effects.Do(ctx, LabelSiteDismiss, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		return a.Starter.Retire(ctx, t.Goal.ID)
 	})

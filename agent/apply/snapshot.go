@@ -32,7 +32,7 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 	valkey := eng.Name == fleet.EngineValkey
 	single := !valkey && (eng.Version == nil || eng.Version.Major() < manifestSince)
 	by := rdb.Reader{OneFile: single, Valkey: valkey && (eng.Version == nil || eng.Version.Major() >= ownFormatSince), Synced: s.Synced}
-	if err := readable(dir, s, by, t.Goal.Config.Persistent() || t.Goal.Config.Saves()); err != nil {
+	if err := checkReadable(dir, s, by, t.Goal.Config.Persistent() || t.Goal.Config.Saves()); err != nil {
 		return "", err
 	}
 	if s.AOFFirst {
@@ -53,14 +53,14 @@ func (a *Applier) loadNewest(ctx context.Context, s converge.Step, t Target) (ap
 		return "no", nil
 	}
 	if err == nil && mark != "" {
-		err = a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Begun = mark })
+		err = a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Begun = mark })
 	}
 	return appendonly, err
 }
 
-// readable returns an error if dir has another engine's data that this engine would not load
+// checkReadable returns an error if dir has another engine's data that this engine would not load
 // (promise data-wins).
-func readable(dir string, s converge.Step, by rdb.Reader, keeps bool) error {
+func checkReadable(dir string, s converge.Step, by rdb.Reader, keeps bool) error {
 	files, err := rdb.Inspect(dir, rdb.DefaultNames())
 	if err != nil {
 		return err
@@ -77,31 +77,31 @@ func readable(dir string, s converge.Step, by rdb.Reader, keeps bool) error {
 	return nil
 }
 
-// wanted returns the spec's appendonly value.
-func wanted(config fleet.Directives) string {
+// specAppendOnly returns the spec's appendonly value.
+func specAppendOnly(config fleet.Directives) string {
 	if config.Persistent() {
 		return "yes"
 	}
 	return "no"
 }
 
-// turnAOF restores appendonly on a server that needed the opposite value to load its data.
+// restoreAppendOnly restores appendonly on a server that needed the opposite value to load its data.
 // Disabling it keeps the AOF, which later starts load until a newer snapshot exists.
-func (a *Applier) turnAOF(ctx context.Context, t Target, to string) error {
+func (a *Applier) restoreAppendOnly(ctx context.Context, t Target, to string) error {
 	err := a.Effects.Do(ctx, LabelAOF, func(ctx context.Context) error {
 		return errors.Join(t.Redis.ConfigSet(ctx, "appendonly", to), a.rewrite(ctx, t, "appendonly"))
 	})
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.LoadedAOF, m.LoadedRDB = false, false })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.LoadedAOF, m.LoadedRDB = false, false })
 }
 
 // renewAOF disables AOF, and the next pass enables it again. With a plain rewrite, the manifest
 // would list the missing files until completion, so an interruption would prevent the engine from
 // starting.
 func (a *Applier) renewAOF(ctx context.Context, t Target) error {
-	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.LoadedRDB = true }); err != nil {
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.LoadedRDB = true }); err != nil {
 		return err
 	}
 	return a.Effects.Do(ctx, LabelAOF, func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, "appendonly", "no") })

@@ -38,7 +38,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	if err != nil {
 		return err
 	}
-	if s, err = a.makeWay(ctx, s, t); err != nil {
+	if s, err = a.prepareDowngrade(ctx, s, t); err != nil {
 		return err
 	}
 	var follow *fleet.Addr
@@ -47,16 +47,16 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 	}
 	if s.Priority == 0 {
 		// Record this first: once changed, the files no longer show that the server was behind.
-		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
+		if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
 			return err
 		}
 	}
 	if a.Owner != nil {
-		if err := a.Effects.Do(ctx, LabelFolder, func(context.Context) error { return a.giveData(node.Dir) }); err != nil {
+		if err := a.Effects.Do(ctx, LabelFolder, func(context.Context) error { return a.chownData(node.Dir) }); err != nil {
 			return err
 		}
 	}
-	if err := a.certified(ctx, t); err != nil {
+	if err := a.requireCertificate(ctx, t); err != nil {
 		return err
 	}
 	appendonly, err := a.loadNewest(ctx, s, t)
@@ -75,7 +75,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		return err
 	}
 	conf := filepath.Join(node.Dir, redisConf)
-	owned, err := a.rendered(t, conf)
+	owned, err := a.overwritable(t, conf)
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 		if s.Priority == 0 {
 			f.Set("replica-priority", "0")
 		}
-		f.Set("appendonly", cmp.Or(appendonly, wanted(t.Goal.Config)))
-		portable(t.Goal, f)
+		f.Set("appendonly", cmp.Or(appendonly, specAppendOnly(t.Goal.Config)))
+		makePortable(t.Goal, f)
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		a.siteConf(&t.Goal, s.Site.Memory, f)
@@ -106,7 +106,7 @@ func (a *Applier) Prepare(ctx context.Context, s converge.Step, t Target) error 
 // was just created.
 func (a *Applier) recordStart(ctx context.Context, s converge.Step, t Target, asMaster, aofOff, newConf bool) error {
 	var outdated error
-	err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+	err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
 		switch {
 		case asMaster && m.GaveUp != s.GaveUp:
 			outdated = ErrOutdated
@@ -162,7 +162,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	if err != nil {
 		return err
 	}
-	if err := a.certified(ctx, t); err != nil {
+	if err := a.requireCertificate(ctx, t); err != nil {
 		return err
 	}
 	data := templates.NewSentinelData(t.Goal, node, a.Node, s.Follow)
@@ -171,20 +171,20 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	}
 	// Other peers are introduced once they listen (see converge), because Sentinel retries a
 	// refused connection only after a second.
-	data.KnownSentinels = fellowVoters(&t.Goal)
+	data.KnownSentinels = initialPeers(&t.Goal)
 	rendered, err := a.Templates.Sentinel(data)
 	if err != nil {
 		return err
 	}
 	conf := filepath.Join(node.Dir, "sentinel.conf")
 	if s.Fenced {
-		if err := watches(conf, t.Goal.Monitor.MasterName); err != nil {
+		if err := checkMonitors(conf, t.Goal.Monitor.MasterName); err != nil {
 			return fmt.Errorf("the sentinel ran here before, but its file is missing or empty (%w); it is not started without its "+
 				"state: remove the directory %s to recreate it", err, node.Dir)
 		}
 	}
 	err = a.writeConf(ctx, LabelSentinel, conf, rendered, templates.MergeOwned(fleet.KindSentinel, nil), func(f *redisconf.File) {
-		portable(t.Goal, f)
+		makePortable(t.Goal, f)
 		t.withPasswords(f)
 		templates.SetTLS(f, &t.Goal, Certificates(a.DataDir, t.Goal.ID))
 		if !s.Fenced {
@@ -194,7 +194,7 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	if err != nil {
 		return err
 	}
-	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) {
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) {
 		m.Restarted, m.Site.Detached = converge.NextStart(&t.Goal, *m), false
 		m.Started, m.Retired, m.Tries = true, false, m.Tries.Another(s.Asked)
 	}); err != nil {
@@ -203,9 +203,9 @@ func (a *Applier) startSentinel(ctx context.Context, s converge.Step, t Target) 
 	return a.start(ctx, s, t)
 }
 
-// watches returns an error unless conf monitors master. Without that line, a render would choose
+// checkMonitors returns an error unless conf monitors master. Without that line, a render would choose
 // the master in Sentinel's place (promise sentinel-state-kept).
-func watches(conf, master string) error {
+func checkMonitors(conf, master string) error {
 	b, err := safefile.Read(conf)
 	if err != nil {
 		return err
@@ -272,9 +272,9 @@ func ReadConf(path string) (*redisconf.File, error) {
 	return f, nil
 }
 
-// startPatience limits the wait for a previous process's background save, which blocks other
+// startTimeout limits the wait for a previous process's background save, which blocks other
 // instances. The step is retried.
-const startPatience = time.Second
+const startTimeout = time.Second
 
 func (a *Applier) unit(g fleet.InstanceGoal) fleet.Unit {
 	dir := Dir(a.DataDir, g.ID)
@@ -295,21 +295,21 @@ func (a *Applier) start(ctx context.Context, s converge.Step, t Target) error {
 		case !a.UnitsFence && Filled(a.DataDir, s):
 			return ErrFilled
 		}
-		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		return a.Starter.Start(ctx, unit)
 	})
 	if errors.Is(err, ErrFilled) { // the instance still never ran
-		err = errors.Join(err, a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = false }))
+		err = errors.Join(err, a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = false }))
 	}
 	return err
 }
 
-// end stops an instance for a restart. The next pass starts it like any stopped instance, so an
+// stopForRestart stops an instance for a restart. The next pass starts it like any stopped instance, so an
 // interruption is harmless.
-func (a *Applier) end(ctx context.Context, why effect.Label, t Target) error {
+func (a *Applier) stopForRestart(ctx context.Context, why effect.Label, t Target) error {
 	return a.Effects.Do(ctx, why, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, startPatience)
+		ctx, cancel := context.WithTimeout(ctx, startTimeout)
 		defer cancel()
 		return a.Starter.Stop(ctx, t.Goal.ID)
 	})

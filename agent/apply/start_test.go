@@ -167,7 +167,7 @@ func TestSentinelWithoutItsState(t *testing.T) {
 			if err := os.WriteFile(conf, []byte(tc.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			err := watches(conf, "main")
+			err := checkMonitors(conf, "main")
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}

@@ -16,11 +16,11 @@ func (a *Applier) endSyncLoop(ctx context.Context, s converge.Step, t Target) er
 	if t.Redis == nil {
 		return nil // exited since planning
 	}
-	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.SyncLoop = s.SyncLoop }); err != nil {
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.SyncLoop = s.SyncLoop }); err != nil {
 		return err
 	}
 	if err := a.Effects.Do(ctx, LabelSyncLoop, func(ctx context.Context) error { return t.Redis.ConfigSet(ctx, "save", "") }); err != nil {
 		return err
 	}
-	return a.end(ctx, LabelSyncLoop, t)
+	return a.stopForRestart(ctx, LabelSyncLoop, t)
 }

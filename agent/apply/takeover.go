@@ -41,7 +41,7 @@ func (a *Applier) adopt(ctx context.Context, s converge.Step, t Target) error {
 			return err
 		}
 		// Mark it as started, so that its next start passes through the fence.
-		if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = true }); err != nil {
+		if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started = true }); err != nil {
 			return err
 		}
 		conf := filepath.Join(Dir(a.DataDir, t.Goal.ID), string(t.Goal.Kind)+".conf")
@@ -72,7 +72,7 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 	conf := "sentinel.conf"
 	if t.Goal.Kind == fleet.KindRedis {
 		conf = redisConf
-		if err := errors.Join(SameData(from.Conf, from.Dir), a.movable(from.Dir, dir)); err != nil {
+		if err := errors.Join(SameData(from.Conf, from.Dir), a.checkMovable(from.Dir, dir)); err != nil {
 			return err
 		}
 	}
@@ -87,7 +87,7 @@ func (a *Applier) TakeOver(ctx context.Context, t Target) error {
 			return err
 		}
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started, m.Served, m.Moved = true, true, true })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Started, m.Served, m.Moved = true, true, true })
 }
 
 // dataNames returns the names of a server's data files.
@@ -130,8 +130,8 @@ func otherData(dir, than string) bool {
 	return err != nil || data.Present
 }
 
-// movable checks for problems that would stop a move halfway.
-func (a *Applier) movable(from, to string) error {
+// checkMovable checks for problems that would stop a move halfway.
+func (a *Applier) checkMovable(from, to string) error {
 	for _, name := range dataNames() {
 		is, will := filepath.Join(from, name), filepath.Join(to, name)
 		info, err := os.Lstat(is)
@@ -150,7 +150,7 @@ func (a *Applier) movable(from, to string) error {
 		if target, err := os.Stat(to); err == nil && device(info) != device(target) {
 			return otherDisk(is, will)
 		}
-		if err := a.each(is, func(string) error { return nil }); err != nil {
+		if err := a.walkNotOwned(is, func(string) error { return nil }); err != nil {
 			return err
 		}
 	}
@@ -177,7 +177,7 @@ func bothSides(from, to string) error {
 func (a *Applier) moveData(ctx context.Context, from, to string) error {
 	for _, name := range dataNames() {
 		err := a.Effects.Do(ctx, LabelData, func(context.Context) error {
-			return errors.Join(rename(filepath.Join(from, name), filepath.Join(to, name)), a.give(filepath.Join(to, name)))
+			return errors.Join(rename(filepath.Join(from, name), filepath.Join(to, name)), a.chownTree(filepath.Join(to, name)))
 		})
 		if err != nil {
 			return err
@@ -191,7 +191,7 @@ func rename(from, to string) error {
 	do := func() error { return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_NOREPLACE) }
 	err := do()
 	if errors.Is(err, unix.EXDEV) {
-		err = amongHostMounts(do)
+		err = inHostMountNamespace(do)
 	}
 	switch {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
@@ -204,9 +204,9 @@ func rename(from, to string) error {
 	return fmt.Errorf("moving %s: %w", from, err)
 }
 
-// amongHostMounts runs do in the mount namespace of PID 1. systemd bind-mounts each ReadWritePaths=
+// inHostMountNamespace runs do in the mount namespace of PID 1. systemd bind-mounts each ReadWritePaths=
 // directory, even for privileged commands, and rename fails across mounts of the same file system.
-func amongHostMounts(do func() error) error {
+func inHostMountNamespace(do func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
@@ -227,14 +227,14 @@ func amongHostMounts(do func() error) error {
 	return <-done
 }
 
-// give recursively chowns path to the instance user. It follows no symlinks, and refuses hard
+// chownTree recursively chowns path to the instance user. It follows no symlinks, and refuses hard
 // links, which may be another user's files.
-func (a *Applier) give(path string) error {
-	return a.each(path, func(p string) error { return os.Lchown(p, a.Owner.UID, a.Owner.GID) })
+func (a *Applier) chownTree(path string) error {
+	return a.walkNotOwned(path, func(p string) error { return os.Lchown(p, a.Owner.UID, a.Owner.GID) })
 }
 
-// each calls do for everything under path not owned by the instance user.
-func (a *Applier) each(path string, do func(string) error) error {
+// walkNotOwned calls do for everything under path not owned by the instance user.
+func (a *Applier) walkNotOwned(path string, do func(string) error) error {
 	if a.Owner == nil {
 		return nil
 	}
@@ -253,19 +253,19 @@ func (a *Applier) each(path string, do func(string) error) error {
 			return nil
 		}
 		if e.Type().IsRegular() && st.Nlink > 1 {
-			return fmt.Errorf("%s %w, so its owner is not changed to the instance user; remove the other link", p, errSecondName)
+			return fmt.Errorf("%s %w, so its owner is not changed to the instance user; remove the other link", p, errHardLink)
 		}
 		return do(p)
 	})
 }
 
-var errSecondName = errors.New("has another hard link")
+var errHardLink = errors.New("has another hard link")
 
-// giveData chowns a backup that root placed in dir, which the engine would load and then fail to
+// chownData chowns a backup that root placed in dir, which the engine would load and then fail to
 // write to. Hard-linked files are left unchanged.
-func (a *Applier) giveData(dir string) error {
+func (a *Applier) chownData(dir string) error {
 	for _, data := range dataNames() {
-		if err := a.give(filepath.Join(dir, data)); err != nil && !errors.Is(err, errSecondName) {
+		if err := a.chownTree(filepath.Join(dir, data)); err != nil && !errors.Is(err, errHardLink) {
 			return err
 		}
 	}

@@ -138,7 +138,7 @@ func TestNothingMovesHalfWay(t *testing.T) {
 		if strings.Contains(c.says, "hard link") { // hard links matter only if the owner changes
 			a, target, data = byHand(t)
 			a.Owner = &Owner{UID: os.Getuid() + 1, GID: os.Getgid()}
-			err = errors.Join(c.spoil(data, ""), a.movable(data, t.TempDir()))
+			err = errors.Join(c.spoil(data, ""), a.checkMovable(data, t.TempDir()))
 		}
 		if err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", name, err)

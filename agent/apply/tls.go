@@ -28,8 +28,8 @@ func Certificates(dataDir string, id fleet.InstanceID) templates.Certificates {
 	return templates.Certificates{Own: filepath.Join(dir, pki.OwnFile), Trusted: filepath.Join(dir, pki.TrustFile), Dir: dir}
 }
 
-// certified is like Certify, but fails if the group needs TLS and has no issuer.
-func (a *Applier) certified(ctx context.Context, t Target) error {
+// requireCertificate is like Certify, but fails if the group needs TLS and has no issuer.
+func (a *Applier) requireCertificate(ctx context.Context, t Target) error {
 	if t.Goal.TLS.Certified() && t.Issuer == nil {
 		return fmt.Errorf("group %s uses TLS, but its secret on disk has no issuer yet; the agent will fetch it from Consul", t.Goal.Group)
 	}
@@ -38,7 +38,7 @@ func (a *Applier) certified(ctx context.Context, t Target) error {
 
 // setTLS applies the goal's TLS stage to a running server. Each start writes it to redis.conf.
 func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
-	if err := a.certified(ctx, t); err != nil || t.Redis == nil {
+	if err := a.requireCertificate(ctx, t); err != nil || t.Redis == nil {
 		return err
 	}
 	var pairs []any
@@ -49,7 +49,7 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	// note records the last client ID before the switch. It also runs beforehand, so that an
 	// interruption errs toward counting connections as plaintext.
 	note := func(last int64) error {
-		return a.noteClear(ctx, s, func(c *converge.Clear) {
+		return a.recordPlaintextClients(ctx, s, func(c *converge.Clear) {
 			switch {
 			case up:
 				c.Upto = last
@@ -78,7 +78,7 @@ func (a *Applier) setTLS(ctx context.Context, s converge.Step, t Target) error {
 	if err := note(last); err != nil || up {
 		return err
 	}
-	return a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = 0 }) // in case of a rollback before they were closed
+	return a.recordPlaintextClients(ctx, s, func(c *converge.Clear) { c.Upto = 0 }) // in case of a rollback before they were closed
 }
 
 // lastBefore returns a conservative estimate of the last client ID before an upcoming switch.
@@ -93,16 +93,16 @@ func lastBefore(ctx context.Context, server *redis.Server, up bool) (last int64,
 	return last, err
 }
 
-func (a *Applier) noteClear(ctx context.Context, s converge.Step, edit func(*converge.Clear)) error {
-	return a.remember(ctx, s.Instance, func(m *converge.Memory) {
+func (a *Applier) recordPlaintextClients(ctx context.Context, s converge.Step, edit func(*converge.Clear)) error {
+	return a.updateMemory(ctx, s.Instance, func(m *converge.Memory) {
 		m.Clear = m.Clear.For(s.Invocation)
 		edit(&m.Clear)
 	})
 }
 
-// endClear closes plaintext connections. It closes one replica link per call, so that a master that
+// closePlaintext closes plaintext connections. It closes one replica link per call, so that a master that
 // requires a replica keeps accepting writes.
-func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error {
+func (a *Applier) closePlaintext(ctx context.Context, s converge.Step, t Target) error {
 	var m converge.Memory
 	if _, err := a.Store.Instance(t.Goal.ID, &m); err != nil || t.Redis == nil {
 		return err
@@ -112,7 +112,7 @@ func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error
 	own, err := t.Redis.ConnectionID(ctx)
 	if err == nil && own <= m.Clear.Upto {
 		m.Clear.Upto = own - 1
-		err = a.noteClear(ctx, s, func(c *converge.Clear) { c.Upto = own - 1 })
+		err = a.recordPlaintextClients(ctx, s, func(c *converge.Clear) { c.Upto = own - 1 })
 	}
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error
 	}
 	ending := slices.DeleteFunc(slices.Clone(all), func(c redis.Connection) bool { return c.Port != t.Goal.Addr.Port || !m.Clear.Has(c.ID) })
 	if len(ending) == 0 {
-		return a.noteClear(ctx, s, func(c *converge.Clear) { *c = converge.Clear{} })
+		return a.recordPlaintextClients(ctx, s, func(c *converge.Clear) { *c = converge.Clear{} })
 	}
 	if i := slices.IndexFunc(ending, func(c redis.Connection) bool { return c.Replica }); i >= 0 {
 		link := ending[i]
@@ -132,7 +132,7 @@ func (a *Applier) endClear(ctx context.Context, s converge.Step, t Target) error
 	if err := a.Effects.Do(ctx, LabelEndClear, func(ctx context.Context) error { return t.Redis.End(ctx, ending...) }); err != nil {
 		return err
 	}
-	for until := time.Now().Add(reconnectsIn); time.Now().Before(until); time.Sleep(reconnectsIn / 50) {
+	for until := time.Now().Add(reconnectTimeout); time.Now().Before(until); time.Sleep(reconnectTimeout / 50) {
 		if now, err := t.Redis.Connections(ctx); err != nil || links(now) >= links(all) {
 			break
 		}

@@ -35,11 +35,11 @@ func TestEndClearAfterACut(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, s := &Applier{Store: store, Effects: effect.New(nil)}, converge.Step{Instance: "redis-main-6379", Invocation: "a"}
-	if err := a.noteClear(t.Context(), s, func(c *converge.Clear) { c.Upto = math.MaxInt64 }); err != nil {
+	if err := a.recordPlaintextClients(t.Context(), s, func(c *converge.Clear) { c.Upto = math.MaxInt64 }); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := a.endClear(t.Context(), s, Target{Goal: fleet.InstanceGoal{ID: s.Instance, Addr: addr}, Redis: agent}); err != nil {
+		if err := a.closePlaintext(t.Context(), s, Target{Goal: fleet.InstanceGoal{ID: s.Instance, Addr: addr}, Redis: agent}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -50,13 +50,13 @@ func (a *Applier) setEngine(ctx context.Context, t Target) error {
 	if err != nil {
 		return err
 	}
-	return a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.Upgraded = t.Goal.Upgrade })
+	return a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.Upgraded = t.Goal.Upgrade })
 }
 
-// makeWay prepares a replica's downgrade by renaming files that the older engine cannot read, so
+// prepareDowngrade prepares a replica's downgrade by renaming files that the older engine cannot read, so
 // that it syncs from its master (promise data-wins). It applies only to the restart requested by
 // the engine change.
-func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
+func (a *Applier) prepareDowngrade(ctx context.Context, s converge.Step, t Target) (converge.Step, error) {
 	if t.Goal.Upgrade == 0 {
 		return s, nil
 	}
@@ -74,7 +74,7 @@ func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (conve
 			"or apply the spec with the newer engine again", eng)
 	}
 	s.Priority, s.SnapshotFirst, s.AOFFirst = 0, false, false
-	if err := a.remember(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
+	if err := a.updateMemory(ctx, t.Goal.ID, func(m *converge.Memory) { m.RaisePriority = true }); err != nil {
 		return s, err
 	}
 	return s, a.Effects.Do(ctx, LabelAside, func(context.Context) error {
@@ -82,8 +82,8 @@ func (a *Applier) makeWay(ctx context.Context, s converge.Step, t Target) (conve
 	})
 }
 
-// portable removes engine-specific syntax from f if the instance's engine was ever changed.
-func portable(g fleet.InstanceGoal, f *redisconf.File) {
+// makePortable removes engine-specific syntax from f if the instance's engine was ever changed.
+func makePortable(g fleet.InstanceGoal, f *redisconf.File) {
 	if g.Upgrade > 0 {
 		f.Portable()
 	}

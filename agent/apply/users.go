@@ -98,5 +98,5 @@ func (a *Applier) setUsers(ctx context.Context, t Target, c acl) (made Made, err
 		return made, err
 	}
 	live, err := c.Users(ctx)
-	return madeOf(users, live), err
+	return userDigests(users, live), err
 }

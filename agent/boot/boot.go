@@ -30,8 +30,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
-// askAgain is the fence's poll interval, the same as the agent's for a stopped instance.
-const askAgain = 200 * time.Millisecond
+// pollInterval is the fence's poll interval, the same as the agent's for a stopped instance.
+const pollInterval = 200 * time.Millisecond
 
 // Options configures the fence.
 type Options struct {
@@ -89,7 +89,7 @@ func (s Start) String() string {
 // of milliseconds, or 0.4 s if a peer is unresponsive. After o.Wait, Fence returns a *Held. Other
 // errors describe a local problem and its fix, and also block the start.
 func Fence(ctx context.Context, o Options) (Start, error) {
-	m, err := read(ctx, o)
+	m, err := loadServerState(ctx, o)
 	if err != nil {
 		return Start{}, err
 	}
@@ -138,10 +138,10 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 				return Start{}, errors.Join(held, err)
 			}
 		}
-		if !time.Now().Add(askAgain).Before(deadline) {
+		if !time.Now().Add(pollInterval).Before(deadline) {
 			return Start{}, held
 		}
-		if ctxtime.Sleep(ctx, askAgain) != nil {
+		if ctxtime.Sleep(ctx, pollInterval) != nil {
 			return Start{}, errors.Join(held, context.Cause(ctx))
 		}
 	}
@@ -149,8 +149,8 @@ func Fence(ctx context.Context, o Options) (Start, error) {
 
 // newObserver returns an observer that assumes the instance is down, and always uses m's current
 // credentials.
-func (m *machine) newObserver(o Options) *observe.Observer {
-	observer := observe.New(o.Config.DataDir, m.store, down{}, time.Now)
+func (m *nodeState) newObserver(o Options) *observe.Observer {
+	observer := observe.New(o.Config.DataDir, m.store, downUnits{}, time.Now)
 	observer.DownSince, observer.Patient = m.downSince, true
 	observer.Address, observer.Hostname, observer.Bind = o.Config.Address, o.Config.AnnounceHostname, o.Config.Bind
 	if o.Network != nil {
@@ -161,16 +161,16 @@ func (m *machine) newObserver(o Options) *observe.Observer {
 	return observer
 }
 
-// ruled is a step with the rule that allowed it.
-type ruled struct {
+// ruledStep is a step with the rule that allowed it.
+type ruledStep struct {
 	converge.Step
 	rule string
 }
 
 // decide observes and plans once. With a *Held, it may also return a cluster Promote step.
-func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled, *Held) {
+func (m nodeState) decide(ctx context.Context, observer *observe.Observer) (ruledStep, *Held) {
 	if m.instance.Assigned != fleet.Running {
-		return ruled{}, &Held{Instance: m.instance.ID, Rule: ruleRetired, Reason: "this node left the group " + m.instance.Group +
+		return ruledStep{}, &Held{Instance: m.instance.ID, Rule: ruleRetired, Reason: "this node left the group " + m.instance.Group +
 			"; its files are kept, and the agent disables the unit"}
 	}
 	seen := observer.Look(ctx, m.instance, m.password)
@@ -180,7 +180,7 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 	})
 	for _, s := range out.Steps {
 		if s.Kind == converge.StartRedis {
-			return ruled{s, out.Rules[id]}, nil
+			return ruledStep{s, out.Rules[id]}, nil
 		}
 	}
 	held := &Held{Instance: id, Rule: out.Rules[id], Reason: out.Reasons[id]}
@@ -192,9 +192,9 @@ func (m machine) decide(ctx context.Context, observer *observe.Observer) (ruled,
 		held.Rule = notReady
 	}
 	if i := slices.IndexFunc(out.Steps, func(s converge.Step) bool { return s.Kind == converge.Promote }); i >= 0 {
-		return ruled{Step: out.Steps[i]}, held
+		return ruledStep{Step: out.Steps[i]}, held
 	}
-	return ruled{}, held
+	return ruledStep{}, held
 }
 
 // ruleRetired blocks an instance whose node left the group.
@@ -208,7 +208,7 @@ const notReady = "not-ready"
 
 // prepare writes the role. It first clears the downtime record, which would otherwise make the next
 // fence assume a long outage.
-func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.Step) error {
+func (m nodeState) prepare(ctx context.Context, effects effect.Runner, s converge.Step) error {
 	err := effects.Do(ctx, LabelClear, func(context.Context) error { return m.store.ClearDown(m.instance.ID) })
 	if err != nil {
 		return err
@@ -222,7 +222,7 @@ func (m machine) prepare(ctx context.Context, effects effect.Runner, s converge.
 	return a.Prepare(ctx, s, apply.Target{Goal: m.instance, Password: m.password, Rotated: m.rotated, Issuer: m.issuer})
 }
 
-func (m machine) noteDown(ctx context.Context, effects effect.Runner) error {
+func (m nodeState) noteDown(ctx context.Context, effects effect.Runner) error {
 	return effects.Do(ctx, LabelDown, func(context.Context) error { return m.store.NoteDown(m.instance.ID) })
 }
 
@@ -237,11 +237,11 @@ func Labels() []effect.Label {
 	return []effect.Label{LabelDown, LabelClear, apply.LabelBegin, apply.LabelRedis, apply.LabelRemember}
 }
 
-// down stands in for systemd, which runs the fence only while the server is down. A manual run
+// downUnits stands in for systemd, which runs the fence only while the server is down. A manual run
 // detects a running server by its port.
-type down struct{}
+type downUnits struct{}
 
 // Status always reports an inactive unit.
-func (down) Status(context.Context, fleet.InstanceID) (fleet.UnitStatus, error) {
+func (downUnits) Status(context.Context, fleet.InstanceID) (fleet.UnitStatus, error) {
 	return fleet.UnitStatus{State: fleet.UnitInactive}, nil
 }

@@ -28,7 +28,7 @@ const labelOverride effect.Label = "fence: set or remove an operator's override"
 // PlanOverride checks that the rule is what holds the instance, and that it would start without it. It changes nothing.
 // The error is a *Held if another rule holds the instance.
 func PlanOverride(ctx context.Context, o Options, rule string) (Override, error) {
-	m, err := readAny(ctx, o)
+	m, err := loadState(ctx, o)
 	if err != nil {
 		return Override{}, err
 	}
@@ -88,7 +88,7 @@ func (o Override) Apply(ctx context.Context) (err error) {
 		case <-expired:
 			return &Held{Instance: id, Rule: notReady, Reason: fmt.Sprintf("it has not started within %s, and the override has expired; "+
 				"check that redfleet-agent is running this release, and see the instance's journal for the rule that blocks it", converge.OverrideFor)}
-		case <-time.After(askAgain):
+		case <-time.After(pollInterval):
 		}
 	}
 }

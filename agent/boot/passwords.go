@@ -8,7 +8,7 @@ import (
 
 // readPasswords reloads the secret from disk and reports whether it changed. A rotation can proceed
 // while a server is held.
-func (m *machine) readPasswords() (changed bool, err error) {
+func (m *nodeState) readPasswords() (changed bool, err error) {
 	p, err := m.store.Passwords(m.key, m.instance)
 	if err != nil {
 		return false, err

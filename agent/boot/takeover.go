@@ -21,9 +21,9 @@ type Units interface {
 	Status(ctx context.Context, name fleet.InstanceID) (fleet.UnitStatus, error)
 }
 
-// startPatience is how long TakeOver waits for the new process. If the boot fence takes longer,
+// startTimeout is how long TakeOver waits for the new process. If the boot fence takes longer,
 // systemd continues the start.
-const startPatience = 2 * time.Second
+const startTimeout = 2 * time.Second
 
 // TakeOver moves a stopped adopted instance to redfleet's directory and starts its new unit, whose
 // boot fence chooses the role. systemd runs it in place of each start of the original unit. It
@@ -32,7 +32,7 @@ const startPatience = 2 * time.Second
 // A nil error means that the new unit is running or starting. After an error, the original unit
 // must not start, because its files may be partly moved.
 func TakeOver(ctx context.Context, o Options, units Units) error {
-	m, err := readAny(ctx, o)
+	m, err := loadState(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func TakeOver(ctx context.Context, o Options, units Units) error {
 	if g.Kind == fleet.KindSentinel {
 		step.Kind = converge.StartSentinel
 	}
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := a.Do(ctx, step, t); err != nil && !errors.Is(err, systemd.ErrUnderWay) {
 		return err
@@ -69,7 +69,7 @@ func TakeOver(ctx context.Context, o Options, units Units) error {
 }
 
 // move moves the instance's files unless they have already moved.
-func (m machine) move(ctx context.Context, a *apply.Applier, t apply.Target) error {
+func (m nodeState) move(ctx context.Context, a *apply.Applier, t apply.Target) error {
 	var memory converge.Memory
 	if _, err := m.store.Instance(t.Goal.ID, &memory); err != nil || memory.Moved {
 		return err

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	// yieldLook is Yield's poll interval.
-	yieldLook = 50 * time.Millisecond
-	// yieldRest delays the stop after a demotion. The coordinator, which may be on this host as it
+	// yieldPoll is Yield's poll interval.
+	yieldPoll = 50 * time.Millisecond
+	// yieldStopDelay delays the stop after a demotion. The coordinator, which may be on this host as it
 	// shuts down, must still disconnect the clients, or they get READONLY.
-	yieldRest = 500 * time.Millisecond
-	// yieldHears is how long a cluster master may take to learn that a disconnected replica has
+	yieldStopDelay = 500 * time.Millisecond
+	// yieldGossipWait is how long a cluster master may take to learn that a disconnected replica has
 	// taken over.
-	yieldHears = 500 * time.Millisecond
+	yieldGossipWait = 500 * time.Millisecond
 )
 
 // ErrNotYielded is returned if the server is still the master.
@@ -37,7 +37,7 @@ var ErrNotYielded = errors.New("it is still the master")
 // Yield returns ErrNotYielded after o.Wait, or if there is no connected replica or no agent. The
 // server then stops as master, which is handled like a crash.
 func Yield(ctx context.Context, o Options) (string, error) {
-	m, err := read(ctx, o)
+	m, err := loadServerState(ctx, o)
 	if err != nil {
 		return "", err
 	}
@@ -55,12 +55,12 @@ func Yield(ctx context.Context, o Options) (string, error) {
 		}
 	}
 	reports, waited := agentRuns(ctx, o.Config.HTTP), false
-	hears := time.Now().Add(yieldHears)
+	hears := time.Now().Add(yieldGossipWait)
 	for ; ; waited = true {
 		in, err := server.Observe(ctx)
 		followed := slices.ContainsFunc(in.Replicas, func(r redis.Replica) bool { return r.State == "online" })
 		if followed {
-			hears = time.Now().Add(yieldHears)
+			hears = time.Now().Add(yieldGossipWait)
 		}
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
@@ -69,7 +69,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 			return "it is not responding: " + err.Error(), nil
 		case err == nil && in.Role != fleet.RoleMaster:
 			if waited {
-				time.Sleep(yieldRest)
+				time.Sleep(yieldStopDelay)
 			}
 			return fmt.Sprintf("it is a replica of %s", in.Master), nil
 		case err == nil && !followed && (m.instance.Cluster == nil || time.Now().After(hears)):
@@ -83,7 +83,7 @@ func Yield(ctx context.Context, o Options) (string, error) {
 				return "", fmt.Errorf("%w, and the wait was canceled", ErrNotYielded)
 			}
 			return "", fmt.Errorf("%w after %s: no coordinator completed a switchover", ErrNotYielded, o.Wait)
-		case <-time.After(yieldLook):
+		case <-time.After(yieldPoll):
 		}
 	}
 }

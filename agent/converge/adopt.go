@@ -13,10 +13,10 @@ type Origin struct {
 	Masked, GivesWay bool
 }
 
-// adopted plans for an adopted instance that has not moved. It leaves a running instance and its
+// planAdopted plans for an adopted instance that has not moved. It leaves a running instance and its
 // files alone. GiveWay comes first, so that no start, including systemd's own, bypasses the move
 // and finds an empty directory (hazard D1).
-func adopted(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
+func planAdopted(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	step := func(k Kind, reason string) ([]Step, why) {
 		return []Step{{Kind: k, Instance: g.ID, Reason: reason}}, why{reason: reason}
 	}

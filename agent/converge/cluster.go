@@ -23,8 +23,8 @@ const (
 	ResetReplica Kind = "reset-replica"
 )
 
-// askAgain is the minimum interval between promotion requests. Each aborts the previous election.
-const askAgain = time.Second
+// promoteInterval is the minimum interval between promotion requests. Each aborts the previous election.
+const promoteInterval = time.Second
 
 // Cluster holds the facts specific to a cluster instance.
 type Cluster struct {
@@ -82,15 +82,15 @@ func lostFiles(g *fleet.InstanceGoal, in Instance) bool {
 
 // promote plans the failover that the fence is waiting for.
 func promote(g *fleet.InstanceGoal, in Instance, d fence.Decision, now time.Time) []Step {
-	if d.Promote == (fleet.Addr{}) || now.Sub(in.Cluster.Asked) < askAgain {
+	if d.Promote == (fleet.Addr{}) || now.Sub(in.Cluster.Asked) < promoteInterval {
 		return nil
 	}
 	return []Step{{Kind: Promote, Instance: g.ID, Master: d.Promote, Takeover: d.Takeover, Migrating: d.Migrating,
 		UnknownSlots: d.UnknownSlots, Again: in.Cluster.Asked.After(in.DownSince), Reason: d.Reason}}
 }
 
-// tend plans the repairs that keep a running instance in its assigned shard and role.
-func tend(g *fleet.InstanceGoal, in Instance) (steps []Step) {
+// planClusterRepair plans the repairs that keep a running instance in its assigned shard and role.
+func planClusterRepair(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	if in.Cluster == nil {
 		return nil
 	}

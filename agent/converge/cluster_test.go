@@ -62,8 +62,8 @@ func TestClusterSteps(t *testing.T) {
 				in.Memory.Tries = in.Memory.Tries.Another(now)
 			}
 		}), "promote n2 takeover"},
-		"an election is left its time": {down("n1", "n2", func(in *Instance) { in.Cluster.Asked = now.Add(1 - askAgain) }), ""},
-		"and then asked for again":     {down("n1", "n2", func(in *Instance) { in.Cluster.Asked = now.Add(-askAgain) }), "promote n2 takeover again"},
+		"an election is left its time": {down("n1", "n2", func(in *Instance) { in.Cluster.Asked = now.Add(1 - promoteInterval) }), ""},
+		"and then asked for again":     {down("n1", "n2", func(in *Instance) { in.Cluster.Asked = now.Add(-promoteInterval) }), "promote n2 takeover again"},
 		"nobody can take over":         {down("n1", "n2", func(in *Instance) { in.Servers[0].Answered = false }), ""},
 		"an empty replica starts":      {down("n2", "n1", plain), string(StartRedis) + " nodes 100"},
 		"not on a taken bus port":      {down("n2", "n1", func(in *Instance) { in.Cluster.BusOwner = "pid 7" }), ""},
@@ -125,11 +125,11 @@ func TestSeatThatLeft(t *testing.T) {
 		g := seatedGoal().Instances[0]
 		g.Removed, g.Assigned, g.Cluster.Left = true, fleet.Held, left
 		in := Instance{Identity: group, Unit: fleet.UnitStatus{State: fleet.UnitInactive}, Memory: Memory{Started: true, Retired: true}, Disk: Disk{Dataset: fleet.Dataset{Present: true}}}
-		if steps, _ := release(&g, in); len(steps) != 1 || steps[0].Kind != Release || steps[0].HasData == left {
+		if steps, _ := planRelease(&g, in); len(steps) != 1 || steps[0].Kind != Release || steps[0].HasData == left {
 			t.Errorf("left %t: %+v", left, steps)
 		}
 		for _, in.Unit.State = range []fleet.UnitState{fleet.UnitActive, fleet.UnitInactive} {
-			if steps, _ := release(&g, in); (steps[0].Reason == "the group was removed") == left {
+			if steps, _ := planRelease(&g, in); (steps[0].Reason == "the group was removed") == left {
 				t.Errorf("left %t, unit %s: the reason is %q", left, in.Unit.State, steps[0].Reason)
 			}
 		}

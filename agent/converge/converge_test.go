@@ -566,10 +566,10 @@ func TestLineages(t *testing.T) {
 	if l != "a b" {
 		t.Errorf("kept %q", l)
 	}
-	for i := range 2 * mostLineages {
+	for i := range 2 * maxLineages {
 		l = l.With(fmt.Sprint("id", i))
 	}
-	if list := l.List(); len(list) != mostLineages || list[mostLineages-1] != fmt.Sprint("id", 2*mostLineages-1) {
+	if list := l.List(); len(list) != maxLineages || list[maxLineages-1] != fmt.Sprint("id", 2*maxLineages-1) {
 		t.Errorf("%d are kept, the last is %s", len(list), list[len(list)-1])
 	}
 }

@@ -31,7 +31,7 @@ type Drift struct {
 // not reverted. Differences do not count as drift while a change or rollout is pending.
 func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
 	if g.Seed != nil || g.Assigned != fleet.Running || g.Settings > in.Memory.Settings || g.Restart > in.Memory.Restarted ||
-		in.Sentinel != nil && len(changes(g, in)) > 0 {
+		in.Sentinel != nil && len(planSentinelChanges(g, in)) > 0 {
 		return nil
 	}
 	var out []fleet.Drifted
@@ -40,14 +40,14 @@ func Drifted(g *fleet.InstanceGoal, in Instance) []fleet.Drifted {
 			continue // set by redfleet to load the data
 		}
 		if g.OnDrift == fleet.OnDriftRevert {
-			d.Left = left(in, d)
+			d.Left = unrevertedReason(in, d)
 		}
 		out = append(out, d)
 	}
 	return out
 }
 
-func left(in Instance, d fleet.Drifted) string {
+func unrevertedReason(in Instance, d fleet.Drifted) string {
 	switch d.Name {
 	case "bind", "port", "dir":
 		return "the change requires a restart"
@@ -89,8 +89,8 @@ func number(text string) int64 {
 	return n
 }
 
-// setBack plans a SetBack step for the drift that is safe to revert.
-func setBack(g *fleet.InstanceGoal, in Instance) []Step {
+// planRevert plans a SetBack step for the drift that is safe to revert.
+func planRevert(g *fleet.InstanceGoal, in Instance) []Step {
 	drift := slices.DeleteFunc(Drifted(g, in), func(d fleet.Drifted) bool { return d.Left != "" })
 	if g.OnDrift != fleet.OnDriftRevert || len(drift) == 0 {
 		return nil

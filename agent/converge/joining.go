@@ -7,10 +7,10 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
-// joins lets a sentinel added to a serving group start without a majority, since all sentinels may
+// planSentinelJoin lets a sentinel added to a serving group start without a majority, since all sentinels may
 // be new. It monitors the master that all responding members name, even a stopped master whose
-// fence is waiting for sentinels. For any other sentinel, joins returns held.
-func joins(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decision {
+// fence is waiting for sentinels. For any other sentinel, it returns held.
+func planSentinelJoin(g *fleet.InstanceGoal, c fence.Case, held fence.Decision) fence.Decision {
 	self := func(m fleet.Member) bool { return m.Addr == g.Addr && slices.Contains(g.Joining.Sentinels, m.Node) }
 	if g.Joining == nil || !slices.ContainsFunc(g.Sentinels, self) {
 		return held

@@ -9,9 +9,9 @@ import (
 // string so that Memory stays comparable.
 type Lineages string
 
-// mostLineages is the number of IDs kept. The data files' ID is re-added every minute, so it
+// maxLineages is the number of IDs kept. The data files' ID is re-added every minute, so it
 // survives any number of failovers.
-const mostLineages = 50
+const maxLineages = 50
 
 // List returns the IDs as a slice.
 func (l Lineages) List() []string { return strings.Fields(string(l)) }
@@ -24,7 +24,7 @@ func (l Lineages) With(ids ...string) Lineages {
 			list = append(list, id)
 		}
 	}
-	if n := len(list) - mostLineages; n > 0 {
+	if n := len(list) - maxLineages; n > 0 {
 		list = list[n:]
 	}
 	return Lineages(strings.Join(list, " "))

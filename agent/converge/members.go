@@ -2,9 +2,9 @@ package converge
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// retire plans stopping and disabling an instance whose node left the group, even if it is down. A
+// planRetire plans stopping and disabling an instance whose node left the group, even if it is down. A
 // rebooted node may have started it before the agent read the goal.
-func retire(g *fleet.InstanceGoal, in Instance, row fleet.Transition) []Step {
+func planRetire(g *fleet.InstanceGoal, in Instance, row fleet.Transition) []Step {
 	if Retired(g, in) {
 		return nil
 	}
@@ -26,9 +26,9 @@ func stopped(in Instance) bool {
 	return down && (in.Memory.Retired || !in.Memory.Started)
 }
 
-// release plans stopping a removed group's instance and then freeing its directory. Data stays in
+// planRelease plans stopping a removed group's instance and then freeing its directory. Data stays in
 // place for a later group of the same name.
-func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
+func planRelease(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	left, reason := g.Cluster != nil && g.Cluster.Left, "the group was removed"
 	if left {
 		reason = "it has left its cluster"
@@ -47,9 +47,9 @@ func release(g *fleet.InstanceGoal, in Instance) ([]Step, why) {
 	return []Step{{Kind: Release, Instance: g.ID, Reason: reason, HasData: !left && in.Disk.Dataset.Present && !in.Memory.EndedEmpty}}, why{}
 }
 
-// changes plans a running sentinel's steps after a membership or settings change. Servers need
+// planSentinelChanges plans a running sentinel's steps after a membership or settings change. Servers need
 // none, since they learn their peers from the master.
-func changes(g *fleet.InstanceGoal, in Instance) []Step {
+func planSentinelChanges(g *fleet.InstanceGoal, in Instance) []Step {
 	var steps []Step
 	if g.Monitor != nil && g.Monitor.Change > in.Memory.Change {
 		steps = append(steps, Step{Kind: SetMonitor, Instance: g.ID, Reason: "an operator changed the sentinels' settings"})

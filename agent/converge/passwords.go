@@ -18,10 +18,10 @@ type Passwords struct {
 	SetBack bool
 }
 
-// passwords plans applying the secret on disk once per change and once per process, since a process
+// planPasswords plans applying the secret on disk once per change and once per process, since a process
 // may have read its file just before a change.
-func passwords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
-	if in.Passwords.Changed == 0 || g.Assigned != fleet.Running || refuse(g, in) != "" {
+func planPasswords(g *fleet.InstanceGoal, in Instance, others []Step) []Step {
+	if in.Passwords.Changed == 0 || g.Assigned != fleet.Running || blockedReason(g, in) != "" {
 		return nil
 	}
 	due := !HasPasswords(g, in)

@@ -54,7 +54,7 @@ func TestWhoGetsPasswords(t *testing.T) {
 			edit(&w)
 		}
 		step := "-"
-		for _, s := range passwords(&w.g, w.in, w.others) {
+		for _, s := range planPasswords(&w.g, w.in, w.others) {
 			step = s.Invocation
 		}
 		if has := HasPasswords(&w.g, w.in); step != c.step || has != c.has {
@@ -69,7 +69,7 @@ func TestUsersAreSetBack(t *testing.T) {
 	in := Instance{Unit: fleet.UnitStatus{State: fleet.UnitActive, Invocation: "i1"}, Redis: &Redis{}, Memory: Memory{Passwords: 3, PasswordsOf: "i1"}}
 	for _, p := range []Passwords{{Changed: 3, SetBack: true}, {Changed: 4}} {
 		in.Passwords = p
-		if steps := passwords(&g, in, nil); len(steps) != 1 || steps[0].Again != p.SetBack || strings.Contains(steps[0].Reason, "changed manually") != p.SetBack {
+		if steps := planPasswords(&g, in, nil); len(steps) != 1 || steps[0].Again != p.SetBack || strings.Contains(steps[0].Reason, "changed manually") != p.SetBack {
 			t.Errorf("%+v: %+v", p, steps)
 		}
 	}

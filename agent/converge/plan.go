@@ -48,7 +48,7 @@ func Plan(goal fleet.Goal, f Facts) Outcome {
 		}
 		steps, why := planInstance(g, in, f)
 		steps = upgrade(g, in, recertify(g, in, steps))
-		out.Steps = append(out.Steps, slices.Concat(steps, passwords(g, in, steps), parting(g, in))...)
+		out.Steps = append(out.Steps, slices.Concat(steps, planPasswords(g, in, steps), planLeaveShared(g, in))...)
 		if why.reason != "" {
 			out.Reasons[g.ID] = why.reason
 		}
@@ -64,21 +64,21 @@ type why struct{ rule, reason string }
 
 func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	if g.Removed && (g.Adopted == nil || in.Memory.Moved) {
-		return release(g, in)
+		return planRelease(g, in)
 	}
-	if reason := refuse(g, in); reason != "" {
+	if reason := blockedReason(g, in); reason != "" {
 		return nil, why{reason: reason}
 	}
 	if awaitsTurn(g, in) {
 		return nil, why{reason: "the group's own sentinels join the shared ones one at a time"}
 	}
 	if g.Adopted != nil && !in.Memory.Moved {
-		return adopted(g, in)
+		return planAdopted(g, in)
 	}
 	if steps, because, first := renumber(g, in, f.Now); first {
 		return steps, because
 	}
-	if steps, stays := dismissed(g, in); stays {
+	if steps, stays := dormantSentinel(g, in); stays {
 		return steps, why{}
 	}
 	if g.Assigned == fleet.Running && in.Unit.State == fleet.UnitActive && !answers(g.Kind, in) {
@@ -90,9 +90,9 @@ func planInstance(g *fleet.InstanceGoal, in Instance, f Facts) ([]Step, why) {
 	}
 	switch row.Step {
 	case fleet.StepRetire:
-		return retire(g, in, row), why{}
+		return planRetire(g, in, row), why{}
 	case fleet.StepKeep:
-		return withSite(g, in, append(append(maskOrigin(g, in), keep(g, in, f)...), setBack(g, in)...))
+		return withSite(g, in, append(append(maskOrigin(g, in), planMaintenance(g, in, f)...), planRevert(g, in)...))
 	case fleet.StepInstall:
 		return []Step{{Kind: Install, Instance: g.ID, Reason: row.Reason}}, why{reason: row.Reason}
 	default:
@@ -116,8 +116,8 @@ func withoutOldSeed(g *fleet.InstanceGoal, in Instance) *fleet.InstanceGoal {
 	return &later
 }
 
-// refuse returns the reason why no step may touch the instance, or "".
-func refuse(g *fleet.InstanceGoal, in Instance) string {
+// blockedReason returns the reason why no step may touch the instance, or "".
+func blockedReason(g *fleet.InstanceGoal, in Instance) string {
 	switch {
 	case in.Problem != "":
 		return in.Problem
@@ -150,5 +150,5 @@ func starting(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition)
 	if len(steps) > 0 && in.Site != nil {
 		steps[0].Site.Memory = in.Site.Memory
 	}
-	return unlessPausing(in, f.Now, steps, because)
+	return unlessBackingOff(in, f.Now, steps, because)
 }

@@ -37,7 +37,7 @@ func TestPriorityByTheGoal(t *testing.T) {
 	} {
 		g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Preferred: tc.preferred, Drained: tc.drained}
 		var got []string
-		for _, s := range keep(g, Instance{Redis: &tc.redis, Memory: tc.memory}, Facts{}) {
+		for _, s := range planMaintenance(g, Instance{Redis: &tc.redis, Memory: tc.memory}, Facts{}) {
 			got = append(got, fmt.Sprint(s.Kind, " ", s.Priority))
 		}
 		if strings.Join(got, ", ") != tc.want {
@@ -49,7 +49,7 @@ func TestPriorityByTheGoal(t *testing.T) {
 // TestWhyADrainedReplicaIsLowered checks that a reason that outlasts the drain takes precedence.
 func TestWhyADrainedReplicaIsLowered(t *testing.T) {
 	g := &fleet.InstanceGoal{Kind: fleet.KindRedis, Assigned: fleet.Running, Drained: true}
-	if steps := keep(g, Instance{Redis: &Redis{BranchedOff: true, Priority: 100}}, Facts{}); !strings.Contains(steps[0].Reason, "has diverged") {
+	if steps := planMaintenance(g, Instance{Redis: &Redis{BranchedOff: true, Priority: 100}}, Facts{}); !strings.Contains(steps[0].Reason, "has diverged") {
 		t.Errorf("%+v", steps)
 	}
 }

@@ -23,7 +23,7 @@ func TestNotRaisedBesideAMasterThatIsCountedOut(t *testing.T) {
 		"that of another group looks for one":   {"other", &Sentinel{Replaces: true}, true},
 	} {
 		f := Facts{Instances: map[fleet.InstanceID]Instance{fleet.NewInstanceID(fleet.KindSentinel, c.group, g.Sentinels[0].Addr.Port): {Sentinel: c.sentinel}}}
-		if raised := slices.ContainsFunc(keep(g, in, f), func(s Step) bool { return s.Kind == RaisePriority }); raised != c.raised {
+		if raised := slices.ContainsFunc(planMaintenance(g, in, f), func(s Step) bool { return s.Kind == RaisePriority }); raised != c.raised {
 			t.Errorf("%s: raised %t", name, raised)
 		}
 	}

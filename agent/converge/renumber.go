@@ -64,10 +64,10 @@ func (r Renumbering) Ambiguous(g *fleet.InstanceGoal) bool {
 	return now != "" && now != r.Node
 }
 
-// target returns the current address of the master named in the instance's file. It keeps an
+// masterAddress returns the current address of the master named in the instance's file. It keeps an
 // address at which a master responds, which the instance must have learned while the agent was
 // down.
-func target(g *fleet.InstanceGoal, in Instance) fleet.Addr {
+func masterAddress(g *fleet.InstanceGoal, in Instance) fleet.Addr {
 	r := in.Memory.Renumbering
 	m, member := g.Server(r.Node)
 	if !member || slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Addr == r.Master && s.Role == fleet.RoleMaster }) {
@@ -85,10 +85,10 @@ func renumber(g *fleet.InstanceGoal, in Instance, now time.Time) ([]Step, why, b
 		return nil, why{}, false
 	}
 	if !r.Due() {
-		reason := notThere(g, in)
+		reason := wrongAddressReason(g, in)
 		return nil, why{RuleAddress, reason}, reason != "" && !runs
 	}
-	s := Step{Kind: Renumber, Instance: g.ID, Master: r.Master, Follow: target(g, in), Reason: "members of its group have new addresses"}
+	s := Step{Kind: Renumber, Instance: g.ID, Master: r.Master, Follow: masterAddress(g, in), Reason: "members of its group have new addresses"}
 	if s.Follow != s.Master {
 		s.Reason = fmt.Sprintf("its master on %s is now at %s, was at %s", r.Node, s.Follow, s.Master)
 	}
@@ -117,8 +117,8 @@ func restartsNow(g *fleet.InstanceGoal, in Instance, s Step, now time.Time) bool
 	return s.Follow != s.Master || waited.Abs() >= time.Duration(place)*sentinelGap
 }
 
-// notThere returns why an instance may not start at its goal's address, or "".
-func notThere(g *fleet.InstanceGoal, in Instance) string {
+// wrongAddressReason returns why an instance may not start at its goal's address, or "".
+func wrongAddressReason(g *fleet.InstanceGoal, in Instance) string {
 	switch {
 	case in.Elsewhere != "":
 		return fmt.Sprintf("this node is at %s, but its goal is for %s. A coordinator accepts the new address once no instance of the "+

@@ -26,7 +26,7 @@ func TestRestartInARollout(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []Kind
-			for _, s := range settings(&fleet.InstanceGoal{Settings: 2, Restart: 2}, Instance{Redis: &tc.redis, Memory: tc.memory}) {
+			for _, s := range planSettings(&fleet.InstanceGoal{Settings: 2, Restart: 2}, Instance{Redis: &tc.redis, Memory: tc.memory}) {
 				got = append(got, s.Kind)
 			}
 			if !slices.Equal(got, tc.want) {

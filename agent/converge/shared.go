@@ -13,10 +13,10 @@ func awaitsTurn(g *fleet.InstanceGoal, in Instance) bool {
 	return shares && g.Shared.Awaits(beside.Node) && !in.Memory.Started
 }
 
-// parting plans removing departed shared sentinels: the local one stops monitoring the group, and
+// planLeaveShared plans removing departed shared sentinels: the local one stops monitoring the group, and
 // local sentinels forget the others. It relies on their current peer lists and ignores the master's
 // health, because a listed peer that never votes still counts toward the majority (hazard S4).
-func parting(g *fleet.InstanceGoal, in Instance) (steps []Step) {
+func planLeaveShared(g *fleet.InstanceGoal, in Instance) (steps []Step) {
 	if g.Shared == nil || g.Assigned != fleet.Running {
 		return nil
 	}

@@ -22,9 +22,9 @@ func (in Instance) Detached() bool { return in.Site != nil && in.Site.Memory.Det
 // Asleep reports whether the instance's site is dormant.
 func (in Instance) Asleep() bool { return in.Site != nil && !in.Site.Memory.State.Serves() }
 
-// dismissed keeps a dormant site's sentinels stopped, since they would fail over a master that is a
+// dormantSentinel keeps a dormant site's sentinels stopped, since they would fail over a master that is a
 // replica. Their files name the master of an older epoch, and are set aside.
-func dismissed(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bool) {
+func dormantSentinel(g *fleet.InstanceGoal, in Instance) (steps []Step, stays bool) {
 	if g.Kind != fleet.KindSentinel || !in.Detached() || in.Identity == "" {
 		return nil, false
 	}
@@ -50,10 +50,10 @@ func withSite(g *fleet.InstanceGoal, in Instance, others []Step) (steps []Step, 
 	})...), why{reason: waits}
 }
 
-// fenced applies the fence and two site rules: a detached server starts without an upstream, which
+// decideFence applies the fence and two site rules: a detached server starts without an upstream, which
 // is always safe, and a master starts only after the other site was queried. An unresponsive site
 // blocks nothing (promise fail-static).
-func fenced(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transition) fence.Decision {
+func decideFence(g *fleet.InstanceGoal, in Instance, c fence.Case, row fleet.Transition) fence.Decision {
 	if in.Detached() {
 		return fence.Start(ruleSite, site.Nowhere(), fmt.Sprintf("its site is %s in epoch %d: it accepts no writes, and its agent selects its upstream", in.Site.Memory.State, in.Site.Memory.Epoch))
 	}

@@ -10,19 +10,19 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/topology/sentinel"
 )
 
-// peerPatience is how long a first start waits for peers to listen. Redis and Sentinel retry a
+// peerWait is how long a first start waits for peers to listen. Redis and Sentinel retry a
 // refused connection only after a second, so waiting is faster than starting slightly early.
-const peerPatience = time.Second
+const peerWait = time.Second
 
 // defaultPriority is Redis's default replica-priority.
 const defaultPriority = 100
 
 func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition) ([]Step, why) {
 	if awaits(g, row) {
-		return nil, why{ruleLooking, g.Seed.Await}
+		return nil, why{ruleRechecking, g.Seed.Await}
 	}
 	c := fenceCase(g, in, f.Now)
-	d := holdAfterSyncLoop(g, in, fenced(g, in, c, row), f.Now)
+	d := holdAfterSyncLoop(g, in, decideFence(g, in, c, row), f.Now)
 	if !d.Start {
 		return promote(g, in, d, f.Now), why{d.Rule, d.Reason}
 	}
@@ -36,16 +36,16 @@ func startRedis(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transitio
 	if i := slices.IndexFunc(in.Servers, func(v fence.ServerView) bool { return v.Answered && v.Addr == d.Follow }); i >= 0 {
 		s.Lineage, s.Synced = in.Servers[i].ReplID, in.Servers[i].Keys > 0
 	}
-	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !besideNone(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) || in.Detached() {
+	if d.Follow != (fleet.Addr{}) && g.Cluster == nil && !emptySinceElection(g, in, d.Follow) && (lacksData(g, in) || leftBehind(g, in, c, d.Follow)) || in.Detached() {
 		s.Priority = 0
 	}
 	if d.Follow == (fleet.Addr{}) && g.Seed == nil {
-		s.Beside = beside(g, in)
+		s.Beside = largestReplica(g, in)
 	}
 	return []Step{s}, why{d.Rule, d.Reason}
 }
 
-func beside(g *fleet.InstanceGoal, in Instance) (most Beside) {
+func largestReplica(g *fleet.InstanceGoal, in Instance) (most Beside) {
 	for _, v := range in.Servers {
 		if v.Answered && v.Role == fleet.RoleReplica && v.Master == g.Addr && v.Keys > most.Keys {
 			most = Beside{v.Addr, v.Keys}
@@ -54,8 +54,8 @@ func beside(g *fleet.InstanceGoal, in Instance) (most Beside) {
 	return most
 }
 
-// ruleLooking blocks first starts until every node has rechecked its disk after the election.
-const ruleLooking = "looking"
+// ruleRechecking blocks first starts until every node has rechecked its disk after the election.
+const ruleRechecking = "looking"
 
 func awaits(g *fleet.InstanceGoal, row fleet.Transition) bool {
 	return g.Seed != nil && g.Seed.Await != "" && row.Step == fleet.StepStart
@@ -72,19 +72,19 @@ func lacksData(g *fleet.InstanceGoal, in Instance) bool {
 
 // hadData reports whether the instance had data, or clients wrote during bootstrap. The goal
 // records the latter, so it survives a lost disk.
-func hadData(g *fleet.InstanceGoal, in Instance) bool { return in.Memory.HadData || written(g) }
+func hadData(g *fleet.InstanceGoal, in Instance) bool { return in.Memory.HadData || clientsWrote(g) }
 
-// unseen reports whether the instance was started but never observed, because the agent froze or
+// neverObserved reports whether the instance was started but never observed, because the agent froze or
 // the node failed. It may have taken writes that the goal does not show yet, so without its files
 // it must wait for its peers (no-empty-master).
-func unseen(in Instance) bool { return in.Memory.Started && in.Memory.ReplID == "" }
+func neverObserved(in Instance) bool { return in.Memory.Started && in.Memory.ReplID == "" }
 
-// written reports whether clients have written to a forming group.
-func written(g *fleet.InstanceGoal) bool { return g.Seed != nil && g.Seed.Written }
+// clientsWrote reports whether clients have written to a forming group.
+func clientsWrote(g *fleet.InstanceGoal) bool { return g.Seed != nil && g.Seed.Written }
 
-// aloneFor is how far most sentinels' uptime must exceed an instance's downtime to show that the
+// uptimeMargin is how far most sentinels' uptime must exceed an instance's downtime to show that the
 // group ran without it. After a total power loss, nodes return within this time of each other.
-const aloneFor = time.Minute
+const uptimeMargin = time.Minute
 
 // leftBehind reports whether the group may have accepted writes that this replica lacks: the master
 // responds and has data, another server is ahead or was promoted (possibly unannounced), a sentinel
@@ -96,7 +96,7 @@ const aloneFor = time.Minute
 func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.Addr) bool {
 	if slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool {
 		return s.Addr == master && s.Answered && (s.Keys > 0 || s.Loading)
-	}) || outlived(c, master) || spared(c, master) {
+	}) || masterOutlived(c, master) || betterCopyExists(c, master) {
 		return true
 	}
 	if _, outrun := fence.Outrun(c); outrun {
@@ -107,41 +107,41 @@ func leftBehind(g *fleet.InstanceGoal, in Instance, c fence.Case, master fleet.A
 	}
 	ran := 0
 	for _, s := range in.Sentinels {
-		if s.Answered && s.Uptime > c.DownFor+aloneFor {
+		if s.Answered && s.Uptime > c.DownFor+uptimeMargin {
 			ran++
 		}
 	}
 	return in.Disk.Dataset.Present && ran >= fleet.Majority(len(in.Sentinels))
 }
 
-// heardMargin is half a sentinel's ping period, the skew allowed between two servers that failed
+// pingSkew is half a sentinel's ping period, the skew allowed between two servers that failed
 // together. A larger margin would miss failures a second or two apart. If in doubt, the group waits
 // for its last master.
-const heardMargin = 500 * time.Millisecond
+const pingSkew = 500 * time.Millisecond
 
-// outlived reports whether a sentinel heard from the master after this instance stopped, which no
+// masterOutlived reports whether a sentinel heard from the master after this instance stopped, which no
 // local clock can show after a power loss. One sentinel suffices, because no majority stays up in a
 // group of two.
-func outlived(c fence.Case, master fleet.Addr) bool {
+func masterOutlived(c fence.Case, master fleet.Addr) bool {
 	return slices.ContainsFunc(c.Sentinels, func(v fence.SentinelView) bool {
-		return v.Answered && v.Names == master && v.SelfSilence > v.Silence+heardMargin
+		return v.Answered && v.Names == master && v.SelfSilence > v.Silence+pingSkew
 	})
 }
 
-// spared reports whether this host rebooted, possibly losing its last second of writes, while
+// betterCopyExists reports whether this host rebooted, possibly losing its last second of writes, while
 // another promotable replica has data. Sentinel cannot rank them, since restarted replicas report
 // offset 0 until linked. It rejects a link that is down for ten times down-after, so a limit of
 // five leaves time for the failover.
-func spared(c fence.Case, master fleet.Addr) bool {
+func betterCopyExists(c fence.Case, master fleet.Addr) bool {
 	return c.Self.Rebooted && slices.ContainsFunc(c.Servers, func(s fence.ServerView) bool {
 		return s.Answered && s.Role == fleet.RoleReplica && s.Master == master && s.Keys > 0 && s.Priority > 0 && s.LinkDownFor < 5*c.DownAfter
 	})
 }
 
-// besideNone reports whether the group has been empty since its election and still has its initial
+// emptySinceElection reports whether the group has been empty since its election and still has its initial
 // master. A later master may have taken writes (hazard S19). Consul can lose the record of writes,
 // so the peers' keys and the result of the last start count too.
-func besideNone(g *fleet.InstanceGoal, in Instance, master fleet.Addr) bool {
+func emptySinceElection(g *fleet.InstanceGoal, in Instance, master fleet.Addr) bool {
 	return g.Seed != nil && g.Seed.Fresh && !hadData(g, in) && !in.Memory.RaisePriority && master == g.Seed.Master &&
 		!slices.ContainsFunc(in.Servers, func(s fence.ServerView) bool { return s.Answered && s.Keys > 0 && !s.OnlyProbe })
 }
@@ -150,7 +150,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 	c := fence.Case{
 		Self: fence.Self{
 			Addr: g.Addr, Follows: in.Disk.Follows, NoRole: in.Disk.NoRole,
-			HasData: in.Disk.Dataset.Present, HadData: hadData(g, in) || unseen(in) || lostFiles(g, in), ReplID: in.Memory.ReplID,
+			HasData: in.Disk.Dataset.Present, HadData: hadData(g, in) || neverObserved(in) || lostFiles(g, in), ReplID: in.Memory.ReplID,
 			Ran: in.Memory.ReplID != "", Volatile: !g.Config.Persistent() || in.Disk.Behind || in.Disk.PassedOver || in.Memory.AOFWasOff, Lineages: in.Memory.Lineages.List(),
 			Behind: in.Disk.Behind, Outlived: in.Disk.Outlived && !in.Disk.PassedOver, Restored: in.Disk.Restored,
 			Placed:  in.Disk.PassedOver && (in.Disk.AOFIsEmpty && !in.Memory.AOFWasOff || !in.Memory.Knows(in.Disk.Dataset.ReplID)),
@@ -180,7 +180,7 @@ func fenceCase(g *fleet.InstanceGoal, in Instance, now time.Time) fence.Case {
 // (promise sentinel-state-kept). Any other must first learn the master.
 func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transition) ([]Step, why) {
 	if awaits(g, row) {
-		return nil, why{ruleLooking, g.Seed.Await}
+		return nil, why{ruleRechecking, g.Seed.Await}
 	}
 	s := Step{Kind: StartSentinel, Instance: g.ID, Reason: row.Reason, Asked: in.Asked}
 	if row.Step == fleet.StepReturn && !in.Disk.NoRole {
@@ -206,7 +206,7 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 	c.Self.Addr = fleet.Addr{} // a sentinel can monitor any master
 	d := fence.First(topology.Of(g.Topology), c)
 	if !d.Start {
-		d = joins(g, c, d)
+		d = planSentinelJoin(g, c, d)
 	}
 	if !d.Start || d.Follow == (fleet.Addr{}) {
 		return nil, why{d.Rule, "the sentinel does not know which master to monitor: " + d.Reason}
@@ -216,5 +216,5 @@ func startSentinel(g *fleet.InstanceGoal, in Instance, f Facts, row fleet.Transi
 }
 
 func waitFor(in Instance, f Facts, peer fleet.Addr) bool {
-	return !in.Listening[peer] && f.Now.Sub(in.DownSince) < peerPatience
+	return !in.Listening[peer] && f.Now.Sub(in.DownSince) < peerWait
 }

@@ -42,10 +42,10 @@ func (c Clear) For(invocation string) Clear {
 // Has reports whether a client ID is in the range.
 func (c Clear) Has(id int64) bool { return id > c.After && (c.Upto == 0 || id <= c.Upto) }
 
-// tls plans the next step toward the goal's TLS stage. The master switches first, and the others
+// planTLS plans the next step toward the goal's TLS stage. The master switches first, and the others
 // wait even if its agent is offline, because sentinels that cannot reach it would fail over. They
 // do not wait for a master that is down.
-func tls(g *fleet.InstanceGoal, in Instance) []Step {
+func planTLS(g *fleet.InstanceGoal, in Instance) []Step {
 	s := Step{Kind: SetTLS, Instance: g.ID, Invocation: in.Unit.Invocation, Switches: in.TLS.Switches, Reason: "the group's TLS stage is " + string(g.TLS.Stage)}
 	switch {
 	case in.TLS.MasterBehind, AtStage(g, in):

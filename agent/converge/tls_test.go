@@ -29,7 +29,7 @@ func TestStepsOfAStage(t *testing.T) {
 		g := &fleet.InstanceGoal{Kind: tc.kind, Assigned: fleet.Running, TLS: fleet.Way{Stage: tc.stage, Step: 1}}
 		in := Instance{TLS: tc.is, Memory: Memory{Clear: tc.clear}, Unit: fleet.UnitStatus{Invocation: "this"}, Redis: &Redis{}, Sentinel: &Sentinel{}}
 		var got []Kind
-		for _, s := range keep(g, in, Facts{}) {
+		for _, s := range planMaintenance(g, in, Facts{}) {
 			got = append(got, s.Kind)
 		}
 		if !slices.Equal(got, slices.DeleteFunc([]Kind{tc.want}, func(k Kind) bool { return k == "" })) {

@@ -8,7 +8,7 @@ import (
 
 // upgrade adds engine upgrade steps. Restarts wait until the engine is known to be installed.
 func upgrade(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
-	if refuse(g, in) != "" || !in.Memory.Started || g.Assigned != fleet.Running {
+	if blockedReason(g, in) != "" || !in.Memory.Started || g.Assigned != fleet.Running {
 		return steps
 	}
 	if g.Upgrade > in.Memory.Upgraded {
@@ -17,15 +17,15 @@ func upgrade(g *fleet.InstanceGoal, in Instance, steps []Step) []Step {
 		return slices.DeleteFunc(append([]Step{set}, steps...), func(s Step) bool { return s.Kind == Restart })
 	}
 	// Stop a crash-looping sentinel too, so that the agent restarts it with a compatible file.
-	if g.Kind == fleet.KindSentinel && g.Restart > in.Memory.Restarted && (in.Unit.State == fleet.UnitActivating || spare(g, in.Sentinel)) {
+	if g.Kind == fleet.KindSentinel && g.Restart > in.Memory.Restarted && (in.Unit.State == fleet.UnitActivating || canSpareSentinel(g, in.Sentinel)) {
 		return []Step{{Kind: Restart, Instance: g.ID, Reason: "it is next in an upgrade"}}
 	}
 	return steps
 }
 
-// spare reports whether the group can spare a sentinel now. Goals can arrive late, so the agent
+// canSpareSentinel reports whether the group can spare a sentinel now. Goals can arrive late, so the agent
 // checks this too (promise one-at-a-time).
-func spare(g *fleet.InstanceGoal, s *Sentinel) bool {
+func canSpareSentinel(g *fleet.InstanceGoal, s *Sentinel) bool {
 	return s != nil && !s.Replaces && !slices.ContainsFunc(g.Sentinels, func(m fleet.Member) bool { return m.Addr != g.Addr && !s.Reached[m.ID] })
 }
 

@@ -40,7 +40,7 @@ func TestBeside(t *testing.T) {
 	second := replica("n7", me, 9)
 	second.Role = fleet.RoleMaster
 	servers := []fence.ServerView{replica("n2", me, 3), replica("n3", me, 5), replica("n4", me, 5), replica("n5", other, 9), silent, second}
-	if got := beside(&fleet.InstanceGoal{Addr: me}, Instance{Servers: servers}); got != (Beside{addr("n3", 6379), 5}) {
+	if got := largestReplica(&fleet.InstanceGoal{Addr: me}, Instance{Servers: servers}); got != (Beside{addr("n3", 6379), 5}) {
 		t.Errorf("%+v", got)
 	}
 	for forms, want := range map[bool]int64{false: 5, true: 0} {

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// everywhere returns the wildcard values of bind.
-func everywhere() []string { return []string{"*", "0.0.0.0", "::", "::*"} }
+// wildcards returns the wildcard values of bind.
+func wildcards() []string { return []string{"*", "0.0.0.0", "::", "::*"} }
 
 // addresses returns the normalized bind addresses of redfleet's instances.
 func addresses(host string, bind []string) []string {
@@ -28,16 +28,16 @@ func addresses(host string, bind []string) []string {
 	return out
 }
 
-// unheard returns the addresses in live that redfleet's instances would not listen on. all is true
+// missingAddresses returns the addresses in live that redfleet's instances would not listen on. all is true
 // if live has a wildcard and bind does not.
-func unheard(live, host string, bind []string) (missing []string, all bool) {
+func missingAddresses(live, host string, bind []string) (missing []string, all bool) {
 	ours := addresses(host, bind)
-	if slices.ContainsFunc(ours, func(a string) bool { return slices.Contains(everywhere(), a) }) {
+	if slices.ContainsFunc(ours, func(a string) bool { return slices.Contains(wildcards(), a) }) {
 		return nil, false
 	}
 	for _, word := range strings.Fields(live) {
 		switch a := fleet.Host(strings.TrimPrefix(word, "-")); { // "-" marks an optional address
-		case slices.Contains(everywhere(), a):
+		case slices.Contains(wildcards(), a):
 			all = true
 		case !slices.Contains(ours, a) && !slices.Contains(missing, a):
 			missing = append(missing, a)
@@ -62,8 +62,8 @@ func bindAdvice(all []string) string {
 	return fmt.Sprintf("set bind = [%s] in the node's agent.toml, or ", strings.Join(quoted, ", "))
 }
 
-// machine resolves bind values against the host's interfaces.
-type machine struct {
+// localAddresses resolves bind values against the host's interfaces.
+type localAddresses struct {
 	own []net.Addr
 	// lookup returns the IPv4 addresses of a name.
 	lookup func(name string) []netip.Addr
@@ -72,9 +72,9 @@ type machine struct {
 // lookupTimeout keeps an unresponsive DNS server from exhausting a survey's timeout.
 const lookupTimeout = time.Second
 
-func thisMachine(ctx context.Context) machine {
+func hostAddresses(ctx context.Context) localAddresses {
 	own, _ := net.InterfaceAddrs() // on error, optional addresses count as absent
-	return machine{own: own, lookup: func(name string) []netip.Addr {
+	return localAddresses{own: own, lookup: func(name string) []netip.Addr {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip4", name)
@@ -82,15 +82,15 @@ func thisMachine(ctx context.Context) machine {
 	}}
 }
 
-// listens returns the effective bind value, without optional ("-") addresses that the host lacks.
+// effectiveBind returns the effective bind value, without optional ("-") addresses that the host lacks.
 // Like the engine, it resolves a name to its first IPv4 address.
-func (m machine) listens(bind string) string {
+func (m localAddresses) effectiveBind(bind string) string {
 	var out []string
 	for _, word := range strings.Fields(bind) {
 		a, optional := strings.CutPrefix(word, "-")
 		ip, err := netip.ParseAddr(a)
 		switch {
-		case slices.Contains(everywhere(), a):
+		case slices.Contains(wildcards(), a):
 		case err == nil && optional && !m.has(ip):
 			continue
 		case err != nil:
@@ -106,7 +106,7 @@ func (m machine) listens(bind string) string {
 }
 
 // address resolves a hostname as the engine does, or returns host unchanged.
-func (m machine) address(host string) string {
+func (m localAddresses) address(host string) string {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return host
 	}
@@ -117,7 +117,7 @@ func (m machine) address(host string) string {
 }
 
 // has reports whether ip is local. A loopback interface owns its entire network.
-func (m machine) has(ip netip.Addr) bool {
+func (m localAddresses) has(ip netip.Addr) bool {
 	return slices.ContainsFunc(m.own, func(a net.Addr) bool {
 		p, err := netip.ParsePrefix(a.String())
 		return err == nil && (p.Addr() == ip.WithZone("") || p.Addr().IsLoopback() && p.Contains(ip))

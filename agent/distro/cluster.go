@@ -31,7 +31,7 @@ func inCluster(f *fleet.Foreign, v nodesconf.View, serves bool, live map[string]
 	c.Peers = first(c.Peers, fleet.MostSeats)
 	f.Redis.Cluster = c
 	delete(f.Redis.Config, "databases") // always 1 in a cluster
-	f.Refused = slices.Concat(f.Refused, refusedInCluster(live, f.Addr), linked(c.File))
+	f.Refused = slices.Concat(f.Refused, refusedInCluster(live, f.Addr), refuseSymlinks(c.File))
 	if name := live["cluster-announce-hostname"]; name != "" {
 		f.Warned = append(f.Warned, "it announces the host name "+name+" in addition to its address (cluster-announce-hostname), but "+
 			"will not after its move")

@@ -118,7 +118,7 @@ func settle(lines []redisconf.Directive, sentinel bool) (s settings, err error) 
 		case "tls-port":
 			tls, _ = strconv.Atoi(first)
 		case "bind":
-			s.ask.Host = reachable(first)
+			s.ask.Host = dialHost(first)
 		case "requirepass":
 			var bad error
 			if s.password, bad = secret.NewPassword(first); bad != nil { // keep parsing the rest
@@ -152,8 +152,8 @@ func (s *settings) watch(d redisconf.Directive) {
 	}
 }
 
-// reachable returns the host to dial for a bind value, ignoring the "-" of an optional address.
-func reachable(bind string) string {
+// dialHost returns the host to dial for a bind value, ignoring the "-" of an optional address.
+func dialHost(bind string) string {
 	switch host := strings.TrimPrefix(bind, "-"); host {
 	case "", "*", "0.0.0.0":
 		return "127.0.0.1"

@@ -63,16 +63,16 @@ func Patterns() []string {
 // an error only if the systemd query fails.
 func Look(ctx context.Context) ([]Finding, error) {
 	var findings []Finding
-	err := each(ctx, func(f Finding) error {
+	err := forEachFinding(ctx, func(f Finding) error {
 		findings = append(findings, f)
 		return nil
 	})
 	return findings, err
 }
 
-// each calls do with each unit's finding. Sentinels come first, so that an unused sentinel does not
+// forEachFinding calls do with each unit's finding. Sentinels come first, so that an unused sentinel does not
 // count as a client of its example master.
-func each(ctx context.Context, do func(Finding) error) error {
+func forEachFinding(ctx context.Context, do func(Finding) error) error {
 	var unused []string
 	for _, pattern := range Patterns() {
 		units, err := systemd.Units(ctx, pattern)
@@ -80,7 +80,7 @@ func each(ctx context.Context, do func(Finding) error) error {
 			return err
 		}
 		for _, u := range units {
-			f := judge(gather(ctx, u, unused))
+			f := classify(gather(ctx, u, unused))
 			if f.Verdict == TakeOut && f.clients != "" {
 				unused = append(unused, f.clients)
 			}
@@ -99,17 +99,17 @@ const LabelTakeOut effect.Label = "agent: take a unit of the distribution out of
 // calls tell for each. Look reports the units in use. The agent calls Clear before installing a new
 // instance.
 func Clear(ctx context.Context, effects effect.Runner, keep []string, tell func(string)) error {
-	return each(ctx, func(f Finding) error {
+	return forEachFinding(ctx, func(f Finding) error {
 		if f.Verdict != TakeOut || slices.Contains(keep, f.Unit) {
 			return nil
 		}
-		return takeOut(ctx, f, effects, tell)
+		return disableUnit(ctx, f, effects, tell)
 	})
 }
 
-// takeOut stops and masks a unit. It restores the unit if the shutdown saved keys written since the
+// disableUnit stops and masks a unit. It restores the unit if the shutdown saved keys written since the
 // inspection.
-func takeOut(ctx context.Context, f Finding, effects effect.Runner, tell func(string)) error {
+func disableUnit(ctx context.Context, f Finding, effects effect.Runner, tell func(string)) error {
 	err := effects.Do(ctx, LabelTakeOut, func(ctx context.Context) error { return systemd.TakeOut(ctx, f.Unit) })
 	if err != nil {
 		return fmt.Errorf("cannot stop and mask the distribution's unit: %w", err)

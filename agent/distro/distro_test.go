@@ -72,35 +72,35 @@ func TestSettings(t *testing.T) {
 
 func TestJudge(t *testing.T) {
 	running := systemd.Unit{Name: "redis-server.service", Fragment: shippedUnit, Running: true, Enabled: true}
-	with := func(edit func(*fact)) fact {
-		f := fact{unit: running, settings: settings{ports: []int{6379}, dir: "/var/lib/redis"}}
+	with := func(edit func(*unitFacts)) unitFacts {
+		f := unitFacts{unit: running, settings: settings{ports: []int{6379}, dir: "/var/lib/redis"}}
 		edit(&f)
 		return f
 	}
 	for name, tc := range map[string]struct {
-		f    fact
+		f    unitFacts
 		want Verdict
 		said string
 	}{
-		"empty and unused":                {with(func(*fact) {}), TakeOut, "no keys, no clients, no data"},
-		"a key":                           {with(func(f *fact) { f.use.keys = 1 }), Refuse, "holds 1 key"},
-		"a client":                        {with(func(f *fact) { f.use.clients = 1 }), Refuse, "1 client"},
-		"replicas":                        {with(func(f *fact) { f.use.replicas = 2 }), Refuse, "2 replicas"},
-		"a replica":                       {with(func(f *fact) { f.use.replica = true }), Refuse, "is a replica"},
-		"data on disk":                    {with(func(f *fact) { f.data = "there is data in /var/lib/redis" }), Refuse, "there is data"},
-		"no answer":                       {with(func(f *fact) { f.askErr = errors.New("WRONGPASS") }), Refuse, "cannot be checked for data (WRONGPASS)"},
-		"no configuration":                {with(func(f *fact) { f.unreadable = errors.New("denied"); f.settings = settings{} }), Refuse, "cannot be read (denied)"},
-		"an operator's own unit":          {with(func(f *fact) { f.unit.Fragment = ownUnit }), Refuse, "does not belong to a package"},
-		"stopped, with data, at boot":     {with(func(f *fact) { f.unit.Running = false; f.data = "there is data in /x" }), Refuse, "there is data"},
-		"stopped, empty, at boot":         {with(func(f *fact) { f.unit.Running = false }), TakeOut, "unused"},
-		"stopped and disabled, with data": {with(func(f *fact) { f.unit.Running, f.unit.Enabled, f.data = false, false, "there is data" }), Leave, "not running and does not start"},
-		"masked":                          {with(func(f *fact) { f.unit.Running, f.unit.Masked = false, true }), Leave, "not running and does not start"},
-		"masked, and runs still":          {with(func(f *fact) { f.unit.Masked, f.use.keys = true, 1 }), Refuse, "1 key"},
-		"a sentinel that watches":         {with(func(f *fact) { f.sentinel, f.settings.watches = true, []string{"it watches shop"} }), Refuse, "watches shop"},
-		"an unused sentinel":              {with(func(f *fact) { f.sentinel = true }), TakeOut, "the package's example"},
+		"empty and unused":                {with(func(*unitFacts) {}), TakeOut, "no keys, no clients, no data"},
+		"a key":                           {with(func(f *unitFacts) { f.use.keys = 1 }), Refuse, "holds 1 key"},
+		"a client":                        {with(func(f *unitFacts) { f.use.clients = 1 }), Refuse, "1 client"},
+		"replicas":                        {with(func(f *unitFacts) { f.use.replicas = 2 }), Refuse, "2 replicas"},
+		"a replica":                       {with(func(f *unitFacts) { f.use.replica = true }), Refuse, "is a replica"},
+		"data on disk":                    {with(func(f *unitFacts) { f.data = "there is data in /var/lib/redis" }), Refuse, "there is data"},
+		"no answer":                       {with(func(f *unitFacts) { f.askErr = errors.New("WRONGPASS") }), Refuse, "cannot be checked for data (WRONGPASS)"},
+		"no configuration":                {with(func(f *unitFacts) { f.unreadable = errors.New("denied"); f.settings = settings{} }), Refuse, "cannot be read (denied)"},
+		"an operator's own unit":          {with(func(f *unitFacts) { f.unit.Fragment = ownUnit }), Refuse, "does not belong to a package"},
+		"stopped, with data, at boot":     {with(func(f *unitFacts) { f.unit.Running = false; f.data = "there is data in /x" }), Refuse, "there is data"},
+		"stopped, empty, at boot":         {with(func(f *unitFacts) { f.unit.Running = false }), TakeOut, "unused"},
+		"stopped and disabled, with data": {with(func(f *unitFacts) { f.unit.Running, f.unit.Enabled, f.data = false, false, "there is data" }), Leave, "not running and does not start"},
+		"masked":                          {with(func(f *unitFacts) { f.unit.Running, f.unit.Masked = false, true }), Leave, "not running and does not start"},
+		"masked, and runs still":          {with(func(f *unitFacts) { f.unit.Masked, f.use.keys = true, 1 }), Refuse, "1 key"},
+		"a sentinel that watches":         {with(func(f *unitFacts) { f.sentinel, f.settings.watches = true, []string{"it watches shop"} }), Refuse, "watches shop"},
+		"an unused sentinel":              {with(func(f *unitFacts) { f.sentinel = true }), TakeOut, "the package's example"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := judge(tc.f)
+			got := classify(tc.f)
 			if got.Verdict != tc.want || !strings.Contains(got.Found, tc.said) || got.Unit != running.Name {
 				t.Errorf("got %+v", got)
 			}
@@ -160,7 +160,7 @@ func TestRealServers(t *testing.T) {
 			u := systemd.Unit{Name: "redis-server.service", Fragment: shippedUnit, Running: true, Argv: []string{"/usr/bin/redis-server", conf}}
 			var got Finding
 			waittest.For(t, waittest.Limit, "the verdict is "+string(tc.want), func() bool {
-				got = judge(gather(t.Context(), u, nil))
+				got = classify(gather(t.Context(), u, nil))
 				return got.Verdict == tc.want && strings.Contains(got.Found, tc.said)
 			})
 			if strings.Contains(fmt.Sprint(got), "geheim") {
@@ -183,7 +183,7 @@ func TestRealSentinel(t *testing.T) {
 	awaitRefusal := func(unused []string, reason string) {
 		t.Helper()
 		waittest.For(t, waittest.Limit, "it is refused for "+reason, func() bool {
-			got := judge(gather(t.Context(), u, unused))
+			got := classify(gather(t.Context(), u, unused))
 			if got.Verdict != Refuse {
 				t.Fatalf("with %s: %+v", reason, got)
 			}
@@ -196,12 +196,12 @@ func TestRealSentinel(t *testing.T) {
 	_ = p.Client.Close()
 	var unused Finding
 	waittest.For(t, waittest.Limit, "an unused sentinel can be taken out", func() bool {
-		unused = judge(gather(t.Context(), u, nil))
+		unused = classify(gather(t.Context(), u, nil))
 		return unused.Verdict == TakeOut && unused.clients != ""
 	})
 	u = systemd.Unit{Name: "redis-server.service", Fragment: shippedUnit, Running: true, Argv: []string{"/usr/bin/redis-server", serverConf}}
 	waittest.For(t, waittest.Limit, "the server that it watches is unused too", func() bool {
-		return judge(gather(t.Context(), u, []string{unused.clients})).Verdict == TakeOut
+		return classify(gather(t.Context(), u, []string{unused.clients})).Verdict == TakeOut
 	})
 	awaitRefusal([]string{"sentinel-00000000-"}, "2 clients") // those of another sentinel
 }
@@ -224,7 +224,7 @@ func TestIncludesAreRefused(t *testing.T) {
 	if err := os.Symlink(filepath.Join(dir, "redis.conf"), link); err != nil {
 		t.Fatal(err)
 	}
-	if got := linked(link, filepath.Join(dir, "redis.conf"), filepath.Join(dir, "none")); len(got) != 1 || !strings.Contains(got[0], "link.conf is a symbolic link") {
+	if got := refuseSymlinks(link, filepath.Join(dir, "redis.conf"), filepath.Join(dir, "none")); len(got) != 1 || !strings.Contains(got[0], "link.conf is a symbolic link") {
 		t.Errorf("links: %q", got)
 	}
 }

@@ -38,7 +38,7 @@ func refusedLive(live map[string]string, host string, bind ...string) (why []str
 
 // refusedBind refuses adoption if the instance would lose an explicitly bound address.
 func refusedBind(live, host string, bind []string) []string {
-	missing, _ := unheard(live, host, bind)
+	missing, _ := missingAddresses(live, host, bind)
 	if len(missing) == 0 {
 		return nil
 	}
@@ -47,7 +47,7 @@ func refusedBind(live, host string, bind []string) []string {
 }
 
 func warnedBind(live, host string, bind []string) []string {
-	if _, everywhere := unheard(live, host, bind); !everywhere {
+	if _, everywhere := missingAddresses(live, host, bind); !everywhere {
 		return nil
 	}
 	return []string{fmt.Sprintf("it listens on all addresses of the host, but only on %s after its move; add any others that clients "+
@@ -57,19 +57,19 @@ func warnedBind(live, host string, bind []string) []string {
 // warnedLive describes the live settings that the move drops, but that are not known to be needed.
 func warnedLive(live map[string]string, host string, bind []string) (why []string) {
 	why = warnedBind(live["bind"], host, bind)
-	if p := live["replica-priority"]; p != "" && p != "0" && p != strconv.Itoa(usualPriority) {
+	if p := live["replica-priority"]; p != "" && p != "0" && p != strconv.Itoa(defaultPriority) {
 		why = append(why, fmt.Sprintf("its replica-priority is %s, but will be %d after its move as on all servers, so the sentinels "+
-			"will choose by replication offset only", p, usualPriority))
+			"will choose by replication offset only", p, defaultPriority))
 	}
 	return why
 }
 
-// usualPriority is the replica-priority of a promotable server.
-const usualPriority = 100
+// defaultPriority is the replica-priority of a promotable server.
+const defaultPriority = 100
 
-// lost describes the settings that a spec cannot reproduce, because the engine would reject or
+// unreproducible describes the settings that a spec cannot reproduce, because the engine would reject or
 // alter their values.
-func lost(own fleet.Directives, live map[string]string, verdict engine.Verdict) (why []string) {
+func unreproducible(own fleet.Directives, live map[string]string, verdict engine.Verdict) (why []string) {
 	for _, name := range own.Names() {
 		if s, takes := verdict.Settings[name]; !takes || s.Value != live[name] {
 			why = append(why, fmt.Sprintf("its %s cannot be carried over unchanged (%s); set another value with CONFIG SET and CONFIG REWRITE", name, live[name]))

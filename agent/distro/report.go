@@ -9,10 +9,10 @@ import (
 
 // Report limits. Adopted instances drop out, so the next `redfleet adopt` sees the rest.
 const (
-	// mostListed limits the units, and the total of monitored masters.
-	mostListed = 32
-	// mostEach limits each list of reasons, replicas, peers or clients.
-	mostEach = 16
+	// maxListed limits the units, and the total of monitored masters.
+	maxListed = 32
+	// maxPerList limits each list of reasons, replicas, peers or clients.
+	maxPerList = 16
 )
 
 // Reported returns the instances in found that goal has not adopted, truncated to the report
@@ -23,20 +23,20 @@ func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
 	if goal != nil {
 		instances = goal.Instances
 	}
-	room := mostListed
+	room := maxListed
 	for _, f := range found {
 		if slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool { return g.Adopted != nil && g.Adopted.Unit == f.Unit }) {
 			continue
 		}
-		f.Refused, f.Warned = first(f.Refused, mostEach), first(f.Warned, mostEach)
+		f.Refused, f.Warned = first(f.Refused, maxPerList), first(f.Warned, maxPerList)
 		if f.Sentinel != nil {
 			s := *f.Sentinel
-			s.Masters, s.Clients = first(notAdopted(s.Masters, instances), room), first(s.Clients, mostEach)
+			s.Masters, s.Clients = first(notAdopted(s.Masters, instances), room), first(s.Clients, maxPerList)
 			f.Sentinel, room = &s, room-len(s.Masters)
 		}
 		out = append(out, f)
 	}
-	if len(out) <= mostListed {
+	if len(out) <= maxListed {
 		return out
 	}
 	place := func(f fleet.Foreign) int {
@@ -46,9 +46,9 @@ func Reported(found []fleet.Foreign, goal *fleet.Goal) (out []fleet.Foreign) {
 		return f.Addr.Port
 	}
 	slices.SortStableFunc(out, func(a, b fleet.Foreign) int { return place(a) - place(b) })
-	more := fleet.Foreign{Unit: fmt.Sprintf("%d more units", len(out)-mostListed), Kind: fleet.KindRedis,
+	more := fleet.Foreign{Unit: fmt.Sprintf("%d more units", len(out)-maxListed), Kind: fleet.KindRedis,
 		Refused: []string{"they do not fit in the agent's report; adopt the other groups first"}}
-	return append(out[:mostListed], more)
+	return append(out[:maxListed], more)
 }
 
 func notAdopted(masters []fleet.ForeignMaster, instances []fleet.InstanceGoal) (out []fleet.ForeignMaster) {
@@ -56,7 +56,7 @@ func notAdopted(masters []fleet.ForeignMaster, instances []fleet.InstanceGoal) (
 		if !slices.ContainsFunc(instances, func(g fleet.InstanceGoal) bool {
 			return g.Shared != nil && g.Monitor.MasterName == m.Name && slices.ContainsFunc(g.Servers, func(s fleet.Member) bool { return s.Addr == m.Addr })
 		}) {
-			m.Replicas, m.Peers = first(m.Replicas, mostEach), first(m.Peers, mostEach)
+			m.Replicas, m.Peers = first(m.Replicas, maxPerList), first(m.Peers, maxPerList)
 			out = append(out, m)
 		}
 	}

@@ -48,21 +48,21 @@ type Surveyor struct {
 // Look returns an entry for each running unmanaged unit. It returns an error only if the systemd
 // query fails.
 func (s Surveyor) Look(ctx context.Context) ([]fleet.Foreign, error) {
-	units, err := s.Units(ctx, surveyed()...)
+	units, err := s.Units(ctx, unitPatterns()...)
 	if err != nil {
 		return nil, err
 	}
 	var out []fleet.Foreign
 	for _, u := range units {
-		if f, ok := runBy(u); ok && u.Running && !u.Masked {
-			out = append(out, s.one(ctx, u, f))
+		if f, ok := engineAndKind(u); ok && u.Running && !u.Masked {
+			out = append(out, s.inspectUnit(ctx, u, f))
 		}
 	}
 	refuseOverlaps(out)
 	return out, nil
 }
 
-func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) fleet.Foreign {
+func (s Surveyor) inspectUnit(ctx context.Context, u systemd.Unit, f fleet.Foreign) fleet.Foreign {
 	refuse := func(format string, args ...any) { f.Refused = append(f.Refused, fmt.Sprintf(format, args...)) }
 	set, err := readSettings(u.Argv, f.Kind == fleet.KindSentinel)
 	if set.ask.Port != 0 {
@@ -78,7 +78,7 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 		refuse("%v", errNoPort)
 		return f
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(askTimeout, s.Network.Timeout))
+	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout, s.Network.Timeout))
 	defer cancel()
 	if f.Kind == fleet.KindSentinel {
 		err = s.sentinel(ctx, set, &f)
@@ -94,7 +94,7 @@ func (s Surveyor) one(ctx context.Context, u systemd.Unit, f fleet.Foreign) flee
 	if f.Kind == fleet.KindSentinel { // a server's socket comes from CONFIG GET
 		keepSocket(&f, set.lines)
 	}
-	f.Refused = append(f.Refused, linked(f.Conf)...)
+	f.Refused = append(f.Refused, refuseSymlinks(f.Conf)...)
 	if u.Untracked {
 		refuse("systemd tracks no process for its unit (Type=oneshot, or RemainAfterExit), so it cannot be moved; use Type=forking with " +
 			"a PIDFile, and restart it")
@@ -117,7 +117,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 		return err
 	}
 	f.Dir = live["dir"] // the file's dir may be relative
-	live["bind"] = thisMachine(ctx).listens(live["bind"])
+	live["bind"] = hostAddresses(ctx).effectiveBind(live["bind"])
 	defaults, err := s.Defaults(ctx, f.Engine)
 	if err != nil {
 		return err
@@ -133,13 +133,13 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 	}
 	f.Version = info.Version
 	f.Redis = &fleet.ForeignRedis{Role: info.Role, ReplID: info.ReplID, Master: info.Master, LinkUp: info.LinkUp, Config: own}
-	if address := thisMachine(ctx).address(info.Master.Host); address != info.Master.Host {
+	if address := hostAddresses(ctx).address(info.Master.Host); address != info.Master.Host {
 		f.Redis.Alias, f.Redis.Master.Host = info.Master.Host, address
 	}
 	f.Refused = append(f.Refused, refusedLive(live, s.Host, s.Bind...)...)
 	f.Refused = append(f.Refused, dataElsewhere(set.file, live)...)
 	keepSocket(f, []redisconf.Directive{{Name: "unixsocket", Args: []string{live["unixsocket"]}}})
-	f.Refused = append(f.Refused, lost(own, live, verdict)...)
+	f.Refused = append(f.Refused, unreproducible(own, live, verdict)...)
 	f.Warned = warnedLive(live, s.Host, s.Bind)
 	if live["cluster-enabled"] == "yes" && !info.Loading {
 		view, serves, err := c.Cluster(ctx)
@@ -156,7 +156,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 	}
 	names := defaultNames()
 	data := []string{filepath.Join(f.Dir, names.RDB), filepath.Join(f.Dir, names.AOF), filepath.Join(f.Dir, names.AOFDir)}
-	f.Refused = append(f.Refused, linked(data...)...)
+	f.Refused = append(f.Refused, refuseSymlinks(data...)...)
 	for _, path := range append([]string{f.Dir}, data...) {
 		if _, err := os.Lstat(path); err != nil && path != f.Dir {
 			continue
@@ -166,7 +166,7 @@ func (s Surveyor) server(ctx context.Context, set settings, f *fleet.Foreign) er
 			break
 		}
 	}
-	f.Warned = append(f.Warned, secondNames(f.Dir, names)...)
+	f.Warned = append(f.Warned, warnHardLinks(f.Dir, names)...)
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (s Surveyor) sentinel(ctx context.Context, set settings, f *fleet.Foreign) 
 			f.Sentinel.Clients = []string{"unknown addresses"}
 		}
 	} else {
-		listens := thisMachine(ctx).listens(bindOf(set.lines))
+		listens := hostAddresses(ctx).effectiveBind(bindOf(set.lines))
 		f.Refused = append(f.Refused, refusedBind(listens, s.Host, s.Bind)...)
 		f.Warned = warnedBind(listens, s.Host, s.Bind)
 	}
@@ -231,9 +231,9 @@ func (s Surveyor) watched(name string, v redis.View, lines []redisconf.Directive
 	return m
 }
 
-// linked returns a refusal for each symlink in paths. The instance user may be unable to write to
+// refuseSymlinks returns a refusal for each symlink in paths. The instance user may be unable to write to
 // its target, and root follows no links in another user's directory.
-func linked(paths ...string) (why []string) {
+func refuseSymlinks(paths ...string) (why []string) {
 	for _, path := range paths {
 		if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSymlink != 0 {
 			why = append(why, path+" is a symbolic link: replace it with its target")
@@ -242,9 +242,9 @@ func linked(paths ...string) (why []string) {
 	return why
 }
 
-// secondNames warns about hard-linked data files, as left by a backup. The move refuses to chown
+// warnHardLinks warns about hard-linked data files, as left by a backup. The move refuses to chown
 // them.
-func secondNames(dir string, names rdb.Names) []string {
+func warnHardLinks(dir string, names rdb.Names) []string {
 	files, _ := filepath.Glob(filepath.Join(dir, names.AOFDir, "*"))
 	for _, path := range append(files, filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOF)) {
 		var st syscall.Stat_t

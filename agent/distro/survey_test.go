@@ -136,11 +136,11 @@ func TestListens(t *testing.T) {
 		}
 		return nil
 	}
-	old := machine{[]net.Addr{device("127.0.0.1/8"), device("10.0.0.11/24")}, names}
-	both := machine{append(old.own, device("::1/128"), device("fe80::1/64")), names}
+	old := localAddresses{[]net.Addr{device("127.0.0.1/8"), device("10.0.0.11/24")}, names}
+	both := localAddresses{append(old.own, device("::1/128"), device("fe80::1/64")), names}
 	for _, tc := range []struct {
 		name, bind, want string
-		on               machine
+		on               localAddresses
 	}{
 		{"no IPv6", "127.0.0.1 -::1 10.0.0.11", "127.0.0.1 10.0.0.11", old},
 		{"IPv6", "127.0.0.1 -::1 -fe80::1%eth0 10.0.0.11", "127.0.0.1 ::1 fe80::1%eth0 10.0.0.11", both},
@@ -148,7 +148,7 @@ func TestListens(t *testing.T) {
 		{"a name", "10.0.0.11 localhost gone.example -gone.example", "10.0.0.11 127.0.0.1 gone.example", old},
 		{"another machine's address", "-10.0.0.12 -127.0.0.9", "127.0.0.9", old},
 	} {
-		if got := tc.on.listens(tc.bind); got != tc.want {
+		if got := tc.on.effectiveBind(tc.bind); got != tc.want {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
 		}
 	}

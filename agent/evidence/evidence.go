@@ -17,9 +17,9 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fence"
 )
 
-// leastLeft is how much of down-after must remain on each sentinel, enough for the request, the
+// minRemaining is how much of down-after must remain on each sentinel, enough for the request, the
 // promotion and the hello.
-const leastLeft = 1500 * time.Millisecond
+const minRemaining = 1500 * time.Millisecond
 
 // infoPeriod is the age at which a sentinel refreshes a replica's INFO during its own failover. It
 // does so one tick (50 to 100 ms) before choosing (sentinel.c, sentinelSendPeriodicCommands and
@@ -86,7 +86,7 @@ type Decision struct {
 // Decide evaluates c. It never returns Ask if two sentinels could promote different replicas, or if
 // the sentinel would choose by offsets from before the crash.
 func Decide(c Case) Decision {
-	if d, over := standing(c); over {
+	if d, over := checkLocal(c); over {
 		return d
 	}
 	if d, over := sentinels(c); over {
@@ -98,7 +98,7 @@ func Decide(c Case) Decision {
 	}
 	var unable []string
 	for _, v := range preferOthers(c) {
-		why := lacks(c, v, inSync)
+		why := unsuitableReason(c, v, inSync)
 		switch {
 		case why != "":
 			unable = append(unable, "the sentinel on "+v.Node+" "+why)
@@ -113,8 +113,8 @@ func Decide(c Case) Decision {
 	return c.wait("no-sentinel", "%s", strings.Join(unable, ", "))
 }
 
-// standing checks the conditions that need no peer's response.
-func standing(c Case) (Decision, bool) {
+// checkLocal checks the conditions that need no peer's response.
+func checkLocal(c Case) (Decision, bool) {
 	need := fleet.Majority(len(c.Sentinels))
 	switch {
 	case c.Monitor.OnCrash == fleet.OnCrashRestart:
@@ -143,7 +143,7 @@ func sentinels(c Case) (Decision, bool) {
 			return leave("named-other", "the sentinel on %s reports %s as the master", v.Node, v.Names), true
 		case fence.FailsOver(v):
 			return leave("failover-under-way", "the sentinel on %s is already failing over", v.Node), true
-		case strings.Contains(v.Flags, "down"), v.Silence+leastLeft > c.Monitor.DownAfter.Std():
+		case strings.Contains(v.Flags, "down"), v.Silence+minRemaining > c.Monitor.DownAfter.Std():
 			return leave("counted-down", "the sentinel on %s has had no reply from the master for %s and is about to start its own failover", v.Node, v.Silence), true
 		case answered && v.Epoch != epoch:
 			return c.wait("epochs-differ", "the sentinels report different epochs for the master"), true
@@ -178,9 +178,9 @@ func inSync(c Case, s fence.ServerView) bool {
 		s.ReplID == c.Last.ReplID && s.Offset >= c.Last.Offset && slices.Contains(c.Last.Replicas, s.Addr)
 }
 
-// lacks returns why a sentinel is unsuitable, or "" if it reaches a majority, is not in TILT, and
+// unsuitableReason returns why a sentinel is unsuitable, or "" if it reaches a majority, is not in TILT, and
 // will choose a replica with the highest offset.
-func lacks(c Case, v fence.SentinelView, synced []fence.ServerView) string {
+func unsuitableReason(c Case, v fence.SentinelView, synced []fence.ServerView) string {
 	need := fleet.Majority(len(c.Sentinels))
 	switch {
 	case !v.Answered:
@@ -196,17 +196,17 @@ func lacks(c Case, v fence.SentinelView, synced []fence.ServerView) string {
 	for _, a := range v.Promotable {
 		i := slices.IndexFunc(synced, func(s fence.ServerView) bool { return s.Addr == a })
 		if i < 0 {
-			return "could promote " + a.String() + ", " + unsynced(c, a)
+			return "could promote " + a.String() + ", " + unsyncedReason(c, a)
 		}
 		could = append(could, synced[i])
 	}
-	return misled(v, could, synced)
+	return staleChoiceReason(v, could, synced)
 }
 
-// misled returns why a sentinel might choose a lagging replica, or "". Offsets differ if the master
+// staleChoiceReason returns why a sentinel might choose a lagging replica, or "". Offsets differ if the master
 // died between writes to its replicas. Sentinel ranks by priority and then by the offset in the
 // last INFO, which it does not refresh if recent.
-func misled(v fence.SentinelView, could, synced []fence.ServerView) string {
+func staleChoiceReason(v fence.SentinelView, could, synced []fence.ServerView) string {
 	most := func(list []fence.ServerView) fence.ServerView {
 		return slices.MaxFunc(list, func(a, b fence.ServerView) int { return cmp.Compare(a.Offset, b.Offset) })
 	}
@@ -227,8 +227,8 @@ func misled(v fence.SentinelView, could, synced []fence.ServerView) string {
 	return ""
 }
 
-// unsynced returns why a replica does not count as in sync.
-func unsynced(c Case, a fleet.Addr) string {
+// unsyncedReason returns why a replica does not count as in sync.
+func unsyncedReason(c Case, a fleet.Addr) string {
 	i := slices.IndexFunc(c.Servers, func(s fence.ServerView) bool { return s.Addr == a })
 	switch {
 	case i < 0:

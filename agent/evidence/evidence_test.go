@@ -286,7 +286,7 @@ func holdsAll(t *rapid.T, c Case, d Decision) {
 			continue
 		}
 		votes++
-		if v.Names != c.Self || v.Flags != "master" || v.Silence+leastLeft > 5*time.Second {
+		if v.Names != c.Self || v.Flags != "master" || v.Silence+minRemaining > 5*time.Second {
 			t.Fatalf("asked although the sentinel on %s says %+v", v.Node, v)
 		}
 		if v.Node != d.Sentinel {

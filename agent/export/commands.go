@@ -7,8 +7,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-// sayCommands emits per-command call counts and latencies.
-func sayCommands(out metrics.Samples, s redis.Stats) {
+// emitCommands emits per-command call counts and latencies.
+func emitCommands(out metrics.Samples, s redis.Stats) {
 	spent := map[string]float64{} // in microseconds
 	for field, value := range s.Info {
 		name, ok := strings.CutPrefix(field, "cmdstat_")
@@ -38,7 +38,7 @@ func sayCommands(out metrics.Samples, s redis.Stats) {
 	}
 }
 
-func saySlow(out metrics.Samples, s redis.Stats) {
+func emitSlowlog(out metrics.Samples, s redis.Stats) {
 	if s.Slow != nil {
 		out.Gauge("redis_slowlog_length", "Number of slow log entries.", float64(s.Slow.Length))
 		out.Gauge("redis_slowlog_last_id", "ID of the newest slow log entry.", float64(s.Slow.LastID))

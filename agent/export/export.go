@@ -17,9 +17,9 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-// patience is the total timeout per instance. Instances are queried concurrently, so it also bounds
+// scrapeTimeout is the total timeout per instance. Instances are queried concurrently, so it also bounds
 // a scrape's delay.
-const patience = 2 * time.Second
+const scrapeTimeout = 2 * time.Second
 
 // Target is an instance to scrape.
 type Target struct {
@@ -71,12 +71,12 @@ func (e *Exporter) Collect(ctx context.Context, out metrics.Samples) {
 	e.mu.Lock()
 	targets := e.targets
 	e.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, scrapeTimeout)
 	defer cancel()
-	answers := make([]answer, len(targets))
+	answers := make([]scrapeResult, len(targets))
 	var asking sync.WaitGroup
 	for i, t := range targets {
-		asking.Go(func() { answers[i] = e.ask(ctx, t) })
+		asking.Go(func() { answers[i] = e.scrape(ctx, t) })
 	}
 	asking.Wait()
 	// Emit sequentially: the agent has one thread, and each CPU-bound goroutine would delay its
@@ -86,37 +86,37 @@ func (e *Exporter) Collect(ctx context.Context, out metrics.Samples) {
 		if t.Shard != "" {
 			out = out.With("shard", t.Shard)
 		}
-		answers[i].say(out)
-		answers[i] = answer{}
+		answers[i].emit(out)
+		answers[i] = scrapeResult{}
 	}
 }
 
-// answer is the result of querying one instance.
-type answer struct {
-	stats redis.Stats
-	err   error
-	at    time.Time
-	took  time.Duration
+// scrapeResult is the result of querying one instance.
+type scrapeResult struct {
+	stats    redis.Stats
+	err      error
+	at       time.Time
+	duration time.Duration
 }
 
-func (e *Exporter) ask(ctx context.Context, t Target) answer {
-	l, began := e.take(t), time.Now()
-	defer e.putBack(l)
+func (e *Exporter) scrape(ctx context.Context, t Target) scrapeResult {
+	l, began := e.takeClient(t), time.Now()
+	defer e.returnClient(l)
 	stats, err := l.client.Stats(ctx)
-	return answer{stats: stats, err: err, at: began, took: time.Since(began)}
+	return scrapeResult{stats: stats, err: err, at: began, duration: time.Since(began)}
 }
 
-func (e *Exporter) take(t Target) link {
+func (e *Exporter) takeClient(t Target) link {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if l, ok := e.idle[t.Addr]; ok && l.to.sameLogin(t) {
 		delete(e.idle, t.Addr)
 		return l
 	}
-	return link{to: t, client: t.Network.Stats(t.Addr, t.Password.Reveal(), patience)}
+	return link{to: t, client: t.Network.Stats(t.Addr, t.Password.Reveal(), scrapeTimeout)}
 }
 
-func (e *Exporter) putBack(l link) {
+func (e *Exporter) returnClient(l link) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if _, has := e.idle[l.to.Addr]; has || !slices.ContainsFunc(e.targets, l.to.sameLogin) {

@@ -153,8 +153,8 @@ func TestScrapeTimeout(t *testing.T) {
 		} else {
 			t.Error("the scrape holds the lock while it waits")
 		}
-		if <-done; time.Since(began) != patience {
-			t.Errorf("the scrape took %s, want %s", time.Since(began), patience)
+		if <-done; time.Since(began) != scrapeTimeout {
+			t.Errorf("the scrape took %s, want %s", time.Since(began), scrapeTimeout)
 		}
 	})
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-// say emits an instance's metrics, or only the scrape status if the query failed.
-func (a answer) say(out metrics.Samples) {
+// emit emits an instance's metrics, or only the scrape status if the query failed.
+func (a scrapeResult) emit(out metrics.Samples) {
 	out.Flag("redis_up", "1 if the instance responded to this scrape.", a.err == nil)
-	out.With("err", why(a.err)).Flag("redis_exporter_last_scrape_error", "1 if the scrape of the instance failed; the err label has the reason.", a.err != nil)
-	out.Gauge("redis_exporter_last_scrape_duration_seconds", "Duration of the scrape of the instance.", a.took.Seconds())
+	out.With("err", errorLabel(a.err)).Flag("redis_exporter_last_scrape_error", "1 if the scrape of the instance failed; the err label has the reason.", a.err != nil)
+	out.Gauge("redis_exporter_last_scrape_duration_seconds", "Duration of the scrape of the instance.", a.duration.Seconds())
 	if a.err != nil {
 		return
 	}
 	info := a.stats.Info
 	for field, value := range info {
-		sayField(out, field, value)
+		emitField(out, field, value)
 	}
 	for _, r := range renamed() {
 		gauge(out, "redis_"+r[1], "INFO field "+r[0]+".", info[r[0]])
@@ -29,21 +29,21 @@ func (a answer) say(out metrics.Samples) {
 	if fork, ok := numberOf(info["latest_fork_usec"]); ok {
 		out.Gauge("redis_latest_fork_seconds", "Duration of the last fork.", fork/1e6)
 	}
-	sayIdentity(out, info)
-	sayLink(out, info)
-	sayErrors(out, info)
-	sayCommands(out, a.stats)
-	sayDatabases(out, a.stats)
-	sayConfig(out, a.stats.Config)
-	saySlow(out, a.stats)
+	emitIdentity(out, info)
+	emitLink(out, info)
+	emitErrors(out, info)
+	emitCommands(out, a.stats)
+	emitDatabases(out, a.stats)
+	emitConfig(out, a.stats.Config)
+	emitSlowlog(out, a.stats)
 	for _, w := range a.stats.Watched {
-		sayWatched(out, w)
+		emitMonitored(out, w)
 	}
 }
 
-// why maps err to a fixed set of labels, because each text creates a series and a reply may echo
+// errorLabel maps err to a fixed set of labels, because each text creates a series and a reply may echo
 // the request.
-func why(err error) string {
+func errorLabel(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -55,8 +55,8 @@ func why(err error) string {
 	return "refused"
 }
 
-// sayField emits the metrics derived from a single INFO field.
-func sayField(out metrics.Samples, field, value string) {
+// emitField emits the metrics derived from a single INFO field.
+func emitField(out metrics.Samples, field, value string) {
 	if name := gaugeOf(field); name != "" {
 		gauge(out, "redis_"+name, "INFO field "+field+".", value)
 	} else if name := counterOf(field); name != "" {
@@ -67,13 +67,13 @@ func sayField(out metrics.Samples, field, value string) {
 		gauge(out, "redis_connected_slave_offset_bytes", "Replication offset acknowledged by the replica.", r["offset"])
 		gauge(out, "redis_connected_slave_lag_seconds", "Time since the replica's last acknowledgement.", r["lag"])
 	} else if numbered(field, "master") {
-		sayMaster(out, redis.FieldsOf(value))
+		emitMaster(out, redis.FieldsOf(value))
 	} else if thread, ok := strings.CutPrefix(field, "used_active_time_io_thread_"); ok {
 		out.With("thread", thread).Counter("redis_active_time_io_thread_seconds_total", "Active time per I/O thread.", amount(value))
 	}
 }
 
-func sayIdentity(out metrics.Samples, info redis.Fields) {
+func emitIdentity(out metrics.Samples, info redis.Fields) {
 	labels := []string{"redis_mode", cmp.Or(info["redis_mode"], info["server_mode"])} // Valkey uses server_mode
 	for _, field := range []string{"role", "redis_version", "redis_build_id", "valkey_version", "valkey_release_stage",
 		"os", "maxmemory_policy", "tcp_port", "run_id", "process_id", "master_replid"} {
@@ -84,8 +84,8 @@ func sayIdentity(out metrics.Samples, info redis.Fields) {
 	out.With(labels...).Gauge("redis_instance_info", "Always 1; the labels describe the instance.", 1)
 }
 
-// sayLink emits a replica's link metrics.
-func sayLink(out metrics.Samples, info redis.Fields) {
+// emitLink emits a replica's link metrics.
+func emitLink(out metrics.Samples, info redis.Fields) {
 	if info["role"] != "slave" {
 		return
 	}
@@ -97,9 +97,9 @@ func sayLink(out metrics.Samples, info redis.Fields) {
 	gauge(out, "redis_slave_repl_offset", "Replication offset of the replica.", info["slave_repl_offset"])
 }
 
-// sayErrors emits error counts by prefix. A script can use a key or value as the prefix, so
+// emitErrors emits error counts by prefix. A script can use a key or value as the prefix, so
 // anything unlike an error code is counted as "other".
-func sayErrors(out metrics.Samples, info redis.Fields) {
+func emitErrors(out metrics.Samples, info redis.Fields) {
 	counts := map[string]float64{}
 	for field, value := range info {
 		if code, ok := strings.CutPrefix(field, "errorstat_"); ok {
@@ -114,11 +114,11 @@ func sayErrors(out metrics.Samples, info redis.Fields) {
 	}
 }
 
-// mostEmpty limits the empty databases exported, since a server can have a million.
-const mostEmpty = 16
+// maxEmptyDatabases limits the empty databases exported, since a server can have a million.
+const maxEmptyDatabases = 16
 
-func sayDatabases(out metrics.Samples, s redis.Stats) {
-	all, there := map[string]redis.Fields{}, min(mostEmpty, int(amount(s.Config["databases"])))
+func emitDatabases(out metrics.Samples, s redis.Stats) {
+	all, there := map[string]redis.Fields{}, min(maxEmptyDatabases, int(amount(s.Config["databases"])))
 	if s.Info["cluster_enabled"] == "1" {
 		there = min(there, 1)
 	}
@@ -140,7 +140,7 @@ func sayDatabases(out metrics.Samples, s redis.Stats) {
 	}
 }
 
-func sayConfig(out metrics.Samples, config redis.Fields) {
+func emitConfig(out metrics.Samples, config redis.Fields) {
 	gauge(out, "redis_config_io_threads", "The setting io-threads.", config["io-threads"])
 	gauge(out, "redis_config_maxclients", "The setting maxclients.", config["maxclients"])
 	gauge(out, "redis_config_maxmemory", "The setting maxmemory.", config["maxmemory"])

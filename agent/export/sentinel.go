@@ -7,15 +7,15 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/metrics"
 )
 
-// sayMaster emits the metrics for one master line of a sentinel's INFO.
-func sayMaster(out metrics.Samples, m redis.Fields) {
+// emitMaster emits the metrics for one master line of a sentinel's INFO.
+func emitMaster(out metrics.Samples, m redis.Fields) {
 	out = out.With("master_name", m["name"], "master_address", m["address"])
 	out.With("master_status", m["status"]).Flag("redis_sentinel_master_status", "1 if the sentinel considers the master up.", m["status"] == "ok")
 	gauge(out, "redis_sentinel_master_slaves", "Number of replicas known to the sentinel.", m["slaves"])
 	gauge(out, "redis_sentinel_master_sentinels", "Number of known sentinels, including this one.", m["sentinels"])
 }
 
-func sayWatched(out metrics.Samples, w redis.Watched) {
+func emitMonitored(out metrics.Samples, w redis.Watched) {
 	const prefix = "redis_sentinel_master_"
 	m := w.Master
 	out = out.With("master_name", w.Name)

@@ -21,7 +21,7 @@ func TestAOFErrorIsStale(t *testing.T) {
 		"a later error":              {[]redis.Info{rewriting, {AOF: true, AOFOK: true}, failing}, false},
 		"after AOF was turned off":   {[]redis.Info{rewriting, {}}, false},
 	} {
-		w, got := &watched{}, false
+		w, got := &instanceState{}, false
 		for _, info := range c.polls {
 			got = w.aofErrorIsStale(&info)
 		}

@@ -37,7 +37,7 @@ func TestABackupOverAnEmptyServer(t *testing.T) {
 			s := redistest.Start(t, conf, fmt.Sprintf("127.0.0.1:%d", port), "")
 			s.Do("SET", fleet.ProbeKey("main"), "x")
 			s.Do("DEL", fleet.ProbeKey("main"))
-			m := converge.Memory{Started: true, EmptyMark: o.aofMark(g.ID)}
+			m := converge.Memory{Started: true, EmptyMark: o.aofFingerprint(g.ID)}
 			s.Stop(syscall.SIGTERM)
 			time.Sleep(1100 * time.Millisecond) // ensure a later file timestamp
 			dump, at := filepath.Join(dir, "dump.rdb"), time.Now().Add(-age)
@@ -74,7 +74,7 @@ func TestAnAOFThatWasRemoved(t *testing.T) {
 	conf := redistest.Write(t, dir, "redis.conf", fmt.Appendf(nil, "bind 127.0.0.1\nport %d\ndir %s\nappendonly yes\n", g.Addr.Port, dir))
 	s := redistest.Start(t, conf, g.Addr.String(), "")
 	s.Do("SET", "precious", "x")
-	w := &watched{}
+	w := &instanceState{}
 	gone := func() bool {
 		t.Helper()
 		c := redis.DialTimeout(g.Addr, "", waittest.Limit)
@@ -94,13 +94,13 @@ func TestAnAOFThatWasRemoved(t *testing.T) {
 	if gone() {
 		t.Error("it is looked for each time")
 	}
-	now = now.Add(rewriteEvery)
+	now = now.Add(rewriteInterval)
 	if !gone() {
 		t.Error("it is not seen after a minute")
 	}
 	s.Do("CONFIG", "SET", "appendonly", "no")
 	s.Do("CONFIG", "SET", "appendonly", "yes")
-	waittest.For(t, waittest.Limit, "the files are back", func() bool { return s.Info("aof_rewrite_in_progress") == "0" && o.aofMark(g.ID) != "" })
+	waittest.For(t, waittest.Limit, "the files are back", func() bool { return s.Info("aof_rewrite_in_progress") == "0" && o.aofFingerprint(g.ID) != "" })
 	s.Stop(syscall.SIGKILL)
 	if s = redistest.Start(t, conf, g.Addr.String(), ""); s.Do("EXISTS", "precious") != int64(1) {
 		t.Error("its data is gone")

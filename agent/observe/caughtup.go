@@ -19,8 +19,8 @@ const caughtUpWithin = 1 << 20
 
 // caughtUp reports whether a connected replica has its master's replication ID and is within
 // caughtUpWithin of its offset (hazard S19). It is false for a chained replica.
-func (w *watched) caughtUp(ctx context.Context, replica redis.Info) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (w *instanceState) caughtUp(ctx context.Context, replica redis.Info) bool {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	c := w.via.Server(replica.Master, w.password.Reveal())
 	defer c.Close()
@@ -39,18 +39,18 @@ type keyCheck struct {
 // lacksKeys reports whether a replica is at its master's offset with less than half its keys, as
 // after a direct FLUSHALL. It queries the master once a minute, or immediately if most keys have
 // just disappeared.
-func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) bool {
+func (o *Observer) lacksKeys(ctx context.Context, w *instanceState, info *redis.Info) bool {
 	before, fell := w.keys.count, 2*info.Keys < w.keys.count
 	w.keys.count = info.Keys
 	if info.Role != fleet.RoleReplica || !info.LinkUp || info.Loading {
 		w.keys.lacking = false
 		return false
 	}
-	if !fell && !w.keys.lacking && o.Now().Sub(w.keys.comparedAt) < rewriteEvery {
+	if !fell && !w.keys.lacking && o.Now().Sub(w.keys.comparedAt) < rewriteInterval {
 		return false
 	}
 	w.keys.comparedAt = o.Now()
-	ctx, cancel := context.WithTimeout(ctx, max(askTimeout, o.timeout))
+	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout, o.timeout))
 	defer cancel()
 	c := w.via.Server(info.Master, w.password.Reveal())
 	defer c.Close()
@@ -72,26 +72,26 @@ func (o *Observer) lacksKeys(ctx context.Context, w *watched, info *redis.Info) 
 	return w.keys.lacking
 }
 
-// askForBranches is the interval between divergence checks. An unresponsive peer costs askTimeout.
-const askForBranches = 3 * time.Second
+// divergenceInterval is the interval between divergence checks. An unresponsive peer costs queryTimeout.
+const divergenceInterval = 3 * time.Second
 
 // branchedOff evaluates converge.BranchedOff for a replica awaiting its first sync.
-func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *watched, info redis.Info) bool {
+func (o *Observer) branchedOff(ctx context.Context, g fleet.InstanceGoal, w *instanceState, info redis.Info) bool {
 	waits := info.Role == fleet.RoleReplica && !info.Loading && (info.SyncInProgress || info.LinkDownFor < 0)
-	if !waits || info.ReplicaPriority == 0 || g.Seed != nil || g.Monitor == nil || o.Now().Sub(w.branchesAt) < askForBranches {
+	if !waits || info.ReplicaPriority == 0 || g.Seed != nil || g.Monitor == nil || o.Now().Sub(w.branchesAt) < divergenceInterval {
 		return false
 	}
 	w.branchesAt = o.Now()
-	return converge.BranchedOff(serverView(g.Addr, info), askServers(ctx, w.via, g, w.password.Reveal()))
+	return converge.BranchedOff(serverView(g.Addr, info), queryServers(ctx, w.via, g, w.password.Reveal()))
 }
 
 // cutOff reports whether a replica's link is down although its master responds, as when its engine
 // cannot read the master's data.
-func (o *Observer) cutOff(ctx context.Context, g fleet.InstanceGoal, w *watched, info redis.Info) bool {
+func (o *Observer) cutOff(ctx context.Context, g fleet.InstanceGoal, w *instanceState, info redis.Info) bool {
 	if info.Role != fleet.RoleReplica || info.LinkUp {
 		return false
 	}
-	return slices.ContainsFunc(askServers(ctx, w.via, g, w.password.Reveal()), func(s fence.ServerView) bool {
+	return slices.ContainsFunc(queryServers(ctx, w.via, g, w.password.Reveal()), func(s fence.ServerView) bool {
 		return s.Addr == info.Master && s.Role == fleet.RoleMaster
 	})
 }

@@ -36,7 +36,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 		c := o.redis().Server(g.Addr, "")
 		defer c.Close()
 		info, err := c.Observe(t.Context())
-		return err == nil && o.branchedOff(t.Context(), g, &watched{}, info)
+		return err == nil && o.branchedOff(t.Context(), g, &instanceState{}, info)
 	}
 	follow(next, 0)
 	follow(other, 0)
@@ -62,7 +62,7 @@ func TestOldMasterWaitsForASync(t *testing.T) {
 		c := o.redis().Server(g.Addr, "")
 		defer c.Close()
 		info, err := c.Observe(t.Context())
-		return err == nil && o.cutOff(t.Context(), g, &watched{}, info)
+		return err == nil && o.cutOff(t.Context(), g, &instanceState{}, info)
 	}
 	waittest.For(t, waittest.Limit, "the replica has no link while its master responds", cutOff)
 	next.Do("CONFIG", "SET", "rdb-key-save-delay", "0")
@@ -87,7 +87,7 @@ func TestAnEmptiedReplicaIsAskedAgain(t *testing.T) {
 	o := New(t.TempDir(), nil, nil, time.Now)
 	o.timeout = waittest.Limit
 	defer o.Close()
-	w := &watched{keys: keyCheck{count: 3}, connection: connection{via: o.redis(), server: o.redis().Server(its, "")}}
+	w := &instanceState{keys: keyCheck{count: 3}, connection: connection{via: o.redis(), server: o.redis().Server(its, "")}}
 	defer w.close()
 	info, err := w.server.Observe(t.Context())
 	if err != nil {

@@ -22,8 +22,8 @@ import (
 // meetEvery is the poll interval for members that the local instance does not know.
 const meetEvery = 200 * time.Millisecond
 
-// terms tracks a cluster instance's role changes across its restarts.
-type terms struct {
+// roleHistory tracks a cluster instance's role changes across its restarts.
+type roleHistory struct {
 	role fleet.Role
 	// won is when invocation was promoted, and lost when the instance was demoted.
 	won, lost  time.Time
@@ -33,8 +33,8 @@ type terms struct {
 	asked, met time.Time
 }
 
-// recall restores t after an agent restart. The original times are unknown, so it uses now.
-func (t *terms) recall(was converge.Seat, invocation string, now time.Time) {
+// restore restores t after an agent restart. The original times are unknown, so it uses now.
+func (t *roleHistory) restore(was converge.Seat, invocation string, now time.Time) {
 	switch {
 	case t.role != "":
 		return
@@ -51,7 +51,7 @@ func (t *terms) recall(was converge.Seat, invocation string, now time.Time) {
 	}
 }
 
-func (t *terms) see(role fleet.Role, invocation string, now time.Time) {
+func (t *roleHistory) record(role fleet.Role, invocation string, now time.Time) {
 	switch {
 	case t.role == fleet.RoleReplica && role == fleet.RoleMaster:
 		t.won, t.invocation = now, invocation
@@ -62,7 +62,7 @@ func (t *terms) see(role fleet.Role, invocation string, now time.Time) {
 }
 
 // cluster adds a running instance's cluster state to s, unless the instance is loading.
-func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) error {
+func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) error {
 	if g.Cluster == nil || s.Info.Loading {
 		return nil
 	}
@@ -71,8 +71,8 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 		return err
 	}
 	now, timeout := o.Now(), g.Cluster.Cluster.NodeTimeout.Std()
-	w.terms.recall(s.Facts.Memory.Seat, w.invocation, now)
-	w.terms.see(s.Info.Role, w.invocation, now)
+	w.terms.restore(s.Facts.Memory.Seat, w.invocation, now)
+	w.terms.record(s.Info.Role, w.invocation, now)
 	report := v.Report(&g.Cluster.Layout)
 	report.OK, report.Replaced = ok, now.Sub(w.terms.lost) < 2*timeout
 	report.Stood = w.terms.invocation == w.invocation && now.Sub(w.terms.won) < 4*timeout
@@ -82,7 +82,7 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 	s.Facts.Redis.RefusesWrites = s.Facts.Redis.RefusesWrites || !ok
 	if strangers := cluster.Strangers(g.Cluster, v); len(strangers) > 0 && now.Sub(w.terms.met) >= meetEvery {
 		w.terms.met = now
-		for _, peer := range askSeats(ctx, w.via, strangers, w.password.Reveal()) {
+		for _, peer := range queryMembers(ctx, w.via, strangers, w.password.Reveal()) {
 			seat, _, _ := g.Cluster.Seat(peer.Myself)
 			s.Facts.Cluster.Meet = append(s.Facts.Cluster.Meet, seat.Addr())
 		}
@@ -91,7 +91,7 @@ func (o *Observer) cluster(ctx context.Context, g fleet.InstanceGoal, w *watched
 }
 
 // clusterDown gathers the fence's facts for a stopped cluster instance.
-func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) {
 	dir := apply.Dir(o.DataDir, g.ID)
 	was := s.Facts.Memory.Seat
 	c := &fence.Cluster{Goal: g.Cluster, Own: was.View(g.Cluster.ID), Unwritten: o.Now().Sub(s.Facts.Disk.Dataset.Newest),
@@ -109,16 +109,16 @@ func (o *Observer) clusterDown(ctx context.Context, g fleet.InstanceGoal, w *wat
 	}
 	others := slices.DeleteFunc(g.Cluster.Seats(), func(seat fleet.Seat) bool { return seat.ID == g.Cluster.ID })
 	var asked sync.WaitGroup
-	asked.Go(func() { c.Peers = askSeats(ctx, w.via, others, w.password.Reveal()) })
-	s.Facts.Servers = askServers(ctx, w.via, g, w.password.Reveal())
+	asked.Go(func() { c.Peers = queryMembers(ctx, w.via, others, w.password.Reveal()) })
+	s.Facts.Servers = queryServers(ctx, w.via, g, w.password.Reveal())
 	asked.Wait()
 	s.Facts.Cluster = &converge.Cluster{Down: c, Asked: w.terms.asked,
 		BusOwner: o.portOwner(ctx, fleet.Addr{Host: g.Addr.Host, Port: g.Addr.Port + fleet.BusOffset}, dir)}
 }
 
-// askSeats returns the views of the members that respond with their expected node ID.
-func askSeats(ctx context.Context, via redis.Network, seats []fleet.Seat, password string) []nodesconf.View {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// queryMembers returns the views of the members that respond with their expected node ID.
+func queryMembers(ctx context.Context, via redis.Network, seats []fleet.Seat, password string) []nodesconf.View {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	views := make([]nodesconf.View, len(seats))
 	var asked sync.WaitGroup
@@ -137,7 +137,7 @@ func askSeats(ctx context.Context, via redis.Network, seats []fleet.Seat, passwo
 
 // AskedHeir records a request for a replica to take over from an instance.
 func (o *Observer) AskedHeir(id fleet.InstanceID) {
-	if w := o.watched[id]; w != nil {
+	if w := o.instances[id]; w != nil {
 		w.terms.asked = o.Now()
 	}
 }

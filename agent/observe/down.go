@@ -23,14 +23,14 @@ import (
 )
 
 const (
-	// askTimeout bounds a query to a peer.
-	askTimeout = 400 * time.Millisecond
+	// queryTimeout bounds a query to a peer.
+	queryTimeout = 400 * time.Millisecond
 	// dialTimeout bounds a check for a listener.
 	dialTimeout = 100 * time.Millisecond
 )
 
 // down gathers the facts about a stopped instance.
-func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s Seen) Seen {
+func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s Seen) Seen {
 	w.close()
 	if w.downSince.IsZero() {
 		w.downSince = o.Now()
@@ -61,19 +61,19 @@ func (o *Observer) down(ctx context.Context, g fleet.InstanceGoal, w *watched, s
 		o.clusterDown(ctx, g, w, &s)
 		return s
 	}
-	if asksNobody(g, s.Facts) || g.Kind == fleet.KindRedis && s.Facts.Detached() {
+	if canSkipPeers(g, s.Facts) || g.Kind == fleet.KindRedis && s.Facts.Detached() {
 		return s
 	}
 	if g.Kind == fleet.KindSentinel && s.Facts.Memory.Started && !s.Facts.Disk.NoRole {
 		return s // a sentinel with a file never waits (docs/internals/failover.md)
 	}
 	s.Facts.Sentinels, s.Facts.Servers = o.Group(ctx, g, w.password)
-	w.chosen(s.Facts.Sentinels)
+	w.keepChosen(s.Facts.Sentinels)
 	return s
 }
 
-// chosen keeps Chose set for a sentinel that selected this instance and then stopped responding.
-func (w *watched) chosen(views []fence.SentinelView) {
+// keepChosen keeps Chose set for a sentinel that selected this instance and then stopped responding.
+func (w *instanceState) keepChosen(views []fence.SentinelView) {
 	chose := map[string]bool{}
 	for i := range views {
 		v := &views[i]
@@ -83,14 +83,14 @@ func (w *watched) chosen(views []fence.SentinelView) {
 	w.chose = chose
 }
 
-// asksNobody reports whether a first start can skip querying peers, which speeds up bootstrap. It
+// canSkipPeers reports whether a first start can skip querying peers, which speeds up bootstrap. It
 // cannot if:
 //   - the instance has data;
 //   - clients have written, since this may be a restart after a lost disk;
 //   - a sentinel is running, which suggests the same even if Consul lost the record of writes,
 //     because sentinels start after all servers; or
 //   - the instance is the elected master and a promotable server may be running.
-func asksNobody(g fleet.InstanceGoal, f converge.Instance) bool {
+func canSkipPeers(g fleet.InstanceGoal, f converge.Instance) bool {
 	if g.Seed == nil || g.Seed.Written || f.Memory.Started || f.Disk.Dataset.Present {
 		return false
 	}
@@ -101,12 +101,12 @@ func asksNobody(g fleet.InstanceGoal, f converge.Instance) bool {
 }
 
 // Group queries the group's sentinels and other servers on new connections. The queries are
-// concurrent, so unresponsive peers cost one askTimeout in total.
+// concurrent, so unresponsive peers cost one queryTimeout in total.
 func (o *Observer) Group(ctx context.Context, g fleet.InstanceGoal, password secret.Password) (sentinels []fence.SentinelView, servers []fence.ServerView) {
 	var wg sync.WaitGroup
 	via := o.Via(g)
-	wg.Go(func() { sentinels = askSentinels(ctx, via, g, password.Reveal()) })
-	wg.Go(func() { servers = askServers(ctx, via, g, password.Reveal()) })
+	wg.Go(func() { sentinels = querySentinels(ctx, via, g, password.Reveal()) })
+	wg.Go(func() { servers = queryServers(ctx, via, g, password.Reveal()) })
 	wg.Wait()
 	return sentinels, servers
 }
@@ -184,10 +184,10 @@ func (o *Observer) Listens(ctx context.Context, a fleet.Addr) bool {
 	return err == nil
 }
 
-func askSentinels(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) []fence.SentinelView {
+func querySentinels(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) []fence.SentinelView {
 	voters := g.Voters()
 	views := make([]fence.SentinelView, len(voters))
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, m := range voters {
@@ -214,7 +214,7 @@ func sentinelView(node string, self fleet.Addr, info redis.View) fence.SentinelV
 	v := fence.SentinelView{
 		Node: node, Answered: true, Names: info.Report.Master, Epoch: info.Report.ConfigEpoch,
 		Flags: info.Report.MasterFlags, Uptime: info.Uptime, Tilt: info.Tilt(),
-		Silence: info.Master.LastAnswer, Heard: heard(&info), Usable: info.Report.Usable,
+		Silence: info.Master.LastAnswer, Heard: masterReplied(&info), Usable: info.Report.Usable,
 		DownAfter: info.Master.DownAfter, FailoverTimeout: info.Master.FailoverTimeout, Quorum: info.Master.Quorum,
 	}
 	for _, r := range info.Report.Replicas {
@@ -251,9 +251,9 @@ func reaches(members []fleet.Member, peers []fleet.SeenInstance) []string {
 	return out
 }
 
-// heard reports whether the sentinel's current master has replied since the sentinel started.
+// masterReplied reports whether the sentinel's current master has replied since the sentinel started.
 // During a failover, its master entry still describes the old master.
-func heard(info *redis.View) bool {
+func masterReplied(info *redis.View) bool {
 	reached, _ := info.Master.Reached()
 	return reached && info.Master.Addr == info.Report.Master
 }
@@ -265,14 +265,14 @@ func awaits(self fleet.Addr, info *redis.View, entry *redis.Instance) bool {
 		entry.Has("promoted") && entry.Has("s_down")
 }
 
-func askServers(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) []fence.ServerView {
+func queryServers(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) []fence.ServerView {
 	var views []fence.ServerView
 	for _, m := range g.Servers {
 		if m.Addr != g.Addr {
 			views = append(views, fence.ServerView{Addr: m.Addr})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range views {

@@ -53,7 +53,7 @@ func TestOnlyTheProbe(t *testing.T) {
 		server.Do(step.do...)
 		var views []fence.ServerView
 		waittest.For(t, waittest.Limit, "the server answers within askTimeout", func() bool {
-			views = askServers(t.Context(), redis.Network{Dialer: Machine{}}, g, "pw")
+			views = queryServers(t.Context(), redis.Network{Dialer: Machine{}}, g, "pw")
 			return len(views) == 1 && views[0].Answered
 		})
 		if views[0].Keys != step.keys || views[0].OnlyProbe != step.want {
@@ -87,7 +87,7 @@ func TestAsksNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := fleet.InstanceGoal{Kind: fleet.KindRedis, Addr: me, Seed: tc.seed, Sentinels: []fleet.Member{{Addr: voter}}}
-			if got := asksNobody(g, tc.in); got != tc.want {
+			if got := canSkipPeers(g, tc.in); got != tc.want {
 				t.Errorf("asks nobody: %v, want %v", got, tc.want)
 			}
 		})
@@ -199,10 +199,10 @@ func TestFilesThatNobodyLoads(t *testing.T) {
 // TestChosenWithoutAnAnswer checks that a sentinel's choice is remembered until it replies again.
 func TestChosenWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
-	w := watched{}
+	w := instanceState{}
 	for n, tt := range []struct{ answered, chose, want bool }{{false, false, false}, {true, true, true}, {false, false, true}, {false, false, true}, {true, false, false}, {false, false, false}} {
 		views := []fence.SentinelView{{Node: "n1", Answered: tt.answered, Chose: tt.chose}, {Node: "n2"}}
-		if w.chosen(views); views[0].Chose != tt.want || views[1].Chose {
+		if w.keepChosen(views); views[0].Chose != tt.want || views[1].Chose {
 			t.Errorf("look %d: %+v", n+1, views)
 		}
 	}

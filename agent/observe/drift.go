@@ -12,11 +12,11 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// driftEvery is the interval between drift checks. driftAgain applies while settings differ, since
+// driftInterval is the interval between drift checks. driftRecheck applies while settings differ, since
 // a change may be in progress.
 const (
-	driftEvery = 5 * time.Second
-	driftAgain = time.Second
+	driftInterval = 5 * time.Second
+	driftRecheck  = time.Second
 )
 
 // sameHosts reports whether two address settings are equal after normalization, which older
@@ -37,9 +37,9 @@ func olderBacklog(name, got string) bool {
 // ownFiles is the number of file descriptors that a server reserves (CONFIG_MIN_RESERVED_FDS).
 const ownFiles = 32
 
-// cutByFiles reports whether the server lowered maxclients to fit its open file limit. That is not
+// limitedByOpenFiles reports whether the server lowered maxclients to fit its open file limit. That is not
 // drift; the nofile preflight check covers it.
-func cutByFiles(name, got string, pid int) bool {
+func limitedByOpenFiles(name, got string, pid int) bool {
 	if name != "maxclients" || pid == 0 {
 		return false
 	}
@@ -66,13 +66,13 @@ type driftCheck struct {
 // Drift returns the directives whose live values differ from expected, which must be normalized by
 // the engine. Results are cached for a few seconds.
 func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[string]string) []fleet.Drifted {
-	w := o.watched[id]
+	w := o.instances[id]
 	if w == nil || w.server == nil {
 		return nil
 	}
-	every := driftEvery
+	every := driftInterval
 	if len(w.drift.found) > 0 {
-		every = driftAgain
+		every = driftRecheck
 	}
 	outdated := slices.ContainsFunc(w.drift.found, func(d fleet.Drifted) bool { return d.Want != expected[d.Name] })
 	if o.Now().Sub(w.drift.at) < every && !outdated {
@@ -87,7 +87,7 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 	}
 	w.drift.at, w.drift.found = o.Now(), nil
 	for name, want := range expected {
-		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) && !cutByFiles(name, got, w.pid) && !olderBacklog(name, got) {
+		if got, known := live[name]; known && got != want && !sameHosts(name, got, want) && !limitedByOpenFiles(name, got, w.pid) && !olderBacklog(name, got) {
 			w.drift.found = append(w.drift.found, fleet.Drifted{Name: name, Is: got, Want: want})
 		}
 	}
@@ -97,7 +97,7 @@ func (o *Observer) Drift(ctx context.Context, id fleet.InstanceID, expected map[
 
 // DriftAnew clears an instance's cached drift.
 func (o *Observer) DriftAnew(id fleet.InstanceID) {
-	if w := o.watched[id]; w != nil {
+	if w := o.instances[id]; w != nil {
 		w.drift = driftCheck{}
 	}
 }

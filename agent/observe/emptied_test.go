@@ -59,7 +59,7 @@ func TestEmptied(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			m := converge.Memory{Started: true, EmptyMark: o.aofMark(g.ID), HadData: c.hadData, ReplID: own}
+			m := converge.Memory{Started: true, EmptyMark: o.aofFingerprint(g.ID), HadData: c.hadData, ReplID: own}
 			if c.since != nil {
 				time.Sleep(1100 * time.Millisecond)
 				if err := c.since(dir); err != nil {

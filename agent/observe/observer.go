@@ -47,18 +47,18 @@ type Observer struct {
 	// Patient makes Look wait for the other site's responses, as the boot fence requires.
 	Patient bool
 
-	watched map[fleet.InstanceID]*watched
-	sites   map[string]*sites
+	instances map[fleet.InstanceID]*instanceState
+	sites     map[string]*sitePoller
 	// timeout lets tests extend the timeouts of queries.
 	timeout time.Duration
 }
 
-// watched is the state kept for an instance between polls. A new process resets all of it except the connection's
+// instanceState is the state kept for an instance between polls. A new process resets all of it except the connection's
 // settings, downSince and terms.
-type watched struct {
+type instanceState struct {
 	connection
 	downSince time.Time
-	terms     terms
+	terms     roleHistory
 
 	memory     state.Reread[converge.Memory]
 	invocation string
@@ -69,7 +69,7 @@ type watched struct {
 	writeRefused bool
 	probeClear   bool
 	branchesAt   time.Time
-	chose        map[string]bool // by sentinel node; see chosen
+	chose        map[string]bool // by sentinel node; see keepChosen
 
 	rewrite  rewriteCheck
 	aof      aofCheck
@@ -77,10 +77,10 @@ type watched struct {
 	drift    driftCheck
 	probes   probes
 	stranded stranded
-	past     past
-	feed     feed
+	past     history
+	feed     streamTracker
 	syncs    syncWatch
-	joined   joined
+	joined   linkTracker
 }
 
 // connection holds the clients of an instance, and the settings with which they connect.
@@ -134,13 +134,13 @@ type Seen struct {
 
 // New returns an Observer, which connects on demand.
 func New(dataDir string, store *state.Store, units Units, now func() time.Time) *Observer {
-	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor, watched: map[fleet.InstanceID]*watched{},
-		sites: map[string]*sites{}}
+	return &Observer{DataDir: dataDir, Store: store, Units: units, Now: now, Network: Machine{}, StrandedFor: StrandedFor, instances: map[fleet.InstanceID]*instanceState{},
+		sites: map[string]*sitePoller{}}
 }
 
 // Close closes the connections and stops the probes.
 func (o *Observer) Close() {
-	for _, w := range o.watched {
+	for _, w := range o.instances {
 		w.close()
 	}
 	for _, s := range o.sites {
@@ -148,7 +148,7 @@ func (o *Observer) Close() {
 	}
 }
 
-func (w *watched) close() {
+func (w *instanceState) close() {
 	w.probes.stop()
 	if w.server != nil {
 		w.server.Close()
@@ -161,10 +161,10 @@ func (w *watched) close() {
 
 // Look observes one instance of the goal.
 func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secret.Password) Seen {
-	w := o.watched[g.ID]
+	w := o.instances[g.ID]
 	if w == nil {
-		w = &watched{}
-		o.watched[g.ID] = w
+		w = &instanceState{}
+		o.instances[g.ID] = w
 	}
 	via := o.Via(g)
 	if w.password.Reveal() != password.Reveal() || w.addr != g.Addr || w.way != g.TLS || w.via.As != via.As { // a goal can change the address
@@ -191,7 +191,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 	}
 	if w.invocation != unit.Invocation {
 		w.close()
-		*w = watched{connection: w.connection, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
+		*w = instanceState{connection: w.connection, invocation: unit.Invocation, pid: unit.PID, downSince: w.downSince, terms: w.terms}
 	}
 	s.Lingers = w.lingers(unit, o.Now())
 	if g.Kind == fleet.KindSentinel {
@@ -209,7 +209,7 @@ func (o *Observer) Look(ctx context.Context, g fleet.InstanceGoal, password secr
 // lingersAfter exceeds the duration of a normal shutdown.
 const lingersAfter = 3 * time.Second
 
-func (w *watched) lingers(unit fleet.UnitStatus, now time.Time) bool {
+func (w *instanceState) lingers(unit fleet.UnitStatus, now time.Time) bool {
 	if !unit.Stopping {
 		w.stopping = time.Time{}
 		return false
@@ -221,7 +221,7 @@ func (w *watched) lingers(unit fleet.UnitStatus, now time.Time) bool {
 }
 
 // files reads the instance's identity and persistent state. It is cheap enough for every poll.
-func (o *Observer) files(g fleet.InstanceGoal, w *watched) Seen {
+func (o *Observer) files(g fleet.InstanceGoal, w *instanceState) Seen {
 	var s Seen
 	identity, err := apply.Identity(o.DataDir, g.ID)
 	s.Facts.Identity = identity
@@ -240,7 +240,7 @@ func (o *Observer) files(g fleet.InstanceGoal, w *watched) Seen {
 // Rewrote records the result of CONFIG REWRITE. After a connection error, as caused by a role
 // change, the rewrite stays due.
 func (o *Observer) Rewrote(id fleet.InstanceID, err error) {
-	w := o.watched[id]
+	w := o.instances[id]
 	if w == nil || errors.Is(err, redis.ErrUnreachable) {
 		return
 	}
@@ -248,19 +248,19 @@ func (o *Observer) Rewrote(id fleet.InstanceID, err error) {
 	if err != nil {
 		w.rewrite.failure = err.Error()
 	}
-	w.rewrite.file = o.mark(id)
+	w.rewrite.file = o.fingerprintConf(id)
 }
 
 // TriedWrite records whether a replica rejected a test write.
 func (o *Observer) TriedWrite(id fleet.InstanceID, refused bool) {
-	if w := o.watched[id]; w != nil {
+	if w := o.instances[id]; w != nil {
 		w.writeRefused = refused
 	}
 }
 
 // Connections returns an instance's connections, which are nil while it is down.
 func (o *Observer) Connections(id fleet.InstanceID) (*redis.Server, *redis.SentinelClient) {
-	w := o.watched[id]
+	w := o.instances[id]
 	if w == nil {
 		return nil, nil
 	}

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// probeEvery is the normal probe interval. probeAgain applies after a failure.
-	probeEvery = 10 * time.Second
-	probeAgain = time.Second
-	// probeForming replaces probeAgain during bootstrap.
-	probeForming = 30 * time.Millisecond
-	probeTimeout = 500 * time.Millisecond
+	// probeInterval is the normal probe interval. probeRetry applies after a failure.
+	probeInterval = 10 * time.Second
+	probeRetry    = time.Second
+	// probeBootstrapRetry replaces probeRetry during bootstrap.
+	probeBootstrapRetry = 30 * time.Millisecond
+	probeTimeout        = 500 * time.Millisecond
 )
 
 // probes sends AUTH and PING to the other servers, because being listed as a peer does not prove
@@ -30,9 +30,9 @@ type probes struct {
 	wg      sync.WaitGroup
 }
 
-// look returns the latest results and starts a round if one is due. In a serving group it waits for
+// poll returns the latest results and starts a round if one is due. In a serving group it waits for
 // the first round, so that a restarted agent does not report its peers as unchecked.
-func (p *probes) look(ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password) []fleet.PeerProbe {
+func (p *probes) poll(ctx context.Context, via redis.Network, now time.Time, g fleet.InstanceGoal, password secret.Password) []fleet.PeerProbe {
 	if p.start(ctx, via, now, g, password) && g.Seed == nil {
 		p.wg.Wait() // bounded by probeTimeout
 	}
@@ -59,15 +59,15 @@ func (p *probes) every(g fleet.InstanceGoal) time.Duration {
 	for _, r := range p.results {
 		if r.Error != "" {
 			if g.Seed != nil {
-				return probeForming
+				return probeBootstrapRetry
 			}
-			return probeAgain
+			return probeRetry
 		}
 	}
 	if len(p.results) == 0 {
 		return 0
 	}
-	return probeEvery
+	return probeInterval
 }
 
 func (p *probes) round(ctx context.Context, via redis.Network, g fleet.InstanceGoal, password string) {

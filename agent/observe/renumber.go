@@ -11,17 +11,17 @@ import (
 func (o *Observer) addresses(ctx context.Context, g fleet.InstanceGoal, password secret.Password, s *Seen) {
 	if o.Address != "" && g.Addr.Host != fleet.Host(o.Address) && g.Addr.Host != fleet.Host(o.Hostname) {
 		s.Facts.Elsewhere = o.Address
-		s.Facts.Stranger = g.Kind == fleet.KindRedis && o.open(ctx, g.Addr)
+		s.Facts.Stranger = g.Kind == fleet.KindRedis && o.acceptsWithoutPassword(ctx, g.Addr)
 	}
 	if s.Facts.Memory.Renumbering.Ambiguous(&g) {
-		s.Facts.Servers = askServers(ctx, o.Via(g), g, password.Reveal())
+		s.Facts.Servers = queryServers(ctx, o.Via(g), g, password.Reveal())
 	}
 }
 
-// open reports whether a server at addr responds without a password. Sentinels and probes mistake
+// acceptsWithoutPassword reports whether a server at addr responds without a password. Sentinels and probes mistake
 // it for the previous server at that address.
-func (o *Observer) open(ctx context.Context, addr fleet.Addr) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (o *Observer) acceptsWithoutPassword(ctx context.Context, addr fleet.Addr) bool {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	return o.redis().Probe(ctx, addr, "") == nil
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// rewriteEvery is the interval of CONFIG REWRITE while process, file and role are unchanged.
-const rewriteEvery = time.Minute
+// rewriteInterval is the interval of CONFIG REWRITE while process, file and role are unchanged.
+const rewriteInterval = time.Minute
 
 // rewriteCheck is the last CONFIG REWRITE of a process.
 type rewriteCheck struct {
 	at      time.Time
-	file    fileMark
+	file    confFingerprint
 	failure string
 	// master is the last observed master. A change makes a rewrite due.
 	master fleet.Addr
 }
 
-func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) {
 	if w.server == nil {
 		w.server = w.via.Server(g.Addr, w.password.Reveal())
 	}
@@ -39,9 +39,9 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	}
 	w.past.lag(o.Now(), &info)
 	info.Refuses = w.past.refuses(o.Now(), &info)
-	s.Info, s.Full = &info, w.past.look(o.Now(), &info)
+	s.Info, s.Full = &info, w.past.checkMemory(o.Now(), &info)
 	if emptyAOF(&info) {
-		s.EmptyMark = o.emptyMark(ctx, g, w)
+		s.EmptyMark = o.emptyFingerprint(ctx, g, w)
 	}
 	if w.rewrite.master != info.Master { // persist the new role, whatever assigned it
 		w.rewrite.master, w.rewrite.at = info.Master, time.Time{}
@@ -53,7 +53,7 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 		AOF: info.AOF, Loading: info.Loading, ProbeSeen: s.ProbeSeen, WriteTried: w.writeRefused,
 		RefusesWrites: info.RefusesWrites(),
 		Master:        info.Master, DiskError: info.AOF && !info.AOFOK || !info.SaveOK,
-		RewriteDue: w.rewrite.at.IsZero() || o.Now().Sub(w.rewrite.at) >= rewriteEvery || w.rewrite.file != o.mark(g.ID),
+		RewriteDue: w.rewrite.at.IsZero() || o.Now().Sub(w.rewrite.at) >= rewriteInterval || w.rewrite.file != o.fingerprintConf(g.ID),
 	}
 	s.Facts.Redis.SharedBase = o.sharedBase(g, w, &info)
 	s.Facts.Redis.AOFIsGone, s.Facts.Redis.AOFErrorIsStale = o.aofIsGone(g, w, &info), w.aofErrorIsStale(&info)
@@ -71,14 +71,14 @@ func (o *Observer) server(ctx context.Context, g fleet.InstanceGoal, w *watched,
 	if s.Facts.Redis.RewriteDue && !info.Loading {
 		s.FileLineage = o.fileLineage(g)
 	}
-	s.Probes = w.probes.look(ctx, w.via, o.Now(), g, w.password)
+	s.Probes = w.probes.poll(ctx, w.via, o.Now(), g, w.password)
 	if err := o.cluster(ctx, g, w, s); err != nil {
 		s.Answer, s.Err, s.Info, s.Facts.Redis = err.Error(), err, nil, nil
 	}
 }
 
 // probeKey reads the probe key during bootstrap, and afterwards until it is deleted.
-func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, w *watched) string {
+func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, w *instanceState) string {
 	if g.Seed == nil && w.probeClear {
 		return ""
 	}
@@ -90,7 +90,7 @@ func (o *Observer) probeKey(ctx context.Context, g fleet.InstanceGoal, w *watche
 	return value
 }
 
-func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+func (o *Observer) sentinel(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) {
 	if w.sentinel == nil {
 		w.sentinel = w.via.Sentinel(g.Addr, g.SentinelPassword(w.password.Reveal()))
 	}

@@ -31,7 +31,7 @@ import (
 func driftOf(t *testing.T, a *apply.Applier, target apply.Target, server *redis.Server, expected map[string]string) []string {
 	t.Helper()
 	o := New(a.DataDir, a.Store, nil, time.Now)
-	o.watched[target.Goal.ID] = &watched{connection: connection{server: server}}
+	o.instances[target.Goal.ID] = &instanceState{connection: connection{server: server}}
 	var names []string
 	for _, d := range o.Drift(t.Context(), target.Goal.ID, expected) {
 		names = append(names, d.Name)
@@ -86,10 +86,10 @@ func TestMaxclientsThatTheServerCuts(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := live["maxclients"]
-	if !cutByFiles("maxclients", got, pid) {
+	if !limitedByOpenFiles("maxclients", got, pid) {
 		t.Errorf("maxclients %s is a change by hand", got)
 	}
-	if cutByFiles("maxclients", "100", pid) || cutByFiles("timeout", got, pid) || cutByFiles("maxclients", got, 0) {
+	if limitedByOpenFiles("maxclients", "100", pid) || limitedByOpenFiles("timeout", got, pid) || limitedByOpenFiles("maxclients", got, 0) {
 		t.Error("a change by hand is none")
 	}
 }

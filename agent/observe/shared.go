@@ -15,7 +15,7 @@ func (o *Observer) shared(ctx context.Context, g *fleet.InstanceGoal, password s
 	if !shares {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	c := o.redis().Sentinel(fleet.Addr{Host: g.Addr.Host, Port: beside.Addr.Port}, g.SentinelPassword(password.Reveal()))
 	defer func() { _ = c.Close() }()

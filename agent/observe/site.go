@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// siteEvery is the poll interval for both sites' servers, slightly shorter than the agent's.
-	// siteSoon applies during a promotion and for siteSettles after a change.
-	siteEvery   = 900 * time.Millisecond
-	siteSoon    = 50 * time.Millisecond
-	siteSettles = 3 * time.Second
+	// siteInterval is the poll interval for both sites' servers, slightly shorter than the agent's.
+	// siteFastInterval applies during a promotion and for siteSettles after a change.
+	siteInterval     = 900 * time.Millisecond
+	siteFastInterval = 50 * time.Millisecond
+	siteSettles      = 3 * time.Second
 	// siteTimeout allows for a new WAN connection. A response is valid for siteFresh from the
 	// query's start.
 	siteTimeout = 1500 * time.Millisecond
 	siteFresh   = 5 * time.Second
 )
 
-// sites polls both sites' servers in the background, so that an unresponsive site delays no
+// sitePoller polls both sites' servers in the background, so that an unresponsive site delays no
 // failover.
-type sites struct {
+type sitePoller struct {
 	password secret.Password
 	wg       sync.WaitGroup
 	mu       sync.Mutex
@@ -51,15 +51,15 @@ type sitePeer struct {
 	running      bool
 }
 
-func (s *sites) close() {
+func (s *sitePoller) close() {
 	for _, p := range s.peers {
 		_ = p.client.Close()
 	}
 	s.wg.Wait()
 }
 
-// sitesOf returns the group's poller, or nil if the instance needs none.
-func (o *Observer) sitesOf(g *fleet.InstanceGoal, password secret.Password) *sites {
+// pollerOf returns the group's poller, or nil if the instance needs none.
+func (o *Observer) pollerOf(g *fleet.InstanceGoal, password secret.Password) *sitePoller {
 	s := o.sites[g.Group]
 	if s != nil && (g.Removed || !s.password.Equal(password)) {
 		s.close()
@@ -69,20 +69,20 @@ func (o *Observer) sitesOf(g *fleet.InstanceGoal, password secret.Password) *sit
 		return nil
 	}
 	if o.sites[g.Group] == nil {
-		o.sites[g.Group] = &sites{password: password, peers: map[fleet.Addr]*sitePeer{}}
+		o.sites[g.Group] = &sitePoller{password: password, peers: map[fleet.Addr]*sitePeer{}}
 	}
 	return o.sites[g.Group]
 }
 
 // site returns both sites' latest responses, and starts the queries that are due.
 func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password secret.Password, m converge.Memory) *site.Case {
-	s := o.sitesOf(g, password)
+	s := o.pollerOf(g, password)
 	if s == nil {
 		return nil
 	}
-	now, every := m.Site.Newest(g.Site.Site), siteEvery
+	now, every := m.Site.Newest(g.Site.Site), siteInterval
 	if o.Now().Sub(s.since) < siteSettles || now.State.Owns() && now.State != fleet.SiteActive {
-		every = siteSoon
+		every = siteFastInterval
 	}
 	c := &site.Case{Group: g.Group}
 	for _, member := range g.Servers {
@@ -92,7 +92,7 @@ func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password sec
 		c.Others = append(c.Others, site.Server{Addr: addr})
 	}
 	for _, v := range slices.Concat(c.Own, c.Others) {
-		o.askPeer(ctx, s, g.Group, v.Addr, every)
+		o.queryPeer(ctx, s, g.Group, v.Addr, every)
 	}
 	if o.Patient {
 		s.wg.Wait() // bounded by siteTimeout
@@ -103,7 +103,7 @@ func (o *Observer) site(ctx context.Context, g *fleet.InstanceGoal, password sec
 	return c
 }
 
-func (o *Observer) askPeer(ctx context.Context, s *sites, group string, addr fleet.Addr, every time.Duration) {
+func (o *Observer) queryPeer(ctx context.Context, s *sitePoller, group string, addr fleet.Addr, every time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.peers[addr]
@@ -125,7 +125,7 @@ func (o *Observer) askPeer(ctx context.Context, s *sites, group string, addr fle
 	})
 }
 
-func (s *sites) fill(all site.Servers, now time.Time) {
+func (s *sitePoller) fill(all site.Servers, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, v := range all {
@@ -137,7 +137,7 @@ func (s *sites) fill(all site.Servers, now time.Time) {
 }
 
 // siteSelf adds the local server's state, which must not come from the cache.
-func (o *Observer) siteSelf(ctx context.Context, g *fleet.InstanceGoal, w *watched, c *site.Case) {
+func (o *Observer) siteSelf(ctx context.Context, g *fleet.InstanceGoal, w *instanceState, c *site.Case) {
 	c.Self = w.server.Site(ctx, g.Group)
 	if i := slices.IndexFunc(c.Own, func(v site.Server) bool { return v.Addr == g.Addr }); i >= 0 {
 		c.Self.Node = c.Own[i].Node

@@ -18,7 +18,7 @@ type stranded struct{ since, asked time.Time }
 
 // stranded reports whether a replica has been stranded for StrandedFor. Normally this costs one
 // query every ten seconds, to confirm that its upstream is a master.
-func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, w *watched, in converge.Instance) bool {
+func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, w *instanceState, in converge.Instance) bool {
 	now, st := o.Now(), &w.stranded
 	if !converge.Replicates(&g, in.Redis) {
 		*st = stranded{}
@@ -37,14 +37,14 @@ func (o *Observer) stranded(ctx context.Context, g fleet.InstanceGoal, w *watche
 	return !st.since.IsZero() && now.Sub(st.since) >= o.StrandedFor
 }
 
-func (o *Observer) outOfReach(ctx context.Context, g fleet.InstanceGoal, w *watched, in converge.Instance) bool {
+func (o *Observer) outOfReach(ctx context.Context, g fleet.InstanceGoal, w *instanceState, in converge.Instance) bool {
 	in.Sentinels, in.Servers = o.Group(ctx, g, w.password)
 	return converge.Stranded(&g, in)
 }
 
 // isMaster reports whether a server responds as a master.
-func (w *watched) isMaster(ctx context.Context, at fleet.Addr) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (w *instanceState) isMaster(ctx context.Context, at fleet.Addr) bool {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	c := w.via.Server(at, w.password.Reveal())
 	defer c.Close()

@@ -14,35 +14,35 @@ import (
 // agent therefore triggers an acknowledgement, and the master's agent counts the replica as online
 // only once it acknowledges an offset beyond the sync.
 
-// pulseTimeout bounds the wait for replicas' acknowledgements.
-const pulseTimeout = 300 * time.Millisecond
+// ackTimeout bounds the wait for replicas' acknowledgements.
+const ackTimeout = 300 * time.Millisecond
 
 // notFed replaces redis.Online until a replica receives the replication stream.
 const notFed = "waits for the stream"
 
-// feed tracks which of a master's replicas receive the stream.
-type feed struct {
+// streamTracker tracks which of a master's replicas receive the stream.
+type streamTracker struct {
 	fullSyncs int64
-	of        map[fleet.Addr]fed
+	of        map[fleet.Addr]replicaStream
 }
 
-// fed tracks one replica. from is the master's offset when the replica was first seen online, which
+// replicaStream tracks one replica. from is the master's offset when the replica was first seen online, which
 // only the stream can take it past.
-type fed struct {
+type replicaStream struct {
 	from  int64
 	begun bool
 }
 
-// note updates f, and reports whether a replica is new or a full sync has occurred.
-func (f *feed) note(i *redis.Info) (fresh bool) {
-	next := map[fleet.Addr]fed{}
+// update updates f, and reports whether a replica is new or a full sync has occurred.
+func (f *streamTracker) update(i *redis.Info) (fresh bool) {
+	next := map[fleet.Addr]replicaStream{}
 	for _, r := range i.Replicas {
 		if r.State != redis.Online {
 			continue
 		}
 		now, known := f.of[r.Addr]
 		if !known || i.FullSyncs != f.fullSyncs {
-			now, fresh = fed{from: i.Offset}, true
+			now, fresh = replicaStream{from: i.Offset}, true
 		}
 		now.begun = now.begun || next[r.Addr].begun || r.Offset > now.from
 		next[r.Addr] = now
@@ -52,7 +52,7 @@ func (f *feed) note(i *redis.Info) (fresh bool) {
 }
 
 // silent reports whether nothing has been written since an unconfirmed replica connected.
-func (f *feed) silent(offset int64) bool {
+func (f *streamTracker) silent(offset int64) bool {
 	for _, r := range f.of {
 		if !r.begun && r.from >= offset {
 			return true
@@ -62,7 +62,7 @@ func (f *feed) silent(offset int64) bool {
 }
 
 // hide sets the state of unconfirmed replicas to notFed.
-func (f *feed) hide(i *redis.Info) {
+func (f *streamTracker) hide(i *redis.Info) {
 	for n, r := range i.Replicas {
 		if r.State == redis.Online && !f.of[r.Addr].begun {
 			i.Replicas[n].State = notFed
@@ -70,47 +70,47 @@ func (f *feed) hide(i *redis.Info) {
 	}
 }
 
-// fedReplicas leaves only the replicas that receive the stream marked online. In a serving group it
+// confirmReplicas leaves only the replicas that receive the stream marked online. In a serving group it
 // waits for acknowledgements, so that a restarted agent does not miss healthy replicas.
-func (o *Observer) fedReplicas(ctx context.Context, g fleet.InstanceGoal, w *watched, i *redis.Info) {
-	fresh := w.feed.note(i)
+func (o *Observer) confirmReplicas(ctx context.Context, g fleet.InstanceGoal, w *instanceState, i *redis.Info) {
+	fresh := w.feed.update(i)
 	if w.feed.silent(i.Offset) {
 		wait := 0
 		if fresh && g.Seed == nil {
 			wait = len(w.feed.of)
 		}
-		asked, cancel := context.WithTimeout(ctx, 2*pulseTimeout)
+		asked, cancel := context.WithTimeout(ctx, 2*ackTimeout)
 		defer cancel()
 		pulse := w.server.Pulse
 		if g.Cluster != nil {
 			pulse = w.server.Nudge
 		}
 		// On error, the replicas stay unconfirmed.
-		if pulse(asked, wait, pulseTimeout) == nil && wait > 0 {
+		if pulse(asked, wait, ackTimeout) == nil && wait > 0 {
 			if again, err := w.server.Observe(asked); err == nil && again.Role == fleet.RoleMaster {
 				*i = again
-				w.feed.note(i)
+				w.feed.update(i)
 			}
 		}
 	}
 	w.feed.hide(i)
 }
 
-// joined tracks a replica's link after it connects.
-type joined struct {
+// linkTracker tracks a replica's link after it connects.
+type linkTracker struct {
 	up, told bool
 	from     int64
 }
 
 // due reports whether the replica should acknowledge now. It is true from link-up through the first
 // poll at which the offset has advanced.
-func (j *joined) due(i *redis.Info) bool {
+func (j *linkTracker) due(i *redis.Info) bool {
 	switch {
 	case !i.LinkUp:
-		*j = joined{}
+		*j = linkTracker{}
 		return false
 	case !j.up:
-		*j = joined{up: true, from: i.Offset}
+		*j = linkTracker{up: true, from: i.Offset}
 	case j.told:
 		return false
 	case i.Offset > j.from:
@@ -120,15 +120,15 @@ func (j *joined) due(i *redis.Info) bool {
 }
 
 // stream ensures that replicas receive writes immediately after a sync.
-func (o *Observer) stream(ctx context.Context, g fleet.InstanceGoal, w *watched, i *redis.Info) {
+func (o *Observer) stream(ctx context.Context, g fleet.InstanceGoal, w *instanceState, i *redis.Info) {
 	switch {
 	case i.Loading:
 	case i.Role == fleet.RoleMaster && i.Ending:
 	case i.Role == fleet.RoleMaster:
-		w.joined = joined{}
-		o.fedReplicas(ctx, g, w, i)
+		w.joined = linkTracker{}
+		o.confirmReplicas(ctx, g, w, i)
 	default:
-		w.feed = feed{}
+		w.feed = streamTracker{}
 		if w.joined.due(i) {
 			// On error, the replica still acknowledges within a second.
 			_ = w.via.Acknowledge(ctx, g.Addr, w.password.Reveal())
@@ -139,8 +139,8 @@ func (o *Observer) stream(ctx context.Context, g fleet.InstanceGoal, w *watched,
 // Hasten makes the replicas of a stopping master acknowledge their offsets. The master would
 // otherwise wait up to a second, with writes paused.
 func (o *Observer) Hasten(ctx context.Context, id fleet.InstanceID, i *redis.Info) {
-	w := o.watched[id]
-	ctx, cancel := context.WithTimeout(ctx, pulseTimeout)
+	w := o.instances[id]
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
 	var asked sync.WaitGroup
 	for _, r := range i.Replicas {

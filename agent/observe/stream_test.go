@@ -14,7 +14,7 @@ func replicaAt(offset int64) redis.Replica {
 // TestFeed checks that a replica is online only after it acknowledges data written since its sync.
 func TestFeed(t *testing.T) {
 	t.Parallel()
-	var f feed
+	var f streamTracker
 	steps := []struct {
 		name           string
 		offset, synced int64
@@ -33,7 +33,7 @@ func TestFeed(t *testing.T) {
 	}
 	for _, s := range steps {
 		i := redis.Info{Offset: s.offset, FullSyncs: s.synced, Replicas: s.replicas}
-		if fresh := f.note(&i); fresh != s.fresh {
+		if fresh := f.update(&i); fresh != s.fresh {
 			t.Errorf("%s: fresh is %v", s.name, fresh)
 		}
 		if silent := f.silent(i.Offset); silent != s.silent {
@@ -56,7 +56,7 @@ func TestFeed(t *testing.T) {
 // receives data.
 func TestJoined(t *testing.T) {
 	t.Parallel()
-	var j joined
+	var j linkTracker
 	for n, s := range []struct {
 		up     bool
 		offset int64

@@ -71,14 +71,14 @@ func (c *syncWatch) observe(now time.Time, i *redis.Info, askMaster func() (redi
 const noRun = "-"
 
 // watchSyncs fills in LinkStable and ManySyncs for a server of a serving group. A master at the other site is not watched.
-func (o *Observer) watchSyncs(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+func (o *Observer) watchSyncs(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) {
 	i := s.Info
 	local := i.Role == fleet.RoleMaster || slices.ContainsFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == i.Master })
 	if g.Seed != nil || s.Unmoved || !local {
 		return
 	}
 	s.LinkStable, s.ManySyncs = w.syncs.observe(o.Now(), i, func() (redis.Info, error) {
-		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
 		c := w.via.Server(i.Master, w.password.Reveal())
 		defer c.Close()

@@ -12,11 +12,11 @@ import (
 	"github.com/redfleet/redfleet/templates"
 )
 
-// mostClients limits the hosts with plaintext clients in a report.
-const mostClients = 5
+// maxClients limits the hosts with plaintext clients in a report.
+const maxClients = 5
 
 // tls compares a responding instance with the goal's TLS stage, until they match.
-func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s *Seen) {
+func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *instanceState, s *Seen) {
 	if g.TLS.Step == 0 || g.Assigned != fleet.Running {
 		return
 	}
@@ -33,7 +33,7 @@ func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s 
 		t.Switches = t.Differs
 	}
 	if err == nil && g.TLS.Stage == fleet.TLSReady && g.Kind == fleet.KindRedis && !t.Differs {
-		t.Clients, err = clearClients(ctx, &g, w.server, s.Facts.Memory.Clear.For(w.invocation))
+		t.Clients, err = plaintextClients(ctx, &g, w.server, s.Facts.Memory.Clear.For(w.invocation))
 	}
 	if err != nil {
 		return // retried at the next poll
@@ -46,7 +46,7 @@ func (o *Observer) tls(ctx context.Context, g fleet.InstanceGoal, w *watched, s 
 	s.AtStage = converge.AtStage(&g, s.Facts)
 }
 
-func (o *Observer) serverTLS(ctx context.Context, g *fleet.InstanceGoal, w *watched) (t converge.TLS, _ error) {
+func (o *Observer) serverTLS(ctx context.Context, g *fleet.InstanceGoal, w *instanceState) (t converge.TLS, _ error) {
 	want := templates.TLS(g, apply.Certificates(o.DataDir, g.ID))
 	var names []string
 	for _, d := range want {
@@ -75,15 +75,15 @@ func (o *Observer) behind(ctx context.Context, g *fleet.InstanceGoal, master fle
 	if master == (fleet.Addr{}) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	inClear, err := redis.Network{Dialer: o.Network}.SpeaksClear(ctx, master)
 	return err == nil && inClear == g.TLS.Switched()
 }
 
-// clearClients returns hosts with plaintext clients, excluding replicas and sentinels. redfleet and
+// plaintextClients returns hosts with plaintext clients, excluding replicas and sentinels. redfleet and
 // its proxies use the second port.
-func clearClients(ctx context.Context, g *fleet.InstanceGoal, server *redis.Server, inClear converge.Clear) (hosts []string, _ error) {
+func plaintextClients(ctx context.Context, g *fleet.InstanceGoal, server *redis.Server, inClear converge.Clear) (hosts []string, _ error) {
 	all, err := server.Connections(ctx)
 	for _, c := range all {
 		if c.Port == g.Addr.Port && inClear.Has(c.ID) && !c.Replica && !c.Sentinel {
@@ -92,5 +92,5 @@ func clearClients(ctx context.Context, g *fleet.InstanceGoal, server *redis.Serv
 	}
 	slices.Sort(hosts)
 	hosts = slices.Compact(hosts)
-	return hosts[:min(len(hosts), mostClients)], err
+	return hosts[:min(len(hosts), maxClients)], err
 }

@@ -16,7 +16,7 @@ func ForAgent(ctx context.Context, config specfile.AgentConfig, goal fleet.Goal,
 		Config: config, ConfigFile: "agent.toml", Plan: OfGoal(goal), Consul: client, Systemd: systemd.Version,
 		Unattended: true,
 	}
-	in.distro = in.lookAtDistro(ctx)
+	in.distro = in.inspectDistro(ctx)
 	in.load(ctx, client)
 	return in
 }

@@ -79,7 +79,7 @@ func (in *Input) value(s setting) string {
 		return "unknown"
 	}
 	if s.path == kernel.HugepagesPath {
-		text, _ = chosen(text)
+		text, _ = bracketed(text)
 	}
 	return text
 }

@@ -74,7 +74,7 @@ func Assemble(ctx context.Context, o Options) (in *Input, close func(), err erro
 	}
 	in.load(ctx, reader)
 	in.plan(spec, o.SpecFile)
-	in.distro = in.lookAtDistro(ctx)
+	in.distro = in.inspectDistro(ctx)
 	return in, closeOwn, nil
 }
 
@@ -164,7 +164,7 @@ func (in *Input) plan(spec *fleet.Spec, file string) {
 		in.Plan = OfSpec(source, *spec, in.Config.Node, in.addresses())
 		return
 	}
-	goal, found, err := in.rememberedGoal()
+	goal, found, err := in.storedGoal()
 	switch {
 	case err != nil:
 		in.PlanErr = err

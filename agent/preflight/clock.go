@@ -74,7 +74,7 @@ func (in *Input) peerHosts() map[string]string {
 
 // clockOf queries a node's agent, falling back to the time of its last report.
 func (in *Input) clockOf(ctx context.Context, client *http.Client, node, at string) clockFact {
-	f, err := in.ask(ctx, client, at)
+	f, err := in.measureClock(ctx, client, at)
 	f.node = node
 	if err == nil {
 		f.read = true
@@ -92,8 +92,8 @@ func (in *Input) clockOf(ctx context.Context, client *http.Client, node, at stri
 	return f
 }
 
-// ask measures the clock offset of the agent at the given address, to within half the round trip.
-func (in *Input) ask(ctx context.Context, client *http.Client, at string) (clockFact, error) {
+// measureClock measures the clock offset of the agent at the given address, to within half the round trip.
+func (in *Input) measureClock(ctx context.Context, client *http.Client, at string) (clockFact, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at+ClockPath, nil)
 	if err != nil {
 		return clockFact{}, err
@@ -121,7 +121,7 @@ func (in *Input) ask(ctx context.Context, client *http.Client, at string) (clock
 	return clockFact{ahead: theirs.Add(dateResolution / 2).Sub(began.Add(half)), bound: half + dateResolution/2}, nil
 }
 
-func judgeClocks(in *Input, facts []clockFact) Finding {
+func checkClocks(in *Input, facts []clockFact) Finding {
 	if len(facts) == 0 {
 		return none("no other nodes are known to compare clocks with")
 	}

@@ -45,7 +45,7 @@ func TestClock(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			in, client := &Input{}, &http.Client{Transport: devconsultest.Direct{Handler: skewedAgent(c.ahead, c.old)}}
-			if f := judgeClocks(in, []clockFact{in.clockOf(t.Context(), client, "n2", "n2:6481")}); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
+			if f := checkClocks(in, []clockFact{in.clockOf(t.Context(), client, "n2", "n2:6481")}); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
 				t.Errorf("%s: %+v; want %s with %q", name, f, c.want, c.seen)
 			}
 		})

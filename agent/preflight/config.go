@@ -22,7 +22,7 @@ func gatherConfig(ctx context.Context, in *Input) (configFacts, error) {
 	return f, nil
 }
 
-func judgeConfig(in *Input, f configFacts) Finding {
+func checkConfig(in *Input, f configFacts) Finding {
 	switch {
 	case errors.Is(f.fileErr, fs.ErrNotExist):
 		return warn("redfleet join creates it; until then, specify what to check with --node, --address, --fleet and --spec",
@@ -39,7 +39,7 @@ func judgeConfig(in *Input, f configFacts) Finding {
 
 func gatherSpec(_ context.Context, in *Input) (error, error) { return in.PlanErr, nil }
 
-func judgeSpec(in *Input, planErr error) Finding {
+func checkSpec(in *Input, planErr error) Finding {
 	switch {
 	case planErr != nil:
 		return warn("pass a spec with --spec FILE", "cannot determine this node's instances: %v", planErr)

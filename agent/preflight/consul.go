@@ -30,7 +30,7 @@ func gatherConsul(ctx context.Context, in *Input) (consulFact, error) {
 	return f, nil
 }
 
-func judgeConsul(in *Input, f consulFact) Finding {
+func checkConsul(in *Input, f consulFact) Finding {
 	if f.err != nil {
 		return fail("start the Consul agent on this node, or set another address under [consul] in agent.toml",
 			"%s: %v", in.Config.Consul.Address, f.err)
@@ -51,8 +51,8 @@ func judgeConsul(in *Input, f consulFact) Finding {
 	return warn("see the error", "%s is reachable, but the fleet's records cannot be read: %v", in.Config.Consul.Address, in.WorldErr)
 }
 
-// rightsFact lists the permissions that the agent's token lacks.
-type rightsFact struct {
+// permissionsFact lists the permissions that the agent's token lacks.
+type permissionsFact struct {
 	// node is the Consul agent's name.
 	node    string
 	asked   int
@@ -61,30 +61,30 @@ type rightsFact struct {
 	skipped string
 }
 
-// gatherRights queries the permissions of the agent's token without exercising them (hazard K6).
-func gatherRights(ctx context.Context, in *Input) (rightsFact, error) {
+// gatherPermissions queries the permissions of the agent's token without exercising them (hazard K6).
+func gatherPermissions(ctx context.Context, in *Input) (permissionsFact, error) {
 	switch {
 	case in.Consul == nil:
-		return rightsFact{skipped: "cannot reach Consul"}, nil
+		return permissionsFact{skipped: "cannot reach Consul"}, nil
 	case in.ConfigErr != nil || in.Config.Fleet == "" || in.Config.Node == "":
-		return rightsFact{skipped: "the agent's token is set in agent.toml, which is not available yet"}, nil
+		return permissionsFact{skipped: "the agent's token is set in agent.toml, which is not available yet"}, nil
 	}
 	self, err := in.Consul.Self(ctx)
 	var denied *consul.DeniedError
 	switch {
 	case errors.As(err, &denied):
-		return rightsFact{asked: len(denied.Rights), missing: denied.Rights}, nil
+		return permissionsFact{asked: len(denied.Rights), missing: denied.Rights}, nil
 	case errors.Is(err, consul.ErrOut):
-		return rightsFact{skipped: "cannot reach Consul"}, nil
+		return permissionsFact{skipped: "cannot reach Consul"}, nil
 	case err != nil:
-		return rightsFact{}, err
+		return permissionsFact{}, err
 	}
 	rights := policy.Agent(in.Config.Fleet, policy.Node{Name: in.Config.Node, Consul: self.Node}).Rights()
 	missing, err := in.Consul.Missing(ctx, rights)
-	return rightsFact{node: self.Node, asked: len(rights), missing: missing}, err
+	return permissionsFact{node: self.Node, asked: len(rights), missing: missing}, err
 }
 
-func judgeRights(in *Input, f rightsFact) Finding {
+func checkPermissions(in *Input, f permissionsFact) Finding {
 	if f.skipped != "" {
 		return none("%s", f.skipped)
 	}

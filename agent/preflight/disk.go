@@ -41,7 +41,7 @@ func gatherDisk(_ context.Context, in *Input) ([]diskFact, error) {
 		}
 		facts = append(facts, f)
 	}
-	split, err := splitFolders(in.path(in.Config.DataDir))
+	split, err := splitDirs(in.path(in.Config.DataDir))
 	facts[0].split = split
 	return facts, err
 }
@@ -72,9 +72,9 @@ func nearest(dir string) string {
 	return dir
 }
 
-// splitFolders returns the subdirectories that are on a different file system than their instance's
+// splitDirs returns the subdirectories that are on a different file system than their instance's
 // directory. The engine replaces files by renaming, which fails across file systems.
-func splitFolders(data string) ([]string, error) {
+func splitDirs(data string) ([]string, error) {
 	entries, err := os.ReadDir(data)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -91,7 +91,7 @@ func splitFolders(data string) ([]string, error) {
 		}
 		for _, sub := range inside {
 			path := filepath.Join(dir, sub.Name())
-			if on, isDir := folder(path); isDir && on != deviceOf(dir) {
+			if on, isDir := dirDevice(path); isDir && on != deviceOf(dir) {
 				split = append(split, path)
 			}
 		}
@@ -99,8 +99,8 @@ func splitFolders(data string) ([]string, error) {
 	return split, err
 }
 
-// folder returns the device of path if it is a directory, following symbolic links.
-func folder(path string) (device uint64, isDir bool) {
+// dirDevice returns the device of path if it is a directory, following symbolic links.
+func dirDevice(path string) (device uint64, isDir bool) {
 	info, err := os.Stat(path)
 	if err != nil || !info.IsDir() {
 		return 0, false
@@ -116,23 +116,23 @@ func deviceOf(path string) uint64 {
 	return st.Dev
 }
 
-// leastFree is the space needed to store and replace sentinel.conf, the agent's state and an empty
+// minFreeBytes is the space needed to store and replace sentinel.conf, the agent's state and an empty
 // dataset.
-const leastFree = 64 << 20
+const minFreeBytes = 64 << 20
 
-// leastFiles is the minimum of free inodes.
-const leastFiles = 1000
+// minFreeInodes is the minimum of free inodes.
+const minFreeInodes = 1000
 
-func judgeDisk(in *Input, facts []diskFact) Finding {
+func checkDisk(in *Input, facts []diskFact) Finding {
 	for _, f := range facts {
 		switch {
 		case f.readOnly:
 			return fail("mount it read-write, or set another data_dir in agent.toml", "%s is on a file system that is mounted read-only (%s)", f.dir, f.at)
 		case f.denied != nil:
 			return fail("run as root, or check the directory's owner and mode", "%s is not writable: %v", f.at, f.denied)
-		case f.free < leastFree:
-			return fail("free some space, or set another data_dir in agent.toml", "%s has %s free; the minimum is %s", f.dir, mib(f.free), mib(leastFree))
-		case 0 <= f.files && f.files < leastFiles:
+		case f.free < minFreeBytes:
+			return fail("free some space, or set another data_dir in agent.toml", "%s has %s free; the minimum is %s", f.dir, mib(f.free), mib(minFreeBytes))
+		case 0 <= f.files && f.files < minFreeInodes:
 			return fail("delete some files; df -i shows inode usage", "the file system of %s has only %d free inodes", f.dir, f.files)
 		case f.memory:
 			return warn("set data_dir in agent.toml to a directory on disk", "%s is in memory (tmpfs): a reboot loses all data and the agent's state", f.dir)

@@ -33,7 +33,7 @@ func TestJudgeDisk(t *testing.T) {
 		"the state's own":   {append([]diskFact{good}, diskFact{dir: "/state", readOnly: true}), server(), Error, "/state is"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := judgeDisk(&Input{Config: config(), Plan: c.plan}, c.facts)
+			f := checkDisk(&Input{Config: config(), Plan: c.plan}, c.facts)
 			if f.Status != c.want || !strings.Contains(f.Found, c.seen) {
 				t.Errorf("%+v; want %s with %q", f, c.want, c.seen)
 			}
@@ -55,7 +55,7 @@ func TestDiskOfThisMachine(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, "appendonlydir"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if split, err := splitFolders(in.path(in.Config.DataDir)); err != nil || len(split) > 0 {
+	if split, err := splitDirs(in.path(in.Config.DataDir)); err != nil || len(split) > 0 {
 		t.Errorf("split: %v, %v", split, err)
 	}
 	// Use a symlink, because a mount needs root.

@@ -14,9 +14,9 @@ type distroFact struct {
 	err      error
 }
 
-// lookAtDistro inspects the distribution's units under systemd. The checks share the result,
+// inspectDistro inspects the distribution's units under systemd. The checks share the result,
 // because concurrent probes would count each other as clients.
-func (in *Input) lookAtDistro(ctx context.Context) distroFact {
+func (in *Input) inspectDistro(ctx context.Context) distroFact {
 	if !in.booted() {
 		return distroFact{}
 	}
@@ -26,8 +26,8 @@ func (in *Input) lookAtDistro(ctx context.Context) distroFact {
 	return distroFact{findings, err}
 }
 
-// goes returns the unit that the agent will stop and mask to free port, or "".
-func (f distroFact) goes(port int) string {
+// unitToDisable returns the unit that the agent will stop and mask to free port, or "".
+func (f distroFact) unitToDisable(port int) string {
 	for _, u := range f.findings {
 		if u.Verdict == distro.TakeOut && slices.Contains(u.Ports, port) {
 			return u.Unit
@@ -38,7 +38,7 @@ func (f distroFact) goes(port int) string {
 
 func gatherDistro(_ context.Context, in *Input) (distroFact, error) { return in.distro, in.distro.err }
 
-func judgeDistro(in *Input, f distroFact) Finding {
+func checkDistro(in *Input, f distroFact) Finding {
 	var wanted, used, unused []string
 	do := ""
 	for _, u := range f.findings {

@@ -44,7 +44,7 @@ func (in *Input) wantedEngines() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-func judgeEngines(in *Input, facts []engineFact) Finding {
+func checkEngines(in *Input, facts []engineFact) Finding {
 	var good, bad []string
 	do, missing := "", 0
 	for _, f := range facts {

@@ -48,7 +48,7 @@ func FixOf(in *Input, d Document) Fix {
 		{"somaxconn", kernel.Somaxconn, in.backlog()},
 	} {
 		if !found(d, s.check) {
-			if value, kept := in.kept(s.name); kept {
+			if value, kept := in.earlierFixValue(s.name); kept {
 				lines = append(lines, sysctlLines(s.name, value))
 			}
 			continue
@@ -74,8 +74,8 @@ func FixOf(in *Input, d Document) Fix {
 	return f
 }
 
-// kept returns the value that an earlier fix wrote for a sysctl, so that it can be preserved.
-func (in *Input) kept(name string) (value string, kept bool) {
+// earlierFixValue returns the value that an earlier fix wrote for a sysctl, so that it can be preserved.
+func (in *Input) earlierFixValue(name string) (value string, kept bool) {
 	text, err := in.read(fixSysctl)
 	if err != nil {
 		return "", false

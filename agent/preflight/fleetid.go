@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// folderFact describes an instance directory.
-type folderFact struct {
+// dirFact describes an instance directory.
+type dirFact struct {
 	id    fleet.InstanceID
 	group string
 	// groupID is the ID stored in the directory.
@@ -25,11 +25,11 @@ type folderFact struct {
 // fleetFacts describes redfleet's existing state on disk.
 type fleetFacts struct {
 	fleetID string
-	folders []folderFact
+	folders []dirFact
 }
 
 func gatherFleetID(_ context.Context, in *Input) (fleetFacts, error) {
-	node, err := in.rememberedNode()
+	node, err := in.storedNode()
 	if err != nil {
 		return fleetFacts{}, err
 	}
@@ -46,15 +46,15 @@ func gatherFleetID(_ context.Context, in *Input) (fleetFacts, error) {
 			if idErr != nil {
 				return f, idErr
 			}
-			f.folders = append(f.folders, folderFact{id: id, group: group, groupID: groupID})
+			f.folders = append(f.folders, dirFact{id: id, group: group, groupID: groupID})
 		}
 	}
 	return f, err
 }
 
-// judgeFleetID fails if the state on disk belongs to a different fleet than Consul's (hazard K8),
+// checkFleetID fails if the state on disk belongs to a different fleet than Consul's (hazard K8),
 // and warns of unknown groups.
-func judgeFleetID(in *Input, f fleetFacts) Finding {
+func checkFleetID(in *Input, f fleetFacts) Finding {
 	if f.fleetID == "" && len(f.folders) == 0 {
 		return ok("no redfleet state on this disk")
 	}

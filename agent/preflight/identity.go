@@ -24,13 +24,13 @@ func gatherIdentity(_ context.Context, in *Input) (identityFacts, error) {
 		return f, err
 	}
 	f.machineID = id
-	node, err := in.rememberedNode()
+	node, err := in.storedNode()
 	f.agent = node.Agent
 	return f, err
 }
 
-// judgeMachineID looks for another node with the same machine-id (hazard M4).
-func judgeMachineID(in *Input, f identityFacts) Finding {
+// checkMachineID looks for another node with the same machine-id (hazard M4).
+func checkMachineID(in *Input, f identityFacts) Finding {
 	if f.machineID == "" || f.machineID == "uninitialized" {
 		return fail("generate one with systemd-machine-id-setup", "/etc/machine-id is empty")
 	}
@@ -51,8 +51,8 @@ func judgeMachineID(in *Input, f identityFacts) Finding {
 	return ok("%s is not used by any of the %d other nodes", f.machineID, len(in.others()))
 }
 
-// judgeNodeName looks for another host with this node's name or address (hazard M4).
-func judgeNodeName(in *Input, f identityFacts) Finding {
+// checkNodeName looks for another host with this node's name or address (hazard M4).
+func checkNodeName(in *Input, f identityFacts) Finding {
 	if in.World == nil {
 		return in.unread()
 	}

@@ -18,8 +18,8 @@ func gatherOvercommit(_ context.Context, in *Input) (string, error) {
 	return in.read(kernel.SysctlPathOf(kernel.Overcommit))
 }
 
-// judgeOvercommit expects mode 1, as Redis does (hazard E3).
-func judgeOvercommit(_ *Input, mode string) Finding {
+// checkOvercommit expects mode 1, as Redis does (hazard E3).
+func checkOvercommit(_ *Input, mode string) Finding {
 	switch mode {
 	case "1":
 		return ok("%s is 1", kernel.Overcommit)
@@ -39,22 +39,22 @@ func gatherHugepages(_ context.Context, in *Input) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	mode, found := chosen(text)
+	mode, found := bracketed(text)
 	if !found {
 		return "", fmt.Errorf("cannot parse %s: %q", kernel.HugepagesPath, text)
 	}
 	return mode, nil
 }
 
-// chosen returns the bracketed word, as in "always [madvise] never".
-func chosen(text string) (string, bool) {
+// bracketed returns the bracketed word, as in "always [madvise] never".
+func bracketed(text string) (string, bool) {
 	_, rest, _ := strings.Cut(text, "[")
 	word, _, found := strings.Cut(rest, "]")
 	return word, found
 }
 
-// judgeHugepages only warns about "always", because Redis 6.2 and later opt out with disable-thp.
-func judgeHugepages(in *Input, mode string) Finding {
+// checkHugepages only warns about "always", because Redis 6.2 and later opt out with disable-thp.
+func checkHugepages(in *Input, mode string) Finding {
 	switch mode {
 	case "":
 		return none("this kernel has no transparent huge pages")
@@ -81,7 +81,7 @@ func gatherSomaxconn(_ context.Context, in *Input) (int, error) {
 // defaultBacklog is tcp-backlog in Redis and Valkey (hazard E3).
 const defaultBacklog = 511
 
-func judgeSomaxconn(in *Input, have int) Finding {
+func checkSomaxconn(in *Input, have int) Finding {
 	want, whose := defaultBacklog, "Redis's default tcp-backlog"
 	for _, i := range in.Plan.servers() {
 		if n := number(i.Config, "tcp-backlog"); n > want {

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// greetingWord starts the line that a listening preflight sends to clients: "redfleet-preflight
+// greetingPrefix starts the line that a listening preflight sends to clients: "redfleet-preflight
 // FLEET NODE".
-const greetingWord = "redfleet-preflight"
+const greetingPrefix = "redfleet-preflight"
 
 // listeners holds this node's free ports for the duration of Input.Listen.
 type listeners struct {
@@ -48,7 +48,7 @@ func RunListening(ctx context.Context, in *Input, ignore []string) (Document, er
 
 func listen(ctx context.Context, in *Input) (*listeners, error) {
 	l := &listeners{ports: map[netip.AddrPort]net.Listener{}}
-	greeting := fmt.Sprintf("%s %s %s\n", greetingWord, in.fleetWord(), in.Config.Node)
+	greeting := fmt.Sprintf("%s %s %s\n", greetingPrefix, in.greetingFleet(), in.Config.Node)
 	for _, i := range in.Plan.Instances {
 		for _, port := range i.Ports {
 			for _, host := range in.Config.Bind {
@@ -93,5 +93,5 @@ func (l *listeners) close() {
 	l.wait.Wait()
 }
 
-// fleetWord returns the fleet name for a greeting, or "-" before joining.
-func (in *Input) fleetWord() string { return cmp.Or(in.Config.Fleet, "-") }
+// greetingFleet returns the fleet name for a greeting, or "-" before joining.
+func (in *Input) greetingFleet() string { return cmp.Or(in.Config.Fleet, "-") }

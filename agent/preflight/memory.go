@@ -22,9 +22,9 @@ func gatherMemory(_ context.Context, in *Input) (int64, error) {
 	return 0, fmt.Errorf("/proc/meminfo has no MemTotal")
 }
 
-// judgeMemory compares maxmemory with total rather than free memory, because the sum includes
+// checkMemory compares maxmemory with total rather than free memory, because the sum includes
 // running instances.
-func judgeMemory(in *Input, total int64) Finding {
+func checkMemory(in *Input, total int64) Finding {
 	servers := in.Plan.servers()
 	if len(servers) == 0 {
 		return in.unplanned()

@@ -64,7 +64,7 @@ func (in *Input) announced() []nameFact {
 	return facts
 }
 
-func judgeNames(in *Input, facts []nameFact) Finding {
+func checkHostNames(in *Input, facts []nameFact) Finding {
 	switch {
 	case !in.Plan.Names:
 		return none("the groups of this node announce addresses, so no name has to be resolved")

@@ -26,8 +26,8 @@ func gatherNeedrestart(_ context.Context, in *Input) (needrestartFacts, error) {
 	return f, nil
 }
 
-// judgeNeedrestart warns if needrestart could restart instances (hazard M1).
-func judgeNeedrestart(_ *Input, f needrestartFacts) Finding {
+// checkNeedrestart warns if needrestart could restart instances (hazard M1).
+func checkNeedrestart(_ *Input, f needrestartFacts) Finding {
 	switch {
 	case !f.installed:
 		return none("needrestart is not installed")

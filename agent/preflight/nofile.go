@@ -85,7 +85,7 @@ const (
 	reservedFiles     = 32
 )
 
-func judgeNofile(in *Input, f nofileFacts) Finding {
+func checkNofile(in *Input, f nofileFacts) Finding {
 	need, whose := defaultMaxclients+reservedFiles, "the default maxclients 10000"
 	for _, i := range in.Plan.servers() {
 		if n := number(i.Config, "maxclients"); n+reservedFiles > need {

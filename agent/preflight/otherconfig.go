@@ -28,15 +28,15 @@ func gatherConfigs(_ context.Context, in *Input) ([]configFact, error) {
 				facts = append(facts, configFact{file: file, says: []string{err.Error()}})
 				continue
 			}
-			facts = append(facts, configFact{file: file, says: byHand(parsed)})
+			facts = append(facts, configFact{file: file, says: customizations(parsed)})
 		}
 	}
 	return facts, nil
 }
 
-// byHand describes the settings that no package writes: replication, passwords, cluster mode and
+// customizations describes the settings that no package writes: replication, passwords, cluster mode and
 // monitors other than the example. It omits password values.
-func byHand(f *redisconf.File) []string {
+func customizations(f *redisconf.File) []string {
 	var says []string
 	for _, name := range []string{"replicaof", "requirepass", "masterauth", "cluster-enabled"} {
 		for _, args := range f.Get(name) {
@@ -59,7 +59,7 @@ func byHand(f *redisconf.File) []string {
 	return says
 }
 
-func judgeConfigs(_ *Input, facts []configFact) Finding {
+func checkOtherConfigs(_ *Input, facts []configFact) Finding {
 	var said []string
 	for _, f := range facts {
 		if len(f.says) > 0 {

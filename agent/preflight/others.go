@@ -50,7 +50,7 @@ func (in *Input) child(process string) bool {
 	return err == nil && len(fields) > 1 && fields[1] == strconv.Itoa(os.Getpid())
 }
 
-func judgeOthers(in *Input, facts []otherFact) Finding {
+func checkOtherServers(in *Input, facts []otherFact) Finding {
 	var own int
 	var others []string
 	for _, f := range facts {

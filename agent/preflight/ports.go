@@ -54,13 +54,13 @@ func gatherPorts(_ context.Context, in *Input) (portFacts, error) {
 	}
 	for i := range f.ports {
 		p := &f.ports[i]
-		p.away = !mine(p.at.Addr())
+		p.away = !isLocal(p.at.Addr())
 		p.taken = !p.away && !in.listeners.has(p.at) && netport.InUse(p.at)
 	}
 	var taken []netip.AddrPort
 	for i, p := range f.ports {
 		if p.taken {
-			f.ports[i].goes = in.distro.goes(int(p.at.Port()))
+			f.ports[i].goes = in.distro.unitToDisable(int(p.at.Port()))
 			taken = append(taken, p.at)
 		}
 	}
@@ -71,8 +71,8 @@ func gatherPorts(_ context.Context, in *Input) (portFacts, error) {
 	return f, nil
 }
 
-// mine reports whether addr is local, by trying to listen on it.
-func mine(addr netip.Addr) bool {
+// isLocal reports whether addr is local, by trying to listen on it.
+func isLocal(addr netip.Addr) bool {
 	ln, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(addr, 0)))
 	if err != nil {
 		return !errors.Is(err, syscall.EADDRNOTAVAIL)
@@ -102,13 +102,13 @@ func (in *Input) ephemeral() (span [2]int, reserved [][2]int) {
 	return span, reserved
 }
 
-// loose reports whether the kernel may use port for an outgoing connection.
-func (f portFacts) loose(port int) bool {
+// isEphemeral reports whether the kernel may use port for an outgoing connection.
+func (f portFacts) isEphemeral(port int) bool {
 	within := func(span [2]int) bool { return span[0] <= port && port <= span[1] }
 	return within(f.ephemeral) && !slices.ContainsFunc(f.reserved, within)
 }
 
-func judgePorts(in *Input, f portFacts) Finding {
+func checkPorts(in *Input, f portFacts) Finding {
 	if len(f.ports) == 0 {
 		return in.unplanned()
 	}
@@ -123,7 +123,7 @@ func judgePorts(in *Input, f portFacts) Finding {
 			going = append(going, fmt.Sprintf("%s listens on %s", p.goes, p.at))
 		case p.taken:
 			taken = append(taken, fmt.Sprintf("%s (for %s) is in use by %s", p.at, what(p), p.owner))
-		case p.of != "" && f.loose(int(p.at.Port())):
+		case p.of != "" && f.isEphemeral(int(p.at.Port())):
 			loose = append(loose, p.at.String())
 		}
 	}

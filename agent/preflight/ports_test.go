@@ -69,7 +69,7 @@ func TestJudgePorts(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			f := judgePorts(&Input{Config: config()}, c.facts)
+			f := checkPorts(&Input{Config: config()}, c.facts)
 			if f.Status != c.want || !strings.Contains(f.Found+f.Do, c.seen) {
 				t.Errorf("%+v; want %s with %q", f, c.want, c.seen)
 			}
@@ -79,10 +79,10 @@ func TestJudgePorts(t *testing.T) {
 
 // TestForeignAddress checks that non-local addresses are recognized.
 func TestForeignAddress(t *testing.T) {
-	if mine(netip.MustParseAddr("192.0.2.1")) {
+	if isLocal(netip.MustParseAddr("192.0.2.1")) {
 		t.Error("192.0.2.1 is taken for an address of this machine")
 	}
-	if !mine(netip.MustParseAddr("127.0.0.1")) {
+	if !isLocal(netip.MustParseAddr("127.0.0.1")) {
 		t.Error("127.0.0.1 is not taken for an address of this machine")
 	}
 }
@@ -107,7 +107,7 @@ func TestEphemeralPorts(t *testing.T) {
 	var f portFacts
 	f.ephemeral, f.reserved = in.ephemeral()
 	for port, want := range map[int]bool{6379: false, 32768: true, 36379: false, 36380: true, 40001: false, 40003: true, 61000: false} {
-		if f.loose(port) != want {
+		if f.isEphemeral(port) != want {
 			t.Errorf("%d: loose is %v", port, !want)
 		}
 	}

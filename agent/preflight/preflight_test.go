@@ -29,7 +29,7 @@ func TestRunOnNothing(t *testing.T) {
 
 // TestDeadline checks that a hung check returns a warning at its deadline.
 func TestDeadline(t *testing.T) {
-	stuck := by(func(ctx context.Context, _ *Input) (int, error) { <-ctx.Done(); return 0, nil }, func(*Input, int) Finding { return ok("fine") })
+	stuck := combine(func(ctx context.Context, _ *Input) (int, error) { <-ctx.Done(); return 0, nil }, func(*Input, int) Finding { return ok("fine") })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
 	if f := stuck(ctx, &Input{}); f.Status != Warning || !strings.Contains(f.Found, "did not complete within") {

@@ -51,26 +51,26 @@ func TestSilence(t *testing.T) {
 	world := func(alive bool) *fleet.World {
 		return &fleet.World{Reports: map[string]fleet.ReportRecord{"n2": {Alive: alive}}}
 	}
-	quiet := wayFact{node: "n2", at: "10.0.0.2:6379", port: 6379, answer: silent}
-	bus := wayFact{node: "n2", at: "10.0.0.2:16379", port: 16379, answer: silent}
-	other := wayFact{node: "n2", at: "10.0.0.2:26379", port: 26379, answer: refused}
+	quiet := portProbe{node: "n2", at: "10.0.0.2:6379", port: 6379, answer: silent}
+	bus := portProbe{node: "n2", at: "10.0.0.2:16379", port: 16379, answer: silent}
+	other := portProbe{node: "n2", at: "10.0.0.2:26379", port: 26379, answer: refused}
 	for name, c := range map[string]struct {
 		world *fleet.World
-		ways  []wayFact
+		ways  []portProbe
 		want  Status
 		seen  string
 	}{
-		"one port of two":                      {nil, []wayFact{quiet, other}, Error, "TCP 6379 within 2s, but did on other ports: a firewall"},
-		"all, and it lives":                    {world(true), []wayFact{quiet, bus}, Error, "TCP 6379, 16379 within 2s, but its agent reports"},
-		"all, and it is gone":                  {world(false), []wayFact{quiet}, Warning, "its agent is offline"},
-		"all, and nobody knows":                {nil, []wayFact{quiet}, Error, "or the node is down"},
-		"all, nobody knows, and an agent asks": {nil, []wayFact{quiet}, Warning, "the node is down, or a firewall"},
-		"one port, and gone":                   {world(false), []wayFact{quiet, other}, Error, "a firewall"},
+		"one port of two":                      {nil, []portProbe{quiet, other}, Error, "TCP 6379 within 2s, but did on other ports: a firewall"},
+		"all, and it lives":                    {world(true), []portProbe{quiet, bus}, Error, "TCP 6379, 16379 within 2s, but its agent reports"},
+		"all, and it is gone":                  {world(false), []portProbe{quiet}, Warning, "its agent is offline"},
+		"all, and nobody knows":                {nil, []portProbe{quiet}, Error, "or the node is down"},
+		"all, nobody knows, and an agent asks": {nil, []portProbe{quiet}, Warning, "the node is down, or a firewall"},
+		"one port, and gone":                   {world(false), []portProbe{quiet, other}, Error, "a firewall"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := &Input{Plan: peers(Peer{Node: "n2", Host: "10.0.0.2", Ports: []int{6379}}), World: c.world}
 			in.Unattended = strings.Contains(name, "an agent asks")
-			if f := judgeReachable(in, c.ways); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
+			if f := checkReachable(in, c.ways); f.Status != c.want || !strings.Contains(f.Found, c.seen) {
 				t.Errorf("%+v; want %s with %q", f, c.want, c.seen)
 			}
 		})
@@ -96,7 +96,7 @@ func TestListen(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() { results <- Run(t.Context(), in, nil) }()
-		time.Sleep(dialAgain) // so that n2 is usually refused at first
+		time.Sleep(dialRetry) // so that n2 is usually refused at first
 	}
 	for range 2 {
 		d := <-results

@@ -9,10 +9,10 @@ import (
 	"github.com/redfleet/redfleet/agent/internal/platform"
 )
 
-// leastSystemd is the minimum version for the units and the package. The coordinator's dynamic user
+// minSystemd is the minimum version for the units and the package. The coordinator's dynamic user
 // cannot read root's files, so it needs LoadCredential, and SetCredential for an optional secret.
 // Other recent directives only add hardening.
-const leastSystemd = 247
+const minSystemd = 247
 
 // systemdFacts records whether systemd is running (sd_booted(3)) and its version.
 type systemdFacts struct {
@@ -32,7 +32,7 @@ func gatherSystemd(ctx context.Context, in *Input) (systemdFacts, error) {
 	return f, err
 }
 
-func judgeSystemd(in *Input, f systemdFacts) Finding {
+func checkSystemd(in *Input, f systemdFacts) Finding {
 	if !f.booted {
 		if platform.For(in.Config).RequiresSystemd() {
 			return fail(`boot the node with systemd; or set supervisor = "process" in agent.toml, as in a container`,
@@ -44,8 +44,8 @@ func judgeSystemd(in *Input, f systemdFacts) Finding {
 	switch {
 	case err != nil:
 		return warn("see systemctl --version", "%v", err)
-	case major < leastSystemd:
-		return fail("upgrade the distribution to Debian 11, Ubuntu 22.04 or later", "systemd is version %s; the minimum is %d", f.version, leastSystemd)
+	case major < minSystemd:
+		return fail("upgrade the distribution to Debian 11, Ubuntu 22.04 or later", "systemd is version %s; the minimum is %d", f.version, minSystemd)
 	}
 	return ok("systemd %s", f.version)
 }

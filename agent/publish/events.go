@@ -29,24 +29,24 @@ func (p *Publisher) writeEvents(ctx context.Context) error {
 	return err
 }
 
-// keepChatter and chatterAtOnce are the capacity and batch size of the trace event queue.
-const keepChatter, chatterAtOnce = 120, 30
+// maxTraceEvents and traceBatchSize are the capacity and batch size of the trace event queue.
+const maxTraceEvents, traceBatchSize = 120, 30
 
 // Chat queues a trace event, preserving its timestamp.
 func (p *Publisher) Chat(e fleet.Event) {
 	e.Who, e.Node = "agent "+p.Node, p.Node
 	p.mu.Lock()
-	p.chatter = append(p.chatter[max(0, len(p.chatter)+1-keepChatter):], e)
+	p.traceEvents = append(p.traceEvents[max(0, len(p.traceEvents)+1-maxTraceEvents):], e)
 	p.mu.Unlock()
 	p.wakeUp()
 }
 
-// writeChatter writes one batch of trace events. It runs after all other writes.
-func (p *Publisher) writeChatter(ctx context.Context) error {
+// writeTraceEvents writes one batch of trace events. It runs after all other writes.
+func (p *Publisher) writeTraceEvents(ctx context.Context) error {
 	p.mu.Lock()
-	n := min(len(p.chatter), chatterAtOnce)
-	events := slices.Clone(p.chatter[:n])
-	p.chatter = p.chatter[n:]
+	n := min(len(p.traceEvents), traceBatchSize)
+	events := slices.Clone(p.traceEvents[:n])
+	p.traceEvents = p.traceEvents[n:]
 	p.mu.Unlock()
 	if n == 0 {
 		return nil
@@ -55,8 +55,8 @@ func (p *Publisher) writeChatter(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
-		p.chatter = append(events, p.chatter...)
-	} else if len(p.chatter) > 0 {
+		p.traceEvents = append(events, p.traceEvents...)
+	} else if len(p.traceEvents) > 0 {
 		p.wakeUp()
 	}
 	return err

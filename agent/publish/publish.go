@@ -43,14 +43,14 @@ func Labels() []effect.Label {
 
 // These intervals keep an idle publisher below 0.05 requests per second.
 const (
-	sessionTTL   = 120 * time.Second
-	renewEvery   = 60 * time.Second
-	renewAgain   = 10 * time.Second
-	signEvery    = fleet.SignEvery
-	compareEvery = 300 * time.Second
-	retryLeast   = 100 * time.Millisecond
-	// retryMost caps the backoff. With jitter, tags stay stale for at most 2 s after an outage.
-	retryMost = time.Second
+	sessionTTL     = 120 * time.Second
+	renewEvery     = 60 * time.Second
+	renewRetry     = 10 * time.Second
+	heartbeatEvery = fleet.SignEvery
+	compareEvery   = 300 * time.Second
+	retryMin       = 100 * time.Millisecond
+	// retryMax caps the backoff. With jitter, tags stay stale for at most 2 s after an outage.
+	retryMax = time.Second
 	// retryAnswered caps the backoff if the session expired or the report key is still locked. Both
 	// clear quickly.
 	retryAnswered = 250 * time.Millisecond
@@ -88,15 +88,15 @@ type Publisher struct {
 	wake  chan struct{}
 	// recheck requests an immediate session renewal.
 	recheck chan struct{}
-	// anew requests a full rewrite.
-	anew chan struct{}
+	// republish requests a full rewrite.
+	republish chan struct{}
 
-	mu       sync.Mutex
-	report   *fleet.Report
-	services []Service
-	events   []fleet.Event
-	chatter  []fleet.Event
-	recovery *fleet.Recovery
+	mu          sync.Mutex
+	report      *fleet.Report
+	services    []Service
+	events      []fleet.Event
+	traceEvents []fleet.Event
+	recovery    *fleet.Recovery
 	// live is a copy of session for use outside Run.
 	live string
 	// failed is the time of the last Consul failure.
@@ -120,7 +120,7 @@ type Publisher struct {
 
 // New returns a Publisher. It writes nothing until Run is called.
 func New(o Options) *Publisher {
-	return &Publisher{Options: o, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1), anew: make(chan struct{}, 1),
+	return &Publisher{Options: o, wake: make(chan struct{}, 1), recheck: make(chan struct{}, 1), republish: make(chan struct{}, 1),
 		names: ulid.Monotonic(o.Random, 0), session: o.Session, live: o.Session}
 }
 
@@ -160,8 +160,8 @@ func (p *Publisher) Out() {
 	p.failed = p.Now()
 }
 
-// outSince reports whether Consul has failed since the services were last renewed.
-func (p *Publisher) outSince() bool {
+// outageSinceRenewal reports whether Consul has failed since the services were last renewed.
+func (p *Publisher) outageSinceRenewal() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.failed.IsZero() && !p.failed.Before(p.renewed)
@@ -171,13 +171,13 @@ func (p *Publisher) outSince() bool {
 // restored to an older state (hazard K5).
 func (p *Publisher) Anew() {
 	select {
-	case p.anew <- struct{}{}:
+	case p.republish <- struct{}{}:
 	default:
 	}
 }
 
-// keepEvents limits the event queue. The oldest events are dropped.
-const keepEvents = 50
+// maxEvents limits the event queue. The oldest events are dropped.
+const maxEvents = 50
 
 // Tell queues an event for the fleet's history.
 func (p *Publisher) Tell(e fleet.Event) {
@@ -185,36 +185,36 @@ func (p *Publisher) Tell(e fleet.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.events = append(p.events, e)
-	p.events = p.events[max(0, len(p.events)-keepEvents):]
+	p.events = p.events[max(0, len(p.events)-maxEvents):]
 }
 
 // Run publishes until ctx is done. It returns ErrNameTaken if another agent holds the name.
 func (p *Publisher) Run(ctx context.Context) error {
 	renew := time.NewTicker(renewEvery + p.Jitter("renew", renewEvery/20))
 	defer renew.Stop()
-	again := time.NewTimer(signEvery)
+	again := time.NewTimer(heartbeatEvery)
 	defer again.Stop()
-	wait, outage := retryLeast, false
-	tell := consul.Once(p.hear)
+	wait, outage := retryMin, false
+	tell := consul.Once(p.logOutcome)
 	for {
 		ask, more := p.await(ctx, renew.C, again.C)
 		if !more {
 			return nil
 		}
 		if ask.renew { // check the session before writing under it
-			next := renewAgain
+			next := renewRetry
 			if p.renew(ctx) {
 				// Consul is reachable, so flush pending writes.
-				ask.news = ask.news || outage || p.session == "" || p.outSince()
+				ask.news = ask.news || outage || p.session == "" || p.outageSinceRenewal()
 				outage, next = false, renewEvery
 			}
 			renew.Reset(next + p.Jitter("renew", next/20))
 		}
-		if ask.anew {
+		if ask.republish {
 			p.written, p.offered, p.registered, p.renewed = nil, nil, nil, p.Now()
 		}
 		// During an outage, new changes do not shorten the backoff.
-		if due := ask.again || ask.news && !outage; !due || !p.handed() {
+		if due := ask.retry || ask.news && !outage; !due || !p.hasReport() {
 			continue
 		}
 		switch err := p.write(ctx); {
@@ -231,23 +231,23 @@ func (p *Publisher) Run(ctx context.Context) error {
 				wait = min(wait, retryAnswered)
 			}
 			again.Reset(wait + p.Jitter("report", wait))
-			wait = min(2*wait, retryMost)
+			wait = min(2*wait, retryMax)
 			continue
 		}
 		tell("reporting", nil)
-		wait, outage = retryLeast, false
-		again.Reset(signEvery)
+		wait, outage = retryMin, false
+		again.Reset(heartbeatEvery)
 		_ = ctxtime.Sleep(ctx, reportGap) // await notices the cancellation
 	}
 }
 
-// asked is Run's pending work: renew the session, rewrite everything, write changes, or retry.
-type asked struct{ renew, anew, news, again bool }
+// pendingWork is Run's pending work: renew the session, rewrite everything, write changes, or retry.
+type pendingWork struct{ renew, republish, news, retry bool }
 
 // await blocks until there is work and collects all pending signals, so that they are handled in a
 // fixed order with one write. It returns false if ctx is done.
-func (p *Publisher) await(ctx context.Context, renew, again <-chan time.Time) (asked, bool) {
-	var a asked
+func (p *Publisher) await(ctx context.Context, renew, again <-chan time.Time) (pendingWork, bool) {
+	var a pendingWork
 	select {
 	case <-ctx.Done():
 		return a, false
@@ -255,23 +255,23 @@ func (p *Publisher) await(ctx context.Context, renew, again <-chan time.Time) (a
 		a.renew = true
 	case <-p.recheck:
 		a.renew = true
-	case <-p.anew:
-		a.anew = true
+	case <-p.republish:
+		a.republish = true
 	case <-p.wake:
 		a.news = true
 	case <-again:
-		a.again = true
+		a.retry = true
 	}
-	a.renew = taken(renew) || a.renew
-	a.renew = taken(p.recheck) || a.renew
-	a.anew = taken(p.anew) || a.anew
-	a.news = taken(p.wake) || a.news || a.anew
-	a.again = taken(again) || a.again
+	a.renew = received(renew) || a.renew
+	a.renew = received(p.recheck) || a.renew
+	a.republish = received(p.republish) || a.republish
+	a.news = received(p.wake) || a.news || a.republish
+	a.retry = received(again) || a.retry
 	return a, true
 }
 
-// taken reports whether a non-blocking receive from ch succeeded.
-func taken[T any](ch <-chan T) bool {
+// received reports whether a non-blocking receive from ch succeeded.
+func received[T any](ch <-chan T) bool {
 	select {
 	case <-ch:
 		return true
@@ -280,8 +280,8 @@ func taken[T any](ch <-chan T) bool {
 	}
 }
 
-// hear logs when publishing starts to fail and when it recovers.
-func (p *Publisher) hear(what string, err error) {
+// logOutcome logs when publishing starts to fail and when it recovers.
+func (p *Publisher) logOutcome(what string, err error) {
 	if err == nil {
 		p.Log.Infof("%s is working again", what)
 		return
@@ -331,8 +331,8 @@ func (p *Publisher) Session() string {
 	return p.live
 }
 
-// handed reports whether Publish has been called. Until then, Run neither writes nor pauses.
-func (p *Publisher) handed() bool {
+// hasReport reports whether Publish has been called. Until then, Run neither writes nor pauses.
+func (p *Publisher) hasReport() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.report != nil
@@ -345,7 +345,7 @@ func (p *Publisher) write(ctx context.Context) error {
 	if err := p.writeReport(ctx, *report); err != nil {
 		return err
 	}
-	if p.outSince() {
+	if p.outageSinceRenewal() {
 		p.renewed = p.Now() // if the outage persists, the write fails and is retried
 	}
 	if err := p.writeServices(ctx, services); err != nil {
@@ -357,7 +357,7 @@ func (p *Publisher) write(ctx context.Context) error {
 	if err := p.writeRecovery(ctx, recovery); err != nil {
 		return err
 	}
-	return p.writeChatter(ctx)
+	return p.writeTraceEvents(ctx)
 }
 
 // sameReport compares reports, ignoring timestamps.
@@ -366,7 +366,7 @@ func sameReport(a, b fleet.Report) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func (p *Publisher) taken(holder fleet.Report) error {
+func (p *Publisher) nameTakenError(holder fleet.Report) error {
 	return fmt.Errorf("%w: an agent at %s (machine ID %s) already reports as node %q, and this one is at %s: give one of them another "+
 		"name in its agent.toml, or stop it; if this host only changed its address, wait: the name of an offline agent "+
 		"is released within 4 minutes",

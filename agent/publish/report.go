@@ -17,7 +17,7 @@ import (
 // second agent, even a clone with the same session.
 func (p *Publisher) writeReport(ctx context.Context, r fleet.Report) error {
 	sign := p.written != nil && sameReport(*p.written, r)
-	if sign && p.Now().Sub(p.written.At) < signEvery {
+	if sign && p.Now().Sub(p.written.At) < heartbeatEvery {
 		return nil
 	}
 	r.At = p.Now()
@@ -65,7 +65,7 @@ func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 		if err != nil {
 			return err
 		}
-		p.took(results, r)
+		p.recordWrite(results, r)
 		return nil
 	})
 	if errors.Is(err, consul.ErrConflict) {
@@ -76,7 +76,7 @@ func (p *Publisher) put(ctx context.Context, r fleet.Report, sign bool) error {
 
 func newsOf(r fleet.Report) []byte { return strconv.AppendInt(nil, r.News, 10) }
 
-func (p *Publisher) took(results []consul.Entry, r fleet.Report) {
+func (p *Publisher) recordWrite(results []consul.Entry, r fleet.Report) {
 	for _, e := range results {
 		p.index = max(p.index, e.Index)
 	}
@@ -97,7 +97,7 @@ func (p *Publisher) resolve(ctx context.Context, key string) error {
 	// This agent holds the port at its address, so a report from there must be its own: an earlier
 	// run's delayed write, or a restored snapshot.
 	if err == nil && other.Boot != p.Boot && other.Address != p.Address {
-		return p.taken(other)
+		return p.nameTakenError(other)
 	}
 	if e.Index < p.index { // Consul was restored: it may hold an outdated offer, and the watches may have missed that
 		p.offered = nil
@@ -141,7 +141,7 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 			return err
 		}
 		p.holdsNews = r.News != 0
-		p.took(results, r)
+		p.recordWrite(results, r)
 		return nil
 	})
 	if errors.Is(err, consul.ErrConflict) {
@@ -155,7 +155,7 @@ func (p *Publisher) acquire(ctx context.Context, key string, value []byte, r fle
 func (p *Publisher) checkOwn(key string, holder consul.Entry) error {
 	other, err := records.Decode[fleet.Report](key, holder.Value)
 	if err == nil && other.Boot != p.Boot && other.Address != p.Address {
-		return p.taken(other)
+		return p.nameTakenError(other)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (p *Publisher) takeOver(ctx context.Context, key string, holder consul.Entr
 		return fmt.Errorf("%w: its report is locked by session %s and cannot be read: %w", ErrNameTaken, holder.Session, err)
 	}
 	if other.Address != p.Address {
-		return p.taken(other)
+		return p.nameTakenError(other)
 	}
 	return p.Effects.Do(ctx, LabelTakeOver, func(ctx context.Context) error {
 		return p.Client.DestroySession(ctx, holder.Session)

@@ -27,7 +27,7 @@ type Service struct {
 // (hazard K10). It also compares with the Consul agent periodically, in case that lost its state.
 func (p *Publisher) writeServices(ctx context.Context, want []Service) error {
 	if p.registered == nil || p.Now().Sub(p.compared) >= compareEvery {
-		if err := p.compare(ctx); err != nil {
+		if err := p.reloadServices(ctx); err != nil {
 			return err
 		}
 	}
@@ -64,9 +64,9 @@ func sameService(a, b consul.Service) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// compare reloads p.registered from the Consul agent, so that lost services are registered again
+// reloadServices reloads p.registered from the Consul agent, so that lost services are registered again
 // and stale entries are corrected.
-func (p *Publisher) compare(ctx context.Context) error {
+func (p *Publisher) reloadServices(ctx context.Context) error {
 	known, err := p.Client.AgentServices(ctx)
 	if err != nil {
 		return err

@@ -51,8 +51,8 @@ func (s *Store) SyncInstances() error {
 	return nil
 }
 
-// down records when an instance went down, on the monotonic clock (hazard M6).
-type down struct {
+// downRecord records when an instance went down, on the monotonic clock (hazard M6).
+type downRecord struct {
 	// Since is valid only within the boot identified by Boot.
 	Boot  string        `json:"boot"`
 	Since time.Duration `json:"since"`
@@ -65,7 +65,7 @@ func (s *Store) NoteDown(id fleet.InstanceID) error {
 	if err != nil {
 		return err
 	}
-	if noted, _ := s.noted(id, now); noted {
+	if noted, _ := s.recordedDowntime(id, now); noted {
 		return nil
 	}
 	return s.write(downFile(id), now)
@@ -78,14 +78,14 @@ func (s *Store) DownFor(id fleet.InstanceID) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, since := s.noted(id, now)
+	_, since := s.recordedDowntime(id, now)
 	return since, nil
 }
 
-// noted returns the recorded downtime. A damaged record counts as missing, since underestimating is
+// recordedDowntime returns the recorded downtime. A damaged record counts as missing, since underestimating is
 // safer.
-func (s *Store) noted(id fleet.InstanceID, now down) (bool, time.Duration) {
-	var before down
+func (s *Store) recordedDowntime(id fleet.InstanceID, now downRecord) (bool, time.Duration) {
+	var before downRecord
 	found, err := s.read(downFile(id), &before)
 	if err != nil || !found || before.Boot != now.Boot || before.Since > now.Since {
 		return false, 0
@@ -97,20 +97,20 @@ func (s *Store) noted(id fleet.InstanceID, now down) (bool, time.Duration) {
 type Clock func() (boot string, since time.Duration, err error)
 
 // clock reads the monotonic clock and which boot it belongs to.
-func (s *Store) clock() (down, error) {
+func (s *Store) clock() (downRecord, error) {
 	if s.Clock != nil {
 		boot, since, err := s.Clock()
-		return down{Boot: boot, Since: since}, err
+		return downRecord{Boot: boot, Since: since}, err
 	}
 	boot, err := s.bootID()
 	if err != nil {
-		return down{}, err
+		return downRecord{}, err
 	}
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
-		return down{}, fmt.Errorf("cannot read the monotonic clock: %w", err)
+		return downRecord{}, fmt.Errorf("cannot read the monotonic clock: %w", err)
 	}
-	return down{Boot: boot, Since: time.Duration(ts.Nano())}, nil
+	return downRecord{Boot: boot, Since: time.Duration(ts.Nano())}, nil
 }
 
 func (s *Store) bootID() (string, error) {

@@ -18,14 +18,14 @@ import (
 const (
 	// span is the measurement window, which also limits how often the report changes.
 	span = 3 * time.Second
-	// gap is the minimum time between samples. A median needs leastSamples.
-	gap          = 200 * time.Millisecond
-	leastSamples = 3
+	// gap is the minimum time between samples. A median needs minSamples.
+	gap        = 200 * time.Millisecond
+	minSamples = 3
 	// Fewer than fewErrors per span are ignored, because on an idle server one error is a high
 	// rate.
 	fewErrors = 5
-	// mostWords is the maximum length of a reported error, in runes.
-	mostWords = 100
+	// maxErrorRunes is the maximum length of a reported error, in runes.
+	maxErrorRunes = 100
 )
 
 // Meter measures one process of a server. It is not safe for concurrent use.
@@ -61,8 +61,8 @@ func (m *Meter) Look(ctx context.Context, info *redis.Info, ping func(context.Co
 			m.fsyncs = append(m.fsyncs, took)
 		}
 	}
-	if now.Sub(m.began) >= span && len(m.fsyncs) >= leastSamples {
-		m.last = m.figures(info)
+	if now.Sub(m.began) >= span && len(m.fsyncs) >= minSamples {
+		m.last = m.measurements(info)
 		m.begin(now, info)
 	}
 	if m.last == nil {
@@ -77,7 +77,7 @@ func (m *Meter) begin(now time.Time, info *redis.Info) {
 	m.began, m.commands, m.errors, m.pings, m.fsyncs = now, info.Commands, info.Errors, nil, nil
 }
 
-func (m *Meter) figures(info *redis.Info) *fleet.Vitals {
+func (m *Meter) measurements(info *redis.Info) *fleet.Vitals {
 	v := &fleet.Vitals{Used: coarse(info.UsedMemory), Unknown: map[fleet.Gate]string{}, Pace: fleet.Pace{
 		Errors:  percent(info.Errors-m.errors, info.Commands-m.commands),
 		Latency: median(m.pings, fleet.QuickAnswer), Fsync: median(m.fsyncs, fleet.QuickFsync),
@@ -88,7 +88,7 @@ func (m *Meter) figures(info *redis.Info) *fleet.Vitals {
 	for gate, err := range map[fleet.Gate]error{fleet.GateMemory: memoryErr, fleet.GateDisk: diskErr, fleet.GateFsync: m.disk.failed} {
 		if err != nil {
 			words := []rune(err.Error())
-			v.Unknown[gate] = string(words[max(0, len(words)-mostWords):]) // the cause is at the end
+			v.Unknown[gate] = string(words[max(0, len(words)-maxErrorRunes):]) // the cause is at the end
 		}
 	}
 	return v

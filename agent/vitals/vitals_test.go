@@ -104,7 +104,7 @@ func TestWhatIsNotKnown(t *testing.T) {
 		s.Dir, s.Root = filepath.Join(s.Dir, strings.Repeat("gone", 50)), fstest.MapFS{"proc/meminfo": {Data: []byte("MemTotal: 1 kB\n")}}
 		v := s.looks(t, 4, 0, 0)
 		for gate, want := range map[fleet.Gate]string{fleet.GateDisk: "no such file", fleet.GateFsync: "no such file", fleet.GateMemory: "no MemAvailable"} {
-			if got := v.Unknown[gate]; !strings.Contains(got, want) || len(got) > mostWords {
+			if got := v.Unknown[gate]; !strings.Contains(got, want) || len(got) > maxErrorRunes {
 				t.Errorf("%s: %q", gate, got)
 			}
 		}

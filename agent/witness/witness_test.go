@@ -74,7 +74,7 @@ func TestAFlappingSentinel(t *testing.T) {
 	}
 	last := events[len(events)-1]
 	b, _ := records.Encode(last)
-	if most := int(hours/earnEvery) + saved; len(events) > most || len(events) < most-2 || len(b) > 1<<10 || !strings.Contains(last.Why, "earlier trace events omitted") {
+	if most := int(hours/refillEvery) + saved; len(events) > most || len(events) < most-2 || len(b) > 1<<10 || !strings.Contains(last.Why, "earlier trace events omitted") {
 		t.Errorf("%d events, want %d; the last has %d bytes: %s", len(events), most, len(b), last.Why)
 	}
 	tape.Hear(g, at(hours), "+switch-master", "main 10.0.0.1 6379 10.0.0.2 6379")

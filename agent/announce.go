@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/ha/switchover"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/redis/announce"
+	"github.com/redfleet/redfleet/internal/security/secret"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
+	"github.com/redfleet/redfleet/internal/sys/effect"
+)
+
+// Effect labels for announcing a new master.
+const (
+	LabelFollow effect.Label = "agent: have the other replicas follow the promoted one"
+	LabelTell   effect.Label = "agent: tell the other sentinels of the promotion"
+)
+
+// announceTimeout limits how long after its request the agent announces the promotion. By then the chosen
+// sentinel has seen it, and no other can have begun its own failover: package evidence requires
+// each to have more than this left of down-after.
+const announceTimeout = time.Second
+
+// pollPromotion is the poll interval for a replica about to be promoted. Clients are waiting.
+const pollPromotion = 5 * time.Millisecond
+
+// openGroup returns connections to every member of an instance's group.
+func openGroup(via redis.Network, g fleet.InstanceGoal, password secret.Password) *announce.Group {
+	return announce.Open(via, announce.Target{
+		Servers: g.Servers, Sentinels: g.Sentinels, MasterName: g.Monitor.MasterName, Open: g.Monitor.Open,
+	}, password)
+}
+
+// announcePromotion announces the promotion to the group. It runs in the background, because another group's
+// master may have crashed too. If it stops early, the sentinels complete the failover.
+func (x *failoverAttempt) announcePromotion(ctx context.Context) {
+	of, ok := x.g.SentinelOn(x.marker.Sentinel)
+	if !ok {
+		return
+	}
+	asked := switchover.Asked{Old: x.g.Addr, Of: of}
+	x.a.claims.work.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+		defer cancel()
+		g := openGroup(x.via, x.g, x.password)
+		defer g.Close()
+		why := x.runAnnouncement(ctx, g, asked)
+		x.a.log.WithField("instance", x.g.ID).Infof("leaving the rest of the failover to the sentinels: %s", why)
+	})
+}
+
+// runAnnouncement performs announcement steps until none remain or ctx is done, and returns why it stopped.
+func (x *failoverAttempt) runAnnouncement(ctx context.Context, g *announce.Group, asked switchover.Asked) (why string) {
+	for done := switchover.Wait; ; {
+		servers, sentinels := g.Look(ctx)
+		w := g.Decide(ctx, asked, servers, sentinels)
+		var err error
+		switch w.Do {
+		case switchover.Over:
+			return w.Why
+		case switchover.Follow:
+			err = x.a.effects.Do(ctx, LabelFollow, func(ctx context.Context) error { return g.Repoint(ctx, w) })
+		case switchover.Tell:
+			err = x.a.effects.Do(ctx, LabelTell, func(ctx context.Context) error { return g.TellSentinels(ctx, asked, w) })
+		}
+		if err != nil {
+			w.Why = err.Error()
+		} else if w.Do != done { // progress: continue immediately
+			done = w.Do
+			continue
+		}
+		rest := pollPreconditions
+		if w.Soon {
+			rest = pollPromotion
+		}
+		if ctxtime.Sleep(ctx, rest) != nil {
+			return w.Why
+		}
+	}
+}

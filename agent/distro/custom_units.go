@@ -1,0 +1,110 @@
+package distro
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/redisconf"
+	"github.com/redfleet/redfleet/systemd"
+)
+
+// unitPatterns returns globs for common unit names, such as redis_6379.service and
+// sentinel_26379.service.
+func unitPatterns() []string {
+	return []string{"redis*.service", "valkey*.service", "sentinel*.service"}
+}
+
+// engineAndKind identifies the engine and kind from a unit's command. ok is false for other programs, such
+// as an exporter, unless the unit has a packaged name.
+func engineAndKind(u systemd.Unit) (f fleet.Foreign, ok bool) {
+	name := u.Name
+	if len(u.Argv) > 0 && slices.Contains([]string{"redis-server", "redis-sentinel", "valkey-server", "valkey-sentinel"}, path.Base(u.Argv[0])) {
+		name, ok = path.Base(u.Argv[0]), true
+	}
+	packaged := slices.ContainsFunc(Patterns(), func(pattern string) bool {
+		match, _ := path.Match(pattern, u.Name)
+		return match
+	})
+	f = fleet.Foreign{Unit: u.Name, Kind: fleet.KindRedis, Engine: fleet.EngineRedis}
+	if strings.HasPrefix(name, fleet.EngineValkey) {
+		f.Engine = fleet.EngineValkey
+	}
+	if strings.Contains(name, "-sentinel") || slices.Contains(u.Argv, "--sentinel") || packaged && strings.Contains(u.Name, "-sentinel") {
+		f.Kind = fleet.KindSentinel
+	}
+	if ok && path.Dir(u.Argv[0]) != "/usr/bin" {
+		f.Program = u.Argv[0]
+	}
+	return f, ok || packaged
+}
+
+// plainPath matches paths that need no escaping in a unit file.
+var plainPath = regexp.MustCompile(`^/[A-Za-z0-9._/@+-]+$`)
+
+// socketOf returns the configured Unix socket, or why it cannot be kept.
+func socketOf(lines []redisconf.Directive) (fleet.Socket, []string) {
+	file := ""
+	for _, d := range lines {
+		if d.Name == "unixsocket" && len(d.Args) == 1 {
+			file = d.Args[0]
+		}
+	}
+	if file == "" {
+		return fleet.Socket{}, nil
+	}
+	if !plainPath.MatchString(file) {
+		return fleet.Socket{}, []string{fmt.Sprintf("its socket %q (unixsocket) cannot be kept; use an absolute path of letters, digits and . _ -", file)}
+	}
+	var st syscall.Stat_t
+	if err := syscall.Lstat(file, &st); err != nil || st.Mode&syscall.S_IFMT != syscall.S_IFSOCK {
+		return fleet.Socket{}, []string{"its socket " + file + " (unixsocket) is not visible to the agent, which has no access to /tmp " +
+			"and /home; use a path under /run, or remove the line if no client uses it"}
+	}
+	return fleet.Socket{Path: file, UID: st.Uid, GID: st.Gid, Mode: st.Mode & uint32(os.ModePerm)}, nil
+}
+
+func keepSocket(f *fleet.Foreign, lines []redisconf.Directive) {
+	socket, why := socketOf(lines)
+	f.Socket, f.Refused = socket, append(f.Refused, why...)
+}
+
+// refuseOverlaps refuses instances that share files, since moving one would take the other's
+// (promise data-wins). found includes adopted instances that have not moved.
+func refuseOverlaps(found []fleet.Foreign) {
+	for i := range found {
+		f := &found[i]
+		for j, other := range found {
+			switch {
+			case i == j:
+			case f.Redis != nil && other.Kind == fleet.KindRedis && f.Dir == other.Dir:
+				f.Refused = append(f.Refused, fmt.Sprintf("%s also stores its data in %s and would lose it in a move; give each "+
+					"instance its own directory", other.Unit, f.Dir))
+			case f.Conf != "" && f.Conf == other.Conf:
+				f.Refused = append(f.Refused, fmt.Sprintf("%s also uses %s; give each instance its own file", other.Unit, f.Conf))
+			}
+		}
+	}
+}
+
+// dataElsewhere refuses a server whose data location was overridden, as on the command line. The
+// move relies on conf and the default file names.
+func dataElsewhere(conf string, live map[string]string) []string {
+	names := defaultNames()
+	for _, d := range [][2]string{{"dbfilename", names.RDB}, {"appendfilename", names.AOF}, {"appenddirname", names.AOFDir}} {
+		if is := live[d[0]]; is != "" && is != d[1] {
+			return []string{fmt.Sprintf("it runs with %s %s; redfleet uses the engine's default name, %s", d[0], is, d[1])}
+		}
+	}
+	if conf != "" && apply.SameData(conf, live["dir"]) != nil {
+		return []string{fmt.Sprintf("its data is in %s, but %s points to other data or cannot be read; save its running configuration "+
+			"with CONFIG REWRITE", live["dir"], conf)}
+	}
+	return nil
+}

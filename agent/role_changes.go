@@ -1,0 +1,140 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/observe"
+	"github.com/redfleet/redfleet/internal/dcs/records"
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/internal/security/secret"
+)
+
+const (
+	// explainTimeout is the timeout for finding a failover's cause, which delays its event.
+	explainTimeout = 3 * time.Second
+	// switchoverMaxAge is the maximum age of a switchover event that can explain a failover. A switchover
+	// sends no request later than this.
+	switchoverMaxAge = time.Minute
+	// recentRestart is the uptime below which an old master is assumed to have been down.
+	recentRestart = 10 * time.Second
+)
+
+// reportRoleChanges records an event for each role change. Agents do this because they see the change
+// first, even without a coordinator. Only the new master's agent records the failover itself.
+func (a *agent) reportRoleChanges(ctx context.Context, seen map[fleet.InstanceID]observe.Seen) {
+	for _, g := range a.goal.Instances {
+		in, info := a.instances.of(g.ID), seen[g.ID].Info
+		if info == nil || info.Role == in.lastRole {
+			continue
+		}
+		before := in.lastRole
+		in.lastRole = info.Role
+		why := cmp.Or(in.demotionReason, "the server's ROLE changed; redfleet does not assign roles in a serving group")
+		in.demotionReason = ""
+		from, known := serverAt(g, in.lastMaster)
+		switch {
+		case before == "":
+		case g.Cluster != nil && info.Role == fleet.RoleMaster:
+			seat, shard := g.Cluster.Own()
+			e := fleet.Move{From: a.tracedMaster(g), To: seat.Name(), Shard: shard.Number}.Event(g.Group, "it was a replica and took over")
+			if c := seen[g.ID].Cluster; c != nil && c.Slots.Count() == 0 { // a reset, not a failover
+				e.Kind, e.Move = "", nil
+			}
+			a.pub.Tell(e)
+		case info.Role == fleet.RoleMaster && known:
+			a.reportFailover(ctx, g, from, info.Uptime, a.sentinelSawDown(g, from.Addr, seen))
+		default:
+			a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s is %s, was %s", g.ID, a.cfg.Node, info.Role, before), Why: why})
+		}
+	}
+}
+
+func serverAt(g fleet.InstanceGoal, addr fleet.Addr) (fleet.Member, bool) {
+	at := slices.IndexFunc(g.Servers, func(m fleet.Member) bool { return m.Addr == addr })
+	if at < 0 || addr == g.Addr {
+		return fleet.Member{}, false
+	}
+	return g.Servers[at], true
+}
+
+// sentinelSawDown reports whether the local sentinel considers addr down, or did before the failover.
+func (a *agent) sentinelSawDown(g fleet.InstanceGoal, addr fleet.Addr, seen map[fleet.InstanceID]observe.Seen) bool {
+	return slices.ContainsFunc(a.goal.Instances, func(other fleet.InstanceGoal) bool {
+		s := seen[other.ID].Sentinel
+		return other.Group == g.Group && s != nil && slices.Contains(s.WasDown, addr)
+	})
+}
+
+// reportFailover records a failover event, finding the cause in the background if necessary. The uptime
+// is the new master's.
+func (a *agent) reportFailover(ctx context.Context, g fleet.InstanceGoal, from fleet.Member, uptime time.Duration, countedOut bool) {
+	e := fleet.Move{From: from.Node, To: a.cfg.Node}.Event(g.Group, "")
+	claim, _, held := a.claims.active(g)
+	if held && claim.Master == from.Addr {
+		e.Why = fmt.Sprintf("%s on %s exited, and its agent requested a failover from the sentinel on %s", g.ID, from.Node, claim.Sentinel)
+		a.pub.Tell(e)
+		return
+	}
+	password, err := a.password(ctx, g)
+	if err != nil {
+		countedOut = true // the old master cannot be queried
+	}
+	via := a.observer.Via(g)
+	a.claims.work.Go(func() {
+		bounded, cancel := context.WithTimeout(ctx, explainTimeout)
+		defer cancel()
+		e.Why = a.switchoverReason(bounded, g.Group, from.Node)
+		if e.Why == "" {
+			// Use a new timeout, because Consul may have exhausted the first.
+			asked, cancel := context.WithTimeout(ctx, explainTimeout)
+			defer cancel()
+			e.Why = unplannedFailoverReason(from, countedOut || wasDown(asked, via, from.Addr, password, uptime))
+		}
+		a.pub.Tell(e)
+	})
+}
+
+// wasDown reports whether the old master is unreachable or has just restarted, later than the new
+// master. It may be back before it is queried.
+func wasDown(ctx context.Context, via redis.Network, old fleet.Addr, password secret.Password, uptime time.Duration) bool {
+	server := via.Server(old, password.Reveal())
+	defer func() { _ = server.Close() }()
+	info, err := server.Observe(ctx)
+	if err != nil { // a demotion closes connections
+		info, err = server.Observe(ctx)
+	}
+	return err != nil || info.Uptime < recentRestart && info.Uptime+time.Second < uptime
+}
+
+// unplannedFailoverReason explains a failover that redfleet did not request. Sentinels start one only if the
+// master is down, but a brief freeze may have gone unnoticed on this node.
+func unplannedFailoverReason(from fleet.Member, down bool) string {
+	if down {
+		return fmt.Sprintf("automatic Sentinel failover: %s (%s) was down", from.Node, from.Addr)
+	}
+	return fmt.Sprintf("a manual SENTINEL FAILOVER, or %s (%s) stalled briefly: it is responding, and no redfleet command requested a failover", from.Node, from.Addr)
+}
+
+// switchoverReason returns the command that recently requested a switchover from a node. It returns "" if
+// there is none or if Consul, which such commands need, is unreachable.
+func (a *agent) switchoverReason(ctx context.Context, group, from string) string {
+	entries, err := a.client.List(ctx, a.keys.Events())
+	if err != nil {
+		return ""
+	}
+	for _, entry := range slices.Backward(entries) {
+		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)
+		if err == nil && e.Planned(group, from) {
+			if a.now().Sub(e.At).Abs() < switchoverMaxAge {
+				return cmp.Or(e.Why, "redfleet failover")
+			}
+			return ""
+		}
+	}
+	return ""
+}

@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redfleet/redfleet/agent/apply"
+	"github.com/redfleet/redfleet/agent/converge"
+	"github.com/redfleet/redfleet/agent/witness"
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+// executeStep executes a step, and passes the results that apply to the running process to the observer.
+func (a *agent) executeStep(ctx context.Context, s converge.Step) error {
+	g, ok := a.instanceGoal(s.Instance)
+	if !ok {
+		return nil
+	}
+	password, err := a.password(ctx, g)
+	if err != nil && !g.Removed {
+		return err
+	}
+	t := apply.Target{Goal: g, Password: password, Rotated: a.credentials(g), Issuer: a.passwords[g.GroupID].Issuer}
+	t.Redis, t.Sentinel = a.observer.Connections(g.ID)
+	t.Network = a.observer.Via(g)
+	if s.Kind == converge.SetBack {
+		return a.revertDrift(ctx, s, t)
+	}
+	switch s.Kind {
+	case converge.StartRedis, converge.StartSentinel, converge.RaisePriority, converge.LowerPriority, converge.Prefer, converge.Unprefer, converge.EnableAOF, converge.RenewAOF, converge.EndStranded, converge.EndSyncLoop, converge.Restart, converge.Retire, converge.Release, converge.SetConfig, converge.SetQuorum,
+		converge.Promote, converge.Meet, converge.ForgetNode, converge.Replicate, converge.ResetReplica,
+		converge.SetTLS, converge.EndClear, converge.SetMonitor, converge.Renumber, converge.Repoint, converge.Forget, converge.SetPasswords, converge.GiveWay, converge.Move, converge.MaskOrigin:
+		a.log.WithField("instance", s.Instance).Infof("%s: %s", s.Kind, s.Reason)
+	}
+	if s.Kind == converge.StartRedis && !s.Empty && !a.applier.UnitsFence { // a unit's fence detects the engine itself
+		a.engines.versionsCheckedAt = time.Time{} // the engine determines which files are readable
+		a.refreshEngines(ctx, true)
+	}
+	began := a.now()
+	err = explainReadOnly(a.applier.Do(ctx, s, t), a.cfg.DataDir)
+	if err == nil && s.Fenced && !a.applier.UnitsFence && !a.instances.of(g.ID).crashLooping { // reportBlocked reports starts by systemd
+		a.pub.Tell(fleet.Event{Group: g.Group, What: restartedText(g, s), Why: s.Reason})
+	}
+	a.recordMemberEvent(g, s, err)
+	if err == nil && s.Kind == converge.SetPasswords && s.Again {
+		a.reportRevertedUsers(g, s.Reason)
+	}
+	if err == nil && s.Kind == converge.ForSite {
+		s.Site.Reason = s.Reason
+		a.reportSiteStep(g, s.Site)
+	}
+	if err == nil && s.Kind == converge.MaskOrigin {
+		a.pub.Tell(fleet.Event{Group: g.Group, What: fmt.Sprintf("%s on %s moved from %s to redfleet's own unit", g.ID, a.cfg.Node, g.Adopted.Unit),
+			Why: "it was restarted after the adoption; " + g.Adopted.Unit + " is disabled"})
+	}
+	switch s.Kind {
+	case converge.TryRewrite:
+		a.observer.Rewrote(s.Instance, err)
+		return nil // reported as a check of its own
+	case converge.Promote:
+		a.observer.AskedHeir(s.Instance)
+		if err == nil && !s.Again {
+			a.traceAction(g, witness.AskedHeir(&g, s.Master, began))
+		}
+	case converge.TryWrite:
+		a.observer.TriedWrite(s.Instance, err == nil)
+	}
+	return err
+}
