@@ -29,38 +29,39 @@ type group struct {
 	relay   *relay.Relay
 	watcher *discovery.Watcher
 	// stop cancels relay and watcher, and running waits for them.
-	stop    context.CancelFunc
-	running sync.WaitGroup
-	doors   []*door
-	peers   []relay.Peer
-	// told holds the counters as of the last error event, at toldAt.
-	told   relay.Stats
-	toldAt time.Time
-	course course
-	// issuer is nil until one has been decrypted. uncertified is the last attempt's error.
-	issuer      *pki.Issuer
-	uncertified error
-	// noLogin applies whenever no client has supplied a valid group password. lockout is what the relay was told last.
+	stop      context.CancelFunc
+	running   sync.WaitGroup
+	endpoints []*endpoint
+	peers     []relay.Peer
+	// reportedStats holds the counters as of the last error event, at reportedAt.
+	reportedStats relay.Stats
+	reportedAt    time.Time
+	change        masterChange
+	// issuer is nil until one has been decrypted. issuerErr is the last attempt's error.
+	issuer    *pki.Issuer
+	issuerErr error
+	// noLogin applies whenever no client has supplied a valid group password. lockout is the value last passed to the
+	// relay.
 	noLogin, lockout relay.Lockout
 
-	mu    sync.Mutex
-	shown fleet.ProxyGroup
-	// astray is when the group lost its master. deaf is true if it cannot listen or lacks a
+	mu     sync.Mutex
+	report fleet.ProxyGroup
+	// unroutedSince is when the group lost its master. unreachable is true if the proxy cannot listen or lacks a
 	// certificate.
-	astray time.Time
-	deaf   bool
+	unroutedSince time.Time
+	unreachable   bool
 }
 
-// door is one of a group's listen addresses.
-type door struct {
+// endpoint is one of a group's listen addresses.
+type endpoint struct {
 	network, address string
 	reads            bool
 	*listener
 }
 
-// begin starts serving a group. It returns nil if file descriptors are exhausted.
-func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
-	c, own := p.Config, p.Config.Group[route.Group]
+// startGroup starts serving a group. It returns nil if file descriptors are exhausted.
+func (p *proxy) startGroup(ctx context.Context, route fleet.Route) *group {
+	c, settings := p.Config, p.Config.Group[route.Group]
 	g := &group{p: p, Log: p.Log.WithField("group", route.Group), name: route.Group, route: route}
 	poller, err := poll.NewEpoll()
 	if err != nil {
@@ -70,51 +71,58 @@ func (p *proxy) begin(ctx context.Context, route fleet.Route) *group {
 	if route.Service == fleet.ProxyService(c.Fleet) {
 		g.Log.Warnf("the group and the proxies share the Consul service name %s, so it resolves to both; set another `service` in the spec", route.Service)
 	}
-	g.shown = fleet.ProxyGroup{Group: g.name, Keys: p.origins(g.name), Port: cmp.Or(own.Port, route.Port+fleet.ProxyOffset), ReadPort: cmp.Or(own.ReadPort, route.Port+fleet.ProxyReadOffset)}
-	g.doors = append(p.doors(g.shown.Port, own.Socket, false), p.doors(g.shown.ReadPort, own.ReadSocket, true)...)
-	heirloom := p.estate.group(route)
-	g.watcher = discovery.New(discovery.Options{Log: g.Log, Changed: p.wake, Knew: heirloom.Knew, Timeout: p.Timeout}, route)
-	g.relay = relay.New(relay.Options{Name: c.Name, Cluster: route.Topology == fleet.Cluster, Clients: &p.clients, Poller: poller,
-		Limits: relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20, GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()},
-		Dial:   new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log, CloseInDoubt: c.ClosesInDoubt(g.name), Timeout: p.Timeout})
-	if own.PasswordFile != "" {
-		if password, err := secret.ReadPasswordFile(own.PasswordFile); err != nil {
+	g.report = fleet.ProxyGroup{Group: g.name, Keys: p.keyOrigins(g.name),
+		Port:     cmp.Or(settings.Port, route.Port+fleet.ProxyOffset),
+		ReadPort: cmp.Or(settings.ReadPort, route.Port+fleet.ProxyReadOffset)}
+	g.endpoints = append(p.endpoints(g.report.Port, settings.Socket, false),
+		p.endpoints(g.report.ReadPort, settings.ReadSocket, true)...)
+	inherited := p.inherited.claimGroup(route)
+	g.watcher = discovery.New(discovery.Options{Log: g.Log, Changed: p.wake, Inherited: inherited.Knew,
+		Timeout: p.Timeout}, route)
+	limits := relay.Limits{Clients: c.MaxClients, ClientBuffer: c.ClientBufferMB << 20,
+		GroupBuffer: c.GroupBufferMB << 20, Wait: c.Wait.Std()}
+	g.relay = relay.New(relay.Options{Name: c.Name, Cluster: route.Topology == fleet.Cluster, Limits: limits,
+		Clients: &p.clients, Poller: poller, Dial: new(net.Dialer).DialContext, Watcher: g.watcher, Log: g.Log,
+		CloseInDoubt: c.ClosesInDoubt(g.name), Timeout: p.Timeout})
+	if settings.PasswordFile != "" {
+		if password, err := secret.ReadPasswordFile(settings.PasswordFile); err != nil {
 			g.Log.WithError(err).Warn("ignoring password_file; the proxy will learn the password when a client logs in with it")
 		} else {
 			g.watcher.Learn(password.Reveal())
-			g.shown.PasswordFile = true
+			g.report.PasswordFile = true
 		}
 	}
 	ctx, g.stop = context.WithCancel(ctx)
 	g.running.Go(func() { g.relay.Run(ctx) })
-	g.certify(route)
-	g.logIn(route)
+	g.applyTLS(route)
+	g.applyLogins(route)
 	g.relay.SetGroup(route)
 	g.relay.SetPeers(g.self(), nil)
-	g.relay.Thaw(heirloom.Clients, p.estate.conn)
+	g.relay.Thaw(inherited.Clients, p.inherited.claimConn)
 	g.running.Go(func() { g.watcher.Run(ctx, g.relay) })
 	return g
 }
 
-func (p *proxy) doors(port int, socket string, reads bool) (doors []*door) {
-	for _, host := range p.hosts() {
-		doors = append(doors, &door{network: "tcp", address: net.JoinHostPort(host, strconv.Itoa(port)), reads: reads})
+func (p *proxy) endpoints(port int, socket string, reads bool) (endpoints []*endpoint) {
+	for _, host := range p.listenHosts() {
+		address := net.JoinHostPort(host, strconv.Itoa(port))
+		endpoints = append(endpoints, &endpoint{network: "tcp", address: address, reads: reads})
 	}
 	if socket != "" {
-		doors = append(doors, &door{network: "unix", address: socket, reads: reads})
+		endpoints = append(endpoints, &endpoint{network: "unix", address: socket, reads: reads})
 	}
-	return doors
+	return endpoints
 }
 
 func (g *group) self() relay.Peer {
-	return relay.Peer{Name: g.p.Config.Name, Reach: g.p.reach(), Port: g.shown.Port, ReadPort: g.shown.ReadPort}
+	return relay.Peer{Name: g.p.Config.Name, Reach: g.p.addresses(), Port: g.report.Port, ReadPort: g.report.ReadPort}
 }
 
-// arrange applies route and peer changes, opens missing listeners and updates the status.
-func (g *group) arrange(route fleet.Route) {
+// reconcile applies route and peer changes, opens missing listeners and updates the status.
+func (g *group) reconcile(route fleet.Route) {
 	if !reflect.DeepEqual(route, g.route) {
-		g.certify(route)
-		g.logIn(route)
+		g.applyTLS(route)
+		g.applyLogins(route)
 		g.route = route
 		g.watcher.SetGroup(route)
 		g.relay.SetGroup(route)
@@ -123,79 +131,125 @@ func (g *group) arrange(route fleet.Route) {
 		g.peers = peers
 		g.relay.SetPeers(g.self(), peers)
 	}
-	status, deaf := g.watcher.Status(), false
-	g.course.note(status, time.Now())
+	status, unreachable := g.watcher.Status(), false
+	g.change.observe(status, time.Now())
 	lockout := g.updateLockout(status)
 	status.Why = cmp.Or(lockout, status.Why)
-	if why := g.lacks(); why != "" {
-		status, deaf = discovery.Status{State: fleet.Astray, Why: why}, true
+	if why := g.tlsProblem(); why != "" {
+		status, unreachable = discovery.Status{State: fleet.Astray, Why: why}, true
 	}
 	if err := g.listen(); err != nil {
-		status, deaf = discovery.Status{State: fleet.Astray, Why: fmt.Sprintf("%v; set another port under [group.%s] in proxy.toml", err, g.name)}, true
+		why := fmt.Sprintf("%v; set another port under [group.%s] in proxy.toml", err, g.name)
+		status, unreachable = discovery.Status{State: fleet.Astray, Why: why}, true
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if deaf && status.Why != g.shown.Why {
+	if unreachable && status.Why != g.report.Why {
 		g.Log.Error(status.Why)
 	}
-	g.shown.State, g.shown.Masters, g.shown.Why, g.deaf = status.State, status.Masters, status.Why, deaf
-	g.shown.LockedOut = lockout != ""
+	g.report.State, g.report.Masters, g.report.Why, g.unreachable = status.State, status.Masters, status.Why, unreachable
+	g.report.LockedOut = lockout != ""
 	if status.State != fleet.Astray {
-		g.astray = time.Time{}
-	} else if g.astray.IsZero() {
-		g.astray = time.Now()
+		g.unroutedSince = time.Time{}
+	} else if g.unroutedSince.IsZero() {
+		g.unroutedSince = time.Now()
 	}
 }
 
 func (g *group) listen() (first error) {
-	for _, d := range g.doors {
-		if d.listener != nil {
+	for _, e := range g.endpoints {
+		if e.listener != nil {
 			continue
 		}
-		l, err := g.p.listen(d.network, d.address)
+		l, err := g.p.listen(e.network, e.address)
 		if first = cmp.Or(first, err); err == nil {
-			d.listener = l
-			l.accept(g.Log, func(conn net.Conn) { g.relay.Accept(conn, d.reads) })
+			e.listener = l
+			l.accept(g.Log, func(conn net.Conn) { g.relay.Accept(conn, e.reads) })
 		}
 	}
 	return first
 }
 
-func (g *group) astrayFor() time.Duration {
+func (g *group) unroutedFor() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.astray.IsZero() {
+	if g.unroutedSince.IsZero() {
 		return 0
 	}
-	return time.Since(g.astray)
+	return time.Since(g.unroutedSince)
 }
 
+// status returns the group's report, and whether load balancers should send it clients.
 func (g *group) status() (s fleet.ProxyGroup, ready bool) {
 	// Stay ready during a failover: no proxy has a master then, and clients should wait here.
-	patient := g.astrayFor() < g.p.Config.Wait.Std()
+	withinWait := g.unroutedFor() < g.p.Config.Wait.Std()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.shown, patient && !g.deaf
+	return g.report, withinWait && !g.unreachable
 }
 
-// tellOfErrors records an event for failed commands, at most once a minute.
-func (g *group) tellOfErrors() {
-	now := g.relay.Stats()
-	doubted, unsent, evicted := now.InDoubt-g.told.InDoubt, now.Unsent-g.told.Unsent, now.Evicted-g.told.Evicted
-	if doubted+unsent+evicted == 0 || time.Since(g.toldAt) < time.Minute {
+// reportErrors records an event for failed commands, at most once a minute.
+func (g *group) reportErrors() {
+	now, last := g.relay.Stats(), g.reportedStats
+	inDoubt, unsent, evicted := now.InDoubt-last.InDoubt, now.Unsent-last.Unsent, now.Evicted-last.Evicted
+	if inDoubt+unsent+evicted == 0 || time.Since(g.reportedAt) < time.Minute {
 		return
 	}
-	g.told, g.toldAt = now, time.Now()
-	g.p.publisher.tell(g.name, fmt.Sprintf("clients of proxy %s received errors", g.p.Config.Name),
-		fmt.Sprintf("commands in doubt: %d, commands with no server available: %d, clients disconnected for memory use: %d", doubted, unsent, evicted))
+	g.reportedStats, g.reportedAt = now, time.Now()
+	g.p.publisher.addEvent(g.name, fmt.Sprintf("clients of proxy %s received errors", g.p.Config.Name),
+		fmt.Sprintf("commands in doubt: %d, commands with no server available: %d, clients disconnected for memory use: %d",
+			inDoubt, unsent, evicted))
 }
 
-func (g *group) end() {
-	for _, d := range g.doors {
-		if d.listener != nil {
-			d.close()
+func (g *group) close() {
+	for _, e := range g.endpoints {
+		if e.listener != nil {
+			e.close()
 		}
 	}
 	g.stop()
 	g.running.Wait()
+}
+
+// applyLogins passes the passwords of the user redfleet-proxy to the watcher. If they cannot be
+// decrypted, it records why and the watcher keeps its current ones.
+func (g *group) applyLogins(route fleet.Route) {
+	key, keyErr := g.p.keyOf(g.name)
+	var passwords []string
+	for _, sealed := range route.Logins {
+		password, err := key.Open(sealed, "")
+		if err != nil {
+			g.Log.WithError(cmp.Or(keyErr, err)).Warn("cannot log in as redfleet-proxy; " +
+				"named users are served only after a client has logged in with the group password")
+			g.noLogin = relay.Lockout{Why: fleet.ProxyNeedsKey, Permanent: true}
+			return
+		}
+		passwords = append(passwords, password.Reveal())
+	}
+	g.watcher.SetOwn(passwords)
+	switch {
+	case !route.OwnUsers: // unless NoOwnUsers is set, the group may be getting them right now
+		g.noLogin = relay.Lockout{Why: fleet.ProxyNeedsPassword, Permanent: route.NoOwnUsers || keyErr != nil}
+	case len(passwords) == 0:
+		g.noLogin = relay.Lockout{Why: "the proxy has received no login; see the coordinator's log", Permanent: true}
+	default:
+		g.noLogin = relay.Lockout{}
+	}
+}
+
+// updateLockout notifies the relay when the proxy loses or gains a valid login. It returns the
+// reason only if the group is known to have users, which is when operators need it.
+func (g *group) updateLockout(status discovery.Status) (why string) {
+	var now relay.Lockout
+	if status.State == fleet.Idle || status.Locked {
+		now = g.noLogin
+	}
+	if now != g.lockout {
+		g.lockout = now
+		g.relay.SetLockout(now)
+	}
+	if g.route.OwnUsers || g.route.NoOwnUsers {
+		return now.Why
+	}
+	return ""
 }

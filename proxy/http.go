@@ -28,28 +28,30 @@ func ReadyURL(c specfile.ProxyConfig) string {
 
 func (p *proxy) serveHTTP() (err error) {
 	if p.web, err = p.listen("tcp", p.Config.HTTP); err != nil {
-		return fmt.Errorf("%w; check whether another proxy is running on this host, or set address or http in proxy.toml", err)
+		return fmt.Errorf("%w; check whether another proxy is running on this host, or set address or http in proxy.toml",
+			err)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /ready", p.ready)
-	mux.HandleFunc("GET /ready/{group}", p.ready)
-	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collect)))
+	mux.HandleFunc("GET /ready", p.serveReady)
+	mux.HandleFunc("GET /ready/{group}", p.serveReady)
+	mux.Handle("GET /metrics", httpd.Secure(metrics.Handler(p.collectMetrics)))
 	server := &http.Server{Handler: mux, ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second}
 	server.SetKeepAlivesEnabled(false)
-	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.https())) }) // returns when the listener closes
+	// returns when the listener closes
+	p.web.accepting.Go(func() { _ = server.Serve(httpd.Either(p.web.Listener, p.httpsConfig())) })
 	return nil
 }
 
-func (p *proxy) served() []*group {
+func (p *proxy) currentGroups() []*group {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.groups
 }
 
-// ready responds with 200 if the named group is ready or, without a name, if any group is.
-func (p *proxy) ready(w http.ResponseWriter, r *http.Request) {
+// serveReady responds with 200 if the named group is ready or, without a name, if any group is.
+func (p *proxy) serveReady(w http.ResponseWriter, r *http.Request) {
 	name, why := r.PathValue("group"), "the proxy serves no such group"
-	if slices.ContainsFunc(p.served(), func(g *group) bool {
+	if slices.ContainsFunc(p.currentGroups(), func(g *group) bool {
 		if name != "" && name != g.name {
 			return false
 		}
@@ -63,31 +65,35 @@ func (p *proxy) ready(w http.ResponseWriter, r *http.Request) {
 	http.Error(w, why, http.StatusServiceUnavailable)
 }
 
-// collect emits the proxy's metrics. The node label is the proxy name, which join sets to the node
-// name.
-func (p *proxy) collect(_ context.Context, out metrics.Samples) {
+// collectMetrics emits the proxy's metrics. The node label is the proxy name, which join sets to the node name.
+func (p *proxy) collectMetrics(_ context.Context, out metrics.Samples) {
 	out = out.With("fleet", p.Config.Fleet, "proxy", p.Config.Name, "node", p.Config.Name)
-	out.With("version", p.Version, "goversion", runtime.Version()).Gauge("redfleet_proxy_build_info", "Always 1; the labels identify the running version.", 1)
-	for _, g := range p.served() {
+	out.With("version", p.Version, "goversion", runtime.Version()).Gauge("redfleet_proxy_build_info",
+		"Always 1; the labels identify the running version.", 1)
+	for _, g := range p.currentGroups() {
 		out := out.With("group", g.name)
 		status, _ := g.status()
 		out.Flag("redfleet_proxy_astray", "1 while the proxy has no master to route to.", status.State == fleet.Astray)
-		sayStats(out, g.relay.Stats())
+		collectStats(out, g.relay.Stats())
 	}
 }
 
-func sayStats(out metrics.Samples, s relay.Stats) {
+func collectStats(out metrics.Samples, s relay.Stats) {
 	out.Gauge("redfleet_proxy_clients", "Open client connections.", float64(s.Clients))
 	out.Gauge("redfleet_proxy_server_connections", "Open server connections.", float64(s.Links))
 	out.Gauge("redfleet_proxy_waiting_clients", "Clients waiting for a server.", float64(s.Waiting))
 	out.Gauge("redfleet_proxy_buffered_bytes", "Size of the commands and replies in memory.", float64(s.Buffered))
 	out.Counter("redfleet_proxy_clients_accepted_total", "Connections accepted.", float64(s.Accepted))
-	out.Counter("redfleet_proxy_clients_rejected_total", "Connections rejected because of max_clients.", float64(s.Rejected))
-	out.Counter("redfleet_proxy_clients_evicted_total", "Connections closed for using too much memory.", float64(s.Evicted))
+	out.Counter("redfleet_proxy_clients_rejected_total", "Connections rejected because of max_clients.",
+		float64(s.Rejected))
+	out.Counter("redfleet_proxy_clients_evicted_total", "Connections closed for using too much memory.",
+		float64(s.Evicted))
 	out.Counter("redfleet_proxy_clients_tls_total", "Connections that used TLS.", float64(s.Encrypted))
-	out.Counter("redfleet_proxy_clients_uncertified_total", "Connections refused for a missing or invalid certificate, or for using plaintext.", float64(s.Uncertified))
+	out.Counter("redfleet_proxy_clients_uncertified_total",
+		"Connections refused for a missing or invalid certificate, or for using plaintext.", float64(s.TLSRejected))
 	out.Counter("redfleet_proxy_commands_total", "Commands received from clients.", float64(s.Commands))
-	out.Counter("redfleet_proxy_commands_resent_total", "Commands that were not executed and were sent again.", float64(s.Again))
+	out.Counter("redfleet_proxy_commands_resent_total", "Commands that were not executed and were sent again.",
+		float64(s.Resent))
 	out.Counter("redfleet_proxy_commands_unsent_total", "Commands that timed out waiting for a server.", float64(s.Unsent))
 	out.Counter("redfleet_proxy_commands_in_doubt_total", "Commands whose reply was lost.", float64(s.InDoubt))
 }

@@ -24,8 +24,8 @@ type listener struct {
 	accepting sync.WaitGroup
 }
 
-// hosts returns the listen addresses, adding the virtual address unless Bind covers it.
-func (p *proxy) hosts() []string {
+// listenHosts returns the listen addresses, adding the virtual address unless Bind covers it.
+func (p *proxy) listenHosts() []string {
 	c := p.Config
 	covers := func(host string) bool {
 		ip, _ := netip.ParseAddr(host)
@@ -40,7 +40,7 @@ func (p *proxy) hosts() []string {
 // listen opens a listener, or reuses the inherited one along with its queued connections.
 func (p *proxy) listen(network, address string) (*listener, error) {
 	l := &listener{name: network + " " + address}
-	if l.Listener = p.estate.listener(l.name); l.Listener != nil {
+	if l.Listener = p.inherited.claimListener(l.name); l.Listener != nil {
 		return l, nil
 	}
 	var config net.ListenConfig
@@ -83,12 +83,12 @@ func removeStale(path string) {
 	}
 }
 
-// acceptAgain is the delay after an Accept error, usually from exhausted file descriptors.
-const acceptAgain = 100 * time.Millisecond
+// acceptBackoff is the delay after an Accept error, usually from exhausted file descriptors.
+const acceptBackoff = 100 * time.Millisecond
 
 func (l *listener) accept(log logrus.FieldLogger, take func(net.Conn)) {
 	l.accepting.Go(func() {
-		var told time.Time
+		var loggedAt time.Time
 		for {
 			conn, err := l.Accept()
 			switch {
@@ -97,11 +97,12 @@ func (l *listener) accept(log logrus.FieldLogger, take func(net.Conn)) {
 				continue
 			case errors.Is(err, net.ErrClosed):
 				return
-			case time.Since(told) > time.Minute:
-				told = time.Now()
-				log.WithError(err).Warnf("cannot accept clients at %s; raise the proxy's open file limit, or lower max_clients", l.Addr())
+			case time.Since(loggedAt) > time.Minute:
+				loggedAt = time.Now()
+				log.WithError(err).Warnf("cannot accept clients at %s; raise the proxy's open file limit, or lower max_clients",
+					l.Addr())
 			}
-			time.Sleep(acceptAgain)
+			time.Sleep(acceptBackoff)
 		}
 	})
 }

@@ -19,15 +19,17 @@ import (
 	"github.com/redfleet/redfleet/systemd"
 )
 
-func (p *proxy) reach() fleet.Reach {
+func (p *proxy) addresses() fleet.Reach {
 	c := p.Config
-	return fleet.Reach{Address: c.Address, Hostname: c.Hostname, Outside: c.OutsideAddress, OutsideHostname: c.OutsideHostname}
+	return fleet.Reach{Address: c.Address, Hostname: c.Hostname, Outside: c.OutsideAddress,
+		OutsideHostname: c.OutsideHostname}
 }
 
 func (p *proxy) report() fleet.ProxyReport {
-	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state, Started: p.started.UTC().Truncate(time.Millisecond),
-		Machine: p.machine, Reach: p.reach(), Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
-	r.Keyless = len(p.Config.Groups) == 0 && p.origins("") == nil
+	r := fleet.ProxyReport{Format: fleet.Format, Name: p.Config.Name, Version: p.Version, State: p.state,
+		Started: p.started.UTC().Truncate(time.Millisecond), Machine: p.hostname, Reach: p.addresses(),
+		Local: p.Config.Local, Virtual: p.Config.VirtualAddress, Groups: []fleet.ProxyGroup{}}
+	r.Keyless = len(p.Config.Groups) == 0 && p.keyOrigins("") == nil
 	r.DeletedBinary = systemd.RunsDeletedBinary(os.Getpid())
 	if virtual, err := netip.ParseAddr(r.Virtual); err == nil {
 		r.HoldsVirtual = new(netport.Assigned(virtual))
@@ -37,9 +39,9 @@ func (p *proxy) report() fleet.ProxyReport {
 		r.Groups = append(r.Groups, status)
 	}
 	for _, name := range p.Config.Groups {
-		if _, known := p.known[name]; !known {
+		if _, known := p.routes[name]; !known {
 			r.Groups = append(r.Groups, fleet.ProxyGroup{Group: name, State: fleet.Astray,
-				Keys: p.origins(name), PasswordFile: p.Config.Group[name].PasswordFile != "",
+				Keys: p.keyOrigins(name), PasswordFile: p.Config.Group[name].PasswordFile != "",
 				Why: "no route for this group: the group has not served yet, or no coordinator with proxy support has been leader since"})
 		}
 	}
@@ -53,49 +55,48 @@ func statusLine(r fleet.ProxyReport) string {
 	return fmt.Sprintf("groups served: %d", len(r.Groups))
 }
 
-func (p *proxy) takeReports(entries []consul.Entry) {
-	var others []fleet.ProxyReport
+func (p *proxy) receiveReports(entries []consul.Entry) {
+	var reports []fleet.ProxyReport
 	for _, e := range entries {
 		if e.Key == p.keys.Proxy(p.Config.Name) {
-			p.publisher.see(e.Value)
+			p.publisher.observeReport(e.Value)
 		}
 		r, err := records.Decode[fleet.ProxyReport](e.Key, e.Value)
-		if err == nil && e.Session != "" && r.State == fleet.ProxyServing && !r.Local && r.Name == fleet.Base(e.Key) && r.Name != p.Config.Name {
-			others = append(others, r)
+		if err == nil && e.Session != "" && r.State == fleet.ProxyServing && !r.Local && r.Name == fleet.Base(e.Key) &&
+			r.Name != p.Config.Name {
+			reports = append(reports, r)
 		}
 	}
 	p.mu.Lock()
-	p.others = others
+	p.peerReports = reports
 	p.mu.Unlock()
 	p.wake()
 }
 
-// peers returns the other proxies that serve group. Those without a master are omitted, unless none
-// has one.
+// peers returns the other proxies that serve group. Those without a master are omitted, unless none has one.
 func (p *proxy) peers(group string) (peers []relay.Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var astray []relay.Peer
-	for _, r := range p.others {
+	var unrouted []relay.Peer
+	for _, r := range p.peerReports {
 		for _, g := range r.Groups {
 			switch peer := (relay.Peer{Name: r.Name, Reach: r.Reach, Port: g.Port, ReadPort: g.ReadPort}); {
 			case g.Group != group || g.Port == 0:
 			case g.State == fleet.Astray:
-				astray = append(astray, peer)
+				unrouted = append(unrouted, peer)
 			default:
 				peers = append(peers, peer)
 			}
 		}
 	}
 	if len(peers) == 0 {
-		return astray
+		return unrouted
 	}
 	return peers
 }
 
-// answering returns the peers that accept connections. Consul takes up to 30 s to notice a dead
-// proxy.
-func (p *proxy) answering(ctx context.Context, peers []relay.Peer) []relay.Peer {
+// reachablePeers returns the peers that accept connections. Consul takes up to 30 s to notice a dead proxy.
+func (p *proxy) reachablePeers(ctx context.Context, peers []relay.Peer) []relay.Peer {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, 500*time.Millisecond))
 	defer cancel()
 	var all sync.WaitGroup

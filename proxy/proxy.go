@@ -2,6 +2,9 @@
 // Consul, caches them on disk and publishes its own status. Each group has a relay that serves
 // clients and a watcher that finds the master; neither depends on Consul.
 //
+// The subpackages are relay, which forwards commands; discovery, which polls the servers; routing, which chooses the
+// master; poll, which wraps epoll; and fdpack, which passes sockets to the next process.
+//
 // This package and its subpackages are not a supported Go API.
 package proxy
 
@@ -31,8 +34,7 @@ type Options struct {
 	Log     logrus.FieldLogger
 	// Inherited is the file returned by the previous Run, in any process, or nil.
 	Inherited *os.File
-	// Replace makes Run return immediately without redirecting clients, because another Run
-	// follows.
+	// Replace makes Run return immediately without redirecting clients, because another Run follows.
 	Replace <-chan struct{}
 	// TLS is shared by the runs of one process. It may be nil.
 	TLS *TLSHandover
@@ -44,8 +46,8 @@ type Options struct {
 // proxy is owned by Run's goroutine, except for synchronized fields.
 type proxy struct {
 	Options
-	keys    fleet.Keys
-	machine string
+	keys     fleet.Keys
+	hostname string
 	// key decrypts the groups' issuers and proxy logins. keyErr is the error from loading it.
 	key    secret.Key
 	keyErr error
@@ -58,37 +60,36 @@ type proxy struct {
 	// changed wakes the loop.
 	changed   chan struct{}
 	publisher *publisher
-	estate    *estate
+	inherited *handover
 	web       *listener
 	state     fleet.ProxyState
 
-	// known holds the routes cached on disk.
-	known map[string]fleet.Route
-	mu    sync.Mutex
+	// routes holds the routes cached on disk.
+	routes map[string]fleet.Route
+	mu     sync.Mutex
 	// groups is sorted by name.
 	groups []*group
-	// filed holds the routes in Consul, or nil before its first response. others holds live peers'
-	// reports.
-	filed  map[string]fleet.Route
-	others []fleet.ProxyReport
+	// consulRoutes holds the routes in Consul, or nil before its first response. peerReports holds live peers' reports.
+	consulRoutes map[string]fleet.Route
+	peerReports  []fleet.ProxyReport
 }
 
-// lookEvery is the main loop's tick interval.
-const lookEvery = 2 * time.Second
+// tickInterval is the main loop's tick interval.
+const tickInterval = 2 * time.Second
 
-// Run serves until ctx is done or o.Replace fires. It returns a file that holds the remaining
-// connections, each at a command boundary, for the next Run. Closing the file closes them. Because
-// clients are waiting, Run does not wait for its goroutines, which may be blocked on an
-// unresponsive server.
+// Run serves until ctx is done or o.Replace fires. It returns a file that holds the remaining connections, each at a
+// command boundary, for the next Run. Closing the file closes them. Because clients are waiting, Run does not wait for
+// its goroutines, which may be blocked on an unresponsive server.
 func Run(ctx context.Context, o Options) (*os.File, error) {
-	p := &proxy{Options: o, keys: fleet.KeysOf(o.Config.Fleet), started: time.Now(), changed: make(chan struct{}, 1), state: fleet.ProxyServing}
-	p.machine, _ = os.Hostname()
+	p := &proxy{Options: o, keys: fleet.KeysOf(o.Config.Fleet), started: time.Now(), changed: make(chan struct{}, 1),
+		state: fleet.ProxyServing}
+	p.hostname, _ = os.Hostname()
 	p.key, p.keyErr = loadKey(o.Config.KeyFile)
-	p.TLS, p.estate = cmp.Or(o.TLS, &TLSHandover{}), inherit(o.Inherited, o.Log)
-	p.estate.states, p.TLS.states = p.TLS.states, nil
-	defer p.estate.close()
+	p.TLS, p.inherited = cmp.Or(o.TLS, &TLSHandover{}), receiveHandover(o.Inherited, o.Log)
+	p.inherited.tlsConns, p.TLS.tlsConns = p.TLS.tlsConns, nil
+	defer p.inherited.close()
 	access := o.Config.Consul.Options()
-	access.AnyServer, access.OnError = true, consul.Once(p.tellOfConsul)
+	access.AnyServer, access.OnError = true, consul.Once(p.logConsulError)
 	var err error
 	if p.client, err = consul.New(access); err != nil {
 		return nil, err
@@ -100,19 +101,20 @@ func Run(ctx context.Context, o Options) (*os.File, error) {
 	if err := p.serveHTTP(); err != nil {
 		return nil, err
 	}
-	p.known, p.publisher = p.readRoutes(), newPublisher(p)
-	p.arrange(serving)
-	p.publisher.tell("", "proxy "+o.Config.Name+" started, version "+o.Version, p.estate.taken())
-	p.estate.close()
+	p.routes, p.publisher = p.readRoutes(), newPublisher(p)
+	p.reconcile(serving)
+	p.publisher.addEvent("", "proxy "+o.Config.Name+" started, version "+o.Version, p.inherited.summary())
+	p.inherited.close()
 	go p.publisher.run(serving)
-	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.takeRoutes, p.keys.Routes()) }() // returns only when canceled
-	go func() { _ = p.client.WatchPrefix(serving, p.keys.Proxies(), p.takeReports, p.keys.Proxies()) }()
+	// returns only when canceled
+	go func() { _ = p.client.WatchPrefix(serving, p.keys.Routes(), p.receiveRoutes, p.keys.Routes()) }()
+	go func() { _ = p.client.WatchPrefix(serving, p.keys.Proxies(), p.receiveReports, p.keys.Proxies()) }()
 	p.notify.Ready()
 	replaced := p.loop(ctx, serving)
 	if !replaced {
-		p.leave(serving)
+		p.shutDown(serving)
 	}
-	return p.bequeath(replaced && p.TLS.Enabled)
+	return p.handOver(replaced && p.TLS.Enabled)
 }
 
 // Check returns the startup errors in c that can be detected from another process.
@@ -125,7 +127,7 @@ func Check(c specfile.ProxyConfig) error {
 }
 
 func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -135,13 +137,13 @@ func (p *proxy) loop(ctx, serving context.Context) (replaced bool) {
 			return true
 		case <-tick.C:
 			for _, g := range p.groups {
-				g.tellOfErrors() // a stuck relay blocks here, which trips the watchdog
-				g.tellOfMove()
+				g.reportErrors() // a stuck relay blocks here, which trips the watchdog
+				g.reportMasterChange()
 			}
 			p.notify.Alive()
 		case <-p.changed:
 		}
-		p.arrange(serving)
+		p.reconcile(serving)
 	}
 }
 
@@ -152,31 +154,30 @@ func (p *proxy) wake() {
 	}
 }
 
-func (p *proxy) tellOfConsul(what string, err error) {
+func (p *proxy) logConsulError(what string, err error) {
 	switch {
 	case err == nil:
 		p.Log.Infof("%s works again", what)
 	case errors.Is(err, consul.ErrDenied):
 		p.Log.WithError(err).Errorf("the proxy's Consul token lacks a permission; run redfleet proxy policy %s to see the required rules", p.Config.Name)
-	case errors.Is(err, errTaken):
+	case errors.Is(err, errNameTaken):
 		p.Log.WithError(err).Error("the proxy is serving, but is not registered in Consul")
 	default:
 		p.Log.WithError(err).Warn("cannot reach Consul; the proxy keeps serving its known groups")
 	}
 }
 
-// leave deregisters the proxy from Consul and redirects the clients that support it to other
-// proxies.
-func (p *proxy) leave(ctx context.Context) {
+// shutDown deregisters the proxy from Consul and redirects the clients that support it to other proxies.
+func (p *proxy) shutDown(ctx context.Context) {
 	p.notify.Stopping()
 	p.state = fleet.ProxyLeaving
-	p.publisher.show(p.report())
+	p.publisher.setReport(p.report())
 	var all sync.WaitGroup
 	for _, g := range p.groups {
-		all.Go(func() { g.relay.Leave(p.answering(ctx, p.peers(g.route.Group)), p.Config.Notice.Std()) })
+		all.Go(func() { g.relay.RedirectClients(p.reachablePeers(ctx, p.peers(g.route.Group)), p.Config.Notice.Std()) })
 	}
 	all.Wait()
 	p.state = fleet.ProxyStopped
-	p.publisher.tell("", "proxy "+p.Config.Name+" stopped", "shutdown requested")
-	p.publisher.show(p.report())
+	p.publisher.addEvent("", "proxy "+p.Config.Name+" stopped", "shutdown requested")
+	p.publisher.setReport(p.report())
 }

@@ -117,7 +117,7 @@ func (s site) await(name, want string) {
 	})
 }
 
-func TestALifeOfAProxy(t *testing.T) {
+func TestProxyLifecycle(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	config := s.config("p1")
@@ -167,11 +167,11 @@ func TestALifeOfAProxy(t *testing.T) {
 		saved = append(saved, e.Value...)
 	}
 	if all := string(saved); strings.Contains(all, proxytest.Password) || !strings.Contains(all, "connections taken over from the previous run: 30") {
-		t.Errorf("the password is written down, or no event tells of the connections: %s", all)
+		t.Errorf("the password was stored, or no event reports the connections: %s", all)
 	}
 }
 
-func TestClientsAreSentToAnotherProxy(t *testing.T) {
+func TestShutdownRedirectsClients(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	first, second, local := s.config("p1"), s.config("p2"), s.config("a-local-one")
@@ -195,7 +195,7 @@ func TestClientsAreSentToAnotherProxy(t *testing.T) {
 	s.await("p1", "stopped")
 }
 
-func TestWhatKeepsAProxyFromServing(t *testing.T) {
+func TestReasonsForNotServing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	config := s.config("p1")
@@ -217,9 +217,8 @@ func TestWhatKeepsAProxyFromServing(t *testing.T) {
 	}
 }
 
-// TestTwoOfOneName checks that a second proxy with the same name serves without touching the first
-// one's report.
-func TestTwoOfOneName(t *testing.T) {
+// TestDuplicateProxyName checks that a second proxy with the same name serves without touching the first one's report.
+func TestDuplicateProxyName(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	first, second := s.config("p1"), s.config("p1")

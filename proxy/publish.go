@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,60 +21,61 @@ import (
 const (
 	// sessionTTL is the TTL of the report's session. Consul may take twice as long to expire it.
 	sessionTTL = 15 * time.Second
-	// gather is the delay that batches related changes into one report.
-	gather = 50 * time.Millisecond
-	// lastWordsIn is how long shutdown waits for Consul.
-	lastWordsIn = 2 * time.Second
+	// batchDelay batches related changes into one report.
+	batchDelay = 50 * time.Millisecond
+	// shutdownTimeout is how long shutdown waits for Consul.
+	shutdownTimeout = 2 * time.Second
 	// Queue limits while Consul is unreachable. Both queues fit in one transaction.
-	mostEvents, mostTraces = 20, 40
+	maxEvents, maxTraces = 20, 40
 )
 
-// publisher writes the proxy's report, services and events in the background, so that a Consul
-// outage blocks nothing.
+// publisher writes the proxy's report, services and events in the background, so that a Consul outage blocks nothing.
 type publisher struct {
 	p    *proxy
 	wake chan struct{}
 	// finishing requests the final round, and done is closed after it.
 	finishing, done chan struct{}
-	fault           func(what string, err error)
+	logResult       func(what string, err error)
 
 	mu             sync.Mutex
 	report         fleet.ProxyReport
 	events, traces []fleet.Event
-	// seen is the report observed in Consul since the last round, or nil.
-	seen []byte
+	// observed is the report observed in Consul since the last round, or nil.
+	observed []byte
 
 	session string
 	written []byte
-	// renewed and compared are the times of the last session renewal and service comparison.
-	renewed, compared time.Time
-	registered        map[string]consul.Service
+	// renewedAt and comparedAt are the times of the last session renewal and service comparison.
+	renewedAt, comparedAt time.Time
+	registered            map[string]consul.Service
 }
 
 func newPublisher(p *proxy) *publisher {
-	return &publisher{p: p, wake: make(chan struct{}, 1), finishing: make(chan struct{}), done: make(chan struct{}), fault: consul.Once(p.tellOfConsul)}
+	return &publisher{p: p, wake: make(chan struct{}, 1), finishing: make(chan struct{}), done: make(chan struct{}),
+		logResult: consul.Once(p.logConsulError)}
 }
 
-func (u *publisher) show(r fleet.ProxyReport) { u.note(func() { u.report = r }) }
+func (u *publisher) setReport(r fleet.ProxyReport) { u.update(func() { u.report = r }) }
 
-// see records the report found in Consul. A timed-out write can overwrite a newer one.
-func (u *publisher) see(value []byte) { u.note(func() { u.seen = value }) }
+// observeReport records the report found in Consul. A timed-out write can overwrite a newer one.
+func (u *publisher) observeReport(value []byte) { u.update(func() { u.observed = value }) }
 
-func (u *publisher) tell(group, what, why string) {
+func (u *publisher) addEvent(group, what, why string) {
 	u.p.Log.WithField("why", why).Info(what)
-	u.note(func() {
-		u.events = append(u.events[max(0, len(u.events)-mostEvents):], fleet.Event{At: time.Now(), Who: "proxy " + u.p.Config.Name, Group: group, What: what, Why: why})
+	u.update(func() {
+		u.events = append(u.events[max(0, len(u.events)-maxEvents):],
+			fleet.Event{At: time.Now(), Who: "proxy " + u.p.Config.Name, Group: group, What: what, Why: why})
 	})
 }
 
-// trace queues an event for replay.
-func (u *publisher) trace(e fleet.Event) {
+// addTrace queues an event for `redfleet replay`.
+func (u *publisher) addTrace(e fleet.Event) {
 	e.Who = "proxy " + u.p.Config.Name
 	u.p.Log.WithField("group", e.Group).WithField("why", e.Why).Info(e.What)
-	u.note(func() { u.traces = append(u.traces[max(0, len(u.traces)-mostTraces):], e) })
+	u.update(func() { u.traces = append(u.traces[max(0, len(u.traces)-maxTraces):], e) })
 }
 
-func (u *publisher) note(edit func()) {
+func (u *publisher) update(edit func()) {
 	u.mu.Lock()
 	edit()
 	u.mu.Unlock()
@@ -88,7 +91,7 @@ func (u *publisher) finish() {
 	if u.p.state == fleet.ProxyStopped {
 		select {
 		case <-u.done:
-		case <-time.After(cmp.Or(u.p.Timeout, lastWordsIn)):
+		case <-time.After(cmp.Or(u.p.Timeout, shutdownTimeout)):
 		}
 	}
 }
@@ -98,50 +101,49 @@ func (u *publisher) run(ctx context.Context) {
 	for last := false; !last && ctx.Err() == nil; {
 		select {
 		case <-u.wake: // the proxy's loop wakes it every few seconds
-			time.Sleep(gather)
+			time.Sleep(batchDelay)
 		case <-u.finishing:
 			last = true
 		}
-		if err := u.round(ctx); ctx.Err() == nil {
-			u.fault("registering the proxy in Consul", err)
+		if err := u.publish(ctx); ctx.Err() == nil {
+			u.logResult("registering the proxy in Consul", err)
 		}
 	}
 }
 
-func (u *publisher) round(ctx context.Context) error {
+func (u *publisher) publish(ctx context.Context) error {
 	u.mu.Lock()
 	report := u.report
-	if u.seen != nil && !bytes.Equal(u.seen, u.written) {
+	if u.observed != nil && !bytes.Equal(u.observed, u.written) {
 		u.written = nil
 	}
-	u.seen = nil
+	u.observed = nil
 	u.mu.Unlock()
-	if err := u.hold(ctx, report); err != nil {
-		u.compared = time.Time{}
+	if err := u.writeReport(ctx, report); err != nil {
+		u.comparedAt = time.Time{}
 		return err
 	}
-	err := errors.Join(u.register(ctx, report), u.record(ctx))
+	err := errors.Join(u.syncServices(ctx, report), u.writeEvents(ctx))
 	if report.State == fleet.ProxyStopped && u.session != "" {
 		err, u.session = errors.Join(err, u.p.client.DestroySession(ctx, u.session)), ""
 	}
 	return err
 }
 
-// hold writes the report under a session, which reserves the proxy's name and shows that it is
-// alive.
-func (u *publisher) hold(ctx context.Context, report fleet.ProxyReport) error {
+// writeReport writes the report under a session, which reserves the proxy's name and shows that it is alive.
+func (u *publisher) writeReport(ctx context.Context, report fleet.ProxyReport) error {
 	client, key := u.p.client, u.p.keys.Proxy(report.Name)
-	if u.session != "" && time.Since(u.renewed) >= sessionTTL/3 {
+	if u.session != "" && time.Since(u.renewedAt) >= sessionTTL/3 {
 		err := client.RenewSession(ctx, u.session)
 		if errors.Is(err, consul.ErrSessionGone) {
 			u.session = ""
 		} else if err != nil {
 			return err
 		}
-		u.renewed = time.Now()
+		u.renewedAt = time.Now()
 	}
 	if u.session == "" {
-		if err := u.begin(ctx, report); err != nil {
+		if err := u.openSession(ctx, report); err != nil {
 			return err
 		}
 	}
@@ -159,27 +161,29 @@ func (u *publisher) hold(ctx context.Context, report fleet.ProxyReport) error {
 	return err
 }
 
-// begin resumes the session of a previous run at this address, or creates one.
-func (u *publisher) begin(ctx context.Context, report fleet.ProxyReport) (err error) {
+// openSession resumes the session of a previous run at this address, or creates one.
+func (u *publisher) openSession(ctx context.Context, report fleet.ProxyReport) (err error) {
 	e, _, err := u.p.client.Get(ctx, u.p.keys.Proxy(report.Name))
-	if u.written, u.compared = nil, (time.Time{}); err != nil {
+	if u.written, u.comparedAt = nil, (time.Time{}); err != nil {
 		return err
 	}
 	if e.Session == "" {
 		u.session, err = u.p.client.CreateSession(ctx, "redfleet proxy "+report.Name, sessionTTL, 1)
-		u.renewed = time.Now()
+		u.renewedAt = time.Now()
 		return err
 	}
-	if other, err := records.Decode[fleet.ProxyReport](e.Key, e.Value); err != nil || other.Address != report.Address || other.Machine != report.Machine {
-		return fmt.Errorf("%w: the proxy at %s on %s is also named %s; rename one of them in proxy.toml", errTaken, other.Address, other.Machine, report.Name)
+	other, err := records.Decode[fleet.ProxyReport](e.Key, e.Value)
+	if err != nil || other.Address != report.Address || other.Machine != report.Machine {
+		return fmt.Errorf("%w: the proxy at %s on %s is also named %s; rename one of them in proxy.toml", errNameTaken,
+			other.Address, other.Machine, report.Name)
 	}
-	u.session, u.renewed = e.Session, time.Time{}
+	u.session, u.renewedAt = e.Session, time.Time{}
 	return nil
 }
 
-var errTaken = errors.New("the name is already in use")
+var errNameTaken = errors.New("the name is already in use")
 
-func (u *publisher) record(ctx context.Context) error {
+func (u *publisher) writeEvents(ctx context.Context) error {
 	u.mu.Lock()
 	events := append(u.events, u.traces...)
 	u.events, u.traces = nil, nil
@@ -197,4 +201,58 @@ func (u *publisher) record(ctx context.Context) error {
 	}
 	_, err := u.p.client.Txn(ctx, ops...) // not retried: the events are also logged
 	return err
+}
+
+// compareInterval is the interval for checking the Consul agent's registrations.
+const compareInterval = time.Minute
+
+// services returns the proxy's catalog entries, one per group and port.
+func (p *proxy) services(r fleet.ProxyReport) map[string]consul.Service {
+	all, name := map[string]consul.Service{}, fleet.ProxyService(p.Config.Fleet)
+	if r.Local || r.State != fleet.ProxyServing {
+		return all
+	}
+	for _, g := range r.Groups {
+		for tag, port := range map[string]int{g.Group: g.Port, g.Group + "-read": g.ReadPort} {
+			if id := name + "-" + r.Name + "-" + tag; port != 0 {
+				all[id] = consul.Service{ID: id, Name: name, Tags: []string{tag}, Addr: fleet.Addr{Host: r.Address, Port: port},
+					Meta: map[string]string{"fleet": p.Config.Fleet, "proxy": r.Name, "ready": ReadyURL(p.Config)},
+					Check: &consul.Check{HTTP: ReadyURL(p.Config) + "/" + g.Group, Interval: 2 * time.Second, Timeout: time.Second,
+						FailuresBeforeCritical: 2, Status: "passing"}}
+			}
+		}
+	}
+	return all
+}
+
+// syncServices reconciles the Consul agent's services, including lost ones and those left by a previous run.
+func (u *publisher) syncServices(ctx context.Context, r fleet.ProxyReport) (err error) {
+	client, wanted := u.p.client, u.p.services(r)
+	if time.Since(u.comparedAt) >= compareInterval {
+		if u.registered, err = client.AgentServices(ctx); err != nil {
+			return err
+		}
+		maps.DeleteFunc(u.registered, func(_ string, s consul.Service) bool {
+			return s.Meta["fleet"] != u.p.Config.Fleet || s.Meta["proxy"] != r.Name
+		})
+		u.comparedAt = time.Now()
+	}
+	for _, id := range slices.Sorted(maps.Keys(u.registered)) {
+		if _, ok := wanted[id]; !ok {
+			if err := client.Deregister(ctx, id); err != nil {
+				return err
+			}
+			delete(u.registered, id)
+		}
+	}
+	for id, s := range wanted {
+		if has := u.registered[id]; has.Addr != s.Addr || has.Meta["ready"] != s.Meta["ready"] {
+			s.Renewed = time.Now()
+			if err := client.Register(ctx, s); err != nil {
+				return err
+			}
+			u.registered[id] = s
+		}
+	}
+	return nil
 }

@@ -15,9 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/waittest"
 )
 
-// TestReportThatCameLate covers a write that times out in a partition and reaches Consul after a
-// newer one.
-func TestReportThatCameLate(t *testing.T) {
+// TestLateReportIsOverwritten covers a write that times out in a partition and reaches Consul after a newer one.
+func TestLateReportIsOverwritten(t *testing.T) {
 	stand := devconsul.New(devconsul.Options{})
 	server := httptest.NewServer(stand.Handler())
 	defer server.Close()

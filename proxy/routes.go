@@ -20,8 +20,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// saved is the file from which a proxy starts without Consul.
-type saved struct {
+// routeCache is the file from which a proxy starts without Consul.
+type routeCache struct {
 	Format int                    `json:"format"`
 	Fleet  string                 `json:"fleet"`
 	Routes map[string]fleet.Route `json:"routes"`
@@ -33,22 +33,22 @@ func (p *proxy) readRoutes() map[string]fleet.Route {
 	routes := map[string]fleet.Route{}
 	data, err := os.ReadFile(p.routesFile())
 	if err == nil {
-		var s saved
-		if s, err = records.Decode[saved](p.routesFile(), data); s.Fleet == p.Config.Fleet {
+		var s routeCache
+		if s, err = records.Decode[routeCache](p.routesFile(), data); s.Fleet == p.Config.Fleet {
 			maps.Copy(routes, s.Routes)
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		p.Log.WithError(err).Warn("cannot read the saved routes; waiting for Consul")
 	}
-	for _, g := range p.estate.Groups {
+	for _, g := range p.inherited.Groups {
 		routes[g.Route.Group] = g.Route
 	}
 	return routes
 }
 
 func (p *proxy) saveRoutes() {
-	data, err := json.Marshal(saved{fleet.Format, p.Config.Fleet, p.known})
+	data, err := json.Marshal(routeCache{fleet.Format, p.Config.Fleet, p.routes})
 	if err == nil {
 		err = errors.Join(os.MkdirAll(p.Config.StateDir, 0o700), renameio.WriteFile(p.routesFile(), data, 0o600))
 	}
@@ -57,89 +57,92 @@ func (p *proxy) saveRoutes() {
 	}
 }
 
-func (p *proxy) takeRoutes(entries []consul.Entry) {
-	filed := map[string]fleet.Route{}
+func (p *proxy) receiveRoutes(entries []consul.Entry) {
+	stored := map[string]fleet.Route{}
 	for _, e := range entries {
 		route, err := records.Decode[fleet.Route](e.Key, e.Value)
 		if err != nil {
 			p.Log.WithError(err).Warn("ignoring an unreadable route")
 		} else if route.Group == fleet.Base(e.Key) {
-			filed[route.Group] = route
+			stored[route.Group] = route
 		}
 	}
 	p.mu.Lock()
-	p.filed = filed
+	p.consulRoutes = stored
 	p.mu.Unlock()
 	p.wake()
 }
 
-// goneAfter is how long a group missing from Consul must have no master before it is dropped.
+// removeAfter is how long a group missing from Consul must have no master before it is dropped.
 // Missing records alone never mean removal.
-const goneAfter = time.Minute
+const removeAfter = time.Minute
 
-// Updated returns the route to use when Consul has route and the proxy had was. It keeps a later TLS stage, and the
-// certificates and logins that route lacks.
-func Updated(was, route fleet.Route) fleet.Route {
+// Updated returns the route to use, given the cached one and the one in Consul. It keeps a later TLS stage from the
+// cache, and the certificates and logins that Consul lacks.
+func Updated(cached, route fleet.Route) fleet.Route {
 	switch {
-	case was.GroupID != route.GroupID:
+	case cached.GroupID != route.GroupID:
 		return route
-	case route.TLS.Step < was.TLS.Step: // Consul was restored, or the leader predates TLS support
-		route.TLS, route.Certificates = was.TLS, was.Certificates
+	case route.TLS.Step < cached.TLS.Step: // Consul was restored, or the leader predates TLS support
+		route.TLS, route.Certificates = cached.TLS, cached.Certificates
 	case route.TLS.Certified() && route.Certificates == nil: // the coordinator lacks the fleet key
-		route.Certificates = was.Certificates
+		route.Certificates = cached.Certificates
 	}
 	if route.OwnUsers && route.Logins == nil { // as above
-		route.Logins = was.Logins
+		route.Logins = cached.Logins
 	}
 	return route
 }
 
-// learn merges the routes from Consul into the cache.
-func (p *proxy) learn(filed map[string]fleet.Route) {
-	known := maps.Clone(p.known)
-	for name, route := range filed {
+// mergeRoutes merges the routes from Consul into the cache.
+func (p *proxy) mergeRoutes(stored map[string]fleet.Route) {
+	known := maps.Clone(p.routes)
+	for name, route := range stored {
 		known[name] = Updated(known[name], route)
 	}
 	for _, g := range p.groups {
-		if _, there := filed[g.route.Group]; there {
+		if _, there := stored[g.route.Group]; there {
 			continue
 		}
-		succeeded := slices.ContainsFunc(slices.Collect(maps.Values(filed)), func(r fleet.Route) bool { return r.Port == g.route.Port })
-		if astray := g.astrayFor(); astray >= goneAfter || astray > 0 && succeeded {
+		portReused := slices.ContainsFunc(slices.Collect(maps.Values(stored)),
+			func(r fleet.Route) bool { return r.Port == g.route.Port })
+		if unrouted := g.unroutedFor(); unrouted >= removeAfter || unrouted > 0 && portReused {
 			delete(known, g.route.Group)
 		}
 	}
-	if !reflect.DeepEqual(known, p.known) {
-		p.known = known
+	if !reflect.DeepEqual(known, p.routes) {
+		p.routes = known
 		p.saveRoutes()
 	}
 }
 
-// arrange starts and stops groups to match the known routes and the configuration.
-func (p *proxy) arrange(ctx context.Context) {
+// reconcile starts and stops groups to match the known routes and the configuration.
+func (p *proxy) reconcile(ctx context.Context) {
 	p.mu.Lock()
-	filed := p.filed
+	stored := p.consulRoutes
 	p.mu.Unlock()
-	if filed != nil {
-		p.learn(filed)
+	if stored != nil {
+		p.mergeRoutes(stored)
 	}
 	running := map[string]*group{}
 	for _, g := range p.groups {
-		if route, ok := p.known[g.route.Group]; ok && route.GroupID == g.route.GroupID && (route.Topology == fleet.Cluster) == g.relay.Cluster {
+		if route, ok := p.routes[g.route.Group]; ok && route.GroupID == g.route.GroupID &&
+			(route.Topology == fleet.Cluster) == g.relay.Cluster {
 			running[route.Group] = g
 		} else {
 			g.Log.Info("the group was removed; disconnecting its clients")
-			g.end()
+			g.close()
 		}
 	}
 	var groups []*group
-	for _, route := range slices.SortedFunc(maps.Values(p.known), func(a, b fleet.Route) int { return strings.Compare(a.Group, b.Group) }) {
+	for _, route := range slices.SortedFunc(maps.Values(p.routes),
+		func(a, b fleet.Route) int { return strings.Compare(a.Group, b.Group) }) {
 		g := running[route.Group]
 		if g == nil && (len(p.Config.Groups) == 0 || slices.Contains(p.Config.Groups, route.Group)) {
-			g = p.begin(ctx, route)
+			g = p.startGroup(ctx, route)
 		}
 		if g != nil {
-			g.arrange(route)
+			g.reconcile(route)
 			groups = append(groups, g)
 		}
 	}
@@ -147,6 +150,6 @@ func (p *proxy) arrange(ctx context.Context) {
 	p.groups = groups
 	p.mu.Unlock()
 	report := p.report()
-	p.publisher.show(report)
+	p.publisher.setReport(report)
 	p.notify.Status(statusLine(report))
 }

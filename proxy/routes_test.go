@@ -6,21 +6,21 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-func TestARouteFromBeforeKeepsItsTLS(t *testing.T) {
+func TestOlderRouteKeepsTLS(t *testing.T) {
 	on, off := fleet.Way{Stage: fleet.TLSOn, Step: 5}, fleet.Way{Stage: fleet.TLSOff, Step: 10}
 	for name, tc := range map[string]struct {
-		id          string
-		filed, want fleet.Way
+		id           string
+		stored, want fleet.Way
 	}{
 		"an older coordinator's": {"a", fleet.Way{}, on},
 		"from a snapshot":        {"a", fleet.Way{Stage: fleet.TLSPrepared, Step: 1}, on},
 		"the way back":           {"a", off, off},
 		"another group":          {id: "b"},
 	} {
-		p := &proxy{known: map[string]fleet.Route{"main": {GroupID: "a", TLS: on, Certificates: &fleet.Certificates{}}}}
+		p := &proxy{routes: map[string]fleet.Route{"main": {GroupID: "a", TLS: on, Certificates: &fleet.Certificates{}}}}
 		p.Config.StateDir = t.TempDir()
-		p.learn(map[string]fleet.Route{"main": {GroupID: tc.id, Port: 7, TLS: tc.filed}})
-		if got := p.known["main"]; got.TLS != tc.want || got.Port != 7 || (got.Certificates != nil) != tc.want.Certified() {
+		p.mergeRoutes(map[string]fleet.Route{"main": {GroupID: tc.id, Port: 7, TLS: tc.stored}})
+		if got := p.routes["main"]; got.TLS != tc.want || got.Port != 7 || (got.Certificates != nil) != tc.want.Certified() {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

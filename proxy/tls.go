@@ -14,13 +14,12 @@ import (
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
-// certify applies a route's TLS settings to the relay and watcher. If the issuer cannot be
-// decrypted, the previous one keeps signing, but the trust list is updated so that revocations
-// still apply.
-func (g *group) certify(route fleet.Route) {
+// applyTLS applies a route's TLS settings to the relay and watcher. If the issuer cannot be decrypted, the previous one
+// keeps signing, but the trust list is updated so that revocations still apply.
+func (g *group) applyTLS(route fleet.Route) {
 	if route.Certificates != nil && (g.issuer == nil || !reflect.DeepEqual(route.Certificates, g.route.Certificates)) {
 		issuer, err := g.p.issuerOf(route)
-		if g.uncertified = err; err != nil && route.TLS.Certified() {
+		if g.issuerErr = err; err != nil && route.TLS.Certified() {
 			g.Log.WithError(err).Error("cannot issue certificates for the group")
 		} else if err == nil {
 			g.issuer = g.issuer.Follow(issuer)
@@ -34,7 +33,7 @@ func (g *group) certify(route fleet.Route) {
 	}
 	t := relay.TLS{Way: route.TLS, ToServers: g.issuer.ClientConfig(), Only: g.p.Config.TLSOf(g.name) == fleet.TLSOn}
 	if g.issuer != nil {
-		t.ToClients = g.issuer.ServerConfig(g.p.names()...)
+		t.ToClients = g.issuer.ServerConfig(g.p.certificateNames()...)
 	}
 	g.relay.SetTLS(t)
 	g.watcher.SetTLS(t.ToServers)
@@ -47,22 +46,22 @@ func (p *proxy) issuerOf(route fleet.Route) (*pki.Issuer, error) {
 	}
 	issuer, err := pki.Open(key, fleet.Secret{Group: route.Group, TLS: route.Certificates})
 	if errors.Is(err, secret.ErrWrongKey) {
-		err = fmt.Errorf("the proxy key belongs to another fleet or predates a fleet key rotation; %s", makeKey)
+		err = fmt.Errorf("the proxy key belongs to another fleet or predates a fleet key rotation; %s", createKeyHint)
 	}
 	return issuer, err
 }
 
-const makeKey = "create one with redfleet key proxy, and restart the proxy"
+const createKeyHint = "create one with redfleet key proxy, and restart the proxy"
 
 func (p *proxy) keyOf(group string) (secret.Key, error) {
 	if p.keyErr != nil {
-		return secret.Key{}, fmt.Errorf("no proxy key (%w); %s", p.keyErr, makeKey)
+		return secret.Key{}, fmt.Errorf("no proxy key (%w); %s", p.keyErr, createKeyHint)
 	}
 	return p.key.ForProxy(group)
 }
 
-// origins returns the public fleet keys from which the proxy's key for group derives.
-func (p *proxy) origins(group string) []string {
+// keyOrigins returns the public fleet keys from which the proxy's key for group derives.
+func (p *proxy) keyOrigins(group string) []string {
 	if _, err := p.keyOf(group); err != nil {
 		return nil
 	}
@@ -77,15 +76,15 @@ func loadKey(path string) (secret.Key, error) {
 	return key, err
 }
 
-// lacks describes what prevents serving the group's TLS configuration, or returns "".
-func (g *group) lacks() string {
-	unopened := g.uncertified != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn)
+// tlsProblem describes what prevents serving the group's TLS configuration, or returns "".
+func (g *group) tlsProblem() string {
+	unopened := g.issuerErr != nil && (g.route.TLS.Secure() || g.p.Config.TLSOf(g.name) == fleet.TLSOn)
 	switch {
 	case unopened && g.issuer != nil:
-		return "the proxy cannot decrypt the group's issuer, and keeps using the previous one: " + g.uncertified.Error()
+		return "the proxy cannot decrypt the group's issuer, and keeps using the previous one: " + g.issuerErr.Error()
 	case g.issuer != nil:
 	case unopened:
-		return "the group uses TLS, but the proxy has no certificate: " + g.uncertified.Error()
+		return "the group uses TLS, but the proxy has no certificate: " + g.issuerErr.Error()
 	case g.route.TLS.Secure():
 		return "the group uses TLS, but its route has no certificates; see the leader coordinator's log"
 	case g.p.Config.TLSOf(g.name) == fleet.TLSOn:
@@ -94,18 +93,19 @@ func (g *group) lacks() string {
 	return ""
 }
 
-// names returns all names and addresses by which clients may reach the proxy.
-func (p *proxy) names() []string {
+// certificateNames returns all names and addresses by which clients may reach the proxy.
+func (p *proxy) certificateNames() []string {
 	c, service := p.Config, fleet.ProxyService(p.Config.Fleet)+".service.consul"
-	names := slices.Concat(c.Bind, []string{c.Address, c.Hostname, c.OutsideAddress, c.OutsideHostname, c.VirtualAddress, service, "*." + service})
+	names := slices.Concat(c.Bind, []string{c.Address, c.Hostname, c.OutsideAddress, c.OutsideHostname, c.VirtualAddress,
+		service, "*." + service})
 	if c.Local {
 		names = append(names, "localhost")
 	}
 	return names
 }
 
-// https returns the HTTP port's TLS configuration, or nil if HTTPS is off.
-func (p *proxy) https() *tls.Config {
+// httpsConfig returns the HTTP port's TLS configuration, or nil if HTTPS is off.
+func (p *proxy) httpsConfig() *tls.Config {
 	if !p.Config.HTTPS {
 		return nil
 	}
@@ -114,5 +114,5 @@ func (p *proxy) https() *tls.Config {
 			return issuer, nil
 		}
 		return nil, errors.New("none of this proxy's groups uses TLS")
-	}, p.names()...)
+	}, p.certificateNames()...)
 }

@@ -27,7 +27,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func TestARouteThatDoesNotOpenStillRevokes(t *testing.T) {
+func TestUndecryptableRouteStillRevokes(t *testing.T) {
 	log, key, now := logrus.New(), must(secret.GenerateKey()), time.Now()
 	log.SetOutput(io.Discard)
 	ca := must(pki.NewAuthority(key, "shop", now))
@@ -47,18 +47,18 @@ func TestARouteThatDoesNotOpenStillRevokes(t *testing.T) {
 	defer stop()
 	follows := func(c *fleet.Certificates) error {
 		route := fleet.Route{Group: "main", TLS: fleet.Way{Stage: fleet.TLSOn}, Certificates: c}
-		g.certify(route)
+		g.applyTLS(route)
 		g.route = route
 		return g.issuer.ServerConfig().VerifyConnection(tls.ConnectionState{PeerCertificates: must(pki.Parse(client.PEM))})
 	}
-	if err := follows(good); err != nil || g.lacks() != "" {
-		t.Fatalf("%v, %s", err, g.lacks())
+	if err := follows(good); err != nil || g.tlsProblem() != "" {
+		t.Fatalf("%v, %s", err, g.tlsProblem())
 	}
 	var refused *pki.Refusal
-	if err := follows(later); !errors.As(err, &refused) || refused.Reason != pki.Revoked || !strings.Contains(g.lacks(), "redfleet key proxy") {
-		t.Errorf("%v, %s", err, g.lacks())
+	if err := follows(later); !errors.As(err, &refused) || refused.Reason != pki.Revoked || !strings.Contains(g.tlsProblem(), "redfleet key proxy") {
+		t.Errorf("%v, %s", err, g.tlsProblem())
 	}
-	if err := follows(good); err != nil || g.lacks() != "" {
-		t.Errorf("with a route that opens again: %v, %s", err, g.lacks())
+	if err := follows(good); err != nil || g.tlsProblem() != "" {
+		t.Errorf("with a route that can be decrypted again: %v, %s", err, g.tlsProblem())
 	}
 }

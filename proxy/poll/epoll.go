@@ -19,13 +19,13 @@ type Epoll struct {
 	sockets  map[int32]*socket
 	raw      []unix.EpollEvent
 	events   []Event
-	// more holds TLS sockets with buffered input. record is their shared write buffer.
-	more   map[*secured]struct{}
-	record []byte
+	// buffered holds TLS sockets with buffered input. record is their shared write buffer.
+	buffered map[*tlsSocket]struct{}
+	record   []byte
 }
 
-// atOnce limits the kernel events per Wait.
-const atOnce = 256
+// maxEvents limits the kernel events per Wait.
+const maxEvents = 256
 
 // NewEpoll returns an empty poller.
 func NewEpoll() (*Epoll, error) {
@@ -33,7 +33,8 @@ func NewEpoll() (*Epoll, error) {
 	if err != nil {
 		return nil, fmt.Errorf("epoll: %w", err)
 	}
-	p := &Epoll{fd: fd, sockets: map[int32]*socket{}, more: map[*secured]struct{}{}, raw: make([]unix.EpollEvent, atOnce)}
+	p := &Epoll{fd: fd, sockets: map[int32]*socket{}, buffered: map[*tlsSocket]struct{}{},
+		raw: make([]unix.EpollEvent, maxEvents)}
 	if p.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err == nil {
 		err = p.control(unix.EPOLL_CTL_ADD, p.wake, unix.EPOLLIN)
 	}
@@ -65,7 +66,7 @@ func Duplicate(of any) (fd int, err error) {
 // Attach moves conn from Go's poller to p. A *tls.Conn must wrap a Wire.
 func (p *Epoll) Attach(conn net.Conn, h Handler) (Socket, error) {
 	if secure, is := conn.(*tls.Conn); is {
-		return p.attachSecured(secure, h)
+		return p.attachTLS(secure, h)
 	}
 	s, err := p.attach(conn, h)
 	if err != nil {
@@ -91,10 +92,11 @@ func (p *Epoll) attach(conn net.Conn, h Handler) (*socket, error) {
 func (p *Epoll) Wait(d time.Duration) []Event {
 	// Under load an event is ready immediately, so first poll without involving the scheduler. Both
 	// calls fail only with EINTR.
-	ready, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.raw[0])), atOnce, 0, 0, 0)
+	ready, _, _ := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(p.fd), uintptr(unsafe.Pointer(&p.raw[0])), maxEvents,
+		0, 0, 0)
 	n := int(ready)
-	if p.events = p.events[:0]; len(p.more) > 0 {
-		p.unasked()
+	if p.events = p.events[:0]; len(p.buffered) > 0 {
+		p.addBufferedEvents()
 	}
 	if n <= 0 && d > 0 && len(p.events) == 0 {
 		n, _ = unix.EpollWait(p.fd, p.raw, int(d.Milliseconds()))
@@ -107,14 +109,14 @@ func (p *Epoll) Wait(d time.Duration) []Event {
 			continue
 		}
 		broken := e.Events&(unix.EPOLLHUP|unix.EPOLLERR) != 0
-		p.events = append(p.events, Event{Handler: s.handler, Read: e.Events&unix.EPOLLIN != 0, Write: e.Events&unix.EPOLLOUT != 0,
-			Ended: broken || e.Events&unix.EPOLLRDHUP != 0, Broken: broken})
+		p.events = append(p.events, Event{Handler: s.handler, Ended: broken || e.Events&unix.EPOLLRDHUP != 0,
+			Broken: broken, Read: e.Events&unix.EPOLLIN != 0, Write: e.Events&unix.EPOLLOUT != 0})
 	}
 	return p.events
 }
 
-// Wake implements Poller.
-func (p *Epoll) Wake() { _, _ = unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 1}) } // fails only if a wakeup is pending
+// Wake implements Poller. The write fails only if a wakeup is already pending.
+func (p *Epoll) Wake() { _, _ = unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 1}) }
 
 // Close closes the poller but not its sockets.
 func (p *Epoll) Close() { _, _ = unix.Close(p.fd), unix.Close(p.wake) }
@@ -129,7 +131,8 @@ type socket struct {
 
 // transfer reads or writes without blocking, so it can bypass the scheduler.
 func (s *socket) transfer(call uintptr, b []byte, flags uintptr) (int, unix.Errno) {
-	n, _, errno := unix.RawSyscall6(call, uintptr(s.fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), flags|unix.MSG_DONTWAIT, 0, 0)
+	n, _, errno := unix.RawSyscall6(call, uintptr(s.fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)),
+		flags|unix.MSG_DONTWAIT, 0, 0)
 	return int(n), errno
 }
 
@@ -187,8 +190,7 @@ func (s *socket) Abort() {
 	s.Close()
 }
 
-// Detach removes the socket from the poller, which close does not do if another process has it
-// open.
+// Detach removes the socket from the poller, which close does not do if another process has it open.
 func (s *socket) Detach() int {
 	_ = s.poller.control(unix.EPOLL_CTL_DEL, s.fd, 0)
 	delete(s.poller.sockets, int32(s.fd))

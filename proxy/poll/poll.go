@@ -13,8 +13,7 @@ import (
 type Poller interface {
 	// Attach takes ownership of conn, even on error, and enables read events.
 	Attach(conn net.Conn, h Handler) (Socket, error)
-	// Wait blocks until a socket is ready, d elapses or Wake is called. The events are valid until
-	// the next call.
+	// Wait blocks until a socket is ready, d elapses or Wake is called. The events are valid until the next call.
 	Wait(d time.Duration) []Event
 	Wake()
 	Close()

@@ -20,12 +20,12 @@ type Wire struct {
 	out     []byte
 }
 
-// later signals that a read would block. A *tls.Conn survives only temporary errors.
-type later struct{}
+// wouldBlock signals that a read would block. A *tls.Conn survives only temporary errors.
+type wouldBlock struct{}
 
-func (later) Error() string   { return "no data available yet" }
-func (later) Timeout() bool   { return true }
-func (later) Temporary() bool { return true }
+func (wouldBlock) Error() string   { return "no data available yet" }
+func (wouldBlock) Timeout() bool   { return true }
+func (wouldBlock) Temporary() bool { return true }
 
 func (w *Wire) Read(b []byte) (n int, err error) {
 	switch {
@@ -36,10 +36,10 @@ func (w *Wire) Read(b []byte) (n int, err error) {
 	case w.raw == nil:
 		return w.Conn.Read(b)
 	case w.drained:
-		return 0, later{}
+		return 0, wouldBlock{}
 	}
 	if n, err = w.raw.Read(b); n == 0 && err == nil {
-		return 0, later{}
+		return 0, wouldBlock{}
 	}
 	w.drained = n < len(b)
 	return n, err
@@ -62,27 +62,25 @@ func (w *Wire) SetWriteDeadline(t time.Time) error {
 	return w.Conn.SetWriteDeadline(t)
 }
 
-// secured is a Socket with TLS.
-type secured struct {
+// tlsSocket is a Socket with TLS.
+type tlsSocket struct {
 	*socket
 	conn *tls.Conn
 	wire *Wire
-	// held is the plaintext length of the pending record, and unsent its ciphertext bytes not yet
-	// written.
-	held, unsent int
-	// more is true if input may be buffered outside the kernel. err is the read error that follows
-	// it.
-	more, reads bool
-	err         error
+	// recordSize is the plaintext length of the pending record, and unsent its ciphertext bytes not yet written.
+	recordSize, unsent int
+	// buffered is true if input may be buffered outside the kernel. err is the read error that follows it.
+	buffered, reads bool
+	err             error
 }
 
-// Secure reports whether s uses TLS, whose state cannot move to another process.
-func Secure(s Socket) bool { _, is := s.(*secured); return is }
+// IsTLS reports whether s uses TLS, whose state cannot move to another process.
+func IsTLS(s Socket) bool { _, is := s.(*tlsSocket); return is }
 
-// TLSState returns the TLS connection of a socket, for Resume in the same process. It is nil for a plaintext socket, and
-// while a record is only partly written.
+// TLSState returns the TLS connection of a socket, for Resume in the same process. It is nil for a plaintext socket,
+// and while a record is only partly written.
 func TLSState(s Socket) *tls.Conn {
-	if s, is := s.(*secured); is && s.held == 0 && s.err == nil {
+	if s, is := s.(*tlsSocket); is && s.recordSize == 0 && s.err == nil {
 		return s.conn
 	}
 	return nil
@@ -98,7 +96,7 @@ func Resume(state *tls.Conn, socket net.Conn) net.Conn {
 	return state
 }
 
-func (p *Epoll) attachSecured(conn *tls.Conn, h Handler) (Socket, error) {
+func (p *Epoll) attachTLS(conn *tls.Conn, h Handler) (Socket, error) {
 	wire, ok := conn.NetConn().(*Wire)
 	if !ok {
 		return nil, errors.Join(errors.New("the TLS connection does not wrap a Wire"), conn.Close())
@@ -108,61 +106,61 @@ func (p *Epoll) attachSecured(conn *tls.Conn, h Handler) (Socket, error) {
 		return nil, err
 	}
 	wire.raw = raw
-	s := &secured{socket: raw, conn: conn, wire: wire, reads: true}
-	s.setMore(true) // the first command may have arrived with the handshake
+	s := &tlsSocket{socket: raw, conn: conn, wire: wire, reads: true}
+	s.setBuffered(true) // the first command may have arrived with the handshake
 	return s, nil
 }
 
-func (s *secured) setMore(more bool) {
-	if more == s.more {
+func (s *tlsSocket) setBuffered(more bool) {
+	if more == s.buffered {
 		return
 	}
-	if s.more = more; more {
-		s.poller.more[s] = struct{}{}
+	if s.buffered = more; more {
+		s.poller.buffered[s] = struct{}{}
 	} else {
-		delete(s.poller.more, s)
+		delete(s.poller.buffered, s)
 	}
 }
 
-// unasked adds events for buffered TLS input, which epoll cannot see.
-func (p *Epoll) unasked() {
-	for s := range p.more {
+// addBufferedEvents adds events for buffered TLS input, which epoll cannot see.
+func (p *Epoll) addBufferedEvents() {
+	for s := range p.buffered {
 		if s.reads || s.err != nil {
 			p.events = append(p.events, Event{Handler: s.handler, Read: true, Ended: s.err != nil})
 		}
 	}
 }
 
-func (s *secured) Read(b []byte) (n int, _ error) {
+func (s *tlsSocket) Read(b []byte) (n int, _ error) {
 	for s.wire.drained = false; n < len(b) && s.err == nil; {
 		got, err := s.conn.Read(b[n:])
-		if n += got; err == (later{}) { //nolint:errorlint // returned unwrapped, on every read
+		if n += got; err == (wouldBlock{}) { //nolint:errorlint // returned unwrapped, on every read
 			break
 		}
 		s.err = err
 	}
-	if len(s.wire.out) > s.unsent+mostRecord { // the peer requests key updates without reading the replies
+	if len(s.wire.out) > s.unsent+maxRecordSize { // the peer requests key updates without reading the replies
 		s.err = errors.New("the peer is not reading")
 	}
-	if s.setMore(n == len(b) || n > 0 && s.err != nil); n > 0 || s.err == nil {
+	if s.setBuffered(n == len(b) || n > 0 && s.err != nil); n > 0 || s.err == nil {
 		return n, nil
 	}
 	s.ended = true
 	return 0, s.err
 }
 
-// mostRecord is the maximum plaintext size of a TLS record.
-const mostRecord = 16 << 10
+// maxRecordSize is the maximum plaintext size of a TLS record.
+const maxRecordSize = 16 << 10
 
 // Write counts only records that the kernel accepted completely. The peer cannot decrypt a partial
 // record, so uncounted bytes were not executed. The next call must begin with those bytes.
-func (s *secured) Write(b []byte) (n int, _ error) {
-	for w := s.wire; n < len(b); n, s.held = n+s.held, 0 {
-		if s.held == 0 {
-			s.held = min(len(b)-n, mostRecord)
+func (s *tlsSocket) Write(b []byte) (n int, _ error) {
+	for w := s.wire; n < len(b); n, s.recordSize = n+s.recordSize, 0 {
+		if s.recordSize == 0 {
+			s.recordSize = min(len(b)-n, maxRecordSize)
 			w.out = append(s.poller.record[:0], w.out...)
-			if _, err := s.conn.Write(b[n : n+s.held]); err != nil {
-				s.held, w.out = 0, nil
+			if _, err := s.conn.Write(b[n : n+s.recordSize]); err != nil {
+				s.recordSize, w.out = 0, nil
 				return n, err
 			}
 			s.poller.record, s.unsent = w.out, len(w.out)
@@ -177,17 +175,17 @@ func (s *secured) Write(b []byte) (n int, _ error) {
 	return n, nil
 }
 
-func (s *secured) Want(read, write bool) { s.reads = read; s.socket.Want(read, write) }
+func (s *tlsSocket) Want(read, write bool) { s.reads = read; s.socket.Want(read, write) }
 
 // Close sends close_notify if possible and closes the socket.
-func (s *secured) Close() {
-	if s.held == 0 && s.conn.CloseWrite() == nil {
+func (s *tlsSocket) Close() {
+	if s.recordSize == 0 && s.conn.CloseWrite() == nil {
 		_, _ = s.socket.Write(s.wire.out)
 	}
-	s.setMore(false)
+	s.setBuffered(false)
 	s.socket.Close()
 }
 
-func (s *secured) Detach() int { s.setMore(false); return s.socket.Detach() }
+func (s *tlsSocket) Detach() int { s.setBuffered(false); return s.socket.Detach() }
 
-func (s *secured) Abort() { s.setMore(false); s.socket.Abort() }
+func (s *tlsSocket) Abort() { s.setBuffered(false); s.socket.Abort() }

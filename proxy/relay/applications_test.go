@@ -20,7 +20,7 @@ import (
 // closeInDoubt starts a new relay with in_doubt = "close".
 func (r *rig) closeInDoubt() {
 	r.Relay = proxytest.Run(r.t, relay.Options{Watcher: r, CloseInDoubt: true})
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 }
 
 // useProxyUser makes the relay log in as the proxy user, without the group password.
@@ -33,13 +33,13 @@ func (r *rig) useProxyUser(topology fleet.Topology, servers ...proxytest.Server)
 	for _, s := range servers {
 		s.Do(command...)
 	}
-	r.route.Password, r.route.Own = "", password
-	r.Follow(r.route)
+	r.route.Password, r.route.ProxyPassword = "", password
+	r.SetRoute(r.route)
 }
 
-// TestACrashClosesClientsInDoubt checks that earlier replies are delivered before the close, and
+// TestCrashClosesClientsInDoubt checks that earlier replies are delivered before the close, and
 // that no command after the lost one is sent.
-func TestACrashClosesClientsInDoubt(t *testing.T) {
+func TestCrashClosesClientsInDoubt(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	r.closeInDoubt()
@@ -58,7 +58,7 @@ func TestACrashClosesClientsInDoubt(t *testing.T) {
 	multi.Gets("closed")
 
 	r.replica.Do("REPLICAOF", "NO", "ONE")
-	r.lead(r.replica, relay.Open)
+	r.routeTo(r.replica, relay.Open)
 	idle.Want("GET n", "nil")
 	idle.Want("XADD x 1-1 f v", "1-1")
 	reader.Gets("[[x [[1-1 [f v]]]]]")
@@ -67,7 +67,7 @@ func TestACrashClosesClientsInDoubt(t *testing.T) {
 	}
 }
 
-func TestALongOutageClosesClients(t *testing.T) {
+func TestLongOutageClosesClients(t *testing.T) {
 	t.Parallel()
 	const wait = 300 * time.Millisecond
 	r := newRig(t, relay.Limits{})
@@ -75,27 +75,27 @@ func TestALongOutageClosesClients(t *testing.T) {
 		c := r.client()
 		r.SetWait(wait)
 		defer r.SetWait(waittest.Limit)
-		r.lead(r.master, relay.Closed)
+		r.routeTo(r.master, relay.Closed)
 		c.Want(command, "closed")
 	}
 	outage("BRPOP l 0")
 	r.closeInDoubt()
 	outage("INCR n")
 
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	named := r.addUser("app")
 	r.SetWait(wait)
 	r.route.Why = "the proxy has no key"
-	r.SetLockout(relay.Lockout{Why: r.route.Why, Lasting: true})
-	r.lead(r.master, relay.Closed)
+	r.SetLockout(relay.Lockout{Why: r.route.Why, Permanent: true})
+	r.routeTo(r.master, relay.Closed)
 	if got := named.Do("INCR n"); !strings.Contains(got, r.route.Why) {
 		t.Errorf("a user whom the proxy cannot serve got %s", got)
 	}
 }
 
-// TestAReloadCancelsBlockedCommands checks that a reload unblocks commands on TLS links, because
+// TestReloadCancelsBlockedCommands checks that a reload unblocks commands on TLS links, because
 // closing the link could lose an element.
-func TestAReloadCancelsBlockedCommands(t *testing.T) {
+func TestReloadCancelsBlockedCommands(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	r.useProxyUser(fleet.Sentinel, r.master)
@@ -118,8 +118,8 @@ func TestAReloadCancelsBlockedCommands(t *testing.T) {
 	plain.Gets("closed")
 }
 
-// TestWaitOfANamedUser checks that WAIT needs neither the group password nor extra permissions.
-func TestWaitOfANamedUser(t *testing.T) {
+// TestWaitAsNamedUser checks that WAIT needs neither the group password nor extra permissions.
+func TestWaitAsNamedUser(t *testing.T) {
 	t.Parallel()
 	t.Run("sentinel", func(t *testing.T) {
 		t.Parallel()
@@ -160,20 +160,19 @@ func TestWaitOfANamedUser(t *testing.T) {
 	})
 }
 
-// TestARefusedProxyLoginClosesNoClient checks that a client's login depends only on its own
-// password.
-func TestARefusedProxyLoginClosesNoClient(t *testing.T) {
+// TestRefusedProxyLoginKeepsClients checks that a client's login depends only on its own password.
+func TestRefusedProxyLoginKeepsClients(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	waiter, other := r.addUser("app"), r.addUser("app")
 	waiter.Want("SET a 1", "+OK")
 	r.master.Do("CONFIG", "SET", "requirepass", "new")
 	waiter.Send("WAIT 0 0")
-	waittest.For(t, waittest.Limit, "the watcher is told", func() bool { return r.refusals.Load() > 0 })
+	waittest.For(t, waittest.Limit, "the watcher is notified", func() bool { return r.refusals.Load() > 0 })
 	other.Want("GET a", "1")
 }
 
-func TestANamedUserStaysLoggedInAfterARotation(t *testing.T) {
+func TestNamedUserStaysLoggedInAfterRotation(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	early, blocked := r.addUser("app"), r.addUser("app")
@@ -245,7 +244,7 @@ func iterate(t *testing.T, c *proxytest.Client, command string, midway func()) m
 	return seen
 }
 
-func TestScanMissesNothingAcrossASwitchover(t *testing.T) {
+func TestScanMissesNothingAcrossSwitchover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	c := r.client()
@@ -268,7 +267,7 @@ func TestScanMissesNothingAcrossASwitchover(t *testing.T) {
 	}
 	restart := func() {
 		r.route.RunIDs = map[fleet.Addr]string{r.master.Addr: "restarted"}
-		r.lead(r.master, relay.Open)
+		r.routeTo(r.master, relay.Open)
 	}
 	if n := pages(restart); n != undisturbed+4 {
 		t.Errorf("across a restart of the server it took %d pages, not %d", n, undisturbed+4)
@@ -284,7 +283,7 @@ func TestClusterScanRestartsWhenSlotsMove(t *testing.T) {
 	}
 	reorder := func() { // as a new shard with the first slots does
 		r.route.Shards = append([]relay.Shard{r.route.Shards[2]}, r.route.Shards[:2]...)
-		r.Follow(r.route)
+		r.SetRoute(r.route)
 	}
 	if n := len(iterate(t, c, "SCAN", reorder)); n != 900 {
 		t.Errorf("SCAN found %d of 900 keys", n)

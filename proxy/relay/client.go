@@ -8,57 +8,57 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-// replying is the CLIENT REPLY mode.
-type replying uint8
+// replyMode is the CLIENT REPLY mode.
+type replyMode uint8
 
 const (
-	replyOn replying = iota
+	replyOn replyMode = iota
 	replyOff
 	replySkip
 )
 
-// tracking is the CLIENT TRACKING mode.
-type tracking uint8
+// trackingMode is the CLIENT TRACKING mode.
+type trackingMode uint8
 
 const (
-	untracked tracking = iota
-	// tracked is the default mode, broadcast is BCAST, and elsewhere is REDIRECT.
+	untracked trackingMode = iota
+	// tracked is the default mode, broadcast is BCAST, and redirectedTracking is REDIRECT.
 	tracked
 	broadcast
-	elsewhere
+	redirectedTracking
 )
 
-// client handles CLIENT. The subcommands that most libraries send on connect are answered locally.
-func (s *session) client(c call) bool {
+// handleClient handles CLIENT. The subcommands that most libraries send on connect are answered locally.
+func (s *session) handleClient(c call) bool {
 	switch sub, n := c.sub(), len(c.args); {
 	case sub == "setname" && n == 3:
-		if !plainName(string(c.args[2])) {
+		if !validName(string(c.args[2])) {
 			return s.refuse(badName)
 		}
-		s.rename(string(c.args[2]))
-		s.ok()
+		s.setName(string(c.args[2]))
+		s.replyOK()
 	case sub == "getname" && n == 2 && s.Name == "":
-		s.answer(s.Login.Protocol.Null('$'))
+		s.replyLocally(s.Login.Protocol.Null('$'))
 	case sub == "getname" && n == 2:
-		s.answer(resp.AppendBulk(nil, s.Name))
+		s.replyLocally(resp.AppendBulk(nil, s.Name))
 	case sub == "setinfo" && n == 4:
 		return s.setInfo(string(c.args[2]), string(c.args[3]))
 	case sub == "reply" && n == 3:
-		return s.setReplies(strings.ToLower(string(c.args[2])))
+		return s.setReplyMode(strings.ToLower(string(c.args[2])))
 	case sub == "maint_notifications":
-		return s.hearNotifications(c)
+		return s.handleMaintNotifications(c)
 	case sub == "capa" && n > 2: // the proxy never redirects clients
-		s.ok()
+		s.replyOK()
 	case sub == "tracking", sub == "no-evict", sub == "no-touch", sub == "import-source":
 		s.setMode(c)
 	case sub == "caching":
 		command := bytes.Clone(c.raw)
-		s.forward(command, anySlot, own|harmless)
+		s.forward(command, anySlot, dedicated|repeatable)
 		s.Caching = command // resent before the next command, on that command's link
-	case sub == "kill" && n == 4 && word(c.args[2]) == "user":
+	case sub == "kill" && n == 4 && keyword(c.args[2]) == "user":
 		return s.killUser(c)
 	case sub == "id":
-		r := s.forward(c.raw, anySlot, own|harmless)
+		r := s.forward(c.raw, anySlot, dedicated|repeatable)
 		r.finish = func(reply []byte) []byte {
 			if r.link != nil {
 				_, r.link.ID, _ = resp.Head(reply)
@@ -67,28 +67,28 @@ func (s *session) client(c call) bool {
 			return reply
 		}
 	default:
-		return s.passOnOwnLink(c)
+		return s.passOnDedicatedLink(c)
 	}
 	return true
 }
 
 const badName = "ERR Client names cannot contain spaces, newlines or special characters."
 
-func plainName(name string) bool {
+func validName(name string) bool {
 	return !strings.ContainsFunc(name, func(r rune) bool { return r < '!' || r > '~' })
 }
 
-func (s *session) rename(name string) {
+func (s *session) setName(name string) {
 	s.Name = name
-	s.tellAll(resp.Command("CLIENT", "SETNAME", name), nil)
+	s.sendOnLinks(resp.Command("CLIENT", "SETNAME", name), nil)
 }
 
-// tellAll sends a command on the session's dedicated links, skipping but. Links still connecting
-// are set up by dress.
-func (s *session) tellAll(command []byte, but *link) {
+// sendOnLinks sends a command on the session's dedicated links other than except. Links still connecting
+// are set up by replayClientState.
+func (s *session) sendOnLinks(command []byte, except *link) {
 	for _, l := range s.links {
-		if l != but && l.socket != nil {
-			l.tell(command)
+		if l != except && l.socket != nil {
+			l.sendInternal(command)
 		}
 	}
 }
@@ -98,20 +98,20 @@ func (s *session) setInfo(what, value string) bool {
 	switch {
 	case field == nil:
 		return s.refuse("ERR Unrecognized option '" + what + "'")
-	case !plainName(value):
+	case !validName(value):
 		return s.refuse("ERR " + what + " cannot contain spaces, newlines or special characters.")
 	}
 	*field = value
-	s.tellAll(resp.Command("CLIENT", "SETINFO", what, value), nil)
-	s.ok()
+	s.sendOnLinks(resp.Command("CLIENT", "SETINFO", what, value), nil)
+	s.replyOK()
 	return true
 }
 
-func (s *session) setReplies(how string) bool {
+func (s *session) setReplyMode(how string) bool {
 	switch how {
 	case "on":
-		s.Replies, s.mutes = replyOn, false
-		s.ok()
+		s.Replies, s.muteReply = replyOn, false
+		s.replyOK()
 	case "off":
 		s.Replies = replyOff
 	case "skip":
@@ -135,15 +135,15 @@ func (s *session) setMode(c call) {
 	case off:
 		how = untracked
 	case has("redirect"):
-		how = elsewhere
+		how = redirectedTracking
 	case has("bcast"):
 		how = broadcast
 	}
-	if how == elsewhere && s.relay.Cluster {
+	if how == redirectedTracking && s.relay.Cluster {
 		s.refuse("ERR redfleet proxy: tracking cannot be redirected in a cluster, because client IDs are per server; use RESP3")
 		return
 	}
-	r := s.forward(command, anySlot, own|alone|harmless)
+	r := s.forward(command, anySlot, dedicated|exclusive|repeatable)
 	r.finish = func(reply []byte) []byte {
 		if resp.Failed(reply) {
 			return reply
@@ -154,31 +154,32 @@ func (s *session) setMode(c call) {
 		if !off {
 			s.Modes = append(s.Modes, command)
 		}
-		if s.tellAll(command, r.link); sub == "tracking" {
+		if s.sendOnLinks(command, r.link); sub == "tracking" {
 			s.Tracks = how
-			s.miss(how == broadcast && s.relay.Cluster)
+			s.scheduleRestore(how == broadcast && s.relay.Cluster)
 		}
 		return reply
 	}
 }
 
-// dress applies the session's client info and modes to a new link.
-func (s *session) dress(l *link) {
-	for _, said := range [][]string{{"SETNAME", s.Name}, {"SETINFO", "LIB-NAME", s.Library}, {"SETINFO", "LIB-VER", s.LibVersion}} {
-		if said[len(said)-1] != "" {
-			l.tell(resp.Command(append([]string{"CLIENT"}, said...)...))
+// replayClientState applies the session's client info and modes to a new link.
+func (s *session) replayClientState(l *link) {
+	for _, args := range [][]string{{"SETNAME", s.Name}, {"SETINFO", "LIB-NAME", s.Library},
+		{"SETINFO", "LIB-VER", s.LibVersion}} {
+		if args[len(args)-1] != "" {
+			l.sendInternal(resp.Command(append([]string{"CLIENT"}, args...)...))
 		}
 	}
 	for _, mode := range s.Modes {
-		l.insist(mode)
+		l.sendRequired(mode)
 	}
 	if s.Tracks == broadcast { // invalidations were missed while there was no link
-		l.tail.finish = after(l.tail.finish, s.invalidate)
+		l.tail.finish = chainFinish(l.tail.finish, s.invalidate)
 	}
 }
 
-// after returns a callback for an internal request that calls finish, then more.
-func after(finish func([]byte) []byte, more func()) func([]byte) []byte {
+// chainFinish returns a callback for an internal request that calls finish, then more.
+func chainFinish(finish func([]byte) []byte, more func()) func([]byte) []byte {
 	return func(reply []byte) []byte {
 		if finish != nil {
 			finish(reply)
@@ -192,6 +193,6 @@ func after(finish func([]byte) []byte, more func()) func([]byte) []byte {
 func (s *session) invalidate() {
 	if s.Tracks != untracked && s.Login.Protocol == resp.V3 {
 		s.push([]byte(">2\r\n$10\r\ninvalidate\r\n_\r\n"))
-		s.stir()
+		s.markDirty()
 	}
 }

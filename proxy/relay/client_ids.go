@@ -27,12 +27,13 @@ func affectsOtherClients(c call) bool {
 	return false
 }
 
-// passOnOwnLink sends a command about connections or running scripts, in a cluster to each server that it concerns.
-func (s *session) passOnOwnLink(c call) bool {
+// passOnDedicatedLink sends a command about connections or running scripts, in a cluster to each server that it
+// concerns.
+func (s *session) passOnDedicatedLink(c call) bool {
 	if s.relay.Cluster && affectsOtherClients(c) {
-		return s.pass(c)
+		return s.passThrough(c)
 	}
-	s.forward(c.raw, anySlot, own|alone)
+	s.forward(c.raw, anySlot, dedicated|exclusive)
 	return true
 }
 
@@ -42,27 +43,26 @@ func (s *session) translateIDs(c call, r *request) {
 	args, isID := slices.Clone(c.args), c.sub() == "unblock"
 	for i := 2; i < len(args); i++ {
 		if id, err := strconv.Atoi(string(args[i])); err != nil {
-			isID = word(args[i]) == "id" || word(args[i]) == "not-id"
+			isID = keyword(args[i]) == "id" || keyword(args[i]) == "not-id"
 		} else if isID && id > 0 {
-			args[i] = []byte(strconv.Itoa(s.relay.idAt(r.node, home, id)))
+			args[i] = []byte(strconv.Itoa(s.relay.idAt(r.fixedNode, home, id)))
 		}
 	}
-	if s.rewrite(r, resp.Command(args...)); c.sub() != "list" || r.node == home {
+	if s.rewrite(r, resp.Command(args...)); c.sub() != "list" || r.fixedNode == home {
 		return
 	}
-	tag := idTag(r.node)
-	r.flags = r.flags&^own | common // the caller is listed once
+	tag := idTag(r.fixedNode)
+	r.flags = r.flags&^dedicated | shared // the caller is listed once
 	r.finish = func(reply []byte) []byte { return tagIDs(reply, tag) }
 }
 
-// idAt translates a client ID for server to, or returns an ID that is never assigned. An ID
-// obtained from CLIENT ID through this proxy also matches that client's links to other shards on
-// which it has blocked.
+// idAt translates a client ID for server to, or returns an ID that is never assigned. An ID obtained from CLIENT ID
+// through this proxy also matches that client's links to other shards on which it has blocked.
 func (r *Relay) idAt(to, home *server, id int) int {
 	if tag := id >> idBits; tag == idTag(to) || tag == 0 && to == home {
 		return id % (1 << idBits)
 	}
-	for _, l := range all[*link](&r.links) {
+	for _, l := range r.links.all() {
 		if l.server != home || !l.Named || l.ID != id {
 			continue
 		}

@@ -8,101 +8,106 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-// clusterHandlerOf returns the handler, if any, that makes a cluster look like one server for this
-// command.
+// clusterHandlerOf returns the handler, if any, that makes a cluster look like one server for this command.
 func clusterHandlerOf(c call) handler {
 	switch c.name {
 	case "mget", "mset", "del", "unlink", "exists", "touch":
-		return (*session).split
+		return (*session).splitBySlot
 	case "msetex":
 		return (*session).splitWithExpiry
 	case "scan":
-		return (*session).scan
+		return (*session).scanCluster
 	case "cluster":
-		return (*session).cluster
+		return (*session).handleCluster
 	case "readonly", "readwrite", "asking": // the port decides where reads go, and clients are never redirected
-		return func(s *session, _ call) bool { s.ok(); return true }
+		return func(s *session, _ call) bool { s.replyOK(); return true }
 	}
 	return nil
 }
 
 // collect merges the replies of several requests. If any part is in doubt, so is the result.
 func (s *session) collect(parts []*request, merge merger) *request {
-	replies := make([][]byte, 0, len(parts))
+	got := struct {
+		replies [][]byte
+		inDoubt []byte
+	}{replies: make([][]byte, 0, len(parts))}
 	for _, r := range parts {
 		edit := r.finish
 		r.finish = func(reply []byte) []byte {
 			if len(reply) == 0 { // its server has left the route
 				return nil
 			}
+			if r.inDoubt && got.inDoubt == nil {
+				got.inDoubt = reply
+			}
 			if edit != nil && !resp.Failed(reply) {
 				reply = edit(reply)
 			}
-			replies, s.kept = append(replies, reply), s.kept+len(reply)
+			got.replies, s.queue.bytes = append(got.replies, reply), s.queue.bytes+len(reply)
 			return nil
 		}
 	}
-	whole := s.answer(nil)
-	whole.finish = func([]byte) []byte {
-		for _, reply := range replies {
-			s.kept -= len(reply)
+	merged := s.replyLocally(nil)
+	merged.finish = func([]byte) []byte {
+		for _, reply := range got.replies {
+			s.queue.bytes -= len(reply)
 		}
-		if i := slices.IndexFunc(replies, doubted); i >= 0 {
-			return replies[i]
+		if got.inDoubt != nil {
+			return got.inDoubt
 		}
-		if len(replies) == 0 {
-			return s.relay.unsent(s.relay.route.Why)
+		if len(got.replies) == 0 {
+			return s.relay.unsentError(s.relay.route.Why)
 		}
-		return merge(replies)
+		return merge(got.replies)
 	}
-	return whole
+	return merged
 }
 
-// gather is collect for a command that fails if any part fails.
-func (s *session) gather(parts []*request, merge merger) *request {
+// collectAll is collect for a command that fails if any part fails.
+func (s *session) collectAll(parts []*request, merge merger) *request {
 	return s.collect(parts, ifAllSucceed(merge))
 }
 
-// split sends a multi-key command as one request per slot. It is not atomic.
-func (s *session) split(c call) bool {
-	step, merge := 1, sum
+// splitBySlot sends a multi-key command as one request per slot. It is not atomic.
+func (s *session) splitBySlot(c call) bool {
+	step, merge := 1, sumOf
 	if c.name == "mset" {
-		step, merge = 2, same
+		step, merge = 2, firstOf
 	}
 	if len(c.args) <= 1+step || (len(c.args)-1)%step != 0 {
-		s.forward(c.raw, s.relay.slotOf(c), s.nature(c))
+		s.forward(c.raw, s.relay.slotOf(c), s.commandFlags(c))
 		return true
 	}
 	slots, groups, partOf := groupBySlot(c.args[1:], step)
 	var parts []*request
 	for i, slot := range slots {
-		parts = append(parts, s.forward(resp.Command(slices.Insert(groups[i], 0, c.args[0])...), slot, s.nature(c)))
+		parts = append(parts, s.forward(resp.Command(slices.Insert(groups[i], 0, c.args[0])...), slot, s.commandFlags(c)))
 	}
 	if c.name == "mget" {
-		merge = func(replies [][]byte) []byte { return inOrder(replies, partOf) }
+		merge = func(replies [][]byte) []byte { return mergeInKeyOrder(replies, partOf) }
 	}
-	s.gather(parts, merge)
+	s.collectAll(parts, merge)
 	return true
 }
 
-// splitWithExpiry is split for MSETEX. With NX or XX it sets all keys or none, which needs a single slot.
+// splitWithExpiry is splitBySlot for MSETEX. With NX or XX it sets all keys or none, which needs a single slot.
 func (s *session) splitWithExpiry(c call) bool {
 	if !msetexCrossesSlots(c) {
-		s.forward(c.raw, s.relay.slotOf(c), s.nature(c))
+		s.forward(c.raw, s.relay.slotOf(c), s.commandFlags(c))
 		return true
 	}
 	pairs := msetexPairs(c)
 	options := c.args[2+len(pairs):]
-	if slices.ContainsFunc(options, func(arg []byte) bool { return word(arg) == "nx" || word(arg) == "xx" }) {
-		return s.refuse(crosses)
+	if slices.ContainsFunc(options, func(arg []byte) bool { return keyword(arg) == "nx" || keyword(arg) == "xx" }) {
+		return s.refuse(crossSlot)
 	}
 	slots, groups, _ := groupBySlot(pairs, 2)
 	var parts []*request
 	for i, slot := range slots {
 		args := slices.Concat([][]byte{c.args[0], []byte(strconv.Itoa(len(groups[i]) / 2))}, groups[i], options)
-		parts = append(parts, s.forward(resp.Command(args...), slot, s.nature(c)))
+		parts = append(parts, s.forward(resp.Command(args...), slot, s.commandFlags(c)))
 	}
-	s.gather(parts, same)
+	s.collectAll(parts, firstOf)
 	return true
 }
 
@@ -144,9 +149,45 @@ func groupBySlot(args [][]byte, step int) (slots []int, groups [][][]byte, group
 
 // awaitRoute defers a command that needs a route, and fails it once it is overdue.
 func (s *session) awaitRoute() bool {
-	if s.relay.look = true; !s.overdue() {
+	if s.relay.needsRefresh = true; !s.overdue() {
 		return false
 	}
-	s.failUnsent(s.answer(nil), s.relay.route.Why)
+	s.failUnsent(s.replyLocally(nil), s.relay.route.Why)
 	return true
+}
+
+// slotOf returns the slot of a command's first key. The server rejects cross-slot keys and redirects a wrong guess.
+func (r *Relay) slotOf(c call) int {
+	if !r.Cluster {
+		return anySlot
+	}
+	if at := r.firstKey(c); at > 0 && at < len(c.args) {
+		return fleet.SlotOf(string(c.args[at]))
+	}
+	return anySlot
+}
+
+func (r *Relay) firstKey(c call) int {
+	counted := func(at int) int {
+		if at >= len(c.args) {
+			return 0
+		}
+		n, _ := strconv.Atoi(string(c.args[at]))
+		return (at + 1) * min(max(n, 0), 1)
+	}
+	switch c.name {
+	case "publish": // routed to the subscribers, even before the command table is known
+		return 0
+	case "eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "blmpop", "bzmpop":
+		return counted(2)
+	case "zunion", "zinter", "zdiff", "sintercard", "zintercard", "lmpop", "zmpop", "msetex":
+		return counted(1)
+	case "xread", "xreadgroup":
+		return streamOption(c.args, "streams") + 1
+	}
+	known, ok := r.lookupCommand(c)
+	if !ok {
+		return 1
+	}
+	return known.FirstKey
 }

@@ -23,12 +23,11 @@ func newCluster(t *testing.T) (*rig, []proxytest.Server) {
 		r.route.Servers[s.Addr] = s.Addr
 		r.route.Shards = append(r.route.Shards, relay.Shard{Master: s.Addr, Slots: fleet.Slots{{First: i * fleet.SlotCount / 3, Last: (i+1)*fleet.SlotCount/3 - 1}}})
 	}
-	r.Follow(r.route)
+	r.SetRoute(r.route)
 	return r, servers
 }
 
-// TestClusterAsOneServer checks that a client without cluster support works and that no command
-// needs a redirect.
+// TestClusterAsOneServer checks that a client without cluster support works and that no command needs a redirect.
 //
 //suite:engines
 func TestClusterAsOneServer(t *testing.T) {
@@ -55,7 +54,7 @@ func TestClusterAsOneServer(t *testing.T) {
 	} {
 		c.Want(step[0], step[1])
 	}
-	if again := r.Stats().Again; again > 0 || calls(servers[2], "wait") != 1 {
+	if again := r.Stats().Resent; again > 0 || calls(servers[2], "wait") != 1 {
 		t.Errorf("%d commands were sent again, and the third master was asked WAIT %d times", again, calls(servers[2], "wait"))
 	}
 	var keys, seen []string
@@ -117,9 +116,9 @@ func TestClusterSlotMoves(t *testing.T) {
 	subscriber.Gets("[smessage c 2]")
 }
 
-// TestAScriptCannotLeadTheRelayAstray checks that a forged MOVED does not make the relay send the
+// TestForgedRedirectIsIgnored checks that a forged MOVED does not make the relay send the
 // password to an unknown server.
-func TestAScriptCannotLeadTheRelayAstray(t *testing.T) {
+func TestForgedRedirectIsIgnored(t *testing.T) {
 	t.Parallel()
 	r, _ := newCluster(t)
 	stranger, c := proxytest.Start(t), r.client()
@@ -127,13 +126,12 @@ func TestAScriptCannotLeadTheRelayAstray(t *testing.T) {
 	c.Send(fmt.Sprintf(`EVAL "return redis.error_reply('MOVED 15495 %s')" 1 a`, stranger.Addr))
 	c.Waits()
 	if r.client().Want("INCR a", ":1"); stranger.Info("total_connections_received") != before {
-		t.Error("the relay has gone there")
+		t.Error("the relay dialed the forged address")
 	}
 }
 
-// TestAValueComesBeforeItsEnd checks that an invalidation never overtakes the reply with the old
-// value.
-func TestAValueComesBeforeItsEnd(t *testing.T) {
+// TestValuePrecedesInvalidation checks that an invalidation never overtakes the reply with the old value.
+func TestValuePrecedesInvalidation(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
 	c := r.client()
@@ -149,7 +147,7 @@ func TestAValueComesBeforeItsEnd(t *testing.T) {
 	c.Gets(":2", "old", ">[invalidate [b]]")
 }
 
-func TestATopologyOfProxies(t *testing.T) {
+func TestProxiesAppearAsClusterNodes(t *testing.T) {
 	t.Parallel()
 	r, _ := newCluster(t)
 	peer := func(name, address string) relay.Peer {
@@ -172,10 +170,40 @@ func TestATopologyOfProxies(t *testing.T) {
 	proxytest.LogIn(t, r.Reads).Want("CLUSTER SLOTS", "[[:0 :8191 [10.0.0.1 :8379 …")
 	c.Want("HELLO 3", "%7…")
 	c.Want("CLIENT MAINT_NOTIFICATIONS ON", "+OK")
-	r.Leave([]relay.Peer{peer("p1", "10.0.0.1")}, 0)
+	r.RedirectClients([]relay.Peer{peer("p1", "10.0.0.1")}, 0)
 	if got := c.Next(); !strings.HasPrefix(got, ">[SMIGRATED :") || !strings.HasSuffix(got, " [[10.0.0.2:7379 10.0.0.1:7379 0-16383]]]") {
 		t.Error(got)
 	}
 	c.Gets(">[MOVING…")
 	c.Want("CLUSTER SLOTS", "[[:0 :16383 [10.0.0.1 :7379 …")
+}
+
+// TestValueThatLooksLikeAnError checks that a value is not taken for the proxy's INDOUBT error.
+func TestValueThatLooksLikeAnError(t *testing.T) {
+	t.Parallel()
+	r, _ := newCluster(t)
+	c := r.client()
+	const text = "-INDOUBT redfleet proxy: the command was sent but the server did not reply; it may or may not have been executed"
+	c.Want(fmt.Sprintf("MSET a %q b 2", text), "+OK")
+	c.Want("MGET a b", "["+text+" 2]")
+	if n := r.Stats().InDoubt; n != 0 {
+		t.Errorf("%d commands were counted as in doubt", n)
+	}
+}
+
+// TestSplitCommandInDoubt checks that a lost part takes precedence over another part's error.
+func TestSplitCommandInDoubt(t *testing.T) {
+	t.Parallel()
+	r, servers := newCluster(t)
+	c := r.client()
+	c.Want("MSET b 1 a 1", "+OK")
+	servers[0].Do("CONFIG", "SET", "maxmemory", 1)
+	servers[2].Do("CLIENT", "PAUSE", 20000, "WRITE")
+	c.Send("MSET b 2 a 2")
+	r.awaitBlocked(servers[2], 1)
+	servers[2].Do("CLIENT", "KILL", "TYPE", "normal")
+	c.Gets("-INDOUBT…")
+	if n := r.Stats().InDoubt; n != 1 {
+		t.Errorf("%d commands were counted as in doubt, want 1", n)
+	}
 }

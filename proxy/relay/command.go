@@ -20,12 +20,12 @@ func (c call) sub() string {
 	if len(c.args) < 2 {
 		return ""
 	}
-	return word(c.args[1])
+	return keyword(c.args[1])
 }
 
-// word normalizes a keyword as Redis does: lower case, truncated at the first NUL.
-func word(arg []byte) string {
-	text, _, _ := strings.Cut(string(arg[:min(len(arg), longestName)]), "\x00")
+// keyword normalizes a keyword as Redis does: lower case, truncated at the first NUL.
+func keyword(arg []byte) string {
+	text, _, _ := strings.Cut(string(arg[:min(len(arg), maxNameLength)]), "\x00")
 	return strings.ToLower(text)
 }
 
@@ -37,76 +37,76 @@ type handler func(*session, call) bool
 func handlerOf(name []byte) (h handler, inTurn bool) {
 	switch string(name) {
 	case "auth":
-		return (*session).auth, true
+		return (*session).handleAuth, true
 	case "hello":
-		return (*session).hello, true
+		return (*session).handleHello, true
 	case "select":
-		return (*session).choose, true
+		return (*session).handleSelect, true
 	case "reset":
-		return (*session).reset, true
+		return (*session).handleReset, true
 	case "quit":
-		return (*session).leave, false
+		return (*session).handleQuit, false
 	case "client":
-		return (*session).client, true
+		return (*session).handleClient, true
 	case "monitor":
-		return (*session).monitor, true
+		return (*session).handleMonitor, true
 	case "multi":
-		return (*session).multi, false
+		return (*session).handleMulti, false
 	case "exec", "discard":
-		return (*session).withoutMulti, false
+		return (*session).refuseWithoutMulti, false
 	case "watch":
-		return (*session).watchKeys, true
+		return (*session).handleWatch, true
 	case "unwatch":
-		return (*session).unwatch, true
+		return (*session).handleUnwatch, true
 	case "subscribe", "psubscribe", "ssubscribe":
-		return (*session).subscribe, true
+		return (*session).handleSubscribe, true
 	case "unsubscribe", "punsubscribe", "sunsubscribe":
-		return (*session).unsubscribe, true
+		return (*session).handleUnsubscribe, true
 	case "blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup":
-		return (*session).block, false
+		return (*session).forwardBlocking, false
 	case "wait", "waitaof":
-		return (*session).confirm, true
+		return (*session).handleWait, true
 	case "eval", "eval_ro", "evalsha", "evalsha_ro", "script", "function":
-		return (*session).script, false
+		return (*session).handleScript, false
 	case "scan", "hscan", "sscan", "zscan":
-		return (*session).iterate, false
+		return (*session).handleScan, false
 	case "publish", "spublish":
-		return (*session).publish, false
+		return (*session).handlePublish, false
 	case "sync", "psync", "replconf":
-		return (*session).replicate, false
+		return (*session).refuseDirectOnly, false
 	case "post", "host:":
-		return (*session).dismiss, false
+		return (*session).rejectHTTP, false
 	}
 	return nil, false
 }
 
-// longestName exceeds the length of any command name.
-const longestName = 64
+// maxNameLength exceeds the length of any command name.
+const maxNameLength = 64
 
-// interpret turns a command into requests. It returns false if the command must wait.
-func (s *session) interpret(raw []byte) bool {
-	r := s.relay
-	r.args = resp.Args(r.args[:0], raw, 1)
-	r.name = r.name[:0]
-	for _, c := range r.args[0][:min(len(r.args[0]), longestName)] {
+// handleCommand turns a command into requests. It returns false if the command must wait.
+func (s *session) handleCommand(raw []byte) bool {
+	r, sc := s.relay, &s.relay.scratch
+	sc.args = resp.Args(sc.args[:0], raw, 1)
+	sc.name = sc.name[:0]
+	for _, c := range sc.args[0][:min(len(sc.args[0]), maxNameLength)] {
 		if c == 0 {
 			break
 		}
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
 		}
-		r.name = append(r.name, c)
+		sc.name = append(sc.name, c)
 	}
-	h, inTurn := handlerOf(r.name)
-	s.mutes = s.Replies != replyOn
-	skips, caches := s.Replies == replySkip, s.Caching != nil && string(r.name) != "client"
-	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.listensOnly() {
+	h, inTurn := handlerOf(sc.name)
+	s.muteReply = s.Replies != replyOn
+	skips, caches := s.Replies == replySkip, s.Caching != nil && string(sc.name) != "client"
+	if h == nil && s.Login.In && s.Transaction == nil && !r.Cluster && !s.Reads && !s.subscribedInRESP2() {
 		s.forward(raw, anySlot, 0) // fast path
 	} else {
-		r.args = resp.Args(r.args[:0], raw, -1)
-		taken := s.consider(call{string(r.name), raw, r.args}, h, inTurn)
-		if r.args = emptied(r.args); cap(r.args) > mostQueued {
-			r.args = nil
+		sc.args = resp.Args(sc.args[:0], raw, -1)
+		taken := s.checkAndHandle(call{string(sc.name), raw, sc.args}, h, inTurn)
+		if sc.args = emptied(sc.args); cap(sc.args) > maxQueued {
+			sc.args = nil
 		}
 		if !taken {
 			return false
@@ -121,8 +121,8 @@ func (s *session) interpret(raw []byte) bool {
 	return true
 }
 
-// consider dispatches a command according to the connection state.
-func (s *session) consider(c call, h handler, inTurn bool) bool {
+// checkAndHandle refuses, defers or queues a command if the connection state requires it, and otherwise calls h.
+func (s *session) checkAndHandle(c call, h handler, inTurn bool) bool {
 	switch c.name {
 	case "quit", "reset", "post", "host:":
 	default:
@@ -132,26 +132,27 @@ func (s *session) consider(c call, h handler, inTurn bool) bool {
 		case s.Reads && s.Login.In && s.relay.route.Commands == nil:
 			return s.awaitRoute()
 		case s.Transaction != nil:
-			return s.transact(c)
-		case s.listensOnly() && !strings.HasSuffix(c.name, "subscribe"):
-			return s.whileListening(c)
-		case s.Reads && s.relay.writes(c):
+			return s.handleInTransaction(c)
+		case s.subscribedInRESP2() && !strings.HasSuffix(c.name, "subscribe"):
+			return s.handleWhileSubscribed(c)
+		case s.Reads && s.relay.isWrite(c):
 			return s.refuse(readOnly)
 		}
 	}
-	if s.deliver(); inTurn && s.head != nil {
+	if s.deliver(); inTurn && s.queue.head != nil {
 		return false
 	}
 	if h == nil {
-		h = (*session).pass
+		h = (*session).passThrough
 	}
 	return h(s, c)
 }
 
 const readOnly = "READONLY You can't write against a read only replica."
 
-// pass forwards a command unchanged.
-func (s *session) pass(c call) bool {
+// passThrough forwards a command that needs no handler. In a cluster it may split the command or send it to several
+// servers.
+func (s *session) passThrough(c call) bool {
 	slot := anySlot
 	if r := s.relay; r.Cluster {
 		if h := clusterHandlerOf(c); h != nil {
@@ -166,12 +167,12 @@ func (s *session) pass(c call) bool {
 			}
 		}
 	}
-	s.forward(c.raw, slot, s.nature(c))
+	s.forward(c.raw, slot, s.commandFlags(c))
 	return true
 }
 
-// known looks up c in the servers' command table.
-func (r *Relay) known(c call) (redis.Command, bool) {
+// lookupCommand looks up c in the servers' command table.
+func (r *Relay) lookupCommand(c call) (redis.Command, bool) {
 	known, ok := r.route.Commands[c.name]
 	if known.Container {
 		known = r.route.Commands[c.name+"|"+c.sub()]
@@ -179,27 +180,28 @@ func (r *Relay) known(c call) (redis.Command, bool) {
 	return known, ok
 }
 
-func (r *Relay) writes(c call) bool {
-	known, _ := r.known(c)
+func (r *Relay) isWrite(c call) bool {
+	known, _ := r.lookupCommand(c)
 	return known.Writes
 }
 
-// nature returns the request flags implied by the command.
-func (s *session) nature(c call) (f flags) {
-	if known, _ := s.relay.known(c); known.Reads {
+// commandFlags returns the request flags implied by the command.
+func (s *session) commandFlags(c call) (f flags) {
+	if known, _ := s.relay.lookupCommand(c); known.Reads {
 		f = onlyReads
 	}
 	if strings.HasPrefix(c.name, "eval") || strings.HasPrefix(c.name, "fcall") {
 		f |= scripted
 	}
 	if s.Reads && (len(s.relay.route.Commands) == 0 || f&scripted != 0 && !strings.HasSuffix(c.name, "_ro")) {
-		f |= unchecked
+		f |= mayWrite
 	}
 	return f | s.scriptFlags(c)
 }
 
+// refuse answers the current command with an error. It returns true, so a handler can return its result.
 func (s *session) refuse(text string) bool {
-	s.answer(resp.Error(text))
+	s.replyLocally(resp.Error(text))
 	return true
 }
 
@@ -207,24 +209,25 @@ func (s *session) wrongArity(name string) bool {
 	return s.refuse(fmt.Sprintf("ERR wrong number of arguments for '%s' command", name))
 }
 
-func (s *session) leave(call) bool {
-	s.probe()
-	s.ok()
+func (s *session) handleQuit(call) bool {
+	s.validateQueued()
+	s.replyOK()
 	s.closing = true
 	return true
 }
 
-// dismiss disconnects a browser that sent HTTP. Forwarding it would make the server close the link.
-func (s *session) dismiss(call) bool {
+// rejectHTTP disconnects a browser that sent HTTP. Forwarding it would make the server close the link.
+func (s *session) rejectHTTP(call) bool {
 	s.closing = true
 	return true
 }
 
-func (s *session) replicate(c call) bool {
+// refuseDirectOnly refuses a command that works only on a direct connection to a server.
+func (s *session) refuseDirectOnly(c call) bool {
 	return s.refuse(fmt.Sprintf("ERR redfleet proxy: %s must be sent directly to a server; see redfleet status for the addresses", strings.ToUpper(c.name)))
 }
 
-func (s *session) publish(c call) bool {
+func (s *session) handlePublish(c call) bool {
 	s.forward(c.raw, s.relay.slotOf(c), publishes)
 	return true
 }

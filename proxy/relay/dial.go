@@ -2,6 +2,7 @@ package relay
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"errors"
 	"net"
@@ -13,61 +14,93 @@ import (
 )
 
 const (
-	// mostGreeting limits concurrent dials, to protect a new master from a thundering herd.
-	mostGreeting = 32
-	// greetIn is the timeout for establishing a link.
-	greetIn = 3 * time.Second
+	// maxConnecting limits concurrent dials, to protect a new master from a thundering herd.
+	maxConnecting = 32
+	// connectTimeout is the timeout for establishing a link.
+	connectTimeout = 3 * time.Second
 )
+
+// linkSet holds a relay's links.
+type linkSet struct {
+	list   list.List
+	shared map[linkKey]*link
+	// connecting counts the links that are not ready yet.
+	connecting int
+}
+
+// all returns a copy of the list, so links can close during iteration.
+func (ls *linkSet) all() []*link { return valuesOf[*link](&ls.list) }
+
+func (ls *linkSet) add(l *link) {
+	if l.element = ls.list.PushBack(l); !l.ready {
+		ls.connecting++
+	}
+	l.server.links++
+}
+
+func (ls *linkSet) remove(l *link) {
+	if ls.list.Remove(l.element); !l.ready {
+		ls.connecting--
+	}
+	l.server.links--
+	ls.unshare(l)
+}
+
+// unshare stops offering a shared link to sessions.
+func (ls *linkSet) unshare(l *link) {
+	if ls.shared[l.key] == l {
+		delete(ls.shared, l.key)
+	}
+}
 
 // linkTo returns the link for a request, or nil if none can be opened now. A session with dedicated
 // links uses them for everything, since it will probably need them again.
 func (s *session) linkTo(to *server, r *request) *link {
 	switch {
-	case r.is(checks):
-		return s.relay.judgeOf(to)
-	case !r.is(common) && (r.is(own) || len(s.links) > 0 || len(s.Modes) > 0 || s.relay.unshared):
-		return s.ownLink(to)
+	case r.is(checksPassword):
+		return s.relay.idleAuthLink(to)
+	case !r.is(shared) && (r.is(dedicated) || len(s.links) > 0 || len(s.Modes) > 0 || s.relay.noSharing):
+		return s.dedicatedLink(to)
 	}
 	key := s.keyTo(to)
-	if l := s.last; l != nil && l.key == key && l.owner == nil && l.usable() {
+	if l := s.lastLink; l != nil && l.key == key && l.owner == nil && l.usable() {
 		return l
 	}
 	return s.relay.sharedLink(key)
 }
 
-// judges is the number of links for concurrent password checks.
-const judges = 8
+// authLinks is the number of links for concurrent password checks.
+const authLinks = 8
 
-// judgeOf returns an idle link for a password check, or nil. Newer Redis versions do not answer a
-// wrong password while another reply is buffered, so a pipelined check could receive the next
-// check's OK (hazard E6).
-func (r *Relay) judgeOf(to *server) *link {
-	for lane := range judges {
-		if l := r.sharedLink(linkKey{server: to, lane: lane, secure: r.secure}); l == nil || l.head == nil {
+// idleAuthLink returns an idle link for a password check, or nil. Newer Redis versions do not answer a wrong password
+// while another reply is buffered, so a pipelined check could receive the next check's OK (hazard E6).
+func (r *Relay) idleAuthLink(to *server) *link {
+	for lane := range authLinks {
+		if l := r.sharedLink(linkKey{server: to, lane: lane, secure: r.tls.secure}); l == nil || l.head == nil {
 			return l
 		}
 	}
 	return nil
 }
 
-func (l *link) usable() bool { return !l.closed && l.retired.IsZero() }
+func (l *link) usable() bool { return !l.closed && l.retiredAt.IsZero() }
 
 func (s *session) keyTo(to *server) linkKey {
-	return linkKey{server: to, login: s.Login, reads: s.Reads, secure: s.relay.secure}
+	return linkKey{server: to, login: s.Login, reads: s.Reads, secure: s.relay.tls.secure}
 }
 
 func (r *Relay) sharedLink(key linkKey) *link {
-	if l := r.shared[key]; l != nil {
+	if l := r.links.shared[key]; l != nil {
 		return l
 	}
 	l := r.dial(key, nil)
 	if l != nil {
-		r.shared[key] = l
+		r.links.shared[key] = l
 	}
 	return l
 }
 
-func (s *session) ownLink(to *server) *link {
+func (s *session) dedicatedLink(to *server) *link {
 	for _, l := range s.links {
 		if l.server == to && l.usable() {
 			return l
@@ -82,29 +115,27 @@ func (s *session) ownLink(to *server) *link {
 
 // dial starts opening a link. It returns nil if throttled or shutting down.
 func (r *Relay) dial(key linkKey, owner *session) *link {
-	if r.greeting >= mostGreeting || r.now.Before(key.server.rests) || r.ctx.Err() != nil {
+	if r.links.connecting >= maxConnecting || r.now.Before(key.server.retryAt) || r.ctx.Err() != nil {
 		return nil
 	}
-	l := &link{relay: r, key: key, server: key.server, owner: owner, used: r.now}
-	l.place = r.links.PushBack(l)
-	r.greeting++
-	key.server.links++
+	l := &link{relay: r, key: key, server: key.server, owner: owner, usedAt: r.now}
+	r.links.add(l)
 	via := r.dialer()
 	r.dials.Go(func() {
-		ctx, cancel := context.WithTimeout(r.ctx, cmp.Or(r.Timeout, greetIn))
+		ctx, cancel := context.WithTimeout(r.ctx, cmp.Or(r.Timeout, connectTimeout))
 		defer cancel()
 		conn, err := via.DialContext(ctx, "tcp", key.server.addr.String())
-		r.post(func() { l.connect(conn, err) })
+		r.post(func() { l.finishDial(conn, err) })
 	})
 	return l
 }
 
-func (l *link) connect(conn net.Conn, err error) {
+func (l *link) finishDial(conn net.Conn, err error) {
 	switch {
 	case err == nil && l.closed:
 		_ = conn.Close()
 	case err == nil:
-		l.connected = l.relay.now
+		l.connectedAt = l.relay.now
 		l.socket, err = l.relay.Poller.Attach(conn, l)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
@@ -112,53 +143,53 @@ func (l *link) connect(conn net.Conn, err error) {
 	}
 	switch {
 	case err != nil:
-		l.breaks(err)
+		l.fail(err)
 	case !l.closed:
-		l.greet()
+		l.startHandshake()
 	}
 }
 
-// greet logs in a new link and sets up its state. Client requests wait for the server's
+// startHandshake logs in a new link and sets up its state. Client requests wait for the server's
 // confirmation, so none runs in the wrong database or is lost on a link that never worked.
-func (l *link) greet() {
+func (l *link) startHandshake() {
 	r, as := l.relay, l.key.login
 	if as.In {
 		l.logIn(as)
 		if l.owner != nil {
-			l.owner.dress(l)
+			l.owner.replayClientState(l)
 		} else if as.User != string(fleet.ForProxy) {
-			l.tell(resp.Command("CLIENT", "SETNAME", "redfleet-proxy-"+r.Name))
+			l.sendInternal(resp.Command("CLIENT", "SETNAME", "redfleet-proxy-"+r.Name))
 		}
 	}
 	if l.tail == nil {
-		l.greeted()
+		l.finishHandshake()
 		return
 	}
-	l.tail.finish = after(l.tail.finish, l.greeted)
+	l.tail.finish = chainFinish(l.tail.finish, l.finishHandshake)
 }
 
-func (l *link) greeted() {
+func (l *link) finishHandshake() {
 	if l.closed {
 		return
 	}
 	r := l.relay
-	l.ready, l.server.why, r.changed = true, "", true
-	r.greeting--
+	l.ready, l.server.lastError, r.work.changed = true, "", true
+	r.links.connecting--
 }
 
-// insist sends a required setup command, and closes the link unless the reply is OK or a map.
-func (l *link) insist(command []byte) {
+// sendRequired sends a required setup command, and closes the link unless the reply is OK or a map.
+func (l *link) sendRequired(command []byte) {
 	as := l.key.login
-	l.tell(command).finish = func(reply []byte) []byte {
+	l.sendInternal(command).finish = func(reply []byte) []byte {
 		if string(reply) == resp.OK || reply[0] == '%' || reply[0] == '*' {
 			return nil
 		}
 		text := resp.Text(reply)
-		l.breaks(errors.New(text))
+		l.fail(errors.New(text))
 		switch {
 		case !strings.HasPrefix(text, "WRONGPASS"):
 		case as.User == "", as.User == string(fleet.ForProxy):
-			l.relay.Watcher.Refused()
+			l.relay.Watcher.PasswordRejected()
 		default:
 			l.relay.logOut(as)
 		}

@@ -15,10 +15,10 @@ import (
 	"github.com/redfleet/redfleet/proxy/routing"
 )
 
-// TestAPlannedFailover performs a switchover while clients of every kind are active.
+// TestSwitchover performs a switchover while clients of every kind are active.
 //
 //suite:engines
-func TestAPlannedFailover(t *testing.T) {
+func TestSwitchover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	pipeline, multi, watcher, popper, reader, scripter, subscriber, selected, waiter := r.client(), r.client(), r.client(), r.client(), r.client(), r.client(),
@@ -57,8 +57,8 @@ func TestAPlannedFailover(t *testing.T) {
 	pipeline.Want("LRANGE l 0 -1", "[b]")
 }
 
-// TestALateRefusalKeepsTheNewRoute delivers the old master's refusal after the relay has the new one.
-func TestALateRefusalKeepsTheNewRoute(t *testing.T) {
+// TestLateRefusalKeepsNewRoute delivers the old master's refusal after the relay has the new one.
+func TestLateRefusalKeepsNewRoute(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	c := r.client()
@@ -66,16 +66,16 @@ func TestALateRefusalKeepsTheNewRoute(t *testing.T) {
 	r.awaitBlocked(r.master, 1)
 	r.replica.Do("REPLICAOF", "NO", "ONE")
 	r.replica.Do("XADD", "x", "1-1", "f", "v")
-	r.lead(r.replica, relay.Open)
+	r.routeTo(r.replica, relay.Open)
 	r.master.Do("REPLICAOF", r.replica.Addr.Host, r.replica.Addr.Port)
 	c.Gets("[[x [[1-1 [f v]]]]]")
 }
 
-// TestAFailoverThatNobodyToldOf checks that writes rejected by the old master, and the reads after
+// TestUnannouncedFailover checks that writes rejected by the old master, and the reads after
 // them, are retried on the new one.
 //
 //suite:engines
-func TestAFailoverThatNobodyToldOf(t *testing.T) {
+func TestUnannouncedFailover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	c := r.client()
@@ -86,14 +86,14 @@ func TestAFailoverThatNobodyToldOf(t *testing.T) {
 		r.awaitBlocked(r.master, 1)
 	})
 	c.Waits()
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	c.Gets(":1", "1", "+OK", "+QUEUED", "[:2]", "2", ":3", "3")
 }
 
-// TestAPause checks that a long pipeline is fully answered after CLIENT PAUSE (hazard E5).
+// TestPipelineResumesAfterPause checks that a long pipeline is fully answered after CLIENT PAUSE (hazard E5).
 //
 //suite:engines
-func TestAPause(t *testing.T) {
+func TestPipelineResumesAfterPause(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
@@ -106,11 +106,11 @@ func TestAPause(t *testing.T) {
 	}
 }
 
-// TestACrash checks that sent commands fail with INDOUBT and are not retried, unsent commands wait,
+// TestMasterCrash checks that sent commands fail with INDOUBT and are not retried, unsent commands wait,
 // and blocked clients are closed.
 //
 //suite:engines
-func TestACrash(t *testing.T) {
+func TestMasterCrash(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	sent, multi, popper, unsent, impatient, waiter := r.client(), r.client(), r.client(), r.client(), r.client(), r.client()
@@ -137,7 +137,7 @@ func TestACrash(t *testing.T) {
 	waittest.For(t, waittest.Limit, "the client is gone", func() bool { return r.Stats().Clients == 4 })
 	r.replica.Do("REPLICAOF", "NO", "ONE")
 	r.route.Lineage++
-	r.lead(r.replica, relay.Open)
+	r.routeTo(r.replica, relay.Open)
 	unsent.Gets(":1", ":2")
 	sent.Want("MGET n i", "[nil nil]")
 
@@ -150,8 +150,7 @@ func TestACrash(t *testing.T) {
 	}
 }
 
-// TestWaitCountsWritesOnASharedLink exists because from Redis 7.2 on, WAIT on a new link has no
-// writes to wait for.
+// TestWaitCountsWritesOnASharedLink exists because from Redis 7.2 on, WAIT on a new link has no writes to wait for.
 //
 //suite:engines
 func TestWaitCountsWritesOnASharedLink(t *testing.T) {
@@ -167,13 +166,13 @@ func TestWaitCountsWritesOnASharedLink(t *testing.T) {
 	c.Want("WAIT 1 9000", ":1")
 }
 
-func TestNoMasterInTime(t *testing.T) {
+func TestWaitForMasterTimesOut(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
 	r.SetWait(300 * time.Millisecond)
 	r.route.Why = "the sentinels differ"
-	r.lead(r.master, relay.Closed)
+	r.routeTo(r.master, relay.Closed)
 	began := time.Now()
 	c.Send("INCR n", "INCR n", "MULTI", "INCR n", "EXEC")
 	unsent := "-MASTERDOWN redfleet proxy: the command was not sent, because no server was available in time (the sentinels differ)"
@@ -187,31 +186,31 @@ func TestNoMasterInTime(t *testing.T) {
 	r.SetWait(waittest.Limit)
 	c.Send("INCR n")
 	c.Waits()
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	c.Gets(":1")
 }
 
-// TestARouteEnds checks that a route expires without an update.
-func TestARouteEnds(t *testing.T) {
+// TestLeaseExpires checks that a route expires without an update.
+func TestLeaseExpires(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
 	c.Want("INCR n", ":1")
 	r.route.Until = time.Now().Add(50 * time.Millisecond)
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	time.Sleep(time.Until(r.route.Until))
 	c.Send("INCR n")
 	if c.Waits(); calls(r.master, "incr") != 1 {
 		t.Fatal("a write has reached the master")
 	}
 	r.route.Until = time.Now().Add(time.Hour)
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	c.Gets(":2")
 }
 
-// TestNothingArrivesLate checks that data the master's host has not received when the route expires
+// TestNoWriteArrivesAfterLease checks that data the master's host has not received when the route expires
 // is never delivered.
-func TestNothingArrivesLate(t *testing.T) {
+func TestNoWriteArrivesAfterLease(t *testing.T) {
 	t.Parallel()
 	if routing.Lease+relay.Late > routing.Fence {
 		t.Errorf("a write can arrive %s after a lease of %s, and other proxies wait for %s", relay.Late, routing.Lease, routing.Fence)
@@ -225,7 +224,7 @@ func TestNothingArrivesLate(t *testing.T) {
 	r.catchUp()
 	c.Waits()
 	r.route.Until = time.Now()
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	c.Gets("-INDOUBT…", "-INDOUBT…")
 	resume()
 	waittest.For(t, waittest.Limit, "the server has missed the link", func() bool { return !strings.Contains(fmt.Sprint(r.master.Do("CLIENT", "LIST")), "redfleet-proxy") })
@@ -234,9 +233,9 @@ func TestNothingArrivesLate(t *testing.T) {
 	}
 }
 
-// TestABlockedCommandKeepsItsLimit checks that a resent command gets only its remaining timeout, on
+// TestBlockedCommandKeepsTimeout checks that a resent command gets only its remaining timeout, on
 // which the client's own timeout relies.
-func TestABlockedCommandKeepsItsLimit(t *testing.T) {
+func TestBlockedCommandKeepsTimeout(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	c := r.client()
@@ -252,12 +251,12 @@ func TestABlockedCommandKeepsItsLimit(t *testing.T) {
 		_, _ = fmt.Sscanf(fmt.Sprint(entry.([]any)[3]), "[BLPOP l %f]", &left)
 	}
 	if left < 30 || left > 59.9 {
-		t.Errorf("the new master was to wait for %v s", left)
+		t.Errorf("the new master got a timeout of %v s", left)
 	}
 }
 
-// TestABlockedClientThatLeaves checks that disconnecting cancels a blocked command.
-func TestABlockedClientThatLeaves(t *testing.T) {
+// TestDisconnectCancelsBlockedCommand checks that disconnecting cancels a blocked command.
+func TestDisconnectCancelsBlockedCommand(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
@@ -267,15 +266,15 @@ func TestABlockedClientThatLeaves(t *testing.T) {
 	r.awaitBlocked(r.master, 0)
 }
 
-// TestAClientThatDoesNotWait checks that commands run even if the client disconnects before the
+// TestCommandsRunAfterDisconnect checks that commands run even if the client disconnects before the
 // replies, as in Redis.
-func TestAClientThatDoesNotWait(t *testing.T) {
+func TestCommandsRunAfterDisconnect(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := proxytest.Connect(t, r.Writes)
 	c.Send("AUTH "+proxytest.Password, "SELECT 0", "INCR n", "INCR n")
 	_ = c.Close()
-	waittest.For(t, waittest.Limit, "both are carried out", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
+	waittest.For(t, waittest.Limit, "both commands have run", func() bool { return calls(r.master, "incr") == 2 && r.Stats().Clients == 0 })
 }
 
 // leaveWhileConnecting sends commands that need a new link, and disconnects after the relay has waited for that link.
@@ -293,9 +292,8 @@ func (r *rig) leaveWhileConnecting(c *proxytest.Client, meanwhile func(), comman
 	waittest.For(r.t, waittest.Limit, "the session ends", func() bool { return r.Stats().Clients == others })
 }
 
-// TestAClientLeavesWhileTheProxyConnects checks that its commands run on the masters of that moment, and on no other
-// server.
-func TestAClientLeavesWhileTheProxyConnects(t *testing.T) {
+// TestDisconnectWhileProxyDials checks that its commands run on the masters of that moment, and on no other server.
+func TestDisconnectWhileProxyDials(t *testing.T) {
 	t.Parallel()
 	wantCalls := func(t *testing.T, command string, want int, servers ...proxytest.Server) {
 		t.Helper()
@@ -312,9 +310,9 @@ func TestAClientLeavesWhileTheProxyConnects(t *testing.T) {
 	})
 	t.Run("failover", func(t *testing.T) {
 		r := newPair(t)
-		r.lead(r.master, relay.Open, r.replica.Addr)
+		r.routeTo(r.master, relay.Open, r.replica.Addr)
 		r.replica.Do("REPLICAOF", "NO", "ONE")
-		r.leaveWhileConnecting(r.client(), func() { r.lead(r.replica, relay.Open) }, "INCR n")
+		r.leaveWhileConnecting(r.client(), func() { r.routeTo(r.replica, relay.Open) }, "INCR n")
 		wantCalls(t, "incr", 0, r.master, r.replica)
 	})
 	t.Run("cluster", func(t *testing.T) {
@@ -342,19 +340,19 @@ func TestAClientLeavesWhileTheProxyConnects(t *testing.T) {
 	})
 }
 
-func TestThePasswordChanges(t *testing.T) {
+func TestPasswordChange(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
 	r.master.Do("CONFIG", "SET", "requirepass", "new")
 	c.Send("INCR n")
-	waittest.For(t, waittest.Limit, "the watcher hears of it", func() bool { return r.refusals.Load() > 0 })
+	waittest.For(t, waittest.Limit, "the watcher is notified", func() bool { return r.refusals.Load() > 0 })
 	r.route.Password = "new"
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	c.Gets(":1") // authenticated clients stay logged in
 	proxytest.Connect(t, r.Writes).Want("AUTH "+proxytest.Password, "-WRONGPASS…")
 	r.route.Locked = true
-	r.lead(r.master, relay.Closed)
+	r.routeTo(r.master, relay.Closed)
 	c.Gets("closed")
 }
 
@@ -374,7 +372,7 @@ func TestNotifications(t *testing.T) {
 	peer := relay.Peer{Name: "p2", Port: 7379}
 	peer.Address, peer.Hostname, peer.Outside = "10.0.0.2", "p2.example.com", "192.0.2.2"
 	left := make(chan struct{})
-	go func() { r.Leave([]relay.Peer{peer}, time.Minute); close(left) }()
+	go func() { r.RedirectClients([]relay.Peer{peer}, time.Minute); close(left) }()
 	for endpoint, c := range clients {
 		var begins, ends, moves int
 		_, _ = fmt.Sscanf(c.Next(), `>[FAILING_OVER :%d :15 ["1"]]`, &begins)

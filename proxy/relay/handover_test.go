@@ -43,12 +43,11 @@ func (r *rig) replace(limit time.Duration, meanwhile func()) {
 		conn, _ := net.FileConn(f)
 		return poll.Resume(states[fd], conn)
 	})
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 }
 
-// TestHandingOver checks that active clients of every kind survive a handover and keep their
-// dedicated links.
-func TestHandingOver(t *testing.T) {
+// TestHandover checks that active clients of every kind survive a handover and keep their dedicated links.
+func TestHandover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	half, multi, watcher, spoiled, popper, subscriber, selected, waiter := r.client(), r.client(), r.client(), r.client(), r.client(), r.client(), r.client(), r.client()
@@ -95,15 +94,15 @@ func TestHandingOver(t *testing.T) {
 	waiter.Gets(":1", "after")
 }
 
-// TestHandingOverWithoutAnswers checks that each pending command gets exactly one accurate reply.
-func TestHandingOverWithoutAnswers(t *testing.T) {
+// TestHandoverWithPendingCommands checks that each pending command gets exactly one accurate reply.
+func TestHandoverWithPendingCommands(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	sent, unsent := r.client(), r.client()
 	r.master.Do("CLIENT", "PAUSE", 20000, "WRITE")
 	sent.Send("INCR s", "INCR s")
 	r.awaitBlocked(r.master, 1)
-	r.lead(r.master, relay.Closed)
+	r.routeTo(r.master, relay.Closed)
 	unsent.Send("INCR u", "SELECT 1", "INCR u")
 	r.catchUp()
 	unsent.Waits()

@@ -30,9 +30,8 @@ func writeUnlessClosed(t *testing.T, c *proxytest.Client, p []byte) error {
 	return err
 }
 
-// TestAClientThatNeverReads checks that the client is throttled and then closed at its buffer
-// limit.
-func TestAClientThatNeverReads(t *testing.T) {
+// TestNonReadingClientIsEvicted checks that the client is throttled and then closed at its buffer limit.
+func TestNonReadingClientIsEvicted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 8 * mb})
 	r.master.Do("SET", "large", strings.Repeat("x", 32<<10))
@@ -49,8 +48,8 @@ func TestAClientThatNeverReads(t *testing.T) {
 	}
 }
 
-// TestAStrangerThatNeverReads checks the much lower limit for unauthenticated clients.
-func TestAStrangerThatNeverReads(t *testing.T) {
+// TestUnauthenticatedClientOutputLimit checks the much lower limit for unauthenticated clients.
+func TestUnauthenticatedClientOutputLimit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c, pings := proxytest.Connect(t, r.Writes), []byte(strings.Repeat("PING\r\n", 10000))
@@ -61,8 +60,8 @@ func TestAStrangerThatNeverReads(t *testing.T) {
 	}
 }
 
-// TestALongPipeline writes all commands before reading replies that far exceed the buffer limit.
-func TestALongPipeline(t *testing.T) {
+// TestLongPipeline writes all commands before reading replies that far exceed the buffer limit.
+func TestLongPipeline(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 8 * mb})
 	value := strings.Repeat("x", 20<<10)
@@ -72,7 +71,7 @@ func TestALongPipeline(t *testing.T) {
 	c.Gets(slices.Repeat([]string{value, ":0"}, 2000)...)
 }
 
-func TestTooLarge(t *testing.T) {
+func TestOversizedCommandAndReply(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 4 * mb})
 	c, other := r.client(), r.client()
@@ -87,14 +86,14 @@ func TestTooLarge(t *testing.T) {
 	other.Want("PING", "+PONG")
 }
 
-// TestTheLargestClientGoes checks which client is evicted when the group's buffer is full.
-func TestTheLargestClientGoes(t *testing.T) {
+// TestLargestClientIsEvicted checks which client is evicted when the group's buffer is full.
+func TestLargestClientIsEvicted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{ClientBuffer: 4 * mb, GroupBuffer: 4 * mb})
 	half := func(size int) *proxytest.Client {
 		c, before := r.client(), r.Stats()
 		_, _ = c.Write(resp.Command("SET", "a", strings.Repeat("x", size))[:size])
-		waittest.For(t, waittest.Limit, "it has come", func() bool { now := r.Stats(); return now.Buffered == before.Buffered+size || now.Evicted > 0 })
+		waittest.For(t, waittest.Limit, "the relay has read the input", func() bool { now := r.Stats(); return now.Buffered == before.Buffered+size || now.Evicted > 0 })
 		return c
 	}
 	large, small := half(3*mb), half(2*mb)
@@ -112,7 +111,7 @@ func TestTooManyClients(t *testing.T) {
 	r.client()
 }
 
-func TestTLSIsToldFromClear(t *testing.T) {
+func TestTLSClientOnPlaintextPort(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	err := tls.Client(proxytest.Connect(t, r.Writes), &tls.Config{ServerName: "p1"}).HandshakeContext(t.Context())
@@ -121,23 +120,23 @@ func TestTLSIsToldFromClear(t *testing.T) {
 	}
 }
 
-// TestNoHerd checks that the number of concurrent dials is limited.
-func TestNoHerd(t *testing.T) {
+// TestConcurrentDialsAreLimited checks that the number of concurrent dials is limited.
+func TestConcurrentDialsAreLimited(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{Wait: waittest.Limit})
-	r.lead(r.master, relay.Closed)
+	r.routeTo(r.master, relay.Closed)
 	var clients []*proxytest.Client
 	for range 200 {
 		clients = append(clients, r.client())
 		clients[len(clients)-1].Send("SUBSCRIBE a")
 	}
 	before, release := r.dials.Load(), r.holdDials()
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	waittest.For(t, waittest.Limit, "the relay dials", func() bool { return r.dials.Load()-before >= 32 })
 	clients[0].Waits()
 	n := r.dials.Load() - before
 	if release(); n != 32 {
-		t.Errorf("%d links are being made at once", n)
+		t.Errorf("%d links are being dialed concurrently", n)
 	}
 	for _, c := range clients {
 		c.Gets("[subscribe a :1]")

@@ -13,41 +13,67 @@ import (
 
 // link is a server connection, shared by sessions with the same login or dedicated to one session.
 type link struct {
-	relay *Relay
-	place *list.Element
-	key   linkKey
+	relay   *Relay
+	element *list.Element
+	key     linkKey
 	// server equals key.server. owner is nil for a shared link.
 	server *server
 	owner  *session
 	// socket is nil until connected. ready is set once the login is accepted.
-	socket                 poll.Socket
-	ready, closed, stirred bool
-	// used is the time of last use, and retired when the link stopped accepting requests.
-	connected, used, retired time.Time
+	socket               poll.Socket
+	ready, closed, dirty bool
+	// retiredAt is when the link stopped accepting requests, or zero.
+	connectedAt, usedAt, retiredAt time.Time
 
-	out buffer
-	// given and written count queued and sent bytes. If writes is set, sending the rest requires
-	// the write lease.
-	given, written int
-	writes         bool
-
+	out linkOutput
+	in  linkInput
+	// head and tail delimit the pending requests, which await their replies in this order.
 	head, tail *request
 	pending    int
-	replies    resp.Replies
-	// partial is an incomplete reply. oversize means some of it was dropped.
-	partial, partialPiece []byte
-	oversize              bool
 	// loadsScripts is set once the link has carried SCRIPT LOAD.
 	loadsScripts bool
 	cancel       cancellation
-	use
+	serverState
 }
 
-// use is the server-side state of a dedicated link.
-type use struct {
+// linkOutput holds the commands that have not been written to the server yet.
+type linkOutput struct {
+	buffer
+	// queued and written count bytes since the link was opened.
+	queued, written int
+	// needsLease means that the buffer may be written only while the write lease is valid.
+	needsLease bool
+}
+
+func (o *linkOutput) enqueue(p *pool, data []byte) {
+	o.add(p, data)
+	o.queued += len(data)
+}
+
+// linkInput holds a reply that has not been received completely.
+type linkInput struct {
+	parser resp.Replies
+	// partial is the received part, which may be stored in the pooled chunk.
+	partial, chunk []byte
+	// oversize means that the reply exceeds the client buffer, and some of it was dropped.
+	oversize bool
+}
+
+// save stores the start of a reply, copying it unless owned is set. Beyond limit it stores only enough to find the end.
+func (in *linkInput) save(p *pool, data []byte, owned bool, limit int) {
+	if in.oversize = in.oversize || len(data) > limit; in.oversize {
+		data, owned = data[in.parser.Forget(len(data)):], false
+	}
+	if in.partial = data; !owned {
+		in.partial = p.saveRemainder(&in.chunk, data)
+	}
+}
+
+// serverState is the server-side state of a dedicated link. It is part of a handover.
+type serverState struct {
 	// Subscriptions counts the subscriptions on the server.
 	Subscriptions int
-	// Monitors is set by MONITOR, Named by CLIENT ID, and Marked by mark.
+	// Monitors is set by MONITOR, Named by CLIENT ID, and Marked by writeWaitMarker.
 	Monitors, Named, Marked bool
 	// ID is the server's client ID. It is requested before the first blocking command.
 	ID int
@@ -59,191 +85,177 @@ type linkKey struct {
 	login  login
 	reads  bool
 	secure bool
-	lane   int
+	// lane distinguishes links that are otherwise alike.
+	lane int
 }
 
-// mostPending and mostUnwritten limit bursts to a server, such as a new master.
-const mostPending, mostUnwritten = 4096, 4 << 20
+// maxPending and maxUnwritten limit bursts to a server, such as a new master.
+const maxPending, maxUnwritten = 4096, 4 << 20
 
-func (l *link) crowded() bool { return l.pending >= mostPending || l.out.size >= mostUnwritten }
+func (l *link) congested() bool { return l.pending >= maxPending || l.out.size >= maxUnwritten }
 
 // busy reports whether a non-blocking command is outstanding.
 func (l *link) busy() bool { return l.tail != nil && (!l.tail.is(blocks) || l.head != l.tail) }
 
 func (l *link) send(r *request) {
-	l.out.add(&l.relay.spare, r.raw)
-	l.given += len(r.raw)
-	r.state, r.link, r.end, r.got, r.behind = sent, l, l.given, 0, nil
+	l.out.enqueue(&l.relay.pool, r.raw)
+	r.state, r.link, r.end, r.replies.received, r.nextOnLink = sent, l, l.out.queued, 0, nil
 	if l.tail == nil {
 		l.head = r
 	} else {
-		l.tail.behind = r
+		l.tail.nextOnLink = r
 	}
-	l.tail, l.pending, l.used = r, l.pending+1, l.relay.now
+	l.tail, l.pending, l.usedAt = r, l.pending+1, l.relay.now
 	if s := r.session; s != nil {
-		s.open++
-		l.writes = l.writes || !s.Reads && !r.is(checks|pinned)
+		s.queue.inFlight++
+		l.out.needsLease = l.out.needsLease || !s.Reads && !r.is(checksPassword|pinned)
 	}
-	l.stir()
+	l.markDirty()
 }
 
-// tell sends an internal command.
-func (l *link) tell(command []byte) *request {
-	r := l.relay.spare.request(command, anySlot, 0)
+// sendInternal sends a command of the relay's own, whose reply goes to no client.
+func (l *link) sendInternal(command []byte) *request {
+	r := l.relay.pool.getRequest(command, anySlot, 0)
 	l.send(r)
 	return r
 }
 
-func (l *link) stir() {
-	if !l.stirred {
-		l.stirred, l.relay.stirredLinks = true, append(l.relay.stirredLinks, l)
+func (l *link) markDirty() {
+	if !l.dirty {
+		l.dirty, l.relay.work.links = true, append(l.relay.work.links, l)
 	}
 }
 
-// flush writes to the server. It rereads the clock for the lease check, in case the process
-// stalled.
+// flush writes to the server. It rereads the clock for the lease check, in case the process stalled.
 func (l *link) flush() {
-	if l.stirred = false; l.closed || l.socket == nil {
+	if l.dirty = false; l.closed || l.socket == nil {
 		return
 	}
-	if l.writes {
-		if l.relay.setTime(); !l.relay.leased || !l.retired.IsZero() {
+	if l.out.needsLease {
+		if l.relay.updateClock(); !l.relay.leased || !l.retiredAt.IsZero() {
 			l.socket.Want(true, false)
 			return
 		}
 	}
-	crowded := l.crowded()
-	n, err := l.out.writeTo(&l.relay.spare, l.socket.Write)
-	if l.written += n; err != nil {
+	congested := l.congested()
+	n, err := l.out.writeTo(&l.relay.pool, l.socket.Write)
+	if l.out.written += n; err != nil {
 		for !l.closed && l.read() { // process the replies already received
 		}
-		l.breaks(err)
+		l.fail(err)
 		return
 	}
-	l.writes = l.writes && l.out.size > 0
-	l.relay.changed = l.relay.changed || crowded
+	l.out.needsLease = l.out.needsLease && l.out.size > 0
+	l.relay.work.changed = l.relay.work.changed || congested
 	l.socket.Want(true, l.out.size > 0)
 }
 
 // Ready implements poll.Handler.
 func (l *link) Ready(e poll.Event) {
 	if e.Write {
-		l.stir()
+		l.markDirty()
 	}
-	crowded := l.crowded() || !l.key.login.In
+	congested := l.congested() || !l.key.login.In
 	for more := e.Read || e.Ended; more && !l.closed; {
 		more = l.read() && e.Ended
 	}
-	l.relay.changed = l.relay.changed || crowded
-	if !l.retired.IsZero() && l.head == nil || l.outdated() {
+	l.relay.work.changed = l.relay.work.changed || congested
+	if !l.retiredAt.IsZero() && l.head == nil || l.tlsOutdated() {
 		l.close()
 	}
 }
 
 // read processes available replies and reports whether it read any data.
 func (l *link) read() bool {
-	data, begun := l.relay.buffer(), 0
-	if len(l.partial) <= piece {
-		begun = len(l.partial)
+	data, begun := l.relay.scratch.readBuffer(), 0
+	if len(l.in.partial) <= chunkSize {
+		begun = len(l.in.partial)
 	}
 	n, err := l.socket.Read(data[begun:])
 	if err != nil {
-		l.breaks(err)
+		l.fail(err)
 	}
 	if n == 0 {
 		return false
 	}
-	continued := len(l.partial) > begun
+	continued := len(l.in.partial) > begun
 	if data = data[:begun+n]; continued {
-		data = append(l.partial, data...)
+		data = append(l.in.partial, data...)
 	} else {
-		copy(data, l.partial)
+		copy(data, l.in.partial)
 	}
 	for len(data) > 0 && !l.closed {
-		length, err := l.replies.Next(data)
+		length, err := l.in.parser.Next(data)
 		if err != nil {
-			l.breaks(err)
+			l.fail(err)
 		}
 		if length == 0 {
 			break
 		}
-		l.take(data[:length])
+		l.handleReply(data[:length])
 		data, continued = data[length:], false
 	}
-	l.keep(data, continued)
+	l.in.save(&l.relay.pool, data, continued, l.relay.Limits.ClientBuffer)
+	if l.owner != nil { // the partial reply counts toward the owner's limit
+		l.owner.markDirty()
+	}
 	return true
 }
 
-// keep saves a partial reply. For an oversized reply it saves only enough to find the end.
-func (l *link) keep(data []byte, owned bool) {
-	if l.oversize = l.oversize || len(data) > l.relay.Limits.ClientBuffer; l.oversize {
-		data, owned = data[l.replies.Forget(len(data)):], false
-	}
-	if l.partial = data; !owned {
-		l.partial = l.relay.spare.rest(&l.partialPiece, data)
-	}
-	if l.owner != nil { // the buffer is charged to the owner
-		l.owner.stir()
-	}
-}
-
-// take dispatches a complete reply.
-func (l *link) take(reply []byte) {
-	if l.oversize {
-		l.oversize = false
+// handleReply dispatches a complete reply.
+func (l *link) handleReply(reply []byte) {
+	if l.in.oversize {
+		l.in.oversize = false
 		if l.head == nil || l.Subscriptions > 0 { // it may have been a message
-			l.owned((*session).close)
+			if l.owner != nil {
+				l.owner.close()
+			}
 			l.close()
 			return
 		}
 		reply = resp.Error(fmt.Sprintf("ERR redfleet proxy: the command was executed, but its reply is larger than client_buffer_mb (%d)", l.relay.Limits.ClientBuffer>>20))
 	}
-	if l.owner == nil && reply[0] == '>' || l.owner != nil && l.overhear(reply) { // a client can have its pushes redirected to any link
+	if l.owner == nil && reply[0] == '>' || l.owner != nil && l.handlePush(reply) {
+		// a client can have its pushes redirected to any link
 		return
 	}
 	r := l.head
 	if r == nil {
-		l.breaks(fmt.Errorf("unsolicited reply %.40q", reply))
+		l.fail(fmt.Errorf("unsolicited reply %.40q", reply))
 		return
 	}
 	// Dequeue first, because the session may recycle the request.
-	if r.got+1 == r.replies || r.is(subscribes) && resp.Failed(reply) {
-		if l.head, l.pending = r.behind, l.pending-1; l.head == nil {
+	if r.replies.received+1 == r.replies.expected || r.is(subscribes) && resp.Failed(reply) {
+		if l.head, l.pending = r.nextOnLink, l.pending-1; l.head == nil {
 			l.tail = nil
 		}
 	}
-	spoiled := r.is(undoes) && l.head != r && resp.Failed(reply) && strings.HasPrefix(resp.Text(reply), "NOPERM")
+	unusable := r.is(restoresLink) && l.head != r && resp.Failed(reply) && strings.HasPrefix(resp.Text(reply), "NOPERM")
 	switch s := r.session; {
 	case s != nil && !s.closed:
 		blocked := r.is(blocks)
-		s.receive(r, reply)
-		spoiled = spoiled || blocked && s.refused > 0 // the server disconnects a client that it unblocked
+		s.receiveReply(r, reply)
+		unusable = unusable || blocked && s.queue.refused > 0 // the server disconnects a client that it unblocked
 	case r.finish != nil && s == nil && l.head != r:
 		r.finish(reply)
 	default:
-		r.got++
+		r.replies.received++
 	}
-	if spoiled {
+	if unusable {
 		l.close()
 	}
 }
 
-func (l *link) owned(do func(*session)) {
-	if l.owner != nil {
-		do(l.owner)
-	}
-}
-
-// breaks closes a link that has failed.
-func (l *link) breaks(err error) {
+// fail closes a link that has failed.
+func (l *link) fail(err error) {
 	if l.closed {
 		return
 	}
 	r := l.relay
 	if l.server.scripts = nil; !l.ready { // the server may have restarted
-		l.server.rests, l.server.why = r.now.Add(retryEvery), err.Error()
+		l.server.retryAt, l.server.lastError = r.now.Add(retryInterval), err.Error()
 	}
-	r.look = true
+	r.needsRefresh = true
 	r.Log.WithError(err).Debugf("lost a connection to %s", l.server.addr)
 	l.close()
 }
@@ -258,35 +270,25 @@ func (l *link) close() {
 	} else if l.socket != nil {
 		l.socket.Close()
 	}
-	l.forget()
+	l.unregister()
 	for r := l.head; r != nil; r = l.head {
-		if l.head = r.behind; r.session != nil && !r.session.closed {
-			r.session.lose(r, r.end <= l.written)
+		if l.head = r.nextOnLink; r.session != nil && !r.session.closed {
+			r.session.handleLostRequest(r, r.end <= l.out.written)
 		}
 	}
-	l.tail, l.out, l.partial = nil, buffer{}, nil
+	l.tail, l.out.buffer, l.in.partial = nil, buffer{}, nil
 }
 
-// forget removes the link from the relay.
-func (l *link) forget() {
+// unregister removes the link from the relay.
+func (l *link) unregister() {
 	r := l.relay
-	l.closed, r.changed = true, true
-	if r.links.Remove(l.place); !l.ready {
-		r.greeting--
-	}
-	if l.server.links--; l.server.links == 0 || l.loadsScripts && l.head != nil {
+	l.closed, r.work.changed = true, true
+	if r.links.remove(l); l.server.links == 0 || l.loadsScripts && l.head != nil {
 		l.server.scripts = nil
 	}
-	l.unshare()
 	if s := l.owner; s != nil {
 		s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
-		s.lost(l)
-	}
-}
-
-func (l *link) unshare() {
-	if l.relay.shared[l.key] == l {
-		delete(l.relay.shared, l.key)
+		s.handleLostLink(l)
 	}
 }
 
@@ -294,8 +296,8 @@ func (l *link) unshare() {
 func (l *link) retire() {
 	if l.head == nil || !l.ready {
 		l.close()
-	} else if l.retired.IsZero() {
-		l.retired = l.relay.now
-		l.unshare()
+	} else if l.retiredAt.IsZero() {
+		l.retiredAt = l.relay.now
+		l.relay.links.unshare(l)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 // login is what sessions that share a link have in common.
 type login struct {
+	// In is set once the client has authenticated.
 	In bool
 	// User and Password are empty for the default user, whose links use the route's password. As in
 	// Redis, a client stays authenticated when the password changes.
@@ -25,64 +26,76 @@ func (as login) sameUser(other login) bool {
 	return as.In == other.In && as.User == other.User && as.Password == other.Password
 }
 
+// authState is what the relay knows about passwords in addition to the route.
+type authState struct {
+	// lastAccepted is the default user's last accepted password, used until the route has one.
+	lastAccepted string
+	// successors holds the encrypted new passwords of rotated users; see fleet.Route.Successors.
+	successors map[string][]string
+	lockout    Lockout
+}
+
+// defaultPassword returns the default user's password, or "" if it is unknown.
+func (r *Relay) defaultPassword() string { return cmp.Or(r.route.Password, r.auth.lastAccepted) }
+
 // defaultLogin returns the default user's initial login.
 func defaultLogin() login { return login{In: true, Protocol: resp.V2} }
 
-// knowsDefault reports whether the relay can log in as the default user.
-func (r *Relay) knowsDefault() bool {
-	return r.route.Own == "" && cmp.Or(r.route.Password, r.shown) != ""
+// hasDefaultLogin reports whether the relay can log in as the default user.
+func (r *Relay) hasDefaultLogin() bool {
+	return r.route.ProxyPassword == "" && r.defaultPassword() != ""
 }
 
-// helper returns the login for the relay's own commands: that of the proxy user or the default user, if it has either.
-func (r *Relay) helper() (as login, ok bool) {
-	if as = defaultLogin(); r.route.Own == "" {
-		return as, r.knowsDefault()
+// internalLogin returns the login for the relay's own commands: that of the proxy user or the default user, if it has
+// either.
+func (r *Relay) internalLogin() (as login, ok bool) {
+	if as = defaultLogin(); r.route.ProxyPassword == "" {
+		return as, r.hasDefaultLogin()
 	}
-	as.User, as.Password = string(fleet.ForProxy), r.route.Own
+	as.User, as.Password = string(fleet.ForProxy), r.route.ProxyPassword
 	return as, true
 }
 
-// adjust changes a link from one login to another.
-func (l *link) adjust(from, to login) {
-	l.key.login = to // so that insist knows whose password was refused
+// switchLogin changes a link from one login to another.
+func (l *link) switchLogin(from, to login) {
+	l.key.login = to // so that sendRequired knows whose password was refused
 	switch {
 	case from.sameUser(to):
 	case to.User == "" && !from.In:
-		l.insist(resp.Command("AUTH", cmp.Or(l.relay.route.Password, l.relay.shown)))
+		l.sendRequired(resp.Command("AUTH", l.relay.defaultPassword()))
 	case to.User == "":
-		l.insist(resp.Command("AUTH", "default", cmp.Or(l.relay.route.Password, l.relay.shown)))
+		l.sendRequired(resp.Command("AUTH", "default", l.relay.defaultPassword()))
 	default:
-		l.insist(resp.Command("AUTH", to.User, to.Password))
+		l.sendRequired(resp.Command("AUTH", to.User, to.Password))
 	}
 	if from.Protocol != to.Protocol {
-		l.insist(resp.Command("HELLO", strconv.Itoa(int(to.Protocol))))
+		l.sendRequired(resp.Command("HELLO", strconv.Itoa(int(to.Protocol))))
 	}
 	if from.DB != to.DB {
-		l.insist(resp.Command("SELECT", strconv.Itoa(to.DB)))
+		l.sendRequired(resp.Command("SELECT", strconv.Itoa(to.DB)))
 	}
 }
 
-// logIn is adjust for a new link. A named user may lack permission for SELECT or READONLY, so the
-// helper login runs them. The user's password is also sent first, so that a wrong one gets an error
-// reply (hazard E6).
+// logIn is switchLogin for a new link. A named user may lack permission for SELECT or READONLY, so the internal login
+// runs them. The user's password is also sent first, so that a wrong one gets an error reply (hazard E6).
 func (l *link) logIn(as login) {
 	now, replica := login{Protocol: resp.V2}, l.key.reads && l.relay.Cluster
-	step := func(to login) { l.adjust(now, to); now = to }
-	if helper, ok := l.relay.helper(); ok && as.User != "" && (as.DB != 0 || replica) {
+	step := func(to login) { l.switchLogin(now, to); now = to }
+	if internal, ok := l.relay.internalLogin(); ok && as.User != "" && (as.DB != 0 || replica) {
 		step(login{In: true, User: as.User, Password: as.Password, Protocol: resp.V2})
-		helper.DB = as.DB
-		step(helper)
+		internal.DB = as.DB
+		step(internal)
 	} else {
 		step(as)
 	}
 	if replica {
-		l.insist(resp.Command("READONLY"))
+		l.sendRequired(resp.Command("READONLY"))
 	}
 	step(as)
 }
 
-// become changes the login of the session and its dedicated links.
-func (s *session) become(as login) {
+// setLogin changes the login of the session and its dedicated links.
+func (s *session) setLogin(as login) {
 	if !s.Login.sameUser(as) {
 		s.MayTransact, s.NoDiscard = false, false
 		s.closeLinks()
@@ -93,7 +106,7 @@ func (s *session) become(as login) {
 	s.Login = as
 	for _, l := range slices.Clone(s.links) {
 		if l.ready {
-			l.adjust(l.key.login, as)
+			l.switchLogin(l.key.login, as)
 		} else {
 			l.close()
 		}
@@ -102,57 +115,57 @@ func (s *session) become(as login) {
 
 // logOut closes the sessions whose credentials no longer work, so that their clients log in again.
 func (r *Relay) logOut(as login) {
-	for _, s := range all[*session](&r.sessions) {
+	for _, s := range r.allSessions() {
 		if s.Login.sameUser(as) {
 			s.close()
 		}
 	}
 }
 
-// check validates every password against a server, so the proxy needs no copy.
-func (s *session) check(raw []byte, user, password string, then func() []byte) {
+// checkPassword validates every password against a server, so the proxy needs no copy.
+func (s *session) checkPassword(raw []byte, user, password string, then func() []byte) {
 	if max(len(user), len(password)) > resp.StrangerLength { // the server would close the link
 		s.refuse("WRONGPASS invalid username-password pair or user is disabled.")
 		return
 	}
-	s.forward(raw, anySlot, checks|harmless|alone).finish = func(reply []byte) []byte {
+	s.forward(raw, anySlot, checksPassword|repeatable|exclusive).finish = func(reply []byte) []byte {
 		if resp.Failed(reply) {
 			return reply
 		}
 		as := s.Login
 		if as.In, as.User, as.Password = true, user, password; user == "default" {
-			as.User, as.Password, s.relay.shown = "", "", password
+			as.User, as.Password, s.relay.auth.lastAccepted = "", "", password
 			s.relay.Watcher.Learn(password)
 		}
 		as.Password = s.relay.currentPassword(as)
-		s.become(as)
+		s.setLogin(as)
 		return then()
 	}
 }
 
-func (s *session) auth(c call) bool {
+func (s *session) handleAuth(c call) bool {
 	switch ok := func() []byte { return []byte(resp.OK) }; len(c.args) {
 	case 1:
 		return s.wrongArity(c.name)
 	case 2:
-		s.check(c.raw, "default", string(c.args[1]), ok)
+		s.checkPassword(c.raw, "default", string(c.args[1]), ok)
 	case 3:
-		s.check(c.raw, string(c.args[1]), string(c.args[2]), ok)
+		s.checkPassword(c.raw, string(c.args[1]), string(c.args[2]), ok)
 	default:
 		return s.refuse("ERR syntax error")
 	}
 	return true
 }
 
-// greeting holds the arguments of HELLO.
-type greeting struct {
+// helloArgs holds the arguments of HELLO.
+type helloArgs struct {
 	protocol resp.Version
 	auth     []string
 	name     *string
 }
 
-// greetingOf parses HELLO. fault is the error that Redis would return.
-func greetingOf(c call, protocol resp.Version) (g greeting, fault string) {
+// parseHello parses HELLO. errText is the error that Redis would return.
+func parseHello(c call, protocol resp.Version) (g helloArgs, errText string) {
 	if g.protocol = protocol; len(c.args) == 1 {
 		return g, ""
 	}
@@ -167,7 +180,7 @@ func greetingOf(c call, protocol resp.Version) (g greeting, fault string) {
 		case strings.EqualFold(option, "auth") && len(rest) > 2:
 			g.auth, rest = []string{"AUTH", string(rest[1]), string(rest[2])}, rest[3:]
 		case strings.EqualFold(option, "setname") && len(rest) > 1:
-			if g.name, rest = new(string(rest[1])), rest[2:]; !plainName(*g.name) {
+			if g.name, rest = new(string(rest[1])), rest[2:]; !validName(*g.name) {
 				return g, badName
 			}
 		default:
@@ -177,27 +190,28 @@ func greetingOf(c call, protocol resp.Version) (g greeting, fault string) {
 	return g, ""
 }
 
-func (s *session) hello(c call) bool {
-	g, fault := greetingOf(c, s.Login.Protocol)
-	greet := func() []byte {
+func (s *session) handleHello(c call) bool {
+	g, errText := parseHello(c, s.Login.Protocol)
+	apply := func() []byte {
 		as := s.Login
 		if as.Protocol = g.protocol; g.name != nil {
-			s.rename(*g.name)
+			s.setName(*g.name)
 		}
 		if as.Protocol == resp.V2 {
 			s.Endpoint = "" // a push would break a RESP2 client
 		}
-		s.become(as)
-		s.forward(resp.Command("HELLO", strconv.Itoa(int(g.protocol))), anySlot, common|harmless|alone).finish = withoutID
+		s.setLogin(as)
+		hello := resp.Command("HELLO", strconv.Itoa(int(g.protocol)))
+		s.forward(hello, anySlot, shared|repeatable|exclusive).finish = withoutID
 		return nil
 	}
 	switch {
-	case fault != "":
-		return s.refuse(fault)
+	case errText != "":
+		return s.refuse(errText)
 	case g.auth != nil:
-		s.check(resp.Command(g.auth...), g.auth[1], g.auth[2], greet)
+		s.checkPassword(resp.Command(g.auth...), g.auth[1], g.auth[2], apply)
 	case s.Login.In:
-		greet()
+		apply()
 	default:
 		return s.refuse("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> " +
 			"option can be used to authenticate the client and select the RESP protocol version at the same time")
@@ -217,44 +231,46 @@ func withoutID(reply []byte) []byte {
 	return slices.Concat(before, []byte(helloID+"0"), bytes.TrimLeft(rest, "0123456789"))
 }
 
-// choose validates SELECT on a server and then restores the link's database. A named user may lack
+// handleSelect validates SELECT on a server and then restores the link's database. A named user may lack
 // permission to switch back, so it uses a dedicated link.
-func (s *session) choose(c call) bool {
+func (s *session) handleSelect(c call) bool {
 	if len(c.args) != 2 {
 		return s.wrongArity(c.name)
 	}
 	db, _ := strconv.Atoi(string(c.args[1]))
 	var r *request
 	if s.Login.User == "" {
-		r = s.forward(slices.Concat(c.raw, resp.Command("SELECT", strconv.Itoa(s.Login.DB))), anySlot, harmless|alone|undoes)
-		r.replies = 2
+		restore := resp.Command("SELECT", strconv.Itoa(s.Login.DB))
+		r = s.forward(slices.Concat(c.raw, restore), anySlot, repeatable|exclusive|restoresLink)
+		r.replies.expected = 2
 	} else {
-		r = s.forward(c.raw, anySlot, harmless|alone|own)
+		r = s.forward(c.raw, anySlot, repeatable|exclusive|dedicated)
 	}
 	r.finish = func(reply []byte) []byte {
 		if as := s.Login; !resp.Failed(reply) {
-			if as.DB = db; r.is(own) {
+			if as.DB = db; r.is(dedicated) {
 				r.link.key.login.DB = db
 			}
-			s.become(as)
+			s.setLogin(as)
 		}
 		return reply
 	}
 	return true
 }
 
-func (s *session) reset(c call) bool {
+func (s *session) handleReset(c call) bool {
 	if len(c.args) != 1 {
 		return s.wrongArity(c.name)
 	}
-	s.probe()
-	if s.deliver(); s.head != nil {
+	s.validateQueued()
+	if s.deliver(); s.queue.head != nil {
 		return false
 	}
-	s.state = state{Reads: s.Reads, Outside: s.Outside, Home: s.Home, Spoke: true, Login: login{Protocol: resp.V2}, Library: s.Library, LibVersion: s.LibVersion,
+	s.clientState = clientState{Reads: s.Reads, Outside: s.Outside, Home: s.Home, Spoke: true,
+		Login: login{Protocol: resp.V2}, Library: s.Library, LibVersion: s.LibVersion,
 		Lineage: s.Lineage, Touched: s.Touched, Scripts: s.Scripts}
-	s.subscriptions, s.subscribed, s.mutes = nil, [3]int{}, false
+	s.subs, s.muteReply = subscriptionSet{}, false
 	s.closeLinks()
-	s.answer([]byte("+RESET\r\n"))
+	s.replyLocally([]byte("+RESET\r\n"))
 	return true
 }

@@ -21,8 +21,7 @@ func ifAllSucceed(merge merger) merger {
 	}
 }
 
-// ifOneSucceeds merges the successful replies. If all failed, it prefers an error other than
-// NOTBUSY.
+// ifOneSucceeds merges the successful replies. If all failed, it prefers an error other than NOTBUSY.
 func ifOneSucceeds(merge merger) merger {
 	return func(replies [][]byte) []byte {
 		if good := slices.DeleteFunc(slices.Clone(replies), resp.Failed); len(good) > 0 {
@@ -33,15 +32,15 @@ func ifOneSucceeds(merge merger) merger {
 	}
 }
 
-// The mergers below get no errors.
+// The mergers below are called only with successful replies.
 
-func same(replies [][]byte) []byte { return replies[0] }
+func firstOf(replies [][]byte) []byte { return replies[0] }
 
-func sum(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return a + b }) }
+func sumOf(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return a + b }) }
 
-func least(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return min(a, b) }) }
+func minOf(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return min(a, b) }) }
 
-func greatest(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return max(a, b) }) }
+func maxOf(replies [][]byte) []byte { return fold(replies, func(a, b int) int { return max(a, b) }) }
 
 // fold combines integers, or arrays element by element. For other types it returns the first reply.
 func fold(replies [][]byte, combine func(a, b int) int) []byte {
@@ -68,8 +67,8 @@ func fold(replies [][]byte, combine func(a, b int) int) []byte {
 	return replies[0]
 }
 
-// joined concatenates arrays.
-func joined(replies [][]byte) []byte {
+// concatArrays concatenates arrays.
+func concatArrays(replies [][]byte) []byte {
 	if kind := replies[0][0]; kind != '*' && kind != '~' {
 		return replies[0]
 	}
@@ -86,8 +85,8 @@ func arrayOf(items [][]byte) []byte {
 	return append(resp.AppendHead(nil, '*', len(items)), bytes.Join(items, nil)...)
 }
 
-// anyOne picks one of the shards' RANDOMKEY replies by hashing them.
-func anyOne(replies [][]byte) []byte {
+// pickRandomKey picks one of the shards' RANDOMKEY replies by hashing them.
+func pickRandomKey(replies [][]byte) []byte {
 	keys := slices.DeleteFunc(slices.Clone(replies), func(reply []byte) bool {
 		kind, n, _ := resp.Head(reply)
 		return kind != '$' || n < 0
@@ -98,8 +97,8 @@ func anyOne(replies [][]byte) []byte {
 	return keys[fleet.SlotOf(string(bytes.Join(keys, nil)))%len(keys)]
 }
 
-// inOrder merges MGET replies in the original key order. partOf maps each key to its reply.
-func inOrder(replies [][]byte, partOf []int) []byte {
+// mergeInKeyOrder merges MGET replies in the original key order. partOf maps each key to its reply.
+func mergeInKeyOrder(replies [][]byte, partOf []int) []byte {
 	values := make([][][]byte, len(replies))
 	for i, reply := range replies {
 		values[i] = resp.Items(reply)

@@ -45,7 +45,7 @@ func withHeading(from *server, reply []byte) []byte {
 // mergeChannels lists each channel once, omitting redfleet's own.
 func mergeChannels(replies [][]byte) []byte {
 	internal := func(item []byte) bool { return redis.OwnChannel(resp.Text(item)) }
-	channels := slices.DeleteFunc(resp.Items(joined(replies)), internal)
+	channels := slices.DeleteFunc(resp.Items(concatArrays(replies)), internal)
 	slices.SortFunc(channels, bytes.Compare)
 	return arrayOf(slices.CompactFunc(channels, bytes.Equal))
 }
@@ -57,7 +57,7 @@ func newestEntries(c call) merger {
 		count, _ = strconv.Atoi(string(c.args[2]))
 	}
 	return func(replies [][]byte) []byte {
-		entries := resp.Items(joined(replies))
+		entries := resp.Items(concatArrays(replies))
 		// Unix times all have the same number of digits.
 		slices.SortStableFunc(entries, func(a, b []byte) int { return cmp.Compare(itemText(b, 1), itemText(a, 1)) })
 		if count >= 0 {
@@ -88,7 +88,7 @@ func runningFunction(replies [][]byte) []byte {
 func sumFields(replies [][]byte) []byte {
 	kind := replies[0][0]
 	if kind != '%' && kind != '*' {
-		return sum(replies)
+		return sumOf(replies)
 	}
 	var names []string
 	values := map[string][][]byte{}

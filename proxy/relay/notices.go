@@ -13,15 +13,15 @@ import (
 type notices struct {
 	self  Peer
 	peers []Peer
-	// leaving means the proxy will exit no later than gone.
+	// leaving means the proxy will exit no later than exitBy.
 	leaving bool
-	gone    time.Time
+	exitBy  time.Time
 	// sequence numbers the last notice. Clients ignore a repeated number, even from another proxy.
 	sequence int
 }
 
-// hearNotifications handles CLIENT MAINT_NOTIFICATIONS.
-func (s *session) hearNotifications(c call) bool {
+// handleMaintNotifications handles CLIENT MAINT_NOTIFICATIONS.
+func (s *session) handleMaintNotifications(c call) bool {
 	var words []string
 	for _, arg := range c.args[2:min(len(c.args), 8)] {
 		words = append(words, strings.ToLower(string(arg)))
@@ -41,62 +41,62 @@ func (s *session) hearNotifications(c call) bool {
 	default:
 		return s.refuse("ERR syntax error")
 	}
-	s.ok()
+	s.replyOK()
 	if s.relay.leaving && s.Endpoint != "" {
-		s.answer(s.moving())
+		s.replyLocally(s.movingNotice())
 	}
 	return true
 }
 
-// notice starts a push with its name and sequence number. more is the count of further values.
-func (r *Relay) notice(name string, more int) []byte {
+// noticeHeader starts a push with its name and sequence number. more is the count of further values.
+func (r *Relay) noticeHeader(name string, more int) []byte {
 	return resp.AppendHead(resp.AppendBulk(resp.V3.Push(nil, 2+more), name), ':', r.sequence)
 }
 
-func (r *Relay) nextNotice() { r.sequence = max(r.sequence+1, int(r.now.UnixMilli()%math.MaxInt32)) }
+func (r *Relay) nextSequence() { r.sequence = max(r.sequence+1, int(r.now.UnixMilli()%math.MaxInt32)) }
 
 func seconds(d time.Duration) int { return max(1, int(d.Round(time.Second).Seconds())) }
 
-// tellOfFailover announces the start or end of a failover, so clients can extend their timeouts.
-func (r *Relay) tellOfFailover(begins bool) {
-	r.nextNotice()
+// notifyFailover announces the start or end of a failover, so clients can extend their timeouts.
+func (r *Relay) notifyFailover(begins bool) {
+	r.nextSequence()
 	const shards = `["1"]`
-	frame := resp.AppendBulk(r.notice("FAILED_OVER", 1), shards)
+	frame := resp.AppendBulk(r.noticeHeader("FAILED_OVER", 1), shards)
 	if begins {
-		frame = resp.AppendBulk(resp.AppendHead(r.notice("FAILING_OVER", 2), ':', seconds(r.Limits.Wait)), shards)
+		frame = resp.AppendBulk(resp.AppendHead(r.noticeHeader("FAILING_OVER", 2), ':', seconds(r.Limits.Wait)), shards)
 	}
-	for _, s := range all[*session](&r.sessions) {
+	for _, s := range r.allSessions() {
 		if s.Endpoint != "" && !s.Reads && s.Warned != begins {
 			s.Warned = begins
 			s.push(frame)
-			s.stir()
+			s.markDirty()
 		}
 	}
 }
 
-// Leave redirects clients that enabled notifications to the given proxies, and waits until they
+// RedirectClients redirects clients that enabled notifications to the given proxies, and waits until they
 // disconnect or within elapses.
-func (r *Relay) Leave(to []Peer, within time.Duration) {
+func (r *Relay) RedirectClients(to []Peer, within time.Duration) {
 	if len(to) == 0 {
 		return
 	}
-	hears := func(s *session) bool { return s.Endpoint != "" }
+	notified := func(s *session) bool { return s.Endpoint != "" }
 	r.post(func() {
-		r.peers, r.leaving, r.gone = to, true, r.now.Add(within)
-		r.nextNotice()
-		for _, s := range all[*session](&r.sessions) {
-			if hears(s) {
-				s.push(s.moving())
-				s.stir()
+		r.peers, r.leaving, r.exitBy = to, true, r.now.Add(within)
+		r.nextSequence()
+		for _, s := range r.allSessions() {
+			if notified(s) {
+				s.push(s.movingNotice())
+				s.markDirty()
 			}
 		}
 	})
-	r.await(within, func() bool { return !slices.ContainsFunc(all[*session](&r.sessions), hears) })
+	r.await(within, func() bool { return !slices.ContainsFunc(r.allSessions(), notified) })
 }
 
-// moving returns the session's MOVING notice. All connections from one host go to the same proxy,
+// movingNotice returns the session's MOVING notice. All connections from one host go to the same proxy,
 // because libraries apply the first notice to their whole pool.
-func (s *session) moving() []byte {
+func (s *session) movingNotice() []byte {
 	r := s.relay
 	if len(r.peers) == 0 {
 		return nil
@@ -104,12 +104,13 @@ func (s *session) moving() []byte {
 	to := r.peers[s.Home%len(r.peers)]
 	var b []byte
 	if r.Cluster { // make cluster clients reload their slot map
-		b = resp.AppendHead(resp.AppendHead(r.notice("SMIGRATED", 1), '*', 1), '*', 3)
-		b = resp.AppendBulk(resp.AppendBulk(resp.AppendBulk(b, s.nodeOf(r.self).addr.String()), s.nodeOf(to).addr.String()), "0-16383")
+		b = resp.AppendHead(resp.AppendHead(r.noticeHeader("SMIGRATED", 1), '*', 1), '*', 3)
+		b = resp.AppendBulk(b, s.nodeOf(r.self).addr.String())
+		b = resp.AppendBulk(resp.AppendBulk(b, s.nodeOf(to).addr.String()), "0-16383")
 	}
-	b = resp.AppendHead(append(b, r.notice("MOVING", 2)...), ':', seconds(r.gone.Sub(r.now)))
+	b = resp.AppendHead(append(b, r.noticeHeader("MOVING", 2)...), ':', seconds(r.exitBy.Sub(r.now)))
 	if s.Endpoint == "none" {
 		return append(b, resp.V3.Null('$')...)
 	}
-	return resp.AppendBulk(b, s.addr(to, s.Endpoint).String())
+	return resp.AppendBulk(b, s.peerAddr(to, s.Endpoint).String())
 }

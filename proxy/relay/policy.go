@@ -9,7 +9,7 @@ import (
 
 // policy describes how a keyless command fans out in a cluster.
 type policy struct {
-	// replicas includes the replicas.
+	// replicas sends the command to the replicas too.
 	replicas bool
 	// complete waits for a shard without a master instead of skipping it.
 	complete bool
@@ -32,7 +32,7 @@ func (c call) fullName() string { return c.name + "|" + c.sub() }
 
 // policyOf returns the policy of a command that has no key; ok is false if one server answers for all.
 func (r *Relay) policyOf(c call) (p policy, ok bool) {
-	tips, _ := r.known(c)
+	tips, _ := r.lookupCommand(c)
 	if len(r.route.Commands) == 0 {
 		tips = essentialTips(c)
 	}
@@ -49,7 +49,7 @@ func (r *Relay) policyOf(c call) (p policy, ok bool) {
 	}
 	p.replicas, p.complete = tips.RequestPolicy == allNodes, needsEveryShard(c, tips)
 	if affectsOtherClients(c) || c.fullName() == "function|stats" { // a shared link may be stuck behind a script
-		p.flags = own | alone
+		p.flags = dedicated | exclusive
 	}
 	if p.merge, p.label = specialMerge(c); p.merge == nil {
 		p.merge = standardMerge(tips.ResponsePolicy)
@@ -62,7 +62,7 @@ func needsEveryShard(c call, tips redis.Command) bool {
 	return tips.Reads || tips.Writes || tips.ResponsePolicy == "all_succeeded" || c.fullName() == "script|exists"
 }
 
-// essentialTips stands in for the table of servers that refuse COMMAND, for the commands that concern data and scripts.
+// essentialTips returns the policies of data and script commands, for use if the servers refuse COMMAND.
 func essentialTips(c call) redis.Command {
 	switch name := c.fullName(); {
 	case c.name == "dbsize":
@@ -103,17 +103,17 @@ func missingTips(c call) (request, response string) {
 func standardMerge(response string) merger {
 	switch response {
 	case "":
-		return ifAllSucceed(joined)
+		return ifAllSucceed(concatArrays)
 	case "all_succeeded":
-		return ifAllSucceed(same)
+		return ifAllSucceed(firstOf)
 	case "one_succeeded":
-		return ifOneSucceeds(same)
+		return ifOneSucceeds(firstOf)
 	case "agg_sum":
-		return ifAllSucceed(sum)
+		return ifAllSucceed(sumOf)
 	case "agg_min", "agg_logical_and":
-		return ifAllSucceed(least)
+		return ifAllSucceed(minOf)
 	case "agg_max", "agg_logical_or":
-		return ifAllSucceed(greatest)
+		return ifAllSucceed(maxOf)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func standardMerge(response string) merger {
 func specialMerge(c call) (merge merger, label func(*server, []byte) []byte) {
 	switch c.name {
 	case "randomkey":
-		return ifAllSucceed(anyOne), nil
+		return ifAllSucceed(pickRandomKey), nil
 	case "info":
 		return ifAllSucceed(mergeInfo), nil
 	}
@@ -132,7 +132,7 @@ func specialMerge(c call) (merge merger, label func(*server, []byte) []byte) {
 	case "slowlog|get", "commandlog|get":
 		return ifAllSucceed(newestEntries(c)), nil
 	case "latency|latest", "latency|history":
-		return ifAllSucceed(joined), nil
+		return ifAllSucceed(concatArrays), nil
 	case "latency|doctor", "latency|graph", "memory|doctor", "memory|malloc-stats": // GRAPH fails without samples
 		return ifOneSucceeds(joinTexts), withHeading
 	case "memory|stats":
@@ -142,7 +142,7 @@ func specialMerge(c call) (merge merger, label func(*server, []byte) []byte) {
 	case "client|list":
 		return ifAllSucceed(joinTexts), nil
 	case "client|kill":
-		return ifOneSucceeds(sum), nil // with a single address, all servers but one fail
+		return ifOneSucceeds(sumOf), nil // with a single address, all servers but one fail
 	}
 	return nil, nil
 }
@@ -170,15 +170,15 @@ func (s *session) passToMany(c call, p policy) bool {
 		return s.awaitRoute()
 	}
 	var parts []*request
-	f := s.nature(c) | p.flags
+	f := s.commandFlags(c) | p.flags
 	for _, sh := range s.relay.shards {
 		if p.complete {
 			parts = append(parts, s.forward(c.raw, sh.slot, f))
 		}
 		for _, to := range s.nodesOf(sh, p) {
-			r := s.forward(c.raw, anySlot, f|harmless)
-			if r.node, parts = to, append(parts, r); !r.is(own) {
-				r.flags |= common // a dedicated link would duplicate the client in CLIENT LIST
+			r := s.forward(c.raw, anySlot, f|repeatable)
+			if r.fixedNode, parts = to, append(parts, r); !r.is(dedicated) {
+				r.flags |= shared // a dedicated link would duplicate the client in CLIENT LIST
 			}
 			if c.name == "client" {
 				s.translateIDs(c, r)
@@ -187,7 +187,7 @@ func (s *session) passToMany(c call, p policy) bool {
 			}
 		}
 	}
-	s.collect(parts, p.merge).flags |= f & alone
+	s.collect(parts, p.merge).flags |= f & exclusive
 	return true
 }
 
@@ -220,8 +220,8 @@ func (s *session) nodesOf(sh *shard, p policy) (nodes []*server) {
 	return nodes
 }
 
-// routes reports whether a server is a reachable master or a readable replica.
-func (r *Relay) routes(to *server) bool {
+// isRouted reports whether a server is a reachable master or a readable replica.
+func (r *Relay) isRouted(to *server) bool {
 	return slices.ContainsFunc(r.shards, func(sh *shard) bool {
 		return sh.master == to || slices.Contains(sh.readers, to)
 	})

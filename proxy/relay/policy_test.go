@@ -33,7 +33,7 @@ func testCommandPolicies(t *testing.T) {
 	servers = append(servers, proxytest.ClusterReplicas(t, servers[2])...)
 	r.route.Shards = slices.Clone(r.route.Shards)
 	r.route.Shards[2].Replicas = []fleet.Addr{servers[3].Addr}
-	r.Follow(r.route)
+	r.SetRoute(r.route)
 	c := replicatedCluster{r, servers}
 	c.walkCommandTable(t)
 	for _, protocol := range []string{"2", "3"} {
@@ -274,8 +274,7 @@ func (r replicatedCluster) checkNewCommands(t *testing.T) {
 	}
 }
 
-// checkLostServers checks that reports omit an offline server, while data commands wait for its
-// shard.
+// checkLostServers checks that reports omit an offline server, while data commands wait for its shard.
 func (r replicatedCluster) checkLostServers(t *testing.T) {
 	t.Helper()
 	c := r.client()
@@ -284,7 +283,7 @@ func (r replicatedCluster) checkLostServers(t *testing.T) {
 	c.Waits()
 	r.route.Shards = slices.Clone(r.route.Shards)
 	r.route.Shards[2].Replicas, r.route.Shards[1].Master = nil, fleet.Addr{}
-	r.Follow(r.route)
+	r.SetRoute(r.route)
 	c.Gets(":0")
 	c.Want("INFO server", "# Server…")
 	c.Send("DBSIZE")
@@ -297,7 +296,7 @@ func TestClusterWithoutCommandTable(t *testing.T) {
 	t.Parallel()
 	r, _ := newCluster(t)
 	r.route.Commands = map[string]redis.Command{}
-	r.Follow(r.route)
+	r.SetRoute(r.route)
 	c := r.client()
 	sha := c.Do(`SCRIPT LOAD "return 1"`)
 	r.client().Want("SUBSCRIBE a", "[subscribe a :1]")

@@ -46,31 +46,58 @@ func (sub subscription) slot() int {
 	return anySlot
 }
 
-// listensOnly reports whether the session is subscribed in RESP2, where replies and messages look
-// alike.
-func (s *session) listensOnly() bool { return len(s.subscriptions) > 0 && s.Login.Protocol == resp.V2 }
+// subscriptionSet holds a session's subscriptions.
+type subscriptionSet struct {
+	// links maps each subscription to the link that carries it, or to nil while it has none.
+	links map[subscription]*link
+	// count is indexed by channelKind.
+	count [3]int
+}
 
-func (s *session) whileListening(c call) bool {
+// add records a subscription on l, which may be nil.
+func (ss *subscriptionSet) add(sub subscription, l *link) {
+	if ss.links == nil {
+		ss.links = map[subscription]*link{}
+	}
+	ss.links[sub] = l
+	ss.count[sub.Kind]++
+	if l != nil {
+		l.Subscriptions++
+	}
+}
+
+func (ss *subscriptionSet) sorted() []subscription {
+	return slices.SortedFunc(maps.Keys(ss.links), func(a, b subscription) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
+	})
+}
+
+// subscribedInRESP2 reports whether the session is subscribed in RESP2, where replies and messages look alike.
+func (s *session) subscribedInRESP2() bool {
+	return len(s.subs.links) > 0 && s.Login.Protocol == resp.V2
+}
+
+func (s *session) handleWhileSubscribed(c call) bool {
 	switch {
 	case c.name != "ping":
 		return s.refuse("ERR Can't execute '" + c.name + "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 	case len(c.args) > 2:
 		return s.wrongArity(c.name)
 	}
-	s.answer(resp.Command([]byte("pong"), slices.Concat(c.args[1:]...)))
+	s.replyLocally(resp.Command([]byte("pong"), slices.Concat(c.args[1:]...)))
 	return true
 }
 
-// confirmation appends a subscribe or unsubscribe reply with the current count.
-func (s *session) confirmation(b []byte, command string, sub subscription) []byte {
-	n := s.subscribed[channel] + s.subscribed[pattern]
+// appendConfirmation appends a subscribe or unsubscribe reply with the current count.
+func (s *session) appendConfirmation(b []byte, command string, sub subscription) []byte {
+	n := s.subs.count[channel] + s.subs.count[pattern]
 	if sub.Kind == shardChannel {
-		n = s.subscribed[shardChannel]
+		n = s.subs.count[shardChannel]
 	}
 	return resp.AppendHead(resp.AppendBulk(resp.AppendBulk(s.Login.Protocol.Push(b, 3), command), sub.Name), ':', n)
 }
 
-func (s *session) subscribe(c call) bool {
+func (s *session) handleSubscribe(c call) bool {
 	if len(c.args) < 2 {
 		return s.wrongArity(c.name)
 	}
@@ -81,28 +108,29 @@ func (s *session) subscribe(c call) bool {
 		if s.relay.Cluster && strings.HasPrefix(sub.Name, "__key") {
 			return s.refuse("ERR redfleet proxy: in a cluster, each master publishes events only for its own keys; subscribe directly on each master")
 		}
-		if _, has := s.subscriptions[sub]; !has && !seen[sub] {
+		if _, has := s.subs.links[sub]; !has && !seen[sub] {
 			words, seen[sub] = append(words, sub.Name), true
 		}
 		asked = append(asked, sub)
 	}
 	var r *request
 	if len(words) == 1 {
-		r = s.answer(nil)
+		r = s.replyLocally(nil)
 	} else {
-		r = s.forward(resp.Command(words...), subscription{kindOf(c.name), words[1]}.slot(), own|alone|harmless|listens|subscribes)
-		r.replies, r.last = len(words)-1, len(words)-1
+		r = s.forward(resp.Command(words...), subscription{kindOf(c.name), words[1]}.slot(),
+			dedicated|exclusive|repeatable|listens|subscribes)
+		r.replies.expected, r.replies.last = len(words)-1, len(words)-1
 	}
 	r.finish = func(reply []byte) (confirmed []byte) {
 		if resp.Failed(reply) {
 			return reply
 		}
 		for _, sub := range asked {
-			if _, has := s.subscriptions[sub]; !has {
-				s.note(sub, r.link)
+			if _, has := s.subs.links[sub]; !has {
+				s.subs.add(sub, r.link)
 				s.relay.noteSubscribed(sub)
 			}
-			confirmed = s.confirmation(confirmed, c.name, sub)
+			confirmed = s.appendConfirmation(confirmed, c.name, sub)
 		}
 		return confirmed
 	}
@@ -110,52 +138,33 @@ func (s *session) subscribe(c call) bool {
 	return true
 }
 
-// note adds a subscription. l may be nil.
-func (s *session) note(sub subscription, l *link) {
-	if s.subscriptions == nil {
-		s.subscriptions = map[subscription]*link{}
-	}
-	s.subscriptions[sub] = l
-	s.subscribed[sub.Kind]++
-	if l != nil {
-		l.Subscriptions++
-	}
-}
-
-// listed returns the session's subscriptions, sorted.
-func (s *session) listed() []subscription {
-	return slices.SortedFunc(maps.Keys(s.subscriptions), func(a, b subscription) int {
-		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name))
-	})
-}
-
-func (s *session) unsubscribe(c call) bool {
+func (s *session) handleUnsubscribe(c call) bool {
 	var leaving []subscription
 	for _, name := range c.args[1:] {
 		leaving = append(leaving, subscription{kindOf(c.name), string(name)})
 	}
 	if len(leaving) == 0 {
-		leaving = slices.DeleteFunc(s.listed(), func(sub subscription) bool { return sub.Kind != kindOf(c.name) })
+		leaving = slices.DeleteFunc(s.subs.sorted(), func(sub subscription) bool { return sub.Kind != kindOf(c.name) })
 	}
 	var confirmed []byte
 	for _, sub := range leaving {
-		if l, has := s.subscriptions[sub]; has {
-			delete(s.subscriptions, sub)
-			s.subscribed[sub.Kind]--
-			s.withdraw(c.name, sub, l)
+		if l, has := s.subs.links[sub]; has {
+			delete(s.subs.links, sub)
+			s.subs.count[sub.Kind]--
+			s.unsubscribeOnServer(c.name, sub, l)
 		}
-		confirmed = s.confirmation(confirmed, c.name, sub)
+		confirmed = s.appendConfirmation(confirmed, c.name, sub)
 	}
 	if len(leaving) == 0 {
-		none := s.confirmation(nil, c.name, subscription{Kind: kindOf(c.name)})
+		none := s.appendConfirmation(nil, c.name, subscription{Kind: kindOf(c.name)})
 		confirmed = []byte(strings.Replace(string(none), "$0\r\n\r\n", string(s.Login.Protocol.Null('$')), 1))
 	}
-	s.answer(confirmed).flags = alone
+	s.replyLocally(confirmed).flags = exclusive
 	return true
 }
 
-// withdraw unsubscribes on the server. Messages are delivered until it confirms.
-func (s *session) withdraw(command string, sub subscription, l *link) {
+// unsubscribeOnServer unsubscribes on the server. Messages are delivered until it confirms.
+func (s *session) unsubscribeOnServer(command string, sub subscription, l *link) {
 	if l == nil {
 		return
 	}
@@ -173,9 +182,9 @@ func slotMoved(reply []byte) bool { return strings.HasPrefix(resp.Text(reply), "
 
 // resubscribe restores a subscription on a link without telling the client.
 func (s *session) resubscribe(sub subscription, l *link) {
-	s.subscriptions[sub] = l
+	s.subs.links[sub] = l
 	l.Subscriptions++
-	r := l.tell(resp.Command(sub.Kind.command(), sub.Name))
+	r := l.sendInternal(resp.Command(sub.Kind.command(), sub.Name))
 	r.flags, r.finish = subscribes, func(reply []byte) []byte {
 		switch text := resp.Text(reply); {
 		case !resp.Failed(reply):
@@ -184,11 +193,11 @@ func (s *session) resubscribe(sub subscription, l *link) {
 			s.close()
 		case slotMoved(reply): // the link's other subscriptions must not miss a message
 			s.detach(sub, l)
-			s.rests = s.relay.now.Add(retryEvery)
-			s.redirect(&request{}, false, strings.TrimPrefix(text, "MOVED "))
+			s.wait.retryAt = s.relay.now.Add(retryInterval)
+			s.followRedirect(&request{}, false, strings.TrimPrefix(text, "MOVED "))
 		default:
-			l.server.rests = s.relay.now.Add(retryEvery)
-			l.breaks(errors.New(text))
+			l.server.retryAt = s.relay.now.Add(retryInterval)
+			l.fail(errors.New(text))
 		}
 		return nil
 	}
@@ -196,15 +205,15 @@ func (s *session) resubscribe(sub subscription, l *link) {
 
 // detach records that a link no longer carries a subscription, so that restore finds another link for it.
 func (s *session) detach(sub subscription, l *link) {
-	if s.subscriptions[sub] == l {
-		s.subscriptions[sub] = nil
+	if s.subs.links[sub] == l {
+		s.subs.links[sub] = nil
 		l.Subscriptions--
-		s.miss(true)
+		s.scheduleRestore(true)
 	}
 }
 
-// answersHead reports whether a frame answers the link's oldest request. A server also sends sunsubscribe unasked,
-// when a slot changes its master.
+// answersHead reports whether a frame answers the link's oldest request. A server also sends an unsolicited
+// sunsubscribe when a slot changes its master.
 func (l *link) answersHead(frame []byte) bool {
 	if l.head == nil || !l.head.is(subscribes) {
 		return false
@@ -213,7 +222,7 @@ func (l *link) answersHead(frame []byte) bool {
 		return true
 	}
 	args := resp.Args(nil, l.head.raw, 2)
-	return word(args[0]) == "sunsubscribe" && string(args[1]) == itemText(frame, 1)
+	return keyword(args[0]) == "sunsubscribe" && string(args[1]) == itemText(frame, 1)
 }
 
 // itemText returns the text of one item of an array or push.
@@ -224,8 +233,8 @@ func itemText(frame []byte, i int) string {
 	return ""
 }
 
-// overhear handles an unsolicited frame. It returns false for a reply to a request.
-func (l *link) overhear(frame []byte) bool {
+// handlePush handles an unsolicited frame. It returns false for a reply to a request.
+func (l *link) handlePush(frame []byte) bool {
 	s := l.owner
 	switch kind := frame[0]; {
 	case kind == '+' && l.Monitors && '0' <= frame[1] && frame[1] <= '9':
@@ -233,19 +242,19 @@ func (l *link) overhear(frame []byte) bool {
 		return false
 	case kind == '*' && resp.First(frame) == "server": // the reply to HELLO 2
 		return false
-	case s.subscribed[pattern] > 0 && resp.First(frame) == "pmessage" && redis.OwnChannel(itemText(frame, 2)):
+	case s.subs.count[pattern] > 0 && resp.First(frame) == "pmessage" && redis.OwnChannel(itemText(frame, 2)):
 		return true
 	case !strings.HasSuffix(resp.First(frame), "subscribe"):
 	case l.answersHead(frame):
 		return false
 	default: // in a cluster the channel's slot has moved
-		l.relay.look = true
+		l.relay.needsRefresh = true
 		s.detach(subscription{shardChannel, itemText(frame, 1)}, l)
 		return true
 	}
-	s.stir()
+	s.markDirty()
 	var before *request // a key's old value must not arrive after its invalidation
-	for r := s.head; r != nil; r = r.next {
+	for r := s.queue.head; r != nil; r = r.next {
 		if r.link == l && r.state == answered {
 			before = r
 		}
@@ -253,20 +262,20 @@ func (l *link) overhear(frame []byte) bool {
 	if before == nil {
 		s.push(frame)
 	} else {
-		before.trailer, s.kept = append(before.trailer, frame...), s.kept+len(frame)
+		before.trailer, s.queue.bytes = append(before.trailer, frame...), s.queue.bytes+len(frame)
 	}
 	return true
 }
 
-func (s *session) monitor(c call) bool {
+func (s *session) handleMonitor(c call) bool {
 	if len(c.args) != 1 {
 		return s.wrongArity(c.name)
 	}
-	r := s.forward(c.raw, anySlot, own|alone|harmless)
+	r := s.forward(c.raw, anySlot, dedicated|exclusive|repeatable)
 	r.finish = func(reply []byte) []byte {
 		if !resp.Failed(reply) {
 			s.Monitors, r.link.Monitors = true, true
-			s.miss(s.relay.Cluster) // the other shards
+			s.scheduleRestore(s.relay.Cluster) // to monitor the other shards too
 		}
 		return reply
 	}

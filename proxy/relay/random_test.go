@@ -35,9 +35,8 @@ func conversation(t *rapid.T) (all []byte) {
 	return append(all, resp.Command("QUIT")...)
 }
 
-// TestAnyConversation checks that random commands in random chunks get the same replies as from a
-// server.
-func TestAnyConversation(test *testing.T) {
+// TestRandomCommandsMatchServer checks that random commands in random chunks get the same replies as from a server.
+func TestRandomCommandsMatchServer(test *testing.T) {
 	test.Parallel()
 	r := newRig(test, relay.Limits{})
 	// A server with a password closes a client that has over 1 KB of unsent replies when RESET logs it out.

@@ -5,6 +5,9 @@
 // connection is a link, and a command in flight is a request. A request is kept until it is
 // answered, and is resent only if it is known not to have run or is safe to repeat.
 //
+// Each round of the event loop (loop.go) reads from the ready sockets, turns commands into requests (command.go),
+// dispatches them to links (send.go), matches the replies (reply.go), and delivers them in order (request.go).
+//
 // It is not a supported Go API.
 package relay
 
@@ -37,7 +40,7 @@ type Options struct {
 	Log     logrus.FieldLogger
 	// CloseInDoubt closes a client's connection instead of replying INDOUBT.
 	CloseInDoubt bool
-	// Timeout, if set, replaces greetIn and resubscribeIn. Tests use it to outlast a stall of the host.
+	// Timeout, if set, replaces connectTimeout and resubscribeTimeout. Tests use it to outlast a stall of the host.
 	Timeout time.Duration
 }
 
@@ -52,89 +55,69 @@ type Limits struct {
 
 // Watcher supplies a relay's routes. Its methods must not block.
 type Watcher interface {
-	// Look requests a refresh because commands are waiting or the route is wrong.
-	Look()
-	// Learn reports a valid password of the default user. Refused reports that the route's password
-	// was rejected.
+	// Refresh requests a new route because commands are waiting or the current one is wrong.
+	Refresh()
+	// Learn reports a valid password of the default user.
 	Learn(password string)
-	Refused()
+	// PasswordRejected reports that a server rejected the route's password.
+	PasswordRejected()
 }
 
 // Relay serves one group. Its exported methods are safe for concurrent use.
 type Relay struct {
 	Options
-	mu    sync.Mutex
-	inbox []func()
-	over  bool
-	// served counts its sessions.
-	served atomic.Int64
-	dials  sync.WaitGroup
+	// Other goroutines use only these three fields. dials tracks the goroutines that dial or do a TLS handshake.
+	inbox       inbox
+	clientCount atomic.Int64
+	dials       sync.WaitGroup
 
-	ctx  context.Context
+	ctx context.Context
+	// now is the time of the current round, and done ends Run after it.
 	now  time.Time
 	done bool
-	routing
-	lockout         Lockout
-	sessions, links list.List
-	shared          map[linkKey]*link
-	// greeting counts the links that are not ready yet.
-	greeting int
-	// stirred and stirredLinks have work in this round. waiting holds stalled sessions, and changed
-	// means they may be able to continue.
-	stirred, waiting []*session
-	stirredLinks     []*link
-	changed, look    bool
-	retried, tidied  time.Time
-	loggedClosed     time.Time
-	awaited          []awaited
-	frozen           bool
-	keepsTLS         bool
-	// interrupted is the previous process's Frozen.Interrupted, minus the restored subscriptions.
-	interrupted   map[subscription]int
-	resubscribeBy time.Time
-	// unshared is fleet.Route.LimitsClients.
-	unshared bool
-	// secure caches tls.Way.Secure.
-	tls           TLS
-	secure        bool
-	toldOfShutOut time.Time
-	// shown is the default user's last accepted password, used until the route has it.
-	shown string
-	notices
-	// scripts is keyed by user. successors is fleet.Route.Successors.
-	scripts    map[string]*scriptCache
-	successors map[string][]string
-	stats      Stats
-	felt       Felt
 
-	input, name []byte
-	args        [][]byte
-	spare       spare
-	// counted is stats.Commands at the last tidy.
-	counted int
+	sessions list.List
+	links    linkSet
+	work     workQueue
+	waiters  []waiter
+
+	routeState
+	notices
+	auth     authState
+	tls      tlsState
+	handover handoverProgress
+	// scripts is keyed by user.
+	scripts map[string]*scriptCache
+
+	stats             Stats
+	impact            ClientImpact
+	closedLog, tlsLog logThrottle
+	scratch           scratch
+	pool              pool
+	lastCleanup       cleanupMark
 }
 
 // Stats holds a relay's gauges and counters.
 type Stats struct {
 	Clients, Links, Waiting, Buffered int
 	// Connections: Rejected exceeded the client limit, Evicted exceeded a memory limit, Encrypted
-	// started TLS, and Uncertified had a missing or invalid certificate.
-	Accepted, Rejected, Evicted, Encrypted, Uncertified int
-	// Again, Unsent and InDoubt count commands that were resent, never sent, or lost their reply.
-	Commands, Again, Unsent, InDoubt int
+	// started TLS, and TLSRejected had no valid certificate or used plaintext on a TLS-only port.
+	Accepted, Rejected, Evicted, Encrypted, TLSRejected int
+	// Resent, Unsent and InDoubt count commands that were resent, never sent, or lost their reply.
+	Commands, Resent, Unsent, InDoubt int
 }
 
 const (
-	// retryEvery is the retry interval of waiting sessions, and tidyEvery the interval of tidy.
-	retryEvery, tidyEvery = 20 * time.Millisecond, 100 * time.Millisecond
-	// clientRead and linkRead are the read sizes in bytes.
-	clientRead, linkRead = 64 << 10, 256 << 10
+	// retryInterval is how often waiting sessions are retried, and cleanupInterval how often cleanUp runs.
+	retryInterval, cleanupInterval = 20 * time.Millisecond, 100 * time.Millisecond
+	// clientReadSize and linkReadSize are the read sizes in bytes.
+	clientReadSize, linkReadSize = 64 << 10, 256 << 10
 )
 
 // New returns a relay with no route. The relay owns o.Poller.
 func New(o Options) *Relay {
-	return &Relay{Options: o, shared: map[linkKey]*link{}, scripts: map[string]*scriptCache{},
-		routing: routing{servers: map[fleet.Addr]*server{}}}
+	return &Relay{Options: o, links: linkSet{shared: map[linkKey]*link{}}, scripts: map[string]*scriptCache{},
+		routeState: routeState{servers: map[fleet.Addr]*server{}}}
 }
 
 // Run serves until ctx is done or Freeze returns, then closes the remaining connections.
@@ -143,120 +126,25 @@ func (r *Relay) Run(ctx context.Context) {
 	r.ctx = ctx
 	context.AfterFunc(ctx, func() { r.post(func() {}) })
 	for ctx.Err() == nil && !r.done {
-		events := r.Poller.Wait(r.rest())
-		r.setTime()
+		events := r.Poller.Wait(r.pollTimeout())
+		r.updateClock()
 		for _, e := range events {
 			e.Handler.Ready(e)
 		}
-		r.takeInbox(false)
-		r.round()
+		r.inbox.run(false)
+		r.runRound()
 	}
 	cancel()
 	r.dials.Wait()
-	r.takeInbox(true)
-	for _, s := range all[*session](&r.sessions) {
+	r.inbox.run(true)
+	for _, s := range r.allSessions() {
 		s.close()
 	}
-	for _, l := range all[*link](&r.links) {
+	for _, l := range r.links.all() {
 		l.close()
 	}
-	r.settleAwaited(true)
+	r.notifyWaiters(true)
 	r.Poller.Close()
-}
-
-// rest returns the poll timeout.
-func (r *Relay) rest() time.Duration {
-	switch {
-	case len(r.stirred) > 0, len(r.stirredLinks) > 0, r.changed && len(r.waiting) > 0:
-		return 0
-	case len(r.waiting) > 0, len(r.awaited) > 0:
-		return retryEvery
-	case r.links.Len() > 0:
-		return tidyEvery
-	}
-	return time.Hour
-}
-
-// round processes pending work. It writes to servers first, so they work while it writes to
-// clients.
-func (r *Relay) round() {
-	if r.now.Sub(r.tidied) >= tidyEvery {
-		r.tidy()
-	}
-	if len(r.waiting) > 0 && (r.changed || r.now.Sub(r.retried) >= retryEvery) {
-		r.resume()
-	}
-	r.changed = false
-	for i := 0; i < len(r.stirred); i++ {
-		r.stirred[i].advance()
-	}
-	advanced := len(r.stirred)
-	for i := 0; i < len(r.stirredLinks); i++ {
-		r.stirredLinks[i].flush()
-	}
-	r.stirredLinks = emptied(r.stirredLinks)
-	for i := range advanced {
-		r.stirred[i].flush()
-	}
-	n := copy(r.stirred, r.stirred[advanced:])
-	clear(r.stirred[n:])
-	r.stirred = r.stirred[:n]
-	r.keepBudget()
-	r.settleAwaited(false)
-	if r.look {
-		r.look = false
-		r.Watcher.Look()
-	}
-}
-
-// resume schedules waiting sessions first, in order, so that busy sessions cannot starve them on a
-// full link.
-func (r *Relay) resume() {
-	for _, s := range r.stirred {
-		if !s.waits {
-			r.waiting = append(r.waiting, s)
-		}
-	}
-	r.stirred, r.waiting, r.retried = r.waiting, emptied(r.stirred), r.now
-	for _, s := range r.stirred {
-		s.waits, s.stirred = false, true
-	}
-}
-
-func emptied[T any](s []T) []T {
-	clear(s)
-	return s[:0]
-}
-
-// post queues do for the relay's goroutine. It returns false if the relay has stopped.
-func (r *Relay) post(do func()) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.over {
-		return false
-	}
-	if r.inbox = append(r.inbox, do); len(r.inbox) == 1 {
-		r.Poller.Wake()
-	}
-	return true
-}
-
-// call is like post but waits for do to finish.
-func (r *Relay) call(do func()) {
-	done := make(chan struct{})
-	if r.post(func() { do(); close(done) }) {
-		<-done
-	}
-}
-
-func (r *Relay) takeInbox(last bool) {
-	r.mu.Lock()
-	inbox := r.inbox
-	r.inbox, r.over = nil, last
-	r.mu.Unlock()
-	for _, do := range inbox {
-		do()
-	}
 }
 
 // Accept takes ownership of a client connection. reads is true for the read port.
@@ -269,27 +157,39 @@ func (r *Relay) Accept(conn net.Conn, reads bool) {
 			return
 		}
 		r.stats.Accepted++
-		r.admit(conn, state{Reads: reads, Socket: conn.LocalAddr().Network() == "unix", Login: login{Protocol: resp.V2}, Outside: outside(conn.RemoteAddr()), Home: r.home(conn.RemoteAddr())})
+		r.addSession(conn, clientState{Reads: reads, Socket: conn.LocalAddr().Network() == "unix",
+			Login: login{Protocol: resp.V2}, Outside: isPublic(conn.RemoteAddr()), Home: r.hostHash(conn.RemoteAddr())})
 	})
 	if !taken {
 		_ = conn.Close()
 	}
 }
 
-// Used reports whether any client is connected.
-func (r *Relay) Used() bool { return r.served.Load() > 0 }
+// HasClients reports whether any client is connected.
+func (r *Relay) HasClients() bool { return r.clientCount.Load() > 0 }
 
 // Stats returns the current statistics.
 func (r *Relay) Stats() (s Stats) {
 	r.call(func() {
 		s = r.stats
-		s.Clients, s.Links, s.Waiting = r.sessions.Len(), r.links.Len(), len(r.waiting)
+		s.Clients, s.Links, s.Waiting = r.sessions.Len(), r.links.list.Len(), len(r.work.waiting)
 	})
 	return s
 }
 
-// all copies a list's values, so the list can change during iteration.
-func all[T any](l *list.List) []T {
+// logThrottle limits a log message to once a minute.
+type logThrottle struct{ last time.Time }
+
+func (t *logThrottle) allow(now time.Time) bool {
+	if now.Sub(t.last) < time.Minute {
+		return false
+	}
+	t.last = now
+	return true
+}
+
+// valuesOf copies a list's values, so the list can change during iteration.
+func valuesOf[T any](l *list.List) []T {
 	values := make([]T, 0, l.Len())
 	for e := l.Front(); e != nil; e = e.Next() {
 		values = append(values, e.Value.(T))

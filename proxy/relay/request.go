@@ -2,51 +2,91 @@ package relay
 
 import "time"
 
-// request is one command, several commands that must be sent together, or a locally generated
-// reply.
+// request is one command, several commands that must be sent together, or a locally generated reply.
 type request struct {
 	// session is nil for an internal request.
 	session *session
-	// next is in the session's queue, behind in the link's.
-	next, behind *request
-	raw, reply   []byte
-	state        progress
-	flags        flags
-	slot         int
-	// replies is the number expected, and got the number received. The client gets those in [first,
-	// last).
-	replies, got, first, last int
+	// next is the following request in the session's queue, and nextOnLink that on the link.
+	next, nextOnLink *request
+	raw, reply       []byte
+	state            requestState
+	flags            flags
+	slot             int
+	replies          replyCount
 	// link is where the request was last sent, and end its end offset in that link's output.
 	link *link
 	end  int
 	// refusal is why the last attempt did not run. ask is the target of an ASK redirect.
 	refusal refusal
 	ask     *server
-	// only restricts the request to one cluster master.
-	only *server
-	// node is a fixed cluster server. The request is dropped if node leaves the route.
-	node *server
-	// finish converts the server's reply for the client. It runs once, after all earlier requests
-	// are answered.
+	// onlyMaster restricts the request to one cluster master.
+	onlyMaster *server
+	// fixedNode is a fixed cluster server. The request is dropped if it leaves the route.
+	fixedNode *server
+	// finish converts the server's reply for the client. It runs once, after all earlier requests are answered.
 	finish func(reply []byte) []byte
 	// trailer holds the pushes that followed the reply.
 	trailer []byte
 	// caching is the CLIENT CACHING command to send first.
 	caching []byte
-	// began is the arrival time of a blocking command, and came that of any other.
-	began, came time.Time
-	// failed means no server answered.
-	failed bool
+	// blockedAt is the arrival time of a blocking command, and arrivedAt that of any other.
+	blockedAt, arrivedAt time.Time
+	// failed means that no server answered. inDoubt means that reply holds the INDOUBT error.
+	failed, inDoubt bool
 	// losses counts the links that the server closed after it had received the request.
 	losses int
 	// inlined are the scripts whose EVALSHA was replaced with EVAL.
 	inlined []scriptHash
 }
 
-type progress uint8
+// replyCount tracks a request's replies, of which the client gets those with an index in [first, last).
+type replyCount struct{ expected, received, first, last int }
+
+func (c *replyCount) forClient(index int) bool { return c.first <= index && index < c.last }
+
+// requestQueue holds a session's requests in client order.
+type requestQueue struct {
+	// unsent is the next request to dispatch.
+	head, tail, unsent *request
+	// length counts all requests, inFlight those on a link, and refused those that wait to be requeued.
+	length, inFlight, refused int
+	// bytes is the size of the requests and their stored replies. replySize is a decaying maximum of reply sizes.
+	bytes, replySize int
+}
 
 const (
-	waiting progress = iota
+	// maxQueued and maxQueuedBytes limit a session's requests by count and bytes. replyWindow limits their expected
+	// reply bytes, estimated from recent replies or else initialReplySize.
+	maxQueued, maxQueuedBytes, replyWindow, initialReplySize = 256, 1 << 20, 2 << 20, 512 << 10
+)
+
+// full reports whether the next command has to wait, because of the limits or an exclusive request.
+func (q *requestQueue) full() bool {
+	return q.tail != nil && q.tail.is(exclusive) || q.length >= maxQueued ||
+		q.length > 0 && (q.bytes >= maxQueuedBytes || q.length*q.replySize >= replyWindow)
+}
+
+func (q *requestQueue) push(r *request) {
+	if q.tail == nil {
+		q.head = r
+	} else {
+		q.tail.next = r
+	}
+	q.tail, q.length, q.bytes = r, q.length+1, q.bytes+len(r.raw)
+}
+
+// pop removes the first request.
+func (q *requestQueue) pop() {
+	r := q.head
+	if q.head, q.length, q.bytes = r.next, q.length-1, q.bytes-len(r.raw)-len(r.reply)-len(r.trailer); q.head == nil {
+		q.tail = nil
+	}
+}
+
+type requestState uint8
+
+const (
+	waiting requestState = iota
 	sent
 	// refused requests did not run, and wait until the session has none in flight.
 	refused
@@ -56,37 +96,37 @@ const (
 type flags uint32
 
 const (
-	// own requires a dedicated link, and common a shared one.
-	own flags = 1 << iota
-	common
-	// alone defers later commands until this one is answered.
-	alone
+	// dedicated requires a dedicated link, and shared a shared one.
+	dedicated flags = 1 << iota
+	shared
+	// exclusive defers later commands until this one is answered.
+	exclusive
 	// blocks marks a command that may block indefinitely.
 	blocks
-	// harmless requests are safe to repeat.
-	harmless
+	// repeatable requests may be resent even if they have already run.
+	repeatable
 	// listens requests must reach a new master before any write.
 	listens
 	// subscribes requests are answered by pushes or one error.
 	subscribes
 	// pinned requests are meaningful only on their link.
 	pinned
-	// checks marks a password check.
-	checks
-	// executes marks a transaction, and watched a transaction after WATCH.
-	executes
+	// checksPassword marks a password check.
+	checksPassword
+	// runsTransaction marks a transaction, and watched a transaction after WATCH.
+	runsTransaction
 	watched
-	// confirms marks WAIT and WAITAOF.
-	confirms
+	// waitsForReplicas marks WAIT and WAITAOF.
+	waitsForReplicas
 	// publishes requests have an effect even on a replica.
 	publishes
-	// unchecked marks a possible write on the read port. It must not reach a master.
-	unchecked
+	// mayWrite marks a possible write on the read port. It must not reach a master.
+	mayWrite
 	// scripted marks a script call, and onlyReads a known read-only command.
 	scripted
 	onlyReads
-	// undoes means the last command restores the link's state.
-	undoes
+	// restoresLink means the last command restores the link's state.
+	restoresLink
 	// muted suppresses the reply.
 	muted
 	// abandoned requests are not sent; the client is disconnected instead.
@@ -98,80 +138,74 @@ const (
 
 func (r *request) is(f flags) bool { return r.flags&f != 0 }
 
-// request returns a pooled request that expects one reply.
-func (p *spare) request(raw []byte, slot int, f flags) *request {
+// getRequest returns a pooled request that expects one reply.
+func (p *pool) getRequest(raw []byte, slot int, f flags) *request {
 	r := p.requests
 	if r == nil {
 		r = &request{}
 	} else {
-		p.requests, p.bytes, r.next = r.next, p.bytes-r.weight(), nil
+		p.requests, p.bytes, r.next = r.next, p.bytes-r.pooledSize(), nil
 	}
-	r.raw, r.slot, r.flags, r.replies, r.last = append(r.raw, raw...), slot, f, 1, 1
+	r.raw, r.slot, r.flags, r.replies.expected, r.replies.last = append(r.raw, raw...), slot, f, 1, 1
 	return r
 }
 
-func (r *request) weight() int { return 200 + cap(r.raw) }
+func (r *request) pooledSize() int { return 200 + cap(r.raw) }
 
-// keep returns an unreferenced request to the pool.
-func (p *spare) keep(r *request) {
-	if p.bytes+r.weight() <= spareBytes && cap(r.raw) <= piece {
+// putRequest returns an unreferenced request to the pool.
+func (p *pool) putRequest(r *request) {
+	if p.bytes+r.pooledSize() <= maxPooledBytes && cap(r.raw) <= chunkSize {
 		*r = request{raw: r.raw[:0], next: p.requests}
-		p.requests, p.bytes = r, p.bytes+r.weight()
+		p.requests, p.bytes = r, p.bytes+r.pooledSize()
 	}
 }
 
 // forward queues a command for a server.
 func (s *session) forward(raw []byte, slot int, f flags) *request {
-	if len(raw) > largestShared {
-		f |= own
+	if len(raw) > maxSharedSize {
+		f |= dedicated
 	}
-	r := s.enqueue(s.relay.spare.request(raw, slot, f))
-	if r.came = s.relay.now; !r.is(common) {
+	r := s.enqueue(s.relay.pool.getRequest(raw, slot, f))
+	if r.arrivedAt = s.relay.now; !r.is(shared) {
 		r.caching = s.Caching
 	}
-	if s.unsent == nil {
-		s.unsent = r
+	if s.queue.unsent == nil {
+		s.queue.unsent = r
 	}
 	return r
 }
 
-// largestShared is the lowest argument size limit that a server can have. A larger request may get
-// its link closed.
-const largestShared = 1 << 20
+// maxSharedSize is the lowest argument size limit that a server can have. A larger request may get its link closed.
+const maxSharedSize = 1 << 20
 
-// answer queues a locally generated reply.
-func (s *session) answer(reply []byte) *request {
-	r := s.enqueue(s.relay.spare.request(nil, anySlot, 0))
-	s.hold(r, reply)
+// replyLocally queues a locally generated reply.
+func (s *session) replyLocally(reply []byte) *request {
+	r := s.enqueue(s.relay.pool.getRequest(nil, anySlot, 0))
+	s.storeReply(r, reply)
 	r.state = answered
 	return r
 }
 
-func (s *session) ok() { s.answer([]byte("+OK\r\n")) }
+func (s *session) replyOK() { s.replyLocally([]byte("+OK\r\n")) }
 
 func (s *session) enqueue(r *request) *request {
-	if r.session = s; s.mutes {
+	if r.session = s; s.muteReply {
 		r.flags |= muted
 	}
-	if s.tail == nil {
-		s.head = r
-	} else {
-		s.tail.next = r
-	}
-	s.tail, s.queued, s.kept = r, s.queued+1, s.kept+len(r.raw)
+	s.queue.push(r)
 	return r
 }
 
-// hold stores a request's reply until delivery, replacing any earlier one.
-func (s *session) hold(r *request, reply []byte) {
-	s.kept += len(reply) - len(r.reply)
-	r.reply = reply
+// storeReply stores a request's reply until delivery, replacing any earlier one.
+func (s *session) storeReply(r *request, reply []byte) {
+	s.queue.bytes += len(reply) - len(r.reply)
+	r.reply, r.inDoubt = reply, false
 }
 
 // rewrite replaces the commands of a request.
 func (s *session) rewrite(r *request, raw []byte) {
-	if s.kept, r.raw = s.kept+len(raw)-len(r.raw), raw; len(raw) > largestShared {
-		r.flags |= own
+	if s.queue.bytes, r.raw = s.queue.bytes+len(raw)-len(r.raw), raw; len(raw) > maxSharedSize {
+		r.flags |= dedicated
 	}
 }
 
@@ -180,25 +214,22 @@ func (s *session) abandon(r *request) {
 	for ; r != nil && !r.is(abandoned); r = r.next {
 		r.flags |= abandoned | muted
 	}
-	s.closing, s.in = true, nil
+	s.closing, s.in.data = true, nil
 }
 
 // deliver passes completed replies to the client in order.
 func (s *session) deliver() {
-	for r := s.head; r != nil && r.state == answered; r = s.head {
+	for r := s.queue.head; r != nil && r.state == answered; r = s.queue.head {
 		reply := r.reply
-		if s.head, s.queued, s.kept = r.next, s.queued-1, s.kept-len(r.raw)-len(r.reply)-len(r.trailer); s.head == nil {
-			s.tail = nil
-		}
-		if doubted(reply) {
+		if s.queue.pop(); r.inDoubt {
 			s.relay.stats.InDoubt++
 			r.failed = true
 		}
 		switch {
-		case !r.came.IsZero() && !r.is(blocks):
-			s.relay.feel(r.came, r.failed)
+		case !r.arrivedAt.IsZero() && !r.is(blocks):
+			s.relay.recordImpact(r.arrivedAt, r.failed)
 		case r.failed:
-			s.relay.feel(s.relay.now, true)
+			s.relay.recordImpact(s.relay.now, true)
 		}
 		if r.finish != nil && !r.is(abandoned) {
 			reply = r.finish(reply)
@@ -210,13 +241,13 @@ func (s *session) deliver() {
 		if r.caching != nil && r.ask != nil { // a server honors ASKING or CLIENT CACHING, not both
 			s.invalidate()
 		}
-		s.relay.spare.keep(r)
+		s.relay.pool.putRequest(r)
 	}
 }
 
 // push appends directly to the client's output.
 func (s *session) push(reply []byte) {
 	if s.socket != nil {
-		s.out.add(&s.relay.spare, reply)
+		s.out.add(&s.relay.pool, reply)
 	}
 }

@@ -4,74 +4,73 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-// lost handles the loss of a dedicated link and its server-side state.
-func (s *session) lost(l *link) {
+// handleLostLink handles the loss of a dedicated link and its server-side state.
+func (s *session) handleLostLink(l *link) {
 	if s.watch == l {
 		s.watch = nil
 	}
 	if s.closed {
 		return
 	}
-	for sub, on := range s.subscriptions {
+	for sub, on := range s.subs.links {
 		if on == l {
-			s.subscriptions[sub] = nil
+			s.subs.links[sub] = nil
 		}
 	}
-	s.miss(l.Subscriptions > 0 || l.Monitors || s.Tracks == broadcast)
-	_, redirected := s.subscriptions[subscription{channel, "__redis__:invalidate"}]
+	s.scheduleRestore(l.Subscriptions > 0 || l.Monitors || s.Tracks == broadcast)
+	_, redirected := s.subs.links[subscription{channel, "__redis__:invalidate"}]
 	switch {
 	case !l.ready:
-	case s.Tracks == elsewhere, redirected:
+	case s.Tracks == redirectedTracking, redirected:
 		// Redirected tracking relies on a client ID that no longer exists. Only a disconnect makes
 		// the client flush its cache and start over.
 		s.gaveUp = true
-		s.stir()
+		s.markDirty()
 	default:
 		s.invalidate()
 	}
 }
 
-// miss schedules restore if so is true.
-func (s *session) miss(so bool) {
-	if so {
-		s.lacks = true
-		s.stir()
+// scheduleRestore makes the session call restore in this round, if needed is true.
+func (s *session) scheduleRestore(needed bool) {
+	if needed {
+		s.needsRestore = true
+		s.markDirty()
 	}
 }
 
-// restore re-establishes lost subscriptions, MONITOR and broadcast tracking without waiting for the
-// next command.
+// restore re-establishes lost subscriptions, MONITOR and broadcast tracking without waiting for the next command.
 func (s *session) restore() {
-	s.lacks = false
-	for _, sub := range s.listed() {
-		if s.subscriptions[sub] != nil {
+	s.needsRestore = false
+	for _, sub := range s.subs.sorted() {
+		if s.subs.links[sub] != nil {
 			continue
 		}
-		if l := s.listener(sub.slot()); l != nil {
+		if l := s.readyLink(sub.slot()); l != nil {
 			s.resubscribe(sub, l)
 		}
 	}
 	if s.Monitors || s.Tracks == broadcast {
-		s.lacks = s.lacks || len(s.relay.shards) == 0
+		s.needsRestore = s.needsRestore || len(s.relay.shards) == 0
 		for _, sh := range s.relay.shards {
-			if l := s.listener(sh.slot); l != nil && s.Monitors && !l.Monitors {
+			if l := s.readyLink(sh.slot); l != nil && s.Monitors && !l.Monitors {
 				l.Monitors = true
-				l.insist(resp.Command("MONITOR"))
+				l.sendRequired(resp.Command("MONITOR"))
 			}
 		}
 	}
-	if s.lacks {
-		s.wait()
+	if s.needsRestore {
+		s.scheduleRetry()
 	}
 }
 
-// listener returns a ready dedicated link for a slot, or sets s.lacks and returns nil.
-func (s *session) listener(slot int) *link {
-	if to := s.target(slot, true); to == nil || s.relay.now.Before(s.rests) {
-		s.relay.look = true
-	} else if l := s.ownLink(to); l != nil && l.ready {
+// readyLink returns a ready dedicated link for a slot, or sets s.needsRestore and returns nil.
+func (s *session) readyLink(slot int) *link {
+	if to := s.target(slot, true); to == nil || s.relay.now.Before(s.wait.retryAt) {
+		s.relay.needsRefresh = true
+	} else if l := s.dedicatedLink(to); l != nil && l.ready {
 		return l
 	}
-	s.lacks = true
+	s.needsRestore = true
 	return nil
 }

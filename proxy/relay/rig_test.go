@@ -32,9 +32,9 @@ type rig struct {
 	prepare func()
 }
 
-func (*rig) Look()        {}
-func (*rig) Learn(string) {}
-func (r *rig) Refused()   { r.refusals.Add(1) }
+func (*rig) Refresh()            {}
+func (*rig) Learn(string)        {}
+func (r *rig) PasswordRejected() { r.refusals.Add(1) }
 
 func newRig(t *testing.T, limits relay.Limits) *rig {
 	t.Helper()
@@ -47,7 +47,7 @@ func newRigFor(t testing.TB, master proxytest.Server, o relay.Options) *rig {
 	r := &rig{t: t, master: master, route: relay.Route{Password: proxytest.Password, Lineage: 1, Commands: commandsOf(t, master)}}
 	o.Watcher, o.Dial = r, r.dial
 	r.Relay = proxytest.Run(t, o)
-	r.lead(master, relay.Open)
+	r.routeTo(master, relay.Open)
 	return r
 }
 
@@ -96,9 +96,9 @@ func commandsOf(t testing.TB, s proxytest.Server) map[string]redis.Command {
 	return known
 }
 
-func (r *rig) lead(master proxytest.Server, gate relay.Gate, replicas ...fleet.Addr) {
-	r.route.Shards, r.route.Gate, r.route.Login = []relay.Shard{{Master: master.Addr, Replicas: replicas}}, gate, master.Addr
-	r.Follow(r.route)
+func (r *rig) routeTo(master proxytest.Server, gate relay.Gate, replicas ...fleet.Addr) {
+	r.route.Shards, r.route.Gate, r.route.AuthServer = []relay.Shard{{Master: master.Addr, Replicas: replicas}}, gate, master.Addr
+	r.SetRoute(r.route)
 	r.Stats() // waits until the route is applied
 }
 
@@ -123,18 +123,18 @@ func (r *rig) swap(meanwhile func()) {
 // failOver performs a switchover and notifies the relay.
 func (r *rig) failOver(meanwhile func()) {
 	r.t.Helper()
-	r.lead(r.master, relay.Closed)
-	if !r.AwaitQuiet(redistest.Patience) {
-		r.t.Fatal("the relay does not come to rest")
+	r.routeTo(r.master, relay.Closed)
+	if !r.AwaitDrained(redistest.Patience) {
+		r.t.Fatal("the relay still has outstanding commands")
 	}
 	r.swap(meanwhile)
 	r.replica.Do("CLIENT", "KILL", "TYPE", "normal")
 	r.replica.Do("CLIENT", "KILL", "TYPE", "pubsub")
-	r.lead(r.master, relay.Listening)
+	r.routeTo(r.master, relay.Listening)
 	if !r.AwaitListeners(redistest.Patience) {
-		r.t.Fatal("not all who listen have come to the new master")
+		r.t.Fatal("some subscribers did not reach the new master")
 	}
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 }
 
 func (r *rig) awaitBlocked(s proxytest.Server, n int) {

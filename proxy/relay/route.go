@@ -15,8 +15,7 @@ type Gate int
 const (
 	// Closed admits nothing new. Requests in flight complete.
 	Closed Gate = iota
-	// Listening admits subscriptions and blocking reads, which must reach a new master before any
-	// write.
+	// Listening admits subscriptions and blocking reads, which must reach a new master before any write.
 	Listening
 	// Open admits everything until Route.Until.
 	Open
@@ -27,8 +26,8 @@ type Route struct {
 	// Shards is sorted by first slot. A non-cluster group has one shard.
 	Shards []Shard
 	Gate   Gate
-	// Held are the slots of a cluster that are about to change their master; see held.
-	Held fleet.Slots
+	// HeldSlots are the slots of a cluster that are about to change their master; see mustHold.
+	HeldSlots fleet.Slots
 	// Until is when the write lease expires; zero means never.
 	Until time.Time
 	// Servers maps each address that a redirect may use to its cluster member.
@@ -38,17 +37,16 @@ type Route struct {
 	// Replaced is when the previous process at an address was last seen. Links that connected earlier are dead, although
 	// TCP can take minutes to notice that after a power loss.
 	Replaced map[fleet.Addr]time.Time
-	// Login is a reachable server for password checks.
-	Login fleet.Addr
+	// AuthServer is a reachable server for password checks.
+	AuthServer fleet.Addr
 	// Password is the default user's. Locked means no password learned from clients is still valid.
 	Password string
 	Locked   bool
-	// Own is the password of fleet.ForProxy, used instead of Password.
-	Own string
+	// ProxyPassword is the password of fleet.ForProxy, used instead of Password.
+	ProxyPassword string
 	// Lineage changes when writes that were acknowledged may be lost.
 	Lineage uint64
-	// Commands is the servers' command table: nil until a server answers, empty if it refuses
-	// COMMAND.
+	// Commands is the servers' command table: nil until a server answers, empty if it refuses COMMAND.
 	Commands map[string]redis.Command
 	// Why explains why commands are waiting.
 	Why string
@@ -65,12 +63,11 @@ type Shard struct {
 
 type server struct {
 	addr fleet.Addr
-	// master is set if the server was last routed to as a master, and read if it serves the read
-	// port.
+	// master is set if the server was last routed to as a master, and read if it serves the read port.
 	master, read bool
-	// rests is when dialing may resume, and why is the last dial error.
-	rests time.Time
-	why   string
+	// retryAt is when dialing may resume, and lastError is the last dial error.
+	retryAt   time.Time
+	lastError string
 	// scripts maps a hash to true if loaded, or false while loading. It is valid only while the
 	// server has links, because a restart would otherwise go unnoticed.
 	scripts map[scriptHash]bool
@@ -84,55 +81,58 @@ type shard struct {
 	slot int
 }
 
-// routing is the state derived from the route.
-type routing struct {
+// routeState is the state derived from the route.
+type routeState struct {
 	route   Route
 	servers map[fleet.Addr]*server
 	shards  []*shard
 	// slots is a cluster's slot map. corrected means a MOVED reply has changed it.
 	slots     *[fleet.SlotCount]*shard
 	corrected bool
-	// era counts routing changes.
-	era uint64
+	// generation counts routing changes.
+	generation uint64
 	// leased means the write lease is valid.
 	leased bool
+	// needsRefresh makes the current round end with a call to Watcher.Refresh.
+	needsRefresh bool
+	// noSharing gives each session its own links; see fleet.Route.LimitsClients.
+	noSharing bool
 }
 
 // anySlot is the slot of a keyless command.
 const anySlot = -1
 
-// Follow replaces the relay's route.
-func (r *Relay) Follow(route Route) { r.post(func() { r.follow(route) }) }
+// SetRoute replaces the relay's route.
+func (r *Relay) SetRoute(route Route) { r.post(func() { r.applyRoute(route) }) }
 
 // SetGroup applies the relevant settings of the group's record.
 func (r *Relay) SetGroup(group fleet.Route) {
 	r.post(func() {
-		r.unshared, r.successors = group.LimitsClients, group.Successors
+		r.noSharing, r.auth.successors = group.LimitsClients, group.Successors
 		r.renewLogins()
 	})
 }
 
-func (r *Relay) follow(route Route) {
+func (r *Relay) applyRoute(route Route) {
 	before := r.route
-	r.route, r.changed = route, true
-	r.setTime()
+	r.route, r.work.changed = route, true
+	r.updateClock()
 	if r.corrected || !reflect.DeepEqual(before.Shards, route.Shards) || len(before.Commands) != len(route.Commands) {
-		r.layOut()
+		r.applyShards()
 	}
-	if route.Password != before.Password || route.Own != before.Own {
+	if route.Password != before.Password || route.ProxyPassword != before.ProxyPassword {
 		r.renewLogins()
 	}
 	if route.Locked && !before.Locked {
 		r.logOut(login{In: true})
 	}
 	if !r.Cluster && (before.Gate == Open) != (route.Gate == Open) {
-		r.tellOfFailover(route.Gate != Open)
+		r.notifyFailover(route.Gate != Open)
 	}
 }
 
-// setTime updates now and leased. It also checks the wall clock, since the monotonic clock stops
-// during suspend.
-func (r *Relay) setTime() {
+// updateClock updates now and leased. It also checks the wall clock, since the monotonic clock stops during suspend.
+func (r *Relay) updateClock() {
 	r.now = time.Now()
 	until := r.route.Until
 	r.leased = until.IsZero() || r.now.Before(until) && r.now.Round(0).Before(until.Round(0))
@@ -145,27 +145,27 @@ func (r *Relay) server(addr fleet.Addr) *server {
 	return r.servers[addr]
 }
 
-// layOut applies the route's shards and retires links to servers that lost their role.
-func (r *Relay) layOut() {
+// applyShards applies the route's shards and retires links to servers that lost their role.
+func (r *Relay) applyShards() {
 	r.shards, r.corrected = nil, false
-	r.era++
+	r.generation++
 	if r.Cluster {
 		r.slots = new([fleet.SlotCount]*shard)
 	}
-	masters, read, whole := map[*server]bool{}, map[*server]bool{}, len(r.route.Shards) > 0
+	masters, read, complete := map[*server]bool{}, map[*server]bool{}, len(r.route.Shards) > 0
 	for _, given := range r.route.Shards {
-		sh := r.shardOf(given)
-		r.shards, masters[sh.master], whole = append(r.shards, sh), true, whole && sh.master != nil
+		sh := r.addShard(given)
+		r.shards, masters[sh.master], complete = append(r.shards, sh), true, complete && sh.master != nil
 		for _, s := range sh.readers {
 			read[s] = true
 		}
 	}
-	for _, l := range all[*link](&r.links) {
+	for _, l := range r.links.all() {
 		// An unresponsive master may recover, so keep it until it is replaced.
 		s := l.server
-		left := !read[s] && !masters[s] && (s.master && whole || s.read && !s.master)
-		if left || l.key.reads && s.read && !read[s] || !l.key.reads && s.master && !masters[s] && whole {
-			if len(r.route.Held) > 0 {
+		left := !read[s] && !masters[s] && (s.master && complete || s.read && !s.master)
+		if left || l.key.reads && s.read && !read[s] || !l.key.reads && s.master && !masters[s] && complete {
+			if len(r.route.HeldSlots) > 0 {
 				l.drainMessages()
 			}
 			l.retire()
@@ -173,16 +173,16 @@ func (r *Relay) layOut() {
 	}
 	replaced := false
 	for _, s := range r.servers {
-		replaced = replaced || s.master && !masters[s] && whole
-		s.master, s.read = masters[s] || s.master && !whole, read[s]
+		replaced = replaced || s.master && !masters[s] && complete
+		s.master, s.read = masters[s] || s.master && !complete, read[s]
 	}
-	for _, s := range all[*session](&r.sessions) {
+	for _, s := range r.allSessions() {
 		s.Scripts.Doubtful = s.Scripts.Doubtful || s.Scripts.Incomplete && replaced
-		s.miss(r.Cluster && s.Tracks == broadcast) // there may be a new master to track
+		s.scheduleRestore(r.Cluster && s.Tracks == broadcast) // there may be a new master to track
 	}
 }
 
-func (r *Relay) shardOf(given Shard) *shard {
+func (r *Relay) addShard(given Shard) *shard {
 	sh := &shard{master: r.server(given.Master)}
 	for _, addr := range given.Replicas {
 		sh.readers = append(sh.readers, r.server(addr))
@@ -216,17 +216,17 @@ func (r *Relay) shard(slot int) *shard {
 	return r.shards[0]
 }
 
-// correct applies a MOVED redirect to the slot map.
-func (r *Relay) correct(slot int, to *server) {
+// applyMoved applies a MOVED redirect to the slot map.
+func (r *Relay) applyMoved(slot int, to *server) {
 	if sh := r.slots[slot]; sh == nil || sh.master != to {
 		r.slots[slot], r.corrected = &shard{master: to, readers: []*server{to}, slot: slot}, true
 		to.master = true
-		r.era++
+		r.generation++
 	}
 }
 
-// target returns the server for a slot, or nil if the session must wait. listens is the request
-// flag.
+// target returns the server for a slot, or nil if the session must wait. listens is true for a request that the
+// Listening gate admits.
 func (s *session) target(slot int, listens bool) *server {
 	r := s.relay
 	switch sh := r.shard(slot); {

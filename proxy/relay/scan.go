@@ -21,16 +21,16 @@ const (
 	shardBits = 16
 )
 
-// identity names a server process. It is the same on all proxies and changes on restart.
-func (r *Relay) identity(s *server) string {
+// processID names a server process. It is the same on all proxies and changes on restart.
+func (r *Relay) processID(s *server) string {
 	if s == nil {
 		return ""
 	}
 	return s.addr.String() + " " + r.route.RunIDs[s.addr]
 }
 
-// iterate handles SCAN and its relatives.
-func (s *session) iterate(c call) bool {
+// handleScan handles SCAN and its relatives.
+func (s *session) handleScan(c call) bool {
 	at := 2
 	if c.name == "scan" {
 		at = 1
@@ -41,16 +41,16 @@ func (s *session) iterate(c call) bool {
 	cursor, err := strconv.ParseUint(string(c.args[at]), 10, 64)
 	switch {
 	case at == 1 && s.relay.Cluster:
-		return s.scan(c)
+		return s.scanCluster(c)
 	case err != nil:
-		return s.pass(c)
+		return s.passThrough(c)
 	}
 	tag, position := cursor>>tagShift, cursor%restartCursor
 	c.args[at] = strconv.AppendUint(nil, position, 10)
-	r := s.forward(resp.Command(c.args...), s.relay.slotOf(c), s.nature(c))
+	r := s.forward(resp.Command(c.args...), s.relay.slotOf(c), s.commandFlags(c))
 	r.finish = func(reply []byte) []byte {
 		return withCursor(reply, func(next uint64) uint64 {
-			served := 1 + uint64(crc32.ChecksumIEEE([]byte(s.relay.identity(r.link.server))))%tagCount
+			served := 1 + uint64(crc32.ChecksumIEEE([]byte(s.relay.processID(r.link.server))))%tagCount
 			switch {
 			case tag != 0 && position != 0 && tag != served:
 				return restartCursor
@@ -73,11 +73,12 @@ func withCursor(reply []byte, replace func(next uint64) uint64) []byte {
 	return append(resp.AppendBulk([]byte("*2\r\n"), strconv.FormatUint(replace(next), 10)), items[1]...)
 }
 
-// layoutTag changes when a shard of a cluster gets another server or other slots. It leaves room to add a shard's index.
+// layoutTag changes when a shard of a cluster gets another server or other slots. It leaves room to add a shard's
+// index.
 func (s *session) layoutTag() uint64 {
 	r, sum := s.relay, crc32.NewIEEE()
 	for i, sh := range r.shards {
-		fmt.Fprintln(sum, r.identity(s.serverOf(sh)), r.route.Shards[i].Slots)
+		fmt.Fprintln(sum, r.processID(s.serverOf(sh)), r.route.Shards[i].Slots)
 	}
 	// Version 0.2.0 reads the low byte as the shard. With the top bit set it rejects the cursor
 	// instead of misreading it.
@@ -85,8 +86,8 @@ func (s *session) layoutTag() uint64 {
 	return uint64(high<<8 + 128 + low)
 }
 
-// scan iterates over the shards of a cluster in turn. The cursor 127 is valid in no layout, so it restarts.
-func (s *session) scan(c call) bool {
+// scanCluster iterates over the shards of a cluster in turn. The cursor 127 is valid in no layout, so it restarts.
+func (s *session) scanCluster(c call) bool {
 	shards := s.relay.shards
 	if len(shards) == 0 {
 		return s.awaitRoute()
@@ -101,7 +102,7 @@ func (s *session) scan(c call) bool {
 		at, position = 0, 0
 	}
 	c.args[1] = strconv.AppendUint(nil, position, 10)
-	s.forward(resp.Command(c.args...), shards[at].slot, s.nature(c)).finish = func(reply []byte) []byte {
+	s.forward(resp.Command(c.args...), shards[at].slot, s.commandFlags(c)).finish = func(reply []byte) []byte {
 		return withCursor(reply, func(next uint64) uint64 {
 			switch {
 			case s.layoutTag() != layout:

@@ -12,10 +12,10 @@ import (
 // before the first command that calls it by its hash. A user's scripts are loaded with that user's own login.
 
 const (
-	// mostScripts and mostScriptBytes bound the cache of one user. The least recently used script is evicted first.
-	mostScripts, mostScriptBytes = 2000, 32 << 20
-	// mostSentScripts bounds the hashes that are recorded for one session.
-	mostSentScripts = 8192
+	// maxScripts and maxScriptBytes bound the cache of one user. The least recently used script is evicted first.
+	maxScripts, maxScriptBytes = 2000, 32 << 20
+	// maxSentScripts bounds the hashes that are recorded for one session.
+	maxSentScripts = 8192
 )
 
 type scriptHash [sha1.Size]byte
@@ -60,7 +60,7 @@ func (k *scriptCache) get(h scriptHash) *script {
 }
 
 func (k *scriptCache) bodies() (bodies []string) {
-	for _, sc := range all[*script](&k.recent) {
+	for _, sc := range valuesOf[*script](&k.recent) {
 		bodies = append(bodies, sc.body)
 	}
 	return bodies
@@ -78,7 +78,7 @@ func (r *Relay) cacheScript(user string, body []byte, evaluated bool) scriptHash
 		return h
 	}
 	k.byHash[h], k.size = k.recent.PushBack(&script{h, string(body), k, evaluated}), k.size+len(body)
-	for k.recent.Len() > mostScripts || k.size > mostScriptBytes && k.recent.Len() > 1 {
+	for k.recent.Len() > maxScripts || k.size > maxScriptBytes && k.recent.Len() > 1 {
 		oldest := k.recent.Remove(k.recent.Front()).(*script)
 		k.size -= len(oldest.body)
 		delete(k.byHash, oldest.hash)
@@ -95,7 +95,7 @@ func (r *Relay) flushScripts() {
 	for _, server := range r.servers {
 		server.scripts = nil
 	}
-	for _, s := range all[*session](&r.sessions) {
+	for _, s := range r.allSessions() {
 		s.Scripts = sentScripts{}
 	}
 }
@@ -114,7 +114,7 @@ func (s *session) scriptFlags(c call) flags {
 	case c.name == "evalsha", c.name == "evalsha_ro", sub && c.sub() == "exists":
 		return callsByHash
 	case sub && c.sub() == "flush":
-		return flushesScripts | alone
+		return flushesScripts | exclusive
 	case sub && c.sub() == "load" && len(c.args) == 3:
 		body = c.args[2]
 	case (c.name == "eval" || c.name == "eval_ro") && len(c.args) > 2:
@@ -125,7 +125,7 @@ func (s *session) scriptFlags(c call) flags {
 	switch short, sent := s.relay.cacheScript(s.Login.User, body, c.name != "script").short(), &s.Scripts; {
 	case sent.Hashes == nil:
 		sent.Hashes = map[uint64]bool{short: true}
-	case len(sent.Hashes) < mostSentScripts:
+	case len(sent.Hashes) < maxSentScripts:
 		sent.Hashes[short] = true
 	case !sent.Hashes[short]:
 		sent.Incomplete = true

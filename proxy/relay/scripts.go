@@ -9,18 +9,18 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-func (s *session) script(c call) bool {
+func (s *session) handleScript(c call) bool {
 	switch manages := !strings.HasPrefix(c.name, "eval"); {
 	case manages && c.sub() == "debug":
-		return s.replicate(call{name: "script debug"})
+		return s.refuseDirectOnly(call{name: "script debug"})
 	case manages && c.sub() == "kill": // on a shared link it would wait behind the script
-		return s.passOnOwnLink(c)
+		return s.passOnDedicatedLink(c)
 	}
-	return s.pass(c)
+	return s.passThrough(c)
 }
 
-// commandsIn yields the commands of a request: one, or those of a transaction.
-func commandsIn(raw []byte) iter.Seq[[]byte] {
+// splitCommands yields the commands of a request: one, or those of a transaction.
+func splitCommands(raw []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for len(raw) > 0 {
 			command, used, _ := new(resp.Commands).Next(raw, len(raw), false)
@@ -39,7 +39,7 @@ func hashArgs(command []byte) (hashes [][]byte, runs bool) {
 	case len(args) < 2:
 	case bytes.EqualFold(args[0], []byte("evalsha")), bytes.EqualFold(args[0], []byte("evalsha_ro")):
 		return args[1:], true
-	case bytes.EqualFold(args[0], []byte("script")) && word(args[1]) == "exists":
+	case bytes.EqualFold(args[0], []byte("script")) && keyword(args[1]) == "exists":
 		return resp.Args(nil, command, -1)[2:], false
 	}
 	return nil, false
@@ -50,7 +50,7 @@ func hashArgs(command []byte) (hashes [][]byte, runs bool) {
 func (s *session) provideScripts(r *request, to *server) (ready bool) {
 	var inline map[scriptHash]*script
 	ready = true
-	for command := range commandsIn(r.raw) {
+	for command := range splitCommands(r.raw) {
 		hashes, runs := hashArgs(command)
 		for _, arg := range hashes {
 			h, ok := parseScriptHash(arg)
@@ -58,7 +58,7 @@ func (s *session) provideScripts(r *request, to *server) (ready bool) {
 				continue
 			}
 			sc, as := s.findScript(h)
-			switch loaded, asked := to.scripts[h]; {
+			switch loaded, requested := to.scripts[h]; {
 			case loaded, slices.Contains(r.inlined, h):
 			case sc == nil && runs && (s.Scripts.Hashes[h.short()] || s.Scripts.Doubtful):
 				s.abandon(r)
@@ -69,16 +69,16 @@ func (s *session) provideScripts(r *request, to *server) (ready bool) {
 					inline = map[scriptHash]*script{}
 				}
 				inline[h] = sc
-			case asked:
+			case requested:
 				ready = false
 			default:
-				s.relay.loadScript(sc, linkKey{server: to, login: as, reads: s.Reads, secure: s.relay.secure})
+				s.relay.loadScript(sc, linkKey{server: to, login: as, reads: s.Reads, secure: s.relay.tls.secure})
 				ready = false
 			}
 		}
 	}
 	if inline != nil {
-		s.inline(r, inline)
+		s.inlineScripts(r, inline)
 	}
 	return ready
 }
@@ -88,17 +88,17 @@ func (s *session) findScript(h scriptHash) (*script, login) {
 	r := s.relay
 	own := r.scripts[s.Login.User].get(h)
 	if own == nil || own.cache.mayNotLoad {
-		if shared := r.scripts[""].get(h); shared != nil && r.knowsDefault() {
+		if shared := r.scripts[""].get(h); shared != nil && r.hasDefaultLogin() {
 			return shared, defaultLogin()
 		}
 	}
 	return own, s.Login
 }
 
-// inline replaces the first EVALSHA of each script in a request with the EVAL that it stands for.
-func (s *session) inline(r *request, scripts map[scriptHash]*script) {
+// inlineScripts replaces the first EVALSHA of each script in a request with the EVAL that it stands for.
+func (s *session) inlineScripts(r *request, scripts map[scriptHash]*script) {
 	var raw []byte
-	for command := range commandsIn(r.raw) {
+	for command := range splitCommands(r.raw) {
 		if hashes, runs := hashArgs(command); runs {
 			if h, _ := parseScriptHash(hashes[0]); scripts[h] != nil {
 				args := resp.Args(nil, command, -1)
@@ -112,18 +112,18 @@ func (s *session) inline(r *request, scripts map[scriptHash]*script) {
 	s.rewrite(r, raw)
 }
 
-// noteScripts updates what is known of scripts from the last reply to a request.
-func (s *session) noteScripts(r *request, reply []byte) {
+// updateScripts updates what is known of scripts from the last reply to a request.
+func (s *session) updateScripts(r *request, reply []byte) {
 	to := r.link.server
 	if r.is(callsByHash) && bytes.Contains(reply, []byte("-NOSCRIPT No matching script")) {
 		to.scripts = nil // they were flushed, but not through this proxy
 		// The client may have sent the script since, to another shard. Libraries overlook an error inside EXEC.
-		if s.relay.Cluster && r.is(executes) && s.Scripts.Hashes != nil {
+		if s.relay.Cluster && r.is(runsTransaction) && s.Scripts.Hashes != nil {
 			s.abandon(r)
 		}
 		return
 	}
-	if kind, n, _ := resp.Head(reply); resp.Failed(reply) || r.is(executes) && (kind != '*' || n < 0) {
+	if kind, n, _ := resp.Head(reply); resp.Failed(reply) || r.is(runsTransaction) && (kind != '*' || n < 0) {
 		return
 	}
 	for _, h := range r.inlined {
@@ -138,9 +138,10 @@ func (s *session) noteScripts(r *request, reply []byte) {
 	}
 }
 
-// noteRefusal keeps EVALSHA from being replaced with an EVAL that the user may not run.
-func (s *session) noteRefusal(reply []byte) {
-	if k := s.relay.scripts[s.Login.User]; k != nil && bytes.HasPrefix(reply, []byte("-NOPERM")) && bytes.Contains(reply, []byte("'eval'")) {
+// detectEvalDenied keeps EVALSHA from being replaced with an EVAL that the user may not run.
+func (s *session) detectEvalDenied(reply []byte) {
+	if k := s.relay.scripts[s.Login.User]; k != nil && bytes.HasPrefix(reply, []byte("-NOPERM")) &&
+		bytes.Contains(reply, []byte("'eval'")) {
 		k.mayNotEval = true
 	}
 }
@@ -154,7 +155,7 @@ func (s *server) setScript(h scriptHash, loaded bool) {
 
 // loadScript sends SCRIPT LOAD, unless the link is not ready yet.
 func (r *Relay) loadScript(sc *script, key linkKey) {
-	if len(sc.body) > largestShared { // the server may close the link, which therefore carries no client's commands
+	if len(sc.body) > maxSharedSize { // the server may close the link, which therefore carries no client's commands
 		key.lane = 1
 	}
 	l, to := r.sharedLink(key), key.server
@@ -163,40 +164,40 @@ func (r *Relay) loadScript(sc *script, key linkKey) {
 	}
 	to.setScript(sc.hash, false)
 	l.loadsScripts = true
-	l.tell(resp.Command("SCRIPT", "LOAD", sc.body)).finish = func(reply []byte) []byte {
+	l.sendInternal(resp.Command("SCRIPT", "LOAD", sc.body)).finish = func(reply []byte) []byte {
 		code, _, _ := strings.Cut(resp.Text(reply), " ")
 		if !resp.Failed(reply) || code == "ERR" { // an invalid script later gets NOSCRIPT, as on a server
 			to.setScript(sc.hash, true)
-			r.changed = true
+			r.work.changed = true
 			return nil
 		}
 		delete(to.scripts, sc.hash)
 		if code == "NOPERM" {
-			sc.cache.mayNotLoad, r.changed = true, true
+			sc.cache.mayNotLoad, r.work.changed = true, true
 		}
 		return nil
 	}
 }
 
-// mostPreloadBytes bounds how long a new master compiles scripts that no client may call.
-const mostPreloadBytes = 8 << 20
+// maxPreloadBytes bounds how long a new master compiles scripts that no client may call.
+const maxPreloadBytes = 8 << 20
 
 // preloadScripts loads the default user's most recently used scripts into the masters, since
 // clients of other proxies may call them too. It reports whether all are loaded.
 func (r *Relay) preloadScripts() (done bool) {
 	k := r.scripts[""]
-	if done = true; k == nil || !r.knowsDefault() {
+	if done = true; k == nil || !r.hasDefaultLogin() {
 		return done
 	}
 	for _, sh := range r.shards {
 		for e, size := k.recent.Back(), 0; e != nil && sh.master != nil; e = e.Prev() {
 			sc := e.Value.(*script)
-			if size += len(sc.body); size > mostPreloadBytes {
+			if size += len(sc.body); size > maxPreloadBytes {
 				break
 			}
-			loaded, asked := sh.master.scripts[sc.hash]
-			if done = done && loaded; !asked {
-				r.loadScript(sc, linkKey{server: sh.master, login: defaultLogin(), secure: r.secure})
+			loaded, requested := sh.master.scripts[sc.hash]
+			if done = done && loaded; !requested {
+				r.loadScript(sc, linkKey{server: sh.master, login: defaultLogin(), secure: r.tls.secure})
 			}
 		}
 	}

@@ -26,8 +26,8 @@ func (r *rig) addUser(name string, rules ...any) *proxytest.Client {
 
 func hashOf(body string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(body))) }
 
-// TestScriptsSurviveASwitchover covers each way in which a client sends a script, also across a reload of the proxy.
-func TestScriptsSurviveASwitchover(t *testing.T) {
+// TestScriptsSurviveSwitchover covers each way in which a client sends a script, also across a reload of the proxy.
+func TestScriptsSurviveSwitchover(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	inMulti := func(c *proxytest.Client, command, want string) {
@@ -97,9 +97,8 @@ func TestEachScriptIsLoadedOncePerServer(t *testing.T) {
 	}
 }
 
-// TestAnEvictedScriptClosesItsClient checks that the client is closed before any command of the
-// transaction runs.
-func TestAnEvictedScriptClosesItsClient(t *testing.T) {
+// TestEvictedScriptClosesClient checks that the client is closed before any command of the transaction runs.
+func TestEvictedScriptClosesClient(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	sender, other := r.client(), r.client()
@@ -119,7 +118,7 @@ func TestAnEvictedScriptClosesItsClient(t *testing.T) {
 func TestScriptsOnOtherServers(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
-	r.lead(r.master, relay.Open, r.replica.Addr)
+	r.routeTo(r.master, relay.Open, r.replica.Addr)
 	r.client().Want(`EVAL "return 1" 0`, ":1")
 	proxytest.LogIn(t, r.Reads).Want("EVALSHA_RO "+hashOf("return 1")+" 0", ":1")
 	if n := calls(r.replica, "evalsha_ro"); n != 1 {
@@ -130,9 +129,9 @@ func TestScriptsOnOtherServers(t *testing.T) {
 	r.client().Want("EVALSHA "+hashOf("return 1")+" 0", ":1")
 }
 
-// TestAScriptOfAnEarlierLogin checks that a script loaded as another user runs until the master
+// TestScriptLoadedByPreviousUser checks that a script loaded as another user runs until the master
 // changes, and then closes the client.
-func TestAScriptOfAnEarlierLogin(t *testing.T) {
+func TestScriptLoadedByPreviousUser(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	r.addUser("app", "-eval", "-script")
@@ -143,9 +142,8 @@ func TestAScriptOfAnEarlierLogin(t *testing.T) {
 	c.Want(call, "closed")
 }
 
-// TestAFlushBehindTheProxy checks that a direct SCRIPT FLUSH does not make a cluster transaction
-// fail silently.
-func TestAFlushBehindTheProxy(t *testing.T) {
+// TestDirectScriptFlush checks that a direct SCRIPT FLUSH does not make a cluster transaction fail silently.
+func TestDirectScriptFlush(t *testing.T) {
 	t.Parallel()
 	r, servers := newCluster(t)
 	call := func(want ...string) {

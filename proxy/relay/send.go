@@ -9,23 +9,23 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-// send dispatches waiting requests in order and reports whether none is left.
-func (s *session) send() bool {
-	if s.refused > 0 {
-		if s.open > 0 {
+// sendQueued dispatches waiting requests in order and reports whether none is left.
+func (s *session) sendQueued() bool {
+	if s.queue.refused > 0 {
+		if s.queue.inFlight > 0 {
 			return false
 		}
-		s.reconsider()
+		s.requeueRefused()
 	}
-	for ; s.unsent != nil && !s.closed; s.unsent = s.unsent.next {
-		if r := s.unsent; r.state == waiting && !s.dispatch(r) {
+	for ; s.queue.unsent != nil && !s.closed; s.queue.unsent = s.queue.unsent.next {
+		if r := s.queue.unsent; r.state == waiting && !s.dispatch(r) {
 			s.deliver()
 			return false
 		}
 	}
 	s.deliver()
-	if s.head == nil && len(s.in) == 0 && s.backlog.size == 0 {
-		s.since = time.Time{}
+	if s.queue.head == nil && s.in.empty() {
+		s.wait.since = time.Time{}
 	}
 	return !s.closed
 }
@@ -36,7 +36,7 @@ func (s *session) dispatch(r *request) bool {
 		r.state = answered
 		return true
 	}
-	if r.is(blocks) && s.relay.frozen { // the next process sends it
+	if r.is(blocks) && s.relay.handover.frozen { // the next process sends it
 		return false
 	}
 	if r.is(pinned) {
@@ -48,49 +48,49 @@ func (s *session) dispatch(r *request) bool {
 		return true
 	}
 	to := s.serverFor(r)
-	if s.delayed = false; s.onlyTo != nil && !s.mayOutliveClient(r, to) {
+	if s.wait.benign = false; s.wait.onlyTo != nil && !s.wait.allows(r, to) {
 		s.gaveUp = true
 		return false
 	}
 	if to == nil {
-		s.relay.look = true
-		return s.giveUp(r, nil)
+		s.relay.needsRefresh = true
+		return s.failIfOverdue(r, nil)
 	}
-	if s.forestalled(r, to) {
+	if s.intercept(r, to) {
 		return true
 	}
 	if r.is(callsByHash) && !s.provideScripts(r, to) {
-		return s.giveUp(r, to)
+		return s.failIfOverdue(r, to)
 	} else if r.is(abandoned) {
 		return s.dispatch(r)
 	}
 	l := s.linkTo(to, r)
 	switch {
-	case s.open > 0 && s.overtakes(r, l):
+	case s.queue.inFlight > 0 && s.overtakes(r, l):
 		return false
-	case l == nil || !l.ready || l.crowded() || s.relay.now.Before(s.rests):
-		return s.giveUp(r, to)
+	case l == nil || !l.ready || l.congested() || s.relay.now.Before(s.wait.retryAt):
+		return s.failIfOverdue(r, to)
 	}
-	if r.refusal == none || r.is(blocks) {
-		s.since = time.Time{}
+	if r.refusal == notRefused || r.is(blocks) {
+		s.wait.since = time.Time{}
 	}
-	if s.open == 0 {
-		s.era = s.relay.era
+	if s.queue.inFlight == 0 {
+		s.generation = s.relay.generation
 	}
-	s.last = l
-	s.prepare(r, l)
+	s.lastLink = l
+	s.sendPrelude(r, l)
 	l.send(r)
 	return true
 }
 
 func (s *session) serverFor(r *request) *server {
 	switch {
-	case r.is(checks):
-		return s.relay.server(s.relay.route.Login)
-	case s.held(r), r.is(publishes) && s.relay.awaitsSubscribers():
+	case r.is(checksPassword):
+		return s.relay.server(s.relay.route.AuthServer)
+	case s.mustHold(r), r.is(publishes) && s.relay.handover.awaitsSubscribers(s.relay.now):
 		return nil
-	case r.only != nil, r.node != nil, r.ask != nil:
-		return cmp.Or(r.only, r.node, r.ask)
+	case r.onlyMaster != nil, r.fixedNode != nil, r.ask != nil:
+		return cmp.Or(r.onlyMaster, r.fixedNode, r.ask)
 	}
 	to := s.target(r.slot, r.is(listens))
 	if r.refusal == demoted && to == r.link.server {
@@ -99,18 +99,18 @@ func (s *session) serverFor(r *request) *server {
 	return to
 }
 
-// forestalled answers a request that must not reach the server, and reports whether it did.
-func (s *session) forestalled(r *request, to *server) bool {
+// intercept answers a request that must not reach the server, and reports whether it did.
+func (s *session) intercept(r *request, to *server) bool {
 	switch {
 	case r.is(watched) && (s.watch == nil || s.watch.server != to):
-		s.closeWatch()
+		s.clearWatch()
 		s.fail(r, s.Login.Protocol.Null('*'))
-	case r.only != nil && !to.master:
+	case r.onlyMaster != nil && !to.master:
 		s.Lineage = brokenLineage
 		s.fail(r, []byte(":0\r\n"))
-	case r.node != nil && !s.relay.routes(to):
+	case r.fixedNode != nil && !s.relay.isRouted(to):
 		s.fail(r, nil)
-	case r.is(unchecked) && to.master:
+	case r.is(mayWrite) && to.master:
 		s.fail(r, resp.Error("READONLY redfleet proxy: this is the read port, and no replica is available to check whether this command writes"))
 	default:
 		return false
@@ -121,38 +121,38 @@ func (s *session) forestalled(r *request, to *server) bool {
 // overtakes reports whether r, sent on l, could run before an earlier request of the session.
 // Reordering across cluster masters is safe while each key stays on one master.
 func (s *session) overtakes(r *request, l *link) bool {
-	if !s.relay.Cluster || r.refusal != none {
-		return l != s.last || s.era != s.relay.era
+	if !s.relay.Cluster || r.refusal != notRefused {
+		return l != s.lastLink || s.generation != s.relay.generation
 	}
-	return l == nil || l.owner != s.last.owner || s.era != s.relay.era
+	return l == nil || l.owner != s.lastLink.owner || s.generation != s.relay.generation
 }
 
-// prepare sends the commands that must directly precede r.
-func (s *session) prepare(r *request, l *link) {
-	s.touch(r, l)
+// sendPrelude sends the commands that must directly precede r.
+func (s *session) sendPrelude(r *request, l *link) {
+	s.recordWrite(r, l)
 	if r.is(blocks) {
-		s.shorten(r)
-		l.identify()
+		s.shortenTimeout(r)
+		l.requestID()
 	}
-	if r.is(confirms) {
-		s.mark(l)
+	if r.is(waitsForReplicas) {
+		s.writeWaitMarker(l)
 	}
 	if r.ask != nil {
-		l.tell(resp.Command("ASKING"))
+		l.sendInternal(resp.Command("ASKING"))
 	} else if r.caching != nil {
-		l.tell(r.caching)
+		l.sendInternal(r.caching)
 	}
 }
 
-// giveUp fails the request and returns true if the session is overdue.
-func (s *session) giveUp(r *request, to *server) bool {
+// failIfOverdue fails the request and returns true if the session is overdue.
+func (s *session) failIfOverdue(r *request, to *server) bool {
 	if !s.overdue() {
-		s.delayed = to != nil && to.why == "" && r.refusal != early
+		s.wait.benign = to != nil && to.lastError == "" && r.refusal != notReady
 		return false
 	}
 	why := s.relay.route.Why
 	if to != nil {
-		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.why, "the server is too busy"))
+		why = fmt.Sprintf("%s: %s", to.addr, cmp.Or(to.lastError, "the server is too busy"))
 	}
 	s.relay.stats.Unsent++
 	r.failed = true
@@ -165,7 +165,7 @@ func (s *session) failUnsent(r *request, why string) {
 	if len(r.reply) > 0 && r.state == waiting { // the server's error is more specific
 		r.state = answered
 	} else {
-		s.fail(r, s.relay.unsent(why))
+		s.fail(r, s.relay.unsentError(why))
 	}
 	if (r.is(blocks) || s.relay.CloseInDoubt) && !s.lockedOut() { // a lockout persists, so return the reason
 		s.abandon(r)
@@ -175,8 +175,7 @@ func (s *session) failUnsent(r *request, why string) {
 
 // logClosed logs the error that a client did not get, at most once a minute.
 func (r *Relay) logClosed(reply []byte) {
-	if r.now.Sub(r.loggedClosed) >= time.Minute {
-		r.loggedClosed = r.now
+	if r.closedLog.allow(r.now) {
 		r.Log.WithField("error", resp.Text(reply[bytes.LastIndex(reply, []byte("\n-"))+1:])).
 			Warn("disconnected a client because no server was available for its command")
 	}
@@ -185,44 +184,44 @@ func (r *Relay) logClosed(reply []byte) {
 // overdue reports whether the wait limit has passed. If not, it schedules a retry.
 func (s *session) overdue() bool {
 	r := s.relay
-	if s.since.IsZero() {
-		s.since = r.now
+	if s.wait.since.IsZero() {
+		s.wait.since = r.now
 	}
-	if r.now.Sub(s.since) >= s.waitLimit() {
+	if r.now.Sub(s.wait.since) >= s.waitLimit() {
 		return true
 	}
-	s.wait()
+	s.scheduleRetry()
 	return false
 }
 
-func (s *session) wait() {
-	if !s.waits {
-		s.waits, s.relay.waiting = true, append(s.relay.waiting, s)
+func (s *session) scheduleRetry() {
+	if !s.wait.listed {
+		s.wait.listed, s.relay.work.waiting = true, append(s.relay.work.waiting, s)
 	}
 }
 
-// unsent returns the error for a command that was never sent. Clients retry on its code.
-func (r *Relay) unsent(why string) []byte {
+// unsentError returns the error for a command that was never sent. Clients retry on its code.
+func (r *Relay) unsentError(why string) []byte {
 	return resp.Error(fmt.Sprintf("MASTERDOWN redfleet proxy: the command was not sent, because no server was available in time (%s)",
-		cmp.Or(r.lockout.Why, why, "no recent reply from a majority of sentinels")))
+		cmp.Or(r.auth.lockout.Why, why, "no recent reply from a majority of sentinels")))
 }
 
 // inDoubt is the error for a lost reply. No client knows its code, so none retries automatically.
 const inDoubt = "-INDOUBT redfleet proxy: the command was sent but the server did not reply; it may or may not have been executed\r\n"
 
-// fail answers a request locally.
+// fail answers a request locally. If the client expects several replies, reply is the last.
 func (s *session) fail(r *request, reply []byte) {
 	each := reply
-	if r.is(executes) {
+	if r.is(runsTransaction) {
 		each = []byte(queued)
 	}
 	if r.is(subscribes) {
 		each = nil
 	}
-	replies := bytes.Repeat(each, r.last-r.first-1)
-	if r.is(executes) && r.first == 0 { // the first is for MULTI
+	replies := bytes.Repeat(each, r.replies.last-r.replies.first-1)
+	if r.is(runsTransaction) && r.replies.first == 0 { // the first is for MULTI
 		replies = append([]byte(resp.OK), replies[len(queued):]...)
 	}
-	s.hold(r, append(replies, reply...))
+	s.storeReply(r, append(replies, reply...))
 	r.state = answered
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/redfleet/redfleet/proxy/poll"
 )
 
-// state is a client's connection state. It outlives links and is part of a handover.
-type state struct {
+// clientState is a client's connection state. It outlives links and is part of a handover, so fields must keep their
+// names.
+type clientState struct {
 	// Reads is set for the read port, Outside for a public address, and Socket for a Unix socket.
 	Reads, Outside, Socket bool
 	// Home is a hash of the client's host.
@@ -26,17 +27,16 @@ type state struct {
 	// Modes holds the CLIENT commands to replay on each dedicated link.
 	Modes [][]byte
 	// Tracks is the tracking mode, and Caching the CLIENT CACHING for the next command.
-	Tracks   tracking
+	Tracks   trackingMode
 	Caching  []byte
-	Replies  replying
+	Replies  replyMode
 	Monitors bool
 	// Watches is set by WATCH, and stays set if the link is lost.
 	Watches     bool
 	WatchSlot   int
 	Transaction *transaction
 	Scripts     sentScripts
-	// Lineage is Route.Lineage at the first write since WAIT. Touched lists the cluster masters
-	// written to since.
+	// Lineage is Route.Lineage at the first write since WAIT. Touched lists the cluster masters written to since.
 	Lineage uint64
 	Touched []fleet.Addr
 	// Endpoint is the requested moving-endpoint-type, or empty if notifications are off. Warned is
@@ -47,71 +47,82 @@ type state struct {
 
 // session is one client.
 type session struct {
-	state
-	relay *Relay
-	place *list.Element
+	clientState
+	relay   *Relay
+	element *list.Element
 	// socket is nil after a disconnect. As in Redis, commands already received still run.
 	socket poll.Socket
 	// ended means the input has ended. closing means only pending replies are still sent.
 	ended, closing, closed bool
 	// gaveUp means the client left after waiting for a server, not right after its last command.
-	gaveUp         bool
-	stirred, waits bool
-	// delayed means the session waits only for a new link, a script or room on a link, on a server that has not failed.
-	// If the client leaves meanwhile, onlyTo lists the shards' servers: the commands still run there, as on a slow
-	// Redis, but not after a failure or on another server.
-	delayed bool
-	onlyTo  []*server
+	gaveUp bool
+	// dirty means that the session is scheduled for the current round.
+	dirty bool
 
-	// in is the input being parsed, and backlog the input after it.
-	in       []byte
-	inPiece  []byte
-	commands resp.Commands
-	backlog  buffer
-	out      buffer
-	// mutes suppresses the current command's reply.
-	mutes bool
-
-	// The request queue, in client order. unsent is the next to dispatch.
-	head, tail, unsent    *request
-	queued, open, refused int
-	// kept is the size of the requests, largest a decaying maximum of reply sizes, and charged the
-	// session's share of Stats.Buffered.
-	kept, largest, charged int
-	// since is when waiting began, and rests when sending may resume.
-	since, rests time.Time
-	// last is the link used last, and era the relay's era when the open requests began.
-	last *link
-	era  uint64
+	in    clientInput
+	queue requestQueue
+	out   buffer
+	wait  serverWait
+	// muteReply suppresses the current command's reply.
+	muteReply bool
+	// buffered is the session's share of Stats.Buffered.
+	buffered int
+	// lastLink is the link used last, and generation that of the route when the requests in flight were sent.
+	lastLink   *link
+	generation uint64
 
 	// links are the dedicated links; watch carries the WATCH.
-	links         []*link
-	watch         *link
-	subscriptions map[subscription]*link
-	// subscribed counts subscriptions by kind.
-	subscribed [3]int
-	// lacks means restore has work to do.
-	lacks bool
+	links []*link
+	watch *link
+	subs  subscriptionSet
+	// needsRestore means that a subscription, MONITOR or broadcast tracking lacks a link; see restore.
+	needsRestore bool
 }
 
-const (
-	// mostQueued and mostKept limit a session's requests in flight, by count and bytes. replyWindow
-	// limits their expected reply bytes, estimated from recent replies or initially firstReply.
-	mostQueued, mostKept, replyWindow, firstReply = 256, 1 << 20, 2 << 20, 512 << 10
-)
+// clientInput holds the input that has not been turned into requests yet.
+type clientInput struct {
+	parser resp.Commands
+	// data is being parsed, and may be stored in the pooled chunk. backlog follows it.
+	data, chunk []byte
+	backlog     buffer
+}
 
-func (r *Relay) admit(conn net.Conn, st state) *session {
-	s := &session{state: st, relay: r, largest: firstReply}
+func (in *clientInput) empty() bool { return len(in.data) == 0 && in.backlog.size == 0 }
+
+// serverWait describes a session's wait for a server.
+type serverWait struct {
+	// listed means that the session is in workQueue.waiting.
+	listed bool
+	// since is when the wait began, or zero. retryAt is when sending may resume.
+	since, retryAt time.Time
+	// benign means that the session waits only for a new link, a script or space on a link, on a server that has not
+	// failed. If the client leaves meanwhile, onlyTo lists the shards' servers: the commands still run there, as on a
+	// slow Redis, but not after a failure or on another server.
+	benign bool
+	onlyTo []*server
+}
+
+// allows reports whether a request may still go to a server after its client has left.
+func (w *serverWait) allows(r *request, to *server) bool {
+	return to != nil && to.lastError == "" && (r.is(checksPassword) || r.fixedNode != nil || slices.Contains(w.onlyTo, to))
+}
+
+// allSessions returns a copy of the list, so sessions can close during iteration.
+func (r *Relay) allSessions() []*session { return valuesOf[*session](&r.sessions) }
+
+// addSession starts serving a client. It returns nil if the connection cannot be polled.
+func (r *Relay) addSession(conn net.Conn, st clientState) *session {
+	s := &session{clientState: st, relay: r, queue: requestQueue{replySize: initialReplySize}}
 	var err error
 	if s.socket, err = r.Poller.Attach(conn, s); err != nil {
 		r.stats.Rejected++
 		r.Log.WithError(err).Warn("cannot accept a client; raise the proxy's open file limit, or lower max_clients")
 		return nil
 	}
-	s.place = r.sessions.PushBack(s)
+	s.element = r.sessions.PushBack(s)
 	r.Clients.Add(1)
-	if r.served.Add(1) == 1 {
-		r.look = true // a group without clients is rarely polled
+	if r.clientCount.Add(1) == 1 {
+		r.needsRefresh = true // a group without clients is rarely polled
 	}
 	return s
 }
@@ -121,22 +132,22 @@ func (s *session) Ready(e poll.Event) {
 	if s.socket == nil {
 		return
 	}
-	s.stir()
+	s.markDirty()
 	for more := (e.Read || e.Ended) && !s.ended; more; {
 		more = s.read() && e.Ended && !s.closed // read to EOF, so waiting requests see that the client left
 	}
 	if e.Broken {
-		s.hangUp()
+		s.closeSocket()
 	}
 }
 
 // read reads client input and reports whether there was any.
 func (s *session) read() bool {
-	all, begun := s.relay.buffer(), 0
-	if len(s.in) <= piece && s.backlog.size == 0 {
-		begun = len(s.in)
+	all, begun := s.relay.scratch.readBuffer(), 0
+	if len(s.in.data) <= chunkSize && s.in.backlog.size == 0 {
+		begun = len(s.in.data)
 	}
-	input := all[begun : begun+clientRead]
+	input := all[begun : begun+clientReadSize]
 	n, err := s.socket.Read(input)
 	if err != nil {
 		s.endInput()
@@ -144,15 +155,15 @@ func (s *session) read() bool {
 	switch {
 	case n == 0:
 		return false
-	case s.closing, !s.Spoke && !s.begins(input[:n]):
-	case len(s.in) > begun || s.backlog.size > 0:
-		s.backlog.add(&s.relay.spare, input[:n])
+	case s.closing, !s.Spoke && !s.detectTLS(input[:n]):
+	case len(s.in.data) > begun || s.in.backlog.size > 0:
+		s.in.backlog.add(&s.relay.pool, input[:n])
 	default: // whole commands are copied once, into their requests
-		copy(all, s.in)
-		s.in = all[:begun+n]
-		for s.take() {
+		copy(all, s.in.data)
+		s.in.data = all[:begun+n]
+		for s.parseNext() {
 		}
-		s.in = s.relay.spare.rest(&s.inPiece, s.in)
+		s.in.data = s.relay.pool.saveRemainder(&s.in.chunk, s.in.data)
 	}
 	s.Spoke = true
 	return true
@@ -162,127 +173,111 @@ func (s *session) read() bool {
 func (s *session) endInput() {
 	s.ended = true
 	switch {
-	case s.since.IsZero() || s.relay.now.Sub(s.since) < retryEvery:
-	case s.delayed:
-		s.onlyTo = []*server{}
+	case s.wait.since.IsZero() || s.relay.now.Sub(s.wait.since) < retryInterval:
+	case s.wait.benign:
+		s.wait.onlyTo = []*server{}
 		for _, sh := range s.relay.shards {
-			s.onlyTo = append(s.onlyTo, s.serverOf(sh))
+			s.wait.onlyTo = append(s.wait.onlyTo, s.serverOf(sh))
 		}
 	default:
 		s.gaveUp = true
 	}
 }
 
-// mayOutliveClient reports whether a request may go to a server after its client has left; see onlyTo.
-func (s *session) mayOutliveClient(r *request, to *server) bool {
-	return to != nil && to.why == "" && (r.is(checks) || r.node != nil || slices.Contains(s.onlyTo, to))
-}
-
-func (r *Relay) buffer() []byte {
-	if r.input == nil {
-		r.input = make([]byte, linkRead)
-	}
-	return r.input
-}
-
-func (s *session) stir() {
-	if !s.stirred && !s.closed {
-		s.stirred, s.relay.stirred = true, append(s.relay.stirred, s)
+func (s *session) markDirty() {
+	if !s.dirty && !s.closed {
+		s.dirty, s.relay.work.sessions = true, append(s.relay.work.sessions, s)
 	}
 }
 
 // advance does all pending work except writing.
 func (s *session) advance() {
-	if s.lacks && !s.closed && !s.closing {
+	if s.needsRestore && !s.closed && !s.closing {
 		s.restore()
 	}
-	for !s.closed && s.send() && (s.take() || s.unsent != nil) {
+	for !s.closed && s.sendQueued() && (s.parseNext() || s.queue.unsent != nil) {
 	}
-	s.stirred = false
+	s.dirty = false
 }
 
-// take turns the next command into requests and reports whether it made progress.
-func (s *session) take() bool {
-	if s.closing || s.closed || s.relay.frozen || s.tail != nil && s.tail.is(alone) || s.full() {
+// parseNext turns the next command into requests and reports whether it made progress.
+func (s *session) parseNext() bool {
+	if s.closing || s.closed || s.relay.handover.frozen || s.queue.full() || s.outputFull() {
 		return false
 	}
-	command, used, err := s.commands.Next(s.in, s.relay.Limits.ClientBuffer, !s.Login.In)
+	command, used, err := s.in.parser.Next(s.in.data, s.relay.Limits.ClientBuffer, !s.Login.In)
 	switch {
 	case err != nil:
-		s.probe()
-		s.quit(resp.Error("ERR " + err.Error()))
+		s.validateQueued()
+		s.closeWithReply(resp.Error("ERR " + err.Error()))
 	case used > 0:
-		if command != nil && !s.interpret(command) {
+		if command != nil && !s.handleCommand(command) {
 			return false
 		}
-		if s.in = s.in[min(used, len(s.in)):]; len(s.in) == 0 {
-			s.in = nil
+		if s.in.data = s.in.data[min(used, len(s.in.data)):]; len(s.in.data) == 0 {
+			s.in.data = nil
 		}
-	case s.backlog.size > 0:
-		more := s.backlog.first()
-		s.in = append(s.in, more...)
-		s.backlog.drop(&s.relay.spare, len(more))
+	case s.in.backlog.size > 0:
+		more := s.in.backlog.first()
+		s.in.data = append(s.in.data, more...)
+		s.in.backlog.drop(&s.relay.pool, len(more))
 	default:
-		return s.probe()
+		return s.validateQueued()
 	}
 	return true
 }
 
-// full reports whether the session has too much in flight or too many unread replies.
-func (s *session) full() bool {
-	return s.queued >= mostQueued || s.queued > 0 && (s.kept >= mostKept || s.queued*s.largest >= replyWindow) || s.clogged()
-}
-
-func (s *session) clogged() bool { return s.out.size >= s.relay.Limits.ClientBuffer/8 }
+// outputFull reports whether the client has so many unread replies that its commands must wait.
+func (s *session) outputFull() bool { return s.out.size >= s.relay.Limits.ClientBuffer/8 }
 
 // flush writes to the client, and closes the session if it is finished or over a limit.
 func (s *session) flush() {
 	if s.closed {
 		return
 	}
-	if s.in == nil {
-		s.relay.spare.rest(&s.inPiece, nil)
+	if s.in.data == nil {
+		s.relay.pool.saveRemainder(&s.in.chunk, nil)
 	}
-	clogged := s.clogged()
+	wasFull := s.outputFull()
 	if s.socket != nil {
-		if _, err := s.out.writeTo(&s.relay.spare, s.socket.Write); err != nil {
-			s.hangUp()
+		if _, err := s.out.writeTo(&s.relay.pool, s.socket.Write); err != nil {
+			s.closeSocket()
 		}
 	}
-	resumes := clogged && !s.clogged()
+	resumes := wasFull && !s.outputFull()
 	switch {
-	case s.gaveUp, s.ended && s.head != nil && s.head.is(blocks):
+	case s.gaveUp, s.ended && s.queue.head != nil && s.queue.head.is(blocks):
 		s.close() // the client may retry on another connection
-	case (s.ended || s.closing) && s.head == nil && s.out.size == 0 && !resumes && !s.waits:
+	case (s.ended || s.closing) && s.queue.head == nil && s.out.size == 0 && !resumes && !s.wait.listed:
 		s.close()
 	case !s.Login.In && s.out.size > resp.StrangerLength:
 		s.close()
-	case s.charge() > s.relay.Limits.ClientBuffer+s.relay.Limits.ClientBuffer/4:
+	case s.updateBuffered() > s.relay.Limits.ClientBuffer+s.relay.Limits.ClientBuffer/4:
 		s.evict("client_buffer_mb")
 	case resumes:
-		s.stir()
+		s.markDirty()
 		fallthrough
 	case s.socket != nil:
-		s.want()
+		s.updatePoll()
 	}
 }
 
-// want sets the poll interest. A clogged client is still read, since it may write its whole
+// updatePoll sets the poll interest. A client with full output is still read, since it may write its whole
 // pipeline before reading.
-func (s *session) want() {
+func (s *session) updatePoll() {
 	if s.socket != nil {
-		s.socket.Want(s.backlog.size < clientRead || s.clogged(), s.out.size > 0)
+		s.socket.Want(s.in.backlog.size < clientReadSize || s.outputFull(), s.out.size > 0)
 	}
 }
 
-// quit closes the session after a final reply.
-func (s *session) quit(reply []byte) {
-	s.answer(reply)
-	s.closing, s.in = true, nil
+// closeWithReply closes the session after a final reply.
+func (s *session) closeWithReply(reply []byte) {
+	s.replyLocally(reply)
+	s.closing, s.in.data = true, nil
 }
 
-// hangUp closes the client's socket.
-func (s *session) hangUp() {
+// closeSocket closes the client's socket.
+func (s *session) closeSocket() {
 	if s.socket != nil {
 		s.socket.Close()
 	}
@@ -294,14 +289,15 @@ func (s *session) close() {
 		return
 	}
 	r := s.relay
-	s.hangUp()
+	s.closeSocket()
 	s.closed = true
 	s.closeLinks()
-	s.in, s.backlog, s.Transaction, s.head, s.tail, s.unsent = nil, buffer{}, nil, nil, nil, nil
-	r.sessions.Remove(s.place)
-	r.stats.Buffered -= s.charged
+	s.in.data, s.in.backlog, s.Transaction = nil, buffer{}, nil
+	s.queue.head, s.queue.tail, s.queue.unsent = nil, nil, nil
+	r.sessions.Remove(s.element)
+	r.stats.Buffered -= s.buffered
 	r.Clients.Add(-1)
-	r.served.Add(-1)
+	r.clientCount.Add(-1)
 }
 
 func (s *session) closeLinks() {

@@ -47,9 +47,8 @@ func (r securedRig) plaintextLinks() int {
 	return strings.Count(fmt.Sprint(r.master.Do("CLIENT", "LIST")), fmt.Sprintf("laddr=%s ", r.master.Addr)) - 1
 }
 
-// TestTLSCarriesAll uses values near the TLS record and read sizes, and larger than the socket
-// buffers.
-func TestTLSCarriesAll(t *testing.T) {
+// TestTLSValueSizes uses values near the TLS record and read sizes, and larger than the socket buffers.
+func TestTLSValueSizes(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	clients := []*proxytest.Client{r.secured(), r.client()}
@@ -75,8 +74,8 @@ func TestTLSCarriesAll(t *testing.T) {
 	clients[0].Want("QUIT", "+OK", "closed")
 }
 
-// TestTLSToABusyServer checks that a command arrives intact and once despite partial writes.
-func TestTLSToABusyServer(t *testing.T) {
+// TestTLSPartialWrites checks that a command arrives intact and once despite partial writes.
+func TestTLSPartialWrites(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	c := r.secured()
@@ -88,11 +87,11 @@ func TestTLSToABusyServer(t *testing.T) {
 	resume()
 	c.Gets(fmt.Sprint(":", len(value)))
 	if n := calls(r.master, "append"); n != 1 {
-		t.Errorf("it was carried out %d times", n)
+		t.Errorf("the command ran %d times", n)
 	}
 }
 
-func TestTLSRefuses(t *testing.T) {
+func TestTLSRejectsClients(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{Clients: 3})
 	strangers := proxytest.Certify(t)
@@ -101,9 +100,9 @@ func TestTLSRefuses(t *testing.T) {
 	for _, config := range []*tls.Config{other, none} {
 		proxytest.Connect(t, r.Writes).Secure(config).Want("AUTH "+proxytest.Password, "closed")
 	}
-	waittest.For(t, waittest.Limit, "both are counted", func() bool { return r.Stats().Uncertified == 2 })
+	waittest.For(t, waittest.Limit, "both are counted", func() bool { return r.Stats().TLSRejected == 2 })
 	if n := calls(r.master, "auth"); n > 2 { // the test's own logins
-		t.Errorf("the server has judged %d passwords", n)
+		t.Errorf("the server has checked %d passwords", n)
 	}
 
 	r.tls.Only = true
@@ -118,13 +117,13 @@ func TestTLSRefuses(t *testing.T) {
 	proxytest.Connect(t, r.Writes).Gets("-ERR max number of clients reached")
 }
 
-// TestAServerOfAnotherGroupIsShownNoPassword also rules out a fallback to plaintext.
-func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
+// TestServerOfAnotherGroupGetsNoPassword also rules out a fallback to plaintext.
+func TestServerOfAnotherGroupGetsNoPassword(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{Wait: waittest.Limit})
 	r.master, r.tls.Way = proxytest.Certify(t).Start(t)
 	r.SetTLS(r.tls)
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	before := calls(r.master, "auth")
 	c := proxytest.Connect(t, r.Writes)
 	c.Send("AUTH " + proxytest.Password)
@@ -134,12 +133,12 @@ func TestAServerOfAnotherGroupIsShownNoPassword(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	if n := calls(r.master, "auth"); n != before {
-		t.Errorf("it was shown %d passwords", n-before)
+		t.Errorf("the server received %d passwords", n-before)
 	}
 }
 
-// TestLinksChangeBetweenClearAndTLS switches links while clients write, block, watch and subscribe.
-func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
+// TestLinksSwitchBetweenPlaintextAndTLS switches links while clients write, block, watch and subscribe.
+func TestLinksSwitchBetweenPlaintextAndTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	secure := r.tls.Way
@@ -175,9 +174,9 @@ func TestLinksChangeBetweenClearAndTLS(t *testing.T) {
 	writes("they use plaintext again", func() bool { return r.plaintextLinks() >= 2 })
 }
 
-// TestHandingOverWithTLS checks that only TLS clients are closed, between commands, because TLS
+// TestHandoverWithTLS checks that only TLS clients are closed, between commands, because TLS
 // state is not handed over. Messages wait for both kinds of subscriber.
-func TestHandingOverWithTLS(t *testing.T) {
+func TestHandoverWithTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	secured, subscriber, writer := r.secured(), r.client(), r.client()
@@ -192,9 +191,8 @@ func TestHandingOverWithTLS(t *testing.T) {
 	writer.Gets(":2")
 }
 
-// TestAReloadInOneProcessKeepsTLS covers client and server connections, and a partly received
-// command.
-func TestAReloadInOneProcessKeepsTLS(t *testing.T) {
+// TestInProcessReloadKeepsTLS covers client and server connections, and a partly received command.
+func TestInProcessReloadKeepsTLS(t *testing.T) {
 	t.Parallel()
 	r := newSecuredRig(t, relay.Limits{})
 	half, subscriber, popper, watcher := r.secured(), r.secured(), r.secured(), r.secured()

@@ -26,22 +26,22 @@ func (r *Relay) SetPeers(self Peer, others []Peer) {
 	r.post(func() { r.self, r.peers = self, others })
 }
 
-// outside reports whether a client has a public address.
-func outside(client net.Addr) bool {
+// isPublic reports whether a client has a public address.
+func isPublic(client net.Addr) bool {
 	tcp, ok := client.(*net.TCPAddr)
 	return ok && !tcp.IP.IsPrivate() && tcp.IP.IsGlobalUnicast()
 }
 
-// home returns a hash of the client's host.
-func (r *Relay) home(client net.Addr) int {
+// hostHash returns a hash of the client's host.
+func (r *Relay) hostHash(client net.Addr) int {
 	if tcp, ok := client.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
 		return fleet.SlotOf(tcp.IP.String())
 	}
 	return fleet.SlotOf(r.Name)
 }
 
-// addr returns a proxy's address for the given endpoint type.
-func (s *session) addr(p Peer, kind string) fleet.Addr {
+// peerAddr returns a proxy's address for the given endpoint type.
+func (s *session) peerAddr(p Peer, kind string) fleet.Addr {
 	a := fleet.Addr{Host: p.Address, Port: p.Port}
 	if s.Reads {
 		a.Port = p.ReadPort
@@ -57,8 +57,7 @@ func (s *session) addr(p Peer, kind string) fleet.Addr {
 	return a
 }
 
-// node is a proxy presented as a cluster master. Every proxy serves all slots, so a stale slot map
-// is harmless.
+// node is a proxy presented as a cluster master. Every proxy serves all slots, so a stale slot map is harmless.
 type node struct {
 	id    string
 	addr  fleet.Addr
@@ -71,7 +70,7 @@ func (s *session) nodeOf(p Peer) node {
 	if s.Outside {
 		kind = "external-ip"
 	}
-	return node{id: hex.EncodeToString(id[:20]), addr: s.addr(p, kind), self: p.Name == s.relay.self.Name}
+	return node{id: hex.EncodeToString(id[:20]), addr: s.peerAddr(p, kind), self: p.Name == s.relay.self.Name}
 }
 
 // nodes divides the slots among the proxies, identically on each. A departing proxy gets none.
@@ -90,29 +89,29 @@ func (s *session) nodes() (nodes []node) {
 	return nodes
 }
 
-// cluster handles CLUSTER, presenting the proxies as the cluster's nodes.
-func (s *session) cluster(c call) bool {
+// handleCluster handles CLUSTER, presenting the proxies as the cluster's nodes.
+func (s *session) handleCluster(c call) bool {
 	switch sub := c.sub(); sub {
 	case "slots":
-		s.answer(slotsOf(s.nodes()))
+		s.replyLocally(clusterSlotsReply(s.nodes()))
 	case "shards":
-		s.answer(shardsOf(s.nodes(), s.Login.Protocol))
+		s.replyLocally(clusterShardsReply(s.nodes(), s.Login.Protocol))
 	case "nodes":
-		s.answer(resp.AppendBulk(nil, linesOf(s.nodes())))
+		s.replyLocally(resp.AppendBulk(nil, clusterNodesText(s.nodes())))
 	case "myid":
-		s.answer(resp.AppendBulk(nil, s.nodeOf(s.relay.self).id))
+		s.replyLocally(resp.AppendBulk(nil, s.nodeOf(s.relay.self).id))
 	case "countkeysinslot", "getkeysinslot":
 		slot, _ := strconv.Atoi(string(c.args[min(2, len(c.args)-1)]))
 		s.forward(c.raw, min(max(slot, 0), fleet.SlotCount-1), 0)
 	case "info", "keyslot", "help", "":
 		s.forward(c.raw, anySlot, 0)
 	default:
-		return s.replicate(call{name: "cluster " + sub})
+		return s.refuseDirectOnly(call{name: "cluster " + sub})
 	}
 	return true
 }
 
-func slotsOf(nodes []node) []byte {
+func clusterSlotsReply(nodes []node) []byte {
 	b := resp.AppendHead(nil, '*', len(nodes))
 	for _, n := range nodes {
 		b = resp.AppendHead(resp.AppendHead(resp.AppendHead(b, '*', 3), ':', n.slots.First), ':', n.slots.Last)
@@ -121,27 +120,31 @@ func slotsOf(nodes []node) []byte {
 	return b
 }
 
-func shardsOf(nodes []node, v resp.Version) []byte {
+func clusterShardsReply(nodes []node, v resp.Version) []byte {
 	b := resp.AppendHead(nil, '*', len(nodes))
 	for _, n := range nodes {
-		b = resp.AppendHead(resp.AppendHead(resp.AppendHead(resp.AppendBulk(v.Map(b, 2), "slots"), '*', 2), ':', n.slots.First), ':', n.slots.Last)
+		b = resp.AppendHead(resp.AppendBulk(v.Map(b, 2), "slots"), '*', 2)
+		b = resp.AppendHead(resp.AppendHead(b, ':', n.slots.First), ':', n.slots.Last)
 		b = v.Map(resp.AppendHead(resp.AppendBulk(b, "nodes"), '*', 1), 7)
-		for _, word := range []string{"id", n.id, "ip", n.addr.Host, "endpoint", n.addr.Host, "role", "master", "health", "online"} {
+		for _, word := range []string{"id", n.id, "ip", n.addr.Host, "endpoint", n.addr.Host, "role", "master", "health",
+			"online"} {
 			b = resp.AppendBulk(b, word)
 		}
-		b = resp.AppendHead(resp.AppendBulk(resp.AppendHead(resp.AppendBulk(b, "port"), ':', n.addr.Port), "replication-offset"), ':', 0)
+		b = resp.AppendHead(resp.AppendBulk(b, "port"), ':', n.addr.Port)
+		b = resp.AppendHead(resp.AppendBulk(b, "replication-offset"), ':', 0)
 	}
 	return b
 }
 
-func linesOf(nodes []node) string {
+func clusterNodesText(nodes []node) string {
 	var b strings.Builder
 	for i, n := range nodes {
 		flags := "master"
 		if n.self {
 			flags = "myself,master"
 		}
-		fmt.Fprintf(&b, "%s %s:%d@0 %s - 0 0 %d connected %d-%d\n", n.id, n.addr.Host, n.addr.Port, flags, i+1, n.slots.First, n.slots.Last)
+		fmt.Fprintf(&b, "%s %s:%d@0 %s - 0 0 %d connected %d-%d\n", n.id, n.addr.Host, n.addr.Port, flags, i+1,
+			n.slots.First, n.slots.Last)
 	}
 	return b.String()
 }

@@ -12,8 +12,7 @@ import (
 // transaction buffers the commands since MULTI. They are sent together at EXEC, so they need no
 // dedicated link and a failover cannot split them.
 //
-// If a client waits for QUEUED, a server still validates the commands, in a transaction that is
-// then discarded.
+// If a client waits for QUEUED, a server still validates the commands, in a transaction that is then discarded.
 type transaction struct {
 	// Commands holds Count commands. The first Told of them, ToldBytes long, have been answered.
 	Commands               []byte
@@ -26,26 +25,26 @@ type transaction struct {
 	Failed, Crosses bool
 	// Selects maps the index of each SELECT to its database.
 	Selects map[int]int
-	// These are the flags of the same names.
+	// These set the request flags mayWrite, dedicated, callsByHash and flushesScripts at EXEC.
 	Unchecked, Own, CallsByHash, FlushesScripts bool
 }
 
 const (
-	multi   = "*1\r\n$5\r\nMULTI\r\n"
-	exec    = "*1\r\n$4\r\nEXEC\r\n"
-	discard = "*1\r\n$7\r\nDISCARD\r\n"
-	crosses = "CROSSSLOT Keys in request don't hash to the same slot"
+	multi     = "*1\r\n$5\r\nMULTI\r\n"
+	exec      = "*1\r\n$4\r\nEXEC\r\n"
+	discard   = "*1\r\n$7\r\nDISCARD\r\n"
+	crossSlot = "CROSSSLOT Keys in request don't hash to the same slot"
 )
 
-func (s *session) multi(c call) bool {
+func (s *session) handleMulti(c call) bool {
 	switch {
 	case len(c.args) != 1:
 		return s.wrongArity(c.name)
 	case s.Login.User == "" || s.MayTransact:
-		s.Transaction = &transaction{Slot: anySlot, Unanswered: !s.mutes}
+		s.Transaction = &transaction{Slot: anySlot, Unanswered: !s.muteReply}
 	default: // test MULTI first, as a denial would let the next commands run; EXEC always ends it
-		r := s.forward([]byte(multi+discard+exec), anySlot, common|harmless|alone)
-		r.replies, r.last, r.finish = 3, 2, func(replies []byte) []byte {
+		r := s.forward([]byte(multi+discard+exec), anySlot, shared|repeatable|exclusive)
+		r.replies.expected, r.replies.last, r.finish = 3, 2, func(replies []byte) []byte {
 			n, _ := new(resp.Replies).Next(replies)
 			if s.MayTransact, s.NoDiscard = !resp.Failed(replies), resp.Failed(replies[n:]); s.MayTransact {
 				s.Transaction = &transaction{Slot: anySlot}
@@ -56,53 +55,54 @@ func (s *session) multi(c call) bool {
 	return true
 }
 
-func (s *session) withoutMulti(c call) bool {
+func (s *session) refuseWithoutMulti(c call) bool {
 	return s.refuse("ERR " + strings.ToUpper(c.name) + " without MULTI")
 }
 
-// transact handles a command after MULTI.
-func (s *session) transact(c call) bool {
-	t, fault := s.Transaction, ""
+// handleInTransaction handles a command after MULTI.
+func (s *session) handleInTransaction(c call) bool {
+	t, errText := s.Transaction, ""
 	switch c.name {
 	case "exec", "discard":
-		return s.conclude(c)
+		return s.endTransaction(c)
 	case "multi":
-		s.probe()
+		s.validateQueued()
 		return s.refuse("ERR MULTI calls can not be nested")
 	case "watch":
-		s.probe()
+		s.validateQueued()
 		return s.refuse("ERR WATCH inside MULTI is not allowed")
 	case "auth", "hello", "monitor", "sync", "psync", "replconf", "readonly", "readwrite", "asking",
 		"subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe":
-		fault = "ERR Command not allowed inside a transaction"
+		errText = "ERR Command not allowed inside a transaction"
 	case "client":
-		if t.Own = true; !slices.Contains([]string{"id", "getname", "info", "list", "kill", "pause", "unpause", "unblock", "help"}, c.sub()) {
-			fault = "ERR Command not allowed inside a transaction"
+		allowed := []string{"id", "getname", "info", "list", "kill", "pause", "unpause", "unblock", "help"}
+		if t.Own = true; !slices.Contains(allowed, c.sub()) {
+			errText = "ERR Command not allowed inside a transaction"
 		}
 	case "script":
 		if c.sub() == "debug" {
-			fault = "ERR Command not allowed inside a transaction"
+			errText = "ERR Command not allowed inside a transaction"
 		}
 	}
 	if s.relay.Cluster && s.relay.needsAllShards(c) {
-		fault = "ERR redfleet proxy: this command runs on all masters of the cluster, so it cannot be used in a transaction"
+		errText = "ERR redfleet proxy: this command runs on all masters of the cluster, so it cannot be used in a transaction"
 	}
-	if s.Reads && s.relay.writes(c) {
-		fault = readOnly
+	if s.Reads && s.relay.isWrite(c) {
+		errText = readOnly
 	}
-	if fault != "" {
-		s.probe()
+	if errText != "" {
+		s.validateQueued()
 		t.Failed = true
-		return s.refuse(fault)
+		return s.refuse(errText)
 	}
-	s.queue(t, c)
+	s.addToTransaction(t, c)
 	return true
 }
 
-func (s *session) queue(t *transaction, c call) {
+func (s *session) addToTransaction(t *transaction, c call) {
 	if slot := s.relay.slotOf(c); slot != anySlot {
 		if t.Slot != anySlot && t.Slot != slot || msetexCrossesSlots(c) {
-			s.probe()
+			s.validateQueued()
 			t.Crosses = true
 		}
 		t.Slot = slot
@@ -113,31 +113,31 @@ func (s *session) queue(t *transaction, c call) {
 		}
 		t.Selects[t.Count], _ = strconv.Atoi(string(c.args[1]))
 	}
-	f := s.nature(c)
-	t.Commands, t.Count, t.Unchecked = append(t.Commands, c.raw...), t.Count+1, t.Unchecked || f&unchecked != 0
+	f := s.commandFlags(c)
+	t.Commands, t.Count, t.Unchecked = append(t.Commands, c.raw...), t.Count+1, t.Unchecked || f&mayWrite != 0
 	t.CallsByHash, t.FlushesScripts = t.CallsByHash || f&callsByHash != 0, t.FlushesScripts || f&flushesScripts != 0
 }
 
-// probe obtains replies for unanswered queued commands and reports whether there were any. It uses
+// validateQueued obtains replies for unanswered queued commands and reports whether there were any. It uses
 // a shared link, because DISCARD would clear the session's WATCH.
-func (s *session) probe() bool {
+func (s *session) validateQueued() bool {
 	t := s.Transaction
 	if t == nil || t.Told == t.Count && !t.Unanswered {
 		return false
 	}
 	if t.Unanswered {
-		s.ok()
+		s.replyOK()
 	}
 	if t.Unanswered = false; t.Told == t.Count {
 		return true
 	}
-	untold, n := t.Commands[t.ToldBytes:], t.Count-t.Told
+	unanswered, n := t.Commands[t.ToldBytes:], t.Count-t.Told
 	if t.Told, t.ToldBytes = t.Count, len(t.Commands); s.NoDiscard {
-		s.answer(bytes.Repeat([]byte(queued), n))
+		s.replyLocally(bytes.Repeat([]byte(queued), n))
 		return true
 	}
-	r := s.forward(slices.Concat([]byte(multi), untold, []byte(discard)), t.Slot, common|harmless|undoes)
-	r.replies, r.first, r.last = n+2, 1, n+1
+	r := s.forward(slices.Concat([]byte(multi), unanswered, []byte(discard)), t.Slot, shared|repeatable|restoresLink)
+	r.replies = replyCount{expected: n + 2, first: 1, last: n + 1}
 	r.finish = func(reply []byte) []byte {
 		t.Failed = t.Failed || len(reply) != n*len(queued) || bytes.Count(reply, []byte(queued)) != n
 		return reply
@@ -147,11 +147,11 @@ func (s *session) probe() bool {
 
 const queued = "+QUEUED\r\n"
 
-// conclude handles EXEC and DISCARD.
-func (s *session) conclude(c call) bool {
+// endTransaction handles EXEC and DISCARD.
+func (s *session) endTransaction(c call) bool {
 	t := s.Transaction
 	if c.name == "discard" && len(c.args) != 1 {
-		s.probe()
+		s.validateQueued()
 		t.Failed = true
 		return s.wrongArity(c.name)
 	}
@@ -159,82 +159,81 @@ func (s *session) conclude(c call) bool {
 		t.Crosses = true
 	}
 	if c.name == "discard" || len(c.args) != 1 || t.Failed || t.Crosses {
-		s.probe()
+		s.validateQueued()
 	}
-	if s.deliver(); s.head != nil && (t.Told > 0 || s.Watches || t.Selects != nil) {
+	if s.deliver(); s.queue.head != nil && (t.Told > 0 || s.Watches || t.Selects != nil) {
 		return false
 	}
 	s.Transaction = nil
 	switch {
 	case c.name == "discard":
-		s.ok()
+		s.replyOK()
 	case len(c.args) != 1:
 		s.refuse("EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command")
 	case t.Failed:
 		s.refuse("EXECABORT Transaction discarded because of previous errors.")
 	case t.Crosses:
-		s.refuse(crosses)
+		s.refuse(crossSlot)
 	default:
-		s.execute(t)
+		s.sendTransaction(t)
 		return true
 	}
-	s.closeWatch()
+	s.clearWatch()
 	return true
 }
 
-func (s *session) execute(t *transaction) {
-	f, slot := executes, t.Slot
+func (s *session) sendTransaction(t *transaction) {
+	f, slot := runsTransaction, t.Slot
 	if t.Unchecked {
-		f |= unchecked
+		f |= mayWrite
 	}
 	if t.CallsByHash {
 		f |= callsByHash
 	}
 	if t.FlushesScripts {
-		f |= flushesScripts | alone
+		f |= flushesScripts | exclusive
 	}
 	if s.Watches {
-		f, slot = f|watched|own|alone, s.WatchSlot
+		f, slot = f|watched|dedicated|exclusive, s.WatchSlot
 	}
 	if t.Selects != nil || t.Own {
-		f |= own | alone
+		f |= dedicated | exclusive
 	}
 	r := s.forward(slices.Concat([]byte(multi), t.Commands, []byte(exec)), slot, f)
-	r.replies, r.first, r.last = t.Count+2, 1+t.Told, t.Count+2
+	r.replies = replyCount{expected: t.Count + 2, first: 1 + t.Told, last: t.Count + 2}
 	if t.Unanswered {
-		r.first = 0
+		r.replies.first = 0
 	}
-	if !r.is(alone) {
+	if !r.is(exclusive) {
 		return
 	}
 	r.finish = func(reply []byte) []byte {
-		s.closeWatch()
+		s.clearWatch()
 		as := s.Login
 		for i, result := range resp.Items(bytes.TrimLeft(reply, resp.OK+queued)) {
 			if db, selects := t.Selects[i]; selects && !resp.Failed(result) {
 				as.DB, r.link.key.login.DB = db, db
 			}
 		}
-		s.become(as)
+		s.setLogin(as)
 		return reply
 	}
 }
 
-// watchKeys handles WATCH on a dedicated link. If the link is lost, EXEC replies as if a key had
-// changed.
-func (s *session) watchKeys(c call) bool {
+// handleWatch handles WATCH on a dedicated link. If the link is lost, EXEC replies as if a key had changed.
+func (s *session) handleWatch(c call) bool {
 	slot := s.relay.slotOf(c)
 	if s.Watches && slot != s.WatchSlot {
-		return s.refuse(crosses)
+		return s.refuse(crossSlot)
 	}
-	r := s.forward(c.raw, slot, own|alone|harmless)
+	r := s.forward(c.raw, slot, dedicated|exclusive|repeatable)
 	r.finish = func(reply []byte) []byte {
 		switch {
 		case resp.Failed(reply):
 		case !s.Watches:
 			s.Watches, s.WatchSlot, s.watch = true, slot, r.link
 		case s.watch != r.link:
-			s.tellAll(resp.Command("UNWATCH"), nil)
+			s.sendOnLinks(resp.Command("UNWATCH"), nil)
 			s.watch = nil
 		}
 		return reply
@@ -242,18 +241,18 @@ func (s *session) watchKeys(c call) bool {
 	return true
 }
 
-func (s *session) unwatch(c call) bool {
+func (s *session) handleUnwatch(c call) bool {
 	if len(c.args) != 1 {
 		return s.wrongArity(c.name)
 	}
-	s.closeWatch()
-	s.ok()
+	s.clearWatch()
+	s.replyOK()
 	return true
 }
 
-func (s *session) closeWatch() {
+func (s *session) clearWatch() {
 	if s.Watches {
-		s.tellAll(resp.Command("UNWATCH"), nil)
+		s.sendOnLinks(resp.Command("UNWATCH"), nil)
 	}
 	s.Watches, s.watch = false, nil
 }

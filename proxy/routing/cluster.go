@@ -11,7 +11,7 @@ import (
 
 // View is a server's latest view of its cluster.
 type View struct {
-	Answer
+	PollResult
 	nodesconf.View
 	// Serves is false if the server reports the cluster as down.
 	Serves bool
@@ -46,7 +46,7 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		return m, out
 	}
 	best := slices.MaxFunc(answered, func(a, b View) int {
-		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), cmp.Compare(a.rank(), b.rank()), a.Asked.Compare(b.Asked))
+		return cmp.Or(cmp.Compare(a.epoch(), b.epoch()), cmp.Compare(a.rank(), b.rank()), a.SentAt.Compare(b.SentAt))
 	})
 	out, replIDs := Map{}, map[fleet.Addr]string{}
 	for _, n := range best.Nodes {
@@ -60,7 +60,7 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 		if n.Failed || s.Error != "" {
 			sh.Master, out.Why, out.Locked = fleet.Addr{}, cmp.Or(s.Error, "the master "+n.Addr.String()+" has failed"), s.Locked
 		}
-		if replIDs[n.Addr] = m.ReplIDs[n.Addr]; s.master() {
+		if replIDs[n.Addr] = m.ReplIDs[n.Addr]; s.isMaster() {
 			replIDs[n.Addr] = s.ReplID
 		}
 		sh.Replicas = replicasOf(best, n, f, sh.Master == fleet.Addr{})
@@ -70,7 +70,8 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 	if len(out.Shards) == 0 {
 		out.Why = "no cluster master owns any slots"
 	}
-	if m.Lineage == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(m.ReplIDs)), func(a fleet.Addr) bool { return m.ReplIDs[a] != "" && m.ReplIDs[a] != replIDs[a] }) {
+	replaced := func(a fleet.Addr) bool { return m.ReplIDs[a] != "" && m.ReplIDs[a] != replIDs[a] }
+	if m.Lineage == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(m.ReplIDs)), replaced) {
 		m.Lineage++
 	}
 	m.ReplIDs = replIDs
@@ -79,7 +80,8 @@ func Cluster(m Memory, f Facts, views []View) (Memory, Map) {
 
 func replicasOf(v View, master nodesconf.Node, f Facts, headless bool) (replicas []fleet.Addr) {
 	for _, n := range v.Nodes {
-		if s := f.server(n.Addr); n.Follows == master.ID && readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && s.Offset > 1) {
+		s := f.server(n.Addr)
+		if n.Follows == master.ID && readable(s) && s.Follows == master.Addr && (s.LinkUp || headless && s.Offset > 1) {
 			replicas = append(replicas, n.Addr)
 		}
 	}
@@ -87,8 +89,7 @@ func replicasOf(v View, master nodesconf.Node, f Facts, headless bool) (replicas
 	return replicas
 }
 
-// epoch returns the highest config epoch. It grows on failover, and when a slot moves to a master
-// with a lower epoch.
+// epoch returns the highest config epoch. It grows on failover, and when a slot moves to a master with a lower epoch.
 func (v View) epoch() (highest uint64) {
 	for _, n := range v.Nodes {
 		highest = max(highest, n.Epoch)

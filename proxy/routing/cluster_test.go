@@ -8,10 +8,9 @@ import (
 	"github.com/redfleet/redfleet/internal/format/nodesconf"
 )
 
-// viewOf returns a view in which n1 (replicas n3 and n2) owns the upper slots, n4 the lower ones
-// and n5 none.
+// viewOf returns a view in which n1 (replicas n3 and n2) owns the upper slots, n4 the lower ones and n5 none.
 func viewOf(ms int, edits ...func(*View)) View {
-	v := View{Answer: Answer{Asked: at(ms)}, Serves: true}
+	v := View{PollResult: PollResult{SentAt: at(ms)}, Serves: true}
 	v.Nodes = []nodesconf.Node{{ID: "1", Addr: addr(1), Epoch: 2, Slots: fleet.Slots{{First: 9, Last: 16383}}}, {ID: "3", Addr: addr(3), Replica: true, Follows: "1"},
 		{ID: "2", Addr: addr(2), Replica: true, Follows: "1"}, {ID: "4", Addr: addr(4), Epoch: 1, Slots: fleet.Slots{{Last: 8}}}, {ID: "5", Addr: addr(5)},
 		{Addr: addr(6), Handshake: true}, {NoAddr: true}}
@@ -31,7 +30,7 @@ func TestCluster(t *testing.T) {
 		f     Facts
 		views []View
 	}
-	calm := look{whole(1, 0), []View{viewOf(0)}}
+	calm := look{healthy(1, 0), []View{viewOf(0)}}
 	failed := func(v *View) { v.Nodes[0].Failed = true }
 	broken := func(v *View) { v.Error = "timeout" }
 	const lower, members = "[{n4:6379 [] 0-8} ", " [n1:6379 n3:6379 n2:6379 n4:6379 n5:6379] "
@@ -42,24 +41,24 @@ func TestCluster(t *testing.T) {
 		want  string
 	}{
 		{"all is well", []look{calm, calm}, well + " false 1"},
-		{"a replica has no link", []look{{whole(1, 0).with(server(2, func(s *Server) { s.LinkUp = false })), calm.views}}, lower + "{n1:6379 [n3:6379] 9-16383}]" + members + " false 1"},
-		{"one is dead, one follows another", []look{{whole(1, 0).with(dead(2), server(3, func(s *Server) { s.Follows = addr(4) })), calm.views}}, lower + "{n1:6379 [] 9-16383}]" + members + " false 1"},
-		{"one is not known as a replica", []look{{whole(1, 0), []View{viewOf(0, func(v *View) { v.Nodes[1].Follows = "" })}}}, lower + "{n1:6379 [n2:6379] 9-16383}]" + members + " false 1"},
-		{"the master is dead, and a replica empty", []look{calm, {whole(1, 0).with(dead(1), server(2, func(s *Server) { s.LinkUp = false }),
+		{"a replica has no link", []look{{healthy(1, 0).with(server(2, func(s *Server) { s.LinkUp = false })), calm.views}}, lower + "{n1:6379 [n3:6379] 9-16383}]" + members + " false 1"},
+		{"one is dead, one follows another", []look{{healthy(1, 0).with(dead(2), server(3, func(s *Server) { s.Follows = addr(4) })), calm.views}}, lower + "{n1:6379 [] 9-16383}]" + members + " false 1"},
+		{"one is not known as a replica", []look{{healthy(1, 0), []View{viewOf(0, func(v *View) { v.Nodes[1].Follows = "" })}}}, lower + "{n1:6379 [n2:6379] 9-16383}]" + members + " false 1"},
+		{"the master is dead, and a replica empty", []look{calm, {healthy(1, 0).with(dead(1), server(2, func(s *Server) { s.LinkUp = false }),
 			server(3, func(s *Server) { s.LinkUp, s.Offset = false, 1 })), calm.views}}, lower + "{ [n2:6379] 9-16383}]" + members + "refused false 1"},
-		{"it refuses the password", []look{{whole(1, 0).with(server(1, func(s *Server) { s.Error, s.Locked = "password", true })), calm.views}},
+		{"it refuses the password", []look{{healthy(1, 0).with(server(1, func(s *Server) { s.Error, s.Locked = "password", true })), calm.views}},
 			lower + "{ [n2:6379 n3:6379] 9-16383}]" + members + "password true 1"},
-		{"the others say that it has failed", []look{{whole(1, 0), []View{viewOf(0, failed)}}}, lower + "{ [n2:6379 n3:6379] 9-16383}]" + members + "the master n1:6379 has failed false 1"},
-		{"it is back with other data", []look{calm, {whole(1, 0).with(dead(1)), calm.views}, {whole(1, 0).with(server(1, func(s *Server) { s.ReplID = "other" })), calm.views}}, well + " false 2"},
-		{"it answers for the first time", []look{{whole(1, 0).with(dead(1)), calm.views}, calm}, well + " false 1"},
-		{"who has seen a failover counts", []look{calm, {whole(2, 0), []View{viewOf(9), viewOf(0, promoted, func(v *View) { v.Serves = false }), viewOf(9)}}},
+		{"the others say that it has failed", []look{{healthy(1, 0), []View{viewOf(0, failed)}}}, lower + "{ [n2:6379 n3:6379] 9-16383}]" + members + "the master n1:6379 has failed false 1"},
+		{"it is back with other data", []look{calm, {healthy(1, 0).with(dead(1)), calm.views}, {healthy(1, 0).with(server(1, func(s *Server) { s.ReplID = "other" })), calm.views}}, well + " false 2"},
+		{"it answers for the first time", []look{{healthy(1, 0).with(dead(1)), calm.views}, calm}, well + " false 1"},
+		{"who has seen a failover counts", []look{calm, {healthy(2, 0), []View{viewOf(9), viewOf(0, promoted, func(v *View) { v.Serves = false }), viewOf(9)}}},
 			lower + "{n2:6379 [n1:6379 n3:6379] 9-16383}]" + members + " false 2"},
-		{"then who is not cut off", []look{{whole(1, 0), []View{viewOf(9, failed, func(v *View) { v.Serves = false }), viewOf(0)}}}, well + " false 1"},
-		{"then who was asked last", []look{{whole(1, 0), []View{viewOf(0, failed), viewOf(9), viewOf(20, broken, promoted)}}}, well + " false 1"},
-		{"nobody answers", []look{{whole(1, 0), []View{viewOf(0, broken), {}}}}, "[] [] no cluster server is responding: timeout false 0"},
-		{"nobody takes the password", []look{{whole(1, 0), []View{viewOf(0, broken, func(v *View) { v.Locked = true })}}}, "[] [] no cluster server is responding: timeout true 0"},
-		{"nobody was asked", []look{{whole(1, 0), []View{{}}}}, "[] [] no cluster server is responding false 0"},
-		{"no slots", []look{{whole(1, 0), []View{viewOf(0, func(v *View) { v.Nodes = v.Nodes[4:] })}}}, "[] [n5:6379] no cluster master owns any slots false 1"},
+		{"then who is not cut off", []look{{healthy(1, 0), []View{viewOf(9, failed, func(v *View) { v.Serves = false }), viewOf(0)}}}, well + " false 1"},
+		{"then who was asked last", []look{{healthy(1, 0), []View{viewOf(0, failed), viewOf(9), viewOf(20, broken, promoted)}}}, well + " false 1"},
+		{"nobody answers", []look{{healthy(1, 0), []View{viewOf(0, broken), {}}}}, "[] [] no cluster server is responding: timeout false 0"},
+		{"nobody takes the password", []look{{healthy(1, 0), []View{viewOf(0, broken, func(v *View) { v.Locked = true })}}}, "[] [] no cluster server is responding: timeout true 0"},
+		{"nobody was asked", []look{{healthy(1, 0), []View{{}}}}, "[] [] no cluster server is responding false 0"},
+		{"no slots", []look{{healthy(1, 0), []View{viewOf(0, func(v *View) { v.Nodes = v.Nodes[4:] })}}}, "[] [n5:6379] no cluster master owns any slots false 1"},
 	} {
 		var m Memory
 		var out Map

@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/proxy/proxytest"
 )
 
-// TestItsOwnUser checks that the proxy user suffices to route named users and receive notices, and
+// TestProxyUserLogin checks that the proxy user suffices to route named users and receive notices, and
 // is the fallback for an outdated group password.
-func TestItsOwnUser(t *testing.T) {
+func TestProxyUserLogin(t *testing.T) {
 	t.Parallel()
 	server := proxytest.Start(t)
 	for _, purpose := range []fleet.Purpose{fleet.ForProxy, fleet.ForRedfleet} {
@@ -47,14 +47,14 @@ func TestItsOwnUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	shop.Gets(":2")
-	if known := p.Knowledge().Passwords; len(known) > 0 {
+	if known := p.State().Passwords; len(known) > 0 {
 		t.Errorf("it hands %d passwords over as the default user's", len(known))
 	}
 
 	proxytest.LogIn(t, p.Writes).Want("INCR n", ":2")
 	server.Do("ACL", "SETUSER", "default", "resetpass", ">missed")
 	server.Do("CLIENT", "KILL", "USER", "default")
-	waittest.For(t, waittest.Limit, "it forgets the password of before", func() bool { return len(p.Knowledge().Passwords) == 0 })
+	waittest.For(t, waittest.Limit, "the watcher forgets the old password", func() bool { return len(p.State().Passwords) == 0 })
 	p.await(t, fleet.Leads, server)
 	shop.Want("INCR n", ":3")
 	root := proxytest.Connect(t, p.Writes)

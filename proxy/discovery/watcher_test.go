@@ -81,7 +81,7 @@ func startWithTimeout(t *testing.T, route fleet.Route, timeout time.Duration) *p
 
 func (p *proxy) await(t *testing.T, state fleet.Leading, masters ...proxytest.Server) {
 	t.Helper()
-	waittest.For(t, waittest.Limit, fmt.Sprint("the proxy says ", state), func() bool {
+	waittest.For(t, waittest.Limit, fmt.Sprint("the proxy reports ", state), func() bool {
 		s := p.Status()
 		return s.State == state && slices.EqualFunc(s.Masters, masters, func(a fleet.Addr, m proxytest.Server) bool { return a == m.Addr })
 	})
@@ -124,8 +124,8 @@ func (g group) promote() {
 	g.sentinels[2].Name(g.replica)
 }
 
-// TestAPartition leaves one proxy with the old master and a sentinel, and another with the rest.
-func TestAPartition(t *testing.T) {
+// TestPartitionFencesOldMaster leaves one proxy with the old master and a sentinel, and another with the rest.
+func TestPartitionFencesOldMaster(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
 	inside, outside := start(t, g.route), start(t, g.route)
@@ -152,8 +152,8 @@ func TestAPartition(t *testing.T) {
 	}
 }
 
-// TestACrash checks that the proxy switches to a master missing from its route.
-func TestACrash(t *testing.T) {
+// TestMasterCrash checks that the proxy switches to a master missing from its route.
+func TestMasterCrash(t *testing.T) {
 	t.Parallel()
 	crashMaster(t)
 }
@@ -177,8 +177,8 @@ func crashMaster(t *testing.T) time.Duration {
 	return took
 }
 
-// TestTheNoticeOfAPlannedFailover covers aborted and completed switchovers.
-func TestTheNoticeOfAPlannedFailover(t *testing.T) {
+// TestSwitchoverNotice covers aborted and completed switchovers.
+func TestSwitchoverNotice(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
 	one, other := start(t, g.route), start(t, g.route)
@@ -211,7 +211,7 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	}
 	subscriber.Waits()
 	if writer.Do("PING") != "+PONG" {
-		t.Fatal("somebody without the password has held the proxy")
+		t.Fatal("a notice without a valid signature paused the proxy")
 	}
 
 	hold()
@@ -224,8 +224,8 @@ func TestTheNoticeOfAPlannedFailover(t *testing.T) {
 	writer.Want("WAIT 1 9000", ":1")
 }
 
-// TestAHoldExpires checks that the proxy caps a hold that is never released, as when the coordinator dies.
-func TestAHoldExpires(t *testing.T) {
+// TestHoldExpires checks that the proxy caps a hold that is never released, as when the coordinator dies.
+func TestHoldExpires(t *testing.T) {
 	t.Parallel()
 	server := proxytest.Start(t)
 	p := startWithTimeout(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{server}, nil), 0)
@@ -242,8 +242,8 @@ func TestAHoldExpires(t *testing.T) {
 	awaitWriters(t, master, 1)
 }
 
-// TestAHoldAwaitsSlowCommands checks that a cluster's proxy does not report a pause while a command may still publish.
-func TestAHoldAwaitsSlowCommands(t *testing.T) {
+// TestHoldAwaitsSlowCommands checks that a cluster's proxy does not report a pause while a command may still publish.
+func TestHoldAwaitsSlowCommands(t *testing.T) {
 	t.Parallel()
 	servers := proxytest.Cluster(t, 2)
 	p := start(t, proxytest.RouteOf(fleet.Cluster, servers, nil))
@@ -268,10 +268,10 @@ func TestAHoldAwaitsSlowCommands(t *testing.T) {
 	waittest.For(t, waittest.Limit, "the proxy has paused", func() bool { return writers() == 0 })
 }
 
-// TestARotation checks that the proxy learns a rotated password before any client sends it.
+// TestPasswordRotation checks that the proxy learns a rotated password before any client sends it.
 //
 //suite:engines
-func TestARotation(t *testing.T) {
+func TestPasswordRotation(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t)
 	p := start(t, g.route)
@@ -282,7 +282,7 @@ func TestARotation(t *testing.T) {
 		s.Do("ACL", "SETUSER", "default", ">new")
 	}
 	g.master.Do("CONFIG", "SET", "masterauth", "new")
-	waittest.For(t, waittest.Limit, "the proxy has it", func() bool { return p.Knowledge().Passwords[0] == "new" })
+	waittest.For(t, waittest.Limit, "the proxy has it", func() bool { return p.State().Passwords[0] == "new" })
 	for _, s := range all {
 		s.Do("ACL", "SETUSER", "default", "<"+proxytest.Password)
 		s.Do("CLIENT", "KILL", "TYPE", "normal")
@@ -301,7 +301,7 @@ func TestARotation(t *testing.T) {
 	c.Gets("+OK", ":3")
 }
 
-func TestReplicasAreRead(t *testing.T) {
+func TestReadPortUsesReplicas(t *testing.T) {
 	t.Parallel()
 	master := proxytest.Start(t)
 	replica := proxytest.Start(t).Follow(t, master)
@@ -314,8 +314,8 @@ func TestReplicasAreRead(t *testing.T) {
 	reader.Want("SET a 2", "-READONLY…")
 }
 
-// TestABusyMaster checks that SCRIPT KILL reaches a busy master, even after a poll has failed.
-func TestABusyMaster(t *testing.T) {
+// TestBusyMasterStaysRouted checks that SCRIPT KILL reaches a busy master, even after a poll has failed.
+func TestBusyMasterStaysRouted(t *testing.T) {
 	t.Parallel()
 	master := proxytest.Start(t, "lua-time-limit 10")
 	p := start(t, proxytest.RouteOf(fleet.Replication, []proxytest.Server{master}, nil))
@@ -330,9 +330,9 @@ func TestABusyMaster(t *testing.T) {
 	looper.Gets("-ERR…")
 }
 
-// TestACluster checks that the proxy discovers a cluster from one server and keeps serving the
+// TestClusterDiscovery checks that the proxy discovers a cluster from one server and keeps serving the
 // surviving shards.
-func TestACluster(t *testing.T) {
+func TestClusterDiscovery(t *testing.T) {
 	t.Parallel()
 	servers := proxytest.Cluster(t, 3)
 	p := start(t, proxytest.RouteOf(fleet.Cluster, servers[:1], nil))

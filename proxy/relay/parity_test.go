@@ -12,8 +12,7 @@ import (
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
-// conversations returns semicolon-separated commands. A leading digit is the command's number of
-// replies.
+// conversations returns semicolon-separated commands. A leading digit is the command's number of replies.
 func conversations() map[string]string {
 	return map[string]string{
 		"data of all kinds": `SET a 1; INCR a; GET a; GET none; HSET h f v; HGETALL h; SADD s x; SMEMBERS s; ZADD z 1.5 m; ZSCORE z m; ` +
@@ -77,10 +76,10 @@ func talk(t *testing.T, address, conversation string, protocol int, pipelined bo
 	return all
 }
 
-// TestAsAServerWould checks that the relay's replies match a server's byte for byte.
+// TestRepliesMatchServer checks that the relay's replies match a server's byte for byte.
 //
 //suite:engines
-func TestAsAServerWould(t *testing.T) {
+func TestRepliesMatchServer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	for name, conversation := range conversations() {
@@ -97,7 +96,7 @@ func TestAsAServerWould(t *testing.T) {
 	}
 }
 
-func TestASubscriberChangesItsProtocol(t *testing.T) {
+func TestSubscriberChangesProtocol(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	c := r.client()
@@ -111,8 +110,8 @@ func TestASubscriberChangesItsProtocol(t *testing.T) {
 	c.Gets("[message a 1]")
 }
 
-// TestClientsShareALink checks that one client's connection state does not affect the others.
-func TestClientsShareALink(t *testing.T) {
+// TestClientsShareLink checks that one client's connection state does not affect the others.
+func TestClientsShareLink(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	var clients []*proxytest.Client
@@ -147,13 +146,13 @@ func TestClientsShareALink(t *testing.T) {
 	clients[3].Want("EXEC", "-EXECABORT…")
 	clients[0].Want("EXEC", "[:1]")
 	clients[4].Want("GET 1", "20")
-	if stats := r.Stats(); stats.Again+stats.InDoubt > 0 {
+	if stats := r.Stats(); stats.Resent+stats.InDoubt > 0 {
 		t.Errorf("%+v", stats)
 	}
 }
 
-// TestAStrangerGetsNothing checks that an unauthenticated client cannot use a shared link.
-func TestAStrangerGetsNothing(t *testing.T) {
+// TestUnauthenticatedClientIsRefused checks that an unauthenticated client cannot use a shared link.
+func TestUnauthenticatedClientIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	r.client().Want("SET a 1", "+OK")
@@ -169,33 +168,33 @@ func TestAStrangerGetsNothing(t *testing.T) {
 	c.Want("HGETALL none", "%0")
 }
 
-// TestLoginsAtOnce checks that concurrent logins each get their own result (hazard E6).
+// TestConcurrentLogins checks that concurrent logins each get their own result (hazard E6).
 //
 //suite:engines
-func TestLoginsAtOnce(t *testing.T) {
+func TestConcurrentLogins(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	var clients []*proxytest.Client
 	for range 100 {
 		clients = append(clients, proxytest.Connect(t, r.Writes))
 	}
-	r.route.Login = fleet.Addr{}
-	r.Follow(r.route)
+	r.route.AuthServer = fleet.Addr{}
+	r.SetRoute(r.route)
 	for i, c := range clients {
 		c.Send("AUTH " + []string{proxytest.Password, "wrong"}[i%2])
 	}
 	waittest.For(t, waittest.Limit, "all wait", func() bool { return r.Stats().Waiting == len(clients) })
-	r.lead(r.master, relay.Open)
+	r.routeTo(r.master, relay.Open)
 	for i, c := range clients {
 		c.Gets([]string{"+OK", "-WRONGPASS…"}[i%2])
 	}
 }
 
-// TestUsersWithFewRights checks that commands the relay sends on a user's behalf need no extra
+// TestUsersWithFewPermissions checks that commands the relay sends on a user's behalf need no extra
 // permissions and leave a shared link unchanged.
 //
 //suite:engines
-func TestUsersWithFewRights(t *testing.T) {
+func TestUsersWithFewPermissions(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	user := func(name string, rights ...any) (*proxytest.Client, *proxytest.Client) {
@@ -237,9 +236,9 @@ func TestUsersWithFewRights(t *testing.T) {
 	a.Want("GET n", "closed")
 }
 
-// TestNobodyGetsAtASharedLink checks that a client cannot affect a shared link through its ID or a
+// TestSharedLinkIsIsolated checks that a client cannot affect a shared link through its ID or a
 // command name containing NUL.
-func TestNobodyGetsAtASharedLink(t *testing.T) {
+func TestSharedLinkIsIsolated(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, relay.Limits{})
 	a, b := r.client(), r.client()
@@ -288,17 +287,16 @@ func TestMonitorAndTracking(t *testing.T) {
 	}
 }
 
-// TestThePortThatReads checks that the read port rejects writes, even when it falls back to the
-// master.
-func TestThePortThatReads(t *testing.T) {
+// TestReadPort checks that the read port rejects writes, even when it falls back to the master.
+func TestReadPort(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	r.client().Want("SET a 1", "+OK")
 	r.replica.AwaitInSync(t, r.master)
 	c := proxytest.LogIn(t, r.Reads)
 	for _, replicas := range []int{1, 0} {
-		if r.lead(r.master, relay.Open); replicas > 0 {
-			r.lead(r.master, relay.Closed, r.replica.Addr)
+		if r.routeTo(r.master, relay.Open); replicas > 0 {
+			r.routeTo(r.master, relay.Closed, r.replica.Addr)
 		}
 		c.Want("GET a", "1")
 		c.Want("SET a 2", "-READONLY…")

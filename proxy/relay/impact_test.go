@@ -7,9 +7,8 @@ import (
 	"github.com/redfleet/redfleet/proxy/relay"
 )
 
-// TestWhatClientsFelt checks that Felt counts commands that waited for a master, but not blocking
-// commands.
-func TestWhatClientsFelt(t *testing.T) {
+// TestClientImpact checks that TakeImpact counts commands that waited for a master, but not blocking commands.
+func TestClientImpact(t *testing.T) {
 	t.Parallel()
 	r := newPair(t)
 	writer, popper := r.client(), r.client()
@@ -17,21 +16,21 @@ func TestWhatClientsFelt(t *testing.T) {
 	popper.Send("BLPOP l 0")
 	r.awaitBlocked(r.master, 1)
 	r.catchUp()
-	r.Felt()
+	r.TakeImpact()
 	var sent time.Time
 	r.failOver(func() {
 		sent = time.Now()
 		writer.Send("INCR n", "INCR n", "RPUSH l a")
 		r.catchUp()
-		time.Sleep(6 * relay.SlowFrom)
+		time.Sleep(6 * relay.SlowThreshold)
 	})
 	writer.Gets(":1", ":2", ":1")
 	took := time.Since(sent)
 	popper.Gets("[l a]")
-	if f := r.Felt(); f.Waited != 3 || f.Errors != 0 || f.Longest > took || f.Longest < relay.SlowFrom {
+	if f := r.TakeImpact(); f.Waited != 3 || f.Errors != 0 || f.Longest > took || f.Longest < relay.SlowThreshold {
 		t.Errorf("three commands waited for %s: %+v", took, f)
 	}
-	if f := r.Felt(); f != (relay.Felt{}) {
-		t.Errorf("once more: %+v", f)
+	if f := r.TakeImpact(); f != (relay.ClientImpact{}) {
+		t.Errorf("second call: %+v", f)
 	}
 }

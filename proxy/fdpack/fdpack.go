@@ -1,7 +1,6 @@
-// Package fdpack packs open sockets and their metadata into one file descriptor, for handover to
-// the next process. The descriptor is a Unix socket with queued SCM_RIGHTS messages, so nothing is
-// written to disk and systemd stores one descriptor instead of thousands. It can be unpacked only
-// once.
+// Package fdpack packs open sockets and their metadata into one file descriptor, for handover to the next process. The
+// descriptor is a Unix socket with queued SCM_RIGHTS messages, so nothing is written to disk and systemd stores one
+// descriptor instead of thousands. It can be unpacked only once.
 //
 // It is not a supported Go API.
 package fdpack
@@ -16,12 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// perMessage is the kernel's SCM_MAX_FD.
-const perMessage = 253
+// maxFDsPerMessage is the kernel's SCM_MAX_FD.
+const maxFDsPerMessage = 253
 
-// Pack returns a parcel that holds note and keeps the sockets open. It always closes the caller's
-// descriptors.
-func Pack(note []byte, sockets []int) (parcel *os.File, err error) {
+// Pack returns a file that holds metadata and keeps the sockets open. It always closes the caller's descriptors.
+func Pack(metadata []byte, sockets []int) (packed *os.File, err error) {
 	defer func() {
 		for _, fd := range sockets {
 			_ = unix.Close(fd)
@@ -33,7 +31,7 @@ func Pack(note []byte, sockets []int) (parcel *os.File, err error) {
 	}
 	written := os.NewFile(uintptr(memory), "note")
 	defer written.Close()
-	if _, err := written.Write(note); err != nil {
+	if _, err := written.Write(metadata); err != nil {
 		return nil, err
 	}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
@@ -41,20 +39,20 @@ func Pack(note []byte, sockets []int) (parcel *os.File, err error) {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
 	defer func() { _ = unix.Close(pair[0]) }()
-	for some := range slices.Chunk(append([]int{memory}, sockets...), perMessage) {
+	for some := range slices.Chunk(append([]int{memory}, sockets...), maxFDsPerMessage) {
 		if err := unix.Sendmsg(pair[0], []byte{0}, unix.UnixRights(some...), nil, unix.MSG_DONTWAIT); err != nil {
 			return nil, errors.Join(fmt.Errorf("packing %d sockets: %w", len(sockets), err), unix.Close(pair[1]))
 		}
 	}
-	return os.NewFile(uintptr(pair[1]), "parcel"), nil
+	return os.NewFile(uintptr(pair[1]), "fdpack"), nil
 }
 
-// Open unpacks and closes a parcel. note is nil if it was already unpacked.
-func Open(parcel *os.File) (note []byte, sockets []int, err error) {
-	defer parcel.Close()
-	control := make([]byte, unix.CmsgSpace(4*perMessage))
+// Unpack returns the contents of a file from Pack, and closes it. metadata is nil if it was already unpacked.
+func Unpack(packed *os.File) (metadata []byte, sockets []int, err error) {
+	defer packed.Close()
+	control := make([]byte, unix.CmsgSpace(4*maxFDsPerMessage))
 	for {
-		n, size, flags, _, err := unix.Recvmsg(int(parcel.Fd()), []byte{0}, control, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
+		n, size, flags, _, err := unix.Recvmsg(int(packed.Fd()), []byte{0}, control, unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
 		if err != nil {
 			return nil, sockets, fmt.Errorf("receiving the sockets of the previous run: %w", err)
 		}
@@ -75,6 +73,6 @@ func Open(parcel *os.File) (note []byte, sockets []int, err error) {
 	}
 	written := os.NewFile(uintptr(sockets[0]), "note")
 	defer written.Close()
-	note, err = io.ReadAll(io.NewSectionReader(written, 0, 1<<62))
-	return note, sockets[1:], err
+	metadata, err = io.ReadAll(io.NewSectionReader(written, 0, 1<<62))
+	return metadata, sockets[1:], err
 }

@@ -1,0 +1,226 @@
+package discovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/redis"
+	"github.com/redfleet/redfleet/proxy/relay"
+	"github.com/redfleet/redfleet/proxy/routing"
+)
+
+// firstPollTimeout is how long the first route waits for all servers. A partial route would close
+// links inherited in a handover.
+const firstPollTimeout = 100 * time.Millisecond
+
+// updateRoute updates the relay's route from the latest poll results.
+func (w *Watcher) updateRoute(ctx context.Context) {
+	f, views := w.facts()
+	if f.Now.Sub(w.startedAt) < firstPollTimeout &&
+		slices.ContainsFunc(f.Servers, func(s routing.Server) bool { return s.SentAt.IsZero() }) {
+		w.speedUp(f.Now)
+		return
+	}
+	var memory routing.Memory
+	var locked bool
+	before := w.route
+	if w.isCluster() {
+		var m routing.Map
+		memory, m = routing.Cluster(w.memory, f, views)
+		w.applySlotMap(m, views)
+		locked = m.Locked
+	} else {
+		var v routing.Decision
+		if memory, v = routing.Next(w.memory, f); v.Pending {
+			w.speedUp(f.Now)
+		}
+		w.route.Shards, w.route.Why, locked = []relay.Shard{{Master: v.Master, Replicas: v.Replicas}}, v.Why, v.Locked
+		w.route.Until = cmp.Or(v.Until, before.Until, f.Now)
+	}
+	w.mu.Lock()
+	w.memory = memory
+	w.mu.Unlock()
+	passwords, _ := w.keys.all()
+	w.route.Lineage, w.route.Locked = memory.Lineage, locked && w.triedAll(passwords)
+	w.route.RunIDs, w.route.Replaced = map[fleet.Addr]string{}, map[fleet.Addr]time.Time{}
+	for _, e := range w.pollers {
+		if e.key.kind == queryRole {
+			w.route.RunIDs[e.key.addr], w.route.Replaced[e.key.addr] = e.latest.runID, e.latest.replacedAt
+		}
+	}
+	auth := w.authServer()
+	if w.route.AuthServer = auth.Addr; auth.Error == "" {
+		w.password = cmp.Or(auth.password, w.password)
+		if w.route.Password, w.route.ProxyPassword = w.password, ""; fleet.ForProxy.Gave(w.password) {
+			w.route.Password, w.route.ProxyPassword = "", w.password
+		}
+		w.followRotation(auth)
+		w.fetchCommands(ctx, auth)
+	}
+	if w.isCluster() {
+		w.route.Gate = relay.Open
+		w.updateClusterHold(ctx, f, views)
+	} else {
+		w.updateGate(ctx, w.route.Shards[0].Master)
+	}
+	w.relay.SetRoute(w.route)
+	if w.route.Locked && auth.Locked {
+		w.keys.fallBack(auth.refused)
+	}
+	w.updateStatus(len(passwords) == 0 && auth.Locked)
+}
+
+func (w *Watcher) facts() (f routing.Facts, views []routing.View) {
+	f.Now, f.DrainedMaster = time.Now(), w.drainedMaster
+	for _, e := range w.pollers {
+		switch s := e.latest; e.key.kind {
+		case queryMaster:
+			f.Sentinels = append(f.Sentinels,
+				routing.Sentinel{PollResult: s.PollResult, Master: fleet.Unalias(w.group.Servers, s.master)})
+		case queryRole:
+			s.Follows = fleet.Unalias(w.group.Servers, s.Follows)
+			f.Servers = append(f.Servers, s.Server)
+		case querySlotMap:
+			views = append(views, s.view)
+		}
+	}
+	return f, views
+}
+
+// triedAll reports whether the proxy has passwords and every rejected login used them.
+func (w *Watcher) triedAll(passwords []string) bool {
+	untried := func(p *poller) bool { return p.latest.Locked && p.latest.password == "" }
+	return len(passwords) > 0 && !slices.ContainsFunc(w.pollers, untried)
+}
+
+// slotMapSource tracks which servers of a cluster are polled for the slot map.
+type slotMapSource struct {
+	// members lists the servers in the last slot map.
+	members []fleet.Addr
+	// offset selects the first server to poll. It last changed at rotatedAt.
+	offset    int
+	rotatedAt time.Time
+}
+
+// rotate moves on to the next server, unless it did so recently.
+func (s *slotMapSource) rotate() {
+	if time.Since(s.rotatedAt) >= activeInterval {
+		s.offset, s.rotatedAt = s.offset+1, time.Now()
+	}
+}
+
+// applySlotMap applies a cluster's slot map, and polls other servers if the current ones have no usable view.
+func (w *Watcher) applySlotMap(m routing.Map, views []routing.View) {
+	useless := func(v routing.View) bool {
+		return !v.SentAt.IsZero() && !v.Locked && (v.Error != "" || len(v.Nodes) < 2)
+	}
+	if len(views) > 0 && useless(views[0]) {
+		w.slotMap.rotate()
+	}
+	if w.route.Why = m.Why; len(m.Shards) == 0 {
+		return // keep the previous map
+	}
+	w.route.Shards, w.route.Servers = nil, map[fleet.Addr]fleet.Addr{}
+	for _, sh := range m.Shards {
+		w.route.Shards = append(w.route.Shards, relay.Shard(sh))
+	}
+	w.slotMap.members = slices.SortedFunc(slices.Values(m.Members),
+		func(a, b fleet.Addr) int { return cmp.Or(cmp.Compare(a.Port, b.Port), cmp.Compare(a.Host, b.Host)) })
+	for _, addr := range w.slotMap.members {
+		w.route.Servers[addr] = addr
+	}
+	for _, s := range w.group.Servers {
+		if s.Alias != "" {
+			w.route.Servers[fleet.Addr{Host: s.Alias, Port: s.Addr.Port}] = s.Addr
+		}
+	}
+}
+
+// authServer returns the best server for password checks: a master, or else any that responds.
+func (w *Watcher) authServer() (best pollResult) {
+	rank := func(s pollResult) int {
+		switch {
+		case s.SentAt.IsZero(), s.Error != "" && !s.Locked:
+			return 0
+		case s.Locked:
+			return 1
+		case slices.ContainsFunc(w.route.Shards, func(sh relay.Shard) bool { return sh.Master == s.Addr }):
+			return 3
+		}
+		return 2
+	}
+	for _, e := range w.pollers {
+		if e.key.kind == queryRole && rank(e.latest) > rank(best) {
+			best = e.latest
+		}
+	}
+	return best
+}
+
+// followRotation prefers the master's masterauth whenever it changes.
+func (w *Watcher) followRotation(s pollResult) {
+	if s.masterAuth != w.masterAuth && s.masterAuth != "" && s.Role == fleet.RoleMaster {
+		w.masterAuth = s.masterAuth
+		w.keys.add(s.masterAuth, true)
+	}
+}
+
+// commandFetch records the last query for the command table.
+type commandFetch struct {
+	server fleet.Addr
+	at     time.Time
+}
+
+// due reports whether to query server: if it is another one, or to retry while the table is missing.
+func (f commandFetch) due(server fleet.Addr, missing bool) bool {
+	return server != f.server || missing && time.Since(f.at) >= time.Second
+}
+
+// fetchCommands fetches the command table in the background from each new master, whose version may differ.
+func (w *Watcher) fetchCommands(ctx context.Context, s pollResult) {
+	if s.SentAt.IsZero() || !w.commands.due(s.Addr, w.route.Commands == nil) {
+		return
+	}
+	w.commands = commandFetch{s.Addr, time.Now()}
+	w.tasks.Go(func() {
+		server := w.network().Server(s.Addr, s.password)
+		defer server.Close()
+		known, err := server.Commands(ctx)
+		if err == nil || redis.Refused(err) && !redis.Busy(err) && !errors.Is(err, redis.ErrAuth) {
+			w.post(ctx, func() { w.route.Commands = known; w.updateRoute(ctx) })
+		}
+	})
+}
+
+// updateStatus updates the status. idle means servers respond but the proxy has no password.
+func (w *Watcher) updateStatus(idle bool) {
+	s := Status{State: fleet.Leads, Locked: w.route.Locked}
+	for _, sh := range w.route.Shards {
+		if sh.Master != (fleet.Addr{}) {
+			s.Masters = append(s.Masters, sh.Master)
+		}
+	}
+	switch {
+	case idle:
+		s = Status{State: fleet.Idle}
+	case w.route.Why != "":
+		s.State, s.Why = fleet.Astray, w.route.Why
+	}
+	w.mu.Lock()
+	before := w.status
+	w.status = s
+	w.mu.Unlock()
+	if reflect.DeepEqual(before, s) {
+		return
+	}
+	if s.State == fleet.Leads && !slices.Equal(s.Masters, w.loggedMasters) {
+		w.loggedMasters = s.Masters
+		w.Log.WithField("masters", s.Masters).Info("routing updated")
+	}
+	w.Changed()
+}

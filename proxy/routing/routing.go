@@ -1,0 +1,242 @@
+// Package routing computes a proxy's routes from sentinel and server replies. It performs no I/O.
+//
+// A proxy may write to a master for Lease after sending queries that a majority of sentinels
+// answered with that master. Once a majority names another server, no proxy can renew its lease, so
+// all writes to the old master stop within Fence without coordination. A proxy waits that long
+// before using the new master, unless the old one reports being a replica or has exited.
+//
+// It is not a supported Go API.
+package routing
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
+
+const (
+	// Lease is how long a proxy may write to a master after the query that confirmed it.
+	Lease = time.Second
+	// Fence is how long a proxy waits before it uses a new master: the lease, plus time to discard writes in flight.
+	Fence = Lease + 500*time.Millisecond
+	// replicasTimeout is how long to wait for a new master to satisfy min-replicas-to-write.
+	replicasTimeout = time.Second
+)
+
+// PollResult holds the fields common to all poll results.
+type PollResult struct {
+	Addr fleet.Addr
+	// SentAt is when the query was sent, or zero if none has completed.
+	SentAt time.Time
+	// Error is why the query failed. ConnRefused means that nothing listens at Addr, and Locked that all known
+	// passwords were rejected.
+	Error               string
+	ConnRefused, Locked bool
+}
+
+func (a PollResult) ok() bool { return a.Error == "" && !a.SentAt.IsZero() }
+
+// Sentinel is a sentinel's latest poll result.
+type Sentinel struct {
+	PollResult
+	Master fleet.Addr
+}
+
+// Server is a server's latest poll result.
+type Server struct {
+	PollResult
+	Role    fleet.Role
+	Loading bool
+	// Follows and LinkUp describe a replica. HasReplicas and TooFewReplicas describe a master; the latter is set
+	// if it refuses writes for lack of replicas.
+	Follows                             fleet.Addr
+	LinkUp, HasReplicas, TooFewReplicas bool
+	// ReplID2 is the replication ID before promotion, valid below SecondOffset.
+	ReplID, ReplID2      string
+	Offset, SecondOffset int64
+}
+
+func (s Server) isMaster() bool { return s.ok() && s.Role == fleet.RoleMaster }
+
+// Facts is a snapshot of a group's poll results.
+type Facts struct {
+	Now     time.Time
+	Servers []Server
+	// Sentinels lists all voters, including unresponsive ones.
+	Sentinels []Sentinel
+	// DrainedMaster is the master's state polled after this proxy stopped writing to it, or zero.
+	DrainedMaster Server
+}
+
+func (f Facts) server(addr fleet.Addr) Server {
+	if i := slices.IndexFunc(f.Servers, func(s Server) bool { return s.Addr == addr }); i >= 0 {
+		return f.Servers[i]
+	}
+	return Server{PollResult: PollResult{Addr: addr}}
+}
+
+// Memory is the state carried between decisions. It is part of a handover, so fields must keep their names.
+type Memory struct {
+	// Master and ReplID identify the master last routed to. Lineage counts the master changes that
+	// may have lost this proxy's writes.
+	Master  fleet.Addr
+	ReplID  string
+	Lineage uint64
+	// Named is the majority's latest choice, observed from Since until Seen.
+	Named       fleet.Addr
+	Since, Seen time.Time
+	// Former lists earlier masters on which a proxy may hold a lease. Blind means that any server
+	// may be one, after a gap in observations.
+	Former []fleet.Addr
+	Blind  bool
+	// ReplIDs holds the replication IDs of a cluster's masters.
+	ReplIDs map[fleet.Addr]string
+}
+
+// Decision is a routing decision.
+type Decision struct {
+	// Master is the writable server, or zero with the reason in Why. Until is the new lease expiry.
+	// The lease is also renewed for a slow master, since writes in flight to it are safe.
+	Master fleet.Addr
+	Until  time.Time
+	Why    string
+	// Pending is true if a new master is named but not yet usable.
+	Pending bool
+	// Locked is true if a required instance rejects all known passwords.
+	Locked   bool
+	Replicas []fleet.Addr
+}
+
+// Next computes the routes for a group with one master.
+func Next(m Memory, f Facts) (Memory, Decision) {
+	named, sentAt, d := sentinelMajority(f)
+	if d.Why == "" {
+		m = m.recordMajority(named, sentAt, f.Now)
+		m, d = decideWrites(m, f, f.server(named), sentAt)
+	}
+	for _, s := range f.Servers {
+		// Without a master, keep reading from replicas that have synced before.
+		if readable(s) && (s.LinkUp && s.Follows == named || d.Why != "" && s.Offset > 1) {
+			d.Replicas = append(d.Replicas, s.Addr)
+		}
+	}
+	return m, d
+}
+
+func readable(s Server) bool { return s.ok() && s.Role == fleet.RoleReplica && !s.Loading }
+
+// sentinelMajority returns the master named by a majority of sentinels, and the oldest query time within the
+// most recent majority.
+func sentinelMajority(f Facts) (master fleet.Addr, sentAt time.Time, d Decision) {
+	if len(f.Sentinels) == 0 {
+		return soleMaster(f)
+	}
+	majority, answered, locked, why := fleet.Majority(len(f.Sentinels)), 0, 0, ""
+	votes := map[fleet.Addr][]time.Time{}
+	for _, s := range f.Sentinels {
+		if s.Locked {
+			locked++
+		}
+		if !s.ok() {
+			why = cmp.Or(why, s.Error)
+			continue
+		}
+		if answered, votes[s.Master] = answered+1, append(votes[s.Master], s.SentAt); len(votes[s.Master]) == majority {
+			master = s.Master
+		}
+	}
+	if times := votes[master]; len(times) >= majority {
+		slices.SortFunc(times, time.Time.Compare)
+		return master, times[len(times)-majority], d
+	}
+	d.Why = fmt.Sprintf("%d of %d sentinels are responding, and %d must agree on the master",
+		answered, len(f.Sentinels), majority)
+	d.Locked = locked > 0 && answered+locked >= majority
+	if why != "" {
+		d.Why += ": " + why
+	}
+	return fleet.Addr{}, sentAt, d
+}
+
+// soleMaster finds the master of a group without sentinels. Among several it picks the one with
+// replicas, since a replaced master can return but has none.
+func soleMaster(f Facts) (master fleet.Addr, sentAt time.Time, d Decision) {
+	masters := slices.DeleteFunc(slices.Clone(f.Servers), func(s Server) bool { return !s.isMaster() })
+	all := len(masters)
+	if all > 1 {
+		masters = slices.DeleteFunc(masters, func(s Server) bool { return !s.HasReplicas })
+	}
+	if len(masters) == 1 && !slices.ContainsFunc(f.Servers, func(s Server) bool { return s.SentAt.IsZero() }) {
+		return masters[0].Addr, masters[0].SentAt, d
+	}
+	d.Why = fmt.Sprintf("%d servers claim to be master", all)
+	d.Locked = all == 0 && slices.ContainsFunc(f.Servers, func(s Server) bool { return s.Locked })
+	return master, sentAt, d
+}
+
+// recordMajority records the majority's choice.
+func (m Memory) recordMajority(named fleet.Addr, sentAt, now time.Time) Memory {
+	gap := sentAt.Sub(m.Seen) > Lease
+	if named != m.Named || gap {
+		m.Since = now
+	}
+	if named != m.Named && m.Named != (fleet.Addr{}) {
+		m.Former = append(slices.Clone(m.Former), m.Named)
+	}
+	m.Named, m.Seen, m.Blind = named, sentAt, m.Blind || gap
+	return m
+}
+
+// decideWrites decides whether writes may go to s, the named master.
+func decideWrites(m Memory, f Facts, s Server, sentAt time.Time) (Memory, Decision) {
+	known := s.Addr == m.Master && s.ReplID == m.ReplID // master without interruption
+	d := Decision{Pending: s.Addr != m.Master, Locked: s.Locked}
+	switch {
+	case !s.ok():
+		d.Why = fmt.Sprintf("the master is not responding: %s", cmp.Or(s.Error, s.Addr.String()))
+	case s.Role != fleet.RoleMaster:
+		d.Why = fmt.Sprintf("%s is announced as the master, but reports that it is a replica", s.Addr)
+	case s.Loading:
+		d.Why = fmt.Sprintf("the master %s is loading its data", s.Addr)
+	case !known:
+		d.Why, d.Pending = fenceReason(m, f, s), true
+	}
+	if d.Why != "" {
+		if s.Addr == m.Master {
+			d.Until = sentAt.Add(Lease)
+		}
+		return m, d
+	}
+	old := f.DrainedMaster
+	lossless := old.ok() && s.ReplID2 == old.ReplID && old.ReplID == m.ReplID && s.SecondOffset > old.Offset
+	if !known && !lossless {
+		m.Lineage++
+	}
+	m.Master, m.ReplID, m.Former, m.Blind = s.Addr, s.ReplID, nil, false
+	return m, Decision{Master: s.Addr, Until: sentAt.Add(Lease)}
+}
+
+// fenceReason returns why a new master cannot be used yet, or "".
+func fenceReason(m Memory, f Facts, master Server) string {
+	waited := f.Now.Sub(m.Since)
+	others := m.Former
+	if m.Blind {
+		for _, s := range f.Servers {
+			others = append(slices.Clip(others), s.Addr)
+		}
+	}
+	for _, addr := range others {
+		s := f.server(addr)
+		harmless := (s.ConnRefused || s.ok() && s.Role == fleet.RoleReplica) && !s.SentAt.Before(m.Since)
+		if addr != master.Addr && !harmless && waited < Fence {
+			return fmt.Sprintf("%s is the new master, but another proxy may still write to %s", master.Addr, addr)
+		}
+	}
+	if master.TooFewReplicas && waited < replicasTimeout {
+		return fmt.Sprintf("%s is the new master, but still has too few replicas to accept writes", master.Addr)
+	}
+	return ""
+}
