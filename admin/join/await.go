@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/systemd"
 )
 
@@ -119,11 +120,9 @@ func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit strin
 			told = time.Now()
 			tell(fmt.Sprintf("%s (%.0f s)", waits, time.Since(began).Seconds()))
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, lookEvery) != nil {
 			return fmt.Errorf("%s; gave up after %.0f s: %w; see journalctl -u %s, then run the same redfleet join again",
 				waits, time.Since(began).Seconds(), context.Cause(ctx), unit)
-		case <-time.After(lookEvery):
 		}
 	}
 }

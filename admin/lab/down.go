@@ -11,6 +11,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // patience is how long a process may take to exit before it is killed.
@@ -32,10 +33,8 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	}
 	defer client.Close()
 	if keepData {
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, lastLook) != nil {
 			return ctx.Err()
-		case <-time.After(lastLook):
 		}
 		if err := l.saveIfUp(ctx, client); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // Gauge measures memory and load per slot on one cluster master.
@@ -50,10 +51,7 @@ func (g Gauge) CountedLoad(ctx context.Context) (map[int]float64, error) {
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-time.After(g.For):
-	case <-ctx.Done():
-	}
+	_ = ctxtime.Sleep(ctx, g.For) // the next query reports a canceled context
 	after, err := g.counted(ctx, "cpu-usec")
 	for slot := range after {
 		after[slot] = max(0, after[slot]-before[slot])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // MostSlack is how late the masters may report their offsets for a second to be restorable.
@@ -66,7 +67,7 @@ func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards
 		if time.Since(began) > longestWait+catchUp {
 			wait = shortestWait
 		}
-		_ = sleep(ctx, wait) // the loop ends with the context
+		_ = ctxtime.Sleep(ctx, wait) // the loop ends with the context
 	}
 	// The next run reads anything unsent from a backlog.
 	giveUp := time.AfterFunc(2*time.Second, stop)

@@ -18,6 +18,7 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -178,7 +179,7 @@ func (l *link) watch() {
 		default:
 			heard = time.Now()
 		}
-		if sleep(l.ctx, watchEvery) != nil {
+		if ctxtime.Sleep(l.ctx, watchEvery) != nil {
 			return
 		}
 	}
@@ -250,13 +251,4 @@ func (p patient) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	return p.conn.Read(b)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

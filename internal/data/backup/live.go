@@ -13,6 +13,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 var (
@@ -114,7 +115,7 @@ func (g *live) instant(ctx context.Context) ([]redis.Point, time.Time, error) {
 		if err != nil || answered.Sub(sent) < pause*3/4 {
 			return points, answered, err
 		}
-		if err := sleep(ctx, 2*pause); err != nil { // let clients run between pauses
+		if err := ctxtime.Sleep(ctx, 2*pause); err != nil { // let clients run between pauses
 			return nil, answered, err
 		}
 	}
@@ -154,7 +155,7 @@ func (s liveShard) inSync(ctx context.Context, master redis.Point, each bool) ([
 		case over:
 			return nil, fmt.Errorf("%w: %s", ErrNoReplica, strings.Join(reasons, "; "))
 		}
-		if err := sleep(ctx, 10*time.Millisecond); err != nil {
+		if err := ctxtime.Sleep(ctx, 10*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 var errFull = errors.New("the local spool is full of backup log data waiting for upload")
@@ -80,7 +82,7 @@ func (f *follower) send(ctx context.Context) {
 			if err == nil || lost {
 				f.outbox.sent()
 				f.discard(h.Pieces)
-			} else if sleep(ctx, longestWait) != nil {
+			} else if ctxtime.Sleep(ctx, longestWait) != nil {
 				return
 			}
 		}

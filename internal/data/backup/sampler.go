@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // maxSamples is how many seconds are remembered while the log cannot be read.
@@ -49,7 +50,7 @@ func awaitNextSecond(ctx context.Context) error {
 	second := time.Now().Truncate(time.Second).Add(time.Second)
 	// Timers use the monotonic clock, and can fire early by the wall clock.
 	for time.Now().Before(second) && time.Until(second) <= time.Second {
-		if err := sleep(ctx, time.Until(second)); err != nil {
+		if err := ctxtime.Sleep(ctx, time.Until(second)); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // send uploads the missing pieces, then the manifest.
@@ -95,7 +97,7 @@ func retry(ctx context.Context, o TakeOptions, try func() error) error {
 		if time.Since(failed) >= cmp.Or(o.Patience, time.Minute) || ctx.Err() != nil {
 			return err
 		}
-		if o.tell(Retrying, 0, 0); sleep(ctx, waits.NextBackOff()) != nil {
+		if o.tell(Retrying, 0, 0); ctxtime.Sleep(ctx, waits.NextBackOff()) != nil {
 			return err
 		}
 	}
@@ -114,7 +116,7 @@ func (p *paced) Read(b []byte) (int, error) {
 	if p.rate > 0 {
 		b = b[:min(int64(len(b)), p.rate/10+1)]
 		due := time.Duration(float64(p.done) / float64(p.rate) * float64(time.Second))
-		if err := sleep(p.ctx, due-time.Since(p.began)); err != nil {
+		if err := ctxtime.Sleep(p.ctx, due-time.Since(p.began)); err != nil {
 			return 0, err
 		}
 	}

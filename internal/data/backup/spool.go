@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // spool is a local directory locked by one run. Its data is encrypted.
@@ -41,7 +43,7 @@ func (r *Repo) openSpool(ctx context.Context, top, kind string, waiting func()) 
 		}
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			waiting()
-			err = sleep(ctx, 100*time.Millisecond)
+			err = ctxtime.Sleep(ctx, 100*time.Millisecond)
 		}
 		if err != nil {
 			return nil, errors.Join(err, lock.Close())

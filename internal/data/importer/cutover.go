@@ -10,6 +10,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // errRefused means that the source still accepts writes and the import can continue.
@@ -173,8 +174,8 @@ func (p *pass) afterWriters(ctx context.Context) error {
 // withoutWrites waits for a moment, calls do, and fails if the source has counted a write in all that time.
 func (p *pass) withoutWrites(ctx context.Context, do func() error) error {
 	before, err := p.writes(ctx)
-	if err == nil {
-		err = sleep(ctx, quiet)
+	if err == nil && ctxtime.Sleep(ctx, quiet) != nil {
+		err = context.Cause(ctx)
 	}
 	if err != nil {
 		return err

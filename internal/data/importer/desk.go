@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // Pub/Sub channels on the group's first master, for cut-over requests and replies. They make an
@@ -76,7 +77,7 @@ func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*de
 		if listeners > 0 {
 			return d, nil
 		}
-		if err != nil || sleep(ctx, breath) != nil {
+		if err != nil || ctxtime.Sleep(ctx, breath) != nil {
 			break
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 	"github.com/redfleet/redfleet/internal/sys/effect"
 )
 
@@ -110,8 +111,8 @@ func Run(ctx context.Context, o Options) (Result, error) {
 			told = err.Error()
 			i.Progress("restarting the import: " + told)
 		}
-		if err := sleep(ctx, retry); err != nil {
-			return i.result, err
+		if ctxtime.Sleep(ctx, retry) != nil {
+			return i.result, context.Cause(ctx)
 		}
 	}
 }
@@ -136,13 +137,4 @@ func passes(err error) bool {
 		}
 	}
 	return false
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/redis"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // pass is one import attempt. It is valid until a master changes on either side.
@@ -162,8 +163,8 @@ func (p *pass) retryRefused(ctx context.Context, do func() error) error {
 			return err
 		}
 		p.Progress(err.Error())
-		if err := sleep(ctx, retry); err != nil {
-			return err
+		if ctxtime.Sleep(ctx, retry) != nil {
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -268,7 +269,7 @@ func (p *pass) keepTracking(ctx context.Context) (stop func()) {
 	waiting, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for sleep(waiting, retry/2) == nil {
+		for ctxtime.Sleep(waiting, retry/2) == nil {
 			for _, s := range p.sources {
 				_ = s.sync(ctx) // the first round reports any error
 			}

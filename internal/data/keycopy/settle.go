@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -72,10 +74,8 @@ func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {
 		if _, err := sh.unchanged(ctx); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, settleEvery) != nil {
 			return context.Cause(ctx)
-		case <-time.After(settleEvery):
 		}
 	}
 }

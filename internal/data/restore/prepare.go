@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/data/tempserver"
 	"github.com/redfleet/redfleet/internal/redis/engine"
 	"github.com/redfleet/redfleet/internal/redis/shards"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // Plan is what a restore would do.
@@ -143,10 +144,8 @@ func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context)
 			}
 		}
 		r.o.tell(fmt.Sprintf("waiting for the group's masters, then starting again (%v)", err), 0)
-		select {
-		case <-ctx.Done():
+		if ctxtime.Sleep(ctx, pause) != nil {
 			return context.Cause(ctx)
-		case <-time.After(pause):
 		}
 	}
 }

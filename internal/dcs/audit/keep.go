@@ -14,6 +14,7 @@ import (
 	"github.com/redfleet/redfleet/internal/dcs/consul"
 	"github.com/redfleet/redfleet/internal/dcs/records"
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // rest is the pause after each pass, which batches bursts. Events are retained much longer.
@@ -33,10 +34,7 @@ func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.Fie
 				log.WithError(err).Warn("cannot write the audit log, so it only covers recent events; `redfleet init --consul ADDRESS` " +
 					"prints how to update the policies")
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(rest):
-			}
+			_ = ctxtime.Sleep(ctx, rest) // the loop ends with the context
 			if !errors.Is(err, consul.ErrOut) && !errors.Is(err, consul.ErrConflict) {
 				break
 			}

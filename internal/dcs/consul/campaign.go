@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // errHeld means that another session won the race.
@@ -71,7 +73,7 @@ func (l *Lease) take(ctx context.Context, held *Held) error {
 				return err
 			}
 		}
-		if !sleep(limited, retry.NextBackOff()+l.jitter("take", 20*time.Millisecond)) {
+		if ctxtime.Sleep(limited, retry.NextBackOff()+l.jitter("take", 20*time.Millisecond)) != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // leaseStore is what a lease needs of Consul.
@@ -55,7 +57,7 @@ func (l *Lease) Run(ctx context.Context, f func(ctx context.Context, held *Held)
 		if err != nil {
 			failing = true
 			l.onError("campaigning for "+l.key, err)
-			if !sleep(ctx, retry.NextBackOff()) {
+			if ctxtime.Sleep(ctx, retry.NextBackOff()) != nil {
 				return ctx.Err()
 			}
 			continue
@@ -122,7 +124,7 @@ func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) 
 		next = 0
 	}
 	failing := false
-	for sleep(ctx, next) {
+	for ctxtime.Sleep(ctx, next) == nil {
 		// Consul restarts the TTL later than this.
 		began := time.Now()
 		limited, cancel := context.WithTimeout(ctx, min(time.Until(held.Deadline()), l.ttl/4))

@@ -6,6 +6,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // Patience is how long a command retries during a Consul leader election. By default, Consul takes
@@ -29,7 +31,7 @@ func Patiently(ctx context.Context, tell func(error), read func(context.Context)
 			tell = nil
 		}
 		d := wait.NextBackOff()
-		if time.Since(began)+d > Patience || !sleep(ctx, d) {
+		if time.Since(began)+d > Patience || ctxtime.Sleep(ctx, d) != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/consul/api"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 // WatchKey calls fn with the key's state, initially and after each write, lock, release or
@@ -82,7 +84,7 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry
 	}, func(entries []Entry) {
 		fn(entries)
 		if wait := p.after(len(entries), time.Now()); wait > 0 {
-			sleep(ctx, wait)
+			_ = ctxtime.Sleep(ctx, wait) // the watch ends with the context
 		}
 	})
 }
@@ -155,7 +157,7 @@ func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time
 			c.onError(what, classify(ctx, what, err))
 			// Consul may return with different state, so do not block.
 			index = 0
-			if !sleep(ctx, retry.NextBackOff()) {
+			if ctxtime.Sleep(ctx, retry.NextBackOff()) != nil {
 				return ctx.Err()
 			}
 			continue
@@ -184,7 +186,7 @@ func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time
 		}
 		if told && slices.EqualFunc(last, entries, sameEntry) {
 			// A missing key causes spurious wakeups (K4). Do not spin.
-			if returnedEarly && !sleep(ctx, idle.NextBackOff()) {
+			if returnedEarly && ctxtime.Sleep(ctx, idle.NextBackOff()) != nil {
 				return ctx.Err()
 			}
 			continue
@@ -244,16 +246,4 @@ func newBackoff(first, most time.Duration, jitter Jitter, what string) retries {
 func (r retries) NextBackOff() time.Duration {
 	d := r.ExponentialBackOff.NextBackOff()
 	return d/2 + r.jitter(r.what, d+1)
-}
-
-// sleep waits for d, or returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -57,9 +56,6 @@ func unlisted() []string {
 		"list-max-ziplist-entries", "list-max-ziplist-value", "lua-replicate-commands",
 	}
 }
-
-// sorted returns the names in a stable order, for fleet.Nearest.
-func sorted(known map[string]bool) []string { return slices.Sorted(maps.Keys(known)) }
 
 // Defaults returns the engine's default values by directive name. It runs a temporary server and
 // omits the directives set for that server (scratchLines).

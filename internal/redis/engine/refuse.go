@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -68,7 +69,7 @@ func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string
 		if err != nil {
 			return err
 		}
-		c.known = sorted(names)
+		c.known = slices.Sorted(maps.Keys(names))
 	}
 	t.decided = true
 	c.refusalsLeft--

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+
+	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
 const (
@@ -57,10 +59,7 @@ func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config,
 		if !sure || at == "" {
 			wait = tryEvery
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		_ = ctxtime.Sleep(ctx, wait) // the loop ends with the context
 	}
 }
 
