@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"unicode/utf16"
-	"unicode/utf8"
 )
 
 var (
@@ -41,28 +41,16 @@ func Text(b []byte) ([]byte, error) {
 }
 
 func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(b)%2 != 0 {
-		return nil, errCut
-	}
 	units := make([]uint16, len(b)/2)
 	for i := range units {
 		units[i] = order.Uint16(b[2*i:])
 	}
-	var out []byte
-	for i := 0; i < len(units); i++ {
-		r := rune(units[i])
-		if utf16.IsSurrogate(r) {
-			if i+1 == len(units) {
-				return nil, errCut
-			}
-			i++
-			if r = utf16.DecodeRune(r, rune(units[i])); r == utf8.RuneError {
-				return nil, errCut
-			}
-		}
-		out = utf8.AppendRune(out, r)
+	// Decode replaces an unpaired surrogate, which the round trip detects.
+	runes := utf16.Decode(units)
+	if len(b)%2 != 0 || !slices.Equal(utf16.Encode(runes), units) {
+		return nil, errCut
 	}
-	return out, nil
+	return []byte(string(runes)), nil
 }
 
 // everySecondIsZero reports whether b looks like UTF-16. It tolerates some characters beyond
