@@ -73,7 +73,6 @@ const (
 	PartAgent       Part = "agent"
 	PartCoordinator Part = "coordinator"
 	PartProxy       Part = "proxy"
-	partStandIn     Part = "devconsul"
 )
 
 // Parts returns the part names in the order used by help texts.

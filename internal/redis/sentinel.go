@@ -73,23 +73,6 @@ func (s *SentinelClient) GetMasterAddr(ctx context.Context, master string) (flee
 	return parseAddr(list), nil
 }
 
-// CKQuorum returns ErrNoQuorum unless enough sentinels respond for the quorum and a majority. It
-// checks only sentinels (hazard S6), and is unreliable for a seeded peer until down-after has
-// passed (S21).
-func (s *SentinelClient) CKQuorum(ctx context.Context, master string) error {
-	_, err := s.do(ctx, "SENTINEL", "CKQUORUM", master)
-	return err
-}
-
-// MyID returns the sentinel's ID, 40 hex digits.
-func (s *SentinelClient) MyID(ctx context.Context) (string, error) {
-	reply, err := s.do(ctx, "SENTINEL", "MYID")
-	if err != nil {
-		return "", err
-	}
-	return text(reply), nil
-}
-
 // Failover makes this sentinel promote a replica without a vote or quorum. Never retry on another
 // sentinel, which can create two masters (hazard S18). ErrInProgress and ErrNoGoodReplica mean the
 // request was rejected.

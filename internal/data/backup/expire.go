@@ -64,15 +64,6 @@ type Expired struct {
 // Empty reports whether there is nothing to remove.
 func (x Expired) Empty() bool { return len(x.manifests)+len(x.others) == 0 }
 
-// Expire removes what Expiring returns.
-func (r *Repo) Expire(ctx context.Context, k Keep, now time.Time) (Expired, error) {
-	x, err := r.Expiring(ctx, k, now)
-	if err != nil {
-		return x, err
-	}
-	return x, r.Remove(ctx, x)
-}
-
 // Expiring returns what k would remove, changing nothing.
 func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, error) {
 	x := Expired{Backups: []string{}, Unfinished: []string{}}

@@ -378,3 +378,12 @@ func TestEmptyBackupOfARecreatedGroupIsNotTheDefault(t *testing.T) {
 		t.Errorf("with its data back it is %s, want %s", got, want)
 	}
 }
+
+// Expire removes what Expiring returns.
+func (r *Repo) Expire(ctx context.Context, k Keep, now time.Time) (Expired, error) {
+	x, err := r.Expiring(ctx, k, now)
+	if err != nil {
+		return x, err
+	}
+	return x, r.Remove(ctx, x)
+}

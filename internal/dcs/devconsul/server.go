@@ -148,7 +148,6 @@ func (s *Server) Handler() http.Handler {
 	api("/v1/acl/", s.noACL)
 	api("POST /v1/internal/acl/authorize", s.noACL)
 	api("GET /v1/status/leader", s.statusLeader)
-	s.faultRoutes(mux)
 	return mux
 }
 

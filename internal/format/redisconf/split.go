@@ -2,8 +2,6 @@ package redisconf
 
 import "github.com/redfleet/redfleet/internal/fleet"
 
-// ErrUnbalanced reports unbalanced quotes, which the engine rejects.
-var ErrUnbalanced = fleet.ErrUnbalanced
 
 // Split splits a line into arguments as the engine does. Spec values share this syntax; see
 // fleet.Words.

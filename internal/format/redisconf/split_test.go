@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/redfleet/redfleet/internal/fleet"
 )
 
 func TestSplitFollowsTheEngine(t *testing.T) {
@@ -34,7 +36,7 @@ func TestSplitFollowsTheEngine(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := Split(c.line)
-			if c.bad != errors.Is(err, ErrUnbalanced) {
+			if c.bad != errors.Is(err, fleet.ErrUnbalanced) {
 				t.Fatalf("error %v, want one: %v", err, c.bad)
 			}
 			if diff := cmp.Diff(c.want, got); diff != "" {

@@ -27,28 +27,7 @@ func tryLock(path string) (*os.File, error) {
 		_ = f.Close()
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	// Forget may have unlinked the file between open and flock. The next attempt opens the new
-	// file.
-	if same, err := isFile(f, path); err != nil || !same {
-		_ = f.Close()
-		return nil, err
-	}
 	return f, nil
-}
-
-func isFile(f *os.File, path string) (bool, error) {
-	mine, err := f.Stat()
-	if err != nil {
-		return false, fmt.Errorf("stat the unit's lock: %w", err)
-	}
-	now, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("stat the unit's lock: %w", err)
-	}
-	return os.SameFile(mine, now), nil
 }
 
 // held reports whether the lock is held, without creating the file.

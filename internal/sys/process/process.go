@@ -144,37 +144,6 @@ func (s *Supervisor) Status(ctx context.Context, name fleet.InstanceID) (fleet.U
 	return rec.status(), nil
 }
 
-// Forget removes a unit's record, if any. It returns ErrStillRunning if the unit is running.
-func (s *Supervisor) Forget(name fleet.InstanceID) error {
-	u, err := s.unit(name)
-	if err != nil {
-		return err
-	}
-	u.op <- struct{}{}
-	defer func() { <-u.op }()
-	proc, err := s.find(name)
-	if err != nil {
-		return err
-	}
-	if proc != nil {
-		return fmt.Errorf("forget %s (pid %d): %w; stop it first", name, proc.id.PID, ErrStillRunning)
-	}
-	lock, err := tryLock(s.lockPath(name))
-	if err != nil {
-		return fmt.Errorf("forget %s: %w", name, err)
-	}
-	if lock == nil {
-		return fmt.Errorf("forget %s: %w: something holds its lock %s", name, ErrStillRunning, s.lockPath(name))
-	}
-	defer func() { _ = lock.Close() }()
-	for _, path := range []string{s.recordPath(name), s.lockPath(name)} {
-		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return fmt.Errorf("forget %s: %w", name, err)
-		}
-	}
-	return nil
-}
-
 // Close stops watching and waits for the supervisor's goroutines. Processes keep running. It is
 // idempotent.
 func (s *Supervisor) Close() error {

@@ -83,13 +83,10 @@ func start(t *testing.T, ctx context.Context, s *Supervisor, u fleet.Unit) fleet
 	return st
 }
 
-func TestKillForgetAndList(t *testing.T) {
+func TestKillAndList(t *testing.T) {
 	t.Parallel()
 	s, u, ctx := setup(t)
 	start(t, ctx, s, u)
-	if err := s.Forget(u.Name); !errors.Is(err, ErrStillRunning) {
-		t.Errorf("forget while it runs: %v", err)
-	}
 	if err := s.Kill(ctx, u.Name); err != nil {
 		t.Fatalf("kill: %v", err)
 	}
@@ -100,17 +97,6 @@ func TestKillForgetAndList(t *testing.T) {
 	names, err := s.List()
 	if diff := cmp.Diff([]fleet.InstanceID{u.Name}, names); err != nil || diff != "" {
 		t.Errorf("list: %v\n%s", err, diff)
-	}
-	for range 2 {
-		if err := s.Forget(u.Name); err != nil {
-			t.Errorf("forget: %v", err)
-		}
-	}
-	if names, err := s.List(); err != nil || len(names) != 0 {
-		t.Errorf("list after forget: %v, %v", names, err)
-	}
-	if _, err := os.Stat(s.lockPath(u.Name)); !os.IsNotExist(err) {
-		t.Errorf("the lock file is still there: %v", err)
 	}
 }
 
