@@ -78,7 +78,7 @@ func (s *Server) attach(ctx context.Context) (link net.Conn, offset int64, err e
 	}
 	defer listener.Close()
 	go func() {
-		<-s.ended
+		<-s.process.Exited
 		_ = listener.Close()
 	}()
 	_, port, _ := net.SplitHostPort(listener.Addr().String())

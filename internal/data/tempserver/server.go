@@ -7,21 +7,17 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	goredis "github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 	"golang.org/x/sys/unix"
 
 	"github.com/redfleet/redfleet/internal/data/keycopy"
 	"github.com/redfleet/redfleet/internal/format/rdb"
 	"github.com/redfleet/redfleet/internal/redis/engine"
-	"github.com/redfleet/redfleet/internal/sys/child"
 )
 
 // ErrRefused means the engine rejected the files. A newer format yields keycopy.ErrNewer instead.
@@ -59,11 +55,9 @@ type Server struct {
 	// Memory is the data's memory use in bytes.
 	Memory int64
 
-	folder *Folder
-	head   rdb.Aux
-	kill   context.CancelFunc
-	ended  chan struct{}
-	exit   error
+	folder  *Folder
+	head    rdb.Aux
+	process *engine.Process
 }
 
 // Start starts a server and waits until it has loaded f. progress, if not nil, receives the
@@ -81,7 +75,7 @@ func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share 
 	if base != "" && !isSnapshot(base) {
 		base, increments = "", append([]string{base}, increments...)
 	}
-	s := &Server{Engine: e, folder: f, head: head, ended: make(chan struct{})}
+	s := &Server{Engine: e, folder: f, head: head}
 	config, err := s.stageSnapshot(base)
 	if err != nil {
 		return nil, err
@@ -134,32 +128,20 @@ func (s *Server) DropFiles() error {
 }
 
 // Stop kills the server without saving.
-func (s *Server) Stop() {
-	s.kill()
-	<-s.ended
-}
+func (s *Server) Stop() { s.process.Kill() }
 
 func (s *Server) start(ctx context.Context, config string) error {
-	if err := os.WriteFile(filepath.Join(s.folder.Path, "redis.conf"), []byte(config), 0o600); err != nil {
-		return err
-	}
 	log, err := os.Create(filepath.Join(s.folder.Path, logName))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	ctx, s.kill = context.WithCancel(ctx)
-	cmd := exec.CommandContext(ctx, s.Engine.Server, "redis.conf")
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.folder.Path, []string{"LC_ALL=C"}, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := child.Start(cmd, func(err error) { s.exit = err; close(s.ended) }); err != nil {
-		s.kill()
-		close(s.ended)
-		return fmt.Errorf("start %s: %w", s.Engine.Server, err)
+	if s.process, err = engine.StartProcess(ctx, s.Engine, s.folder.Path, config, log); err != nil {
+		return err
 	}
 	// Best effort: low CPU priority, and first for the OOM killer.
-	_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, niceness)
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("1000"), 0)
+	_ = unix.Setpriority(unix.PRIO_PGRP, s.process.PID, niceness)
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", s.process.PID), []byte("1000"), 0)
 	return nil
 }
 
@@ -197,7 +179,7 @@ func totalSize(paths ...string) (size int64) {
 func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bool, error)) error {
 	for {
 		select {
-		case <-s.ended:
+		case <-s.process.Exited:
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
@@ -243,10 +225,9 @@ func (s *Server) withClient(ctx context.Context, timeout time.Duration, use func
 		return err
 	}
 	defer conn.Close()
-	client := goredis.NewClient(&goredis.Options{
-		Dialer:   func(context.Context, string, string) (net.Conn, error) { return conn, nil },
-		Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: 1, ReadTimeout: timeout,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	client := engine.NewClient(&goredis.Options{
+		Dialer:      func(context.Context, string, string) (net.Conn, error) { return conn, nil },
+		ReadTimeout: timeout,
 	})
 	defer client.Close()
 	return use(client)
@@ -265,7 +246,7 @@ func (s *Server) refusal(head rdb.Aux) error {
 		return fmt.Errorf("%w: %s reported: %s", ErrNoRoom, s.Engine, reason)
 	}
 	if reason == "" {
-		return fmt.Errorf("%s exited while loading the files: %w", s.Engine, s.exit)
+		return fmt.Errorf("%s exited while loading the files: %w", s.Engine, s.process.Err)
 	}
 	if head.Version != 0 && !head.Complete && strings.Contains(reason, "RDB") {
 		return fmt.Errorf("%w: the snapshot is truncated; %s reported: %s", ErrRefused, s.Engine, reason)
