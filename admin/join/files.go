@@ -107,11 +107,7 @@ func (m *maker) agentFile() error {
 	if m.hadAny && reflect.DeepEqual(m.had.WithDefaults(), m.plan.Agent.WithDefaults()) {
 		return nil
 	}
-	why := ""
-	if m.hadAny {
-		why = differences(m.had, m.plan.Agent)
-	}
-	return m.settings("agent.toml", specfile.CommentedAgent(m.plan.Agent), m.hadAny, why)
+	return m.settings("agent.toml", specfile.CommentedAgent(m.plan.Agent), m.hadAny, m.had, m.plan.Agent)
 }
 
 func (m *maker) coordinatorFile(key []byte) error {
@@ -146,11 +142,7 @@ func (m *maker) coordinatorFile(key []byte) error {
 	if any && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) {
 		return nil
 	}
-	why := ""
-	if any {
-		why = differences(had, *want)
-	}
-	return m.settings("coordinator.toml", specfile.CommentedCoordinator(*want), any, why)
+	return m.settings("coordinator.toml", specfile.CommentedCoordinator(*want), any, had, *want)
 }
 
 func at(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
@@ -190,18 +182,24 @@ func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) 
 }
 
 // settings plans a configuration file. An existing file that sets nothing, such as the packaged
-// one, is overwritten.
-func (m *maker) settings(name, text string, any bool, why string) error {
-	if !any {
+// one, is overwritten. One to which settings are only added is backed up and replaced.
+func (m *maker) settings(name, text string, hadAny bool, had, want any) error {
+	if !hadAny {
 		m.plan.Files = append(m.plan.Files, File{Path: filepath.Join(m.o.Etc, name), Mode: 0o644, content: []byte(text)})
 		return nil
 	}
-	return m.want(filepath.Join(m.o.Etc, name), []byte(text), 0o644, why)
+	var d settingsDiff
+	d.compare("", reflect.ValueOf(had), reflect.ValueOf(want))
+	return m.planFile(filepath.Join(m.o.Etc, name), []byte(text), 0o644, d.text, m.o.Force || d.adds && !d.removes)
 }
 
-// want plans a file. A different existing file is an error, unless Force is set or settings are
-// only added; it is then backed up.
+// want plans a file. A different existing file is an error, unless Force is set.
 func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) error {
+	return m.planFile(path, content, mode, why, m.o.Force)
+}
+
+// planFile plans a file. If a different one exists, it is backed up if replace is set, and otherwise an error.
+func (m *maker) planFile(path string, content []byte, mode fs.FileMode, why string, replace bool) error {
 	old, err := os.ReadFile(path) //nolint:gosec // below /etc/redfleet
 	f := File{Path: path, Mode: mode, content: content}
 	switch {
@@ -210,7 +208,7 @@ func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) 
 		return err
 	case bytes.Equal(bytes.TrimSpace(old), bytes.TrimSpace(content)):
 		return nil
-	case !m.o.Force && !onlyMore(why):
+	case !replace:
 		return fmt.Errorf("%s already exists and %w: %s; omit the conflicting flags, or replace it with --force, which keeps a backup", path, ErrDiffers, why)
 	default:
 		f.Backup = path + ".before-join-" + time.Now().UTC().Format("20060102T150405")
@@ -221,31 +219,25 @@ func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) 
 	return nil
 }
 
-// onlyMore reports whether the diff contains only additions.
-func onlyMore(why string) bool {
-	return strings.HasPrefix(why, "\n+ ") && !strings.Contains(why, "\n- ")
+// settingsDiff is a diff of two configurations of the same type. They hold no secrets.
+type settingsDiff struct {
+	text          string
+	adds, removes bool
 }
 
-// differences returns a diff of two configurations of the same type. They hold no secrets.
-func differences(had, want any) string {
-	var b strings.Builder
-	compare(&b, "", reflect.ValueOf(had), reflect.ValueOf(want))
-	return strings.TrimSuffix(b.String(), "\n")
-}
-
-func compare(b *strings.Builder, prefix string, had, want reflect.Value) {
+func (d *settingsDiff) compare(prefix string, had, want reflect.Value) {
 	for i := range had.NumField() {
 		name, _, _ := strings.Cut(had.Type().Field(i).Tag.Get("toml"), ",")
 		h, w := had.Field(i), want.Field(i)
 		switch {
 		case h.Kind() == reflect.Struct:
-			compare(b, prefix+name+".", h, w)
+			d.compare(prefix+name+".", h, w)
 		case !reflect.DeepEqual(h.Interface(), w.Interface()):
 			if !h.IsZero() {
-				fmt.Fprintf(b, "\n- %s%s = %v", prefix, name, h)
+				d.text, d.removes = d.text+fmt.Sprintf("\n- %s%s = %v", prefix, name, h), true
 			}
 			if !w.IsZero() {
-				fmt.Fprintf(b, "\n+ %s%s = %v", prefix, name, w)
+				d.text, d.adds = d.text+fmt.Sprintf("\n+ %s%s = %v", prefix, name, w), true
 			}
 		}
 	}

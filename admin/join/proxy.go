@@ -207,7 +207,7 @@ func (m *maker) proxyFiles() error {
 		}
 	}
 	if !same() {
-		if err := m.settings("proxy.toml", specfile.CommentedProxy(*want), m.hadProxyAny, differences(had, *want)); err != nil {
+		if err := m.settings("proxy.toml", specfile.CommentedProxy(*want), m.hadProxyAny, had, *want); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
@@ -46,7 +48,10 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 }
 
 // Busy reports whether err is BUSY: a slow script blocks nearly everything except SCRIPT KILL.
-func Busy(err error) bool { return isReply(err) && strings.Contains(err.Error(), ": BUSY ") }
+func Busy(err error) bool {
+	var reply goredis.Error
+	return errors.As(err, &reply) && strings.Contains(": "+reply.Error(), ": BUSY ") // EXECABORT quotes it after a colon
+}
 
 // Command is an entry of the COMMAND reply.
 type Command struct {

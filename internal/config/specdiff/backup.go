@@ -6,7 +6,7 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// RemovesBackups prefixes the reason of a line for which apply needs confirmation.
+// RemovesBackups is the reason of a line that enables or tightens retention.
 const RemovesBackups = "backups not covered by keep and keep_for are deleted immediately"
 
 // onBackup records backup changes and returns next without them. They need no operation, since the
@@ -18,7 +18,7 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 		case next.Backup.To == "":
 			l.Reason = "scheduled backups stop; existing backups stay in the store"
 		case removes(l.Key, old.Backup, next.Backup):
-			l.Reason = RemovesBackups
+			l.Reason, l.Destructive = RemovesBackups, true
 		}
 		if l.Key == "backup.to" && l.From != "" && next.Backup.To != "" {
 			l.Reason += "; backups in the old store are kept but no longer tracked"

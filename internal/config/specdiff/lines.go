@@ -39,6 +39,8 @@ type Line struct {
 	To     string `json:"to"`
 	Effect Effect `json:"effect"`
 	Reason string `json:"reason"`
+	// Destructive marks a line that deletes backups or a user, for which apply needs confirmation.
+	Destructive bool `json:"-"`
 }
 
 // displayNames translates the To of a line without a key for display. The stored values cannot change, because apply

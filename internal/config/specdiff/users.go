@@ -11,7 +11,7 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// EndsUser is the reason of a line for which apply needs confirmation.
+// EndsUser is the reason of a line that removes a user.
 const EndsUser = "its connections are closed and its password is deleted"
 
 const setsUsers = "applied with ACL SETUSER on all instances or none, and saved"
@@ -69,7 +69,8 @@ func userLines(old, next []fleet.UserSpec) (lines []Line) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(was)) {
-		lines = append(lines, Line{Key: "user." + name, From: strings.Join(was[name].Rules(), " "), Reason: EndsUser})
+		rules := strings.Join(was[name].Rules(), " ")
+		lines = append(lines, Line{Key: "user." + name, From: rules, Reason: EndsUser, Destructive: true})
 	}
 	return lines
 }

@@ -48,8 +48,8 @@ func TestBlames(t *testing.T) {
 		backup.ErrDamaged: true, errors.New("the store is away"): false, keycopy.ErrNewer: false,
 		&loadError{named("redis 7.2.1"), tempserver.ErrRefused}: true, &loadError{named("redis 8.8.0"), errCount}: true,
 		&loadError{named("redis 7.0.15"), tempserver.ErrRefused}: false, &loadError{named("valkey 9.1.0"), errCount}: false,
-		&loadError{named("redis 7.2.1"), tempserver.ErrNoRoom}:                                             false,
-		&loadError{named("redis 7.2.1"), fmt.Errorf("%w: no matching module type", tempserver.ErrRefused)}: false,
+		&loadError{named("redis 7.2.1"), tempserver.ErrNoRoom}:                                                 false,
+		&loadError{named("redis 7.2.1"), fmt.Errorf("%w: no matching module type", tempserver.ErrUnsupported)}: false,
 	} {
 		if blames(err, "redis 7.2.11") != want {
 			t.Errorf("%v: want %v", err, want)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/redfleet/redfleet/internal/data/backup"
@@ -65,6 +64,6 @@ func blames(err error, writer string) bool {
 	if !errors.As(err, &by) {
 		return errors.Is(err, backup.ErrDamaged)
 	}
-	refused := errors.Is(err, tempserver.ErrRefused) && !strings.Contains(err.Error(), "module") && !strings.Contains(err.Error(), "Unknown command")
+	refused := errors.Is(err, tempserver.ErrRefused) && !errors.Is(err, tempserver.ErrUnsupported)
 	return distance(by.engine, writer) <= newer && (refused || errors.Is(err, errCount))
 }

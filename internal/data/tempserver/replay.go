@@ -50,7 +50,8 @@ func (s *Server) replay(ctx context.Context, files []string, progress func(read 
 	err = s.poll(ctx, func(info map[string]string) (bool, error) {
 		progress(out.read.Load())
 		if info["master_link_status"] != "up" {
-			return false, fmt.Errorf("%w: %s closed the connection while replaying them: %s", ErrRefused, s.Engine, s.reason())
+			reason := s.reason()
+			return false, fmt.Errorf("%w: %s closed the connection while replaying them: %s", refusalClass(reason), s.Engine, reason)
 		}
 		select {
 		case err := <-sent:

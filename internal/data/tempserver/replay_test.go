@@ -68,7 +68,7 @@ func TestReplayErrorsShowNoData(t *testing.T) {
 	t.Parallel()
 	log := script("SET k private; JSON.SET k $ private")
 	_, err := load(t, t.TempDir(), folderOf(t, map[string]string{"appendonly.aof": log}), time.Time{})
-	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "Unknown command") || strings.Contains(err.Error(), "private") {
+	if !errors.Is(err, ErrRefused) || !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "Unknown command") || strings.Contains(err.Error(), "private") {
 		t.Errorf("got %v, want an unknown command without its arguments", err)
 	}
 }

@@ -23,6 +23,9 @@ import (
 // ErrRefused means the engine rejected the files. A newer format yields keycopy.ErrNewer instead.
 var ErrRefused = errors.New("the files cannot be loaded")
 
+// ErrUnsupported is the ErrRefused of an engine that lacks a module or command which the files need.
+var ErrUnsupported = fmt.Errorf("%w", ErrRefused)
+
 // settings keep the data unchanged: a replica expires no keys, and a master on port 0 cannot exist.
 const settings = `port 0
 unixsocket s
@@ -195,7 +198,8 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 		}
 		// The engine continues after a replayed command fails, leaving wrong data.
 		if n := info["unexpected_error_replies"]; n != "0" {
-			return fmt.Errorf("%w: %s of their commands failed in %s: %s", ErrRefused, n, s.Engine, s.reason())
+			reason := s.reason()
+			return fmt.Errorf("%w: %s of their commands failed in %s: %s", refusalClass(reason), n, s.Engine, reason)
 		}
 		used, _ := strconv.ParseInt(info["used_memory"], 10, 64)
 		startup, _ := strconv.ParseInt(info["used_memory_startup"], 10, 64)
@@ -249,9 +253,17 @@ func (s *Server) refusal(head rdb.Aux) error {
 		return fmt.Errorf("%s exited while loading the files: %w", s.Engine, s.process.Err)
 	}
 	if head.Version != 0 && !head.Complete && strings.Contains(reason, "RDB") {
-		return fmt.Errorf("%w: the snapshot is truncated; %s reported: %s", ErrRefused, s.Engine, reason)
+		return fmt.Errorf("%w: the snapshot is truncated; %s reported: %s", refusalClass(reason), s.Engine, reason)
 	}
-	return fmt.Errorf("%w: %s reported: %s", ErrRefused, s.Engine, reason)
+	return fmt.Errorf("%w: %s reported: %s", refusalClass(reason), s.Engine, reason)
+}
+
+// refusalClass classifies the engine's reason for rejecting the files.
+func refusalClass(reason string) error {
+	if strings.Contains(reason, "module") || strings.Contains(strings.ToLower(reason), "unknown command") {
+		return ErrUnsupported
+	}
+	return ErrRefused
 }
 
 // valkeyFormat is the first RDB version with the VALKEY magic.

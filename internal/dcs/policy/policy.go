@@ -246,16 +246,17 @@ func (p Policy) Name() string {
 
 // Description returns the description shown in Consul.
 func (p Policy) Description() string {
+	scope := "the fleet"
+	if p.Group != "" {
+		scope = "group " + p.Group
+	}
 	who := map[string]string{
 		RoleAgent: "the agent of node " + p.Node, RoleCoordinator: "the coordinators",
-		RoleOperator: "administrators of the fleet", RoleViewer: "read-only access to the fleet",
+		RoleOperator: "administrators of " + scope, RoleViewer: "read-only access to " + scope,
 		RoleRecovery: "redfleet recover, after Consul loses data", RoleProxy: "the proxy " + p.Node,
 	}
 	if p.Person {
-		who[p.Role] = "the role " + p.Role + " in the fleet"
-	}
-	if p.Group != "" {
-		who[p.Role] = strings.Replace(who[p.Role], "the fleet", "group "+p.Group, 1)
+		who[p.Role] = "the role " + p.Role + " in " + scope
 	}
 	return fmt.Sprintf("redfleet, fleet %s: %s", p.Fleet, who[p.Role])
 }
