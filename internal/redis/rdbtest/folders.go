@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
@@ -54,9 +55,15 @@ const (
 
 // Folders returns the test cases. Their names describe how they arise.
 func Folders() []Folder {
-	snapshot, torn := RDB("snapshot"), RDB("snapshot")
-	torn = torn[:len(torn)-12]
-	keys := func(s string) Outcome { return Outcome{Keys: s} }
+	return slices.Concat(settledCases(), rewriteCases(), emptyOrSingleAOFCases())
+}
+
+func keys(s string) Outcome { return Outcome{Keys: s} }
+
+// settledCases returns directories in which no rewrite was running, including damaged ones.
+func settledCases() []Folder {
+	snapshot := RDB("snapshot")
+	torn := snapshot[:len(snapshot)-12]
 	refuses := Outcome{Refuses: true}
 	return []Folder{
 		{Name: "nothing"},
@@ -119,6 +126,13 @@ func Folders() []Folder {
 			Name:  "an AOF without its manifest: a copy that left it out",
 			Files: []File{{base1, RDB("base")}, {incr1, Set("incr")}, {incr2, Set("more")}}, Lost: true,
 		},
+	}
+}
+
+// rewriteCases returns directories left during an AOF rewrite.
+func rewriteCases() []Folder {
+	snapshot := RDB("snapshot")
+	return []Folder{
 		{
 			Name:  "a first AOF that was not written yet: AOF was turned on, and the server killed",
 			Files: []File{{dump, snapshot}, {temp, Set("temp")}}, Off: keys("snapshot"), Begun: keys("snapshot"), Behind: true,
@@ -178,6 +192,13 @@ func Folders() []Folder {
 			Files: []File{{incr1, Set("incr")}, {manifest, names1 + "file appendonly.aof.2.incr.aof seq 2 type i\n"}, {incr2, Set("incr2")}, {base1, RDB("base")}, {base2, RDB("base2")}},
 			On:    keys("base incr incr2"), AOFFirst: true,
 		},
+	}
+}
+
+// emptyOrSingleAOFCases returns directories with an AOF that has no keys, or with the single AOF of Redis 6.
+func emptyOrSingleAOFCases() []Folder {
+	snapshot := RDB("snapshot")
+	return []Folder{
 		{
 			Name:  "an AOF without a key, and a newer snapshot: killed in the first sync, or a backup put over a server that was empty",
 			Files: []File{{base1, RDB()}, {manifest, names1}, {incr1, ""}, {dump, snapshot}},
