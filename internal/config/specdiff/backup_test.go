@@ -39,6 +39,9 @@ func TestBackupsChangeTheSpecAlone(t *testing.T) {
 			got := ""
 			for _, l := range p.Lines(w, nil) {
 				got += fmt.Sprintf("%s %s: %s\n", l.Change(), l.Effect, l.Reason)
+				if l.Destructive != strings.HasPrefix(l.Reason, RemovesBackups) {
+					t.Errorf("%s, %+v: Destructive is %v for %s", phase, next, l.Destructive, got)
+				}
 			}
 			if !strings.HasPrefix(got, want) || (got == "") != (want == "") || p.Restated != (want != "") || len(p.Keep) != 1 || len(p.Set)+len(p.Remake)+len(p.Refused) > 0 {
 				t.Errorf("%s, %+v: the lines are\n%sof %+v", phase, next, got, p)

@@ -40,7 +40,7 @@ func (p *Plan) users(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 		lines = []Line{{Key: "user", From: "as they are", To: "as the spec says", Reason: "the users are reapplied to every instance"}}
 	default:
 		for _, l := range restated {
-			l.Reason = "only the spec changes: the running group already matches"
+			l.Reason, l.Destructive = "only the spec changes: the running group already matches", false
 			lines = append(lines, l)
 		}
 	}

@@ -44,6 +44,7 @@ func TestUsersAreHeldAgainstTheServers(t *testing.T) {
 		"in another order":    {users{a, b}, users{a, b}, users{b, a}, false, ""},
 		"one comes":           {users{a}, users{a}, users{a, b}, true, "user.b: not set → +set (applied with ACL"},
 		"one goes":            {users{a, b}, users{a, b}, users{a}, true, "user.b: +set → not set (" + EndsUser},
+		"never created":       {users{a, b}, users{a}, users{a}, false, "user.b: +set → not set (only the spec"},
 		"other rights":        {users{a}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
 		"refused, once more":  {users{other}, users{a}, users{other}, true, `user.a.commands: ["+get"] → ["+del"] (applied with ACL`},
 		"refused, taken back": {users{other}, users{a}, users{a}, false, `user.a.commands: ["+del"] → ["+get"] (only the spec`},
@@ -54,6 +55,9 @@ func TestUsersAreHeldAgainstTheServers(t *testing.T) {
 		p, got := Compare(spec, w, plan.Made(w)), ""
 		for _, l := range p.Lines(w, nil) {
 			got += fmt.Sprintf("%s (%s)\n", l.Change(), l.Reason)
+			if l.Destructive != (l.Reason == EndsUser) {
+				t.Errorf("%s: Destructive is %v for %s", name, l.Destructive, got)
+			}
 		}
 		if !strings.HasPrefix(got, c.lines) || strings.Count(got, "\n") != min(1, len(c.lines)) || (len(p.Users) == 1) != c.asks || p.Restated != (c.lines != "") || len(p.Keep) != 1 {
 			t.Errorf("%s: the lines are\n%sof %+v", name, got, p)
