@@ -33,15 +33,15 @@ func Kept(env consul.Environment) specfile.ConsulConfig {
 	}
 }
 
-// access merges the Consul settings from the environment over those in agent.toml. It plans copies
+// planAccess merges the Consul settings from the environment over those in agent.toml. It plans copies
 // of the certificates and password, because the daemons do not inherit the environment and the
 // coordinator's user cannot read the originals.
-func (m *maker) access() error {
+func (m *planner) planAccess() error {
 	a, env := &m.plan.Agent.Consul, m.o.Environment
 	m.plan.Access = consul.Options{Address: a.Address, TokenFile: m.tokenSource(), AuthFile: a.AuthFile, TLS: a.TLS()}
 	if env.Auth != "" {
 		m.plan.Access.Auth, m.plan.Access.AuthFile = env.Auth, ""
-		a.AuthFile = m.copied(authFile, 0o600, []byte(env.Auth+"\n"))
+		a.AuthFile = m.planCopy(authFile, 0o600, []byte(env.Auth+"\n"))
 	}
 	live, kept := &m.plan.Access.TLS, a.TLS()
 	if env.ServerName != "" {
@@ -64,14 +64,14 @@ func (m *maker) access() error {
 		if err != nil {
 			return fmt.Errorf("reading the certificates for Consul: %w", err)
 		}
-		*f.live, *f.kept = f.named, m.copied(f.name, f.mode, content)
+		*f.live, *f.kept = f.named, m.planCopy(f.name, f.mode, content)
 	}
 	*a = a.WithTLS(kept)
 	return nil
 }
 
-// copied plans a file in the configuration directory and returns its path.
-func (m *maker) copied(name string, mode fs.FileMode, content []byte) string {
+// planCopy plans a file in the configuration directory and returns its path.
+func (m *planner) planCopy(name string, mode fs.FileMode, content []byte) string {
 	path := filepath.Join(m.o.Etc, name)
 	m.copies = append(m.copies, File{Path: path, Mode: mode, content: content})
 	return path

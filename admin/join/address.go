@@ -13,9 +13,9 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/netport"
 )
 
-// address determines the node's advertised address. It fails rather than guess, because a wrong
+// resolveAddress determines the node's advertised address. It fails rather than guess, because a wrong
 // address is announced to all peers (hazard S11).
-func (m *maker) address(ctx context.Context) error {
+func (m *planner) resolveAddress(ctx context.Context) error {
 	if m.o.Bind != "" && m.wantAddress() == "" {
 		return errors.New("--bind needs --address: the address at which other nodes reach this one through the NAT")
 	}
@@ -30,19 +30,19 @@ func (m *maker) address(ctx context.Context) error {
 		if err := m.chooseBind(addr); err != nil {
 			return err
 		}
-		m.addressIs(addr, "as specified")
+		m.setAddress(addr, "as specified")
 		return nil
 	}
 	addr, from, err := chooseAddress(m.advertised(ctx), sourceTowards(ctx, m.plan.Agent.Consul.Address), netport.Own())
 	if err != nil {
 		return err
 	}
-	m.addressIs(addr, from)
+	m.setAddress(addr, from)
 	return nil
 }
 
 // chooseBind checks that the host can listen on addr or, behind a NAT, on the bind address.
-func (m *maker) chooseBind(addr netip.Addr) error {
+func (m *planner) chooseBind(addr netip.Addr) error {
 	a, notLocal := &m.plan.Agent, netport.Local(addr)
 	if m.behindNAT = notLocal != nil; m.o.Bind != "" {
 		bind, err := netip.ParseAddr(m.o.Bind)
@@ -104,7 +104,7 @@ func choices(own []netip.Addr) string {
 }
 
 // advertised returns the Consul agent's advertised address, or the zero Addr.
-func (m *maker) advertised(ctx context.Context) netip.Addr {
+func (m *planner) advertised(ctx context.Context) netip.Addr {
 	self, err := m.client.Self(ctx)
 	if err != nil {
 		return netip.Addr{}

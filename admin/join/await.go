@@ -76,13 +76,13 @@ func (p *Plan) Start(ctx context.Context, u Units) error {
 	return nil
 }
 
-// givenUp is the number of restarts after which a daemon counts as failed.
-const givenUp = 3
+// maxRestarts is the number of restarts after which a daemon counts as failed.
+const maxRestarts = 3
 
 // Intervals between polls and between progress messages.
 const (
-	lookEvery = 100 * time.Millisecond
-	tellEvery = 3 * time.Second
+	pollInterval     = 100 * time.Millisecond
+	progressInterval = 3 * time.Second
 )
 
 // Await waits until all daemons are running and the newly started agent and proxy have reported, or
@@ -116,11 +116,11 @@ func (p *Plan) await(ctx context.Context, u Units, tell func(string), unit strin
 		if err != nil || waits == "" {
 			return err
 		}
-		if time.Since(told) >= tellEvery {
+		if time.Since(told) >= progressInterval {
 			told = time.Now()
 			tell(fmt.Sprintf("%s (%.0f s)", waits, time.Since(began).Seconds()))
 		}
-		if ctxtime.Sleep(ctx, lookEvery) != nil {
+		if ctxtime.Sleep(ctx, pollInterval) != nil {
 			return fmt.Errorf("%s; gave up after %.0f s: %w; see journalctl -u %s, then run the same redfleet join again",
 				waits, time.Since(began).Seconds(), context.Cause(ctx), unit)
 		}
@@ -134,7 +134,7 @@ func (p *Plan) unitsMissing(ctx context.Context, u Units) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if d.Restarts >= givenUp || d.Active == "failed" {
+		if d.Restarts >= maxRestarts || d.Active == "failed" {
 			return "", fmt.Errorf("%s keeps failing (%s, result %s, restarted %d times); see journalctl -u %s", unit, d.Active, d.Result, d.Restarts, unit)
 		}
 		if d.Active != "active" {

@@ -37,8 +37,8 @@ type File struct {
 // ErrDiffers is returned if an existing file has conflicting content.
 var ErrDiffers = errors.New("its content differs")
 
-// files plans the files to write, skipping those with equivalent content.
-func (m *maker) files() error {
+// planFiles plans the files to write, skipping those with equivalent content.
+func (m *planner) planFiles() error {
 	if m.plan.Alone {
 		if err := m.accessFiles(); err != nil {
 			return err
@@ -65,7 +65,7 @@ func (m *maker) files() error {
 }
 
 // accessFiles plans the daemons' Consul credential files.
-func (m *maker) accessFiles() error {
+func (m *planner) accessFiles() error {
 	proxy := cmp.Or(m.o.Proxy, &ProxyOptions{})
 	for _, t := range []struct{ from, to string }{{m.o.TokenFile, "consul.token"}, {m.o.CoordinatorToken, "coordinator.token"}, {proxy.TokenFile, proxyToken}} {
 		if t.from == "" {
@@ -75,12 +75,12 @@ func (m *maker) accessFiles() error {
 		if err != nil {
 			return fmt.Errorf("reading the token: %w", err)
 		}
-		if err := m.want(filepath.Join(m.o.Etc, t.to), token, 0o600, "it contains another token"); err != nil {
+		if err := m.requireFile(filepath.Join(m.o.Etc, t.to), token, 0o600, "it contains another token"); err != nil {
 			return err
 		}
 	}
 	for _, f := range m.copies {
-		if err := m.want(f.Path, f.content, f.Mode, "it does not match the Consul settings in the environment"); err != nil {
+		if err := m.requireFile(f.Path, f.content, f.Mode, "it does not match the Consul settings in the environment"); err != nil {
 			return err
 		}
 	}
@@ -88,7 +88,7 @@ func (m *maker) accessFiles() error {
 }
 
 // keyFile plans a key file unless path already holds the same key, ignoring comments.
-func (m *maker) keyFile(path string, content []byte) error {
+func (m *planner) keyFile(path string, content []byte) error {
 	there, err := secret.LoadKey(path)
 	if err == nil && fmt.Sprint(there.Recipients()) == fmt.Sprint(m.key.Recipients()) {
 		return nil
@@ -99,18 +99,18 @@ func (m *maker) keyFile(path string, content []byte) error {
 	if err == nil && there.Machine() == "" && m.key.Machine() != "" { // --force would leave a backup of the fleet key
 		return fmt.Errorf("%s contains the fleet key; to replace it with the node key, run install -m 600 %s %s, then join again", path, m.o.KeyFile, path)
 	}
-	return m.want(path, content, 0o600, "it contains another key, "+there.Recipient())
+	return m.requireFile(path, content, 0o600, "it contains another key, "+there.Recipient())
 }
 
 // agentFile plans agent.toml, preserving the operator's other settings.
-func (m *maker) agentFile() error {
+func (m *planner) agentFile() error {
 	if m.hadAny && reflect.DeepEqual(m.had.WithDefaults(), m.plan.Agent.WithDefaults()) {
 		return nil
 	}
-	return m.settings("agent.toml", specfile.CommentedAgent(m.plan.Agent), m.hadAny, m.had, m.plan.Agent)
+	return m.planSettings("agent.toml", specfile.CommentedAgent(m.plan.Agent), m.hadAny, m.had, m.plan.Agent)
 }
 
-func (m *maker) coordinatorFile(key []byte) error {
+func (m *planner) coordinatorFile(key []byte) error {
 	want := m.plan.Coordinator
 	if want == nil {
 		return nil
@@ -127,7 +127,7 @@ func (m *maker) coordinatorFile(key []byte) error {
 	want.LeaseTTL, want.LogLevel, want.LogFormat = had.LeaseTTL, had.LogLevel, had.LogFormat
 	local, before := specfile.ListenHost(m.plan.Agent.Address, m.plan.Agent.Bind), specfile.ListenHost(m.had.Address, m.had.Bind)
 	if want.HTTP, want.Metrics = had.HTTP, had.Metrics; !any {
-		want.HTTP, want.Metrics = at(local, fleet.PagePort), at(local, fleet.MetricsPort)
+		want.HTTP, want.Metrics = hostPort(local, fleet.PagePort), hostPort(local, fleet.MetricsPort)
 	}
 	for _, address := range []*string{&want.HTTP, &want.Metrics} { // follow a change of the node's address
 		if host, port, err := net.SplitHostPort(*address); err == nil && host == before {
@@ -135,32 +135,32 @@ func (m *maker) coordinatorFile(key []byte) error {
 		}
 	}
 	if m.o.Force || !reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) { // otherwise a drop-in may supply the secrets
-		if err := m.handOver(want, key); err != nil {
+		if err := m.copySecrets(want, key); err != nil {
 			return err
 		}
 	}
 	if any && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) {
 		return nil
 	}
-	return m.settings("coordinator.toml", specfile.CommentedCoordinator(*want), any, had, *want)
+	return m.planSettings("coordinator.toml", specfile.CommentedCoordinator(*want), any, had, *want)
 }
 
-func at(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
-// handOver plans copies of secrets stored outside the directory from which the coordinator's unit
+// copySecrets plans copies of secrets stored outside the directory from which the coordinator's unit
 // loads them. Its user cannot read root's files.
-func (m *maker) handOver(c *specfile.CoordinatorConfig, key []byte) error {
+func (m *planner) copySecrets(c *specfile.CoordinatorConfig, key []byte) error {
 	if at := filepath.Join(m.o.Etc, "fleet.key"); c.WithDefaults().KeyFile != at {
 		c.KeyFile = at
 		if err := m.keyFile(at, key); err != nil {
 			return err
 		}
 	}
-	return m.handOverSecrets(&c.Consul, "the coordinator", "consul.token")
+	return m.copyConsulSecrets(&c.Consul, "the coordinator", "consul.token")
 }
 
-// handOverSecrets is like handOver for a daemon's Consul credentials. token names the token's copy.
-func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) error {
+// copyConsulSecrets is like copySecrets for a daemon's Consul credentials. token names the token's copy.
+func (m *planner) copyConsulSecrets(c *specfile.ConsulConfig, daemon, token string) error {
 	for _, f := range []struct {
 		path *string
 		name string
@@ -173,7 +173,7 @@ func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) 
 		if err != nil {
 			return fmt.Errorf("%s needs a copy of a file named in its settings: %w", daemon, err)
 		}
-		if err := m.want(at, content, 0o600, "it differs from "+*f.path); err != nil {
+		if err := m.requireFile(at, content, 0o600, "it differs from "+*f.path); err != nil {
 			return err
 		}
 		*f.path = at
@@ -181,9 +181,9 @@ func (m *maker) handOverSecrets(c *specfile.ConsulConfig, daemon, token string) 
 	return nil
 }
 
-// settings plans a configuration file. An existing file that sets nothing, such as the packaged
+// planSettings plans a configuration file. An existing file that sets nothing, such as the packaged
 // one, is overwritten. One to which settings are only added is backed up and replaced.
-func (m *maker) settings(name, text string, hadAny bool, had, want any) error {
+func (m *planner) planSettings(name, text string, hadAny bool, had, want any) error {
 	if !hadAny {
 		m.plan.Files = append(m.plan.Files, File{Path: filepath.Join(m.o.Etc, name), Mode: 0o644, content: []byte(text)})
 		return nil
@@ -193,13 +193,13 @@ func (m *maker) settings(name, text string, hadAny bool, had, want any) error {
 	return m.planFile(filepath.Join(m.o.Etc, name), []byte(text), 0o644, d.text, m.o.Force || d.adds && !d.removes)
 }
 
-// want plans a file. A different existing file is an error, unless Force is set.
-func (m *maker) want(path string, content []byte, mode fs.FileMode, why string) error {
+// requireFile plans a file. A different existing file is an error, unless Force is set.
+func (m *planner) requireFile(path string, content []byte, mode fs.FileMode, why string) error {
 	return m.planFile(path, content, mode, why, m.o.Force)
 }
 
 // planFile plans a file. If a different one exists, it is backed up if replace is set, and otherwise an error.
-func (m *maker) planFile(path string, content []byte, mode fs.FileMode, why string, replace bool) error {
+func (m *planner) planFile(path string, content []byte, mode fs.FileMode, why string, replace bool) error {
 	old, err := os.ReadFile(path) //nolint:gosec // below /etc/redfleet
 	f := File{Path: path, Mode: mode, content: content}
 	switch {

@@ -84,8 +84,8 @@ type Plan struct {
 	routed       []string
 }
 
-// maker builds a Plan.
-type maker struct {
+// planner builds a Plan.
+type planner struct {
 	o    Options
 	plan *Plan
 	key  secret.Key
@@ -108,8 +108,8 @@ type maker struct {
 // The error is consul.ErrOut if Consul is unreachable or has no leader for consul.Patience.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Etc = cmp.Or(o.Etc, Etc)
-	m := &maker{o: o, plan: &Plan{Alone: o.KeyFile == "" && o.Proxy != nil}}
-	if err := m.names(); err != nil {
+	m := &planner{o: o, plan: &Plan{Alone: o.KeyFile == "" && o.Proxy != nil}}
+	if err := m.resolveNames(); err != nil {
 		return nil, err
 	}
 	var err error
@@ -117,7 +117,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		return nil, err
 	}
 	defer m.client.Close()
-	steps := []func(context.Context) error{m.reach, m.rights, m.address, m.free, m.keyFits}
+	steps := []func(context.Context) error{m.checkConsul, m.checkPermissions, m.resolveAddress, m.checkNameFree, m.checkKey}
 	if o.Proxy != nil {
 		access := m.plan.Access
 		access.TokenFile = m.proxyTokenSource()
@@ -125,21 +125,21 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 			return nil, err
 		}
 		defer m.proxyClient.Close()
-		if steps = append(steps, m.proxyRights); m.plan.Alone {
-			m.client, steps = m.proxyClient, []func(context.Context) error{m.reach, m.proxyRights, m.address}
+		if steps = append(steps, m.checkProxyPermissions); m.plan.Alone {
+			m.client, steps = m.proxyClient, []func(context.Context) error{m.checkConsul, m.checkProxyPermissions, m.resolveAddress}
 		}
-		steps = append(steps, m.proxySettings, m.proxyFree, m.proxyRoutes)
+		steps = append(steps, m.proxySettings, m.checkProxyNameFree, m.proxyRoutes)
 	}
 	for _, step := range steps {
 		if err := consul.Patiently(ctx, o.Tell, step); err != nil {
 			return nil, err
 		}
 	}
-	return m.plan, m.files()
+	return m.plan, m.planFiles()
 }
 
-// names resolves the fleet, node name and Consul settings without contacting Consul.
-func (m *maker) names() error {
+// resolveNames resolves the fleet, node name and Consul settings without contacting Consul.
+func (m *planner) resolveNames() error {
 	var err error
 	if !m.plan.Alone {
 		if m.key, err = secret.LoadKey(m.o.KeyFile); err != nil {
@@ -149,7 +149,7 @@ func (m *maker) names() error {
 			return fmt.Errorf("%s is a proxy key; pass it with --proxy --proxy-key instead of --key", m.o.KeyFile)
 		}
 	}
-	if err := m.existing(); err != nil {
+	if err := m.readExisting(); err != nil {
 		return err
 	}
 	if err := m.existingProxy(); err != nil {
@@ -169,14 +169,14 @@ func (m *maker) names() error {
 	if a.Consul.Address, err = consul.Address(cmp.Or(m.o.Consul, m.had.Consul.Address, specfile.DefaultConsul)); err != nil {
 		return err
 	}
-	if err := m.access(); err != nil {
+	if err := m.planAccess(); err != nil {
 		return err
 	}
 	return m.tokens()
 }
 
-// existing reads agent.toml, if present.
-func (m *maker) existing() error {
+// readExisting reads agent.toml, if present.
+func (m *planner) readExisting() error {
 	path := filepath.Join(m.o.Etc, "agent.toml")
 	c, any, err := specfile.AgentSettings(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -189,7 +189,7 @@ func (m *maker) existing() error {
 	return nil
 }
 
-func (m *maker) fleet() (string, error) {
+func (m *planner) fleet() (string, error) {
 	inKey, given := m.key.Fleet(), m.o.Fleet
 	if inKey != "" && given != "" && inKey != given {
 		return "", fmt.Errorf("--fleet is %q, but %s is the key of fleet %q", given, m.o.KeyFile, inKey)
@@ -206,7 +206,7 @@ func (m *maker) fleet() (string, error) {
 	return name, nil
 }
 
-func (m *maker) node() (string, error) {
+func (m *planner) node() (string, error) {
 	if name := cmp.Or(m.o.Node, m.had.Node, m.key.Machine()); name != "" {
 		if own := m.key.Machine(); own != "" && own != name {
 			return "", fmt.Errorf("%s is the key of another node (%s), not of %s; create one with: redfleet key machine %s", m.o.KeyFile, own, name, name)
@@ -227,7 +227,7 @@ func (m *maker) node() (string, error) {
 }
 
 // tokens sets the daemons' token paths.
-func (m *maker) tokens() error {
+func (m *planner) tokens() error {
 	a := &m.plan.Agent
 	if m.o.TokenFile != "" {
 		a.Consul.TokenFile = filepath.Join(m.o.Etc, "consul.token")
@@ -250,19 +250,19 @@ func (m *maker) tokens() error {
 }
 
 // tokenSource returns the file that currently holds the agent's token.
-func (m *maker) tokenSource() string { return cmp.Or(m.o.TokenFile, m.had.Consul.TokenFile) }
+func (m *planner) tokenSource() string { return cmp.Or(m.o.TokenFile, m.had.Consul.TokenFile) }
 
 // wantAddress returns the explicitly configured address, if any.
-func (m *maker) wantAddress() string { return cmp.Or(m.o.Address, m.had.Address) }
+func (m *planner) wantAddress() string { return cmp.Or(m.o.Address, m.had.Address) }
 
-// reach checks that Consul is reachable and has a leader.
-func (m *maker) reach(ctx context.Context) error {
+// checkConsul checks that Consul is reachable and has a leader.
+func (m *planner) checkConsul(ctx context.Context) error {
 	if _, err := m.client.Leader(ctx); err != nil {
 		return fmt.Errorf("Consul at %s: %w; start the local Consul agent, or specify another with --consul", m.plan.Agent.Consul.Address, err)
 	}
 	return nil
 }
 
-func (m *maker) addressIs(addr netip.Addr, from string) {
+func (m *planner) setAddress(addr netip.Addr, from string) {
 	m.plan.Agent.Address, m.plan.AddressFrom = addr.Unmap().String(), from
 }

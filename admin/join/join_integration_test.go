@@ -272,15 +272,15 @@ func TestJoinBehindNAT(t *testing.T) {
 	m.o.Address, m.o.Bind = outside, bind
 	m.join()
 	a, err := specfile.ReadAgent(filepath.Join(m.o.Etc, "agent.toml"))
-	if err != nil || a.Address != outside || !slices.Equal(a.Bind, []string{bind}) || a.HTTP != at(bind, fleet.AgentPort) {
+	if err != nil || a.Address != outside || !slices.Equal(a.Bind, []string{bind}) || a.HTTP != hostPort(bind, fleet.AgentPort) {
 		t.Errorf("agent.toml is %+v, %v", a, err)
 	}
 	c, err := specfile.ReadCoordinator(filepath.Join(m.o.Etc, "coordinator.toml"), "")
-	if err != nil || c.HTTP != at(bind, fleet.PagePort) || c.Metrics != at(bind, fleet.MetricsPort) {
+	if err != nil || c.HTTP != hostPort(bind, fleet.PagePort) || c.Metrics != hostPort(bind, fleet.MetricsPort) {
 		t.Errorf("coordinator.toml is %+v, %v", c, err)
 	}
 	p, err := specfile.ReadProxy(filepath.Join(m.o.Etc, "proxy.toml"), "")
-	if err != nil || p.Address != outside || !slices.Equal(p.Bind, []string{bind}) || p.HTTP != at(bind, fleet.ProxyHTTPPort) {
+	if err != nil || p.Address != outside || !slices.Equal(p.Bind, []string{bind}) || p.HTTP != hostPort(bind, fleet.ProxyHTTPPort) {
 		t.Errorf("proxy.toml is %+v, %v", p, err)
 	}
 	m.o.Address, m.o.Bind = "", ""

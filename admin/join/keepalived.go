@@ -66,10 +66,10 @@ vrrp_instance redfleet {
 `
 
 // keepalivedFile plans redfleet's keepalived.conf, leaving /etc/keepalived to the operator.
-func (m *maker) keepalivedFile(virtual netip.Addr) error {
+func (m *planner) keepalivedFile(virtual netip.Addr) error {
 	m.plan.Address = true
 	path := filepath.Join(m.o.Etc, "keepalived.conf")
-	if old, err := os.ReadFile(path); err == nil && !m.o.Force && names(string(old), virtual) { //nolint:gosec // below /etc/redfleet
+	if old, err := os.ReadFile(path); err == nil && !m.o.Force && mentionsAddress(string(old), virtual) { //nolint:gosec // below /etc/redfleet
 		return nil
 	}
 	device, err := deviceOf(virtual)
@@ -77,11 +77,11 @@ func (m *maker) keepalivedFile(virtual netip.Addr) error {
 		return err
 	}
 	last := virtual.As16()[15] // router ID: distinct within a network, and never 0
-	return m.want(path, fmt.Appendf(nil, keepalivedConf, virtual, device, cmp.Or(last, 255)), 0o644, "it is for another address")
+	return m.requireFile(path, fmt.Appendf(nil, keepalivedConf, virtual, device, cmp.Or(last, 255)), 0o644, "it is for another address")
 }
 
-// names reports whether conf contains address outside a comment.
-func names(conf string, address netip.Addr) bool {
+// mentionsAddress reports whether conf contains address outside a comment.
+func mentionsAddress(conf string, address netip.Addr) bool {
 	for line := range strings.Lines(conf) {
 		line, _, _ = strings.Cut(line, "#")
 		if slices.Contains(strings.Fields(strings.ReplaceAll(line, "/", " ")), address.String()) {

@@ -39,7 +39,7 @@ type ProxyOptions struct {
 
 // existingProxy reads proxy.toml. In a proxy-only join, that file supplies the host's identity,
 // with agent.toml as the fallback.
-func (m *maker) existingProxy() error {
+func (m *planner) existingProxy() error {
 	if m.o.Proxy == nil {
 		return nil
 	}
@@ -67,27 +67,27 @@ func (m *maker) existingProxy() error {
 	return nil
 }
 
-func (m *maker) local() bool { return m.o.Proxy.Local || m.hadProxy.Local }
+func (m *planner) local() bool { return m.o.Proxy.Local || m.hadProxy.Local }
 
 // proxyTokenSource returns the file that currently holds the proxy's token.
-func (m *maker) proxyTokenSource() string {
+func (m *planner) proxyTokenSource() string {
 	return cmp.Or(m.o.Proxy.TokenFile, m.hadProxy.Consul.TokenFile)
 }
 
 // proxyName returns the node name, unless a proxy alongside an agent has its own name.
-func (m *maker) proxyName() string {
+func (m *planner) proxyName() string {
 	if m.plan.Alone {
 		return m.plan.Agent.Node
 	}
 	return cmp.Or(m.hadProxy.Name, m.plan.Agent.Node)
 }
 
-// proxyRights checks the permissions of the proxy's token.
-func (m *maker) proxyRights(ctx context.Context) error {
+// checkProxyPermissions checks the permissions of the proxy's token.
+func (m *planner) checkProxyPermissions(ctx context.Context) error {
 	self, err := m.proxyClient.Self(ctx)
 	var denied *consul.DeniedError
 	if errors.As(err, &denied) {
-		return m.proxyLacks(denied.Rights)
+		return m.proxyPermissionError(denied.Rights)
 	} else if err != nil {
 		return err
 	}
@@ -97,12 +97,12 @@ func (m *maker) proxyRights(ctx context.Context) error {
 	m.plan.ConsulNode = self.Node
 	missing, err := m.proxyClient.Missing(ctx, policy.Proxy(m.plan.Agent.Fleet, policy.Node{Name: m.proxyName(), Consul: self.Node}).Rights())
 	if len(missing) > 0 {
-		return m.proxyLacks(missing)
+		return m.proxyPermissionError(missing)
 	}
 	return err
 }
 
-func (m *maker) proxyLacks(missing []consul.Right) error {
+func (m *planner) proxyPermissionError(missing []consul.Right) error {
 	which, at := "no token was given for the proxy, but Consul requires one", ""
 	if file := m.proxyTokenSource(); file != "" {
 		which = "the token in " + file + " has insufficient permissions"
@@ -125,7 +125,7 @@ func ProxyBase(existing specfile.ProxyConfig, configured bool) specfile.ProxyCon
 }
 
 // proxySettings builds the proxy configuration, preserving the operator's other settings.
-func (m *maker) proxySettings(context.Context) error {
+func (m *planner) proxySettings(context.Context) error {
 	a, o, c := m.plan.Agent, m.o.Proxy, ProxyBase(m.hadProxy, m.hadProxyAny)
 	c.Fleet, c.Name, c.Local = a.Fleet, m.proxyName(), m.local()
 	switch {
@@ -151,8 +151,8 @@ func (m *maker) proxySettings(context.Context) error {
 	return c.Check()
 }
 
-// proxyFree rejects a name used by another live proxy.
-func (m *maker) proxyFree(ctx context.Context) error {
+// checkProxyNameFree rejects a name used by another live proxy.
+func (m *planner) checkProxyNameFree(ctx context.Context) error {
 	c := m.plan.Proxy
 	e, _, err := m.proxyClient.Get(ctx, fleet.KeysOf(c.Fleet).Proxy(c.Name))
 	if err != nil {
@@ -170,7 +170,7 @@ func (m *maker) proxyFree(ctx context.Context) error {
 
 // proxyRoutes finds the groups that already have routes and warns about the rest. Without a key,
 // nothing else reveals a misspelled name.
-func (m *maker) proxyRoutes(ctx context.Context) error {
+func (m *planner) proxyRoutes(ctx context.Context) error {
 	c := m.plan.Proxy
 	keys, err := m.proxyClient.Keys(ctx, fleet.KeysOf(c.Fleet).Routes())
 	if err != nil {
@@ -192,7 +192,7 @@ func (m *maker) proxyRoutes(ctx context.Context) error {
 	return nil
 }
 
-func (m *maker) proxyFiles() error {
+func (m *planner) proxyFiles() error {
 	want, had := m.plan.Proxy, m.hadProxy
 	if want == nil {
 		return nil
@@ -202,12 +202,12 @@ func (m *maker) proxyFiles() error {
 	}
 	same := func() bool { return m.hadProxyAny && reflect.DeepEqual(had.WithDefaults(), want.WithDefaults()) }
 	if m.o.Force || !same() { // otherwise a drop-in may supply the secrets
-		if err := m.handOverSecrets(&want.Consul, "the proxy", proxyToken); err != nil {
+		if err := m.copyConsulSecrets(&want.Consul, "the proxy", proxyToken); err != nil {
 			return err
 		}
 	}
 	if !same() {
-		if err := m.settings("proxy.toml", specfile.CommentedProxy(*want), m.hadProxyAny, had, *want); err != nil {
+		if err := m.planSettings("proxy.toml", specfile.CommentedProxy(*want), m.hadProxyAny, had, *want); err != nil {
 			return err
 		}
 	}

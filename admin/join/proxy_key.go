@@ -18,7 +18,7 @@ func ProxyKey(fleetKey secret.Key, fleetName string, groups []string) (secret.Ke
 }
 
 // proxyKeyFile plans the proxy key: the one that the operator names, or else one derived from the node's fleet key.
-func (m *maker) proxyKeyFile() error {
+func (m *planner) proxyKeyFile() error {
 	c, path := m.plan.Proxy, filepath.Join(m.o.Etc, ProxyKeyName)
 	if m.o.Proxy.KeyFile != "" {
 		return m.givenProxyKey(path)
@@ -34,7 +34,7 @@ func (m *maker) proxyKeyFile() error {
 		m.plan.Notes = append(m.plan.Notes, "the proxy has no key, which it needs for groups with named users or TLS. "+
 			"Create one with `redfleet key proxy FILE`, and run join again with --proxy-key FILE")
 		return nil
-	case !found, opensGroups(installed, c.Groups) == nil && slices.Contains(installed.Origins(), fleetKey.Newest()):
+	case !found, checkDecryptsGroups(installed, c.Groups) == nil && slices.Contains(installed.Origins(), fleetKey.Newest()):
 		return nil
 	case !missing && !m.o.Force:
 		m.plan.Notes = append(m.plan.Notes, path+" does not match the fleet key or the proxy's groups; --force replaces it")
@@ -49,7 +49,7 @@ func (m *maker) proxyKeyFile() error {
 
 // fleetKey returns the fleet key that this node joins with or joined with. A key that is encrypted or stored in Vault
 // is not used, because the proxy key derived from it would be stored as plaintext.
-func (m *maker) fleetKey() (key secret.Key, found bool) {
+func (m *planner) fleetKey() (key secret.Key, found bool) {
 	if key = m.key; m.plan.Alone {
 		var err error
 		if key, err = secret.LoadKey(filepath.Join(m.o.Etc, "fleet.key")); err != nil || !m.hadAny {
@@ -59,7 +59,7 @@ func (m *maker) fleetKey() (key secret.Key, found bool) {
 	return key, key.Machine() == "" && (key.Fleet() == "" || key.Fleet() == m.plan.Proxy.Fleet)
 }
 
-func (m *maker) givenProxyKey(path string) error {
+func (m *planner) givenProxyKey(path string) error {
 	c, given := m.plan.Proxy, m.o.Proxy.KeyFile
 	key, err := secret.LoadKey(given)
 	switch {
@@ -73,13 +73,13 @@ func (m *maker) givenProxyKey(path string) error {
 	case key.Fleet() != "" && key.Fleet() != c.Fleet:
 		return fmt.Errorf("--proxy-key: %s belongs to fleet %q, not to %q", given, key.Fleet(), c.Fleet)
 	}
-	if err := opensGroups(key, c.Groups); err != nil {
+	if err := checkDecryptsGroups(key, c.Groups); err != nil {
 		return fmt.Errorf("--proxy-key %s: %w", given, err)
 	}
 	return m.installProxyKey(path, key)
 }
 
-func opensGroups(key secret.Key, groups []string) error {
+func checkDecryptsGroups(key secret.Key, groups []string) error {
 	for _, group := range groups {
 		if _, err := key.ForProxy(group); err != nil {
 			return err
@@ -88,12 +88,12 @@ func opensGroups(key secret.Key, groups []string) error {
 	return nil
 }
 
-func (m *maker) installProxyKey(path string, key secret.Key) error {
+func (m *planner) installProxyKey(path string, key secret.Key) error {
 	if c := m.plan.Proxy; c.WithDefaults().KeyFile != path {
 		c.KeyFile = path
 	}
 	if installed, err := secret.LoadKey(path); err == nil && slices.Equal(installed.Recipients(), key.Recipients()) {
 		return nil
 	}
-	return m.want(path, key.FileContent(), 0o600, "it contains another key")
+	return m.requireFile(path, key.FileContent(), 0o600, "it contains another key")
 }

@@ -15,13 +15,13 @@ import (
 // ErrTaken is returned if another host uses the node name (hazard M4).
 var ErrTaken = errors.New("the node name is taken")
 
-// rights checks that the tokens have the daemons' permissions, without exercising them.
-func (m *maker) rights(ctx context.Context) error {
+// checkPermissions checks that the tokens have the daemons' permissions, without exercising them.
+func (m *planner) checkPermissions(ctx context.Context) error {
 	self, err := m.client.Self(ctx)
 	var denied *consul.DeniedError
 	switch {
 	case errors.As(err, &denied):
-		return m.lacks(policy.RoleAgent, m.tokenSource(), denied.Rights)
+		return m.permissionError(policy.RoleAgent, m.tokenSource(), denied.Rights)
 	case err != nil:
 		return err
 	}
@@ -35,12 +35,12 @@ func (m *maker) rights(ctx context.Context) error {
 		return err
 	}
 	if len(missing) > 0 {
-		return m.lacks(policy.RoleAgent, m.tokenSource(), missing)
+		return m.permissionError(policy.RoleAgent, m.tokenSource(), missing)
 	}
-	return m.coordinatorRights(ctx, node)
+	return m.checkCoordinatorPermissions(ctx, node)
 }
 
-func (m *maker) coordinatorRights(ctx context.Context, node policy.Node) error {
+func (m *planner) checkCoordinatorPermissions(ctx context.Context, node policy.Node) error {
 	if m.plan.Coordinator == nil {
 		return nil
 	}
@@ -67,13 +67,13 @@ func (m *maker) coordinatorRights(ctx context.Context, node policy.Node) error {
 		}
 	}
 	if len(missing) > 0 {
-		return m.lacks(policy.RoleCoordinator, source, missing)
+		return m.permissionError(policy.RoleCoordinator, source, missing)
 	}
 	return nil
 }
 
-// lacks returns an error naming the missing permissions and the correct token.
-func (m *maker) lacks(role, file string, missing []consul.Right) error {
+// permissionError returns an error naming the missing permissions and the correct token.
+func (m *planner) permissionError(role, file string, missing []consul.Right) error {
 	title := role
 	if role == policy.RoleAgent {
 		title = policy.Agent(m.plan.Agent.Fleet, policy.Node{Name: m.plan.Agent.Node}).Title()
@@ -103,8 +103,8 @@ func (e *TokenError) Error() string { return e.Which + ": " + e.DeniedError.Erro
 // Unwrap returns the DeniedError.
 func (e *TokenError) Unwrap() error { return e.DeniedError }
 
-// free rejects a name used by another live agent.
-func (m *maker) free(ctx context.Context) error {
+// checkNameFree rejects a name used by another live agent.
+func (m *planner) checkNameFree(ctx context.Context) error {
 	a := m.plan.Agent
 	key := fleet.KeysOf(a.Fleet).Report(a.Node)
 	entry, found, err := m.client.Get(ctx, key)
@@ -128,8 +128,8 @@ func (m *maker) free(ctx context.Context) error {
 	return nil
 }
 
-// keyFits rejects a key that cannot decrypt the fleet's secrets.
-func (m *maker) keyFits(ctx context.Context) error {
+// checkKey rejects a key that cannot decrypt the fleet's secrets.
+func (m *planner) checkKey(ctx context.Context) error {
 	keys := fleet.KeysOf(m.plan.Agent.Fleet)
 	entry, found, err := m.client.Get(ctx, keys.Control())
 	if err != nil || !found || len(entry.Value) == 0 {

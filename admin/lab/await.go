@@ -14,12 +14,12 @@ import (
 	"github.com/redfleet/redfleet/internal/ha/fleetstatus"
 )
 
-// lookAgain is the poll interval while only Consul services are pending. A blocking query per
+// pollInterval is the poll interval while only Consul services are pending. A blocking query per
 // service would be no faster.
-const lookAgain = 5 * time.Millisecond
+const pollInterval = 5 * time.Millisecond
 
-// tellAgain is the interval between progress messages for an unchanged state.
-const tellAgain = 2 * time.Second
+// progressInterval is the interval between progress messages for an unchanged state.
+const progressInterval = 2 * time.Second
 
 // await watches the records and returns the fleet's state once it is verified and the given proxies
 // are ready.
@@ -39,35 +39,35 @@ func (l *Lab) await(ctx context.Context, client *consul.Client, proxies []Proxy)
 	}()
 	defer func() { stop(); <-ended }()
 
-	wait := &waiting{lab: l, client: client, proxies: proxies}
+	wait := &waiter{lab: l, client: client, proxies: proxies}
 	for {
 		var again <-chan time.Time
 		if wait.onServices {
-			again = time.After(lookAgain)
+			again = time.After(pollInterval)
 		}
 		select {
 		case <-ctx.Done():
-			return fleet.World{}, wait.missing(ctx.Err())
+			return fleet.World{}, wait.timeoutError(ctx.Err())
 		case name := <-l.units.Exits():
-			return fleet.World{}, l.died(ctx, name)
+			return fleet.World{}, l.exitError(ctx, name)
 		case wait.entries = <-changes:
 		case <-again:
 		}
-		if w, done := wait.look(ctx); done {
+		if w, done := wait.check(ctx); done {
 			return w, nil
 		}
 	}
 }
 
-// waiting holds the state of await.
-type waiting struct {
-	lab     *Lab
-	client  *consul.Client
-	entries []consul.Entry
-	told    fleet.GroupState
-	toldAt  time.Time
-	group   fleet.Assessment
-	verdict fleetstatus.Verdict
+// waiter holds the state of await.
+type waiter struct {
+	lab        *Lab
+	client     *consul.Client
+	entries    []consul.Entry
+	reported   fleet.GroupState
+	reportedAt time.Time
+	group      fleet.Assessment
+	status     fleetstatus.Verdict
 	// proxies must be ready. silent names a proxy that is not.
 	proxies []Proxy
 	silent  string
@@ -75,10 +75,10 @@ type waiting struct {
 	onServices bool
 }
 
-// look verifies the records and, if they pass, the Consul services.
-func (s *waiting) look(ctx context.Context) (fleet.World, bool) {
+// check verifies the records and, if they pass, the Consul services.
+func (s *waiter) check(ctx context.Context) (fleet.World, bool) {
 	w := records.WorldOf(Fleet, s.entries, time.Now())
-	s.onServices = s.judge(w)
+	s.onServices = s.verify(w)
 	if !s.onServices {
 		return w, false
 	}
@@ -87,12 +87,12 @@ func (s *waiting) look(ctx context.Context) (fleet.World, bool) {
 		return w, false
 	}
 	w.Services = services
-	return w, s.judge(w)
+	return w, s.verify(w)
 }
 
-func (s *waiting) judge(w fleet.World) bool {
+func (s *waiter) verify(w fleet.World) bool {
 	groups := s.lab.Assess(w)
-	s.verdict = fleetstatus.New(w, groups)
+	s.status = fleetstatus.New(w, groups)
 	serving := len(groups) > 0
 	s.silent = ""
 	for _, g := range groups {
@@ -104,26 +104,26 @@ func (s *waiting) judge(w fleet.World) bool {
 		}
 		s.group = g
 		serving = serving && (g.State == fleet.GroupServing || g.State == fleet.GroupStandby)
-		s.tell(g)
+		s.report(g)
 	}
-	return serving && s.verdict.OK && s.silent == ""
+	return serving && s.status.OK && s.silent == ""
 }
 
-// tell reports state changes, and periodically the reason for an unchanged state.
-func (s *waiting) tell(g fleet.Assessment) {
+// report reports state changes, and periodically the reason for an unchanged state.
+func (s *waiter) report(g fleet.Assessment) {
 	switch {
-	case g.State != s.told:
+	case g.State != s.reported:
 		s.lab.progress("%s", g.State)
-	case time.Since(s.toldAt) > tellAgain:
+	case time.Since(s.reportedAt) > progressInterval:
 		s.lab.progress("%s: %s", g.State, g.Reason)
 	default:
 		return
 	}
-	s.told, s.toldAt = g.State, time.Now()
+	s.reported, s.reportedAt = g.State, time.Now()
 }
 
-// missing turns a timeout into an error that lists what is still pending.
-func (s *waiting) missing(cause error) error {
+// timeoutError turns a timeout into an error that lists what is still pending.
+func (s *waiter) timeoutError(cause error) error {
 	if !errors.Is(cause, context.DeadlineExceeded) {
 		return cause
 	}
@@ -131,7 +131,7 @@ func (s *waiting) missing(cause error) error {
 	if s.group.State == "" {
 		lines = []string{"no status for group " + Group + " yet"}
 	}
-	for _, c := range s.verdict.Failed() {
+	for _, c := range s.status.Failed() {
 		lines = append(lines, fmt.Sprintf("  %s: %s; expected: %s", c.Name, c.Seen, c.Want))
 	}
 	if s.silent != "" {

@@ -51,9 +51,9 @@ func (l *Lab) writeRecords(ctx context.Context, client *consul.Client) error {
 	return nil
 }
 
-// lasting reports whether a record should be saved. Reports and the lease belong to running
+// isPersistent reports whether a record should be saved. Reports and the lease belong to running
 // processes.
-func lasting(key string) bool {
+func isPersistent(key string) bool {
 	keys := fleet.KeysOf(Fleet)
 	return key != keys.Lease() && !strings.HasPrefix(key, keys.Reports()) && !strings.HasPrefix(key, keys.Proxies())
 }
@@ -69,7 +69,7 @@ func (l *Lab) saveRecords(ctx context.Context, client *consul.Client) error {
 	}
 	keep := map[string][]byte{}
 	for _, e := range entries {
-		if lasting(e.Key) {
+		if isPersistent(e.Key) {
 			keep[e.Key] = e.Value
 		}
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// patience is how long a process may take to exit before it is killed.
-const patience = 5 * time.Second
+// stopTimeout is how long a process may take to exit before it is killed.
+const stopTimeout = 5 * time.Second
 
-// lastLook exceeds an idle agent's poll interval. Until its agent sees that a server is empty, the
+// agentCatchUp exceeds an idle agent's poll interval. Until its agent sees that a server is empty, the
 // server counts as having data and would not follow an empty master.
-const lastLook = 1500 * time.Millisecond
+const agentCatchUp = 1500 * time.Millisecond
 
 // Down stops the lab. Daemons stop first, so that they restart nothing; then sentinels, so that no
 // failover occurs; then Redis and devconsul.
@@ -33,7 +33,7 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 	}
 	defer client.Close()
 	if keepData {
-		if ctxtime.Sleep(ctx, lastLook) != nil {
+		if ctxtime.Sleep(ctx, agentCatchUp) != nil {
 			return ctx.Err()
 		}
 		if err := l.saveIfUp(ctx, client); err != nil {
@@ -41,12 +41,12 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 		}
 	}
 	l.progress("stopping agents and coordinators")
-	if err := l.endDaemons(ctx); err != nil {
+	if err := l.stopDaemons(ctx); err != nil {
 		return err
 	}
 	l.progress("stopping sentinels and servers")
 	for _, kind := range []Part{PartSentinel, PartRedis} {
-		if err := l.endInstances(ctx, kind); err != nil {
+		if err := l.stopInstances(ctx, kind); err != nil {
 			return err
 		}
 	}
@@ -55,7 +55,7 @@ func (l *Lab) Down(ctx context.Context, keepData bool) error {
 			return fmt.Errorf("all processes were stopped, but the lab's records in Consul at %s could not be removed: %w", l.Plan.Consul, err)
 		}
 	}
-	if err := end(ctx, l.units, standInUnit); err != nil {
+	if err := stopUnit(ctx, l.units, devconsulUnit); err != nil {
 		return err
 	}
 	if keepData {
@@ -69,25 +69,25 @@ func (l *Lab) saveIfUp(ctx context.Context, client *consul.Client) error {
 	if l.Plan.Consul != "" {
 		return nil
 	}
-	p, err := look(ctx, l.units, "", standInUnit)
+	p, err := processStatus(ctx, l.units, "", devconsulUnit)
 	if err != nil || p.State != fleet.UnitActive {
 		return err
 	}
 	return l.saveRecords(ctx, client)
 }
 
-func (l *Lab) endDaemons(ctx context.Context) error {
+func (l *Lab) stopDaemons(ctx context.Context) error {
 	var g errgroup.Group
 	for i := range l.Plan.nodes() {
 		for _, u := range l.daemons(i) {
-			g.Go(func() error { return end(ctx, l.units, u.Name) })
+			g.Go(func() error { return stopUnit(ctx, l.units, u.Name) })
 		}
 	}
 	return g.Wait()
 }
 
-// endInstances stops one kind of instance on all nodes.
-func (l *Lab) endInstances(ctx context.Context, kind Part) error {
+// stopInstances stops one kind of instance on all nodes.
+func (l *Lab) stopInstances(ctx context.Context, kind Part) error {
 	var g errgroup.Group
 	for _, node := range l.Plan.nodes() {
 		g.Go(func() error {
@@ -104,7 +104,7 @@ func (l *Lab) endInstances(ctx context.Context, kind Part) error {
 				if part(name) != kind {
 					continue
 				}
-				if err := end(ctx, own, name); err != nil {
+				if err := stopUnit(ctx, own, name); err != nil {
 					return err
 				}
 			}

@@ -127,7 +127,7 @@ func (l *Lab) specFile() any {
 	if full.UsesTLS() {
 		group["tls"] = string(full.TLS)
 	}
-	if l.Plan.votes() {
+	if l.Plan.hasSentinels() {
 		group["sentinel"] = map[string]any{"nodes": full.Sentinel.Nodes, "down_after": full.Sentinel.DownAfter.Std().String()}
 	}
 	if full.Topology == fleet.Cluster {

@@ -90,7 +90,7 @@ func Open(o Options) (*Lab, error) {
 func openOrCreate(o Options, asked Plan) (*Lab, error) {
 	l, err := Open(o)
 	if err == nil {
-		plan, err := asked.over(l.Plan)
+		plan, err := asked.mergeInto(l.Plan)
 		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
@@ -107,14 +107,14 @@ func openOrCreate(o Options, asked Plan) (*Lab, error) {
 	if err := l.Plan.validate(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(redisconf.CheckFolder(o.Dir), emptyFolder(o.Dir)); err != nil {
+	if err := errors.Join(redisconf.CheckDir(o.Dir), checkEmptyDir(o.Dir)); err != nil {
 		return nil, err
 	}
 	return l, nil
 }
 
-// emptyFolder fails if dir exists and is not empty.
-func emptyFolder(dir string) error {
+// checkEmptyDir fails if dir exists and is not empty.
+func checkEmptyDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
 		return nil

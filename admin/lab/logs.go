@@ -8,8 +8,8 @@ import (
 
 // logOf returns the log path of a daemon.
 func (l *Lab) logOf(name fleet.InstanceID) string {
-	if name == standInUnit {
-		return l.standIn().Log
+	if name == devconsulUnit {
+		return l.devconsul().Log
 	}
 	for i := range l.Plan.nodes() {
 		for _, u := range l.daemons(i) {

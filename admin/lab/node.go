@@ -41,7 +41,7 @@ func (l *Lab) Kill(ctx context.Context, node string, only Part) ([]Process, erro
 			continue
 		}
 		killed = append(killed, p)
-		g.Go(func() error { return l.keeper(p, own).Kill(ctx, p.Name) })
+		g.Go(func() error { return l.supervisorOf(p, own).Kill(ctx, p.Name) })
 	}
 	if !there {
 		return nil, fmt.Errorf("%s has no %s", node, only)
@@ -49,8 +49,8 @@ func (l *Lab) Kill(ctx context.Context, node string, only Part) ([]Process, erro
 	return killed, g.Wait()
 }
 
-// keeper returns the supervisor of p: the lab's for daemons, the agent's for instances.
-func (l *Lab) keeper(p Process, own *process.Supervisor) *process.Supervisor {
+// supervisorOf returns the supervisor of p: the lab's for daemons, the agent's for instances.
+func (l *Lab) supervisorOf(p Process, own *process.Supervisor) *process.Supervisor {
 	if p.Part == PartRedis || p.Part == PartSentinel {
 		return own
 	}
@@ -66,7 +66,7 @@ func (l *Lab) Start(ctx context.Context, node string) ([]Process, error) {
 	}
 	var started []Process
 	for _, u := range l.daemons(i) {
-		before, err := look(ctx, l.units, node, u.Name)
+		before, err := processStatus(ctx, l.units, node, u.Name)
 		if err != nil {
 			return started, err
 		}
@@ -81,7 +81,7 @@ func (l *Lab) Start(ctx context.Context, node string) ([]Process, error) {
 		if err := l.units.Start(ctx, u); err != nil {
 			return started, err
 		}
-		after, err := look(ctx, l.units, node, u.Name)
+		after, err := processStatus(ctx, l.units, node, u.Name)
 		if err != nil {
 			return started, err
 		}
@@ -90,9 +90,9 @@ func (l *Lab) Start(ctx context.Context, node string) ([]Process, error) {
 	return started, nil
 }
 
-// end stops a unit, killing it if it does not exit in time.
-func end(ctx context.Context, s *process.Supervisor, name fleet.InstanceID) error {
-	asking, cancel := context.WithTimeout(ctx, patience)
+// stopUnit stops a unit, killing it if it does not exit in time.
+func stopUnit(ctx context.Context, s *process.Supervisor, name fleet.InstanceID) error {
+	asking, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	err := s.Stop(asking, name)
 	if errors.Is(err, process.ErrStillRunning) && ctx.Err() == nil {

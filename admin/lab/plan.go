@@ -20,10 +20,10 @@ const (
 	Fleet = "lab"
 	Group = "main"
 
-	redisPort    = 6379
-	sentinelPort = 26379
-	httpPort     = 6480
-	standInPort  = 8500
+	redisPort     = 6379
+	sentinelPort  = 26379
+	httpPort      = 6480
+	devconsulPort = 8500
 
 	// maxNodes keeps the addresses within .11 to .110 of the lab's network.
 	maxNodes = 100
@@ -65,15 +65,15 @@ func (p Plan) withDefaults() Plan {
 	p.Topology = cmp.Or(p.Topology, fleet.Sentinel)
 	p.Net = cmp.Or(p.Net, "127.0.0")
 	p.DownAfter = cmp.Or(p.DownAfter, fleet.Duration(5*time.Second))
-	if p.votes() {
+	if p.hasSentinels() {
 		p.Sentinels = cmp.Or(p.Sentinels, min(3, p.Nodes))
 	}
 	return p
 }
 
-// over merges p into an existing lab's plan. It can replace the engine binary and add proxies;
+// mergeInto merges p into an existing lab's plan. It can replace the engine binary and add proxies;
 // other differences are errors.
-func (p Plan) over(kept Plan) (Plan, error) {
+func (p Plan) mergeInto(kept Plan) (Plan, error) {
 	var differs []string
 	note := func(name string, asked, has any, zero bool) {
 		if !zero && asked != has {
@@ -112,9 +112,9 @@ func (p Plan) validate() error {
 			hint = fmt.Sprintf("; did you mean %q?", near)
 		}
 		return fmt.Errorf("unknown --topology %q; valid values are %s%s", p.Topology, strings.Join(fleet.Topologies(), ", "), hint)
-	case !p.votes() && p.Sentinels != 0:
+	case !p.hasSentinels() && p.Sentinels != 0:
 		return fmt.Errorf("--sentinels %d: topology %s has no sentinels; omit the flag, or use --topology sentinel", p.Sentinels, p.Topology)
-	case p.votes() && (p.Sentinels < 1 || p.Sentinels > p.Nodes):
+	case p.hasSentinels() && (p.Sentinels < 1 || p.Sentinels > p.Nodes):
 		return fmt.Errorf("--sentinels %d: each sentinel needs its own node; use 1 to %d", p.Sentinels, p.Nodes)
 	case p.Coordinators < 1 || p.Coordinators > p.Nodes:
 		return fmt.Errorf("--coordinators %d: each coordinator needs its own node; use 1 to %d", p.Coordinators, p.Nodes)
@@ -142,8 +142,8 @@ func (p Plan) perNode() int {
 	return max(1, p.Instances)
 }
 
-// votes reports whether the group has sentinels.
-func (p Plan) votes() bool { return topology.Has(p.Topology, fleet.KindSentinel) }
+// hasSentinels reports whether the group has sentinels.
+func (p Plan) hasSentinels() bool { return topology.Has(p.Topology, fleet.KindSentinel) }
 
 // nodes returns n1, n2 and so on.
 func (p Plan) nodes() []string { return names(p.Nodes) }
@@ -164,10 +164,10 @@ func isLoopbackNet(s string) bool {
 // address returns the address of the node at zero-based index i.
 func (p Plan) address(i int) string { return fmt.Sprintf("%s.%d", p.Net, 11+i) }
 
-// standInAddr returns devconsul's listen address.
-func (p Plan) standInAddr() string { return fmt.Sprintf("%s.10:%d", p.Net, standInPort) }
+// devconsulAddr returns devconsul's listen address.
+func (p Plan) devconsulAddr() string { return fmt.Sprintf("%s.10:%d", p.Net, devconsulPort) }
 
-func (p Plan) consulAddr() string { return cmp.Or(p.Consul, p.standInAddr()) }
+func (p Plan) consulAddr() string { return cmp.Or(p.Consul, p.devconsulAddr()) }
 
 func (p Plan) spec() fleet.Spec {
 	g := fleet.GroupSpec{
@@ -177,7 +177,7 @@ func (p Plan) spec() fleet.Spec {
 	if p.Secure {
 		g.TLS = fleet.TLSOn
 	}
-	if p.votes() {
+	if p.hasSentinels() {
 		g.Sentinel = fleet.SentinelSpec{Nodes: names(p.Sentinels), Port: sentinelPort, DownAfter: p.DownAfter}
 	}
 	if p.Topology == fleet.Cluster {

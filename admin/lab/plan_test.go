@@ -67,18 +67,18 @@ func TestPlanValidate(t *testing.T) {
 
 func TestPlanOver(t *testing.T) {
 	kept := Plan{Nodes: 5}.withDefaults()
-	got, err := Plan{Nodes: 5, Net: "127.0.0", RedisServer: "/opt/redis-server", Proxy: true}.over(kept)
+	got, err := Plan{Nodes: 5, Net: "127.0.0", RedisServer: "/opt/redis-server", Proxy: true}.mergeInto(kept)
 	if err != nil {
 		t.Fatal(err)
 	}
 	kept.RedisServer, kept.Proxy = "/opt/redis-server", true
-	if again, _ := (Plan{}).over(got); len(again.Proxies()) != 3 {
+	if again, _ := (Plan{}).mergeInto(got); len(again.Proxies()) != 3 {
 		t.Errorf("a lab of five nodes has the proxies %v at its next start", again.Proxies())
 	}
 	if diff := cmp.Diff(kept, got); diff != "" {
 		t.Error(diff)
 	}
-	_, err = Plan{Nodes: 3, Topology: fleet.Replication}.over(kept)
+	_, err = Plan{Nodes: 3, Topology: fleet.Replication}.mergeInto(kept)
 	if err == nil {
 		t.Fatal("a lab of five nodes became one of three")
 	}

@@ -20,7 +20,7 @@ func (l *Lab) listeners() map[netip.AddrPort]string {
 		out[netip.MustParseAddrPort(fmt.Sprintf("%s:%d", host, port))] = who
 	}
 	if l.Plan.Consul == "" {
-		out[netip.MustParseAddrPort(l.Plan.standInAddr())] = "the Consul substitute"
+		out[netip.MustParseAddrPort(l.Plan.devconsulAddr())] = "the Consul substitute"
 	}
 	g := l.Plan.spec().Groups[0]
 	for i, node := range l.Plan.nodes() {

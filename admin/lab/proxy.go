@@ -15,8 +15,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// mostProxies limits the number of proxies in a lab.
-const mostProxies = 3
+// maxProxies limits the number of proxies in a lab.
+const maxProxies = 3
 
 // Proxy holds the addresses of a lab proxy.
 type Proxy struct {
@@ -39,7 +39,7 @@ func (p Plan) proxies() int {
 	if !p.Proxy {
 		return 0
 	}
-	return min(p.Nodes, mostProxies)
+	return min(p.Nodes, maxProxies)
 }
 
 // writeProxyFiles writes a proxy's settings and key as `redfleet join --proxy` does, preserving
@@ -85,8 +85,8 @@ func (l *Lab) awaitProxies(ctx context.Context, w fleet.World) error {
 				return fmt.Errorf("%w within --timeout and is still running: the proxy on %s is not responding to PING: %w\nits log is %s",
 					ErrNotVerified, p.Name, err, l.logOf(proxyUnit(p.Name)))
 			case name := <-l.units.Exits():
-				return l.died(ctx, name)
-			case <-time.After(lookAgain):
+				return l.exitError(ctx, name)
+			case <-time.After(pollInterval):
 			}
 			if next := redis.Probe(ctx, p.Address, ""); ctx.Err() == nil {
 				err = next

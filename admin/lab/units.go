@@ -13,16 +13,16 @@ import (
 )
 
 // Unit names, as recorded in the lab's run directory.
-const standInUnit fleet.InstanceID = "devconsul"
+const devconsulUnit fleet.InstanceID = "devconsul"
 
 func agentUnit(node string) fleet.InstanceID       { return fleet.InstanceID("agent-" + node) }
 func coordinatorUnit(node string) fleet.InstanceID { return fleet.InstanceID("coordinator-" + node) }
 func proxyUnit(node string) fleet.InstanceID       { return fleet.InstanceID("proxy-" + node) }
 
-// standIn returns the devconsul unit.
-func (l *Lab) standIn() fleet.Unit {
+// devconsul returns the devconsul unit.
+func (l *Lab) devconsul() fleet.Unit {
 	return fleet.Unit{
-		Name: standInUnit, Argv: []string{l.Program, "devconsul", "--listen", l.Plan.standInAddr()},
+		Name: devconsulUnit, Argv: []string{l.Program, "devconsul", "--listen", l.Plan.devconsulAddr()},
 		Dir: l.Dir, Log: l.path("log", "devconsul.log"),
 	}
 }
@@ -103,7 +103,7 @@ type Process struct {
 func (l *Lab) Processes(ctx context.Context) ([]Process, error) {
 	var out []Process
 	if l.Plan.Consul == "" {
-		p, err := look(ctx, l.units, "", standInUnit)
+		p, err := processStatus(ctx, l.units, "", devconsulUnit)
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func (l *Lab) processesOn(ctx context.Context, node string) ([]Process, error) {
 	}
 	var out []Process
 	for _, u := range l.daemons(i) {
-		p, err := look(ctx, l.units, node, u.Name)
+		p, err := processStatus(ctx, l.units, node, u.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +142,7 @@ func (l *Lab) processesOn(ctx context.Context, node string) ([]Process, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		p, err := look(ctx, own, node, name)
+		p, err := processStatus(ctx, own, node, name)
 		if err != nil {
 			return nil, err
 		}
@@ -151,7 +151,7 @@ func (l *Lab) processesOn(ctx context.Context, node string) ([]Process, error) {
 	return out, nil
 }
 
-func look(ctx context.Context, s *process.Supervisor, node string, name fleet.InstanceID) (Process, error) {
+func processStatus(ctx context.Context, s *process.Supervisor, node string, name fleet.InstanceID) (Process, error) {
 	st, err := s.Status(ctx, name)
 	if err != nil {
 		return Process{}, err

@@ -134,7 +134,7 @@ func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, e
 	var missing []fleet.Unit
 	for i := range l.Plan.nodes() {
 		for _, u := range l.daemons(i) {
-			p, err := look(ctx, l.units, "", u.Name)
+			p, err := processStatus(ctx, l.units, "", u.Name)
 			if err != nil {
 				return time.Time{}, err
 			}
@@ -144,7 +144,7 @@ func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, e
 		}
 	}
 	began := time.Now()
-	freshConsul, err := l.startStandIn(ctx)
+	freshConsul, err := l.startDevconsul(ctx)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -162,39 +162,39 @@ func (l *Lab) startAll(ctx context.Context, client *consul.Client) (time.Time, e
 	return began, g.Wait()
 }
 
-// startStandIn starts devconsul if needed and waits until it listens.
-func (l *Lab) startStandIn(ctx context.Context) (fresh bool, err error) {
+// startDevconsul starts devconsul if needed and waits until it listens.
+func (l *Lab) startDevconsul(ctx context.Context) (fresh bool, err error) {
 	if l.Plan.Consul != "" {
 		return false, nil
 	}
-	p, err := look(ctx, l.units, "", standInUnit)
+	p, err := processStatus(ctx, l.units, "", devconsulUnit)
 	if err != nil || p.State == fleet.UnitActive {
 		return false, err
 	}
-	if err := l.units.Start(ctx, l.standIn()); err != nil {
+	if err := l.units.Start(ctx, l.devconsul()); err != nil {
 		return false, err
 	}
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	var dialer net.Dialer
 	for {
-		conn, err := dialer.DialContext(ctx, "tcp", l.Plan.standInAddr())
+		conn, err := dialer.DialContext(ctx, "tcp", l.Plan.devconsulAddr())
 		if err == nil {
 			return true, conn.Close()
 		}
 		select {
 		case <-tick.C:
 		case name := <-l.units.Exits():
-			return false, l.died(ctx, name)
+			return false, l.exitError(ctx, name)
 		case <-ctx.Done():
-			return false, fmt.Errorf("the Consul substitute is not responding at %s: %w", l.Plan.standInAddr(), ctx.Err())
+			return false, fmt.Errorf("the Consul substitute is not responding at %s: %w", l.Plan.devconsulAddr(), ctx.Err())
 		}
 	}
 }
 
-// died returns an error with the log tail of a daemon that exited. Logs contain no passwords
+// exitError returns an error with the log tail of a daemon that exited. Logs contain no passwords
 // (promise secrets-stay-secret).
-func (l *Lab) died(ctx context.Context, name fleet.InstanceID) error {
+func (l *Lab) exitError(ctx context.Context, name fleet.InstanceID) error {
 	st, err := l.units.Status(ctx, name)
 	if err != nil {
 		return err

@@ -53,18 +53,18 @@ func (p Plan) Grant(ctx context.Context, c ACL, policies []policy.Policy) ([]Gra
 
 // Make creates the policy and its token as needed, and writes the token to g.File.
 func (g *Grant) Make(ctx context.Context, c ACL) error {
-	if err := g.policy(ctx, c); err != nil {
+	if err := g.createPolicy(ctx, c); err != nil {
 		return err
 	}
 	if g.Person != "" {
-		return g.personal(ctx, c)
+		return g.createPersonalToken(ctx, c)
 	}
-	return g.token(ctx, c)
+	return g.createToken(ctx, c)
 }
 
-// personal creates a personal token. It creates the file first to avoid orphaning a token that
+// createPersonalToken creates a personal token. It creates the file first to avoid orphaning a token that
 // cannot be saved.
-func (g *Grant) personal(ctx context.Context, c ACL) error {
+func (g *Grant) createPersonalToken(ctx context.Context, c ACL) error {
 	f, err := os.OpenFile(g.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("no token was created: cannot create a new file for it: %w", err)
@@ -80,7 +80,7 @@ func (g *Grant) personal(ctx context.Context, c ACL) error {
 	return nil
 }
 
-func (g *Grant) policy(ctx context.Context, c ACL) error {
+func (g *Grant) createPolicy(ctx context.Context, c ACL) error {
 	there, found, err := c.ReadPolicy(ctx, g.Policy.Name())
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (g *Grant) policy(ctx context.Context, c ACL) error {
 	return c.CreatePolicy(ctx, consul.Policy{Name: g.Policy.Name(), Description: g.Policy.Description(), Rules: g.Policy.HCL()})
 }
 
-func (g *Grant) token(ctx context.Context, c ACL) error {
+func (g *Grant) createToken(ctx context.Context, c ACL) error {
 	token, found, err := c.FindToken(ctx, g.Policy.Name())
 	if err != nil {
 		return err

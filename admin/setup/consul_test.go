@@ -18,7 +18,7 @@ func (readOnlyACL) FindToken(context.Context, string) (consul.Token, bool, error
 
 func TestHiddenSecretIsNotWritten(t *testing.T) {
 	g := Grant{File: filepath.Join(t.TempDir(), "token")}
-	err := g.token(t.Context(), readOnlyACL{})
+	err := g.createToken(t.Context(), readOnlyACL{})
 	if _, statErr := os.Stat(g.File); err == nil || statErr == nil {
 		t.Errorf("got error %v and stat error %v, want a refusal and no file", err, statErr)
 	}

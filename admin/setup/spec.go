@@ -26,8 +26,8 @@ func (p Plan) specText() (string, error) {
 	var b strings.Builder
 	err = t.Execute(&b, map[string]any{
 		"Fleet": p.Fleet, "Group": groupName, "Topology": p.Topology, "Engine": p.Engine,
-		"Nodes": list(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
-		"SentinelNodes": list(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards,
+		"Nodes": tomlArray(spec.Nodes), "First": p.Nodes[0].Name, "Sentinel": topology.Has(p.Topology, fleet.KindSentinel),
+		"SentinelNodes": tomlArray(spec.Sentinel.Nodes), "Quorum": spec.Sentinel.Quorum, "Shards": spec.Shards,
 	})
 	if err != nil {
 		return "", fmt.Errorf("generating fleet.toml: %w", err)
@@ -35,5 +35,5 @@ func (p Plan) specText() (string, error) {
 	return b.String(), nil
 }
 
-// list formats names as a TOML array. It does not escape them.
-func list(names []string) string { return `["` + strings.Join(names, `", "`) + `"]` }
+// tomlArray formats names as a TOML array. It does not escape them.
+func tomlArray(names []string) string { return `["` + strings.Join(names, `", "`) + `"]` }

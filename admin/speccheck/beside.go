@@ -33,7 +33,7 @@ func (r *Result) Beside(now fleet.World) {
 	}
 	for _, g := range r.Spec.Groups {
 		if asked := r.versions[g.EngineSpec().String()]; asked != "" && len(g.Config) > 0 {
-			r.others(g, asked, now.Reports)
+			r.noteOtherVersions(g, asked, now.Reports)
 		}
 	}
 }
@@ -52,8 +52,8 @@ func (r *Result) runs(now fleet.Spec) {
 	})
 }
 
-// others adds an Unchecked entry if a node's engine version differs from asked.
-func (r *Result) others(g fleet.GroupSpec, asked string, reports map[string]fleet.ReportRecord) {
+// noteOtherVersions adds an Unchecked entry if a node's engine version differs from asked.
+func (r *Result) noteOtherVersions(g fleet.GroupSpec, asked string, reports map[string]fleet.ReportRecord) {
 	for _, node := range g.Nodes {
 		report := reports[node].Report
 		if has, _ := report.Engine(g.EngineSpec()); has != "" && has != asked {

@@ -36,15 +36,15 @@ const (
 	clientSize = 100
 )
 
-// room detects a maxmemory that leaves no space for data, so that the server would evict every key
+// checkFreeMemory detects a maxmemory that leaves no space for data, so that the server would evict every key
 // and reject every write.
-func (e *Engines) room(ctx context.Context, g fleet.GroupSpec, v engine.Verdict) ([]finding, error) {
+func (e *Engines) checkFreeMemory(ctx context.Context, g fleet.GroupSpec, v engine.Verdict) ([]finding, error) {
 	limit, _ := sizeOf(g.Config, "maxmemory")
 	databases, _ := sizeOf(g.Config, "databases")
 	clients, _ := sizeOf(g.Config, "maxclients")
 	own := ownMemory(g)
 	ample := own + emptySize + databases*databaseSize + clients*clientSize
-	if limit == 0 || limit >= ample || v.Refused(written(g.Config, "maxmemory")) {
+	if limit == 0 || limit >= ample || v.Refused(writtenName(g.Config, "maxmemory")) {
 		return nil, nil
 	}
 	eng, err := e.Find(ctx, g.EngineSpec().String())
@@ -81,7 +81,7 @@ func ownConnections(g fleet.GroupSpec) int { return 2*len(g.Sentinel.Nodes) + g.
 // sizeOf returns a directive's size in bytes and its name as written. The size is 0 if unset or
 // invalid.
 func sizeOf(config fleet.Directives, directive string) (size int64, name string) {
-	if name = written(config, directive); name != "" {
+	if name = writtenName(config, directive); name != "" {
 		size, _ = redisconf.Size(config.Value(name))
 	}
 	return size, name

@@ -26,7 +26,7 @@ func (r *Result) add(i int, found []finding) {
 	for _, f := range found {
 		var names []string
 		for _, directive := range f.directives {
-			if name := written(g.Config, directive); name != "" {
+			if name := writtenName(g.Config, directive); name != "" {
 				names = append(names, name)
 			}
 		}
@@ -39,12 +39,12 @@ func (r *Result) add(i int, found []finding) {
 	}
 }
 
-// needs finds values that the engine accepts but the group cannot work with.
-func needs(g fleet.GroupSpec) []finding {
-	return slices.Concat(writes(g), clients(g), clientMemory(g), outputBuffers(g), links(g), syncs(g))
+// checkGroupNeeds finds values that the engine accepts but the group cannot work with.
+func checkGroupNeeds(g fleet.GroupSpec) []finding {
+	return slices.Concat(checkWrites(g), checkClients(g), checkClientMemory(g), checkOutputBuffers(g), checkReplTimeout(g), checkSyncDelay(g))
 }
 
-func writes(g fleet.GroupSpec) []finding {
+func checkWrites(g fleet.GroupSpec) []finding {
 	replicas, who := g.Copies()-1, "the group"
 	if g.Topology == fleet.Cluster {
 		who = "a shard"
@@ -58,7 +58,7 @@ func writes(g fleet.GroupSpec) []finding {
 		"each write would need %d replicas but %s has %d, so all writes would be rejected; omit it, or use a smaller number", n, who, replicas)}}
 }
 
-func clients(g fleet.GroupSpec) []finding {
+func checkClients(g fleet.GroupSpec) []finding {
 	own, whose := ownConnections(g), "sentinels"
 	if g.Topology == fleet.Cluster { // cluster bus links count against maxclients, two per peer
 		own, whose = own+2*(g.Shards*g.Copies()-1), "the cluster bus"
@@ -72,9 +72,9 @@ func clients(g fleet.GroupSpec) []finding {
 			"thousand, or omit it for the engine default of 10000", whose, own, n)}}
 }
 
-// clientMemory detects a maxmemory-clients so low that the server would evict the group's own
+// checkClientMemory detects a maxmemory-clients so low that the server would evict the group's own
 // connections. Percentages are not checked.
-func clientMemory(g fleet.GroupSpec) []finding {
+func checkClientMemory(g fleet.GroupSpec) []finding {
 	const small = 1 << 20
 	limit, _ := sizeOf(g.Config, "maxmemory-clients")
 	own := int64(ownConnections(g)) * connectionSize
@@ -86,12 +86,12 @@ func clientMemory(g fleet.GroupSpec) []finding {
 			"including sentinels and the agent; use several megabytes or more, a percentage such as 5%%, or 0 for no limit", limit>>10, own>>10)}}
 }
 
-// outputBuffers detects limits so low that the server would keep disconnecting the agent or a
+// checkOutputBuffers detects limits so low that the server would keep disconnecting the agent or a
 // replica, as when the unit is omitted. A long reply allocates 16 KB at a time. A replica's hard
 // limit is not checked, because it is effectively at least the backlog size.
-func outputBuffers(g fleet.GroupSpec) []finding {
+func checkOutputBuffers(g fleet.GroupSpec) []finding {
 	const least = 32 << 10
-	name := written(g.Config, "client-output-buffer-limit")
+	name := writtenName(g.Config, "client-output-buffer-limit")
 	for _, line := range g.Config[name] {
 		words, err := redisconf.Split(line)
 		if err != nil {
@@ -120,9 +120,9 @@ func outputBuffers(g fleet.GroupSpec) []finding {
 	return nil
 }
 
-// links detects a repl-timeout that expires before the master's next ping. With Sentinel this is
+// checkReplTimeout detects a repl-timeout that expires before the master's next ping. With Sentinel this is
 // only a warning, because its messages keep the link busy.
-func links(g fleet.GroupSpec) []finding {
+func checkReplTimeout(g fleet.GroupSpec) []finding {
 	timeout, ping := 60, 10 // engine defaults, in seconds
 	if n, set := numberOf(g.Config, "repl-timeout"); set {
 		timeout = n
@@ -138,8 +138,8 @@ func links(g fleet.GroupSpec) []finding {
 			"repl-ping-replica-period", timeout, ping)}}
 }
 
-// syncs detects a full sync delay so long that the group would appear stuck.
-func syncs(g fleet.GroupSpec) []finding {
+// checkSyncDelay detects a full sync delay so long that the group would appear stuck.
+func checkSyncDelay(g fleet.GroupSpec) []finding {
 	const long = 30
 	delay, _ := numberOf(g.Config, "repl-diskless-sync-delay")
 	if delay <= long || g.Copies() < 2 {
@@ -173,8 +173,8 @@ func portWarnings(g fleet.GroupSpec) []fleet.Problem {
 	return out
 }
 
-// written returns the name under which config sets a directive, or "" if it is unset.
-func written(config fleet.Directives, directive string) (first string) {
+// writtenName returns the name under which config sets a directive, or "" if it is unset.
+func writtenName(config fleet.Directives, directive string) (first string) {
 	for name, values := range config {
 		if len(values) > 0 && (first == "" || name < first) && redisconf.Canonical(name) == directive {
 			first = name
@@ -185,7 +185,7 @@ func written(config fleet.Directives, directive string) (first string) {
 
 // numberOf returns a directive's integer value and whether it has one.
 func numberOf(config fleet.Directives, directive string) (int, bool) {
-	name := written(config, directive)
+	name := writtenName(config, directive)
 	if name == "" {
 		return 0, false
 	}

@@ -39,7 +39,7 @@ func TestNeeds(t *testing.T) {
 		{name: "a sync that waits for a second replica", directive: "repl-diskless-sync-delay", value: "30"},
 		{name: "a timeout after some pings", topology: fleet.Replication, directive: "repl-timeout", value: "30"},
 	} {
-		found := needs(group(c.topology, fleet.Directives{c.directive: {c.value}}, "n1", "n2", "n3"))
+		found := checkGroupNeeds(group(c.topology, fleet.Directives{c.directive: {c.value}}, "n1", "n2", "n3"))
 		if c.says == "" && len(found) == 0 {
 			continue
 		}
@@ -61,7 +61,7 @@ func TestNoNeeds(t *testing.T) {
 		"a timeout without a replica": group(fleet.Replication, fleet.Directives{"repl-timeout": {"5"}}, "n1"),
 		"a rule that is turned off":   group(fleet.Sentinel, fleet.Directives{"min-replicas-to-write": {"3"}, "min-replicas-max-lag": {"0"}}, "n1", "n2", "n3"),
 	} {
-		if found := needs(g); len(found) > 0 {
+		if found := checkGroupNeeds(g); len(found) > 0 {
 			t.Errorf("%s: %v", name, found)
 		}
 	}

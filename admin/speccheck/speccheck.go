@@ -69,7 +69,7 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 		r.Errors = append(r.Errors, specfile.InGroup(i, passwordProblems(g, o.Files))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, memoryWarnings(g))...)
 		r.Warnings = append(r.Warnings, specfile.InGroup(i, portWarnings(g))...)
-		r.add(i, needs(g))
+		r.add(i, checkGroupNeeds(g))
 		r.parallelSyncs(i, g)
 	}
 	engines := o.Engines()
@@ -80,11 +80,11 @@ func Text(ctx context.Context, name string, text []byte, o Options) (Result, err
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		if r.continues(ctx, o) {
-			r.askEngine(ctx, engines, name)
+			r.validateWithEngine(ctx, engines, name)
 		}
 	}
 	for i := 0; i < len(spec.Groups) && r.continues(ctx, o); i++ {
-		r.users(ctx, engines, o.Files, i)
+		r.checkUsers(ctx, engines, o.Files, i)
 	}
 	if r.Stopped {
 		r.Unchecked = append(r.Unchecked, "the remaining directives and users; correct these errors first")
@@ -102,8 +102,8 @@ func (r *Result) continues(ctx context.Context, o Options) bool {
 	return !r.Stopped && ctx.Err() == nil
 }
 
-// askEngine validates the directives of all groups that use the named engine.
-func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
+// validateWithEngine validates the directives of all groups that use the named engine.
+func (r *Result) validateWithEngine(ctx context.Context, engines *Engines, name string) {
 	var at []int
 	var configs []fleet.Directives
 	var names []string
@@ -121,16 +121,16 @@ func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 		if engines.paths.Exhaustive {
 			limit = math.MaxInt
 		}
-		verdicts, err = e.JudgeUntil(ctx, limit, configs...)
+		verdicts, err = e.ValidateUntil(ctx, limit, configs...)
 	}
 	if err != nil {
-		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of %s: %s", several("group", names), err))
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the directives of %s: %s", listNames("group", names), err))
 		return
 	}
 	r.Asked, r.versions[name] = append(r.Asked, fmt.Sprintf("%s (%s)", e, e.Server)), e.Version.String()
 	for i, v := range verdicts {
 		if r.continues(ctx, engines.paths) {
-			found, err := engines.room(ctx, r.Spec.Groups[at[i]], v)
+			found, err := engines.checkFreeMemory(ctx, r.Spec.Groups[at[i]], v)
 			if err != nil {
 				r.Unchecked = append(r.Unchecked, fmt.Sprintf("the maxmemory of group %s: %s", names[i], err))
 			}
@@ -148,8 +148,8 @@ func (r *Result) askEngine(ctx context.Context, engines *Engines, name string) {
 	}
 }
 
-// several formats a list of names, truncated after five.
-func several(what string, names []string) string {
+// listNames formats a list of names, truncated after five.
+func listNames(what string, names []string) string {
 	const most = 5
 	if len(names) > 1 {
 		what += "s"

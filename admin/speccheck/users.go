@@ -11,9 +11,9 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// users checks the password files of a group's users, and validates their ACL rules with the
+// checkUsers checks the password files of a group's users, and validates their ACL rules with the
 // engine.
-func (r *Result) users(ctx context.Context, engines *Engines, files secret.Files, i int) {
+func (r *Result) checkUsers(ctx context.Context, engines *Engines, files secret.Files, i int) {
 	g := r.Spec.Groups[i]
 	if len(g.Users) == 0 {
 		return

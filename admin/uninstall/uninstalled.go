@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// ErrLives indicates that part of the fleet is still running.
-var ErrLives = errors.New("the fleet is not uninstalled")
+// ErrStillRunning indicates that part of the fleet is still running.
+var ErrStillRunning = errors.New("the fleet is not uninstalled")
 
 // Left is what a fleet left in Consul.
 type Left struct {
@@ -102,13 +102,13 @@ func leftOf(name string, entries []consul.Entry) *Left {
 // Nothing reports whether there is nothing to remove.
 func (l *Left) Nothing() bool { return len(l.Keys) == 0 && len(l.Services) == 0 }
 
-// Refusal returns an ErrLives error if any component is still running.
+// Refusal returns an ErrStillRunning error if any component is still running.
 func (l *Left) Refusal() error {
 	if len(l.Lives) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w; still running: %s. Stop redfleet-agent, redfleet-coordinator and redfleet-proxy on every host first "+
-		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to detect a stopped daemon", ErrLives, strings.Join(l.Lives, ", "))
+		"(docs/getting-started/install.md, Uninstall); Consul takes up to 4 minutes to detect a stopped daemon", ErrStillRunning, strings.Join(l.Lives, ", "))
 }
 
 // Remove deletes the records and services. It returns consul.ErrConflict if a record changed since

@@ -98,7 +98,7 @@ func TestWhoLives(t *testing.T) {
 				t.Fatal(got, err)
 			}
 			l := look(t, client, "shop")
-			if err := l.Remove(t.Context(), client); !errors.Is(err, ErrLives) || !strings.Contains(err.Error(), tc.want) {
+			if err := l.Remove(t.Context(), client); !errors.Is(err, ErrStillRunning) || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("removed, or not for %s: %v", tc.want, err)
 			}
 			if after := look(t, client, "shop"); len(after.Keys) != len(l.Keys) || len(after.Services) != 1 {

@@ -21,7 +21,7 @@ func (s *Server) Cluster(ctx context.Context) (v nodesconf.View, ok bool, err er
 	}
 	nodes, err := replies[0].Text()
 	if err != nil {
-		return v, false, s.fail("CLUSTER NODES", err)
+		return v, false, s.wrapError("CLUSTER NODES", err)
 	}
 	if v, err = nodesconf.Parse(nodes); err != nil {
 		return v, false, fmt.Errorf("CLUSTER NODES on %s: %w", s.addr, err)
@@ -40,15 +40,15 @@ func (s *Server) Nudge(ctx context.Context, replicas int, d time.Duration) error
 			break
 		}
 		var now Info
-		if now, err = s.Observe(ctx); err == nil && now.beyond(first.Offset) >= replicas {
+		if now, err = s.Observe(ctx); err == nil && now.replicasBeyond(first.Offset) >= replicas {
 			break
 		}
 	}
 	return err
 }
 
-// beyond counts the replicas that have acknowledged more than an offset.
-func (i *Info) beyond(offset int64) (n int) {
+// replicasBeyond counts the replicas that have acknowledged more than an offset.
+func (i *Info) replicasBeyond(offset int64) (n int) {
 	for _, r := range i.Replicas {
 		if r.Offset > offset {
 			n++
@@ -135,15 +135,15 @@ func (s *Server) TakeOver(ctx context.Context, unknown fleet.Slots, migrating ma
 	if err != nil {
 		return err
 	}
-	return s.fail("CLUSTER FAILOVER", replies[0].Err())
+	return s.wrapError("CLUSTER FAILOVER", replies[0].Err())
 }
 
-// getHere reads a key from a cluster replica. The key's slot must belong to its shard.
-func (s *Server) getHere(ctx context.Context, key string) (any, error) {
+// getFromReplica reads a key from a cluster replica. The key's slot must belong to its shard.
+func (s *Server) getFromReplica(ctx context.Context, key string) (any, error) {
 	replies, err := s.pipeline(ctx, command("READONLY"), command("GET", key))
 	if err != nil {
 		return nil, err
 	}
 	reply, err := replies[1].Result()
-	return reply, s.fail("GET", err)
+	return reply, s.wrapError("GET", err)
 }

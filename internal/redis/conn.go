@@ -148,11 +148,11 @@ func (c conn) OtherClients(ctx context.Context) ([]string, error) {
 	}
 	id, err := replies[0].Int64()
 	if err != nil {
-		return nil, c.fail("CLIENT ID", err)
+		return nil, c.wrapError("CLIENT ID", err)
 	}
 	list, err := replies[1].Text()
 	if err != nil {
-		return nil, c.fail("CLIENT LIST", err)
+		return nil, c.wrapError("CLIENT LIST", err)
 	}
 	return otherClients(list, id), nil
 }
@@ -177,7 +177,7 @@ func otherClients(list string, own int64) []string {
 func (c conn) do(ctx context.Context, args ...any) (any, error) {
 	reply, err := c.client.Do(ctx, args...).Result()
 	if err != nil {
-		return nil, c.fail(fmt.Sprint(args[0]), err)
+		return nil, c.wrapError(fmt.Sprint(args[0]), err)
 	}
 	return reply, nil
 }
@@ -192,7 +192,7 @@ func (c conn) pipeline(ctx context.Context, commands ...[]any) ([]*goredis.Cmd, 
 	}
 	_, err := pipe.Exec(ctx)
 	if err != nil && !(isReply(err) && anyFailed(replies)) {
-		return nil, c.fail(fmt.Sprint(commands[0][0]), err)
+		return nil, c.wrapError(fmt.Sprint(commands[0][0]), err)
 	}
 	return replies, nil
 }

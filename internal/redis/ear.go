@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
-// earName is the client name of an agent's Sentinel subscription.
-const earName = "redfleet-events"
+// subscriberName is the client name of an agent's Sentinel subscription.
+const subscriberName = "redfleet-events"
 
 // Hear subscribes to the Sentinel events named in words and calls heard for each, until ctx is done
 // or the connection closes. It sends no pings.
@@ -22,7 +22,7 @@ func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string,
 	in := frames{conn: conn}
 	defer in.Close()
 	defer context.AfterFunc(ctx, in.Close)()
-	hello := slices.Concat(resp.Command("CLIENT", "SETNAME", earName), resp.Command(append([]string{"SUBSCRIBE"}, words...)...))
+	hello := slices.Concat(resp.Command("CLIENT", "SETNAME", subscriberName), resp.Command(append([]string{"SUBSCRIBE"}, words...)...))
 	if password != "" {
 		hello = append(resp.Command(n.Auth(password)...), hello...)
 	}

@@ -61,17 +61,17 @@ func isReply(err error) bool {
 	return errors.As(err, &reply)
 }
 
-// unshown wraps an error reply and redacts its text.
-type unshown struct {
+// redactedError wraps an error reply and redacts its text.
+type redactedError struct {
 	text  string
 	reply error
 }
 
-func (u unshown) Error() string { return u.text }
-func (u unshown) Unwrap() error { return u.reply }
+func (u redactedError) Error() string { return u.text }
+func (u redactedError) Unwrap() error { return u.reply }
 
-// fail wraps err with its class, the command and the address.
-func (c conn) fail(what string, err error) error {
+// wrapError wraps err with its class, the command and the address.
+func (c conn) wrapError(what string, err error) error {
 	if err == nil {
 		return nil
 	}

@@ -22,17 +22,17 @@ func (n Network) AskFailover(ctx context.Context, addr fleet.Addr, password, mas
 
 // resetting returns a copy of n whose connections close with a TCP reset.
 func (n Network) resetting() Network {
-	n.Dialer = resetting{n.dialer()}
+	n.Dialer = resettingDialer{n.dialer()}
 	return n
 }
 
 // Refused reports whether the instance rejected the request, which then has no effect.
 func Refused(err error) bool { return err != nil && isReply(err) && !errors.Is(err, ErrUnreachable) }
 
-// resetting dials connections that close with a TCP reset, even if the process is killed.
-type resetting struct{ Dialer }
+// resettingDialer dials connections that close with a TCP reset, even if the process is killed.
+type resettingDialer struct{ Dialer }
 
-func (r resetting) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+func (r resettingDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	c, err := r.Dialer.DialContext(ctx, network, addr)
 	under := c
 	if secure, ok := c.(*tls.Conn); ok {

@@ -23,7 +23,7 @@ func TestResetsUnderTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	c, err := resetting{underTLS{}}.DialContext(t.Context(), "tcp", ln.Addr().String())
+	c, err := resettingDialer{underTLS{}}.DialContext(t.Context(), "tcp", ln.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

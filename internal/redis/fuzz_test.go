@@ -21,8 +21,8 @@ func FuzzInfo(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, info string) {
 		in := Info{GoodReplicas: notCounted}
-		lines(info, in.take)
-		in.settle()
+		eachInfoLine(info, in.parseField)
+		in.finishParsing()
 		switch in.Role {
 		case "", fleet.RoleMaster, fleet.RoleReplica:
 		default:
@@ -32,7 +32,7 @@ func FuzzInfo(f *testing.F) {
 			t.Errorf("up for %v, %d keys", in.Uptime, in.Keys)
 		}
 		var v View
-		lines(info, v.take)
+		eachInfoLine(info, v.parseField)
 		if v.Uptime < 0 {
 			t.Errorf("up for %v", v.Uptime)
 		}
@@ -61,7 +61,7 @@ func FuzzSentinelEntry(f *testing.F) {
 		i := parseInstance(pairs)
 		parseInstances([]any{pairs, flat, nil, int64(1)})
 		parseAddr(pairs)
-		seen, _ := see(&i)
+		seen, _ := seenInstance(&i)
 		if promotable := i.Promotable(&Instance{}); promotable && (i.Down() || i.Has("disconnected") || i.Priority == 0) {
 			t.Errorf("promotable: %+v", i)
 		}

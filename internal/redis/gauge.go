@@ -32,34 +32,34 @@ var ErrNotCounted = errors.New("the engine does not report this statistic per sl
 
 const (
 	gaugeTimeout = 10 * time.Second
-	// slotsAtOnce is the slots per round trip, and keysOfSlot the keys sampled per slot.
-	slotsAtOnce, keysOfSlot = 64, 32
-	// mostSeen bounds what MONITOR costs a busy master.
-	mostSeen = 100000
+	// slotsPerBatch is the slots per round trip, and keysOfSlot the keys sampled per slot.
+	slotsPerBatch, keysOfSlot = 64, 32
+	// maxMonitored bounds what MONITOR costs a busy master.
+	maxMonitored = 100000
 )
 
 func (g Gauge) dial() *Server { return &Server{conn: g.Network.dial(g.Addr, g.Password, gaugeTimeout)} }
 
 // CountedMemory returns the bytes per slot from CLUSTER SLOT-STATS.
 func (g Gauge) CountedMemory(ctx context.Context) (map[int]float64, error) {
-	return g.counted(ctx, "memory-bytes")
+	return g.slotStats(ctx, "memory-bytes")
 }
 
 // CountedLoad returns the CPU microseconds per slot during g.For.
 func (g Gauge) CountedLoad(ctx context.Context) (map[int]float64, error) {
-	before, err := g.counted(ctx, "cpu-usec")
+	before, err := g.slotStats(ctx, "cpu-usec")
 	if err != nil {
 		return nil, err
 	}
 	_ = ctxtime.Sleep(ctx, g.For) // the next query reports a canceled context
-	after, err := g.counted(ctx, "cpu-usec")
+	after, err := g.slotStats(ctx, "cpu-usec")
 	for slot := range after {
 		after[slot] = max(0, after[slot]-before[slot])
 	}
 	return after, err
 }
 
-func (g Gauge) counted(ctx context.Context, metric string) (map[int]float64, error) {
+func (g Gauge) slotStats(ctx context.Context, metric string) (map[int]float64, error) {
 	s := g.dial()
 	defer s.Close()
 	replies, err := s.pipeline(ctx, command("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, fleet.SlotCount-1))
@@ -90,7 +90,7 @@ func (g Gauge) SampledMemory(ctx context.Context) (map[int]float64, error) {
 	s := g.dial()
 	defer s.Close()
 	out := map[int]float64{}
-	for slots := range slices.Chunk(slices.Collect(g.Slots.All()), slotsAtOnce) {
+	for slots := range slices.Chunk(slices.Collect(g.Slots.All()), slotsPerBatch) {
 		var asks, sizes [][]any
 		for _, slot := range slots {
 			asks = append(asks, command("CLUSTER", "COUNTKEYSINSLOT", slot), command("CLUSTER", "GETKEYSINSLOT", slot, keysOfSlot))
@@ -104,7 +104,7 @@ func (g Gauge) SampledMemory(ctx context.Context) (map[int]float64, error) {
 			count, errCount := replies[2*i].Int64()
 			keys, errKeys := replies[2*i+1].StringSlice()
 			if err := errors.Join(errCount, errKeys); err != nil {
-				return nil, s.fail("CLUSTER GETKEYSINSLOT", err)
+				return nil, s.wrapError("CLUSTER GETKEYSINSLOT", err)
 			}
 			for _, key := range keys {
 				sizes, stands[key] = append(sizes, command("MEMORY", "USAGE", key)), float64(count)/float64(len(keys))
@@ -147,7 +147,7 @@ func (g Gauge) SampledLoad(ctx context.Context) (map[int]float64, error) {
 	}
 	began, out := time.Now(), map[int]float64{}
 	_ = c.SetDeadline(began.Add(g.For))
-	for range mostSeen {
+	for range maxMonitored {
 		line, err := lineStart(in)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			break

@@ -114,48 +114,48 @@ const Online = "online"
 
 // Command indexes in an observation.
 const (
-	askServer = iota
-	askClients
-	askPersistence
-	askReplication
-	askKeyspace
-	askMemory
-	askStats
-	askErrors
-	askReadOnly
-	askPriority
-	askMinReplicas
-	askSave
-	askStopWrites
-	askMasterAuth
-	askACL
-	askMasterUser // only with internal users
+	infoServer = iota
+	infoClients
+	infoPersistence
+	infoReplication
+	infoKeyspace
+	infoMemory
+	infoStats
+	infoErrors
+	configReadOnly
+	configPriority
+	configMinReplicas
+	configSave
+	configStopWrites
+	configMasterAuth
+	aclDefaultUser
+	configMasterUser // only with internal users
 )
 
-// observation returns Observe's commands. Redis 6.2 accepts only one section per INFO.
-func observation() [][]any {
+// observeCommands returns Observe's commands. Redis 6.2 accepts only one section per INFO.
+func observeCommands() [][]any {
 	return [][]any{
-		askServer:      {"INFO", "server"},
-		askClients:     {"INFO", "clients"},
-		askPersistence: {"INFO", "persistence"},
-		askReplication: {"INFO", "replication"},
-		askKeyspace:    {"INFO", "keyspace"},
-		askMemory:      {"INFO", "memory"},
-		askStats:       {"INFO", "stats"},
-		askErrors:      {"INFO", "errorstats"},
-		askReadOnly:    {"CONFIG", "GET", "replica-read-only"},
-		askPriority:    {"CONFIG", "GET", "replica-priority"},
-		askMinReplicas: {"CONFIG", "GET", "min-replicas-to-write"},
-		askSave:        {"CONFIG", "GET", "save"},
-		askStopWrites:  {"CONFIG", "GET", "stop-writes-on-bgsave-error"},
-		askMasterAuth:  {"CONFIG", "GET", "masterauth"},
-		askACL:         {"ACL", "GETUSER", "default"},
+		infoServer:        {"INFO", "server"},
+		infoClients:       {"INFO", "clients"},
+		infoPersistence:   {"INFO", "persistence"},
+		infoReplication:   {"INFO", "replication"},
+		infoKeyspace:      {"INFO", "keyspace"},
+		infoMemory:        {"INFO", "memory"},
+		infoStats:         {"INFO", "stats"},
+		infoErrors:        {"INFO", "errorstats"},
+		configReadOnly:    {"CONFIG", "GET", "replica-read-only"},
+		configPriority:    {"CONFIG", "GET", "replica-priority"},
+		configMinReplicas: {"CONFIG", "GET", "min-replicas-to-write"},
+		configSave:        {"CONFIG", "GET", "save"},
+		configStopWrites:  {"CONFIG", "GET", "stop-writes-on-bgsave-error"},
+		configMasterAuth:  {"CONFIG", "GET", "masterauth"},
+		aclDefaultUser:    {"ACL", "GETUSER", "default"},
 	}
 }
 
 // Observe reads the server's state in one round trip. It also works while the dataset is loading.
 func (s *Server) Observe(ctx context.Context) (Info, error) {
-	commands := observation()
+	commands := observeCommands()
 	if s.masterUser != "" {
 		commands = append(commands, command("CONFIG", "GET", "masteruser"))
 	}
@@ -168,22 +168,22 @@ func (s *Server) Observe(ctx context.Context) (Info, error) {
 	}
 	for _, r := range replies {
 		if err := r.Err(); err != nil {
-			return Info{}, s.fail("INFO", err)
+			return Info{}, s.wrapError("INFO", err)
 		}
 	}
 	in := Info{GoodReplicas: notCounted}
-	for _, at := range []int{askServer, askClients, askPersistence, askReplication, askKeyspace, askMemory, askStats, askErrors} {
+	for _, at := range []int{infoServer, infoClients, infoPersistence, infoReplication, infoKeyspace, infoMemory, infoStats, infoErrors} {
 		section, _ := replies[at].Text()
-		lines(section, in.take)
+		eachInfoLine(section, in.parseField)
 	}
-	in.MinReplicas, _ = strconv.Atoi(directive(replies[askMinReplicas]))
-	in.settle()
-	in.ReplicaReadOnly = directive(replies[askReadOnly]) == "yes"
-	in.ReplicaPriority, _ = strconv.Atoi(directive(replies[askPriority]))
-	in.SaveStops = directive(replies[askSave]) != "" && directive(replies[askStopWrites]) == "yes"
-	in.MasterAuthOK = digestOf(directive(replies[askMasterAuth])) == s.masterAuth && (s.masterUser == "" || directive(replies[askMasterUser]) == s.masterUser)
-	acl, _ := replies[askACL].Slice()
-	in.PasswordOK, in.Barred = asksFor(acl, s.digest), barred(acl)
+	in.MinReplicas, _ = strconv.Atoi(directive(replies[configMinReplicas]))
+	in.finishParsing()
+	in.ReplicaReadOnly = directive(replies[configReadOnly]) == "yes"
+	in.ReplicaPriority, _ = strconv.Atoi(directive(replies[configPriority]))
+	in.SaveStops = directive(replies[configSave]) != "" && directive(replies[configStopWrites]) == "yes"
+	in.MasterAuthOK = digestOf(directive(replies[configMasterAuth])) == s.masterAuth && (s.masterUser == "" || directive(replies[configMasterUser]) == s.masterUser)
+	acl, _ := replies[aclDefaultUser].Slice()
+	in.PasswordOK, in.Barred = requiresPassword(acl, s.digest), denyingRules(acl)
 	return in, nil
 }
 
@@ -205,8 +205,8 @@ func directive(r *goredis.Cmd) string {
 	return text(list[1])
 }
 
-// take reads one line of INFO.
-func (in *Info) take(key, value string) {
+// parseField reads one line of INFO.
+func (in *Info) parseField(key, value string) {
 	switch key {
 	case "redis_version":
 		if in.Version == "" {
@@ -249,13 +249,13 @@ func (in *Info) take(key, value string) {
 	case "sync_full":
 		in.FullSyncs = number(value)
 	default:
-		if !in.takeMemory(key, value) {
-			in.takeReplication(key, value)
+		if !in.parseMemory(key, value) {
+			in.parseReplication(key, value)
 		}
 	}
 }
 
-func (in *Info) takeReplication(key, value string) {
+func (in *Info) parseReplication(key, value string) {
 	switch key {
 	case "role":
 		in.Role = fleet.RoleMaster
@@ -283,19 +283,19 @@ func (in *Info) takeReplication(key, value string) {
 	case "master_sync_in_progress":
 		in.SyncInProgress = value == "1"
 	default:
-		in.takeNumbered(key, value)
+		in.parseNumbered(key, value)
 	}
 }
 
-// takeNumbered reads "slave0:ip=…" and "db0:keys=…".
-func (in *Info) takeNumbered(key, value string) {
+// parseNumbered reads "slave0:ip=…" and "db0:keys=…".
+func (in *Info) parseNumbered(key, value string) {
 	switch {
 	case numbered(key, "slave"):
 		if r := parseReplica(value); r.Addr.Host != BackupHost && r.Addr.Host != site.HiddenHost {
 			in.Replicas = append(in.Replicas, r)
 		}
 	case numbered(key, "db"):
-		fields(value, func(k, v string) {
+		eachField(value, func(k, v string) {
 			switch k {
 			case "keys":
 				in.Keys += number(v)
@@ -308,7 +308,7 @@ func (in *Info) takeNumbered(key, value string) {
 
 func parseReplica(list string) Replica {
 	var r Replica
-	fields(list, func(k, v string) {
+	eachField(list, func(k, v string) {
 		switch k {
 		case "ip":
 			r.Addr.Host = fleet.Host(v)
@@ -323,8 +323,8 @@ func parseReplica(list string) Replica {
 	return r
 }
 
-// settle fills in what needs the whole reply.
-func (in *Info) settle() {
+// finishParsing fills in what needs the whole reply.
+func (in *Info) finishParsing() {
 	if in.Engine == "" {
 		in.Engine = fleet.EngineRedis
 	}

@@ -64,8 +64,8 @@ func TestParseInfo(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			var got Info
-			lines(c.reply, got.take)
-			got.settle()
+			eachInfoLine(c.reply, got.parseField)
+			got.finishParsing()
 			if diff := cmp.Diff(c.want, got); diff != "" {
 				t.Errorf("info (-want +got):\n%s", diff)
 			}
@@ -93,7 +93,7 @@ func TestAsksFor(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			if got := asksFor(c.acl, digestOf("password")); got != c.want {
+			if got := requiresPassword(c.acl, digestOf("password")); got != c.want {
 				t.Errorf("asksFor: %v; want %v", got, c.want)
 			}
 		})
@@ -120,11 +120,11 @@ func TestBarred(t *testing.T) {
 		{"all keys, to write", "+@all", "%R~app:* %W~*", ""},
 		{"no keys", "+@all", "", "resetkeys"},
 	} {
-		if got := barred([]any{"flags", []any{"on"}, "commands", c.commands, "keys", c.keys, "selectors", []any{}}); got != c.want {
+		if got := denyingRules([]any{"flags", []any{"on"}, "commands", c.commands, "keys", c.keys, "selectors", []any{}}); got != c.want {
 			t.Errorf("%s: barred by %q, want %q", c.name, got, c.want)
 		}
 	}
-	if got := barred([]any{"commands", "-@all", "keys", "", "selectors", []any{[]any{"commands", "+@all", "keys", "~*"}}}); got != "" {
+	if got := denyingRules([]any{"commands", "-@all", "keys", "", "selectors", []any{[]any{"commands", "+@all", "keys", "~*"}}}); got != "" {
 		t.Errorf("what a selector may give is barred by %q", got)
 	}
 }

@@ -64,20 +64,20 @@ func (i *Instance) Has(flag string) bool {
 // Down reports whether the instance is subjectively or objectively down.
 func (i *Instance) Down() bool { return i.Has("s_down") || i.Has("o_down") }
 
-// sureAfter is the tolerance for comparing ages in one entry, since Sentinel rereads its clock for
+// ageTolerance is the tolerance for comparing ages in one entry, since Sentinel rereads its clock for
 // each.
-const sureAfter = 2 * time.Millisecond
+const ageTolerance = 2 * time.Millisecond
 
 // Reached reports whether the instance has answered a PING since the sentinel started (hazard S21).
 // sure is false during the few milliseconds in which the reply is ambiguous; retry after
-// 2*sureAfter.
+// 2*ageTolerance.
 //
 // In sentinel.c, createInstanceLink sets act_ping_time and then last_avail_time to now, so
 // PingPending >= LastAnswer until the first reply. A valid reply clears the former and updates the
 // latter, and the next PING follows at least a ping period later. From then on LastAnswer >
 // PingPending, except while both are 0. A rejected password changes neither.
 func (i *Instance) Reached() (reached, sure bool) {
-	if i.LastAnswer > i.PingPending+sureAfter {
+	if i.LastAnswer > i.PingPending+ageTolerance {
 		return true, true
 	}
 	return false, i.PingPending > 0
@@ -133,13 +133,13 @@ func parseInstances(items []any) []Instance {
 func parseInstance(pairs []any) Instance {
 	var i Instance
 	for n := 0; n+1 < len(pairs); n += 2 {
-		i.take(text(pairs[n]), pairs[n+1])
+		i.parseField(text(pairs[n]), pairs[n+1])
 	}
 	return i
 }
 
-// take reads the fields that every kind of instance has.
-func (i *Instance) take(key string, v any) {
+// parseField reads the fields that every kind of instance has.
+func (i *Instance) parseField(key string, v any) {
 	switch key {
 	case "ip":
 		i.Addr.Host = fleet.Host(text(v))
@@ -160,11 +160,11 @@ func (i *Instance) take(key string, v any) {
 	case "info-refresh":
 		i.InfoAge = millis(v)
 	default:
-		i.takeMaster(key, v)
+		i.parseMaster(key, v)
 	}
 }
 
-func (i *Instance) takeMaster(key string, v any) {
+func (i *Instance) parseMaster(key string, v any) {
 	switch key {
 	case "config-epoch":
 		i.ConfigEpoch = uint64(max(0, number(v)))
@@ -181,11 +181,11 @@ func (i *Instance) takeMaster(key string, v any) {
 	case "parallel-syncs":
 		i.ParallelSyncs = int(number(v))
 	default:
-		i.takeReplica(key, v)
+		i.parseReplicaField(key, v)
 	}
 }
 
-func (i *Instance) takeReplica(key string, v any) {
+func (i *Instance) parseReplicaField(key string, v any) {
 	switch key {
 	case "master-host":
 		if host := text(v); host != "?" {

@@ -22,7 +22,7 @@ type Connection struct {
 // Connections returns all connections, including the caller's.
 func (s *Server) Connections(ctx context.Context) ([]Connection, error) {
 	list, err := s.do(ctx, "CLIENT", "LIST")
-	return connections(text(list)), err
+	return parseClientList(text(list)), err
 }
 
 // ConnectionID returns the ID of one of this client's connections.
@@ -31,7 +31,7 @@ func (s *Server) ConnectionID(ctx context.Context) (int64, error) {
 	return number(id), err
 }
 
-func connections(list string) (all []Connection) {
+func parseClientList(list string) (all []Connection) {
 	for line := range strings.Lines(list) {
 		var c Connection
 		for _, field := range strings.Fields(line) {
@@ -61,13 +61,13 @@ func (s *Server) Relisten(ctx context.Context, pairs ...any) (last int64, err er
 		return 0, err
 	}
 	if err := replies[0].Err(); err != nil {
-		return 0, s.fail("CONFIG SET", err)
+		return 0, s.wrapError("CONFIG SET", err)
 	}
 	list, err := replies[1].Text()
-	for _, c := range connections(list) {
+	for _, c := range parseClientList(list) {
 		last = max(last, c.ID)
 	}
-	return last, s.fail("CLIENT LIST", err)
+	return last, s.wrapError("CLIENT LIST", err)
 }
 
 // End kills connections, ignoring those already closed.
@@ -83,5 +83,5 @@ func (s *Server) End(ctx context.Context, these ...Connection) error {
 	if err != nil {
 		return err
 	}
-	return s.fail("CLIENT KILL", replies[0].Err())
+	return s.wrapError("CLIENT KILL", replies[0].Err())
 }

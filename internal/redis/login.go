@@ -39,7 +39,7 @@ func (s *Server) ShowLogin(ctx context.Context, as fleet.Purpose, group string, 
 	for _, p := range others {
 		keep = append(keep, PasswordRule(p))
 	}
-	_, err := s.atOnce(ctx, "CONFIG SET", [][]any{command("CONFIG", "SET", "requirepass", group, "masteruser", user, "masterauth", password), keep})
+	_, err := s.transaction(ctx, "CONFIG SET", [][]any{command("CONFIG", "SET", "requirepass", group, "masteruser", user, "masterauth", password), keep})
 	return err
 }
 
@@ -51,6 +51,6 @@ func (s *SentinelClient) SetAuth(ctx context.Context, master, user, password str
 // SetSentinelLogin is like SetSentinelPass but also sets the user. Both go in one write, so the
 // sentinel does not reconnect in between.
 func (s *SentinelClient) SetSentinelLogin(ctx context.Context, user, password string) error {
-	_, err := s.all(ctx, "SENTINEL CONFIG SET", [][]any{command("SENTINEL", "CONFIG", "SET", "sentinel-user", user), command("SENTINEL", "CONFIG", "SET", "sentinel-pass", password)})
+	_, err := s.pipelineAll(ctx, "SENTINEL CONFIG SET", [][]any{command("SENTINEL", "CONFIG", "SET", "sentinel-user", user), command("SENTINEL", "CONFIG", "SET", "sentinel-pass", password)})
 	return err
 }

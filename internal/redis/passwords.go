@@ -47,9 +47,9 @@ func (s *SentinelClient) SetSentinelPass(ctx context.Context, password string) e
 func (s *SentinelClient) setSecret(ctx context.Context, what, password string, args ...any) error {
 	err := s.client.Do(ctx, args...).Err()
 	if isReply(err) && strings.Contains(err.Error(), password) {
-		return unshown{fmt.Sprintf("%s on %s was refused; the reply repeats the value and is not shown", what, s.addr), err}
+		return redactedError{fmt.Sprintf("%s on %s was refused; the reply repeats the value and is not shown", what, s.addr), err}
 	}
-	return s.fail(what, err)
+	return s.wrapError(what, err)
 }
 
 // FlushConfig rewrites sentinel.conf.

@@ -38,12 +38,12 @@ func (s *Server) Point(ctx context.Context, pause time.Duration) (Point, error) 
 	var all string
 	for i, r := range replies {
 		if all, err = r.Text(); err != nil {
-			return Point{}, s.fail(text(commands[i][0]), err)
+			return Point{}, s.wrapError(text(commands[i][0]), err)
 		}
 	}
 	p := Point{Info: Info{GoodReplicas: notCounted}}
-	lines(all, func(key, value string) {
-		p.take(key, value)
+	eachInfoLine(all, func(key, value string) {
+		p.parseField(key, value)
 		if key == "repl_backlog_first_byte_offset" {
 			p.Oldest = number(value)
 		}
@@ -55,7 +55,7 @@ func (s *Server) Point(ctx context.Context, pause time.Duration) (Point, error) 
 			p.Fading += number(of["subexpiry"]) + number(of["keys_with_volatile_items"])
 		}
 	})
-	p.settle()
+	p.finishParsing()
 	return p, nil
 }
 
@@ -75,7 +75,7 @@ func (s *Server) Owns(ctx context.Context, p Point) (slots fleet.Slots, moving b
 	if number(major) >= 9 || way == ByTarget && number(major) == 8 && number(minor) >= 4 {
 		var reply any
 		reply, err = s.do(ctx, question...)
-		moving = unended(way, items(reply))
+		moving = anyTaskRunning(way, items(reply))
 	}
 	return view.Self().Slots, moving, err
 }

@@ -37,8 +37,8 @@ func number(v any) int64 {
 	}
 }
 
-// lines calls f for each "key:value" line of an INFO reply.
-func lines(info string, f func(key, value string)) {
+// eachInfoLine calls f for each "key:value" line of an INFO reply.
+func eachInfoLine(info string, f func(key, value string)) {
 	for len(info) > 0 {
 		line := info
 		if end := strings.IndexByte(info, '\n'); end >= 0 {
@@ -53,9 +53,9 @@ func lines(info string, f func(key, value string)) {
 	}
 }
 
-// fields calls f for each "key=value" of a comma list, as in
+// eachField calls f for each "key=value" of a comma list, as in
 // "ip=10.0.0.2,port=6379,state=online,offset=42,lag=0".
-func fields(list string, f func(key, value string)) {
+func eachField(list string, f func(key, value string)) {
 	for list != "" {
 		var item string
 		item, list, _ = strings.Cut(list, ",")
@@ -65,9 +65,9 @@ func fields(list string, f func(key, value string)) {
 	}
 }
 
-// asksFor reports whether an ACL GETUSER reply shows an enabled user that requires and accepts
+// requiresPassword reports whether an ACL GETUSER reply shows an enabled user that requires and accepts
 // password. Unlike requirepass, this is accurate when ACL rules apply (hazards C2, C4).
-func asksFor(acl []any, password digest) bool {
+func requiresPassword(acl []any, password digest) bool {
 	on, nopass, match := false, false, false
 	for i := 0; i+1 < len(acl); i += 2 {
 		values, _ := acl[i+1].([]any)
@@ -86,16 +86,16 @@ func asksFor(acl []any, password digest) bool {
 	return on && !nopass && match
 }
 
-// barred returns the rules in an ACL GETUSER reply that deny writes or restrict keys, or "". It
+// denyingRules returns the rules in an ACL GETUSER reply that deny writes or restrict keys, or "". It
 // ignores denials of single commands or data types, which clients may not need.
-func barred(acl []any) string {
+func denyingRules(acl []any) string {
 	commands, keys := []string{"+@all"}, []string{"~*"}
 	for i := 0; i+1 < len(acl); i += 2 {
 		switch text(acl[i]) {
 		case "commands":
-			commands = words(acl[i+1])
+			commands = ruleWords(acl[i+1])
 		case "keys":
-			keys = words(acl[i+1])
+			keys = ruleWords(acl[i+1])
 		case "selectors": // since Redis 7.0; these can grant what other rules deny
 			if more, _ := acl[i+1].([]any); len(more) > 0 {
 				return ""
@@ -111,8 +111,8 @@ func barred(acl []any) string {
 	return ""
 }
 
-// words reads rules: a list in Redis 6.2, else one string.
-func words(v any) []string {
+// ruleWords reads rules: a list in Redis 6.2, else one string.
+func ruleWords(v any) []string {
 	list, isList := v.([]any)
 	if !isList {
 		return strings.Fields(text(v))

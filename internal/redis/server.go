@@ -96,7 +96,7 @@ func (s *Server) ConfigGet(ctx context.Context, names ...string) (map[string]str
 	for _, r := range replies {
 		list, err := r.Slice()
 		if err != nil {
-			return nil, s.fail("CONFIG GET", err)
+			return nil, s.wrapError("CONFIG GET", err)
 		}
 		for i := 0; i+1 < len(list); i += 2 {
 			values[text(list[i])] = text(list[i+1])
@@ -113,9 +113,9 @@ func (s *Server) ConfigSet(ctx context.Context, name, value string) error {
 		return nil
 	}
 	if value != "" && isReply(err) && strings.Contains(err.Error(), value) {
-		return unshown{fmt.Sprintf("CONFIG SET %s on %s was refused; the reply repeats the value and is not shown", name, s.addr), err}
+		return redactedError{fmt.Sprintf("CONFIG SET %s on %s was refused; the reply repeats the value and is not shown", name, s.addr), err}
 	}
-	return s.fail("CONFIG SET "+name, err)
+	return s.wrapError("CONFIG SET "+name, err)
 }
 
 // ConfigRewrite writes the live settings to redis.conf. An error here means that
@@ -135,7 +135,7 @@ func (s *Server) Set(ctx context.Context, key, value string) error {
 func (s *Server) Get(ctx context.Context, key string) (value string, found bool, err error) {
 	reply, err := s.do(ctx, "GET", key)
 	if errors.Is(err, ErrMoved) {
-		reply, err = s.getHere(ctx, key)
+		reply, err = s.getFromReplica(ctx, key)
 	}
 	if errors.Is(err, goredis.Nil) || errors.Is(err, ErrMoved) {
 		return "", false, nil
@@ -174,7 +174,7 @@ func (s *Server) Shutdown(ctx context.Context, nosave bool) error {
 	if errors.Is(err, io.EOF) || err == nil {
 		return nil
 	}
-	return s.fail("SHUTDOWN", err)
+	return s.wrapError("SHUTDOWN", err)
 }
 
 // ClientID returns the connection's ID. An unchanged ID shows that it stayed open.

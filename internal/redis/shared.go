@@ -37,12 +37,12 @@ func (s *SentinelClient) ForgetPeer(ctx context.Context, master string, peer fle
 // redfleet.
 func (s *SentinelClient) Askers(ctx context.Context) ([]string, error) {
 	reply, err := s.do(ctx, "CLIENT", "LIST")
-	return askers(text(reply)), err
+	return parsePollers(text(reply)), err
 }
 
-// askers parses CLIENT LIST. It recognizes redfleet by the last command: a poll ends with ACL
+// parsePollers parses CLIENT LIST. It recognizes redfleet by the last command: a poll ends with ACL
 // GETUSER, and a new connection has at most logged in.
-func askers(list string) (hosts []string) {
+func parsePollers(list string) (hosts []string) {
 	for line := range strings.Lines(list) {
 		of := map[string]string{}
 		for _, field := range strings.Fields(line) {
@@ -54,7 +54,7 @@ func askers(list string) (hosts []string) {
 		if err != nil { // Unix socket
 			host = "localhost"
 		}
-		if !strings.HasPrefix(of["name"], "sentinel-") && of["name"] != earName && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
+		if !strings.HasPrefix(of["name"], "sentinel-") && of["name"] != subscriberName && !slices.Contains([]string{"acl", "client", "hello", "auth", "NULL"}, last) {
 			hosts = append(hosts, fleet.Host(host))
 		}
 	}

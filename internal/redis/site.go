@@ -19,7 +19,7 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 		command("INFO", "server"), command("INFO", "persistence"), command("INFO", "replication"), command("INFO", "keyspace"), command("INFO", "memory"))
 	for _, r := range replies {
 		if err == nil && r.Err() != nil {
-			err = s.fail("INFO", r.Err())
+			err = s.wrapError("INFO", r.Err())
 		}
 	}
 	if err != nil {
@@ -29,14 +29,14 @@ func (s *Server) Site(ctx context.Context, group string) site.Server {
 	var in Info
 	for _, r := range replies[3:] {
 		section, _ := r.Text()
-		lines(section, in.take)
-		lines(section, func(key, value string) {
+		eachInfoLine(section, in.parseField)
+		eachInfoLine(section, func(key, value string) {
 			if key == "master_last_io_seconds_ago" {
 				v.Silent = seconds(value)
 			}
 		})
 	}
-	in.settle()
+	in.finishParsing()
 	users, _ := replies[0].StringSlice()
 	v.Marks = slices.DeleteFunc(users, func(user string) bool { return !site.IsMark(user) })
 	v.Answered, v.RunID, v.Mark, v.Hidden = true, in.RunID, site.MarkOf(group, v.Marks), site.IsLogin(directive(replies[1]))

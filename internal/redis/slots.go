@@ -21,30 +21,30 @@ func (n Network) Mover(addr fleet.Addr, password string) Mover {
 	return Mover{&Server{n.dial(addr, password, time.Hour)}}
 }
 
-// all runs a pipeline and fails if any command fails.
-func (c conn) all(ctx context.Context, what string, commands [][]any) ([]*goredis.Cmd, error) {
+// pipelineAll runs a pipeline and fails if any command fails.
+func (c conn) pipelineAll(ctx context.Context, what string, commands [][]any) ([]*goredis.Cmd, error) {
 	if len(commands) == 0 {
 		return nil, nil
 	}
 	replies, err := c.pipeline(ctx, commands...)
 	for _, r := range replies {
 		if r.Err() != nil {
-			return nil, c.fail(what, r.Err())
+			return nil, c.wrapError(what, r.Err())
 		}
 	}
 	return replies, err
 }
 
-// atOnce runs a transaction and fails if any command fails.
-func (c conn) atOnce(ctx context.Context, what string, commands [][]any) ([]any, error) {
-	replies, err := c.all(ctx, what, slices.Concat([][]any{command("MULTI")}, commands, [][]any{command("EXEC")}))
+// transaction runs a transaction and fails if any command fails.
+func (c conn) transaction(ctx context.Context, what string, commands [][]any) ([]any, error) {
+	replies, err := c.pipelineAll(ctx, what, slices.Concat([][]any{command("MULTI")}, commands, [][]any{command("EXEC")}))
 	if err != nil {
 		return nil, err
 	}
 	each, _ := replies[len(replies)-1].Slice()
 	for _, reply := range each {
 		if err, failed := reply.(error); failed {
-			return nil, c.fail(what, err)
+			return nil, c.wrapError(what, err)
 		}
 	}
 	if len(each) != len(commands) {
@@ -62,7 +62,7 @@ func forSlots(verb string, slots fleet.Slots, more ...any) (commands [][]any) {
 }
 
 func (m Mover) setSlots(ctx context.Context, slots fleet.Slots, how ...any) error {
-	_, err := m.all(ctx, "CLUSTER SETSLOT", forSlots("SETSLOT", slots, how...))
+	_, err := m.pipelineAll(ctx, "CLUSTER SETSLOT", forSlots("SETSLOT", slots, how...))
 	return err
 }
 
@@ -92,7 +92,7 @@ func (m Mover) TakeSlots(ctx context.Context, slots fleet.Slots, own string) err
 		}
 		commands = append(commands, command("CLUSTER", "SETSLOT", slot, "NODE", own))
 	}
-	_, err := m.atOnce(ctx, "CLUSTER SETSLOT", commands)
+	_, err := m.transaction(ctx, "CLUSTER SETSLOT", commands)
 	if err != nil && strings.Contains(err.Error(), "OOM") { // Redis 7.0 rejects transactions when out of memory
 		return m.AssignSlots(ctx, slots, own)
 	}
@@ -112,7 +112,7 @@ func (m Mover) RaiseEpoch(ctx context.Context) error {
 
 // KeyCounts returns the number of keys in each slot.
 func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64, error) {
-	replies, err := m.all(ctx, "CLUSTER COUNTKEYSINSLOT", forSlots("COUNTKEYSINSLOT", slots))
+	replies, err := m.pipelineAll(ctx, "CLUSTER COUNTKEYSINSLOT", forSlots("COUNTKEYSINSLOT", slots))
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (m Mover) KeyCounts(ctx context.Context, slots fleet.Slots) (map[int]int64,
 // HiddenKeys returns those of slots in which the server has keys. Redis 8.4 hides the keys of slots
 // it neither owns nor imports, so they are marked IMPORTING for one transaction.
 func (m Mover) HiddenKeys(ctx context.Context, slots fleet.Slots, master string) (fleet.Slots, error) {
-	replies, err := m.atOnce(ctx, "CLUSTER SETSLOT", slices.Concat(
+	replies, err := m.transaction(ctx, "CLUSTER SETSLOT", slices.Concat(
 		forSlots("SETSLOT", slots, "IMPORTING", master), forSlots("COUNTKEYSINSLOT", slots), forSlots("SETSLOT", slots, "STABLE")))
 	if err != nil {
 		return nil, err
@@ -144,12 +144,12 @@ func (m Mover) HiddenKeys(ctx context.Context, slots fleet.Slots, master string)
 func (m Mover) KeysIn(ctx context.Context, slots fleet.Slots, most int64) (keys [][]string, err error) {
 	const atOnce = 16 // clients wait meanwhile
 	for commands := range slices.Chunk(forSlots("GETKEYSINSLOT", slots, most), atOnce) {
-		replies, err := m.all(ctx, "CLUSTER GETKEYSINSLOT", commands)
+		replies, err := m.pipelineAll(ctx, "CLUSTER GETKEYSINSLOT", commands)
 		if err != nil {
 			return nil, err
 		}
 		for _, r := range replies {
-			if names := words(r.Val()); len(names) > 0 {
+			if names := ruleWords(r.Val()); len(names) > 0 {
 				keys = append(keys, names)
 			}
 		}
@@ -202,14 +202,14 @@ func (m Mover) SendKeys(ctx context.Context, t Transfer, keys []string) error {
 	err := m.client.Do(ctx, args...).Err()
 	if isReply(err) { // an engine without the command repeats its arguments
 		text, _, _ := strings.Cut(err.Error(), ", with args")
-		err = unshown{text, err}
+		err = redactedError{text, err}
 	}
-	return m.fail("MIGRATE", err)
+	return m.wrapError("MIGRATE", err)
 }
 
 // DropKey deletes a key in an importing slot.
 func (m Mover) DropKey(ctx context.Context, key string) error {
-	_, err := m.all(ctx, "UNLINK", [][]any{command("ASKING"), command("UNLINK", key)})
+	_, err := m.pipelineAll(ctx, "UNLINK", [][]any{command("ASKING"), command("UNLINK", key)})
 	return err
 }
 

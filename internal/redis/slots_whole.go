@@ -33,16 +33,16 @@ func (m Mover) SlotTasks(ctx context.Context) (tasks SlotTasks, err error) {
 			continue
 		}
 		tasks.Way = []WholeSlots{BySource, ByTarget}[i]
-		tasks.Busy = tasks.Busy || unended(tasks.Way, list)
+		tasks.Busy = tasks.Busy || anyTaskRunning(tasks.Way, list)
 	}
 	return tasks, err
 }
 
-func unended(way WholeSlots, tasks []any) bool {
+func anyTaskRunning(way WholeSlots, tasks []any) bool {
 	for _, task := range tasks {
 		pairs, _ := task.([]any)
 		for pair := range slices.Chunk(pairs, 2) {
-			if text(pair[0]) == "state" && !ended(way, text(pair[len(pair)-1])) {
+			if text(pair[0]) == "state" && !isFinalState(way, text(pair[len(pair)-1])) {
 				return true
 			}
 		}
@@ -50,8 +50,8 @@ func unended(way WholeSlots, tasks []any) bool {
 	return false
 }
 
-// ended reports whether state is final. Redis retries a failed task until it is cancelled.
-func ended(way WholeSlots, state string) bool {
+// isFinalState reports whether state is final. Redis retries a failed task until it is cancelled.
+func isFinalState(way WholeSlots, state string) bool {
 	if way == BySource {
 		return state == "success" || state == "failed" || state == "cancelled"
 	}

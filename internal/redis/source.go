@@ -28,7 +28,7 @@ func (n Network) Source(addr fleet.Addr, password string) Source {
 func (s Source) Info(ctx context.Context, section string) (Fields, error) {
 	reply, err := s.do(ctx, "INFO", section)
 	f := Fields{}
-	lines(text(reply), f.set)
+	eachInfoLine(text(reply), f.set)
 	return f, err
 }
 
@@ -39,7 +39,7 @@ func (s Source) Streams(ctx context.Context, db int, names ...string) (streams [
 		for i, name := range names {
 			commands[i] = command("TYPE", name)
 		}
-		replies, err := s.in(ctx, db, commands...)
+		replies, err := s.inDatabase(ctx, db, commands...)
 		for i, reply := range replies {
 			if reply == "stream" {
 				streams = append(streams, names[i])
@@ -48,7 +48,7 @@ func (s Source) Streams(ctx context.Context, db int, names ...string) (streams [
 		return streams, err
 	}
 	for cursor := ""; cursor != "0"; {
-		replies, err := s.in(ctx, db, command("SCAN", cmp.Or(cursor, "0"), "COUNT", 1000, "TYPE", "stream"))
+		replies, err := s.inDatabase(ctx, db, command("SCAN", cmp.Or(cursor, "0"), "COUNT", 1000, "TYPE", "stream"))
 		if err != nil {
 			return nil, err
 		}
@@ -65,21 +65,21 @@ func (s Source) Streams(ctx context.Context, db int, names ...string) (streams [
 	return streams, nil
 }
 
-// in sends commands to a database, and leaves the connection in database 0.
-func (s Source) in(ctx context.Context, db int, commands ...[]any) ([]any, error) {
+// inDatabase sends commands to a database, and leaves the connection in database 0.
+func (s Source) inDatabase(ctx context.Context, db int, commands ...[]any) ([]any, error) {
 	replies, err := s.pipeline(ctx, append(append([][]any{command("SELECT", db)}, commands...), command("SELECT", 0))...)
 	if err != nil {
 		return nil, err
 	}
 	if err := replies[0].Err(); err != nil && db != 0 { // the commands have read database 0
-		return nil, s.fail("SELECT", err)
+		return nil, s.wrapError("SELECT", err)
 	}
 	values := make([]any, len(commands))
 	for i, r := range replies[1 : 1+len(commands)] {
 		if values[i] = r.Val(); r.Err() == nil {
 			continue
 		}
-		err := s.fail(text(commands[i][0]), r.Err())
+		err := s.wrapError(text(commands[i][0]), r.Err())
 		if code, _, _ := strings.Cut(r.Err().Error(), " "); code == "ASK" || code == "TRYAGAIN" || code == "CLUSTERDOWN" {
 			err = fmt.Errorf("%w: %w", ErrMoved, err)
 		}

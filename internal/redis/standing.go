@@ -26,20 +26,20 @@ func (s *Server) Standing(ctx context.Context) (in Info, masterAuth string, err 
 	}
 	section, err := replies[0].Text()
 	if err != nil {
-		return in, "", s.fail("INFO", err)
+		return in, "", s.wrapError("INFO", err)
 	}
-	in.GoodReplicas, in.Loading = notCounted, errors.Is(s.fail("PING", replies[1].Err()), ErrLoading)
+	in.GoodReplicas, in.Loading = notCounted, errors.Is(s.wrapError("PING", replies[1].Err()), ErrLoading)
 	server, _ := replies[2].Text() // it fails only together with the first
-	lines(server+section, in.take)
+	eachInfoLine(server+section, in.parseField)
 	if s.asProxy {
 		if in.GoodReplicas != notCounted { // reported only if replicas are required
 			in.MinReplicas = 1
 		}
-		in.settle()
+		in.finishParsing()
 		return in, "", nil
 	}
 	in.MinReplicas, _ = strconv.Atoi(directive(replies[3]))
-	in.settle()
+	in.finishParsing()
 	if masterAuth = directive(replies[4]); !fleet.ForReplication.Gave(masterAuth) {
 		return in, masterAuth, nil
 	}
@@ -69,11 +69,11 @@ type Command struct {
 func (s *Server) Commands(ctx context.Context) (map[string]Command, error) {
 	reply, err := s.do(ctx, "COMMAND")
 	known := map[string]Command{}
-	takeCommands(known, reply)
+	parseCommands(known, reply)
 	return known, err
 }
 
-func takeCommands(known map[string]Command, reply any) {
+func parseCommands(known map[string]Command, reply any) {
 	const name, flags, firstKey, tips, subcommands = 0, 2, 3, 7, 9
 	list, _ := reply.([]any)
 	for _, item := range list {
@@ -85,7 +85,7 @@ func takeCommands(known map[string]Command, reply any) {
 		first, _ := entry[firstKey].(int64)
 		before, tip := len(known), map[string]string{}
 		if len(entry) > subcommands {
-			takeCommands(known, entry[subcommands])
+			parseCommands(known, entry[subcommands])
 			given, _ := entry[tips].([]any)
 			for _, one := range given {
 				key, value, _ := strings.Cut(text(one), ":")

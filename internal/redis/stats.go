@@ -32,7 +32,7 @@ type Fields map[string]string
 // FieldsOf parses an INFO value such as "calls=21,usec=175".
 func FieldsOf(list string) Fields {
 	f := Fields{}
-	fields(list, f.set)
+	eachField(list, f.set)
 	return f
 }
 
@@ -77,7 +77,7 @@ func (c *StatsClient) Stats(ctx context.Context) (Stats, error) {
 	if err != nil {
 		return s, err
 	}
-	lines(text(info), s.Info.set)
+	eachInfoLine(text(info), s.Info.set)
 	switch {
 	case s.Info["sentinel_masters"] != "":
 		s.Watched, err = c.watched(ctx)
@@ -103,7 +103,7 @@ func (c *StatsClient) beyondInfo(ctx context.Context, s *Stats) error {
 		ask(s.readLatencies, "LATENCY", "HISTOGRAM")
 	}
 	if s.Info["cluster_enabled"] == "1" {
-		ask(func(reply any) { lines(text(reply), s.Info.set) }, "CLUSTER", "INFO")
+		ask(func(reply any) { eachInfoLine(text(reply), s.Info.set) }, "CLUSTER", "INFO")
 	}
 	replies, err := c.pipeline(ctx, commands...)
 	for i, reply := range replies {

@@ -25,7 +25,7 @@ const getAck = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
 // Acknowledge makes a replica send its once-a-second ACK immediately. After a full sync, the master
 // waits for it before streaming (replication.c, repl_start_cmd_stream_on_ack).
 func (n Network) Acknowledge(ctx context.Context, replica fleet.Addr, password string) error {
-	way := &wire{dialer: n.Dialer}
+	way := &rawDialer{dialer: n.Dialer}
 	c := Network{Dialer: way, As: n.As}.dial(replica, password, n.timeout())
 	defer func() { _ = c.Close() }()
 	if err := c.Ping(ctx); err != nil {
@@ -33,19 +33,19 @@ func (n Network) Acknowledge(ctx context.Context, replica fleet.Addr, password s
 	}
 	// Bypass go-redis, which would wait for a reply.
 	if _, err := way.conn.Write([]byte(getAck)); err != nil {
-		return c.fail("REPLCONF", err)
+		return c.wrapError("REPLCONF", err)
 	}
 	return c.Ping(ctx)
 }
 
-// wire exposes a client's raw connection.
-type wire struct {
+// rawDialer exposes a client's raw connection.
+type rawDialer struct {
 	dialer Dialer
 	conn   net.Conn
 }
 
 // DialContext implements Dialer.
-func (w *wire) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+func (w *rawDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	d := w.dialer
 	if d == nil {
 		d = &net.Dialer{}

@@ -33,14 +33,14 @@ func (n Network) Track(ctx context.Context, addr fleet.Addr, password string, ch
 	t := &Tracker{conn: conn, answers: make(chan []byte, 1), ended: make(chan struct{})}
 	go func() {
 		defer close(t.ended)
-		t.err = fmt.Errorf("tracking changes on %s: %w", addr, t.hear(changed))
+		t.err = fmt.Errorf("tracking changes on %s: %w", addr, t.receive(changed))
 	}()
 	hello := []string{"HELLO", "3"}
 	if password != "" {
 		hello = append(hello, "AUTH", cmp.Or(n.User, "default"), password)
 	}
 	for _, c := range [][]string{hello, {"CLIENT", "TRACKING", "ON", "BCAST"}} {
-		if err := t.ask(ctx, c...); err != nil {
+		if err := t.call(ctx, c...); err != nil {
 			t.Close()
 			return nil, fmt.Errorf("%s %s on %s: %w", c[0], c[1], addr, err)
 		}
@@ -48,7 +48,7 @@ func (n Network) Track(ctx context.Context, addr fleet.Addr, password string, ch
 	return t, nil
 }
 
-func (t *Tracker) hear(changed func(string)) error {
+func (t *Tracker) receive(changed func(string)) error {
 	var replies resp.Replies
 	var unread []byte
 	for {
@@ -85,9 +85,9 @@ func (t *Tracker) hear(changed func(string)) error {
 	}
 }
 
-// ask runs a command. A timeout closes the tracker, since a late reply would be mistaken for the
+// call runs a command. A timeout closes the tracker, since a late reply would be mistaken for the
 // next.
-func (t *Tracker) ask(ctx context.Context, command ...string) error {
+func (t *Tracker) call(ctx context.Context, command ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, bulkTimeout)
 	defer cancel()
 	_, _ = t.conn.Write(resp.Command(command...)) // errors surface in the reader
@@ -108,10 +108,10 @@ func (t *Tracker) ask(ctx context.Context, command ...string) error {
 // Sync waits until all earlier changes have been delivered. It needs two PINGs, because the server
 // sends invalidations after the replies of the same batch.
 func (t *Tracker) Sync(ctx context.Context) error {
-	if err := t.ask(ctx, "PING"); err != nil {
+	if err := t.call(ctx, "PING"); err != nil {
 		return err
 	}
-	return t.ask(ctx, "PING")
+	return t.call(ctx, "PING")
 }
 
 // Close stops the tracker and waits for the last callback.

@@ -54,7 +54,7 @@ func (c conn) SetUsers(ctx context.Context, users []User, gone []string) error {
 	replies, err := c.pipeline(ctx, commands...)
 	for _, r := range replies {
 		if err == nil {
-			err = c.fail("ACL", r.Err())
+			err = c.wrapError("ACL", r.Err())
 		}
 	}
 	return err

@@ -44,27 +44,27 @@ func (v *View) WaitsFor() fleet.Addr {
 
 // Command indexes in a sentinel observation.
 const (
-	lookServer = iota
-	lookSentinel
-	lookMyID
-	lookAddr
-	lookMaster
-	lookReplicas
-	lookPeers
-	lookACL
-	lookCKQuorum
+	viewServer = iota
+	viewSentinel
+	viewMyID
+	viewAddr
+	viewMaster
+	viewReplicas
+	viewPeers
+	viewACL
+	viewCKQuorum
 )
 
-func look(master string, withQuorum bool) [][]any {
+func viewCommands(master string, withQuorum bool) [][]any {
 	commands := [][]any{
-		lookServer:   {"INFO", "server"},
-		lookSentinel: {"INFO", "sentinel"},
-		lookMyID:     {"SENTINEL", "MYID"},
-		lookAddr:     {"SENTINEL", "GET-MASTER-ADDR-BY-NAME", master},
-		lookMaster:   {"SENTINEL", "MASTER", master},
-		lookReplicas: {"SENTINEL", "REPLICAS", master},
-		lookPeers:    {"SENTINEL", "SENTINELS", master},
-		lookACL:      {"ACL", "GETUSER", "default"},
+		viewServer:   {"INFO", "server"},
+		viewSentinel: {"INFO", "sentinel"},
+		viewMyID:     {"SENTINEL", "MYID"},
+		viewAddr:     {"SENTINEL", "GET-MASTER-ADDR-BY-NAME", master},
+		viewMaster:   {"SENTINEL", "MASTER", master},
+		viewReplicas: {"SENTINEL", "REPLICAS", master},
+		viewPeers:    {"SENTINEL", "SENTINELS", master},
+		viewACL:      {"ACL", "GETUSER", "default"},
 	}
 	if withQuorum {
 		commands = append(commands, command("SENTINEL", "CKQUORUM", master))
@@ -80,19 +80,19 @@ func (s *SentinelClient) Observe(ctx context.Context, master string, withQuorum 
 	if err != nil || sure {
 		return v, err
 	}
-	timer := time.NewTimer(2 * sureAfter)
+	timer := time.NewTimer(2 * ageTolerance)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
-		return View{}, s.fail("SENTINEL", ctx.Err())
+		return View{}, s.wrapError("SENTINEL", ctx.Err())
 	}
 	v, _, err = s.observe(ctx, master, withQuorum)
 	return v, err
 }
 
 func (s *SentinelClient) observe(ctx context.Context, master string, withQuorum bool) (v View, sure bool, err error) {
-	replies, err := s.pipeline(ctx, look(master, withQuorum)...)
+	replies, err := s.pipeline(ctx, viewCommands(master, withQuorum)...)
 	if err != nil {
 		return View{}, false, err
 	}
@@ -101,36 +101,36 @@ func (s *SentinelClient) observe(ctx context.Context, master string, withQuorum 
 			return View{}, false, err
 		}
 	}
-	for _, at := range []int{lookServer, lookSentinel} {
+	for _, at := range []int{viewServer, viewSentinel} {
 		section, _ := replies[at].Text()
-		lines(section, v.take)
+		eachInfoLine(section, v.parseField)
 	}
-	v.Report.MyID, _ = replies[lookMyID].Text()
-	acl, _ := replies[lookACL].Slice()
-	v.Report.PasswordOK = asksFor(acl, s.digest)
+	v.Report.MyID, _ = replies[viewMyID].Text()
+	acl, _ := replies[viewACL].Slice()
+	v.Report.PasswordOK = requiresPassword(acl, s.digest)
 	if withQuorum {
-		if err := replies[lookCKQuorum].Err(); err != nil {
+		if err := replies[viewCKQuorum].Err(); err != nil {
 			v.Report.CKQuorum = err.Error()
 		}
 	}
-	return v, v.takeMaster(replies), nil
+	return v, v.parseMaster(replies), nil
 }
 
 // unexpected returns a reply's error, except for an unknown master or a failed CKQUORUM, which are
 // part of the view.
 func (s *SentinelClient) unexpected(at int, r *goredis.Cmd) error {
 	err := r.Err()
-	if err == nil || errors.Is(err, goredis.Nil) || at == lookCKQuorum {
+	if err == nil || errors.Is(err, goredis.Nil) || at == viewCKQuorum {
 		return nil
 	}
-	if err = s.fail("SENTINEL", err); errors.Is(err, ErrNoMaster) {
+	if err = s.wrapError("SENTINEL", err); errors.Is(err, ErrNoMaster) {
 		return nil
 	}
 	return err
 }
 
-// take reads one line of INFO.
-func (v *View) take(key, value string) {
+// parseField reads one line of INFO.
+func (v *View) parseField(key, value string) {
 	switch key {
 	case "redis_version":
 		if v.Report.Version == "" {
@@ -157,31 +157,31 @@ func monitoredName(line string) string {
 	return name
 }
 
-// takeMaster parses the master, replicas and peers. sure is false if another poll is needed.
-func (v *View) takeMaster(replies []*goredis.Cmd) (sure bool) {
-	if addr, err := replies[lookAddr].Slice(); err == nil {
+// parseMaster parses the master, replicas and peers. sure is false if another poll is needed.
+func (v *View) parseMaster(replies []*goredis.Cmd) (sure bool) {
+	if addr, err := replies[viewAddr].Slice(); err == nil {
 		v.Report.Master = parseAddr(addr)
 	}
-	if entry, err := replies[lookMaster].Slice(); err == nil {
+	if entry, err := replies[viewMaster].Slice(); err == nil {
 		v.Master = parseInstance(entry)
 	}
 	v.Report.ConfigEpoch = v.Master.ConfigEpoch
 	v.Report.MasterFlags = v.Master.Flags
 	v.Report.Quorum = v.Master.Quorum
-	replicas, _ := replies[lookReplicas].Slice()
+	replicas, _ := replies[viewReplicas].Slice()
 	v.Replicas = parseInstances(replicas)
 	sure = true
 	for n := range v.Replicas {
-		seen, ok := see(&v.Replicas[n])
+		seen, ok := seenInstance(&v.Replicas[n])
 		seen.Promotable = v.Replicas[n].Promotable(&v.Master)
 		seen.Priority, seen.SaysMaster = v.Replicas[n].Priority, v.Replicas[n].SaysMaster
 		v.Report.Replicas = append(v.Report.Replicas, seen)
 		sure = sure && ok
 	}
-	peers, _ := replies[lookPeers].Slice()
+	peers, _ := replies[viewPeers].Slice()
 	v.Report.Usable = 1
 	for _, peer := range parseInstances(peers) {
-		seen, ok := see(&peer)
+		seen, ok := seenInstance(&peer)
 		seen.ID = peer.RunID
 		v.Report.Peers = append(v.Report.Peers, seen)
 		sure = sure && ok
@@ -193,7 +193,7 @@ func (v *View) takeMaster(replies []*goredis.Cmd) (sure bool) {
 	return sure
 }
 
-func see(i *Instance) (fleet.SeenInstance, bool) {
+func seenInstance(i *Instance) (fleet.SeenInstance, bool) {
 	reached, sure := i.Reached()
 	return fleet.SeenInstance{Addr: i.Addr, Flags: i.Flags, Reached: reached}, sure
 }

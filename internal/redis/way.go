@@ -16,7 +16,7 @@ import (
 // be nil unless way.Secure().
 func (n Network) Over(way fleet.Way, config *tls.Config) Network {
 	if way.Secure() {
-		n.Dialer = secured{under: n.dialer(), way: way, config: config}
+		n.Dialer = tlsDialer{under: n.dialer(), way: way, config: config}
 	}
 	return n
 }
@@ -28,15 +28,15 @@ func (n Network) dialer() Dialer {
 	return n.Dialer
 }
 
-// secured always uses TLS for servers. For sentinels it allows plaintext only before fleet.TLSOn.
-type secured struct {
+// tlsDialer always uses TLS for servers. For sentinels it allows plaintext only before fleet.TLSOn.
+type tlsDialer struct {
 	under  Dialer
 	way    fleet.Way
 	config *tls.Config
 }
 
 // DialContext chooses port and protocol.
-func (s secured) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
+func (s tlsDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	var to fleet.Addr
 	if err := to.UnmarshalText([]byte(addr)); err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (s secured) DialContext(ctx context.Context, network, addr string) (net.Con
 	case s.way.Stage == fleet.TLSOn:
 	case !sentinel:
 		conn, err := s.handshake(ctx, network, s.way.Second(to))
-		if !s.way.Either() || !closed(err) {
+		if !s.way.Either() || !refusedOrReset(err) {
 			return conn, err
 		}
 	case !s.way.Either():
@@ -62,16 +62,16 @@ func (s secured) DialContext(ctx context.Context, network, addr string) (net.Con
 	return s.handshake(ctx, network, to)
 }
 
-// closed reports whether a connection was refused or reset.
-func closed(err error) bool {
+// refusedOrReset reports whether a connection was refused or reset.
+func refusedOrReset(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
 }
 
-func (s secured) handshake(ctx context.Context, network string, to fleet.Addr) (net.Conn, error) {
+func (s tlsDialer) handshake(ctx context.Context, network string, to fleet.Addr) (net.Conn, error) {
 	if s.config == nil {
 		return nil, errors.New("the group uses TLS, but no certificate is available for it")
 	}
-	ctx, cancel := context.WithTimeout(ctx, handshakeIn)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	conn, err := s.under.DialContext(ctx, network, to.String())
 	if err != nil {
@@ -90,9 +90,9 @@ func (s secured) handshake(ctx context.Context, network string, to fleet.Addr) (
 	return secure, nil
 }
 
-// handshakeIn protects callers without a deadline, since a plaintext port never answers a
+// handshakeTimeout protects callers without a deadline, since a plaintext port never answers a
 // handshake.
-const handshakeIn = 5 * DefaultTimeout
+const handshakeTimeout = 5 * DefaultTimeout
 
 // SpeaksClear reports whether a port answers a plaintext PING; a TLS port closes the connection. It
 // sends no password.

@@ -17,8 +17,8 @@ func (in *Info) Full() bool {
 	return in.Keys == in.Libraries
 }
 
-// takeMemory reads what Full needs.
-func (in *Info) takeMemory(key, value string) bool {
+// parseMemory reads what Full needs.
+func (in *Info) parseMemory(key, value string) bool {
 	switch key {
 	case "used_memory":
 		in.UsedMemory = number(value)
@@ -36,13 +36,13 @@ func (in *Info) takeMemory(key, value string) bool {
 	case "mem_replication_backlog":
 		in.Backlog = number(value)
 	case "errorstat_MOVED", "errorstat_ASK": // redirects are not failures; the total was read earlier
-		fields(value, func(k, v string) {
+		eachField(value, func(k, v string) {
 			if k == "count" {
 				in.Errors -= number(v)
 			}
 		})
 	case "errorstat_OOM":
-		fields(value, func(k, v string) {
+		eachField(value, func(k, v string) {
 			if k == "count" {
 				in.OOMs = number(v)
 			}

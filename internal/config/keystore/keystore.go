@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// patience bounds the wait for Vault, or for a TPM.
-const patience = 20 * time.Second
+// loadTimeout bounds the wait for Vault, or for a TPM.
+const loadTimeout = 20 * time.Second
 
 // Fleet loads the fleet key. It rejects node and proxy keys.
 func Fleet(ctx context.Context, path string) (secret.Key, error) {
@@ -45,7 +45,7 @@ func load(ctx context.Context, path string, vault func(ctx context.Context, path
 	if err != nil {
 		return secret.Key{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
 	switch {
 	case bytes.Contains(bytes.ToUpper(text), []byte("AGE-SECRET-KEY-")): // checked first: another parser could quote the key in an error
@@ -61,13 +61,13 @@ func load(ctx context.Context, path string, vault func(ctx context.Context, path
 	return secret.ParseKey(path, text)
 }
 
-// leastCredential is a lower bound on the size of an encrypted key with systemd's header.
-const leastCredential = 128
+// minCredentialSize is a lower bound on the size of an encrypted key with systemd's header.
+const minCredentialSize = 128
 
 // encrypted reports whether text looks like the base64 output of `systemd-creds encrypt`.
 func encrypted(text []byte) bool {
 	raw, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(string(text)), ""))
-	return err == nil && len(raw) >= leastCredential
+	return err == nil && len(raw) >= minCredentialSize
 }
 
 func decrypt(ctx context.Context, path string, text []byte) ([]byte, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/textfile"
 )
 
-// mostAnswer limits the size of Vault's response.
-const mostAnswer = 1 << 20
+// maxResponseSize limits the size of Vault's response.
+const maxResponseSize = 1 << 20
 
 // fromVault reads one field of a KV version 2 secret.
 func fromVault(ctx context.Context, path string) ([]byte, error) {
@@ -56,7 +56,7 @@ func fromVault(ctx context.Context, path string) ([]byte, error) {
 	}
 	var body struct{ Data struct{ Data map[string]any } }
 	// Discard the error, which could quote the secret.
-	_ = json.NewDecoder(io.LimitReader(answer.Body, mostAnswer)).Decode(&body)
+	_ = json.NewDecoder(io.LimitReader(answer.Body, maxResponseSize)).Decode(&body)
 	key, found := body.Data.Data[c.Field].(string)
 	if !found {
 		return nil, fmt.Errorf("the secret in Vault has no field %q; %s", c.Field, putLine(c))

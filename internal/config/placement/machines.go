@@ -10,8 +10,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// machines tracks the fleet's nodes and the instances placed on them so far.
-type machines struct {
+// nodePool tracks the fleet's nodes and the instances placed on them so far.
+type nodePool struct {
 	world fleet.World
 	names []string
 	load  map[string]int
@@ -23,25 +23,25 @@ type socket struct {
 	port int
 }
 
-func newMachines(w fleet.World) *machines {
-	return &machines{world: w, names: slices.Sorted(maps.Keys(w.Reports)), load: map[string]int{}, taken: map[socket]bool{}}
+func newNodePool(w fleet.World) *nodePool {
+	return &nodePool{world: w, names: slices.Sorted(maps.Keys(w.Reports)), load: map[string]int{}, taken: map[socket]bool{}}
 }
 
-func (m *machines) take(nodes []string, port int) {
+func (m *nodePool) occupy(nodes []string, port int) {
 	for _, node := range nodes {
 		m.load[node]++
 		m.taken[socket{node, port}] = true
 	}
 }
 
-func (m *machines) zone(node string) string { return m.world.Reports[node].Report.Zone }
+func (m *nodePool) zone(node string) string { return m.world.Reports[node].Report.Zone }
 
-func (m *machines) heard(node string) bool {
+func (m *nodePool) isLive(node string) bool {
 	return m.world.Reports[node].Alive && m.world.Silence(node) == ""
 }
 
-// inZoneOf counts the nodes that share node's zone.
-func (m *machines) inZoneOf(node string, nodes []string) (n int) {
+// countInZone counts the nodes that share node's zone.
+func (m *nodePool) countInZone(node string, nodes []string) (n int) {
 	for _, other := range nodes {
 		if m.zone(other) == m.zone(node) {
 			n++
@@ -51,14 +51,14 @@ func (m *machines) inZoneOf(node string, nodes []string) (n int) {
 }
 
 // best picks a candidate by fewest group members in its zone, then lowest load, then order.
-func (m *machines) best(candidates, group []string) string {
+func (m *nodePool) best(candidates, group []string) string {
 	return slices.MinFunc(candidates, func(a, b string) int {
-		return cmp.Or(m.inZoneOf(a, group)-m.inZoneOf(b, group), m.load[a]-m.load[b])
+		return cmp.Or(m.countInZone(a, group)-m.countInZone(b, group), m.load[a]-m.load[b])
 	})
 }
 
-// lacks describes the first label that node is missing, or returns "".
-func (m *machines) lacks(node string, labels map[string]string) string {
+// missingLabel describes the first label that node is missing, or returns "".
+func (m *nodePool) missingLabel(node string, labels map[string]string) string {
 	has := m.world.Reports[node].Report.Labels
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		if value, ok := has[key]; !ok || value != labels[key] {
@@ -68,13 +68,13 @@ func (m *machines) lacks(node string, labels map[string]string) string {
 	return ""
 }
 
-// unfit returns why node cannot host a server of g and, if requested, a sentinel, or "" if it can.
-func (m *machines) unfit(node string, g fleet.GroupSpec, sentinel bool) string {
+// whyIneligible returns why node cannot host a server of g and, if requested, a sentinel, or "" if it can.
+func (m *nodePool) whyIneligible(node string, g fleet.GroupSpec, sentinel bool) string {
 	usable := func(e fleet.EngineReport) bool { return e.Name == g.Engine && e.Problem == "" }
-	switch lacks := m.lacks(node, g.Place.Labels); {
+	switch lacks := m.missingLabel(node, g.Place.Labels); {
 	case lacks != "":
 		return lacks
-	case !m.heard(node):
+	case !m.isLive(node):
 		return "is not reporting"
 	case m.world.Drained(node):
 		return "is drained"
@@ -88,8 +88,8 @@ func (m *machines) unfit(node string, g fleet.GroupSpec, sentinel bool) string {
 	return ""
 }
 
-// because formats the reasons for rejecting nodes, with one example each.
-func because(unfit map[string][]string) string {
+// formatReasons formats the reasons for rejecting nodes, with one example each.
+func formatReasons(unfit map[string][]string) string {
 	var out []string
 	for _, why := range slices.Sorted(maps.Keys(unfit)) {
 		text := unfit[why][0] + " " + why

@@ -14,21 +14,21 @@ import (
 // of a group's master, or "".
 func Spec(s fleet.Spec, w fleet.World, master func(group string) string) (fleet.Spec, []fleet.Choice, error) {
 	s.Groups = slices.Clone(s.Groups)
-	m := newMachines(w)
+	m := newNodePool(w)
 	var placed []*group
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if g.Place == nil {
-			m.take(g.Nodes, g.Port)
-			m.take(g.Sentinel.Nodes, g.Sentinel.Port)
+			m.occupy(g.Nodes, g.Port)
+			m.occupy(g.Sentinel.Nodes, g.Sentinel.Port)
 			continue
 		}
-		p := &group{spec: g, machines: m, ownSentinels: len(g.Sentinel.Nodes) > 0 && slices.Contains(g.Nodes, g.Sentinel.Nodes[0])}
+		p := &group{spec: g, nodePool: m, ownSentinels: len(g.Sentinel.Nodes) > 0 && slices.Contains(g.Nodes, g.Sentinel.Nodes[0])}
 		if w.Spec != nil {
 			p.was, _ = w.Spec.Spec.Group(g.Name)
 		}
 		if !p.ownSentinels {
-			m.take(g.Sentinel.Nodes, g.Sentinel.Port)
+			m.occupy(g.Sentinel.Nodes, g.Sentinel.Port)
 		}
 		placed = append(placed, p)
 	}
@@ -55,7 +55,7 @@ func Spec(s fleet.Spec, w fleet.World, master func(group string) string) (fleet.
 
 // group holds the placement state of one group.
 type group struct {
-	*machines
+	*nodePool
 	spec *fleet.GroupSpec
 	// was is the currently applied spec.
 	was fleet.GroupSpec
@@ -65,7 +65,7 @@ type group struct {
 	choices      []fleet.Choice
 }
 
-func (g *group) say(node, does, reason string) {
+func (g *group) explain(node, does, reason string) {
 	g.choices = append(g.choices, fleet.Choice{Group: g.spec.Name, Node: node, Zone: g.zone(node), Does: does, Reason: reason})
 }
 
@@ -73,41 +73,41 @@ func (g *group) say(node, does, reason string) {
 // replacing them is the operator's decision.
 func (g *group) keep(master func(string) string) {
 	for _, node := range g.was.Nodes {
-		if _, known := g.world.Reports[node]; known && g.lacks(node, g.spec.Place.Labels) != "" {
-			g.say(node, fleet.Goes, "it "+g.lacks(node, g.spec.Place.Labels))
+		if _, known := g.world.Reports[node]; known && g.missingLabel(node, g.spec.Place.Labels) != "" {
+			g.explain(node, fleet.Goes, "it "+g.missingLabel(node, g.spec.Place.Labels))
 			continue
 		}
 		g.nodes = append(g.nodes, node)
 	}
 	for len(g.nodes) > g.spec.Place.Count {
-		node, reason := g.spare(master(g.spec.Name))
+		node, reason := g.nodeToRemove(master(g.spec.Name))
 		g.nodes = slices.DeleteFunc(g.nodes, func(n string) bool { return n == node })
-		g.say(node, fleet.Goes, fmt.Sprintf("count is %d, and %s", g.spec.Place.Count, reason))
+		g.explain(node, fleet.Goes, fmt.Sprintf("count is %d, and %s", g.spec.Place.Count, reason))
 	}
 	for _, node := range g.nodes {
-		g.say(node, fleet.Stays, "the group already runs there")
+		g.explain(node, fleet.Stays, "the group already runs there")
 		g.claim(node)
 	}
 }
 
-// spare returns the best node to remove.
-func (g *group) spare(master string) (node, reason string) {
+// nodeToRemove returns the best node to remove.
+func (g *group) nodeToRemove(master string) (node, reason string) {
 	others := slices.DeleteFunc(slices.Clone(g.nodes), func(n string) bool { return n == master })
 	slices.Reverse(others)
-	if i := slices.IndexFunc(others, func(n string) bool { return !g.heard(n) }); i >= 0 {
+	if i := slices.IndexFunc(others, func(n string) bool { return !g.isLive(n) }); i >= 0 {
 		return others[i], "its agent is not reporting"
 	}
-	node = slices.MaxFunc(others, func(a, b string) int { return g.inZoneOf(a, g.nodes) - g.inZoneOf(b, g.nodes) })
-	if n := g.inZoneOf(node, g.nodes); n > 1 && g.zone(node) != "" {
+	node = slices.MaxFunc(others, func(a, b string) int { return g.countInZone(a, g.nodes) - g.countInZone(b, g.nodes) })
+	if n := g.countInZone(node, g.nodes); n > 1 && g.zone(node) != "" {
 		return node, fmt.Sprintf("its zone has %d of the group's servers", n)
 	}
 	return node, "it is the last replica in the list"
 }
 
 func (g *group) claim(node string) {
-	g.take([]string{node}, g.spec.Port)
+	g.occupy([]string{node}, g.spec.Port)
 	if g.ownSentinels {
-		g.take([]string{node}, g.spec.Sentinel.Port)
+		g.occupy([]string{node}, g.spec.Sentinel.Port)
 	}
 }
 
@@ -116,14 +116,14 @@ func (g *group) fill() error {
 	for len(g.nodes) < g.spec.Place.Count {
 		fit, unfit := g.candidates()
 		if len(fit) == 0 {
-			return fmt.Errorf("group %s needs %d nodes, but only %d can host it%s; join more nodes, or change its place setting", g.spec.Name, g.spec.Place.Count, len(g.nodes), because(unfit))
+			return fmt.Errorf("group %s needs %d nodes, but only %d can host it%s; join more nodes, or change its place setting", g.spec.Name, g.spec.Place.Count, len(g.nodes), formatReasons(unfit))
 		}
 		node := g.best(fit, g.nodes)
 		reason := fmt.Sprintf("it runs the fewest instances (%d)", g.load[node])
 		if g.zone(node) != "" {
-			reason = fmt.Sprintf("its zone has the fewest of the group's servers (%d), and within that zone %s", g.inZoneOf(node, g.nodes), reason)
+			reason = fmt.Sprintf("its zone has the fewest of the group's servers (%d), and within that zone %s", g.countInZone(node, g.nodes), reason)
 		}
-		g.say(node, fleet.Comes, reason)
+		g.explain(node, fleet.Comes, reason)
 		g.nodes = append(g.nodes, node)
 		g.claim(node)
 	}
@@ -140,7 +140,7 @@ func (g *group) candidates() (fit []string, unfit map[string][]string) {
 		if slices.Contains(g.nodes, node) {
 			continue
 		}
-		if why := g.unfit(node, *g.spec, g.ownSentinels); why != "" {
+		if why := g.whyIneligible(node, *g.spec, g.ownSentinels); why != "" {
 			unfit[why] = append(unfit[why], node)
 		} else {
 			fit = append(fit, node)
@@ -155,7 +155,7 @@ func (g *group) sentinels() []string {
 	out := slices.DeleteFunc(slices.Clone(g.was.Sentinel.Nodes), func(n string) bool { return !slices.Contains(g.nodes, n) })
 	for len(out) < want {
 		free := slices.DeleteFunc(slices.Clone(g.nodes), func(n string) bool { return slices.Contains(out, n) })
-		out = append(out, slices.MinFunc(free, func(a, b string) int { return g.inZoneOf(a, out) - g.inZoneOf(b, out) }))
+		out = append(out, slices.MinFunc(free, func(a, b string) int { return g.countInZone(a, out) - g.countInZone(b, out) }))
 	}
 	return out[:want]
 }

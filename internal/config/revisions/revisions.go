@@ -25,8 +25,8 @@ import (
 // Kept is the maximum number of revisions.
 const Kept = 50
 
-// mostUnpacked bounds a spec's JSON: 10,000 groups take 5 MB.
-const mostUnpacked = 64 << 20
+// maxUnpackedSize bounds a spec's JSON: 10,000 groups take 5 MB.
+const maxUnpackedSize = 64 << 20
 
 // Revision is one spec, and who wrote it.
 type Revision struct {
@@ -111,12 +111,12 @@ func (r Revision) next(spec fleet.Spec) (Revision, bool) {
 	return Revision{Number: r.Number + 1, Summary: summary(lines), Spec: spec}, len(lines) > 0
 }
 
-// mostSaid is how many differences a summary names.
-const mostSaid = 4
+// maxSummaryItems is how many differences a summary names.
+const maxSummaryItems = 4
 
 func summary(lines []specdiff.Line) string {
 	var said []string
-	for _, l := range lines[:min(len(lines), mostSaid)] {
+	for _, l := range lines[:min(len(lines), maxSummaryItems)] {
 		said = append(said, l.Group+" "+cmp.Or(l.Key, l.To))
 	}
 	if more := len(lines) - len(said); more > 0 {
@@ -184,6 +184,6 @@ func unpack(packed []byte) (spec fleet.Spec, err error) {
 	if err != nil {
 		return spec, err
 	}
-	err = json.NewDecoder(io.LimitReader(z, mostUnpacked)).Decode(&spec)
+	err = json.NewDecoder(io.LimitReader(z, maxUnpackedSize)).Decode(&spec)
 	return spec, err
 }

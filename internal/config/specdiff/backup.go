@@ -17,7 +17,7 @@ func (p *Plan) onBackup(old, next fleet.GroupSpec) fleet.GroupSpec {
 		switch {
 		case next.Backup.To == "":
 			l.Reason = "scheduled backups stop; existing backups stay in the store"
-		case removes(l.Key, old.Backup, next.Backup):
+		case tightensRetention(l.Key, old.Backup, next.Backup):
 			l.Reason, l.Destructive = RemovesBackups, true
 		}
 		if l.Key == "backup.to" && l.From != "" && next.Backup.To != "" {
@@ -39,8 +39,8 @@ func (p Plan) BackupLines(group string) (lines []Line) {
 	return lines
 }
 
-// removes reports whether the change of key enables or tightens retention.
-func removes(key string, old, next fleet.BackupSpec) bool {
+// tightensRetention reports whether the change of key enables or tightens retention.
+func tightensRetention(key string, old, next fleet.BackupSpec) bool {
 	switch {
 	case next.Interval() == 0:
 		return false

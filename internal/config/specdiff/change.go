@@ -50,9 +50,9 @@ type Plan struct {
 	// Files has the passwords that the spec names.
 	Files secret.Files
 
-	judged   []Set
-	refusals []Line
-	policies []Line
+	validated []Set
+	refusals  []Line
+	policies  []Line
 }
 
 // Compare plans the change to next. ComparePasswords and JudgeSettings complete the plan, as they
@@ -75,7 +75,7 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 			p.correct(w, old, made, p.onBackup(old, p.onCertificates(old, g)))
 		case known:
 			p.compare(w, old, made, p.tls(w, old, p.site(w, old, p.onDrift(w, old, p.onBackup(old, p.onCertificates(old, p.users(w, old, g)))))))
-		case recorded && runs && runsSo(is, g):
+		case recorded && runs && deployedAs(is, g):
 			p.Keep, p.Restated = append(p.Keep, g), true
 		case recorded:
 			p.refuse(g.Name, "Consul has a record of this group but no spec, and this spec differs from the running group; match the "+
@@ -107,9 +107,9 @@ func Compare(next fleet.Spec, w fleet.World, made map[string]fleet.GroupSpec, ag
 	return p
 }
 
-// runsSo reports whether a deployed group matches g, ignoring what goals lack: the preferred
+// deployedAs reports whether a deployed group matches g, ignoring what goals lack: the preferred
 // node, password source, backups, certificates and users.
-func runsSo(is, g fleet.GroupSpec) bool {
+func deployedAs(is, g fleet.GroupSpec) bool {
 	is.Prefer, is.Password, is.Backup, is.Certificates = g.Prefer, g.Password, g.Backup, g.Certificates
 	return len(Differences(Folded(is.WithUsersOf(g)), Folded(g))) == 0
 }
@@ -142,7 +142,7 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		}
 		old, is = old.WithSizeOf(next), is.WithSizeOf(next)
 	}
-	if why := fixed(is, next); why != "" {
+	if why := fixedInGroup(is, next); why != "" {
 		p.refuse(next.Name, why)
 		return
 	}
@@ -160,8 +160,8 @@ func (p *Plan) compare(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 	switch {
 	case onlySettings(old, next) && otherEngine(w, next) && !w.RolledOut(next.Name):
 		p.Set = append(p.Set, Set{Group: next, was: was})
-	case len(differs) == 0 && known && !changing(w, next.Name) && len(besideSettings(is, next)) > 0:
-		p.refuse(next.Name, "the spec matches the one in Consul, but the running group differs: "+strings.Join(besideSettings(is, next), "; ")+
+	case len(differs) == 0 && known && !changing(w, next.Name) && len(otherDifferences(is, next)) > 0:
+		p.refuse(next.Name, "the spec matches the one in Consul, but the running group differs: "+strings.Join(otherDifferences(is, next), "; ")+
 			"; update the spec to match the running group, and apply it")
 	case slices.Contains(p.Again, next.Name) && onlySettings(old, next),
 		w.RolledOut(next.Name) && len(differs) > 0 && onlySettings(old, next), // even if the rollout has not reached the group
@@ -203,9 +203,9 @@ func replacing(w fleet.World, name string) string {
 	return ""
 }
 
-// besideSettings returns the differences, other than directives, between a deployed group and its
+// otherDifferences returns the differences, other than directives, between a deployed group and its
 // spec. They remain if a correction arrived just as the group began serving.
-func besideSettings(is, next fleet.GroupSpec) []string {
+func otherDifferences(is, next fleet.GroupSpec) []string {
 	is, next = Folded(is), Folded(next)
 	is.Config, is.Prefer, is.Password = next.Config, next.Prefer, next.Password
 	return Differences(is, next)

@@ -45,7 +45,7 @@ func (p Plan) ByHand(w fleet.World) (out []ByHand) {
 				continue
 			}
 			for _, d := range drifted(i) {
-				out = append(out, ByHand{Group: i.Group, Node: node, Kind: i.Kind, Name: d.Name, Is: d.Is, Want: d.Want, Then: then(g, i.Kind, d, set[g.Name])})
+				out = append(out, ByHand{Group: i.Group, Node: node, Kind: i.Kind, Name: d.Name, Is: d.Is, Want: d.Want, Then: driftOutcome(g, i.Kind, d, set[g.Name])})
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func drifted(i fleet.InstanceReport) []fleet.Drifted {
 	return all
 }
 
-func then(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool) string {
+func driftOutcome(g fleet.GroupSpec, kind fleet.Kind, d fleet.Drifted, set bool) string {
 	switch {
 	case set && kind == fleet.KindRedis:
 		return "reverted by this plan"

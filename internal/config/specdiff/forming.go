@@ -15,7 +15,7 @@ func neverServed(w fleet.World, name string) bool {
 	}
 	for _, r := range w.Reports {
 		for _, i := range r.Report.Instances {
-			if i.Group == name && i.GroupID != "" && !leaves(w, r.Report.Node, i.ID) {
+			if i.Group == name && i.GroupID != "" && !isLeaving(w, r.Report.Node, i.ID) {
 				return false
 			}
 		}
@@ -32,8 +32,8 @@ func adopting(w fleet.World, name string) bool {
 	return marked
 }
 
-// leaves reports whether the node's goal marks the instance as removed.
-func leaves(w fleet.World, node string, id fleet.InstanceID) bool {
+// isLeaving reports whether the node's goal marks the instance as removed.
+func isLeaving(w fleet.World, node string, id fleet.InstanceID) bool {
 	return slices.ContainsFunc(w.Goals[node].Instances, func(i fleet.InstanceGoal) bool { return i.ID == id && i.Removed })
 }
 
@@ -52,10 +52,10 @@ func (p *Plan) correct(w fleet.World, old fleet.GroupSpec, made map[string]fleet
 		p.Set = append(p.Set, Set{Group: next, was: was, forms: true, restated: !old.WithDurability().Alike(next.WithDurability()) && !old.WithDurability().Alike(was)})
 		return
 	}
-	p.remake(w, next)
+	p.recreate(w, next)
 }
 
-func (p *Plan) remake(w fleet.World, next fleet.GroupSpec) {
+func (p *Plan) recreate(w fleet.World, next fleet.GroupSpec) {
 	p.Keep = slices.DeleteFunc(p.Keep, func(g fleet.GroupSpec) bool { return g.Name == next.Name })
 	p.Remake = append(p.Remake, next)
 	p.noteData(w, next.Name)

@@ -17,7 +17,7 @@ func InUse(next fleet.Spec, w fleet.World, named []string) fleet.Spec {
 		old, _ := w.Spec.Spec.Group(g.Name)
 		m, inUse := w.Groups[g.Name].Members, old.Sentinel.Nodes
 		if m == nil || len(m.Retired) == 0 && !m.Rebuilt || slices.Contains(named, g.Name) || g.Topology != old.Topology ||
-			!fleet.SameNames(old.Nodes, g.Nodes) || len(less(inUse, g.Nodes)) > 0 {
+			!fleet.SameNames(old.Nodes, g.Nodes) || len(without(inUse, g.Nodes)) > 0 {
 			continue
 		}
 		s := &next.Groups[i].Sentinel

@@ -93,11 +93,11 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	lines := append(append([]Line{}, p.refusals...), p.policies...)
 	lines = append(lines, p.TLS...)
 	for _, g := range p.Make {
-		lines = append(lines, p.made(w, g))
+		lines = append(lines, p.createLine(w, g))
 	}
 	for _, g := range p.Remake {
-		l := p.made(w, g)
-		l.To, l.Reason = "made anew", "it never served; its instances are stopped"+p.kept(g.Name)
+		l := p.createLine(w, g)
+		l.To, l.Reason = "made anew", "it never served; its instances are stopped"+p.keptData(g.Name)
 		if l.Effect == Live {
 			l.Effect = Restart
 		}
@@ -105,7 +105,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	}
 	for _, name := range p.Drop {
 		g, _ := now.Spec.Group(name)
-		lines = append(lines, Line{Group: name, Nodes: nodesOf(g), To: "taken down", Effect: Live, Reason: "it never served" + p.kept(name)})
+		lines = append(lines, Line{Group: name, Nodes: nodesOf(g), To: "taken down", Effect: Live, Reason: "it never served" + p.keptData(name)})
 	}
 	for _, r := range p.Reshape {
 		lines = append(lines, r.Lines()...)
@@ -133,7 +133,7 @@ func (p Plan) Lines(w fleet.World, initial map[string]string) []Line {
 	return lines
 }
 
-func (p Plan) made(w fleet.World, g fleet.GroupSpec) Line {
+func (p Plan) createLine(w fleet.World, g fleet.GroupSpec) Line {
 	l := Line{Group: g.Name, Nodes: nodesOf(g), To: fmt.Sprintf("made: %s at port %d", g.Topology, g.Port), Effect: Live, Reason: "new group"}
 	if held := dataOn(w, g.Name); len(held) > 0 {
 		l.Effect, l.Reason = MovesData, "data for this group name exists on "+strings.Join(held, ", ")+"; the replicas sync from the initial master"
@@ -141,7 +141,7 @@ func (p Plan) made(w fleet.World, g fleet.GroupSpec) Line {
 	return l
 }
 
-func (p Plan) kept(group string) string {
+func (p Plan) keptData(group string) string {
 	if len(p.Data[group]) == 0 {
 		return ""
 	}

@@ -52,14 +52,14 @@ func Record(old *fleet.SpecRecord, next fleet.Spec, p Plan, initial map[string]s
 		if g.Password.File == "" {
 			continue
 		}
-		if rec.Passwords[g.Name], err = seal(g, key, p.Files); err != nil {
+		if rec.Passwords[g.Name], err = encryptPassword(g, key, p.Files); err != nil {
 			return fleet.SpecRecord{}, false, err
 		}
 	}
 	return rec, changed, nil
 }
 
-func seal(g fleet.GroupSpec, key Key, files secret.Files) (string, error) {
+func encryptPassword(g fleet.GroupSpec, key Key, files secret.Files) (string, error) {
 	k, err := key()
 	if err != nil {
 		return "", fmt.Errorf("encrypting the password of group %q: %w", g.Name, err)
@@ -88,20 +88,20 @@ func (p *Plan) ComparePasswords(w fleet.World, key Key) error {
 		}
 		same, err := samePassword(g, sealed, key, p.Files)
 		switch serves := !neverServed(w, g.Name); {
-		case err != nil && (serves || !errors.Is(err, secret.ErrWrongKey) || !fleetsKey(w, key)):
+		case err != nil && (serves || !errors.Is(err, secret.ErrWrongKey) || !isFleetKey(w, key)):
 			return fmt.Errorf("comparing the password of group %q: %w", g.Name, err)
 		case same:
 		case serves:
 			p.Refuse(g, g.Password.File+" does not match the current password; run redfleet credentials rotate "+g.Name+" --password-file "+g.Password.File+" to change it")
 		default:
-			p.remake(w, g)
+			p.recreate(w, g)
 		}
 	}
 	return nil
 }
 
-// fleetsKey reports whether key matches the fleet key in Consul, if any.
-func fleetsKey(w fleet.World, key Key) bool {
+// isFleetKey reports whether key matches the fleet key in Consul, if any.
+func isFleetKey(w fleet.World, key Key) bool {
 	k, err := key()
 	return err == nil && (w.Control == nil || w.Control.Recipient == "" || k.Holds(w.Control.Recipient))
 }

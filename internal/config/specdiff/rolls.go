@@ -79,13 +79,13 @@ func mastersDatabases(w fleet.World, s Set) int {
 	return databases(s.was)
 }
 
-// usualDatabases is every engine's default.
-const usualDatabases = 16
+// defaultDatabases is every engine's default.
+const defaultDatabases = 16
 
 func databases(config fleet.Directives) int {
 	n, err := strconv.Atoi(strings.Trim(config.Value("databases"), `"' `))
 	if err != nil {
-		return usualDatabases
+		return defaultDatabases
 	}
 	return n
 }

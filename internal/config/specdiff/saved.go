@@ -136,11 +136,11 @@ func (s Saved) Moved(w fleet.World, lines []Line) (found []string) {
 			found = append(found, name+" was changed")
 		}
 	}
-	return slices.Concat(found, only("planned but no longer applicable: ", s.Lines, lines), only("not planned: ", lines, s.Lines))
+	return slices.Concat(found, linesNotIn("planned but no longer applicable: ", s.Lines, lines), linesNotIn("not planned: ", lines, s.Lines))
 }
 
-// only formats the lines of these that are not in others.
-func only(lead string, these, others []Line) (found []string) {
+// linesNotIn formats the lines of these that are not in others.
+func linesNotIn(lead string, these, others []Line) (found []string) {
 	known := map[string]bool{}
 	for _, l := range others {
 		known[l.String()] = true

@@ -62,7 +62,7 @@ func (p *Plan) scale(w fleet.World, old, is, next fleet.GroupSpec) (refused bool
 	l := w.Groups[next.Name].Cluster
 	unfinished := l != nil && slices.ContainsFunc(l.Seats(), func(s fleet.Seat) bool { return s.Leaves }) // even if its operation was lost
 	switch {
-	case old.SameSize(next) && len(openIn(w, next.Name, fleet.RequestScale)) > 0:
+	case old.SameSize(next) && len(openOperation(w, next.Name, fleet.RequestScale)) > 0:
 	case !is.SameSize(next) || unfinished:
 		p.Scale = append(p.Scale, Scale{Group: next, Was: is, Rolled: w.RolledOut(next.Name)})
 	case !old.SameSize(next):

@@ -66,9 +66,9 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 		s.was = redisconf.OneName(s.was)
 		next := s.Group.WithDurability()
 		s.Upgrade = upgradeOf(w, s.Group)
-		verdicts, err := s.judge(ctx, judge, next)
+		verdicts, err := s.validate(ctx, judge, next)
 		if s.forms {
-			p.judgeForming(w, s, verdicts, err)
+			p.validateForming(w, s, verdicts, err)
 			continue
 		}
 		if err != nil {
@@ -98,28 +98,28 @@ func (p *Plan) JudgeSettings(ctx context.Context, w fleet.World, judge Judge, us
 		}
 		s.Evicts = cmp.Or(evicts(w, s.Group.Name, valueOf(verdicts[0], "maxmemory"), valueOf(verdicts[1], "maxmemory")),
 			evictsFull(w, s.Group.Name, valueOf(verdicts[1], "maxmemory-policy")))
-		p.judged = append(p.judged, s)
+		p.validated = append(p.validated, s)
 	}
-	p.Set, p.judged = p.judged, nil
+	p.Set, p.validated = p.validated, nil
 }
 
-// judgeForming recreates a forming group unless the engine confirms that its directives are
+// validateForming recreates a forming group unless the engine confirms that its directives are
 // equivalent.
-func (p *Plan) judgeForming(w fleet.World, s Set, verdicts []engine.Verdict, err error) {
-	if err == nil && notTaken(verdicts[0], s.was) == nil && len(nodeTimeout(w, s.Group)) == 0 {
+func (p *Plan) validateForming(w fleet.World, s Set, verdicts []engine.Verdict, err error) {
+	if err == nil && rejectedDirective(verdicts[0], s.was) == nil && len(nodeTimeout(w, s.Group)) == 0 {
 		if changes, refused := compareSettings(verdicts[0], verdicts[1], false, nil); len(changes)+len(refused) == 0 {
 			p.Keep, p.Restated = append(p.Keep, s.Group), p.Restated || s.restated
 			return
 		}
 	}
-	p.remake(w, s.Group)
+	p.recreate(w, s.Group)
 	p.Missing = append(p.Missing, missing([]fleet.GroupSpec{s.Group}, w)...)
 	slices.Sort(p.Missing)
 	p.Missing = slices.Compact(p.Missing)
 }
 
-// notTaken returns an error for a rejected directive, which a comparison would miss.
-func notTaken(v engine.Verdict, config fleet.Directives) error {
+// rejectedDirective returns an error for a rejected directive, which a comparison would miss.
+func rejectedDirective(v engine.Verdict, config fleet.Directives) error {
 	for _, name := range config.Names() {
 		if v.Refused(name) {
 			return fmt.Errorf("the engine now rejects %s", name)

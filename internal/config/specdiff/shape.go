@@ -24,8 +24,8 @@ type Reshape struct {
 // Foresee returns the objections to a shape change, and the node that the master must leave.
 type Foresee func(w fleet.World, is, want fleet.GroupSpec) (refused []string, moves string)
 
-// fixed returns why a shape change is impossible in place, or "".
-func fixed(is, next fleet.GroupSpec) string {
+// fixedInGroup returns why a shape change is impossible in place, or "".
+func fixedInGroup(is, next fleet.GroupSpec) string {
 	a, b := is.Sentinel, next.Sentinel
 	var why []string
 	add := func(differs bool, key string, from, to any, because string) {
@@ -56,7 +56,7 @@ func fixed(is, next fleet.GroupSpec) string {
 // reshape records a shape change relative to the running group, since the stored spec may be ahead.
 // It reports whether the group is refused.
 func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bool) {
-	reshaping, replacing := openIn(w, next.Name, fleet.RequestReshape), openIn(w, next.Name, fleet.RequestReplace)
+	reshaping, replacing := openOperation(w, next.Name, fleet.RequestReshape), openOperation(w, next.Name, fleet.RequestReplace)
 	underWay := len(reshaping)+len(replacing) > 0
 	m := w.Groups[next.Name].Members
 	unfinished := len(reshaping) > 0 || m != nil && m.Joining != nil // even if its operation was lost
@@ -74,7 +74,7 @@ func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bo
 			return true
 		}
 	}
-	if rolling := openIn(w, next.Name, fleet.RequestRollout); len(rolling) > 0 && is.Service != next.Service {
+	if rolling := openOperation(w, next.Name, fleet.RequestRollout); len(rolling) > 0 && is.Service != next.Service {
 		p.refuse(next.Name, "its service cannot be renamed while operation "+rolling[0].ID+" is restarting its servers, because the rollout looks them "+
 			"up by that name; wait for it to finish")
 		return true
@@ -83,7 +83,7 @@ func (p *Plan) reshape(w fleet.World, old, is, next fleet.GroupSpec) (refused bo
 	return false
 }
 
-func openIn(w fleet.World, group string, kind fleet.RequestKind) (out []fleet.Request) {
+func openOperation(w fleet.World, group string, kind fleet.RequestKind) (out []fleet.Request) {
 	for _, r := range w.Requests {
 		if r.Kind == kind && r.Phase != fleet.RequestDone && slices.Contains(r.Groups, group) {
 			out = append(out, r)
@@ -146,7 +146,7 @@ func (r Reshape) Lines() (lines []Line) {
 	}
 	var quorum []Line
 	for _, l := range Diff(is, is.WithShapeOf(next)) {
-		l.Nodes, l.Effect, l.Reason = less(next.Sentinel.Nodes, nil), Live, "applied with SENTINEL SET and saved"
+		l.Nodes, l.Effect, l.Reason = without(next.Sentinel.Nodes, nil), Live, "applied with SENTINEL SET and saved"
 		switch {
 		case l.Key == "service":
 			l.Nodes, l.Reason = nodesOf(next), "the old name is removed from the Consul catalog and DNS immediately"
@@ -155,20 +155,20 @@ func (r Reshape) Lines() (lines []Line) {
 		case l.Key == "nodes", l.Key == "sentinel.nodes", l.Key == "prefer", is.Topology != next.Topology:
 			continue
 		case l.Key == "on_crash":
-			l.Nodes, l.Reason = less(next.Nodes, nil), "takes effect at the next crash"
+			l.Nodes, l.Reason = without(next.Nodes, nil), "takes effect at the next crash"
 		case l.Key == "sentinel.quorum":
 			quorum = append(quorum, l)
 			continue
 		}
 		lines = append(lines, l)
 	}
-	add(less(next.Sentinel.Nodes, is.Sentinel.Nodes), "a sentinel more", Live, "it starts and the other sentinels discover it")
-	add(less(next.Nodes, is.Nodes), "a replica more", MovesData, "a full sync from the master replaces any data in its directory")
+	add(without(next.Sentinel.Nodes, is.Sentinel.Nodes), "a sentinel more", Live, "it starts and the other sentinels discover it")
+	add(without(next.Nodes, is.Nodes), "a replica more", MovesData, "a full sync from the master replaces any data in its directory")
 	if r.Moves != "" {
 		add([]string{r.Moves}, "the master moves", Failover, "the master's server is being removed")
 	}
-	add(less(is.Nodes, next.Nodes), "a replica less", Live, "it is stopped and its data is kept; clients that read from it must use another server")
-	add(less(is.Sentinel.Nodes, next.Sentinel.Nodes), "a sentinel less", Live, "it is stopped and the other sentinels forget it; remove it "+
+	add(without(is.Nodes, next.Nodes), "a replica less", Live, "it is stopped and its data is kept; clients that read from it must use another server")
+	add(without(is.Sentinel.Nodes, next.Sentinel.Nodes), "a sentinel less", Live, "it is stopped and the other sentinels forget it; remove it "+
 		"from client configurations")
 	if lines = append(lines, quorum...); len(lines) == 0 {
 		add(nodesOf(next), "stays as it is", Live, "ends a change that is in progress")
@@ -176,7 +176,7 @@ func (r Reshape) Lines() (lines []Line) {
 	return lines
 }
 
-// less returns these minus others, sorted.
-func less(these, others []string) []string {
+// without returns these minus others, sorted.
+func without(these, others []string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(these)), func(name string) bool { return slices.Contains(others, name) })
 }

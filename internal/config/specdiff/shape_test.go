@@ -65,7 +65,7 @@ func TestShapes(t *testing.T) {
 			made := map[string]fleet.GroupSpec{"main": c.is}
 			p := Compare(fleet.Spec{Groups: []fleet.GroupSpec{c.next}}, w, made)
 			p.JudgeShapes(w, made, func(_ fleet.World, is, want fleet.GroupSpec) ([]string, string) {
-				return nil, strings.Join(less(is.Nodes[:1], want.Nodes), "")
+				return nil, strings.Join(without(is.Nodes[:1], want.Nodes), "")
 			})
 			if len(p.Refused) != min(1, len(c.refused)) || !strings.Contains(strings.Join(p.Refused, ""), c.refused) || p.Reshapes("main") != (len(c.lines) > 0) {
 				t.Fatalf("%+v", p)

@@ -14,7 +14,7 @@ import (
 func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	rec, name := w.Groups[next.Name], next.Name
 	is, want := cmp.Or(rec.TLS.Stage, fleet.TLSOff), cmp.Or(next.TLS, fleet.TLSOff)
-	moving := len(openIn(w, name, fleet.RequestTLS)) > 0
+	moving := len(openOperation(w, name, fleet.RequestTLS)) > 0
 	line := Line{Group: name, Nodes: nodesOf(next), Key: "tls", From: string(is), To: string(want), Effect: Live}
 	switch why := cannotTLS(w, next); {
 	case rec.TLS.HasSecond() && next.UsesTLS() && next.SecondPort() != old.Port+rec.TLS.Shift && next.Port == old.Port:
@@ -30,14 +30,14 @@ func (p *Plan) tls(w fleet.World, old, next fleet.GroupSpec) fleet.GroupSpec {
 	case why != "" && !is.From(want):
 		p.refuse(name, why)
 	default:
-		line.Reason = meaning(is, next)
+		line.Reason = tlsImpact(is, next)
 		p.TLS = append(p.TLS, line)
 	}
 	return next.WithTLSOf(old)
 }
 
-// meaning describes a TLS change's effect on clients.
-func meaning(is fleet.Stage, g fleet.GroupSpec) string {
+// tlsImpact describes a TLS change's effect on clients.
+func tlsImpact(is fleet.Stage, g fleet.GroupSpec) string {
 	restarts := ""
 	if g.Topology == fleet.Sentinel {
 		restarts = "; the sentinels restart"

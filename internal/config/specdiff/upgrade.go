@@ -55,14 +55,14 @@ func upgradeOf(w fleet.World, g fleet.GroupSpec) *Upgrade {
 			u.Servers = append(u.Servers, node)
 		}
 		if lacks := r.Lacks(want); lacks != "" {
-			u.refused = append(u.refused, "on "+node+" "+lacks+whereTo(want, r))
+			u.refused = append(u.refused, "on "+node+" "+lacks+installAdvice(want, r))
 		} else if version, _ := r.Engine(want); version == "" {
 			u.Fetch = append(u.Fetch, node)
 		}
 	}
 	if len(u.Servers)+len(u.Sentinels) > 0 {
-		u.byData(w, g)
-		u.newcomers(w, g)
+		u.checkDataFormat(w, g)
+		u.refuseNewMembers(w, g)
 	}
 	return u
 }
@@ -87,9 +87,9 @@ func (u *Upgrade) restarts(w fleet.World, node string, g fleet.GroupSpec, kind f
 	return true
 }
 
-// newcomers refuses new members, which would start with the old engine and may lack it. An open
+// refuseNewMembers refuses new members, which would start with the old engine and may lack it. An open
 // rollout can still be reverted.
-func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
+func (u *Upgrade) refuseNewMembers(w fleet.World, g fleet.GroupSpec) {
 	l := w.Groups[g.Name].Cluster
 	for _, part := range topology.Of(g.Topology).Parts(g) {
 		for _, node := range part.Nodes {
@@ -102,15 +102,15 @@ func (u *Upgrade) newcomers(w fleet.World, g fleet.GroupSpec) {
 	}
 }
 
-func whereTo(want fleet.EngineSpec, r fleet.Report) string {
+func installAdvice(want fleet.EngineSpec, r fleet.Report) string {
 	if want.Version == "" || !r.TellsSettings() {
 		return ""
 	}
 	return fmt.Sprintf(" (install it at %s, or set install = %q in the engine table)", engine.Place("", want), fleet.InstallApt)
 }
 
-// byData checks that the new engine can read the servers' data.
-func (u *Upgrade) byData(w fleet.World, g fleet.GroupSpec) {
+// checkDataFormat checks that the new engine can read the servers' data.
+func (u *Upgrade) checkDataFormat(w fleet.World, g fleet.GroupSpec) {
 	masters := slices.DeleteFunc(mastersOf(w, g), func(node string) bool { _, known := w.Runs(node, g.Name); return !known })
 	if len(masters) == 0 && w.RolledOut(g.Name) && readsAll(w, g) { // the master may be down because its engine is too old
 		return
@@ -170,9 +170,9 @@ func readsAll(w fleet.World, g fleet.GroupSpec) bool {
 	})
 }
 
-// judge validates the directives, unless only the engine changes: the operator's host need not have
+// validate validates the directives, unless only the engine changes: the operator's host need not have
 // it.
-func (s Set) judge(ctx context.Context, judge Judge, next fleet.Directives) ([]engine.Verdict, error) {
+func (s Set) validate(ctx context.Context, judge Judge, next fleet.Directives) ([]engine.Verdict, error) {
 	if s.Upgrade != nil && s.was.Alike(next) {
 		return make([]engine.Verdict, 2), nil
 	}
@@ -180,7 +180,7 @@ func (s Set) judge(ctx context.Context, judge Judge, next fleet.Directives) ([]e
 	if err != nil {
 		return nil, err
 	}
-	return verdicts, notTaken(verdicts[1], next) // the spec check has just accepted them
+	return verdicts, rejectedDirective(verdicts[1], next) // the spec check has just accepted them
 }
 
 // cannotUpgrade returns why the engine change is refused.

@@ -123,7 +123,7 @@ func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse fun
 			}
 		}
 		for _, u := range fromFiles {
-			sealed, err := sealUser(u, sec, key, p.Files)
+			sealed, err := encryptUserPassword(u, sec, key, p.Files)
 			if err != nil {
 				return fmt.Errorf("nothing was changed: the password of user %q of group %q: %w", u.Name, g.Name, err)
 			}
@@ -135,8 +135,8 @@ func (p Plan) SealUsers(rec *fleet.SpecRecord, w fleet.World, key Key, inUse fun
 	return nil
 }
 
-// sealUser encrypts a user's password file, or returns "" if that password is in use.
-func sealUser(u fleet.UserSpec, sec fleet.Secret, key Key, files secret.Files) (string, error) {
+// encryptUserPassword encrypts a user's password file, or returns "" if that password is in use.
+func encryptUserPassword(u fleet.UserSpec, sec fleet.Secret, key Key, files secret.Files) (string, error) {
 	k, err := key()
 	if err != nil {
 		return "", err

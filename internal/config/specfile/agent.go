@@ -33,7 +33,7 @@ func ReadAgent(path string) (AgentConfig, error) {
 		return AgentConfig{}, err
 	}
 	c = c.WithDefaults()
-	if err := f.verdict(c.problems()); err != nil {
+	if err := f.result(c.problems()); err != nil {
 		return AgentConfig{}, err
 	}
 	c.Bind = distinct(c.Bind)
@@ -54,7 +54,7 @@ func distinct(addresses []string) []string {
 // WithDefaults returns c with unset fields set to their defaults.
 func (c AgentConfig) WithDefaults() AgentConfig {
 	c.Consul = c.Consul.withDefaults()
-	c = c.inOneForm()
+	c = c.normalized()
 	if _, err := netip.ParseAddr(c.Address); err == nil {
 		if c.Bind == nil { // an empty list fails validation
 			c.Bind = []string{c.Address}
@@ -90,8 +90,8 @@ func ListenHost(address string, bind []string) string {
 	return cmp.Or(local, address)
 }
 
-// inOneForm normalizes addresses and hostnames as Redis and Sentinel do.
-func (c AgentConfig) inOneForm() AgentConfig {
+// normalized normalizes addresses and hostnames as Redis and Sentinel do.
+func (c AgentConfig) normalized() AgentConfig {
 	c.Address, c.AnnounceHostname = fleet.Host(c.Address), fleet.Host(c.AnnounceHostname)
 	c.Bind = slices.Clone(c.Bind)
 	for i, a := range c.Bind {
@@ -143,10 +143,10 @@ func (c AgentConfig) problems() checks {
 	if k.absolute("data_dir", c.DataDir) { // a default state_dir would repeat the error
 		k.absolute("state_dir", c.StateDir)
 	}
-	if err := redisconf.CheckFolder(c.DataDir); err != nil {
+	if err := redisconf.CheckDir(c.DataDir); err != nil {
 		k.addf("data_dir", "%v", err)
 	}
-	k.folder("templates_dir", c.TemplatesDir)
+	k.directory("templates_dir", c.TemplatesDir)
 	k.program("redis_server", c.RedisServer)
 	k.program("valkey_server", c.ValkeyServer)
 	if c.EnginesDir != "" { // created by the first engine download

@@ -120,7 +120,7 @@ func (k *checks) file(path, file string) {
 		return
 	}
 	if info, err := os.Stat(file); err != nil {
-		k.addf(path, "the file cannot be used: %s", plain(err))
+		k.addf(path, "the file cannot be used: %s", statErrorText(err))
 	} else if !info.Mode().IsRegular() {
 		k.addf(path, "%s is not a regular file", file)
 	}
@@ -138,7 +138,7 @@ func (k *checks) secretFile(path, file string) {
 	info, err := os.Stat(file)
 	switch {
 	case err != nil:
-		k.addf(path, "the file cannot be used: %s", plain(err))
+		k.addf(path, "the file cannot be used: %s", statErrorText(err))
 	case !info.Mode().IsRegular():
 		k.addf(path, "%s is not a regular file", file)
 	case info.Mode().Perm()&0o007 != 0:
@@ -146,12 +146,12 @@ func (k *checks) secretFile(path, file string) {
 	}
 }
 
-func (k *checks) folder(path, dir string) {
+func (k *checks) directory(path, dir string) {
 	if dir == "" || !k.absolute(path, dir) {
 		return
 	}
 	if info, err := os.Stat(dir); err != nil {
-		k.addf(path, "the directory cannot be used: %s", plain(err))
+		k.addf(path, "the directory cannot be used: %s", statErrorText(err))
 	} else if !info.IsDir() {
 		k.addf(path, "%s is not a directory", dir)
 	}
@@ -162,14 +162,14 @@ func (k *checks) program(path, file string) {
 		return
 	}
 	if info, err := os.Stat(file); err != nil {
-		k.addf(path, "the binary cannot be used: %s; remove this line to search PATH", plain(err))
+		k.addf(path, "the binary cannot be used: %s; remove this line to search PATH", statErrorText(err))
 	} else if !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0 {
 		k.addf(path, "%s is not an executable file", file)
 	}
 }
 
-// plain returns the text of an os.Stat error without the system call's name.
-func plain(err error) string {
+// statErrorText returns the text of an os.Stat error without the system call's name.
+func statErrorText(err error) string {
 	return strings.TrimPrefix(err.Error(), "stat ")
 }
 

@@ -13,7 +13,7 @@ import (
 
 // A note documents one key of a settings file. If the key is unset, example is written as a
 // comment. It is usually the default.
-type note struct {
+type keyNote struct {
 	key, text, example string
 }
 
@@ -22,7 +22,7 @@ type note struct {
 func CommentedAgent(c AgentConfig) string {
 	notes := agentNotes()
 	if c.Node != "" { // the packaged file keeps its text: any change makes dpkg prompt on every node during an upgrade
-		notes[len(notes)-1] = note{"labels", "Labels of this node. A group with place.labels is placed only on nodes that have them.", `rack = "12"`}
+		notes[len(notes)-1] = keyNote{"labels", "Labels of this node. A group with place.labels is placed only on nodes that have them.", `rack = "12"`}
 	}
 	return "# The agent of this machine: what is true of it alone. What the fleet runs is in the\n" +
 		"# spec. After a change: systemctl restart redfleet-agent (no instance is touched).\n" +
@@ -36,8 +36,8 @@ func CommentedCoordinator(c CoordinatorConfig) string {
 		commented(reflect.ValueOf(c), coordinatorNotes()) + commentedReceivers(c.Notify)
 }
 
-func agentNotes() []note {
-	return []note{
+func agentNotes() []keyNote {
+	return []keyNote{
 		{"fleet", "The fleet that this machine belongs to. Required.", `"shop"`},
 		{"node", "This machine's name in the fleet and in its spec: lower-case letters, digits and\nhyphens. Required; no other machine of the fleet may have it.", `"n1"`},
 		{"address", "The one IP address at which the other machines reach this one: its instances\nlisten on it and announce it. Required.", `"10.0.0.11"`},
@@ -71,8 +71,8 @@ func agentNotes() []note {
 	}
 }
 
-func coordinatorNotes() []note {
-	return slices.Concat([]note{
+func coordinatorNotes() []keyNote {
+	return slices.Concat([]keyNote{
 		{"fleet", "The fleet to coordinate. Required.", `"shop"`},
 		{"name", "What this coordinator is called in the lease and the events. Required.", `"n1"`},
 		{"key_file", "The fleet's key, which seals and opens the passwords. It must be root's alone.", `"/etc/redfleet/fleet.key"`},
@@ -84,7 +84,7 @@ func coordinatorNotes() []note {
 		{"log_level", "What it logs: debug, info, warn or error; as text or json.", `"info"`},
 		{"log_format", "", `"text"`},
 		{"journal", "Under systemd each of the fleet's events goes to the journal, with fields such as\nREDFLEET_GROUP. With false it logs its own events alone, as plain lines.", "true"},
-	}, consulNotes("coordinator"), []note{
+	}, consulNotes("coordinator"), []keyNote{
 		{"backup.s3_credentials_file", "For groups whose spec has their backups go to S3: a file as ~/.aws/credentials.", `"/etc/redfleet/backup.s3"`},
 		{"backup.ssh_key_file", "For those that go by ssh: a private key without a passphrase, and the keys of the hosts.", `"/etc/redfleet/backup.key"`},
 		{"backup.known_hosts_file", "", `"/etc/redfleet/known_hosts"`},
@@ -93,8 +93,8 @@ func coordinatorNotes() []note {
 }
 
 // consulNotes returns the [consul] notes for a daemon whose token file is named after it.
-func consulNotes(daemon string) []note {
-	return []note{
+func consulNotes(daemon string) []keyNote {
+	return []keyNote{
 		{"consul.address", "Consul: the agent on this machine, as host:port or a URL (http, https, unix).", `"127.0.0.1:8500"`},
 		{"consul.token_file", "The file with the " + daemon + "'s ACL token, which other users may not read.", `"/etc/redfleet/` + daemon + `.token"`},
 		{"consul.auth_file", "Where a proxy before Consul asks for a user and a password: the file with them, as\nuser:password, which other users may not read.", `"/etc/redfleet/consul.auth"`},
@@ -107,7 +107,7 @@ func consulNotes(daemon string) []note {
 
 // commented renders the keys in the order of notes. TOML requires dotted keys and maps to come last
 // in notes.
-func commented(v reflect.Value, notes []note) string {
+func commented(v reflect.Value, notes []keyNote) string {
 	var b strings.Builder
 	table := ""
 	for _, n := range notes {
@@ -128,7 +128,7 @@ func commented(v reflect.Value, notes []note) string {
 				}
 			}
 		}
-		b.WriteString(explained(n.text))
+		b.WriteString(asComment(n.text))
 		if field.IsZero() {
 			fmt.Fprintf(&b, "# %s = %s\n", name, n.example)
 		} else {
@@ -138,21 +138,21 @@ func commented(v reflect.Value, notes []note) string {
 	return b.String()
 }
 
-// explained formats text as a TOML comment preceded by a blank line.
-func explained(text string) string {
+// asComment formats text as a TOML comment preceded by a blank line.
+func asComment(text string) string {
 	if text == "" {
 		return ""
 	}
 	return "\n# " + strings.ReplaceAll(text, "\n", "\n# ") + "\n"
 }
 
-func mapText(n note, field reflect.Value) string {
+func mapText(n keyNote, field reflect.Value) string {
 	if field.Len() == 0 {
-		return explained(n.text) + "# [" + n.key + "]\n# " + n.example + "\n"
+		return asComment(n.text) + "# [" + n.key + "]\n# " + n.example + "\n"
 	}
 	values, _ := field.Interface().(map[string]string)
 	var b strings.Builder
-	b.WriteString(explained(n.text) + "[" + n.key + "]\n")
+	b.WriteString(asComment(n.text) + "[" + n.key + "]\n")
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		fmt.Fprintf(&b, "%s = %s\n", quoted(key), quoted(values[key]))
 	}

@@ -20,12 +20,12 @@ func TestCommentedFilesExplainEachKey(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		config reflect.Type
-		notes  []note
+		notes  []keyNote
 	}{
 		"agent":         {reflect.TypeFor[AgentConfig](), agentNotes()},
-		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), append(coordinatorNotes(), note{key: "notify"})},
+		"coordinator":   {reflect.TypeFor[CoordinatorConfig](), append(coordinatorNotes(), keyNote{key: "notify"})},
 		"receiver":      {reflect.TypeFor[Receiver](), receiverNotes()},
-		"proxy":         {reflect.TypeFor[ProxyConfig](), append(proxyNotes(), note{key: "group"})},
+		"proxy":         {reflect.TypeFor[ProxyConfig](), append(proxyNotes(), keyNote{key: "group"})},
 		"proxy's group": {reflect.TypeFor[ProxyGroupConfig](), proxyGroupNotes()},
 	} {
 		var explained []string

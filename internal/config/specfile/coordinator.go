@@ -46,11 +46,11 @@ func ReadCoordinator(path, credentials string) (CoordinatorConfig, error) {
 		for _, file := range []*string{&r.URLFile, &r.AuthorizationFile, &r.SecretFile} {
 			*file = credential(credentials, *file)
 		}
-		if at := element("notify", i); slices.Contains(f.spoiled, at+".command") || slices.Contains(f.spoiled, at+".url_file") {
-			f.spoiled = append(f.spoiled, at+".url") // do not also report url as missing
+		if at := element("notify", i); slices.Contains(f.undecoded, at+".command") || slices.Contains(f.undecoded, at+".url_file") {
+			f.undecoded = append(f.undecoded, at+".url") // do not also report url as missing
 		}
 	}
-	if err := f.verdict(c.problems()); err != nil {
+	if err := f.result(c.problems()); err != nil {
 		return CoordinatorConfig{}, err
 	}
 	return c, nil
@@ -63,7 +63,7 @@ func (c CoordinatorConfig) WithDefaults() CoordinatorConfig {
 		c.LeaseTTL = defaultLeaseTTL
 	}
 	setDefault(&c.KeyFile, defaultKeyFile)
-	c.HTTP, c.Metrics = served(c.HTTP, fleet.PagePort), served(c.Metrics, fleet.MetricsPort)
+	c.HTTP, c.Metrics = listenAddress(c.HTTP, fleet.PagePort), listenAddress(c.Metrics, fleet.MetricsPort)
 	setDefault(&c.LogLevel, defaultLogLevel)
 	setDefault(&c.LogFormat, defaultLogFormat)
 	return c
@@ -110,8 +110,8 @@ func (c CoordinatorConfig) problems() checks {
 // Off is the address that disables a listener.
 const Off = "off"
 
-// served normalizes a listen address, which defaults to port on 127.0.0.1.
-func served(address string, port int) string {
+// listenAddress normalizes a listen address, which defaults to port on 127.0.0.1.
+func listenAddress(address string, port int) string {
 	if address == "" {
 		return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	}

@@ -14,10 +14,10 @@ import (
 // decoder fills structs from a TOML tree. The library's decoder is not used because it stops at the
 // first type error, ignores case in keys, and does not report which [[group]] has an unknown key.
 type decoder struct {
-	root     reflect.Type
-	problems []fleet.Problem
-	spoiled  []string
-	fields   map[reflect.Type]map[string]int
+	root      reflect.Type
+	problems  []fleet.Problem
+	undecoded []string
+	fields    map[reflect.Type]map[string]int
 }
 
 // fieldsOf caches the function of that name.
@@ -40,7 +40,7 @@ const (
 
 func (d *decoder) problemf(path, format string, args ...any) {
 	d.problems = append(d.problems, fleet.Problem{Path: path, Message: fmt.Sprintf(format, args...)})
-	d.spoiled = append(d.spoiled, path)
+	d.undecoded = append(d.undecoded, path)
 }
 
 // assign stores raw in v. On a mismatch it records a problem and leaves v unchanged.
@@ -114,7 +114,7 @@ func (d *decoder) table(path string, v reflect.Value, raw any) {
 		if _, both := table[meant]; ok && !both {
 			// Decode it as the intended key, so that key is not also reported as missing.
 			d.assign(at, v.Field(fields[meant]), table[key])
-			d.spoiled = append(d.spoiled, child(path, meant))
+			d.undecoded = append(d.undecoded, child(path, meant))
 		}
 	}
 }
@@ -144,7 +144,7 @@ func (d *decoder) list(path string, v reflect.Value, raw any) {
 func (d *decoder) tables(path string, v reflect.Value, raw any) {
 	all, ok := raw.(map[string]any)
 	if !ok {
-		d.problemf(path, "expected named tables, as in [%s.NAME], found %s", path, found(raw))
+		d.problemf(path, "expected named tables, as in [%s.NAME], found %s", path, describeValue(raw))
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))
@@ -215,14 +215,14 @@ func header(path string) string {
 func (d *decoder) directives(path string, target *fleet.Directives, raw any) {
 	table, ok := raw.(map[string]any)
 	if !ok {
-		d.problemf(path, "expected a table of directives, as in [%s], found %s", header(path), found(raw))
+		d.problemf(path, "expected a table of directives, as in [%s], found %s", header(path), describeValue(raw))
 		return
 	}
 	good := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(table)) {
 		if !isDirectiveValue(table[name]) {
 			d.problemf(child(path, name), "expected a string, a number, true or false, or a list of these (one per line), found %s",
-				found(table[name]))
+				describeValue(table[name]))
 			continue
 		}
 		good[name] = table[name]

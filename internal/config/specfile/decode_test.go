@@ -23,7 +23,7 @@ func FuzzDecode(f *testing.F) {
 			if err != nil {
 				continue
 			}
-			for _, p := range located(read.problems, read.at) {
+			for _, p := range withLines(read.problems, read.at) {
 				if p.Message == "" || p.Line < 1 || p.Line > strings.Count(src, "\n")+1 {
 					t.Errorf("%T: %+v", into, p)
 				}

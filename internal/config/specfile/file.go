@@ -19,8 +19,8 @@ type file struct {
 	at   lines
 	// problems lists decoding errors. spoiled lists the paths that failed to decode, whose
 	// validation errors are suppressed.
-	problems []fleet.Problem
-	spoiled  []string
+	problems  []fleet.Problem
+	undecoded []string
 	// sets is true if the file sets any key.
 	sets bool
 }
@@ -54,11 +54,11 @@ func parse(name string, data []byte, into any) (*file, error) {
 	d := &decoder{root: reflect.TypeOf(into).Elem()}
 	d.assign("", reflect.ValueOf(into).Elem(), tree)
 	message := fmt.Sprintf("not checked, because the file has more than %d different keys; remove the unknown ones", maxNames)
-	d.problems, d.spoiled = slices.Grow(d.problems, len(scan.excess)), slices.Grow(d.spoiled, len(scan.excess))
+	d.problems, d.undecoded = slices.Grow(d.problems, len(scan.excess)), slices.Grow(d.undecoded, len(scan.excess))
 	for _, e := range scan.excess {
-		d.problems, d.spoiled = append(d.problems, fleet.Problem{Path: e.path, Message: message}), append(d.spoiled, e.path)
+		d.problems, d.undecoded = append(d.problems, fleet.Problem{Path: e.path, Message: message}), append(d.undecoded, e.path)
 	}
-	return &file{name: name, at: scan.found, problems: d.problems, spoiled: d.spoiled, sets: setsAny(tree)}, nil
+	return &file{name: name, at: scan.found, problems: d.problems, undecoded: d.undecoded, sets: setsAny(tree)}, nil
 }
 
 func setsAny(tree map[string]any) bool {
@@ -87,11 +87,11 @@ func syntaxError(name string, data []byte, err error) error {
 // has reports whether the file contains the key.
 func (f *file) has(path string) bool { _, ok := f.at[path]; return ok }
 
-// verdict returns the decoding and validation problems as an *Error, or nil.
-func (f *file) verdict(checked []fleet.Problem) error {
-	all := append(f.problems, without(checked, f.spoiled)...)
+// result returns the decoding and validation problems as an *Error, or nil.
+func (f *file) result(checked []fleet.Problem) error {
+	all := append(f.problems, withoutUndecoded(checked, f.undecoded)...)
 	if len(all) == 0 {
 		return nil
 	}
-	return &Error{File: f.name, Problems: located(all, f.at)}
+	return &Error{File: f.name, Problems: withLines(all, f.at)}
 }

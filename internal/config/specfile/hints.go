@@ -76,11 +76,11 @@ func homeOf(key string, table reflect.Type, path string) string {
 }
 
 func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
-	is := found(raw)
+	is := describeValue(raw)
 	if kind := reflect.ValueOf(raw).Kind(); want == reflect.TypeFor[fleet.PasswordSpec]() && (kind == reflect.Int64 || kind == reflect.Float64) {
 		is = "a number" // omit the value: it may be the password
 	}
-	message := fmt.Sprintf("expected %s, found %s", wanted(want), is)
+	message := fmt.Sprintf("expected %s, found %s", describeType(want), is)
 	if fix := fixOf(want, raw); fix != "" {
 		message += "; " + fix
 	} else if strings.HasSuffix(path, ".backup.keep") {
@@ -89,8 +89,8 @@ func (d *decoder) wrongType(path string, want reflect.Type, raw any) {
 	d.problemf(path, "%s", message)
 }
 
-// wanted describes a Go type in TOML terms.
-func wanted(t reflect.Type) string {
+// describeType describes a Go type in TOML terms.
+func describeType(t reflect.Type) string {
 	switch t {
 	case reflect.TypeFor[fleet.Duration]():
 		return `a duration as a string, as in "500ms", "5s" or "1m30s"`
@@ -120,9 +120,9 @@ func wanted(t reflect.Type) string {
 	}
 }
 
-// found describes a value in TOML terms. It omits the content of strings, which may be passwords
+// describeValue describes a value in TOML terms. It omits the content of strings, which may be passwords
 // (promise secrets-stay-secret).
-func found(raw any) string {
+func describeValue(raw any) string {
 	switch v := raw.(type) {
 	case string:
 		return "a string"

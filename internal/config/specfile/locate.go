@@ -9,7 +9,7 @@ import (
 // Locate adds line numbers to problems found outside this package and sorts them by line. A path
 // that is absent from text gets the line of its nearest enclosing table.
 func Locate(text []byte, problems []fleet.Problem) []fleet.Problem {
-	return located(problems, findLines(string(text)))
+	return withLines(problems, findLines(string(text)))
 }
 
 // InGroup prefixes the path of each problem with group[i].

@@ -168,8 +168,8 @@ func commentedReceivers(all []Receiver) string {
 	return intro + b.String()[1:]
 }
 
-func receiverNotes() []note {
-	return []note{
+func receiverNotes() []keyNote {
+	return []keyNote{
 		{"name", "What it is called. Required. Of the coordinators that have this name, one sends.", `"chat"`},
 		{"url", "Where each event goes, as JSON; one of these three. Every user can read this file, so a\nURL that is a secret goes into url_file. A command runs without a shell.", `"https://hooks.example.com/redfleet"`},
 		{"url_file", "", `"/etc/redfleet/notify.url"`},

@@ -6,12 +6,12 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// mostPlaced limits place.count. It exceeds what one master can replicate to.
-const mostPlaced = 100
+// maxPlaced limits place.count. It exceeds what one master can replicate to.
+const maxPlaced = 100
 
-// standIns adds placeholder nodes to groups placed by label, so that they can be validated like
+// addPlaceholderNodes adds placeholder nodes to groups placed by label, so that they can be validated like
 // other groups. Package place substitutes the real nodes.
-func standIns(s *fleet.Spec) (errs []fleet.Problem) {
+func addPlaceholderNodes(s *fleet.Spec) (errs []fleet.Problem) {
 	placed := 0
 	for i := range s.Groups {
 		g, path := &s.Groups[i], element("group", i)
@@ -28,8 +28,8 @@ func standIns(s *fleet.Spec) (errs []fleet.Problem) {
 			wrong("prefer", "prefer cannot be used with place, which might not select this node; remove this line")
 			g.Prefer = ""
 		}
-		if n := g.Place.Count; n < 1 || n > mostPlaced {
-			wrong("place.count", fmt.Sprintf("specify the number of nodes, from 1 to %d, as in count = 3", mostPlaced))
+		if n := g.Place.Count; n < 1 || n > maxPlaced {
+			wrong("place.count", fmt.Sprintf("specify the number of nodes, from 1 to %d, as in count = 3", maxPlaced))
 			g.Place.Count = 3
 		}
 		if placed += g.Place.Count; placed > maxEntries {
@@ -44,8 +44,8 @@ func standIns(s *fleet.Spec) (errs []fleet.Problem) {
 	return errs
 }
 
-// named returns an error if the spec places any group by label.
-func named(file string, s fleet.Spec) error {
+// requireNamedNodes returns an error if the spec places any group by label.
+func requireNamedNodes(file string, s fleet.Spec) error {
 	for _, g := range s.Groups {
 		if g.Place != nil {
 			return fmt.Errorf("%s places group %s by label, and this command needs the nodes by name; run it without the spec, or list them under nodes", file, g.Name)

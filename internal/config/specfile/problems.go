@@ -46,8 +46,8 @@ func Format(file string, p fleet.Problem) string {
 	return at + ": " + p.Path + ": " + p.Message
 }
 
-// located returns the problems with line numbers, sorted by line.
-func located(problems []fleet.Problem, at lines) []fleet.Problem {
+// withLines returns the problems with line numbers, sorted by line.
+func withLines(problems []fleet.Problem, at lines) []fleet.Problem {
 	out := slices.Clone(problems)
 	for i := range out {
 		if out[i].Line == 0 {
@@ -60,9 +60,9 @@ func located(problems []fleet.Problem, at lines) []fleet.Problem {
 	return out
 }
 
-// without drops problems under paths that failed to decode. For example, a node list of the wrong
+// withoutUndecoded drops problems under paths that failed to decode. For example, a node list of the wrong
 // type is not also reported as empty.
-func without(problems []fleet.Problem, spoiled []string) []fleet.Problem {
+func withoutUndecoded(problems []fleet.Problem, spoiled []string) []fleet.Problem {
 	if len(problems) == 0 {
 		return problems
 	}

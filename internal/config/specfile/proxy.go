@@ -160,7 +160,7 @@ func ReadProxy(path, credentials string) (ProxyConfig, error) {
 		g.PasswordFile = credential(credentials, g.PasswordFile)
 		c.Group[name] = g
 	}
-	if err := f.verdict(c.problems()); err != nil {
+	if err := f.result(c.problems()); err != nil {
 		return ProxyConfig{}, err
 	}
 	c.Bind, c.Groups = distinct(c.Bind), distinct(c.Groups)

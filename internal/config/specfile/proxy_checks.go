@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// LongestNotice is the proxy unit's stop timeout minus the time to hand over sockets.
-	LongestNotice = fleet.Duration(time.Minute)
-	longestWait   = fleet.Duration(time.Hour)
-	mostClients   = 1_000_000
-	mostBufferMB  = 1 << 20
-	// longestSocket is the longest path that fits in sun_path; see unix(7).
-	longestSocket = 107
+	// MaxNotice is the proxy unit's stop timeout minus the time to hand over sockets.
+	MaxNotice   = fleet.Duration(time.Minute)
+	maxWait     = fleet.Duration(time.Hour)
+	maxClients  = 1_000_000
+	maxBufferMB = 1 << 20
+	// maxSocketPath is the longest path that fits in sun_path; see unix(7).
+	maxSocketPath = 107
 )
 
 // Check validates c as ReadProxy does, except for the Consul settings.
@@ -36,25 +36,25 @@ func (c ProxyConfig) problems() checks {
 	var k checks
 	k.name("fleet", "the fleet to serve", c.Fleet)
 	k.name("name", "this proxy", c.Name)
-	k.reach(c)
+	k.advertised(c)
 	k.binds("bind", c.Bind)
 	if c.HTTP != "" && !isHostPort(c.HTTP) {
 		k.addf("http", "%q is not host:port, as in 10.0.0.11:%d", c.HTTP, fleet.ProxyHTTPPort)
 	}
-	k.served(c)
+	k.servedGroups(c)
 	k.clients("tls", c.TLS)
 	k.inDoubt("in_doubt", c.InDoubt)
 	k.absolute("key_file", c.KeyFile)
-	k.within("max_clients", c.MaxClients, mostClients)
-	fits := k.within("client_buffer_mb", c.ClientBufferMB, mostBufferMB)
-	if k.within("group_buffer_mb", c.GroupBufferMB, mostBufferMB) && fits && c.GroupBufferMB < c.ClientBufferMB {
+	k.within("max_clients", c.MaxClients, maxClients)
+	fits := k.within("client_buffer_mb", c.ClientBufferMB, maxBufferMB)
+	if k.within("group_buffer_mb", c.GroupBufferMB, maxBufferMB) && fits && c.GroupBufferMB < c.ClientBufferMB {
 		k.addf("group_buffer_mb", "%d is less than the per-client limit client_buffer_mb (%d); raise this value or lower that one", c.GroupBufferMB, c.ClientBufferMB)
 	}
-	if c.Wait < 0 || c.Wait > longestWait {
-		k.addf("wait", "%s is out of range; use up to %s", c.Wait, longestWait)
+	if c.Wait < 0 || c.Wait > maxWait {
+		k.addf("wait", "%s is out of range; use up to %s", c.Wait, maxWait)
 	}
-	if c.Notice < 0 || c.Notice > LongestNotice {
-		k.addf("notice", "%s is out of range; use up to %s, which is how long systemd waits", c.Notice, LongestNotice)
+	if c.Notice < 0 || c.Notice > MaxNotice {
+		k.addf("notice", "%s is out of range; use up to %s, which is how long systemd waits", c.Notice, MaxNotice)
 	}
 	k.absolute("state_dir", c.StateDir)
 	k.consul("consul", c.Consul)
@@ -81,8 +81,8 @@ func (k *checks) within(path string, n, most int) bool {
 	return n >= 1 && n <= most
 }
 
-// reach validates the addresses advertised to clients.
-func (k *checks) reach(c ProxyConfig) {
+// advertised validates the addresses advertised to clients.
+func (k *checks) advertised(c ProxyConfig) {
 	if c.Address == "" {
 		k.addf("address", "missing: the IP address at which clients reach this proxy")
 	}
@@ -110,8 +110,8 @@ func (k *checks) forClients(path, address, hint string) {
 	}
 }
 
-// served validates the group settings. Ports and sockets must be unique.
-func (k *checks) served(c ProxyConfig) {
+// servedGroups validates the group settings. Ports and sockets must be unique.
+func (k *checks) servedGroups(c ProxyConfig) {
 	if c.Groups != nil && len(c.Groups) == 0 {
 		k.addf("groups", "the list is empty; list groups, or remove this line to serve all")
 	}
@@ -134,8 +134,8 @@ func (k *checks) served(c ProxyConfig) {
 		}
 	}
 	socket := func(path, file string) {
-		if len(file) > longestSocket {
-			k.addf(path, "the path has %d bytes, but the limit for a Unix socket is %d", len(file), longestSocket)
+		if len(file) > maxSocketPath {
+			k.addf(path, "the path has %d bytes, but the limit for a Unix socket is %d", len(file), maxSocketPath)
 		} else if file != "" && k.absolute(path, file) {
 			once(path, file)
 		}

@@ -24,8 +24,8 @@ func CommentedProxy(c ProxyConfig) string {
 	return b.String()
 }
 
-func proxyNotes() []note {
-	return append([]note{
+func proxyNotes() []keyNote {
+	return append([]keyNote{
 		{"fleet", "Fleet name. Required.", `"shop"`},
 		{"name", "Proxy name: lower-case letters, digits and hyphens. Required, and must be unique\nin the fleet.", `"n1"`},
 		{"address", "IP address at which clients reach the proxy. Required.", `"10.0.0.11"`},
@@ -55,8 +55,8 @@ func proxyNotes() []note {
 	}, consulNotes("proxy")...)
 }
 
-func proxyGroupNotes() []note {
-	return []note{
+func proxyGroupNotes() []keyNote {
+	return []keyNote{
 		{"port", "Ports that route to the master and to replicas. Default: the group port plus 1000\nand plus 2000.", "7379"},
 		{"read_port", "", "8379"},
 		{"socket", "Equivalent Unix sockets. The systemd unit permits them in /run/redfleet-proxy.", `"/run/redfleet-proxy/sessions.sock"`},

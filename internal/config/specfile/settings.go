@@ -27,5 +27,5 @@ func settings(path string, into any) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return f.sets, f.verdict(nil)
+	return f.sets, f.result(nil)
 }

@@ -18,7 +18,7 @@ func ReadSpec(path string) (fleet.Spec, []fleet.Problem, error) {
 	if err != nil {
 		return s, warnings, err
 	}
-	return s, warnings, named(path, s)
+	return s, warnings, requireNamedNodes(path, s)
 }
 
 // ParseSpec is like ReadSpec, but parses text and uses name in messages. It also accepts groups
@@ -30,13 +30,13 @@ func ParseSpec(name string, text []byte) (fleet.Spec, []fleet.Problem, error) {
 		return fleet.Spec{}, nil, err
 	}
 	errs, unnamed := f.refusedGenerate(s), f.unnamedPassword(s)
-	errs = append(errs, standIns(&s)...)
+	errs = append(errs, addPlaceholderNodes(&s)...)
 	s = s.WithDefaults()
 	warnings, invalid := s.Validate()
 	warnings = append(warnings, unnamed...)
 	errs = append(errs, invalid...)
-	warnings = located(without(warnings, f.spoiled), f.at)
-	if err := f.verdict(errs); err != nil {
+	warnings = withLines(withoutUndecoded(warnings, f.undecoded), f.at)
+	if err := f.result(errs); err != nil {
 		return fleet.Spec{}, warnings, err
 	}
 	return s, warnings, nil

@@ -53,7 +53,7 @@ func ReadVault(path string) (VaultConfig, error) {
 	}
 	k.secretFile("vault.token_file", c.TokenFile)
 	k.file("vault.ca_file", c.CAFile)
-	return c, f.verdict(k)
+	return c, f.result(k)
 }
 
 func (k *checks) vaultAddress(path, address string) {

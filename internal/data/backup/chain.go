@@ -12,9 +12,9 @@ import (
 type chain struct {
 	repo *Repo
 	// parts is sorted by end time.
-	parts          []*part
-	begins, ending map[knot][]*part
-	heads          map[*part]*head
+	parts          []*logPart
+	begins, ending map[pointID][]*logPart
+	heads          map[*logPart]*partHeader
 	// problem is why a part that was needed could not be read.
 	problem error
 	// uncertain is set if a part was temporarily unreadable.
@@ -22,29 +22,29 @@ type chain struct {
 }
 
 func (r *Repo) chain(ctx context.Context) (*chain, error) {
-	objects, err := r.store.List(ctx, r.name(logFolder))
+	objects, err := r.store.List(ctx, r.name(logDir))
 	if err != nil {
 		return nil, err
 	}
-	c := &chain{repo: r, begins: map[knot][]*part{}, ending: map[knot][]*part{}, heads: map[*part]*head{}}
+	c := &chain{repo: r, begins: map[pointID][]*logPart{}, ending: map[pointID][]*logPart{}, heads: map[*logPart]*partHeader{}}
 	for _, o := range objects {
-		if p, ok := parsePart(path.Base(o.Name)); ok && o.Name == r.name(logFolder, p.name) {
+		if p, ok := parsePart(path.Base(o.Name)); ok && o.Name == r.name(logDir, p.name) {
 			p.size, p.cold = o.Size, o.Cold
 			c.parts = append(c.parts, &p)
 			c.begins[p.from], c.ending[p.to] = append(c.begins[p.from], &p), append(c.ending[p.to], &p)
 		}
 	}
-	slices.SortStableFunc(c.parts, func(a, b *part) int { return cmp.Or(cmp.Compare(a.end, b.end), cmp.Compare(a.to.sum, b.to.sum)) })
+	slices.SortStableFunc(c.parts, func(a, b *logPart) int { return cmp.Or(cmp.Compare(a.end, b.end), cmp.Compare(a.to.sum, b.to.sum)) })
 	return c, nil
 }
 
 // head returns a part's header, or nil if unreadable.
-func (c *chain) head(ctx context.Context, p *part) (*head, error) {
+func (c *chain) head(ctx context.Context, p *logPart) (*partHeader, error) {
 	h, known := c.heads[p]
 	if known {
 		return h, nil
 	}
-	switch err := c.repo.getSigned(ctx, c.repo.name(logFolder, p.name), &h); {
+	switch err := c.repo.getSigned(ctx, c.repo.name(logDir, p.name), &h); {
 	case unreadable(err):
 		h, c.problem = nil, cmp.Or(c.problem, err)
 		c.uncertain = c.uncertain || temporary(err)
@@ -55,25 +55,25 @@ func (c *chain) head(ctx context.Context, p *part) (*head, error) {
 	return h, nil
 }
 
-// reach maps each part reachable from a backup to its predecessor, or nil.
-type reach map[*part]*part
+// reachableParts maps each part reachable from a backup to its predecessor, or nil.
+type reachableParts map[*logPart]*logPart
 
-func (c *chain) reach(ctx context.Context, m *Manifest) (reach, error) {
-	at, found := m.point(), reach{}
-	sum := at.knot().sum
+func (c *chain) reachableFrom(ctx context.Context, m *Manifest) (reachableParts, error) {
+	at, found := m.point(), reachableParts{}
+	sum := at.id().sum
 	for _, p := range c.parts {
 		if p.from.sum > sum || sum > p.to.sum {
 			continue
 		}
 		// Marks are not atomic across shards, so a backup can precede a mark in one shard and
 		// follow it in another.
-		for _, first := range append([]*part{p}, c.ending[p.from]...) {
-			way, err := c.through(ctx, at, []*part{first}, nil)
+		for _, first := range append([]*logPart{p}, c.ending[p.from]...) {
+			way, err := c.extendPath(ctx, at, []*logPart{first}, nil)
 			if err != nil {
 				return nil, err
 			}
 			if way != nil {
-				if err := c.spread(ctx, found, way); err != nil {
+				if err := c.addSuccessors(ctx, found, way); err != nil {
 					return nil, err
 				}
 				break
@@ -83,8 +83,8 @@ func (c *chain) reach(ctx context.Context, m *Manifest) (reach, error) {
 	return found, nil
 }
 
-// through extends the path way until every shard has passed at, or returns nil.
-func (c *chain) through(ctx context.Context, at point, way []*part, passed []int) ([]*part, error) {
+// extendPath extends the path way until every shard has passed at, or returns nil.
+func (c *chain) extendPath(ctx context.Context, at point, way []*logPart, passed []int) ([]*logPart, error) {
 	const longest = 3
 	last := way[len(way)-1]
 	h, err := c.head(ctx, last)
@@ -104,23 +104,23 @@ func (c *chain) through(ctx context.Context, at point, way []*part, passed []int
 		return way, nil
 	}
 	for _, next := range c.begins[last.to] {
-		if longer, err := c.through(ctx, at, append(slices.Clip(way), next), passed); longer != nil || err != nil {
+		if longer, err := c.extendPath(ctx, at, append(slices.Clip(way), next), passed); longer != nil || err != nil {
 			return longer, err
 		}
 	}
 	return nil, nil
 }
 
-// spread adds the path way and its successors to found, up to an archived part.
-func (c *chain) spread(ctx context.Context, found reach, way []*part) error {
-	var before *part
+// addSuccessors adds the path way and its successors to found, up to an archived part.
+func (c *chain) addSuccessors(ctx context.Context, found reachableParts, way []*logPart) error {
+	var before *logPart
 	for _, p := range way {
 		if _, known := found[p]; !known {
 			found[p] = before
 		}
 		before = p
 	}
-	for open := []*part{before}; len(open) > 0; open = open[1:] {
+	for open := []*logPart{before}; len(open) > 0; open = open[1:] {
 		for _, next := range c.begins[open[0].to] {
 			if _, known := found[next]; known {
 				continue
@@ -138,8 +138,8 @@ func (c *chain) spread(ctx context.Context, found reach, way []*part) error {
 	return nil
 }
 
-// way returns the path from the backup to a part.
-func (found reach) way(to *part) (way []*part) {
+// pathTo returns the path from the backup to a part.
+func (found reachableParts) pathTo(to *logPart) (way []*logPart) {
 	for p := to; p != nil; p = found[p] {
 		way = append(way, p)
 	}
@@ -154,7 +154,7 @@ type Window struct {
 }
 
 // windows returns the windows after backup m, unsorted.
-func (c *chain) windows(m *Manifest, found reach) (all []Window) {
+func (c *chain) windows(m *Manifest, found reachableParts) (all []Window) {
 	for p := range found {
 		first := max(p.end-p.exact, m.At.Unix()) + 1
 		if h := c.heads[p]; h != nil { // reach has read each part that can have marks before the backup
@@ -180,7 +180,7 @@ func gaps(windows []Window) []Window {
 	return all
 }
 
-func merged(windows []Window) []Window {
+func mergeWindows(windows []Window) []Window {
 	slices.SortFunc(windows, func(a, b Window) int { return a.From.Compare(b.From) })
 	all := []Window{}
 	for _, w := range windows {

@@ -57,12 +57,12 @@ func (r *Repo) checkNewest(ctx context.Context, backups, unfinished []Entry) (wa
 
 // unverifiedManifest reads a manifest that another key signed, or returns nil. Use it only for advice.
 func (r *Repo) unverifiedManifest(ctx context.Context, id string) *Manifest {
-	object, err := r.get(ctx, r.name(backupsFolder, id, manifestFile))
+	object, err := r.get(ctx, r.name(backupsDir, id, manifestFile))
 	if err != nil {
 		return nil
 	}
 	defer object.Close()
 	var envelope struct{ Content *Manifest }
-	_ = json.NewDecoder(io.LimitReader(object, longestSigned)).Decode(&envelope) // Content stays nil
+	_ = json.NewDecoder(io.LimitReader(object, maxSignedSize)).Decode(&envelope) // Content stays nil
 	return envelope.Content
 }

@@ -37,7 +37,7 @@ func TestFindNamesTheBackupThatTheUserMayHaveMeant(t *testing.T) {
 		r := newRepo(t)
 		for i, b := range tc.backups {
 			at := time.Date(2026, 1, 1+i, 0, 0, 0, 0, time.UTC)
-			m := Manifest{ID: fmt.Sprint(at.Format(stamp), "-", i), At: at, GroupID: b.group, Shards: []Shard{{Keys: b.keys}}}
+			m := Manifest{ID: fmt.Sprint(at.Format(timeLayout), "-", i), At: at, GroupID: b.group, Shards: []Shard{{Keys: b.keys}}}
 			writer, file := r.Repo, manifestFile
 			if b.otherKey {
 				writer = Open(r.store, r.fleet, r.group, newKey(t))
@@ -45,7 +45,7 @@ func TestFindNamesTheBackupThatTheUserMayHaveMeant(t *testing.T) {
 			if b.unfinished {
 				file = "piece"
 			}
-			must(t, writer.putSigned(t.Context(), r.name(backupsFolder, m.ID, file), m))
+			must(t, writer.putSigned(t.Context(), r.name(backupsDir, m.ID, file), m))
 		}
 		found, err := r.Find(t.Context(), "", time.Time{})
 		said := strings.Join(found.Warnings, "\n")

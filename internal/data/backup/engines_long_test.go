@@ -22,7 +22,7 @@ func TestBackupOfFieldExpiriesLong(t *testing.T) {
 			r := newRig(t, 1)
 			at := time.Now().Add(time.Hour).UnixMilli()
 			r.servers[0].Do("HSETEX", "cart", "PXAT", at, "FIELDS", 1, "snapshot", 1)
-			r.take()
+			r.takePieces()
 			r.servers[0].Do("HSETEX", "cart", "PXAT", at, "FIELDS", 1, "log", 1)
 			restored := r.load(r.unpacked(r.find("", r.second(r.follow(FollowOptions{}))), 0))
 			got := restored.Do("HPEXPIRETIME", "cart", "FIELDS", 2, "snapshot", "log").([]any)

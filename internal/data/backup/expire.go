@@ -17,18 +17,18 @@ type Keep struct {
 }
 
 const (
-	// deadAfter is how long an upload may be idle before it is deleted. A live run re-uploads
+	// abandonedAfter is how long an upload may be idle before it is deleted. A live run re-uploads
 	// missing pieces.
-	deadAfter = 24 * time.Hour
+	abandonedAfter = 24 * time.Hour
 	// logMargin is how much log is kept before the oldest backup, in case its position is
 	// unreadable.
 	logMargin = time.Minute
 )
 
-// goes reports which backups, given oldest first, expire. A bad backup does not count toward Count,
+// expires reports which backups, given oldest first, expire. A bad backup does not count toward Count,
 // and expires when a good one would. The last good backup, any that may be the last verified one,
 // and any whose directory cannot be listed are always kept.
-func (k Keep) goes(backups []Entry, now time.Time) []bool {
+func (k Keep) expires(backups []Entry, now time.Time) []bool {
 	goes := make([]bool, len(backups))
 	good, proven, proof := 0, false, false
 	for i, e := range slices.Backward(backups) {
@@ -67,12 +67,12 @@ func (x Expired) Empty() bool { return len(x.manifests)+len(x.others) == 0 }
 // Expiring returns what k would remove, changing nothing.
 func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, error) {
 	x := Expired{Backups: []string{}, Unfinished: []string{}}
-	backups, unfinished, err := r.folders(ctx)
+	backups, unfinished, err := r.listAll(ctx)
 	if err != nil {
 		return x, err
 	}
 	var kept []Entry
-	for i, goes := range k.goes(backups, now) {
+	for i, goes := range k.expires(backups, now) {
 		if e := backups[i]; goes {
 			x.Backups = append(x.Backups, e.ID)
 			x.add(e)
@@ -82,12 +82,12 @@ func (r *Repo) Expiring(ctx context.Context, k Keep, now time.Time) (Expired, er
 	}
 	x.Kept = len(kept)
 	// A backup in progress needs the log too.
-	oldest := now.Add(-deadAfter)
+	oldest := now.Add(-abandonedAfter)
 	if len(kept) > 0 {
 		oldest = kept[0].At
 	}
 	for _, e := range unfinished {
-		if now.Sub(e.written()) >= deadAfter {
+		if now.Sub(e.written()) >= abandonedAfter {
 			x.Unfinished = append(x.Unfinished, e.ID)
 			x.add(e)
 		} else if e.At.Before(oldest) {
@@ -125,7 +125,7 @@ func (r *Repo) expiringLog(ctx context.Context, x *Expired, kept []Entry, before
 	if err != nil {
 		return err
 	}
-	old := slices.DeleteFunc(slices.Clone(c.parts), func(p *part) bool { return p.end >= before.Unix() })
+	old := slices.DeleteFunc(slices.Clone(c.parts), func(p *logPart) bool { return p.end >= before.Unix() })
 	for _, e := range kept {
 		if e.Manifest == nil && temporary(e.problem) { // it may need any part
 			return nil
@@ -133,14 +133,14 @@ func (r *Repo) expiringLog(ctx context.Context, x *Expired, kept []Entry, before
 		if e.Manifest == nil || len(old) == 0 {
 			continue
 		}
-		found, err := c.reach(ctx, e.Manifest)
+		found, err := c.reachableFrom(ctx, e.Manifest)
 		if err != nil || c.uncertain {
 			return err
 		}
-		old = slices.DeleteFunc(old, func(p *part) bool { _, needed := found[p]; return needed })
+		old = slices.DeleteFunc(old, func(p *logPart) bool { _, needed := found[p]; return needed })
 	}
 	for _, p := range old {
-		x.others, x.LogParts, x.Size = append(x.others, r.name(logFolder, p.name)), x.LogParts+1, x.Size+p.size
+		x.others, x.LogParts, x.Size = append(x.others, r.name(logDir, p.name)), x.LogParts+1, x.Size+p.size
 	}
 	return nil
 }

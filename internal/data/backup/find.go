@@ -16,12 +16,12 @@ type Found struct {
 	// Logged is set if the log is used, so the manifest's key counts do not apply.
 	Logged bool
 	// Slack is the uncertainty of At: all writes acknowledged before At are included, and none sent
-	// after At+Slack. It is the masters' response time, about 1 ms and at most MostSlack.
+	// after At+Slack. It is the masters' response time, about 1 ms and at most MaxSlack.
 	Slack time.Duration
 	// Warnings name other backups that the user may have meant.
 	Warnings []string
 
-	way     []*part
+	path    []*logPart
 	offsets []int64
 }
 
@@ -32,12 +32,12 @@ const Latest = "latest"
 // the log up to the start of that second, from the named backup or the newest good one that reaches
 // it. id may be a prefix.
 func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error) {
-	backups, unfinished, err := r.folders(ctx)
+	backups, unfinished, err := r.listAll(ctx)
 	if err != nil {
 		return Found{}, err
 	}
 	if id != "" && id != Latest {
-		e, err := r.named(backups, unfinished, id)
+		e, err := r.findByID(backups, unfinished, id)
 		if err != nil {
 			return Found{}, err
 		}
@@ -53,7 +53,7 @@ func (r *Repo) Find(ctx context.Context, id string, to time.Time) (Found, error)
 	case len(good) == 0:
 		return Found{}, newest.refusal()
 	case !to.IsZero():
-		return r.second(ctx, backups, to.Truncate(time.Second).UTC())
+		return r.findByTime(ctx, backups, to.Truncate(time.Second).UTC())
 	case !newest.Good():
 		return Found{}, fmt.Errorf("%w; the newest good backup is %s", newest.refusal(), good[len(good)-1].ID)
 	}
@@ -71,7 +71,7 @@ func (e Entry) refusal() error {
 	return damaged("backup "+e.ID, "verification failed: "+e.Proof.Problem)
 }
 
-func (r *Repo) named(backups, unfinished []Entry, id string) (Entry, error) {
+func (r *Repo) findByID(backups, unfinished []Entry, id string) (Entry, error) {
 	other := func(e Entry) bool {
 		return !strings.HasPrefix(strings.ToLower(e.ID), strings.ToLower(strings.TrimSpace(id)))
 	}
@@ -81,12 +81,12 @@ func (r *Repo) named(backups, unfinished []Entry, id string) (Entry, error) {
 	case len(backups) > 1:
 		return Entry{}, fmt.Errorf("%d backup IDs start with %q, from %s to %s; specify one", len(backups), id, backups[0].ID, backups[len(backups)-1].ID)
 	case len(unfinished) > 0:
-		return Entry{}, damaged(r.name(backupsFolder, unfinished[0].ID, manifestFile), "it is missing, so the backup is unfinished or was partly deleted")
+		return Entry{}, damaged(r.name(backupsDir, unfinished[0].ID, manifestFile), "it is missing, so the backup is unfinished or was partly deleted")
 	}
 	return Entry{}, fmt.Errorf("%w %q of %s/%s found in %s; see: redfleet backup list %s", ErrNone, id, r.fleet, r.group, r.store, r.group)
 }
 
-func (r *Repo) second(ctx context.Context, backups []Entry, to time.Time) (Found, error) {
+func (r *Repo) findByTime(ctx context.Context, backups []Entry, to time.Time) (Found, error) {
 	c, err := r.chain(ctx)
 	if err != nil {
 		return Found{}, err
@@ -100,24 +100,24 @@ func (r *Repo) second(ctx context.Context, backups []Entry, to time.Time) (Found
 			}
 			continue
 		}
-		found, err := c.reach(ctx, e.Manifest)
+		found, err := c.reachableFrom(ctx, e.Manifest)
 		if err != nil {
 			return Found{}, err
 		}
-		if f, ok, err := c.second(ctx, e.Manifest, found, to); ok || err != nil {
+		if f, ok, err := c.findSecond(ctx, e.Manifest, found, to); ok || err != nil {
 			return f, err
 		}
-		windows = merged(append(windows, c.windows(e.Manifest, found)...))
+		windows = mergeWindows(append(windows, c.windows(e.Manifest, found)...))
 	}
 	for _, problem := range []error{c.problem, passed} {
 		if problem != nil {
 			return Found{}, fmt.Errorf("%w covers %s: %w; %s", ErrNone, to.Format(time.RFC3339), problem, nearest(backups, windows, to))
 		}
 	}
-	return Found{}, fmt.Errorf("%w covers %s: %s; %s", ErrNone, to.Format(time.RFC3339), c.lacks(backups, to), nearest(backups, windows, to))
+	return Found{}, fmt.Errorf("%w covers %s: %s; %s", ErrNone, to.Format(time.RFC3339), c.explainGap(backups, to), nearest(backups, windows, to))
 }
 
-func (c *chain) second(ctx context.Context, m *Manifest, found reach, to time.Time) (Found, bool, error) {
+func (c *chain) findSecond(ctx context.Context, m *Manifest, found reachableParts, to time.Time) (Found, bool, error) {
 	for _, p := range c.parts {
 		if _, reached := found[p]; !reached || !p.has(to.Unix()) || !to.After(m.At) {
 			continue
@@ -130,14 +130,14 @@ func (c *chain) second(ctx context.Context, m *Manifest, found reach, to time.Ti
 			continue
 		}
 		if at := h.Marks[to.Unix()-h.Marks[0].Second]; at.includes(m) {
-			return Found{Manifest: *m, At: to, Logged: true, Slack: at.Slack, way: found.way(p), offsets: at.Offsets}, true, nil
+			return Found{Manifest: *m, At: to, Logged: true, Slack: at.Slack, path: found.pathTo(p), offsets: at.Offsets}, true, nil
 		}
 	}
 	return Found{}, false, nil
 }
 
-// lacks returns why a second cannot be restored.
-func (c *chain) lacks(backups []Entry, to time.Time) string {
+// explainGap returns why a second cannot be restored.
+func (c *chain) explainGap(backups []Entry, to time.Time) string {
 	switch {
 	case !to.After(backups[0].At):
 		return "that is before backup " + backups[0].ID
@@ -145,7 +145,7 @@ func (c *chain) lacks(backups []Entry, to time.Time) string {
 		return "the store has no backup log for this group"
 	case c.parts[len(c.parts)-1].end < to.Unix():
 		return "the log ends before that"
-	case slices.ContainsFunc(c.parts, func(p *part) bool { return p.has(to.Unix()) }):
+	case slices.ContainsFunc(c.parts, func(p *logPart) bool { return p.has(to.Unix()) }):
 		return "the log has a gap or a missing part between the last backup and that time"
 	}
 	return "the log has no position for that second: it was not running then, or a master did not respond in time"

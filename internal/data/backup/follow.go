@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// MostSlack is how late the masters may report their offsets for a second to be restorable.
-const MostSlack = 100 * time.Millisecond
+// MaxSlack is how late the masters may report their offsets for a second to be restorable.
+const MaxSlack = 100 * time.Millisecond
 
 // FollowOptions configures Follow. Only Spool is required.
 type FollowOptions struct {
@@ -44,7 +44,7 @@ type LogState struct {
 // server fork. It calls servers again after each failure, since members and passwords change.
 // Concurrent followers are safe.
 func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards.Servers, error), o FollowOptions) error {
-	s, err := r.openSpool(ctx, o.Spool, logFolder, func() {})
+	s, err := r.openSpool(ctx, o.Spool, logDir, func() {})
 	if err != nil {
 		return err
 	}
@@ -59,13 +59,13 @@ func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards
 	sending, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var sender sync.WaitGroup
 	sender.Go(func() { f.send(sending) })
-	for wait := shortestWait; ctx.Err() == nil; wait = min(2*wait, longestWait) {
+	for wait := minBackoff; ctx.Err() == nil; wait = min(2*wait, maxBackoff) {
 		began := time.Now()
 		if err := f.session(ctx, servers); ctx.Err() == nil {
-			f.note(func() { f.groupProblem = err })
+			f.updateState(func() { f.groupProblem = err })
 		}
-		if time.Since(began) > longestWait+catchUp {
-			wait = shortestWait
+		if time.Since(began) > maxBackoff+maxLag {
+			wait = minBackoff
 		}
 		_ = ctxtime.Sleep(ctx, wait) // the loop ends with the context
 	}
@@ -81,8 +81,8 @@ func (r *Repo) Follow(ctx context.Context, servers func(context.Context) (shards
 
 // Retry backoff limits.
 const (
-	shortestWait = 100 * time.Millisecond
-	longestWait  = time.Second
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = time.Second
 )
 
 type follower struct {
@@ -92,7 +92,7 @@ type follower struct {
 	outbox  outbox
 	sampler *sampler
 	// starts are the possible resume points, best first; nil until the store is read.
-	starts   []start
+	starts   []resumePoint
 	sessions int
 	// rereads counts temporary failures to read the end of the log.
 	rereads int
@@ -102,16 +102,16 @@ type follower struct {
 	groupProblem, storeProblem error
 }
 
-// mostRereads bounds follower.rereads, so that one object that stays unreadable does not stop the log.
-const mostRereads = 6
+// maxRereads bounds follower.rereads, so that one object that stays unreadable does not stop the log.
+const maxRereads = 6
 
-// start is a resume point; based is set if a backup reaches it.
-type start struct {
+// resumePoint is a resume point; based is set if a backup reaches it.
+type resumePoint struct {
 	point
 	based bool
 }
 
-func (f *follower) note(change func()) {
+func (f *follower) updateState(change func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	before := f.state
@@ -129,7 +129,7 @@ func (f *follower) note(change func()) {
 
 // storedStarts returns the end of the stored log and the newest backup, the backup first if none
 // reaches that end.
-func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
+func (f *follower) storedStarts(ctx context.Context) ([]resumePoint, error) {
 	backups, err := f.Backups(ctx)
 	if err != nil {
 		return nil, err
@@ -139,16 +139,16 @@ func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
 		return nil, err
 	}
 	backups = slices.DeleteFunc(backups, func(e Entry) bool { return !e.Good() })
-	starts := []start{}
+	starts := []resumePoint{}
 	if len(backups) > 0 {
-		starts = append(starts, start{backups[len(backups)-1].Manifest.point(), true})
+		starts = append(starts, resumePoint{backups[len(backups)-1].Manifest.point(), true})
 	}
 	if len(c.parts) == 0 {
 		return starts, nil
 	}
 	last := c.parts[len(c.parts)-1]
 	h, err := c.head(ctx, last)
-	if h == nil && c.uncertain && f.rereads < mostRereads { // starting a new log would leave a gap
+	if h == nil && c.uncertain && f.rereads < maxRereads { // starting a new log would leave a gap
 		f.rereads++
 		return nil, c.problem
 	}
@@ -156,15 +156,15 @@ func (f *follower) storedStarts(ctx context.Context) ([]start, error) {
 		return starts, err
 	}
 	for _, e := range slices.Backward(backups) {
-		found, err := c.reach(ctx, e.Manifest)
+		found, err := c.reachableFrom(ctx, e.Manifest)
 		if err != nil {
 			return nil, err
 		}
 		if _, reached := found[last]; reached {
-			return slices.Insert(starts, 0, start{h.To, true}), nil
+			return slices.Insert(starts, 0, resumePoint{h.To, true}), nil
 		}
 	}
-	return append(starts, start{h.To, false}), nil
+	return append(starts, resumePoint{h.To, false}), nil
 }
 
 // session follows the group until a change or failure. The next session resumes from its last
@@ -183,53 +183,53 @@ func (f *follower) session(ctx context.Context, servers func(context.Context) (s
 		return err
 	}
 	began := time.Now()
-	g, err := find(ctx, way)
+	g, err := connectGroup(ctx, way)
 	if err != nil {
 		return err
 	}
 	defer g.close()
 	f.sampler.setGroup(g)
-	from, chosen, err := f.start(ctx, g, false)
-	if err == nil && !f.goesOn(from) { // a replica that is a moment behind may have the longer backlog
-		from, chosen, err = f.start(ctx, g, true)
+	from, chosen, err := f.chooseResumePoint(ctx, g, false)
+	if err == nil && !f.continues(from) { // a replica that is a moment behind may have the longer backlog
+		from, chosen, err = f.chooseResumePoint(ctx, g, true)
 	}
 	if err != nil {
 		return err
 	}
 	f.sessions++
-	s := &session{follower: f, group: g, began: began, head: head{From: from.point, To: from.point}}
+	s := &session{follower: f, group: g, began: began, head: partHeader{From: from.point, To: from.point}}
 	defer s.close()
 	if err := s.connect(ctx, chosen); err != nil {
 		return err
 	}
-	f.note(func() {
+	f.updateState(func() {
 		if f.groupProblem = nil; from.based {
 			f.state.NeedsBase = time.Time{}
-		} else if !f.goesOn(from) || f.state.NeedsBase.IsZero() {
+		} else if !f.continues(from) || f.state.NeedsBase.IsZero() {
 			f.state.NeedsBase = time.Now()
 		}
 	})
-	f.starts = []start{from}
+	f.starts = []resumePoint{from}
 	return s.run(ctx)
 }
 
-func (f *follower) goesOn(from start) bool {
-	return len(f.starts) > 0 && f.starts[0].knot() == from.knot()
+func (f *follower) continues(from resumePoint) bool {
+	return len(f.starts) > 0 && f.starts[0].id() == from.id()
 }
 
-// start returns the first resume point that a replica of each shard can serve, falling back to the
+// chooseResumePoint returns the first resume point that a replica of each shard can serve, falling back to the
 // present.
 //
 // If thorough, it waits for every replica, and falls back to a master's backlog. That has the only
 // copy of the last writes after a full sync of the replicas, as happens when the old master sends a
 // PING during a switchover.
-func (f *follower) start(ctx context.Context, g *live, thorough bool) (start, []candidate, error) {
+func (f *follower) chooseResumePoint(ctx context.Context, g *liveGroup, thorough bool) (resumePoint, []candidate, error) {
 	sources, points, err := g.sources(ctx, thorough)
 	if err != nil {
-		return start{}, nil, err
+		return resumePoint{}, nil, err
 	}
 	now := g.point(time.Now().Unix(), points)
-	for _, s := range append(slices.Clip(f.starts), start{point: now}) {
+	for _, s := range append(slices.Clip(f.starts), resumePoint{point: now}) {
 		if !s.sameSlots(now) {
 			continue
 		}
@@ -245,7 +245,7 @@ func (f *follower) start(ctx context.Context, g *live, thorough bool) (start, []
 			return s, chosen, nil
 		}
 	}
-	return start{}, nil, errors.New("no replica's backlog is large enough to cover the latest writes; raise repl-backlog-size")
+	return resumePoint{}, nil, errors.New("no replica's backlog is large enough to cover the latest writes; raise repl-backlog-size")
 }
 
 // continues reports whether c would accept a partial resync from p, as in

@@ -17,7 +17,7 @@ func TestFollow(t *testing.T) {
 	master, source := r.servers[0], r.servers[1]
 	master.Do("SELECT", 2)
 	master.Do("RPUSH", "list", "backup")
-	older, m := r.take(), r.take()
+	older, m := r.takePieces(), r.takePieces()
 	syncs := source.Info("sync_full")
 	refused(t, r.unpackFails("", time.Now().Add(time.Second)), "has no backup log", "the nearest earlier recovery point is backup "+m.ID)
 
@@ -79,7 +79,7 @@ func TestAGap(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, "repl-backlog-size 16kb")
 	master, source := r.servers[0], r.servers[1]
-	r.take()
+	r.takePieces()
 	for range 50 {
 		master.fill(100)
 	}
@@ -90,7 +90,7 @@ func TestAGap(t *testing.T) {
 	if now := source.Info("sync_full"); now != syncs {
 		t.Errorf("there were %s full syncs, and now %s", syncs, now)
 	}
-	m := r.take()
+	m := r.takePieces()
 	master.Do("SET", "after", 1)
 	found := r.find("", r.second(f))
 	if keys := r.load(r.unpacked(found, 0)).Do("DBSIZE"); keys != int64(101) || found.Manifest.ID != m.ID {

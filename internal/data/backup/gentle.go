@@ -8,13 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// leastPace is the minimum read rate in bytes per second, so that a fork does not last hours on a
+// minRate is the minimum read rate in bytes per second, so that a fork does not last hours on a
 // busy host.
-const leastPace = 32 << 20
+const minRate = 32 << 20
 
-// gentle writes on an idle-priority thread as long as that sustains leastPace. Backpressure also
+// idleWriter writes on an idle-priority thread as long as that sustains minRate. Backpressure also
 // slows the fork that produces the snapshot.
-type gentle struct {
+type idleWriter struct {
 	to io.Writer
 	// from is closed after the masters' write pause, which yielding must not prolong.
 	from    <-chan struct{}
@@ -23,8 +23,8 @@ type gentle struct {
 	written int64
 }
 
-func gently(to io.Writer, from <-chan struct{}) *gentle {
-	g := &gentle{to: to, from: from, work: make(chan func())}
+func newIdleWriter(to io.Writer, from <-chan struct{}) *idleWriter {
+	g := &idleWriter{to: to, from: from, work: make(chan func())}
 	go func() {
 		runtime.LockOSThread()                                                // so the thread ends with this goroutine
 		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) // best effort
@@ -35,7 +35,7 @@ func gently(to io.Writer, from <-chan struct{}) *gentle {
 	return g
 }
 
-func (g *gentle) Write(b []byte) (n int, err error) {
+func (g *idleWriter) Write(b []byte) (n int, err error) {
 	began, done := time.Now(), make(chan struct{})
 	write := func() {
 		defer close(done)
@@ -51,13 +51,13 @@ func (g *gentle) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-func (g *gentle) yields() bool {
+func (g *idleWriter) yields() bool {
 	select {
 	case <-g.from:
-		return g.spent.Seconds() <= float64(g.written)/leastPace
+		return g.spent.Seconds() <= float64(g.written)/minRate
 	default:
 		return false
 	}
 }
 
-func (g *gentle) close() { close(g.work) }
+func (g *idleWriter) close() { close(g.work) }

@@ -22,12 +22,12 @@ import (
 )
 
 const (
-	// silence is the read timeout. A source that is preparing a snapshot sends a newline every
+	// readTimeout is the read timeout. A source that is preparing a snapshot sends a newline every
 	// second.
-	silence = 30 * time.Second
-	// watchEvery is the poll interval, and the longest that a link delays a source's shutdown.
-	watchEvery = 200 * time.Millisecond
-	linkBuffer = 256 << 10
+	readTimeout = 30 * time.Second
+	// watchInterval is the poll interval, and the longest that a link delays a source's shutdown.
+	watchInterval = 200 * time.Millisecond
+	linkBuffer    = 256 << 10
 )
 
 // link is a replication connection to a replica.
@@ -47,9 +47,9 @@ type link struct {
 }
 
 // connect streams from a position, or requests a snapshot if from is zero.
-func (g *live) connect(ctx context.Context, c candidate, from Position) (_ *link, err error) {
+func (g *liveGroup) connect(ctx context.Context, c candidate, from Position) (_ *link, err error) {
 	source := c.server
-	var dialer redis.Dialer = &net.Dialer{Timeout: silence}
+	var dialer redis.Dialer = &net.Dialer{Timeout: readTimeout}
 	if g.servers.Network.Dialer != nil {
 		dialer = g.servers.Network.Dialer
 	}
@@ -57,11 +57,11 @@ func (g *live) connect(ctx context.Context, c candidate, from Position) (_ *link
 	if err != nil {
 		return nil, err
 	}
-	l := &link{source: source, conn: conn, streaming: from.ReplID != "", stream: stream{in: bufio.NewReaderSize(patient{conn}, linkBuffer)}}
+	l := &link{source: source, conn: conn, streaming: from.ReplID != "", stream: stream{in: bufio.NewReaderSize(idleTimeoutReader{conn}, linkBuffer)}}
 	l.bridge = c.Role == fleet.RoleMaster
 	l.ctx, l.leave = context.WithCancelCause(ctx)
 	context.AfterFunc(l.ctx, func() { _ = conn.Close() })
-	if err := l.greet(g.servers, c.Info, from); err != nil {
+	if err := l.handshake(g.servers, c.Info, from); err != nil {
 		err = l.fail(err)
 		l.close()
 		return nil, err
@@ -69,19 +69,19 @@ func (g *live) connect(ctx context.Context, c candidate, from Position) (_ *link
 	return l, nil
 }
 
-func (l *link) greet(servers shards.Servers, source redis.Info, from Position) error {
+func (l *link) handshake(servers shards.Servers, source redis.Info, from Position) error {
 	if servers.Password != "" {
-		if err := l.ask(servers.Network.Auth(servers.Password)...); err != nil {
+		if err := l.call(servers.Network.Auth(servers.Password)...); err != nil {
 			return err
 		}
 	}
-	if err := l.ask(introduction(source)...); err != nil {
+	if err := l.call(replconfCommand(source)...); err != nil {
 		return err
 	}
 	psync := resp.Command("PSYNC", from.ReplID, strconv.FormatInt(from.Offset+1, 10))
 	if !l.streaming {
 		psync = resp.Command("PSYNC", "?", "-1")
-		if err := l.ask("REPLCONF", "rdb-only", "1"); err != nil {
+		if err := l.call("REPLCONF", "rdb-only", "1"); err != nil {
 			return err
 		}
 	}
@@ -113,13 +113,13 @@ func (l *link) greet(servers shards.Servers, source redis.Info, from Position) e
 	return nil
 }
 
-// introduction returns the REPLCONF handshake. Its port is not 0, which would make an older agent's
+// replconfCommand returns the REPLCONF handshake. Its port is not 0, which would make an older agent's
 // report unreadable.
 //
 // It sends Valkey the source's own version. Without one, Valkey 9 writes an older RDB format, and
 // aborts the snapshot at the first key that this format cannot hold. Redis and Valkey 7 reject the
 // option.
-func introduction(source redis.Info) []string {
+func replconfCommand(source redis.Info) []string {
 	args := []string{"REPLCONF", "listening-port", "1", "ip-address", redis.BackupHost, "capa", "eof", "capa", "psync2"}
 	if source.Engine == fleet.EngineValkey && !strings.HasPrefix(source.Version, "7.") {
 		args = append(args, "version", source.Version)
@@ -127,7 +127,7 @@ func introduction(source redis.Info) []string {
 	return args
 }
 
-func (l *link) ask(args ...string) error {
+func (l *link) call(args ...string) error {
 	if _, err := l.conn.Write(resp.Command(args...)); err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (l *link) watch() {
 		}
 		p, err := l.source.Point(l.ctx, 0)
 		switch {
-		case err != nil && time.Since(heard) > silence:
+		case err != nil && time.Since(heard) > readTimeout:
 			l.leave(err)
 		case err != nil: // it may be forking
 		case l.promoted(p):
@@ -179,7 +179,7 @@ func (l *link) watch() {
 		default:
 			heard = time.Now()
 		}
-		if ctxtime.Sleep(l.ctx, watchEvery) != nil {
+		if ctxtime.Sleep(l.ctx, watchInterval) != nil {
 			return
 		}
 	}
@@ -243,11 +243,11 @@ func (l *link) close() {
 	l.watcher.Wait()
 }
 
-// patient is a reader with an idle timeout.
-type patient struct{ conn net.Conn }
+// idleTimeoutReader is a reader with an idle timeout.
+type idleTimeoutReader struct{ conn net.Conn }
 
-func (p patient) Read(b []byte) (int, error) {
-	if err := p.conn.SetReadDeadline(time.Now().Add(silence)); err != nil {
+func (p idleTimeoutReader) Read(b []byte) (int, error) {
+	if err := p.conn.SetReadDeadline(time.Now().Add(readTimeout)); err != nil {
 		return 0, err
 	}
 	return p.conn.Read(b)

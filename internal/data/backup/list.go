@@ -66,11 +66,11 @@ func (r *Repo) List(ctx context.Context) (l Listing, err error) {
 	l.Windows = []Window{}
 	for _, e := range l.Backups {
 		if e.Good() {
-			found, err := c.reach(ctx, e.Manifest)
+			found, err := c.reachableFrom(ctx, e.Manifest)
 			if err != nil {
 				return l, err
 			}
-			l.Windows = merged(append(l.Windows, c.windows(e.Manifest, found)...))
+			l.Windows = mergeWindows(append(l.Windows, c.windows(e.Manifest, found)...))
 		}
 	}
 	if l.Gaps = gaps(l.Windows); c.problem != nil {
@@ -81,23 +81,23 @@ func (r *Repo) List(ctx context.Context) (l Listing, err error) {
 
 // Backups returns the backups with a manifest, oldest first.
 func (r *Repo) Backups(ctx context.Context) ([]Entry, error) {
-	backups, _, err := r.folders(ctx)
+	backups, _, err := r.listAll(ctx)
 	return backups, err
 }
 
 // readers limits concurrent requests for small objects.
 const readers = 8
 
-// folders is like Backups, but also returns running and interrupted backups.
-func (r *Repo) folders(ctx context.Context) (backups, unfinished []Entry, err error) {
-	objects, err := r.store.List(ctx, r.name(backupsFolder))
+// listAll is like Backups, but also returns running and interrupted backups.
+func (r *Repo) listAll(ctx context.Context) (backups, unfinished []Entry, err error) {
+	objects, err := r.store.List(ctx, r.name(backupsDir))
 	if err != nil {
 		return nil, nil, err
 	}
 	byID := map[string]Entry{}
 	for _, o := range objects {
-		id, file, inside := strings.Cut(strings.TrimPrefix(o.Name, r.name(backupsFolder)+"/"), "/")
-		at, ours := begun(id)
+		id, file, inside := strings.Cut(strings.TrimPrefix(o.Name, r.name(backupsDir)+"/"), "/")
+		at, ours := startTimeOf(id)
 		if !ours || !inside && o.Err == nil {
 			continue
 		}
@@ -151,7 +151,7 @@ func (r *Repo) read(ctx context.Context, e *Entry) error {
 		return nil
 	}
 	var p Proof
-	switch err := r.getSigned(ctx, r.name(backupsFolder, e.ID, proofFile), &p); {
+	switch err := r.getSigned(ctx, r.name(backupsDir, e.ID, proofFile), &p); {
 	case err == nil:
 		e.Proof = &p
 	case errors.Is(err, storage.ErrUnreadable):
@@ -165,12 +165,12 @@ func (r *Repo) read(ctx context.Context, e *Entry) error {
 // readManifest loads the manifest, and checks that each piece is listed with its size and is not archived.
 func (r *Repo) readManifest(ctx context.Context, e *Entry) error {
 	var m Manifest
-	if err := r.getSigned(ctx, r.name(backupsFolder, e.ID, manifestFile), &m); err != nil {
+	if err := r.getSigned(ctx, r.name(backupsDir, e.ID, manifestFile), &m); err != nil {
 		return err
 	}
 	e.Manifest, e.At = &m, m.At
 	for _, p := range m.pieces() {
-		switch name, o := r.name(backupsFolder, e.ID, p.Name), e.files[p.Name]; {
+		switch name, o := r.name(backupsDir, e.ID, p.Name), e.files[p.Name]; {
 		case !e.has(p.Name):
 			return missing(name)
 		case o.Size != p.Size:

@@ -23,11 +23,11 @@ var (
 	ErrMoving = errors.New("slots are migrating between shards; try again when the migration completes")
 )
 
-// catchUp is how far a replica may lag and still count as in sync.
-const catchUp = 3 * time.Second
+// maxLag is how far a replica may lag and still count as in sync.
+const maxLag = 3 * time.Second
 
-// live holds a group's connections, valid until roles change.
-type live struct {
+// liveGroup holds a group's connections, valid until roles change.
+type liveGroup struct {
 	servers shards.Servers
 	shards  []liveShard
 }
@@ -38,13 +38,13 @@ type liveShard struct {
 	replicas []*redis.Server
 }
 
-func find(ctx context.Context, servers shards.Servers) (*live, error) {
+func connectGroup(ctx context.Context, servers shards.Servers) (*liveGroup, error) {
 	servers.Network = servers.Network.For(fleet.ForBackup, servers.Own)
 	found, err := servers.Find(ctx)
 	if err != nil {
 		return nil, err
 	}
-	g := &live{servers: servers}
+	g := &liveGroup{servers: servers}
 	for _, s := range found {
 		shard := liveShard{slots: s.Slots, master: servers.Network.Server(s.Master, servers.Password)}
 		for _, addr := range s.Replicas {
@@ -55,7 +55,7 @@ func find(ctx context.Context, servers shards.Servers) (*live, error) {
 	return g, nil
 }
 
-func (g *live) close() {
+func (g *liveGroup) close() {
 	for _, s := range g.shards {
 		for _, server := range append(s.replicas, s.master) {
 			_ = server.Close() // only queried
@@ -64,7 +64,7 @@ func (g *live) close() {
 }
 
 // each calls f for all shards concurrently.
-func (g *live) each(f func(i int, s liveShard) error) error {
+func (g *liveGroup) each(f func(i int, s liveShard) error) error {
 	errs := make([]error, len(g.shards))
 	var all sync.WaitGroup
 	for i, s := range g.shards {
@@ -74,8 +74,8 @@ func (g *live) each(f func(i int, s liveShard) error) error {
 	return cmp.Or(errs...)
 }
 
-// look returns the masters' positions, queried concurrently and all taken before answered.
-func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Point, answered time.Time, err error) {
+// positions returns the masters' positions, queried concurrently and all taken before answered.
+func (g *liveGroup) positions(ctx context.Context, pause time.Duration) (points []redis.Point, answered time.Time, err error) {
 	points = make([]redis.Point, len(g.shards))
 	err = g.each(func(i int, s liveShard) (err error) {
 		if points[i], err = s.master.Point(ctx, pause); err == nil && points[i].Role != fleet.RoleMaster {
@@ -98,19 +98,19 @@ func (g *live) look(ctx context.Context, pause time.Duration) (points []redis.Po
 
 // The range of write pauses to try. The longest is well below any failure timeout.
 const (
-	shortestPause = 20 * time.Millisecond
-	longestPause  = 320 * time.Millisecond
+	minPause = 20 * time.Millisecond
+	maxPause = 320 * time.Millisecond
 )
 
-// instant is like look, but takes the positions while all masters are paused, so they are
+// pausedPositions is like look, but takes the positions while all masters are paused, so they are
 // consistent. It lets the pause expire, because unpausing could end a switchover's pause.
-func (g *live) instant(ctx context.Context) ([]redis.Point, time.Time, error) {
+func (g *liveGroup) pausedPositions(ctx context.Context) ([]redis.Point, time.Time, error) {
 	if len(g.shards) == 1 {
-		return g.look(ctx, 0)
+		return g.positions(ctx, 0)
 	}
-	for pause := shortestPause; pause <= longestPause; pause *= 2 {
+	for pause := minPause; pause <= maxPause; pause *= 2 {
 		sent := time.Now()
-		points, answered, err := g.look(ctx, pause)
+		points, answered, err := g.positions(ctx, pause)
 		// Servers time the pause from a slightly stale cached clock.
 		if err != nil || answered.Sub(sent) < pause*3/4 {
 			return points, answered, err
@@ -119,7 +119,7 @@ func (g *live) instant(ctx context.Context) ([]redis.Point, time.Time, error) {
 			return nil, answered, err
 		}
 	}
-	return nil, time.Time{}, fmt.Errorf("cannot take a consistent cluster backup: not all masters responded within %s; try again", longestPause*3/4)
+	return nil, time.Time{}, fmt.Errorf("cannot take a consistent cluster backup: not all masters responded within %s; try again", maxPause*3/4)
 }
 
 // candidate is a replica in sync.
@@ -131,7 +131,7 @@ type candidate struct {
 // inSync waits for one replica to reach the master's position, or for all if each is set. It
 // returns those in sync, listing those without a child process first.
 func (s liveShard) inSync(ctx context.Context, master redis.Point, each bool) ([]candidate, error) {
-	for deadline := time.Now().Add(catchUp); ; {
+	for deadline := time.Now().Add(maxLag); ; {
 		var idle, busy []candidate
 		var reasons []string
 		for _, server := range s.replicas {
@@ -174,14 +174,14 @@ func outOfSync(p, master redis.Point) string {
 	case p.ReplID != master.ReplID:
 		return "replicates from another master"
 	case p.Offset < master.Offset:
-		return fmt.Sprintf("is %d bytes behind its master's offset of %s ago", master.Offset-p.Offset, catchUp)
+		return fmt.Sprintf("is %d bytes behind its master's offset of %s ago", master.Offset-p.Offset, maxLag)
 	}
 	return ""
 }
 
 // sources returns each shard's in-sync replicas and the master positions that they reached.
-func (g *live) sources(ctx context.Context, each bool) ([][]candidate, []redis.Point, error) {
-	points, _, err := g.look(ctx, 0)
+func (g *liveGroup) sources(ctx context.Context, each bool) ([][]candidate, []redis.Point, error) {
+	points, _, err := g.positions(ctx, 0)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -193,7 +193,7 @@ func (g *live) sources(ctx context.Context, each bool) ([][]candidate, []redis.P
 }
 
 // point converts master positions to a log point.
-func (g *live) point(second int64, points []redis.Point) point {
+func (g *liveGroup) point(second int64, points []redis.Point) point {
 	p := point{Second: second}
 	for i, s := range g.shards {
 		p.Shards = append(p.Shards, Position{Slots: s.slots, ReplID: points[i].ReplID, Offset: points[i].Offset})

@@ -46,7 +46,7 @@ func (s server) number(key string) int {
 func TestTheLogIsExactLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2, "repl-backlog-size 64mb", "enable-debug-command yes")
-	m := r.take()
+	m := r.takePieces()
 	var mu sync.Mutex
 	var sent, answered []time.Time
 	master := r.servers[0]
@@ -75,7 +75,7 @@ func TestTheLogIsExactLong(t *testing.T) {
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(1500 * time.Millisecond)))
 	must(t, syscall.Kill(pid, syscall.SIGSTOP))
 	late := time.Now().Truncate(time.Second).Add(time.Second)
-	time.Sleep(time.Until(late) + 4*MostSlack)
+	time.Sleep(time.Until(late) + 4*MaxSlack)
 	must(t, syscall.Kill(pid, syscall.SIGCONT))
 	mu.Unlock()
 	r.second(f)
@@ -221,8 +221,8 @@ func TestAClusterAtOneMomentLong(t *testing.T) {
 
 	t.Log("the pause of a planned failover holds")
 	masters[0].Do("CLIENT", "PAUSE", 60000, "WRITE")
-	r.take()
-	writer := redis.DialTimeout(masters[0].addr, password, 2*longestPause)
+	r.takePieces()
+	writer := redis.DialTimeout(masters[0].addr, password, 2*maxPause)
 	defer writer.Close()
 	if err := writer.Set(t.Context(), "b", "0"); err == nil {
 		t.Error("a backup has ended it")
@@ -238,7 +238,7 @@ func TestAClusterAtOneMomentLong(t *testing.T) {
 	masters[1].Do("CLUSTER", "SETSLOT", 0, "NODE", to)
 	masters[0].Do("CLUSTER", "SETSLOT", 0, "NODE", to)
 	waittest.For(t, waittest.Limit, "the log wants a backup", func() bool { return f.now().NeedsBase.After(moved) })
-	m := r.take()
+	m := r.takePieces()
 	if found := r.find("", r.second(f)); found.Manifest.ID != m.ID || m.Shards[0].Slots.String() != "0,8192-16383" {
 		t.Errorf("%+v", found.Manifest)
 	}
@@ -263,7 +263,7 @@ func TestNoSentinelLearnsABackupLong(t *testing.T) {
 	conn, err := net.Dial("tcp", master.addr.String())
 	must(t, err)
 	defer conn.Close()
-	_, err = conn.Write(slices.Concat(resp.Command("AUTH", password), resp.Command(introduction(redis.Info{})...)))
+	_, err = conn.Write(slices.Concat(resp.Command("AUTH", password), resp.Command(replconfCommand(redis.Info{})...)))
 	must(t, err)
 	_, err = io.ReadFull(conn, make([]byte, 2*len(resp.OK)))
 	must(t, err)

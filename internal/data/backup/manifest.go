@@ -112,22 +112,22 @@ func (m *Manifest) point() point {
 	return p
 }
 
-// stamp is the time format in names.
-const stamp = "20060102T150405Z"
+// timeLayout is the time format in names.
+const timeLayout = "20060102T150405Z"
 
 // newID returns an ID that encodes the start time.
 func newID(now time.Time) string {
-	return now.UTC().Format(stamp) + "-" + strings.ToLower(rand.Text()[:4])
+	return now.UTC().Format(timeLayout) + "-" + strings.ToLower(rand.Text()[:4])
 }
 
-func begun(id string) (time.Time, bool) {
+func startTimeOf(id string) (time.Time, bool) {
 	text, _, _ := strings.Cut(id, "-")
-	t, err := time.Parse(stamp, text)
+	t, err := time.Parse(timeLayout, text)
 	return t, err == nil
 }
 
-// public strips possible secrets, including module arguments, for the unencrypted manifest.
-func public(g fleet.GroupSpec) fleet.GroupSpec {
+// withoutSecrets strips possible secrets, including module arguments, for the unencrypted manifest.
+func withoutSecrets(g fleet.GroupSpec) fleet.GroupSpec {
 	g.Password, g.Config = fleet.PasswordSpec{}, maps.Clone(g.Config)
 	maps.DeleteFunc(g.Config, func(name string, _ []string) bool {
 		name = strings.ToLower(name)

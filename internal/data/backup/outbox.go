@@ -20,12 +20,12 @@ type outbox struct {
 	wake chan struct{}
 
 	mu    sync.Mutex
-	heads []head
+	heads []partHeader
 	size  int64
 }
 
 // weight returns a part's size plus one block, which also bounds an idle group's queue.
-func (h *head) weight() int64 {
+func (h *partHeader) weight() int64 {
 	size := int64(4 << 10)
 	for _, p := range h.Pieces {
 		size += p.Size
@@ -33,7 +33,7 @@ func (h *head) weight() int64 {
 	return size
 }
 
-func (o *outbox) add(h head) {
+func (o *outbox) add(h partHeader) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.heads, o.size = append(o.heads, h), o.size+h.weight()
@@ -49,11 +49,11 @@ func (o *outbox) full(room int64) bool {
 	return o.size >= cmp.Or(room, 1<<30)
 }
 
-func (o *outbox) first() (head, bool) {
+func (o *outbox) first() (partHeader, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.heads) == 0 {
-		return head{}, false
+		return partHeader{}, false
 	}
 	return o.heads[0], true
 }
@@ -72,7 +72,7 @@ func (f *follower) send(ctx context.Context) {
 			err := f.Effects.Do(ctx, LabelLog, func(ctx context.Context) error { return f.put(ctx, h) })
 			// If the spool was emptied externally, the part is lost and must not block later ones.
 			lost := errors.Is(err, errLocal) && errors.Is(err, os.ErrNotExist)
-			f.note(func() {
+			f.updateState(func() {
 				if f.storeProblem = err; err == nil {
 					f.state.Until = time.Unix(h.To.Second, 0).UTC()
 				} else if lost {
@@ -82,15 +82,15 @@ func (f *follower) send(ctx context.Context) {
 			if err == nil || lost {
 				f.outbox.sent()
 				f.discard(h.Pieces)
-			} else if ctxtime.Sleep(ctx, longestWait) != nil {
+			} else if ctxtime.Sleep(ctx, maxBackoff) != nil {
 				return
 			}
 		}
 	}
 }
 
-func (f *follower) put(ctx context.Context, h head) error {
-	name := f.name(logFolder, h.name())
+func (f *follower) put(ctx context.Context, h partHeader) error {
+	name := f.name(logDir, h.name())
 	line, err := f.sign(name, h)
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (f *follower) put(ctx context.Context, h head) error {
 		}
 		file, err := os.Open(f.spool.path(p.Name))
 		if err != nil {
-			return local(err)
+			return localError(err)
 		}
 		defer file.Close()
 		content, size = append(content, file), size+p.Size

@@ -16,11 +16,11 @@ import (
 	"github.com/redfleet/redfleet/internal/security/secret"
 )
 
-// window is the zstd window size, roughly the memory used per shard.
-const window = 1 << 20
+// zstdWindow is the zstd window size, roughly the memory used per shard.
+const zstdWindow = 1 << 20
 
-// packer writes pieces to a local directory, creating each on its first byte.
-type packer struct {
+// pieceWriter writes pieces to a local directory, creating each on its first byte.
+type pieceWriter struct {
 	key secret.Key
 	dir string
 	// The pieces are called name.00000 and so on, and hold up to most bytes each.
@@ -31,13 +31,13 @@ type packer struct {
 	count int
 	zstd  *zstd.Encoder
 	// file is nil between two pieces.
-	file   *os.File
-	sealed io.WriteCloser
-	sum    *summing
-	plain  int64
+	file      *os.File
+	encrypted io.WriteCloser
+	sum       *checksumWriter
+	plain     int64
 }
 
-func (p *packer) Write(b []byte) (n int, err error) {
+func (p *pieceWriter) Write(b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
 		if p.file == nil {
 			if err = p.begin(); err != nil {
@@ -51,13 +51,13 @@ func (p *packer) Write(b []byte) (n int, err error) {
 			err = p.end()
 		}
 	}
-	return n, local(err)
+	return n, localError(err)
 }
 
-func (p *packer) begin() (err error) {
+func (p *pieceWriter) begin() (err error) {
 	if p.zstd == nil {
 		p.zstd, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-			zstd.WithWindowSize(window), zstd.WithEncoderCRC(false))
+			zstd.WithWindowSize(zstdWindow), zstd.WithEncoderCRC(false))
 		if err != nil {
 			return err
 		}
@@ -66,61 +66,61 @@ func (p *packer) begin() (err error) {
 	if err != nil {
 		return err
 	}
-	p.count, p.plain, p.sum = p.count+1, 0, newSumming()
-	if p.sealed, err = p.key.Sealing(io.MultiWriter(file, p.sum)); err != nil {
+	p.count, p.plain, p.sum = p.count+1, 0, newChecksumWriter()
+	if p.encrypted, err = p.key.EncryptingWriter(io.MultiWriter(file, p.sum)); err != nil {
 		return errors.Join(err, file.Close())
 	}
 	p.file = file
-	p.zstd.Reset(p.sealed)
+	p.zstd.Reset(p.encrypted)
 	return nil
 }
 
 // end closes the current piece. It skips fsync, since a resumed upload verifies pieces.
-func (p *packer) end() error {
+func (p *pieceWriter) end() error {
 	if p.file == nil {
 		return nil
 	}
-	err := cmp.Or(p.zstd.Close(), p.sealed.Close(), p.file.Close())
+	err := cmp.Or(p.zstd.Close(), p.encrypted.Close(), p.file.Close())
 	p.done = append(p.done, Piece{Name: filepath.Base(p.file.Name()), Size: p.sum.size, SHA256: p.sum.String(), Plain: p.plain})
 	p.file = nil
 	return err
 }
 
-// take returns the pieces since the last call.
-func (p *packer) take() ([]Piece, error) {
+// takePieces returns the pieces since the last call.
+func (p *pieceWriter) takePieces() ([]Piece, error) {
 	err := p.end()
 	done := p.done
 	p.done = nil
-	return done, local(err)
+	return done, localError(err)
 }
 
 // errLocal marks errors of the local disk.
 var errLocal = errors.New("local disk error")
 
-func local(err error) error {
+func localError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%w: %w", errLocal, err)
 }
 
-// summing is a writer that computes a checksum.
-type summing struct {
+// checksumWriter is a writer that computes a checksum.
+type checksumWriter struct {
 	hash hash.Hash
 	size int64
 }
 
-func newSumming() *summing { return &summing{hash: sha256.New()} }
+func newChecksumWriter() *checksumWriter { return &checksumWriter{hash: sha256.New()} }
 
-func (s *summing) Write(b []byte) (int, error) {
+func (s *checksumWriter) Write(b []byte) (int, error) {
 	s.size += int64(len(b))
 	return s.hash.Write(b)
 }
 
-func (s *summing) String() string { return hex.EncodeToString(s.hash.Sum(nil)) }
+func (s *checksumWriter) String() string { return hex.EncodeToString(s.hash.Sum(nil)) }
 
 // check compares the size and checksum with p.
-func (s *summing) check(name string, p Piece) error {
+func (s *checksumWriter) check(name string, p Piece) error {
 	switch {
 	case s.size != p.Size:
 		return wrongSize(name, s.size, p.Size)
@@ -137,14 +137,14 @@ func wrongSize(name string, has, want int64) error {
 // unpack passes a piece's plaintext to use. The checksum is verified afterwards, so on error the
 // caller must discard use's output.
 func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) error) error {
-	sum := newSumming()
-	way := &noting{Reader: io.TeeReader(from, sum)}
+	sum := newChecksumWriter()
+	way := &errorRecorder{Reader: io.TeeReader(from, sum)}
 	err := func() error {
-		opened, err := r.key.Opening(way)
+		opened, err := r.key.DecryptingReader(way)
 		if err != nil {
 			return err
 		}
-		plain, err := zstd.NewReader(opened, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(8*window))
+		plain, err := zstd.NewReader(opened, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(8*zstdWindow))
 		if err != nil {
 			return err
 		}
@@ -158,13 +158,13 @@ func (r *Repo) unpack(name string, p Piece, from io.Reader, use func(io.Reader) 
 	return cmp.Or(sum.check(name, p), err)
 }
 
-// noting records a reader's error, which decoders would replace with their own.
-type noting struct {
+// errorRecorder records a reader's error, which decoders would replace with their own.
+type errorRecorder struct {
 	io.Reader
 	err error
 }
 
-func (n *noting) Read(b []byte) (int, error) {
+func (n *errorRecorder) Read(b []byte) (int, error) {
 	count, err := n.Reader.Read(b)
 	if !errors.Is(err, io.EOF) {
 		n.err = cmp.Or(n.err, err)

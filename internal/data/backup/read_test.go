@@ -53,9 +53,9 @@ func TestDamageIsRefusedByName(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	r.servers[0].fill(500)
-	older := r.take()
-	m := r.at(LabelPause, effect.Before, func() { r.servers[0].fill(10) }).take()
-	path := func(id, file string) string { return filepath.Join(r.folder, r.name(backupsFolder, id, file)) }
+	older := r.takePieces()
+	m := r.at(LabelPause, effect.Before, func() { r.servers[0].fill(10) }).takePieces()
+	path := func(id, file string) string { return filepath.Join(r.folder, r.name(backupsDir, id, file)) }
 	copyOf := func(path string) func([]byte) []byte {
 		return func([]byte) []byte { b, _ := os.ReadFile(path); return b }
 	}
@@ -92,7 +92,7 @@ func TestDamageIsRefusedByName(t *testing.T) {
 	undo := edit(t, path(m.ID, "0.base.00000"), gone)
 	refused(t, r.unpackFails("", time.Time{}), "the newest good backup is "+older.ID)
 	undo()
-	must(t, r.Prove(t.Context(), Proof{Backup: m.ID, Problem: "a key is missing"}))
+	must(t, r.SaveVerification(t.Context(), Proof{Backup: m.ID, Problem: "a key is missing"}))
 	refused(t, r.unpackFails(Latest, time.Time{}), "a key is missing", older.ID)
 	refused(t, r.unpackFails("2", time.Time{}), "2 backup IDs start with")
 	refused(t, r.unpackFails("1999", time.Time{}), `no backup "1999"`)
@@ -108,8 +108,8 @@ func TestAnotherKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	r.servers[0].Do("SET", "in-clear", "in-clear")
-	m, old := r.take(), r.key
-	if piece, _ := os.ReadFile(filepath.Join(r.folder, r.name(backupsFolder, m.ID, "0.base.00000"))); !bytes.HasPrefix(piece, []byte("age-encryption")) ||
+	m, old := r.takePieces(), r.key
+	if piece, _ := os.ReadFile(filepath.Join(r.folder, r.name(backupsDir, m.ID, "0.base.00000"))); !bytes.HasPrefix(piece, []byte("age-encryption")) ||
 		bytes.Contains(piece, []byte("in-clear")) {
 		t.Errorf("the piece is not sealed: %q", piece)
 	}
@@ -122,7 +122,7 @@ func TestAnotherKey(t *testing.T) {
 	newer := r.key
 	r.key = newer.With(old)
 	r.unpacked(r.find(m.ID, time.Time{}), 0)
-	next := r.take()
+	next := r.takePieces()
 	r.key = newer
 	r.unpacked(r.find(next.ID, time.Time{}), 0)
 }
@@ -167,7 +167,7 @@ func TestWhatRetentionKeeps(t *testing.T) {
 			backups = append(backups, e)
 		}
 		got := []byte(c.has)
-		for i, goes := range c.keep.goes(backups, now) {
+		for i, goes := range c.keep.expires(backups, now) {
 			if goes {
 				got[i] = '.'
 			}
@@ -181,12 +181,12 @@ func TestWhatRetentionKeeps(t *testing.T) {
 func TestRemainsOfDeadRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
-	dead, good := r.take(), r.take()
-	edit(t, filepath.Join(r.folder, r.name(backupsFolder, dead.ID, manifestFile)), gone)
-	foreign := filepath.Join(r.folder, r.name(backupsFolder, "notes.txt"))
+	dead, good := r.takePieces(), r.takePieces()
+	edit(t, filepath.Join(r.folder, r.name(backupsDir, dead.ID, manifestFile)), gone)
+	foreign := filepath.Join(r.folder, r.name(backupsDir, "notes.txt"))
 	must(t, os.WriteFile(foreign, nil, 0o600))
 	for after, want := range []int{0, 1, 0} {
-		x, err := r.Expire(t.Context(), Keep{Count: 1}, time.Now().Add(time.Duration(after)*deadAfter))
+		x, err := r.Expire(t.Context(), Keep{Count: 1}, time.Now().Add(time.Duration(after)*abandonedAfter))
 		if _, lost := os.Stat(foreign); err != nil || len(x.Unfinished) != want || lost != nil {
 			t.Errorf("after %d days: %+v, %v, %v", after, x, err, lost)
 		}
@@ -214,7 +214,7 @@ func FuzzStream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input []byte) {
 		s := stream{in: bufio.NewReader(bytes.NewReader(input))}
 		var out bytes.Buffer
-		for s.next() == nil && s.name != nil && s.pass(&out) == nil {
+		for s.next() == nil && s.name != nil && s.copyCommand(&out) == nil {
 			if !bytes.HasPrefix(input, out.Bytes()) || s.offset != int64(out.Len()) {
 				t.Fatalf("%q at offset %d", &out, s.offset)
 			}
@@ -235,7 +235,7 @@ func TestWhichLogABackupLeadsTo(t *testing.T) {
 	p := []point{at(10, "x", 100, 100), at(11, "x", 200, 200), at(13, "y", 300, 300), at(14, "y", 400, 400), at(20, "y", 900, 900), at(21, "y", 950, 950), at(12, "x", 220, 220)}
 	f := &follower{Repo: r.Repo}
 	for _, ends := range [][2]int{{0, 1}, {1, 2}, {2, 3}, {4, 5}, {1, 6}} {
-		must(t, f.put(t.Context(), head{From: p[ends[0]], To: p[ends[1]], Shared: []int64{250, 0}}))
+		must(t, f.put(t.Context(), partHeader{From: p[ends[0]], To: p[ends[1]], Shared: []int64{250, 0}}))
 	}
 	c, err := r.chain(t.Context())
 	must(t, err)
@@ -253,7 +253,7 @@ func TestWhichLogABackupLeadsTo(t *testing.T) {
 		"before the log":             {at(0, "x", 99, 150), nil},
 		"of another group":           {at(0, "q", 150, 150), nil},
 	} {
-		found, err := c.reach(t.Context(), &Manifest{Shards: []Shard{{Position: b.at.Shards[0]}, {Position: b.at.Shards[1]}}})
+		found, err := c.reachableFrom(t.Context(), &Manifest{Shards: []Shard{{Position: b.at.Shards[0]}, {Position: b.at.Shards[1]}}})
 		must(t, err)
 		var ends []int64
 		for p := range found {

@@ -59,10 +59,10 @@ func Open(s storage.Store, fleetName, group string, key secret.Key) *Repo {
 
 // A group's directories and a backup's metadata files.
 const (
-	backupsFolder = "backups"
-	logFolder     = "log"
-	manifestFile  = "manifest.json"
-	proofFile     = "proof.json"
+	backupsDir   = "backups"
+	logDir       = "log"
+	manifestFile = "manifest.json"
+	proofFile    = "proof.json"
 )
 
 // name returns an object's name in the store.

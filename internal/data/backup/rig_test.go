@@ -134,7 +134,7 @@ func (r *rig) try(o TakeOptions) (Manifest, error) {
 	return r.Take(r.t.Context(), Group{Spec: fleet.GroupSpec{Name: "main"}, Servers: r.way()}, o)
 }
 
-func (r *rig) take() Manifest {
+func (r *rig) takePieces() Manifest {
 	r.t.Helper()
 	m, err := r.try(TakeOptions{PieceSize: 4 << 10})
 	must(r.t, err)

@@ -42,7 +42,7 @@ func startSampler(ctx context.Context) (s *sampler, stop func()) {
 	return s, func() {
 		cancel()
 		s.running.Wait()
-		s.setGroup(&live{})
+		s.setGroup(&liveGroup{})
 	}
 }
 
@@ -58,7 +58,7 @@ func awaitNextSecond(ctx context.Context) error {
 }
 
 // setGroup sets the servers to ask. Connections to those that stay are kept.
-func (s *sampler) setGroup(g *live) {
+func (s *sampler) setGroup(g *liveGroup) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.servers, s.masters, s.addrs = g.servers, len(g.shards), slices.Clone(g.servers.Addrs)
@@ -91,8 +91,8 @@ func (s *sampler) sampleNow(ctx context.Context) {
 	s.running.Go(func() {
 		defer close(sm.done)
 		// The replies are not simultaneous: during a switchover, both the old and the new master can say "replica".
-		if sm.states = s.askAll(ctx, addrs); sm.masters() < masters && sm.slack(time.Now()) < MostSlack {
-			sm.states = s.askAll(ctx, addrs)
+		if sm.states = s.queryAll(ctx, addrs); sm.masters() < masters && sm.slack(time.Now()) < MaxSlack {
+			sm.states = s.queryAll(ctx, addrs)
 		}
 	})
 	select {
@@ -101,14 +101,14 @@ func (s *sampler) sampleNow(ctx context.Context) {
 	}
 }
 
-func (s *sampler) askAll(ctx context.Context, addrs []fleet.Addr) map[fleet.Addr]serverState {
+func (s *sampler) queryAll(ctx context.Context, addrs []fleet.Addr) map[fleet.Addr]serverState {
 	states, began := make([]serverState, len(addrs)), time.Now()
 	var all sync.WaitGroup
 	for i, addr := range addrs {
 		all.Go(func() {
 			// A switchover closes the clients' connections, which the first request after it finds out.
-			if states[i] = s.ask(ctx, addr); states[i].err != nil && time.Since(began) < MostSlack {
-				states[i] = s.ask(ctx, addr)
+			if states[i] = s.query(ctx, addr); states[i].err != nil && time.Since(began) < MaxSlack {
+				states[i] = s.query(ctx, addr)
 			}
 		})
 	}
@@ -120,7 +120,7 @@ func (s *sampler) askAll(ctx context.Context, addrs []fleet.Addr) map[fleet.Addr
 	return byAddr
 }
 
-func (s *sampler) ask(ctx context.Context, addr fleet.Addr) serverState {
+func (s *sampler) query(ctx context.Context, addr fleet.Addr) serverState {
 	s.mu.Lock()
 	conn, cluster := s.conns[addr], s.servers.Cluster
 	if conn == nil {

@@ -22,7 +22,7 @@ func (r *Repo) send(ctx context.Context, s *spool, m Manifest, stage Stage, o Ta
 	err := r.sendPieces(ctx, s, m, stage, o)
 	if err == nil {
 		err = r.Effects.Do(ctx, LabelManifest, func(ctx context.Context) error {
-			return retry(ctx, o, func() error { return r.putSigned(ctx, r.name(backupsFolder, m.ID, manifestFile), m) })
+			return retry(ctx, o, func() error { return r.putSigned(ctx, r.name(backupsDir, m.ID, manifestFile), m) })
 		})
 	}
 	if err != nil {
@@ -44,7 +44,7 @@ func (r *Repo) sendPieces(ctx context.Context, s *spool, m Manifest, stage Stage
 		for _, p := range m.pieces() {
 			if sizes[p.Name] != p.Size {
 				whole = false
-				tell := func(n int64) { o.tell(stage, done+n, total) }
+				tell := func(n int64) { o.report(stage, done+n, total) }
 				err = r.Effects.Do(ctx, LabelPiece, func(ctx context.Context) error {
 					return retry(ctx, o, func() error { return r.sendPiece(ctx, s, m.ID, p, o.Rate, tell) })
 				})
@@ -63,17 +63,17 @@ func (r *Repo) sendPieces(ctx context.Context, s *spool, m Manifest, stage Stage
 func (r *Repo) sendPiece(ctx context.Context, s *spool, id string, p Piece, rate int64, tell func(int64)) error {
 	f, err := os.Open(s.path(p.Name))
 	if err != nil {
-		return local(err)
+		return localError(err)
 	}
 	defer f.Close()
-	return r.store.Put(ctx, r.name(backupsFolder, id, p.Name), &paced{ctx: ctx, from: f, rate: rate, began: time.Now(), tell: tell}, p.Size)
+	return r.store.Put(ctx, r.name(backupsDir, id, p.Name), &rateLimitedReader{ctx: ctx, from: f, rate: rate, began: time.Now(), progress: tell}, p.Size)
 }
 
 // stored returns the sizes of a backup's uploaded objects.
 func (r *Repo) stored(ctx context.Context, id string, o TakeOptions) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	return sizes, retry(ctx, o, func() error {
-		objects, err := r.store.List(ctx, r.name(backupsFolder, id))
+		objects, err := r.store.List(ctx, r.name(backupsDir, id))
 		for _, object := range objects {
 			sizes[path.Base(object.Name)] = object.Size
 		}
@@ -97,22 +97,22 @@ func retry(ctx context.Context, o TakeOptions, try func() error) error {
 		if time.Since(failed) >= cmp.Or(o.Patience, time.Minute) || ctx.Err() != nil {
 			return err
 		}
-		if o.tell(Retrying, 0, 0); ctxtime.Sleep(ctx, waits.NextBackOff()) != nil {
+		if o.report(Retrying, 0, 0); ctxtime.Sleep(ctx, waits.NextBackOff()) != nil {
 			return err
 		}
 	}
 }
 
-// paced limits reads to rate bytes per second; 0 is unlimited.
-type paced struct {
+// rateLimitedReader limits reads to rate bytes per second; 0 is unlimited.
+type rateLimitedReader struct {
 	ctx        context.Context
 	from       io.Reader
 	rate, done int64
 	began      time.Time
-	tell       func(done int64)
+	progress   func(done int64)
 }
 
-func (p *paced) Read(b []byte) (int, error) {
+func (p *rateLimitedReader) Read(b []byte) (int, error) {
 	if p.rate > 0 {
 		b = b[:min(int64(len(b)), p.rate/10+1)]
 		due := time.Duration(float64(p.done) / float64(p.rate) * float64(time.Second))
@@ -122,6 +122,6 @@ func (p *paced) Read(b []byte) (int, error) {
 	}
 	n, err := p.from.Read(b)
 	p.done += int64(n)
-	p.tell(p.done)
+	p.progress(p.done)
 	return n, err
 }

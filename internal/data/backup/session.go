@@ -20,17 +20,17 @@ import (
 // does not affect its accuracy.
 type session struct {
 	*follower
-	group     *live
+	group     *liveGroup
 	links     []*link
-	sieves    []*sieve
+	filters   []*commandFilter
 	histories []history
 	// began is when master discovery started, and connected when all links were open.
 	began, connected time.Time
 	// bridging is set if a link reads from a master. The session then ends as soon as it has caught up.
 	bridging bool
 	// head is the current part's header, and looks its sample count.
-	head  head
-	looks int
+	head    partHeader
+	samples int
 }
 
 func (s *session) connect(ctx context.Context, sources []candidate) error {
@@ -51,7 +51,7 @@ func (s *session) connect(ctx context.Context, sources []candidate) error {
 		s.histories = append(s.histories, history{shard.master.Addr(), shard.slots, replID, source, s.began})
 		s.bridging, promoted = s.bridging || source.Role == fleet.RoleMaster, promoted || replID != from.ReplID
 		s.head.Shared = append(s.head.Shared, source.shares(from.ReplID))
-		s.sieves = append(s.sieves, &sieve{out: &packer{key: s.key, dir: s.spool.dir, name: fmt.Sprint(s.sessions, ".", i), most: math.MaxInt64}})
+		s.filters = append(s.filters, &commandFilter{out: &pieceWriter{key: s.key, dir: s.spool.dir, name: fmt.Sprint(s.sessions, ".", i), most: math.MaxInt64}})
 	}
 	// Servers remember only one earlier replication ID, so the log must reach the new one before the next switchover.
 	if s.connected = time.Now(); promoted || s.bridging {
@@ -66,8 +66,8 @@ func (s *session) close() {
 	}
 }
 
-// look holds the masters' positions, taken slack after the start of the second.
-type look struct {
+// positionSample holds the masters' positions, taken slack after the start of the second.
+type positionSample struct {
 	point
 	slack time.Duration
 }
@@ -83,12 +83,12 @@ func (s *session) run(ctx context.Context) error {
 	for {
 		sm, err := s.sampler.oldest(ctx)
 		if err != nil {
-			return cmp.Or(s.seal(), err)
+			return cmp.Or(s.finishPart(), err)
 		}
 		fresh := !sm.asked.Before(s.began)
 		l, err := s.locate(sm)
 		if err == nil {
-			err = s.reach(ctx, l)
+			err = s.readUpTo(ctx, l)
 		} else if !fresh {
 			err = nil
 		}
@@ -96,17 +96,17 @@ func (s *session) run(ctx context.Context) error {
 			s.drop()
 			return err
 		} else if err != nil {
-			return cmp.Or(s.seal(), err)
+			return cmp.Or(s.finishPart(), err)
 		}
 		if s.sampler.discard(sm); s.bridging && sm.asked.After(s.connected) {
-			return s.seal() // the replicas' backlogs reach back to here
+			return s.finishPart() // the replicas' backlogs reach back to here
 		}
 	}
 }
 
 // locate finds the position of each shard in a sample.
-func (s *session) locate(sm *sample) (look, error) {
-	l := look{point: point{Second: sm.asked.Unix()}}
+func (s *session) locate(sm *sample) (positionSample, error) {
+	l := positionSample{point: point{Second: sm.asked.Unix()}}
 	for i, h := range s.histories {
 		at, err := h.locate(sm)
 		if err != nil {
@@ -120,11 +120,11 @@ func (s *session) locate(sm *sample) (look, error) {
 	return l, nil
 }
 
-// reach reads all links up to l and ends the part if due.
-func (s *session) reach(ctx context.Context, l look) error {
-	exact := l.slack <= MostSlack && l.Second > s.head.To.Second
+// readUpTo reads all links up to l and ends the part if due.
+func (s *session) readUpTo(ctx context.Context, l positionSample) error {
+	exact := l.slack <= MaxSlack && l.Second > s.head.To.Second
 	if len(s.head.Marks) > 0 && (!exact || l.Second != s.head.To.Second+1) {
-		if err := s.seal(); err != nil {
+		if err := s.finishPart(); err != nil {
 			return err
 		}
 	}
@@ -132,36 +132,36 @@ func (s *session) reach(ctx context.Context, l look) error {
 	err := s.Effects.Do(ctx, LabelSpool, func(context.Context) error {
 		return s.group.each(func(i int, _ liveShard) error {
 			offsets[i] = l.Shards[i].Offset
-			return s.links[i].fail(s.sieves[i].sift(&s.links[i].stream, offsets[i]))
+			return s.links[i].fail(s.filters[i].filterUntil(&s.links[i].stream, offsets[i]))
 		})
 	})
 	if err != nil {
 		return err
 	}
 	if exact {
-		s.head.Marks = append(s.head.Marks, mark{Second: l.Second, Offsets: offsets, Slack: l.slack})
+		s.head.Marks = append(s.head.Marks, checkpoint{Second: l.Second, Offsets: offsets, Slack: l.slack})
 	}
 	// Never repeat a second, even if the clock jumps back.
 	s.head.To = point{Second: max(l.Second, s.head.To.Second), Shards: l.Shards}
-	if s.looks++; time.Duration(s.looks)*time.Second < cmp.Or(s.o.Every, 5*time.Second) {
+	if s.samples++; time.Duration(s.samples)*time.Second < cmp.Or(s.o.Every, 5*time.Second) {
 		return nil
 	}
-	if err := s.seal(); err != nil || !s.outbox.full(s.o.Room) {
+	if err := s.finishPart(); err != nil || !s.outbox.full(s.o.Room) {
 		return err
 	}
 	return errFull
 }
 
-// seal ends the part at the last point that all links reached, and queues it.
-func (s *session) seal() error {
-	if s.head.From.knot() == s.head.To.knot() {
+// finishPart ends the part at the last point that all links reached, and queues it.
+func (s *session) finishPart() error {
+	if s.head.From.id() == s.head.To.id() {
 		s.drop()
 		return nil
 	}
 	h := s.head
 	var failed error
-	for _, v := range s.sieves {
-		pieces, err := v.take()
+	for _, v := range s.filters {
+		pieces, err := v.takePieces()
 		h.Pieces, failed = append(h.Pieces, append(pieces, Piece{})[0]), cmp.Or(failed, err)
 	}
 	if failed != nil {
@@ -170,14 +170,14 @@ func (s *session) seal() error {
 	}
 	s.outbox.add(h)
 	s.starts[0].point = h.To
-	s.head, s.looks = head{From: h.To, To: h.To, Shared: slices.Clone(h.Shared)}, 0
+	s.head, s.samples = partHeader{From: h.To, To: h.To, Shared: slices.Clone(h.Shared)}, 0
 	return nil
 }
 
 // drop discards the unfinished part.
 func (s *session) drop() {
-	for _, v := range s.sieves {
-		pieces, _ := v.take() // discarded anyway
+	for _, v := range s.filters {
+		pieces, _ := v.takePieces() // discarded anyway
 		s.discard(pieces)
 	}
 }

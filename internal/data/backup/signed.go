@@ -18,14 +18,14 @@ import (
 // format is the version of the storage format.
 const format = 1
 
-// longestSigned limits the memory used for a bad file. A 1 TB backup has a 3 MB manifest.
-const longestSigned = 64 << 20
+// maxSignedSize limits the memory used for a bad file. A 1 TB backup has a 3 MB manifest.
+const maxSignedSize = 64 << 20
 
 // errNewer marks an unsupported, newer format.
 var errNewer = errors.New("upgrade redfleet to read it")
 
-// signed is a line of plaintext JSON whose signature covers its content and object name.
-type signed struct {
+// signedLine is a line of plaintext JSON whose signature covers its content and object name.
+type signedLine struct {
 	Format    int             `json:"format"`
 	Key       string          `json:"key"`
 	Signature string          `json:"signature"`
@@ -37,7 +37,7 @@ func (r *Repo) sign(name string, content any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	line, err := json.Marshal(signed{Format: format, Key: r.key.Recipient(), Signature: r.key.Sign(name, text), Content: text})
+	line, err := json.Marshal(signedLine{Format: format, Key: r.key.Recipient(), Signature: r.key.Sign(name, text), Content: text})
 	return append(line, '\n'), err
 }
 
@@ -45,7 +45,7 @@ func (r *Repo) sign(name string, content any) ([]byte, error) {
 func (r *Repo) readSigned(name string, from *bufio.Reader, into any) error {
 	var line []byte
 	err := bufio.ErrBufferFull
-	for errors.Is(err, bufio.ErrBufferFull) && len(line) < longestSigned {
+	for errors.Is(err, bufio.ErrBufferFull) && len(line) < maxSignedSize {
 		var part []byte
 		part, err = from.ReadSlice('\n')
 		line = append(line, part...)
@@ -53,7 +53,7 @@ func (r *Repo) readSigned(name string, from *bufio.Reader, into any) error {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
 		return fmt.Errorf("reading %s: %w", name, err)
 	}
-	var s signed
+	var s signedLine
 	switch {
 	case json.Unmarshal(line, &s) != nil || s.Format < 1:
 		return damaged(name, "it was truncated or modified")
@@ -110,12 +110,12 @@ func (r *Repo) putSigned(ctx context.Context, name string, content any) error {
 	return r.store.Put(ctx, name, bytes.NewReader(line), int64(len(line)))
 }
 
-// Prove stores a verification result with its backup, replacing any earlier one.
-func (r *Repo) Prove(ctx context.Context, p Proof) error {
-	if _, ok := begun(p.Backup); !ok {
+// SaveVerification stores a verification result with its backup, replacing any earlier one.
+func (r *Repo) SaveVerification(ctx context.Context, p Proof) error {
+	if _, ok := startTimeOf(p.Backup); !ok {
 		return fmt.Errorf("cannot save the verification result: %w %q", ErrNone, p.Backup)
 	}
 	return r.Effects.Do(ctx, LabelProof, func(ctx context.Context) error {
-		return r.putSigned(ctx, r.name(backupsFolder, p.Backup, proofFile), p)
+		return r.putSigned(ctx, r.name(backupsDir, p.Backup, proofFile), p)
 	})
 }

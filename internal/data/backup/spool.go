@@ -30,11 +30,11 @@ func (r *Repo) openSpool(ctx context.Context, top, kind string, waiting func()) 
 	where := sha256.Sum256([]byte(r.store.String()))
 	dir := filepath.Join(top, fmt.Sprintf("%s.%s.%x.%s", r.fleet, r.group, where[:4], kind))
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, local(err)
+		return nil, localError(err)
 	}
 	lock, err := os.Open(dir) //nolint:gosec // the operator chooses the directory
 	if err != nil {
-		return nil, local(err)
+		return nil, localError(err)
 	}
 	for {
 		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
@@ -60,16 +60,16 @@ func (s *spool) clear(context.Context) error {
 	for _, e := range entries {
 		err = errors.Join(err, os.Remove(s.path(e.Name())))
 	}
-	return local(err)
+	return localError(err)
 }
 
-// ready marks the spooled backup as complete.
-func (r *Repo) ready(s *spool, m Manifest) error {
+// markComplete marks the spooled backup as complete.
+func (r *Repo) markComplete(s *spool, m Manifest) error {
 	line, err := r.sign(manifestFile, m)
 	if err != nil {
 		return err
 	}
-	return local(os.WriteFile(s.path(manifestFile), line, 0o600))
+	return localError(os.WriteFile(s.path(manifestFile), line, 0o600))
 }
 
 // spooled returns the backup that an earlier run left, if intact.
@@ -87,7 +87,7 @@ func (r *Repo) spooled(s *spool) (m Manifest, ok bool) {
 	ok = read(manifestFile, func(f io.Reader) error { return alone.readSigned(manifestFile, bufio.NewReader(f), &m) })
 	for _, p := range m.pieces() {
 		ok = ok && read(p.Name, func(f io.Reader) error {
-			sum := newSumming()
+			sum := newChecksumWriter()
 			_, err := io.Copy(sum, f)
 			return errors.Join(err, sum.check(p.Name, p))
 		})

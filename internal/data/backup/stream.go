@@ -22,8 +22,8 @@ type stream struct {
 	left       int64
 }
 
-// longestName exceeds any command name.
-const longestName = 1 << 10
+// maxNameLength exceeds any command name.
+const maxNameLength = 1 << 10
 
 // next reads through the next command's name, or reads a "#" line and leaves name empty.
 func (s *stream) next() error {
@@ -40,14 +40,14 @@ func (s *stream) next() error {
 	}
 	kind, length, err := s.line()
 	if err != nil {
-		return cutShort(err)
+		return unexpectedEOF(err)
 	}
-	if kind != '$' || length == 0 || length > longestName {
+	if kind != '$' || length == 0 || length > maxNameLength {
 		return errNoCommand
 	}
 	name, err := s.in.Peek(int(length) + 2)
 	if err != nil {
-		return cutShort(err)
+		return unexpectedEOF(err)
 	}
 	s.head = append(s.head, name...)
 	s.name, s.left = s.head[len(s.head)-len(name):len(s.head)-2], count-1
@@ -60,7 +60,7 @@ func (s *stream) line() (kind byte, n int64, err error) {
 	line, err := s.in.ReadSlice('\n')
 	if err != nil {
 		if len(line) > 0 {
-			err = cutShort(err)
+			err = unexpectedEOF(err)
 		}
 		return 0, 0, err
 	}
@@ -76,8 +76,8 @@ func (s *stream) line() (kind byte, n int64, err error) {
 
 func (s *stream) is(name string) bool { return bytes.EqualFold(s.name, []byte(name)) }
 
-// pass copies the command that next began, and clears name.
-func (s *stream) pass(to io.Writer) error {
+// copyCommand copies the command that next began, and clears name.
+func (s *stream) copyCommand(to io.Writer) error {
 	for rest := int64(0); ; s.left-- {
 		if _, err := to.Write(s.head); err != nil {
 			return err
@@ -86,7 +86,7 @@ func (s *stream) pass(to io.Writer) error {
 		for rest > 0 {
 			part, err := s.in.Peek(int(min(rest, int64(s.in.Size()))))
 			if err != nil {
-				return cutShort(err)
+				return unexpectedEOF(err)
 			}
 			if _, err := to.Write(part); err != nil {
 				return err
@@ -99,7 +99,7 @@ func (s *stream) pass(to io.Writer) error {
 		}
 		kind, length, err := s.line()
 		if err != nil {
-			return cutShort(err)
+			return unexpectedEOF(err)
 		}
 		if kind != '$' {
 			return errNoCommand
@@ -108,29 +108,29 @@ func (s *stream) pass(to io.Writer) error {
 	}
 }
 
-func cutShort(err error) error {
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-// sieve filters out commands that change no data.
-type sieve struct {
-	out *packer
+// commandFilter filters out commands that change no data.
+type commandFilter struct {
+	out *pieceWriter
 	// dropped counts the bytes since the last kept command. Trailing ones need no "#" line.
 	dropped int64
 }
 
-// sift filters s up to until, a master's offset and thus a command boundary.
-func (v *sieve) sift(s *stream, until int64) error {
+// filterUntil filters s up to until, a master's offset and thus a command boundary.
+func (v *commandFilter) filterUntil(s *stream, until int64) error {
 	for s.offset < until {
 		from := s.offset
 		if err := s.next(); err != nil {
 			return err
 		}
 		if s.is("PING") || s.is("REPLCONF") || s.is("PUBLISH") || s.is("SPUBLISH") {
-			if err := s.pass(io.Discard); err != nil {
+			if err := s.copyCommand(io.Discard); err != nil {
 				return err
 			}
 			v.dropped += s.offset - from
@@ -142,7 +142,7 @@ func (v *sieve) sift(s *stream, until int64) error {
 			}
 			v.dropped = 0
 		}
-		if err := s.pass(v.out); err != nil {
+		if err := s.copyCommand(v.out); err != nil {
 			return err
 		}
 	}
@@ -152,8 +152,8 @@ func (v *sieve) sift(s *stream, until int64) error {
 	return nil
 }
 
-// take returns the pieces since the last call.
-func (v *sieve) take() ([]Piece, error) {
+// takePieces returns the pieces since the last call.
+func (v *commandFilter) takePieces() ([]Piece, error) {
 	v.dropped = 0
-	return v.out.take()
+	return v.out.takePieces()
 }

@@ -46,7 +46,7 @@ func (c *counter) checkEverySecond(r *rig, f *following, first time.Time) {
 		}
 		if err != nil {
 			// A late sample still advances the log, as a part without marks.
-			late := slices.ContainsFunc(chain.parts, func(p *part) bool { return p.end == second.Unix() && p.exact == 0 })
+			late := slices.ContainsFunc(chain.parts, func(p *logPart) bool { return p.end == second.Unix() && p.exact == 0 })
 			if !late {
 				r.t.Errorf("%s was not sampled: %v", second, err)
 			}
@@ -66,12 +66,12 @@ func (c *counter) checkEverySecond(r *rig, f *following, first time.Time) {
 func TestSwitchoverLeavesNoGapLong(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2, "repl-backlog-size 64mb", "repl-ping-replica-period 3600", "repl-timeout 7200")
-	r.take()
+	r.takePieces()
 	f := r.follow(FollowOptions{})
 	first, c := r.second(f), &counter{master: r.servers[0]}
 	nextSecond := func() {
 		must(t, awaitNextSecond(context.Background()))
-		time.Sleep(2 * MostSlack)
+		time.Sleep(2 * MaxSlack)
 	}
 	for round, next := range []server{r.servers[1], r.servers[2], r.servers[0]} {
 		c.countUntil(700 * time.Millisecond)
@@ -115,7 +115,7 @@ func TestClusterSwitchoverLeavesNoGapLong(t *testing.T) {
 	r := newCluster(t)
 	c := &counter{master: r.servers[0]}
 	c.countUntil(0)
-	r.take()
+	r.takePieces()
 	f := r.follow(FollowOptions{})
 	first := r.second(f)
 	c.countUntil(time.Second - 50*time.Millisecond)

@@ -57,7 +57,7 @@ const (
 	Retrying Stage = "store request failed; retrying"
 )
 
-func (o TakeOptions) tell(stage Stage, done, total int64) {
+func (o TakeOptions) report(stage Stage, done, total int64) {
 	if o.Progress != nil {
 		o.Progress(Progress{stage, done, total})
 	}
@@ -69,7 +69,7 @@ func (o TakeOptions) tell(stage Stage, done, total int64) {
 // The backup is fully spooled before it is uploaded, so a slow store cannot prolong a replica's
 // fork.
 func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, error) {
-	s, err := r.openSpool(ctx, o.Spool, "backup", func() { o.tell(Waiting, 0, 0) })
+	s, err := r.openSpool(ctx, o.Spool, "backup", func() { o.report(Waiting, 0, 0) })
 	if err != nil {
 		return Manifest{}, err
 	}
@@ -82,13 +82,13 @@ func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, erro
 	if err := r.Effects.Do(ctx, LabelClear, s.clear); err != nil {
 		return Manifest{}, err
 	}
-	m := Manifest{ID: newID(time.Now()), Fleet: r.fleet, Group: r.group, GroupID: g.ID, Spec: public(g.Spec)}
+	m := Manifest{ID: newID(time.Now()), Fleet: r.fleet, Group: r.group, GroupID: g.ID, Spec: withoutSecrets(g.Spec)}
 	// Check the store before making replicas fork.
 	if _, err := r.stored(ctx, m.ID, o); err != nil {
 		return Manifest{}, err
 	}
 	if err = r.capture(ctx, g.Servers, s.dir, &m, o); err == nil {
-		err = r.Effects.Do(ctx, LabelReady, func(context.Context) error { return r.ready(s, m) })
+		err = r.Effects.Do(ctx, LabelReady, func(context.Context) error { return r.markComplete(s, m) })
 	}
 	if err != nil {
 		_ = r.Effects.Do(ctx, LabelClear, s.clear) // the next run retries
@@ -103,7 +103,7 @@ func (r *Repo) Take(ctx context.Context, g Group, o TakeOptions) (Manifest, erro
 // capture starts all snapshots, then picks the recovery point and reads each shard's stream up to
 // it.
 func (r *Repo) capture(ctx context.Context, servers shards.Servers, dir string, m *Manifest, o TakeOptions) error {
-	g, err := find(ctx, servers)
+	g, err := connectGroup(ctx, servers)
 	if err != nil {
 		return err
 	}
@@ -116,23 +116,23 @@ func (r *Repo) capture(ctx context.Context, servers shards.Servers, dir string, 
 	c := &capture{Repo: r, o: o, group: g, dir: dir, begun: make(chan struct{}, len(sources)), known: make(chan struct{})}
 	all, ctx := errgroup.WithContext(ctx)
 	for i := range sources {
-		all.Go(func() error { return c.shard(ctx, i, sources[i][0], &m.Shards[i]) })
+		all.Go(func() error { return c.readShard(ctx, i, sources[i][0], &m.Shards[i]) })
 	}
-	all.Go(func() error { return c.moment(ctx, m) })
+	all.Go(func() error { return c.chooseRecoveryPoint(ctx, m) })
 	return all.Wait()
 }
 
 type capture struct {
 	*Repo
 	o     TakeOptions
-	group *live
+	group *liveGroup
 	dir   string
 	read  atomic.Int64
 	// begun signals each started snapshot. known is closed once the recovery point is set.
 	begun, known chan struct{}
 }
 
-func (c *capture) moment(ctx context.Context, m *Manifest) error {
+func (c *capture) chooseRecoveryPoint(ctx context.Context, m *Manifest) error {
 	for range m.Shards {
 		select {
 		case <-c.begun:
@@ -141,7 +141,7 @@ func (c *capture) moment(ctx context.Context, m *Manifest) error {
 		}
 	}
 	return c.Effects.Do(ctx, LabelPause, func(ctx context.Context) error {
-		points, at, err := c.group.instant(ctx)
+		points, at, err := c.group.pausedPositions(ctx)
 		if err != nil {
 			return err
 		}
@@ -155,9 +155,9 @@ func (c *capture) moment(ctx context.Context, m *Manifest) error {
 	})
 }
 
-// shard reads the snapshot and the later writes over separate links. With one link, the replica
+// readShard reads the snapshot and the later writes over separate links. With one link, the replica
 // would buffer the writes during the snapshot and could hit client-output-buffer-limit.
-func (c *capture) shard(ctx context.Context, i int, source candidate, s *Shard) error {
+func (c *capture) readShard(ctx context.Context, i int, source candidate, s *Shard) error {
 	both, ctx := errgroup.WithContext(ctx)
 	var base, tail *link
 	err := c.Effects.Do(ctx, LabelSync, func(ctx context.Context) (err error) {
@@ -177,16 +177,16 @@ func (c *capture) shard(ctx context.Context, i int, source candidate, s *Shard) 
 	c.begun <- struct{}{}
 	s.Source, s.Engine, s.Version, s.BaseOffset = source.server.Addr(), source.Engine, source.Version, base.offset
 	return c.Effects.Do(ctx, LabelSpool, func(context.Context) error {
-		both.Go(func() error { return base.fail(c.base(base, i, s)) })
+		both.Go(func() error { return base.fail(c.readBase(base, i, s)) })
 		both.Go(func() error {
 			defer tail.close()
-			return c.tail(ctx, tail, i, s)
+			return c.readTail(ctx, tail, i, s)
 		})
 		return both.Wait()
 	})
 }
 
-func (c *capture) tail(ctx context.Context, l *link, i int, s *Shard) (err error) {
+func (c *capture) readTail(ctx context.Context, l *link, i int, s *Shard) (err error) {
 	select {
 	case <-c.known:
 	case <-ctx.Done():
@@ -195,32 +195,32 @@ func (c *capture) tail(ctx context.Context, l *link, i int, s *Shard) (err error
 	if s.ReplID != l.replID || s.Offset < l.offset {
 		return fmt.Errorf("%w: %s does not replicate from the master that reported the backup offset", shards.ErrUnsettled, s.Source)
 	}
-	kept := sieve{out: c.packer(i, "tail")}
-	sifted := kept.sift(&l.stream, s.Offset)
-	s.Tail, err = kept.take()
+	kept := commandFilter{out: c.newPieceWriter(i, "tail")}
+	sifted := kept.filterUntil(&l.stream, s.Offset)
+	s.Tail, err = kept.takePieces()
 	return l.fail(cmp.Or(sifted, err))
 }
 
-func (c *capture) packer(shard int, kind string) *packer {
-	return &packer{key: c.key, dir: c.dir, name: fmt.Sprintf("%d.%s", shard, kind), most: cmp.Or(c.o.PieceSize, 64<<20)}
+func (c *capture) newPieceWriter(shard int, kind string) *pieceWriter {
+	return &pieceWriter{key: c.key, dir: c.dir, name: fmt.Sprintf("%d.%s", shard, kind), most: cmp.Or(c.o.PieceSize, 64<<20)}
 }
 
-func (c *capture) base(l *link, i int, s *Shard) error {
+func (c *capture) readBase(l *link, i int, s *Shard) error {
 	const longestHead = 4 << 10
 	var head []byte
-	out := c.packer(i, "base")
+	out := c.newPieceWriter(i, "base")
 	var pack io.Writer = out
 	if c.o.Gently {
-		g := gently(out, c.known)
+		g := newIdleWriter(out, c.known)
 		defer g.close()
 		pack = g
 	}
 	copied := l.snapshot(writer(func(b []byte) (int, error) {
 		head = append(head, b[:min(len(b), longestHead-len(head))]...)
-		c.o.tell(Reading, c.read.Add(int64(len(b))), 0)
+		c.o.report(Reading, c.read.Add(int64(len(b))), 0)
 		return pack.Write(b)
 	}))
-	pieces, err := out.take()
+	pieces, err := out.takePieces()
 	if err = cmp.Or(copied, err); err != nil {
 		return err
 	}

@@ -30,7 +30,7 @@ func TestTake(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, 1, "repl-diskless-sync "+diskless, "enable-debug-command yes")
 			master, forks := r.servers[0], r.servers[0].Info("total_forks")
-			if empty := r.take(); empty.Keys() != 0 || r.load(r.unpacked(r.find("", time.Time{}), 0)).Do("DBSIZE") != int64(0) {
+			if empty := r.takePieces(); empty.Keys() != 0 || r.load(r.unpacked(r.find("", time.Time{}), 0)).Do("DBSIZE") != int64(0) {
 				t.Errorf("the backup of an empty group has keys: %+v", empty)
 			}
 
@@ -48,7 +48,7 @@ func TestTake(t *testing.T) {
 					master.Do("FLUSHALL")
 				}
 				return nil
-			}).take()
+			}).takePieces()
 
 			dir := r.unpacked(r.find(strings.ToUpper(m.ID), time.Time{}), 0)
 			if got := r.load(dir).Do("DEBUG", "DIGEST"); got != digest {
@@ -128,7 +128,7 @@ func TestTheSourceIsLost(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, 1)
 			r.servers[0].fill(5000)
-			good, source := r.take(), r.servers[1]
+			good, source := r.takePieces(), r.servers[1]
 			source.Do("CONFIG", "SET", "rdb-key-save-delay", 1000)
 			syncs, way := source.Info("sync_full"), r.way()
 			if c.at == "" {
@@ -160,7 +160,7 @@ func TestTheDiskIsFull(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	r.servers[0].fill(500)
-	good := r.take()
+	good := r.takePieces()
 	spools, _ := filepath.Glob(r.spool + "/*")
 	for _, file := range []string{"0.base.00000", manifestFile} {
 		_, err := r.at(LabelSpool, effect.Before, func() { _ = os.Symlink("/dev/full", filepath.Join(spools[0], file)) }).try(TakeOptions{})
@@ -191,7 +191,7 @@ func TestKilledAtEachStep(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	r.servers[0].fill(200)
-	first := r.take()
+	first := r.takePieces()
 	var seen sync.Map
 	whole := func() int {
 		backups := r.list().Backups
@@ -211,7 +211,7 @@ func TestKilledAtEachStep(t *testing.T) {
 		ready, _ := filepath.Glob(r.spool + "/*/" + manifestFile)
 		files := func() int { all, _ := filepath.Glob(r.folder + "/shop/main/backups/*/0.*"); return len(all) }
 		there, sent := files(), 0
-		m := r.at(LabelPiece, effect.After, func() { sent++ }).take()
+		m := r.at(LabelPiece, effect.After, func() { sent++ }).takePieces()
 		if has := whole(); has < had+1+len(ready) || sent != files()-there || r.find(Latest, time.Time{}).Manifest.ID != m.ID {
 			t.Fatalf("after %d steps: %d backups became %d with %v; %d pieces were sent, and %d are new", steps, had, has, ready, sent, files()-there)
 		}
@@ -281,7 +281,7 @@ func TestATornSpool(t *testing.T) {
 	refused(t, err, errKilled.Error())
 	pieces, _ := filepath.Glob(r.spool + "/*/0.base.00000")
 	edit(t, pieces[0], func(b []byte) []byte { return make([]byte, len(b)) })
-	r.only(r.take())
+	r.only(r.takePieces())
 }
 
 // TestRate checks the rate limit, and that the replica is released before the upload.
@@ -329,7 +329,7 @@ func TestThreeAtOnce(t *testing.T) {
 func TestNoSecretIsInAManifest(t *testing.T) {
 	spec := fleet.GroupSpec{Password: fleet.PasswordSpec{File: "/root/password"},
 		Config: fleet.Directives{"maxmemory": {"1gb"}, "tls-key-file-pass": {"x"}, "user": {"app on >x"}, "MasterAuth": {"x"}, "loadmodule": {"m.so x"}}}
-	if got := public(spec); !slices.Equal(got.Config.Names(), []string{"maxmemory"}) || got.Password.File != "" || len(spec.Config) != 5 {
+	if got := withoutSecrets(spec); !slices.Equal(got.Config.Names(), []string{"maxmemory"}) || got.Password.File != "" || len(spec.Config) != 5 {
 		t.Errorf("%+v of %+v", got, spec)
 	}
 }
@@ -350,7 +350,7 @@ func TestWritesDoNotOutrunASlowSnapshot(t *testing.T) {
 				time.Sleep(5 * time.Millisecond)
 			}
 		})
-	}).take()
+	}).takePieces()
 	if m.Shards[0].Keys != 100 {
 		t.Errorf("%+v", m.Shards[0])
 	}
@@ -365,7 +365,7 @@ func TestEmptyBackupOfARecreatedGroupIsNotTheDefault(t *testing.T) {
 		return m
 	}
 	r.servers[0].fill(10)
-	before := r.take()
+	before := r.takePieces()
 	r.servers[0].Do("FLUSHALL")
 	empty := takeRecreated()
 	_, err := r.Find(t.Context(), "", time.Time{})

@@ -44,7 +44,7 @@ func (r *Repo) Unpack(ctx context.Context, f Found, shard int, dir string) (err 
 	if err := create(filepath.Join(dir, base), func(w io.Writer) error { return r.copyPieces(ctx, f.Manifest.ID, f.Manifest.Shards[shard].Base, w) }); err != nil {
 		return err
 	}
-	if err := create(filepath.Join(dir, commands), func(w io.Writer) error { return r.commands(ctx, f, shard, w) }); err != nil {
+	if err := create(filepath.Join(dir, commands), func(w io.Writer) error { return r.writeCommands(ctx, f, shard, w) }); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(dir, names.AOF+".manifest"), fmt.Appendf(nil, "file %s seq 1 type b\nfile %s seq 1 type i\n", base, commands), 0o600)
@@ -61,7 +61,7 @@ func create(path string, fill func(io.Writer) error) error {
 
 func (r *Repo) copyPieces(ctx context.Context, id string, pieces []Piece, to io.Writer) error {
 	for _, p := range pieces {
-		name := r.name(backupsFolder, id, p.Name)
+		name := r.name(backupsDir, id, p.Name)
 		object, err := r.get(ctx, name)
 		if err != nil {
 			return err
@@ -78,8 +78,8 @@ func (r *Repo) copyPieces(ctx context.Context, id string, pieces []Piece, to io.
 	return nil
 }
 
-// commands writes the backup's tail, and then the log.
-func (r *Repo) commands(ctx context.Context, f Found, shard int, to io.Writer) error {
+// writeCommands writes the backup's tail, and then the log.
+func (r *Repo) writeCommands(ctx context.Context, f Found, shard int, to io.Writer) error {
 	s := f.Manifest.Shards[shard]
 	if _, err := to.Write(resp.Command("SELECT", strconv.Itoa(s.DB))); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (r *Repo) commands(ctx context.Context, f Found, shard int, to io.Writer) e
 	if err = cmp.Or(<-copied, err); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(f.way, readers) {
+	for some := range slices.Chunk(f.path, readers) {
 		small, err := r.fetch(ctx, some)
 		for i, p := range some {
 			if err == nil {
@@ -122,7 +122,7 @@ func (r *Repo) commands(ctx context.Context, f Found, shard int, to io.Writer) e
 }
 
 // fetch downloads small parts concurrently, since a day has thousands. Large parts are left nil.
-func (r *Repo) fetch(ctx context.Context, parts []*part) ([][]byte, error) {
+func (r *Repo) fetch(ctx context.Context, parts []*logPart) ([][]byte, error) {
 	small := make([][]byte, len(parts))
 	var all errgroup.Group
 	for i, p := range parts {
@@ -130,7 +130,7 @@ func (r *Repo) fetch(ctx context.Context, parts []*part) ([][]byte, error) {
 			continue
 		}
 		all.Go(func() error {
-			object, err := r.get(ctx, r.name(logFolder, p.name))
+			object, err := r.get(ctx, r.name(logDir, p.name))
 			if err != nil {
 				return err
 			}
@@ -142,8 +142,8 @@ func (r *Repo) fetch(ctx context.Context, parts []*part) ([][]byte, error) {
 	return small, cmp.Or(all.Wait(), ctx.Err())
 }
 
-func (r *Repo) appendPart(ctx context.Context, a *appender, p *part, fetched []byte, until int64) error {
-	name := r.name(logFolder, p.name)
+func (r *Repo) appendPart(ctx context.Context, a *appender, p *logPart, fetched []byte, until int64) error {
+	name := r.name(logDir, p.name)
 	var from io.Reader = bytes.NewReader(fetched)
 	if fetched == nil {
 		object, err := r.get(ctx, name)
@@ -154,7 +154,7 @@ func (r *Repo) appendPart(ctx context.Context, a *appender, p *part, fetched []b
 		from = object
 	}
 	in := bufio.NewReader(from)
-	var h head
+	var h partHeader
 	if err := r.readSigned(name, in, &h); err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ type appender struct {
 	offset int64
 	open   bool
 	// marks are the timestamps not yet written.
-	marks []mark
+	marks []checkpoint
 }
 
 // append copies a sieve's output between two offsets, skipping commands already written.
@@ -198,11 +198,11 @@ func (a *appender) append(kept io.Reader, from, until int64) error {
 			s.offset, err = until, nil
 		case err != nil || s.name == nil:
 		case begin < a.offset:
-			err = s.pass(io.Discard)
+			err = s.copyCommand(io.Discard)
 		default:
 			a.open = s.is("MULTI") || a.open && !s.is("EXEC")
-			if err = a.stamp(begin); err == nil {
-				err = s.pass(a.out)
+			if err = a.writeTimestamp(begin); err == nil {
+				err = s.copyCommand(a.out)
 			}
 		}
 		if err != nil {
@@ -213,8 +213,8 @@ func (a *appender) append(kept io.Reader, from, until int64) error {
 	return nil
 }
 
-// stamp writes the AOF timestamp annotation for the command at offset.
-func (a *appender) stamp(offset int64) (err error) {
+// writeTimestamp writes the AOF timestamp annotation for the command at offset.
+func (a *appender) writeTimestamp(offset int64) (err error) {
 	var second int64
 	for len(a.marks) > 0 && a.marks[0].Offsets[a.shard] <= offset {
 		second, a.marks = a.marks[0].Second, a.marks[1:]

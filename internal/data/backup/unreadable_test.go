@@ -48,11 +48,11 @@ func (r *rig) refusing(text string, archived bool) *rig {
 func TestUnreadableBackupObjects(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
-	ids := []string{r.take().ID, r.take().ID}
+	ids := []string{r.takePieces().ID, r.takePieces().ID}
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // without a manifest, only the ID orders it
-	ids = append(ids, r.take().ID)
-	must(t, r.Prove(t.Context(), Proof{Backup: ids[0], OK: true}))
-	must(t, r.Prove(t.Context(), Proof{Backup: ids[1], Problem: "keys are missing"}))
+	ids = append(ids, r.takePieces().ID)
+	must(t, r.SaveVerification(t.Context(), Proof{Backup: ids[0], OK: true}))
+	must(t, r.SaveVerification(t.Context(), Proof{Backup: ids[1], Problem: "keys are missing"}))
 	for _, c := range []struct {
 		object           string
 		archived, usable bool
@@ -82,7 +82,7 @@ func TestUnreadableBackupObjects(t *testing.T) {
 	}
 	refused(t, r.refusing(ids[2], true).unpackFails("", time.Time{}), "archived", "the newest good backup is "+ids[0])
 
-	must(t, r.Prove(t.Context(), Proof{Backup: ids[2], OK: true}))
+	must(t, r.SaveVerification(t.Context(), Proof{Backup: ids[2], OK: true}))
 	if x, err := r.refusing(ids[0], true).Expiring(t.Context(), Keep{Count: 1}, time.Now()); len(x.Backups) != 2 {
 		t.Errorf("an archived backup must expire like any other: %v, %v", x.Backups, err)
 	}
@@ -91,14 +91,14 @@ func TestUnreadableBackupObjects(t *testing.T) {
 func TestUnreadableLogParts(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
-	m := r.take()
+	m := r.takePieces()
 	f := r.follow(FollowOptions{})
 	first := r.second(f)
 	r.servers[0].Do("SET", "a", 1)
 	r.second(f)
 	last := r.second(f)
 	f.stop()
-	parts, _ := filepath.Glob(r.folder + "/shop/main/log/" + first.Format(stamp) + "-*")
+	parts, _ := filepath.Glob(r.folder + "/shop/main/log/" + first.Format(timeLayout) + "-*")
 	all, _ := filepath.Glob(r.folder + "/shop/main/log/*")
 	for _, text := range []string{filepath.Base(all[0]), m.ID} {
 		var x Expired
@@ -109,7 +109,7 @@ func TestUnreadableLogParts(t *testing.T) {
 		}
 	}
 
-	archived := r.refusing(last.Format(stamp)+"-", true)
+	archived := r.refusing(last.Format(timeLayout)+"-", true)
 	l := archived.list()
 	if end := l.Windows[len(l.Windows)-1].To; !end.Before(last) || end.Before(first) || l.LogProblem == "" {
 		t.Errorf("with %s archived: %+v", last, l)
@@ -121,7 +121,7 @@ func TestUnreadableLogParts(t *testing.T) {
 
 func TestGapsAreTheSecondsBetweenWindows(t *testing.T) {
 	span := func(from, to int64) Window { return Window{time.Unix(from, 0), time.Unix(to, 0)} }
-	got := gaps(merged([]Window{span(8, 9), span(1, 3), span(4, 6), span(13, 13)}))
+	got := gaps(mergeWindows([]Window{span(8, 9), span(1, 3), span(4, 6), span(13, 13)}))
 	if want := []Window{span(7, 7), span(10, 12)}; !slices.Equal(got, want) {
 		t.Errorf("the gaps are %v, want %v", got, want)
 	}
@@ -132,13 +132,13 @@ func TestWindowsSkipMarksBeforeTheBackup(t *testing.T) {
 	t.Parallel()
 	r := newRepo(t)
 	at := func(second, offset int64) point { return point{second, []Position{{ReplID: "x", Offset: offset}}} }
-	h := head{From: at(10, 100), To: at(12, 300), Shared: []int64{300},
-		Marks: []mark{{Second: 11, Offsets: []int64{200}}, {Second: 12, Offsets: []int64{300}}}}
+	h := partHeader{From: at(10, 100), To: at(12, 300), Shared: []int64{300},
+		Marks: []checkpoint{{Second: 11, Offsets: []int64{200}}, {Second: 12, Offsets: []int64{300}}}}
 	must(t, (&follower{Repo: r.Repo}).put(t.Context(), h))
 	c, err := r.chain(t.Context())
 	must(t, err)
 	m := &Manifest{At: time.Unix(5, 0), Shards: []Shard{{Position: at(5, 250).Shards[0]}}}
-	found, err := c.reach(t.Context(), m)
+	found, err := c.reachableFrom(t.Context(), m)
 	if w := c.windows(m, found); err != nil || len(w) != 1 || w[0].From.Unix() != 12 || w[0].To.Unix() != 12 {
 		t.Errorf("%v, %v", w, err)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/redfleet/redfleet/internal/redis/shards"
 )
 
-// access finds out which of the commands that an import needs a server of the source refuses.
-type access struct {
+// accessChecker finds out which of the commands that an import needs a server of the source refuses.
+type accessChecker struct {
 	servers shards.Servers
 	addr    fleet.Addr
 }
@@ -43,7 +43,7 @@ func (p probe) name() string {
 }
 
 // checkImport returns one error that names everything the import lacks. trackErr is why tracking failed, or nil.
-func (a access) checkImport(ctx context.Context, how *CutOver, trackErr error) error {
+func (a accessChecker) checkImport(ctx context.Context, how *CutOver, trackErr error) error {
 	server := a.servers.Network.Source(a.addr, a.servers.Password) // a connection of its own, because of SELECT
 	defer server.Close()
 	// No key pattern but * matches this name.
@@ -72,7 +72,7 @@ func (a access) checkImport(ctx context.Context, how *CutOver, trackErr error) e
 }
 
 // checkCutOver returns an error if the server's writes cannot be paused and then refused.
-func (a access) checkCutOver(ctx context.Context) error {
+func (a accessChecker) checkCutOver(ctx context.Context) error {
 	server := a.servers.Network.Source(a.addr, a.servers.Password)
 	defer server.Close()
 	refused, err := tryProbes(ctx, server, cutOverProbes())
@@ -83,7 +83,7 @@ func (a access) checkCutOver(ctx context.Context) error {
 }
 
 // explain replaces the error of a refused command with the list of everything that the import lacks.
-func (a access) explain(ctx context.Context, how *CutOver, err error) error {
+func (a accessChecker) explain(ctx context.Context, how *CutOver, err error) error {
 	if !isDenied(err) && !isUnknown(err) {
 		return err
 	}
@@ -176,7 +176,7 @@ func tryProbes(ctx context.Context, server redis.Source, probes []probe) (refuse
 }
 
 // refusal describes refused probes and what to do about them. withoutLive is the alternative to the live ones.
-func (a access) refusal(refused []probe, withoutLive string) error {
+func (a accessChecker) refusal(refused []probe, withoutLive string) error {
 	if len(refused) == 0 {
 		return nil
 	}
@@ -208,7 +208,7 @@ func (a access) refusal(refused []probe, withoutLive string) error {
 }
 
 // missingPermissions returns a message with the ACL command that permits the probes.
-func (a access) missingPermissions(denied []probe) string {
+func (a accessChecker) missingPermissions(denied []probe) string {
 	if len(denied) == 0 {
 		return ""
 	}
@@ -242,14 +242,14 @@ func isUnknown(err error) bool {
 	return err != nil && strings.Contains(strings.ToLower(err.Error()), "unknown command")
 }
 
-// described is an error with a clearer text.
-type described struct {
+// describedError is an error with a clearer text.
+type describedError struct {
 	error
 	text string
 }
 
-func (d described) Error() string { return d.text }
-func (d described) Unwrap() error { return d.error }
+func (d describedError) Error() string { return d.text }
+func (d describedError) Unwrap() error { return d.error }
 
 // describe rewords errors for a source that is not redfleet's own, where NOPERM does not mean a wrong password.
 func describe(err error) error {
@@ -257,5 +257,5 @@ func describe(err error) error {
 		return nil
 	}
 	text := strings.ReplaceAll(err.Error(), redis.ErrAuth.Error()+": NOPERM", "permission denied: NOPERM")
-	return described{err, text + tlsHint(text)}
+	return describedError{err, text + tlsHint(text)}
 }

@@ -19,21 +19,21 @@ var errRefused = errors.New("cutover refused")
 const stopWriters = "stop the source's writers, and cut over with --writers-stopped"
 
 const (
-	// mostRounds limits the catch-up rounds before writes are paused.
-	mostRounds = 20
-	// quiet is how long the source must receive no writes with --writers-stopped.
-	quiet = time.Second
+	// maxRounds limits the catch-up rounds before writes are paused.
+	maxRounds = 20
+	// quietPeriod is how long the source must receive no writes with --writers-stopped.
+	quietPeriod = time.Second
 )
 
 // cutOver completes the import. If it is interrupted, either the source still accepts writes or the
 // group has them all.
-func (p *pass) cutOver(ctx context.Context, how CutOver) (err error) {
-	switch err = p.near(ctx, how.Pause/4); {
+func (p *attempt) cutOver(ctx context.Context, how CutOver) (err error) {
+	switch err = p.catchUp(ctx, how.Pause/4); {
 	case err != nil:
 	case how.WritersStopped:
-		err = p.afterWriters(ctx)
+		err = p.cutOverWithoutPause(ctx)
 	default:
-		err = p.underWriters(ctx, how.Pause)
+		err = p.cutOverWithPause(ctx, how.Pause)
 	}
 	if err != nil {
 		return err
@@ -46,16 +46,16 @@ func (p *pass) cutOver(ctx context.Context, how CutOver) (err error) {
 	return nil
 }
 
-func (p *pass) underWriters(ctx context.Context, pause time.Duration) error {
+func (p *attempt) cutOverWithPause(ctx context.Context, pause time.Duration) error {
 	was := make([]map[string]string, len(p.sources))
 	for i, s := range p.sources {
 		var err error
-		if was[i], err = s.fence(ctx); err != nil {
+		if was[i], err = s.checkFence(ctx); err != nil {
 			return err
 		}
 	}
 	began := time.Now()
-	err := p.held(ctx, pause, was)
+	err := p.pauseAndFence(ctx, pause, was)
 	// Unpause even if ctx is canceled, because clients are waiting.
 	_ = p.effects.Do(context.WithoutCancel(ctx), LabelResume, func(ctx context.Context) error {
 		for _, s := range p.sources {
@@ -69,9 +69,9 @@ func (p *pass) underWriters(ctx context.Context, pause time.Duration) error {
 	return err
 }
 
-// near checks that neither side's masters have changed, and copies changes until a round takes less
+// catchUp checks that neither side's masters have changed, and copies changes until a round takes less
 // than short.
-func (p *pass) near(ctx context.Context, short time.Duration) error {
+func (p *attempt) catchUp(ctx context.Context, short time.Duration) error {
 	found, err := p.known.Find(ctx)
 	if err != nil {
 		return err
@@ -81,24 +81,24 @@ func (p *pass) near(ctx context.Context, short time.Duration) error {
 	}) {
 		return fmt.Errorf("%w: the source's masters or slots have changed", errRestart)
 	}
-	for range mostRounds {
+	for range maxRounds {
 		began := time.Now()
-		if _, err := p.round(ctx, false); err != nil {
+		if _, err := p.copyChanged(ctx, false); err != nil {
 			return err
 		}
-		if err := p.to.Settle(ctx); err != nil || time.Since(began) < short {
+		if err := p.to.AwaitReplicas(ctx); err != nil || time.Since(began) < short {
 			return err
 		}
 	}
 	return nil
 }
 
-// held pauses the source's writes, copies the last changes and fences the source.
-func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]string) error {
+// pauseAndFence pauses the source's writes, copies the last changes and fences the source.
+func (p *attempt) pauseAndFence(ctx context.Context, pause time.Duration, was []map[string]string) error {
 	end := time.Now().Add(pause)
 	err := p.effects.Do(ctx, LabelPause, func(ctx context.Context) error {
 		for _, s := range p.sources {
-			if err := s.server.PauseWrites(ctx, pause); err != nil && !passes(err) {
+			if err := s.server.PauseWrites(ctx, pause); err != nil && !isTransient(err) {
 				return fmt.Errorf("%w: cannot pause writes on the source (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 			} else if err != nil {
 				return err
@@ -107,7 +107,7 @@ func (p *pass) held(ctx context.Context, pause time.Duration, was []map[string]s
 		return nil
 	})
 	if err == nil {
-		err = p.effects.Do(ctx, LabelLast, p.last)
+		err = p.effects.Do(ctx, LabelLast, p.copyLastChanges)
 	}
 	late := fmt.Errorf("%w: copying the last changes took longer than the write pause of %s; try again at a quieter time, or with a longer --pause", errRefused, pause)
 	if time.Now().After(end) && (err == nil || errors.Is(err, errCounts)) {
@@ -146,7 +146,7 @@ func refuseWrites(ctx context.Context, s redis.Source) error {
 }
 
 // fenceReplicas keeps the source read-only after a failover there.
-func (p *pass) fenceReplicas(ctx context.Context) {
+func (p *attempt) fenceReplicas(ctx context.Context) {
 	for _, s := range p.sources {
 		for _, addr := range s.Replicas {
 			replica := p.known.Network.Source(addr, p.known.Password)
@@ -161,9 +161,9 @@ func (p *pass) fenceReplicas(ctx context.Context) {
 	}
 }
 
-// afterWriters cuts over without pausing or fencing the source.
-func (p *pass) afterWriters(ctx context.Context) error {
-	err := p.withoutWrites(ctx, func() error { return p.effects.Do(ctx, LabelLast, p.last) })
+// cutOverWithoutPause cuts over without pausing or fencing the source.
+func (p *attempt) cutOverWithoutPause(ctx context.Context) error {
+	err := p.withoutWrites(ctx, func() error { return p.effects.Do(ctx, LabelLast, p.copyLastChanges) })
 	if err == nil {
 		p.result.Warnings = append(p.result.Warnings,
 			"the source still accepts writes, but they are no longer imported")
@@ -172,16 +172,16 @@ func (p *pass) afterWriters(ctx context.Context) error {
 }
 
 // withoutWrites waits for a moment, calls do, and fails if the source has counted a write in all that time.
-func (p *pass) withoutWrites(ctx context.Context, do func() error) error {
-	before, err := p.writes(ctx)
-	if err == nil && ctxtime.Sleep(ctx, quiet) != nil {
+func (p *attempt) withoutWrites(ctx context.Context, do func() error) error {
+	before, err := p.writeCounts(ctx)
+	if err == nil && ctxtime.Sleep(ctx, quietPeriod) != nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	result := do()
-	if after, err := p.writes(ctx); err != nil {
+	if after, err := p.writeCounts(ctx); err != nil {
 		return err
 	} else if !slices.Equal(before, after) && !errors.Is(result, errUntrackedWrites) {
 		return fmt.Errorf("%w: the source is still receiving writes; stop all its writers first", errRefused)
@@ -194,7 +194,7 @@ var errUntrackedWrites = errors.New("the source or the group was written to duri
 
 // compareUntracked compares every key if a master does not report its changes. Its write counter is not enough: a
 // snapshot resets it, and a managed service may not have one.
-func (p *pass) compareUntracked(ctx context.Context) error {
+func (p *attempt) compareUntracked(ctx context.Context) error {
 	if !slices.ContainsFunc(p.sources, func(s *source) bool { return s.tracker == nil }) {
 		return nil
 	}
@@ -209,9 +209,9 @@ func (p *pass) compareUntracked(ctx context.Context) error {
 	return err
 }
 
-func (p *pass) writes(ctx context.Context) (all []string, _ error) {
+func (p *attempt) writeCounts(ctx context.Context) (all []string, _ error) {
 	for _, s := range p.sources {
-		own, err := s.writes(ctx)
+		own, err := s.writeCount(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -223,12 +223,12 @@ func (p *pass) writes(ctx context.Context) (all []string, _ error) {
 // errCounts means that the key counts differ although the source is idle.
 var errCounts = errors.New("another client has written to the group")
 
-// last copies the final changes from an idle source and waits for the group's replicas.
-func (p *pass) last(ctx context.Context) error {
-	if _, err := p.round(ctx, true); err != nil {
+// copyLastChanges copies the final changes from an idle source and waits for the group's replicas.
+func (p *attempt) copyLastChanges(ctx context.Context) error {
+	if _, err := p.copyChanged(ctx, true); err != nil {
 		return err
 	}
-	if err := keycopy.SyncFunctions(ctx, p.from, p.to); passes(err) {
+	if err := keycopy.SyncFunctions(ctx, p.from, p.to); isTransient(err) {
 		return err
 	} else if err != nil { // the import can continue while the operator fixes the libraries
 		return fmt.Errorf("%w: %w", errRefused, err)
@@ -236,7 +236,7 @@ func (p *pass) last(ctx context.Context) error {
 	if err := p.compareUntracked(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(p.unchanged(ctx), p.to.Settle(ctx)); err != nil {
+	if err := errors.Join(p.checkUnchanged(ctx), p.to.AwaitReplicas(ctx)); err != nil {
 		return err
 	}
 	there, err := p.from.Count(ctx)

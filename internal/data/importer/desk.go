@@ -18,35 +18,35 @@ import (
 // Pub/Sub channels on the group's first master, for cut-over requests and replies. They make an
 // import reachable from any host, and only while it is running.
 const (
-	asks    = "__redfleet__:import"
-	answers = "__redfleet__:imported"
+	requestChannel = "__redfleet__:import"
+	replyChannel   = "__redfleet__:imported"
 )
 
-// ask is a cut-over request. With a zero Pause, it only tests the reply channel.
-type ask struct {
+// cutOverRequest is a cut-over request. With a zero Pause, it only tests the reply channel.
+type cutOverRequest struct {
 	ID string `json:"id"`
 	CutOver
 }
 
-type answer struct {
+type cutOverReply struct {
 	ID     string  `json:"id"`
 	Result *Result `json:"result,omitempty"`
 	Error  string  `json:"error,omitempty"`
 }
 
-// desk receives cut-over requests for an import.
-type desk struct {
+// inbox receives cut-over requests for an import.
+type inbox struct {
 	master redis.Source
 	// inSync is set once all keys are copied and requests are accepted.
-	inSync atomic.Bool
-	asked  chan ask
-	stop   context.CancelFunc
-	ended  chan struct{}
+	inSync   atomic.Bool
+	requests chan cutOverRequest
+	stop     context.CancelFunc
+	ended    chan struct{}
 }
 
 // listen subscribes to channel until the desk is closed.
-func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channel string, heard func(*desk, string)) *desk {
-	d := &desk{master: group.Network.Source(master, group.Password), asked: make(chan ask, 1), ended: make(chan struct{})}
+func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channel string, heard func(*inbox, string)) *inbox {
+	d := &inbox{master: group.Network.Source(master, group.Password), requests: make(chan cutOverRequest, 1), ended: make(chan struct{})}
 	ctx, d.stop = context.WithCancel(ctx)
 	go func() {
 		defer close(d.ended)
@@ -55,29 +55,29 @@ func listen(ctx context.Context, group shards.Servers, master fleet.Addr, channe
 	return d
 }
 
-func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*desk, error) {
-	d := listen(ctx, group, master, asks, func(d *desk, text string) {
-		var a ask
+func openInbox(ctx context.Context, group shards.Servers, master fleet.Addr) (*inbox, error) {
+	d := listen(ctx, group, master, requestChannel, func(d *inbox, text string) {
+		var a cutOverRequest
 		switch {
 		case json.Unmarshal([]byte(text), &a) != nil:
 		case !d.inSync.Load():
-			d.answer(ctx, a, Result{}, errors.New("the import is still copying keys; try again when it reports that it is in sync"))
+			d.reply(ctx, a, Result{}, errors.New("the import is still copying keys; try again when it reports that it is in sync"))
 		case a.Pause <= 0:
-			_, _ = d.publish(ctx, answers, answer{ID: a.ID})
+			_, _ = d.publish(ctx, replyChannel, cutOverReply{ID: a.ID})
 		default:
 			select {
-			case d.asked <- a:
+			case d.requests <- a:
 			default:
-				d.answer(ctx, a, Result{}, errors.New("a cutover has already been requested"))
+				d.reply(ctx, a, Result{}, errors.New("a cutover has already been requested"))
 			}
 		}
 	})
 	for range 100 {
-		listeners, err := d.master.Publish(ctx, asks, "")
+		listeners, err := d.master.Publish(ctx, requestChannel, "")
 		if listeners > 0 {
 			return d, nil
 		}
-		if err != nil || ctxtime.Sleep(ctx, breath) != nil {
+		if err != nil || ctxtime.Sleep(ctx, roundInterval) != nil {
 			break
 		}
 	}
@@ -85,13 +85,13 @@ func openDesk(ctx context.Context, group shards.Servers, master fleet.Addr) (*de
 	return nil, fmt.Errorf("%w: cannot subscribe on %s", redis.ErrUnreachable, master)
 }
 
-func (d *desk) close() {
+func (d *inbox) close() {
 	d.stop()
 	<-d.ended
 	_ = d.master.Close()
 }
 
-func (d *desk) publish(ctx context.Context, channel string, message any) (int64, error) {
+func (d *inbox) publish(ctx context.Context, channel string, message any) (int64, error) {
 	text, err := json.Marshal(message)
 	if err != nil {
 		return 0, err
@@ -99,12 +99,12 @@ func (d *desk) publish(ctx context.Context, channel string, message any) (int64,
 	return d.master.Publish(ctx, channel, string(text))
 }
 
-func (d *desk) answer(ctx context.Context, to ask, r Result, err error) {
-	a := answer{ID: to.ID, Result: &r}
+func (d *inbox) reply(ctx context.Context, to cutOverRequest, r Result, err error) {
+	a := cutOverReply{ID: to.ID, Result: &r}
 	if err != nil {
 		a.Result, a.Error = nil, err.Error()
 	}
-	_, _ = d.publish(context.WithoutCancel(ctx), answers, a) // the requester notices when the import exits
+	_, _ = d.publish(context.WithoutCancel(ctx), replyChannel, a) // the requester notices when the import exits
 }
 
 // Ask requests a cut-over from the group's running import and returns its result.
@@ -113,17 +113,17 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	hello, cut := ask{ID: rand.Text()}, ask{ID: rand.Text(), CutOver: how}
-	heard := make(chan answer, 64)
-	d := listen(ctx, group, found[0].Master, answers, func(_ *desk, text string) {
-		var a answer
+	hello, cut := cutOverRequest{ID: rand.Text()}, cutOverRequest{ID: rand.Text(), CutOver: how}
+	heard := make(chan cutOverReply, 64)
+	d := listen(ctx, group, found[0].Master, replyChannel, func(_ *inbox, text string) {
+		var a cutOverReply
 		if json.Unmarshal([]byte(text), &a) == nil && len(heard) < cap(heard) {
 			heard <- a
 		}
 	})
 	defer d.close()
 	for next, sent, gone := hello, false, false; ; {
-		listeners, err := d.publish(ctx, asks, next)
+		listeners, err := d.publish(ctx, requestChannel, next)
 		switch {
 		case err != nil:
 			return Result{}, err
@@ -133,7 +133,7 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 			return Result{}, errors.New("the import exited without responding; check its output to see whether the cutover completed")
 		}
 		next, gone = hello, listeners == 0
-		if a, ok := await(ctx, heard, hello.ID, cut.ID, sent); ctx.Err() != nil {
+		if a, ok := awaitReply(ctx, heard, hello.ID, cut.ID, sent); ctx.Err() != nil {
 			return Result{}, context.Cause(ctx)
 		} else if a.Error != "" {
 			return Result{}, errors.New(a.Error)
@@ -145,14 +145,14 @@ func Ask(ctx context.Context, group shards.Servers, how CutOver) (Result, error)
 	}
 }
 
-// await waits briefly for the reply to hello or, if sent is true, to cut.
-func await(ctx context.Context, heard <-chan answer, hello, cut string, sent bool) (answer, bool) {
-	for late := time.After(retry / 2); ; {
+// awaitReply waits briefly for the reply to hello or, if sent is true, to cut.
+func awaitReply(ctx context.Context, heard <-chan cutOverReply, hello, cut string, sent bool) (cutOverReply, bool) {
+	for late := time.After(retryInterval / 2); ; {
 		select {
 		case <-ctx.Done():
-			return answer{}, false
+			return cutOverReply{}, false
 		case <-late:
-			return answer{}, false
+			return cutOverReply{}, false
 		case a := <-heard:
 			if sent && a.ID == cut || !sent && a.ID == hello {
 				return a, true

@@ -92,7 +92,7 @@ func (f From) servers(ctx context.Context) (shards.Servers, error) {
 	case err != nil:
 		return s, err
 	case mode(info) == "sentinel":
-		s.Addrs, err = f.watched(ctx, first.Sentinel(f.Addr, login))
+		s.Addrs, err = f.monitoredServers(ctx, first.Sentinel(f.Addr, login))
 		if isDenied(err) {
 			err = fmt.Errorf("%w; on the sentinel, run: ACL SETUSER %s "+
 				"+sentinel|get-master-addr-by-name +sentinel|replicas", err, cmp.Or(first.User, "default"))
@@ -127,7 +127,7 @@ func replicasIn(info redis.Fields) (all []fleet.Addr) {
 	return all
 }
 
-func (f From) watched(ctx context.Context, s *redis.SentinelClient) ([]fleet.Addr, error) {
+func (f From) monitoredServers(ctx context.Context, s *redis.SentinelClient) ([]fleet.Addr, error) {
 	defer s.Close()
 	if f.MasterName == "" {
 		return nil, fmt.Errorf("%s is a sentinel; add the name of its master, as in redis://%s/mymaster", f.Addr, f.Addr)

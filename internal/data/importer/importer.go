@@ -82,9 +82,9 @@ var ErrNotEmpty = errors.New("the group is not empty")
 var errRestart = errors.New("changes may have been missed")
 
 const (
-	// patience is how long to retry while the source or group has no master.
-	patience = 2 * time.Minute
-	retry    = time.Second
+	// failoverTimeout is how long to retry while the source or group has no master.
+	failoverTimeout = 2 * time.Minute
+	retryInterval   = time.Second
 )
 
 // Run imports the source and returns after the cut-over. On error, the source is unchanged and the
@@ -100,18 +100,18 @@ func Run(ctx context.Context, o Options) (Result, error) {
 			if p.copied {
 				wellAt = time.Now()
 			}
-			if passes(err) {
+			if isTransient(err) {
 				i.result.Restarts++
 			}
 		}
-		if err == nil || ctx.Err() != nil || !i.begun || !passes(err) || time.Since(wellAt) > patience {
+		if err == nil || ctx.Err() != nil || !i.begun || !isTransient(err) || time.Since(wellAt) > failoverTimeout {
 			return i.result, describe(err)
 		}
 		if err.Error() != told {
 			told = err.Error()
 			i.Progress("restarting the import: " + told)
 		}
-		if ctxtime.Sleep(ctx, retry) != nil {
+		if ctxtime.Sleep(ctx, retryInterval) != nil {
 			return i.result, context.Cause(ctx)
 		}
 	}
@@ -129,8 +129,8 @@ type importer struct {
 	known shards.Servers
 }
 
-// passes reports whether err is transient, as after a failover or flush.
-func passes(err error) bool {
+// isTransient reports whether err is transient, as after a failover or flush.
+func isTransient(err error) bool {
 	for _, known := range []error{errRestart, keycopy.ErrChanged, shards.ErrUnsettled, redis.ErrUnreachable, redis.ErrLoading, redis.ErrMoved, redis.ErrFlushed} {
 		if errors.Is(err, known) {
 			return true

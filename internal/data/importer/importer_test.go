@@ -288,7 +288,7 @@ func TestAWorkerThatOnlyRemovesIsAWriter(t *testing.T) {
 
 func TestScriptsOfRedis6AreNotFenced(t *testing.T) {
 	t.Parallel()
-	_, err := (&source{version: "6.2.6"}).fence(t.Context())
+	_, err := (&source{version: "6.2.6"}).checkFence(t.Context())
 	refusedWith(t, err, "--writers-stopped")
 }
 

@@ -15,13 +15,13 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// pass is one import attempt. It is valid until a master changes on either side.
-type pass struct {
+// attempt is one import attempt. It is valid until a master changes on either side.
+type attempt struct {
 	*importer
 	sources  []*source
 	targets  []shards.Shard
 	from, to *keycopy.Side
-	desk     *desk
+	inbox    *inbox
 	// databases holds the source databases seen to contain keys.
 	databases map[int]bool
 	// copied is set after the initial copy.
@@ -29,8 +29,8 @@ type pass struct {
 }
 
 // open connects to both sides and runs the initial checks. It changes no data.
-func (i *importer) open(ctx context.Context) (_ *pass, err error) {
-	p := &pass{importer: i, databases: map[int]bool{}}
+func (i *importer) open(ctx context.Context) (_ *attempt, err error) {
+	p := &attempt{importer: i, databases: map[int]bool{}}
 	defer func() {
 		if err != nil {
 			p.close()
@@ -64,7 +64,7 @@ func (i *importer) open(ctx context.Context) (_ *pass, err error) {
 	if err := p.check(ctx); err != nil {
 		return nil, err
 	}
-	p.desk, err = openDesk(ctx, i.To, p.targets[0].Master)
+	p.inbox, err = openInbox(ctx, i.To, p.targets[0].Master)
 	return p, err
 }
 
@@ -77,11 +77,11 @@ func (i *importer) find(ctx context.Context) ([]shards.Shard, error) {
 		if servers.Addrs == nil { // a sentinel has refused
 			return nil, err
 		}
-		return nil, access{servers, servers.Addrs[0]}.explain(ctx, i.CutOver, err)
+		return nil, accessChecker{servers, servers.Addrs[0]}.explain(ctx, i.CutOver, err)
 	}
 	found, err := i.known.Find(ctx)
 	if err != nil && !i.begun {
-		return nil, access{servers, servers.Addrs[0]}.explain(ctx, i.CutOver, err)
+		return nil, accessChecker{servers, servers.Addrs[0]}.explain(ctx, i.CutOver, err)
 	}
 	if err == nil && i.known.Cluster {
 		i.known.Addrs = nil
@@ -92,7 +92,7 @@ func (i *importer) find(ctx context.Context) ([]shards.Shard, error) {
 	return found, err
 }
 
-func (p *pass) check(ctx context.Context) error {
+func (p *attempt) check(ctx context.Context) error {
 	if err := p.to.Claim(ctx, p.id); err != nil {
 		return err
 	}
@@ -106,9 +106,9 @@ func (p *pass) check(ctx context.Context) error {
 		}
 	}
 	for _, s := range p.sources {
-		err := s.open(ctx)
+		err := s.checkNotFenced(ctx)
 		if err == nil && p.CutOver != nil && !p.CutOver.WritersStopped {
-			_, err = s.fence(ctx)
+			_, err = s.checkFence(ctx)
 		}
 		if err != nil {
 			return err
@@ -120,9 +120,9 @@ func (p *pass) check(ctx context.Context) error {
 	return nil
 }
 
-func (p *pass) close() {
-	if p.desk != nil {
-		p.desk.close()
+func (p *attempt) close() {
+	if p.inbox != nil {
+		p.inbox.close()
 	}
 	for _, s := range p.sources {
 		s.close()
@@ -134,7 +134,7 @@ func (p *pass) close() {
 	}
 }
 
-func (p *pass) run(ctx context.Context) error {
+func (p *attempt) run(ctx context.Context) error {
 	stop := p.keepTracking(ctx)
 	err := p.begin(ctx)
 	if err == nil {
@@ -153,24 +153,24 @@ func (p *pass) run(ctx context.Context) error {
 	return p.retryRefused(ctx, func() error { return p.cutOver(ctx, *p.CutOver) })
 }
 
-// tries is the number of cut-over attempts of an unattended import.
-const tries = 5
+// maxCutOverAttempts is the number of cut-over attempts of an unattended import.
+const maxCutOverAttempts = 5
 
-func (p *pass) retryRefused(ctx context.Context, do func() error) error {
+func (p *attempt) retryRefused(ctx context.Context, do func() error) error {
 	for try := 1; ; try++ {
 		err := do()
-		if !errors.Is(err, errRefused) || try == tries {
+		if !errors.Is(err, errRefused) || try == maxCutOverAttempts {
 			return err
 		}
 		p.Progress(err.Error())
-		if ctxtime.Sleep(ctx, retry) != nil {
+		if ctxtime.Sleep(ctx, retryInterval) != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
 // begin runs the checks that take time. If it succeeds, the group may be emptied.
-func (p *pass) begin(ctx context.Context) error {
+func (p *attempt) begin(ctx context.Context) error {
 	if err := p.mayClear(ctx); err != nil {
 		return err
 	}
@@ -196,12 +196,12 @@ func (p *pass) begin(ctx context.Context) error {
 
 // mayClear returns an error unless the group may be emptied. Another import may have completed
 // while this one was suspended.
-func (p *pass) mayClear(ctx context.Context) error {
+func (p *attempt) mayClear(ctx context.Context) error {
 	mark, err := p.to.Marked(ctx)
 	if err != nil || mark == p.mark {
 		return err
 	}
-	held, err := p.to.Held(ctx)
+	held, err := p.to.UserKeys(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -214,16 +214,16 @@ func (p *pass) mayClear(ctx context.Context) error {
 }
 
 // warnEarly reports what the operator should know before asking for the cut-over.
-func (p *pass) warnEarly(ctx context.Context) {
+func (p *attempt) warnEarly(ctx context.Context) {
 	for _, warning := range p.leftBehind(ctx) {
 		p.Progress("warning: " + warning)
 	}
-	if _, err := p.sources[0].fence(ctx); errors.Is(err, errRefused) {
+	if _, err := p.sources[0].checkFence(ctx); errors.Is(err, errRefused) {
 		p.Progress("warning: a cutover would be refused" + strings.TrimPrefix(err.Error(), errRefused.Error()))
 	}
 }
 
-func (p *pass) leftBehind(ctx context.Context) (warnings []string) {
+func (p *attempt) leftBehind(ctx context.Context) (warnings []string) {
 	for _, s := range p.sources {
 		warnings = append(warnings, s.leftBehind(ctx)...)
 	}
@@ -233,11 +233,11 @@ func (p *pass) leftBehind(ctx context.Context) (warnings []string) {
 
 // Intervals between progress messages during and after the initial copy.
 const (
-	tellEvery   = 2 * time.Second
-	followEvery = time.Minute
+	progressInterval       = 2 * time.Second
+	followProgressInterval = time.Minute
 )
 
-func (p *pass) copyAll(ctx context.Context) error {
+func (p *attempt) copyAll(ctx context.Context) error {
 	all, err := p.count(ctx)
 	if err != nil {
 		return err
@@ -245,7 +245,7 @@ func (p *pass) copyAll(ctx context.Context) error {
 	p.Progress(fmt.Sprintf("copying %d keys from %s", all.Keys, p.From))
 	toldAt := time.Now()
 	_, err = keycopy.Copy(ctx, p.from, p.to, func(done keycopy.Done) {
-		if time.Since(toldAt) >= tellEvery {
+		if time.Since(toldAt) >= progressInterval {
 			toldAt = time.Now()
 			p.Progress(fmt.Sprintf("copied %d of about %d keys", done.Keys, all.Keys))
 		}
@@ -265,11 +265,11 @@ func (p *pass) copyAll(ctx context.Context) error {
 
 // keepTracking keeps the tracking connections from hitting the source's idle timeout until stop is
 // called.
-func (p *pass) keepTracking(ctx context.Context) (stop func()) {
+func (p *attempt) keepTracking(ctx context.Context) (stop func()) {
 	waiting, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ctxtime.Sleep(waiting, retry/2) == nil {
+		for ctxtime.Sleep(waiting, retryInterval/2) == nil {
 			for _, s := range p.sources {
 				_ = s.sync(ctx) // the first round reports any error
 			}
@@ -279,7 +279,7 @@ func (p *pass) keepTracking(ctx context.Context) (stop func()) {
 }
 
 // count counts the source's keys and records its databases.
-func (p *pass) count(ctx context.Context) (keycopy.Count, error) {
+func (p *attempt) count(ctx context.Context) (keycopy.Count, error) {
 	c, err := p.from.Count(ctx)
 	for db := range c.Databases {
 		p.databases[db] = true
@@ -287,15 +287,15 @@ func (p *pass) count(ctx context.Context) (keycopy.Count, error) {
 	return c, err
 }
 
-// round recopies the changed keys in every database, since invalidations do not name one. If
+// copyChanged recopies the changed keys in every database, since invalidations do not name one. If
 // streams is true, it also copies all streams, because consumer group changes are not tracked.
-func (p *pass) round(ctx context.Context, streams bool) (changed int, _ error) {
+func (p *attempt) copyChanged(ctx context.Context, streams bool) (changed int, _ error) {
 	names := make([][]string, len(p.sources))
 	for i, s := range p.sources {
 		if err := s.sync(ctx); err != nil {
 			return 0, err
 		}
-		names[i] = s.take()
+		names[i] = s.takeChanged()
 		changed += len(names[i])
 	}
 	if _, err := p.count(ctx); err != nil {
@@ -324,47 +324,47 @@ func (p *pass) round(ctx context.Context, streams bool) (changed int, _ error) {
 	return changed, err
 }
 
-// breath is the time between two rounds.
-const breath = 100 * time.Millisecond
+// roundInterval is the time between two rounds.
+const roundInterval = 100 * time.Millisecond
 
 // follow keeps the group in sync until a requested cut-over completes.
-func (p *pass) follow(ctx context.Context) error {
-	p.desk.inSync.Store(true)
+func (p *attempt) follow(ctx context.Context) error {
+	p.inbox.inSync.Store(true)
 	var toldAt time.Time
 	for {
 		began := time.Now()
-		changed, err := p.round(ctx, false)
+		changed, err := p.copyChanged(ctx, false)
 		if err == nil {
-			err = p.unchanged(ctx)
+			err = p.checkUnchanged(ctx)
 		}
 		if err != nil {
 			return err
 		}
-		if time.Since(toldAt) >= followEvery {
+		if time.Since(toldAt) >= followProgressInterval {
 			toldAt = time.Now()
 			p.Progress(fmt.Sprintf("in sync: the last %d changed keys took %s; waiting for the cutover", changed, time.Since(began).Round(time.Millisecond)))
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-p.desk.ended:
+		case <-p.inbox.ended:
 			return fmt.Errorf("%w: the connection to %s was closed", redis.ErrUnreachable, p.targets[0].Master)
-		case asked := <-p.desk.asked:
+		case asked := <-p.inbox.requests:
 			err := p.cutOver(ctx, asked.CutOver)
-			p.desk.answer(ctx, asked, p.result, describe(err))
+			p.inbox.reply(ctx, asked, p.result, describe(err))
 			if !errors.Is(err, errRefused) {
 				return err
 			}
 			p.Progress(err.Error())
-		case <-time.After(breath):
+		case <-time.After(roundInterval):
 		}
 	}
 }
 
-// unchanged fails if tracking may have missed changes on any source master.
-func (p *pass) unchanged(ctx context.Context) error {
+// checkUnchanged fails if tracking may have missed changes on any source master.
+func (p *attempt) checkUnchanged(ctx context.Context) error {
 	for _, s := range p.sources {
-		if err := s.unchanged(ctx); err != nil {
+		if err := s.checkUnchanged(ctx); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@ type source struct {
 	server redis.Source
 	// tracker is nil if the server does not allow CLIENT TRACKING.
 	tracker *redis.Tracker
-	access  access
+	access  accessChecker
 	// history and swaps are the replication ID and SWAPDB count when tracking began.
 	history, swaps string
 	version        string
@@ -32,7 +32,7 @@ type source struct {
 // openSource checks that the master allows what the import needs, and starts tracking its changes if it can.
 func openSource(ctx context.Context, servers shards.Servers, sh shards.Shard, how *CutOver) (_ *source, err error) {
 	s := &source{
-		Shard: sh, server: servers.Network.Source(sh.Master, servers.Password), access: access{servers, sh.Master},
+		Shard: sh, server: servers.Network.Source(sh.Master, servers.Password), access: accessChecker{servers, sh.Master},
 		streams: map[keycopy.Key]bool{}, changed: map[string]bool{},
 	}
 	defer func() {
@@ -46,7 +46,7 @@ func openSource(ctx context.Context, servers shards.Servers, sh shards.Shard, ho
 	}
 	s.history, s.swaps = info["master_replid"], redis.FieldsOf(info["cmdstat_swapdb"])["calls"]
 	s.version = info["redis_version"]
-	if s.tracker, err = servers.Network.Track(ctx, sh.Master, servers.Password, s.note); passes(err) {
+	if s.tracker, err = servers.Network.Track(ctx, sh.Master, servers.Password, s.noteChanged); isTransient(err) {
 		return nil, err
 	}
 	return s, s.access.checkImport(ctx, how, err)
@@ -67,14 +67,14 @@ func (s *source) sync(ctx context.Context) error {
 	return s.tracker.Sync(ctx)
 }
 
-func (s *source) note(key string) {
+func (s *source) noteChanged(key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changed[key] = true
 }
 
-// take returns and clears the set of changed keys.
-func (s *source) take() []string {
+// takeChanged returns and clears the set of changed keys.
+func (s *source) takeChanged() []string {
 	s.mu.Lock()
 	changed := s.changed
 	s.changed = map[string]bool{}
@@ -97,8 +97,8 @@ func (s *source) noteStreams(ctx context.Context, db int, names ...string) error
 	return err
 }
 
-// unchanged fails after a role change or SWAPDB, which replace keys without invalidations.
-func (s *source) unchanged(ctx context.Context) error {
+// checkUnchanged fails after a role change or SWAPDB, which replace keys without invalidations.
+func (s *source) checkUnchanged(ctx context.Context) error {
 	role, err := s.server.Info(ctx, "replication")
 	if err != nil {
 		return err
@@ -122,12 +122,12 @@ const (
 	tooMany       = "1000000"
 )
 
-// fence checks that the server can be fenced and returns the settings that fencing would replace.
-func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
+// checkFence checks that the server can be fenced and returns the settings that fencing would replace.
+func (s *source) checkFence(ctx context.Context) (was map[string]string, err error) {
 	if strings.HasPrefix(s.version, "6.") {
 		return nil, fmt.Errorf("%w: Redis %s lets scripts write even while it refuses other writes; %s", errRefused, s.version, stopWriters)
 	}
-	if err := s.access.checkCutOver(ctx); passes(err) {
+	if err := s.access.checkCutOver(ctx); isTransient(err) {
 		return nil, err
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", errRefused, err)
@@ -135,23 +135,23 @@ func (s *source) fence(ctx context.Context) (was map[string]string, err error) {
 	if was, err = s.server.ConfigGet(ctx, wantsReplicas, replicasLag); err == nil {
 		err = s.server.ConfigSet(ctx, wantsReplicas, was[wantsReplicas])
 	}
-	if err != nil && !passes(err) {
+	if err != nil && !isTransient(err) {
 		err = fmt.Errorf("%w: cannot configure the source to refuse writes (%v); %s", errRefused, err, stopWriters) //nolint:errorlint // must match errRefused only
 	}
 	return was, err
 }
 
-// open rejects a source that was already cut over, because its data is outdated.
-func (s *source) open(ctx context.Context) error {
+// checkNotFenced rejects a source that was already cut over, because its data is outdated.
+func (s *source) checkNotFenced(ctx context.Context) error {
 	if now, _ := s.server.ConfigGet(ctx, wantsReplicas); now[wantsReplicas] == tooMany { // managed services block CONFIG GET
 		return fmt.Errorf("%s was already cut over, so its keys may be outdated; to import them anyway, first run on it: CONFIG SET %s 0", s.Master, wantsReplicas)
 	}
 	return nil
 }
 
-// writes returns a string that changes with every write, including deletions and stream acknowledgments. A
+// writeCount returns a string that changes with every write, including deletions and stream acknowledgments. A
 // snapshot resets the counter and so could hide a write, which is why it changes the string too.
-func (s *source) writes(ctx context.Context) (string, error) {
+func (s *source) writeCount(ctx context.Context) (string, error) {
 	info, err := s.server.Info(ctx, "persistence")
 	return fmt.Sprintln(info["rdb_changes_since_last_save"], info["rdb_last_save_time"], info["rdb_saves"]), err
 }

@@ -34,7 +34,7 @@ func CheckLive(ctx context.Context, from, to *Side) error {
 }
 
 func check(ctx context.Context, from, to *Side, convert bool) error {
-	longest, used := int64(usualLongest), int64(0)
+	longest, used := int64(defaultMaxBulkLen), int64(0)
 	for _, source := range from.shards {
 		now, err := source.info(ctx)
 		if err != nil {
@@ -49,7 +49,7 @@ func check(ctx context.Context, from, to *Side, convert bool) error {
 			if err := target.hasDatabases(ctx, now.count()); err != nil {
 				return err
 			}
-			err := target.reads(ctx, source, version)
+			err := target.checkReadsVersion(ctx, source, version)
 			// An empty source does not show its format yet.
 			if convert && (errors.Is(err, ErrNewer) || version == 0 && now.engine() != target.began.engine()) {
 				target.converts[source], err = true, nil
@@ -64,14 +64,14 @@ func check(ctx context.Context, from, to *Side, convert bool) error {
 		return err
 	}
 	for i, target := range to.shards {
-		if own := target.longest(ctx); i == 0 || own < longest {
+		if own := target.maxBulkLen(ctx); i == 0 || own < longest {
 			longest = own
 		}
 	}
 	if used < longest/2 {
 		return nil
 	}
-	return from.shorterThan(ctx, longest)
+	return from.checkPayloadSizes(ctx, longest)
 }
 
 // countsKeys fails if INFO reports no keys although there are some, as behind the proxy of a managed service. A copy
@@ -83,7 +83,7 @@ func (sh *shard) countsKeys(ctx context.Context) error {
 	}
 	names, _, err := sh.client(0).Scan(ctx, 0, "", batchKeys).Result()
 	if err != nil {
-		return sh.fail(ctx, "SCAN", err)
+		return sh.wrapError(ctx, "SCAN", err)
 	}
 	const writes = "rdb_changes_since_last_save"
 	after, err := sh.info(ctx)
@@ -104,8 +104,8 @@ func checkMemory(ctx context.Context, from, to *Side) error {
 		}
 		total += now.dataBytes()
 	}
-	rooms := to.Rooms()
-	if CheckRoom(rooms, slices.Repeat([]int64{total}, len(rooms))) == nil {
+	rooms := to.Capacities()
+	if CheckFreeMemory(rooms, slices.Repeat([]int64{total}, len(rooms))) == nil {
 		return nil // it fits however the keys are distributed
 	}
 	shares, err := Shares(ctx, from, to)
@@ -116,7 +116,7 @@ func checkMemory(ctx context.Context, from, to *Side) error {
 	for i, share := range shares {
 		needs[i] = int64(share * float64(total))
 	}
-	return CheckRoom(rooms, needs)
+	return CheckFreeMemory(rooms, needs)
 }
 
 // dataBytes is the server's memory without its buffers and caches.
@@ -131,9 +131,9 @@ func (i info) dataBytes() int64 {
 	return max(n, 0)
 }
 
-// CheckRoom fails if a master has less free memory than it needs plus 5%. The margin covers
+// CheckFreeMemory fails if a master has less free memory than it needs plus 5%. The margin covers
 // differences in memory use between servers.
-func CheckRoom(rooms []Room, needs []int64) error {
+func CheckFreeMemory(rooms []Capacity, needs []int64) error {
 	for i, room := range rooms {
 		need := needs[i] + needs[i]/20
 		if need <= room.Bytes {
@@ -160,7 +160,7 @@ func (sh *shard) hasDatabases(ctx context.Context, c Count) error {
 	case err == nil:
 		return nil
 	case highest == 0 || !isReply(err):
-		return sh.fail(ctx, "PING", err)
+		return sh.wrapError(ctx, "PING", err)
 	case sh.began["cluster_enabled"] == "1":
 		return fmt.Errorf("database %d has %d keys, and the target is a cluster, which has only database 0: choose a Sentinel group as the target",
 			highest, c.Databases[highest])
@@ -169,11 +169,11 @@ func (sh *shard) hasDatabases(ctx context.Context, c Count) error {
 		highest, c.Databases[highest], sh.server, highest+1)
 }
 
-// usualLongest is the default proto-max-bulk-len.
-const usualLongest = 512 << 20
+// defaultMaxBulkLen is the default proto-max-bulk-len.
+const defaultMaxBulkLen = 512 << 20
 
-// longest returns the largest payload that the server accepts without closing the connection.
-func (sh *shard) longest(ctx context.Context) int64 {
+// maxBulkLen returns the largest payload that the server accepts without closing the connection.
+func (sh *shard) maxBulkLen(ctx context.Context) int64 {
 	limit := func(name string, usual int64) int64 {
 		reply, _ := sh.do(ctx, "CONFIG", "GET", name) // managed services block CONFIG GET
 		if n, err := strconv.ParseInt(text(fields(reply)[name]), 10, 64); err == nil {
@@ -181,14 +181,14 @@ func (sh *shard) longest(ctx context.Context) int64 {
 		}
 		return usual
 	}
-	return min(limit("proto-max-bulk-len", usualLongest), limit("client-query-buffer-limit", 2*usualLongest))
+	return min(limit("proto-max-bulk-len", defaultMaxBulkLen), limit("client-query-buffer-limit", 2*defaultMaxBulkLen))
 }
 
-// shorterThan fails if a payload exceeds longest. It fetches only large values, or all if MEMORY
+// checkPayloadSizes fails if a payload exceeds longest. It fetches only large values, or all if MEMORY
 // USAGE is blocked.
-func (s *Side) shorterThan(ctx context.Context, longest int64) error {
+func (s *Side) checkPayloadSizes(ctx context.Context, longest int64) error {
 	suspects := func(ctx context.Context, take func(batch) error) error {
-		return s.all(ctx, func(b batch) error {
+		return s.walkAll(ctx, func(b batch) error {
 			sizes, err := b.sizes(ctx)
 			if err != nil {
 				return err
@@ -202,7 +202,7 @@ func (s *Side) shorterThan(ctx context.Context, longest int64) error {
 			return take(large)
 		})
 	}
-	return run(ctx, suspects, func(ctx context.Context, b batch) error {
+	return runBatches(ctx, suspects, func(ctx context.Context, b batch) error {
 		values, err := b.read(ctx)
 		for i, v := range values {
 			if n := int64(len(v.payload)); n > longest {

@@ -40,9 +40,9 @@ const (
 
 const (
 	maxNamed = 1000
-	// slack is the tolerance, in milliseconds, for an expiry computed from a TTL. A key this close
+	// expiryTolerance is the tolerance, in milliseconds, for an expiry computed from a TTL. A key this close
 	// to expiring may already be missing on one side.
-	slack = 1000
+	expiryTolerance = 1000
 )
 
 // Differing returns the number of keys known to differ.
@@ -114,15 +114,15 @@ func Within(ctx context.Context, a, b *Side) (Diff, error) {
 func gather(ctx context.Context, side, other *Side, look func(batch, context.Context, *shard) (Diff, error)) (all Diff, err error) {
 	var mu sync.Mutex
 	served := func(ctx context.Context, take func(batch) error) error {
-		return side.all(ctx, func(b batch) error {
-			b.names = slices.DeleteFunc(b.names, func(name string) bool { return other.of(name) == nil })
+		return side.walkAll(ctx, func(b batch) error {
+			b.names = slices.DeleteFunc(b.names, func(name string) bool { return other.shardOf(name) == nil })
 			return take(b)
 		})
 	}
-	err = run(ctx, served, func(ctx context.Context, b batch) error {
+	err = runBatches(ctx, served, func(ctx context.Context, b batch) error {
 		names := map[*shard][]string{}
 		for _, name := range b.names {
-			sh := other.of(name)
+			sh := other.shardOf(name)
 			names[sh] = append(names[sh], name)
 		}
 		for sh, own := range names {
@@ -140,21 +140,21 @@ func gather(ctx context.Context, side, other *Side, look func(batch, context.Con
 	return all, err
 }
 
-// lacks reports whether the server has no database db.
-func (sh *shard) lacks(ctx context.Context, db int) bool {
+// lacksDatabase reports whether the server has no database db.
+func (sh *shard) lacksDatabase(ctx context.Context, db int) bool {
 	return db != 0 && isReply(sh.client(db).Ping(ctx).Err())
 }
 
-// at reads the batch's keys from other. All are missing if other lacks the database.
-func (b batch) at(ctx context.Context, other *shard) ([]value, error) {
-	if other.lacks(ctx, b.db) {
+// readFrom reads the batch's keys from other. All are missing if other lacks the database.
+func (b batch) readFrom(ctx context.Context, other *shard) ([]value, error) {
+	if other.lacksDatabase(ctx, b.db) {
 		return make([]value, len(b.names)), nil
 	}
 	return batch{other, b.db, b.names}.read(ctx)
 }
 
 func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
-	if !other.lacks(ctx, b.db) {
+	if !other.lacksDatabase(ctx, b.db) {
 		commands := make([]command, len(b.names))
 		for i, name := range b.names {
 			commands[i] = command{"EXISTS", name}
@@ -166,7 +166,7 @@ func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
 		var lacking []string
 		for i, r := range replies {
 			if n, err := r.Int64(); err != nil {
-				return d, other.fail(ctx, "EXISTS", err)
+				return d, other.wrapError(ctx, "EXISTS", err)
 			} else if n == 0 {
 				lacking = append(lacking, b.names[i])
 			}
@@ -182,30 +182,32 @@ func (b batch) extra(ctx context.Context, other *shard) (d Diff, err error) {
 	return d, err
 }
 
-func (v value) ending(now time.Time) bool { return v.expires != 0 && v.expires < now.UnixMilli()+slack }
+func (v value) expiresSoon(now time.Time) bool {
+	return v.expires != 0 && v.expires < now.UnixMilli()+expiryTolerance
+}
 
 func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 	here, err := b.read(ctx)
 	if err != nil {
 		return d, err
 	}
-	there, err := b.at(ctx, other)
+	there, err := b.readFrom(ctx, other)
 	if err != nil {
 		return d, err
 	}
-	apart, now := int64(slack), time.Now()
+	apart, now := int64(expiryTolerance), time.Now()
 	if b.from.absolute && other.absolute {
 		apart = 0
 	}
-	var doubtful []doubt
+	var doubtful []mismatch
 	for i, name := range b.names {
 		k, v, w := Key{b.db, name}, here[i], there[i]
 		switch {
-		case v.payload == "" && (w.payload == "" || w.ending(now)), w.payload == "" && v.ending(now):
-		case w.payload == "" && v.fading():
-			doubtful = append(doubtful, doubt{name, true, v.expires, Missing})
-		case v.payload == "" && w.fading():
-			doubtful = append(doubtful, doubt{name, true, w.expires, Extra})
+		case v.payload == "" && (w.payload == "" || w.expiresSoon(now)), w.payload == "" && v.expiresSoon(now):
+		case w.payload == "" && v.hasFieldExpiry():
+			doubtful = append(doubtful, mismatch{name, true, v.expires, Missing})
+		case v.payload == "" && w.hasFieldExpiry():
+			doubtful = append(doubtful, mismatch{name, true, w.expires, Extra})
 		case w.payload == "":
 			d.note(k, Missing)
 		case v.payload == "":
@@ -214,8 +216,8 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 			d.note(k, OtherExpiry)
 		case v.payload[:len(v.payload)-footer] == w.payload[:len(w.payload)-footer]:
 			d.note(k, "")
-		case !v.ending(now):
-			doubtful = append(doubtful, doubt{name, v.fading() || w.fading(), v.expires, OtherValue})
+		case !v.expiresSoon(now):
+			doubtful = append(doubtful, mismatch{name, v.hasFieldExpiry() || w.hasFieldExpiry(), v.expires, OtherValue})
 		}
 	}
 	resolved, err := b.resolve(ctx, other, doubtful)
@@ -224,7 +226,7 @@ func (b batch) compare(ctx context.Context, other *shard) (d Diff, err error) {
 }
 
 // resolve compares the keys whose payloads differ by what commands return for them.
-func (b batch) resolve(ctx context.Context, other *shard, keys []doubt) (d Diff, err error) {
+func (b batch) resolve(ctx context.Context, other *shard, keys []mismatch) (d Diff, err error) {
 	ours, err := b.from.contents(ctx, b.db, keys)
 	if err != nil {
 		return d, err
@@ -235,7 +237,7 @@ func (b batch) resolve(ctx context.Context, other *shard, keys []doubt) (d Diff,
 	}
 	now := time.Now() // after both reads: whatever expired between them is left out on both sides
 	for i, k := range keys {
-		if how, exists := k.compare(ours[i].lasting(now), theirs[i].lasting(now), now); exists {
+		if how, exists := k.compare(ours[i].withoutExpiring(now), theirs[i].withoutExpiring(now), now); exists {
 			d.note(Key{b.db, k.name}, how)
 		}
 	}
@@ -243,9 +245,9 @@ func (b batch) resolve(ctx context.Context, other *shard, keys []doubt) (d Diff,
 }
 
 // compare returns how two values of the key differ, and false if the key has expired or is about to.
-func (k doubt) compare(v, w content, now time.Time) (how string, exists bool) {
+func (k mismatch) compare(v, w content, now time.Time) (how string, exists bool) {
 	switch {
-	case v.kind == noKey && w.kind == noKey, value{expires: k.expires}.ending(now):
+	case v.kind == noKey && w.kind == noKey, value{expires: k.expires}.expiresSoon(now):
 		return "", false
 	case v.kind != w.kind || !v.equal(w):
 		return k.how, true

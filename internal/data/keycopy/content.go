@@ -18,14 +18,14 @@ import (
 // firstFieldExpiry is the lowest RDB type that can denote a hash with field expiry (rdb.h).
 const firstFieldExpiry = 22
 
-func (v value) fading() bool { return v.payload[0] >= firstFieldExpiry }
+func (v value) hasFieldExpiry() bool { return v.payload[0] >= firstFieldExpiry }
 
-// doubt is a key whose payloads differ. Its values may still be equal: set and hash order varies by
+// mismatch is a key whose payloads differ. Its values may still be equal: set and hash order varies by
 // server, and encodings depend on history, settings and version.
-type doubt struct {
-	name    string
-	fading  bool
-	expires int64
+type mismatch struct {
+	name        string
+	fieldExpiry bool
+	expires     int64
 	// how is reported if the values differ.
 	how string
 }
@@ -48,9 +48,9 @@ type part struct {
 	optional bool
 }
 
-// lasting removes the fields that have expired or are about to. A hash without fields does not exist.
-func (c content) lasting(now time.Time) content {
-	maps.DeleteFunc(c.parts, func(_ string, p part) bool { return value{expires: p.expires}.ending(now) })
+// withoutExpiring removes the fields that have expired or are about to. A hash without fields does not exist.
+func (c content) withoutExpiring(now time.Time) content {
+	maps.DeleteFunc(c.parts, func(_ string, p part) bool { return value{expires: p.expires}.expiresSoon(now) })
 	if c.kind == "hash" && len(c.parts) == 0 {
 		return content{kind: noKey}
 	}
@@ -69,9 +69,9 @@ func (c content) within(other content) bool {
 }
 
 // contents reads the values of some keys.
-func (sh *shard) contents(ctx context.Context, db int, keys []doubt) ([]content, error) {
+func (sh *shard) contents(ctx context.Context, db int, keys []mismatch) ([]content, error) {
 	all := slices.Repeat([]content{{kind: noKey}}, len(keys))
-	if len(keys) == 0 || sh.lacks(ctx, db) {
+	if len(keys) == 0 || sh.lacksDatabase(ctx, db) {
 		return all, nil
 	}
 	commands := make([]command, len(keys))
@@ -83,7 +83,7 @@ func (sh *shard) contents(ctx context.Context, db int, keys []doubt) ([]content,
 		return nil, err
 	}
 	for i, k := range keys {
-		if whole := reading(text(types[i]), k.name); whole != nil {
+		if whole := readCommand(text(types[i]), k.name); whole != nil {
 			commands[i] = whole
 		}
 	}
@@ -123,15 +123,15 @@ func (sh *shard) readAll(ctx context.Context, db int, commands ...command) ([]an
 			if commands[i][0] == "XINFO" {
 				name = commands[i][2]
 			}
-			return nil, sh.fail(ctx, fmt.Sprint(commands[i][0], " of ", Key{db, text(name)}), err)
+			return nil, sh.wrapError(ctx, fmt.Sprint(commands[i][0], " of ", Key{db, text(name)}), err)
 		}
 	}
 	return values, nil
 }
 
-// reading returns the command that reads a key's value or element names, or nil for an unknown
+// readCommand returns the command that reads a key's value or element names, or nil for an unknown
 // type.
-func reading(kind, name string) command {
+func readCommand(kind, name string) command {
 	switch kind {
 	case "string":
 		return command{"GET", name}
@@ -154,7 +154,7 @@ func reading(kind, name string) command {
 }
 
 // parts completes and normalizes the reply to the command from reading.
-func (sh *shard) parts(ctx context.Context, db int, k doubt, kind string, reply any) (map[string]part, error) {
+func (sh *shard) parts(ctx context.Context, db int, k mismatch, kind string, reply any) (map[string]part, error) {
 	switch items := list(reply); kind {
 	case "set":
 		slices.SortFunc(items, func(a, b any) int { return strings.Compare(text(a), text(b)) })
@@ -175,9 +175,9 @@ func (sh *shard) parts(ctx context.Context, db int, k doubt, kind string, reply 
 	return map[string]part{"": {value: reply}}, nil
 }
 
-func (sh *shard) hashParts(ctx context.Context, db int, k doubt, pairs []any) (map[string]part, error) {
+func (sh *shard) hashParts(ctx context.Context, db int, k mismatch, pairs []any) (map[string]part, error) {
 	var expiries []any
-	if k.fading && len(pairs) > 0 {
+	if k.fieldExpiry && len(pairs) > 0 {
 		ask := command{"HPEXPIRETIME", k.name, "FIELDS", len(pairs) / 2}
 		for pair := range slices.Chunk(pairs, 2) {
 			ask = append(ask, pair[0])
@@ -186,8 +186,8 @@ func (sh *shard) hashParts(ctx context.Context, db int, k doubt, pairs []any) (m
 		if err != nil {
 			return nil, err
 		}
-		if err := replies[0].Err(); err != nil && !unknown(err) && !goredis.HasErrorPrefix(err, "WRONGTYPE") {
-			return nil, sh.fail(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, k.name}), err)
+		if err := replies[0].Err(); err != nil && !isUnknownCommand(err) && !goredis.HasErrorPrefix(err, "WRONGTYPE") {
+			return nil, sh.wrapError(ctx, fmt.Sprint("HPEXPIRETIME of ", Key{db, k.name}), err)
 		}
 		expiries = list(replies[0].Val())
 	}

@@ -33,7 +33,7 @@ func TestCompareContents(t *testing.T) {
 		"both versions report it": {v: content{"stream", parts{"a": {value: 1, optional: true}}},
 			w: content{"stream", parts{"a": {value: 2, optional: true}}}, want: OtherValue},
 	} {
-		got, exists := doubt{expires: tc.expires, how: OtherValue}.compare(tc.v.lasting(now), tc.w.lasting(now), now)
+		got, exists := mismatch{expires: tc.expires, how: OtherValue}.compare(tc.v.withoutExpiring(now), tc.w.withoutExpiring(now), now)
 		if !exists {
 			got = ignored
 		}

@@ -24,17 +24,17 @@ func Copy(ctx context.Context, from, to *Side, progress func(Done)) (Done, error
 	if err := copyFunctions(ctx, from, to, false); err != nil {
 		return Done{}, err
 	}
-	return transfer(ctx, from.all, to, progress)
+	return transfer(ctx, from.walkAll, to, progress)
 }
 
 // CopyKeys copies the given keys. Keys absent from the source are deleted at the target.
 func CopyKeys(ctx context.Context, from, to *Side, keys []Key) (Done, error) {
-	return transfer(ctx, from.listed(keys), to, nil)
+	return transfer(ctx, from.walkKeys(keys), to, nil)
 }
 
 func transfer(ctx context.Context, w walk, to *Side, progress func(Done)) (done Done, err error) {
 	var mu sync.Mutex
-	err = run(ctx, w, func(ctx context.Context, b batch) error {
+	err = runBatches(ctx, w, func(ctx context.Context, b batch) error {
 		values, err := b.read(ctx)
 		if err != nil {
 			return err
@@ -62,7 +62,7 @@ func transfer(ctx context.Context, w walk, to *Side, progress func(Done)) (done 
 func (s *Side) write(ctx context.Context, b batch, values []value) error {
 	commands, bytes := map[*shard][]command{}, map[*shard]int{}
 	for i, name := range b.names {
-		sh := s.of(name)
+		sh := s.shardOf(name)
 		if sh == nil {
 			return fmt.Errorf("%w: no target master owns the slot of %s", ErrChanged, Key{b.db, name})
 		}
@@ -92,11 +92,11 @@ func (sh *shard) write(ctx context.Context, b batch, commands []command, bytes i
 		switch err := r.Err(); {
 		case err == nil:
 		case refusedAsNewer(err) && !sh.converts[b.from]:
-			return newer(b.from, sh)
+			return newerFormatError(b.from, sh)
 		case refusedAsUnreadable(err):
 			return sh.rejectedKey(ctx, b.from, Key{b.db, commands[i][1].(string)}, commands[i][3].(string))
 		default:
-			return sh.fail(ctx, fmt.Sprint(commands[i][0], " of ", Key{b.db, commands[i][1].(string)}), err)
+			return sh.wrapError(ctx, fmt.Sprint(commands[i][0], " of ", Key{b.db, commands[i][1].(string)}), err)
 		}
 	}
 	if replicas > 0 {
@@ -116,12 +116,12 @@ const (
 	paceWait  = 10 * time.Second
 )
 
-// pace throttles a copy so that the master does not disconnect lagging replicas and force a full
+// throttle throttles a copy so that the master does not disconnect lagging replicas and force a full
 // sync. A replica that misses one WAIT is not waited for again.
-type pace struct{ bytes, replicas atomic.Int64 }
+type throttle struct{ bytes, replicas atomic.Int64 }
 
 // due records written bytes and returns the number of replicas to wait for, or 0.
-func (p *pace) due(bytes int) int64 {
+func (p *throttle) due(bytes int) int64 {
 	if now := p.bytes.Add(int64(bytes)); now/paceBytes == (now-int64(bytes))/paceBytes {
 		return 0
 	}

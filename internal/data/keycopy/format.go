@@ -51,7 +51,7 @@ func (sh *shard) convert(from *shard, payload string) string {
 // format returns the RDB version of a small sample key's payload, or 0 if the server is empty.
 func (sh *shard) format(ctx context.Context) (version uint16, err error) {
 	found := errors.New("found")
-	err = (&Side{shards: []*shard{sh}}).all(ctx, func(b batch) error {
+	err = (&Side{shards: []*shard{sh}}).walkAll(ctx, func(b batch) error {
 		sizes, err := b.sizes(ctx)
 		if err != nil || len(sizes) == 0 {
 			return err
@@ -82,20 +82,20 @@ func (sh *shard) tryRestore(ctx context.Context, payload string) error {
 	return err
 }
 
-// reads returns ErrNewer if the server rejects payloads of a version.
-func (sh *shard) reads(ctx context.Context, source *shard, version uint16) error {
+// checkReadsVersion returns ErrNewer if the server rejects payloads of a version.
+func (sh *shard) checkReadsVersion(ctx context.Context, source *shard, version uint16) error {
 	if version == 0 {
 		return nil
 	}
 	err := sh.tryRestore(ctx, sh.withFooter("\x00\x01x", version))
 	rejected := refusedAsNewer(err)
-	if full(err) { // a full server rejects RESTORE, but its own keys show its version
+	if isOOM(err) { // a full server rejects RESTORE, but its own keys show its version
 		var own uint16
 		own, err = sh.format(ctx)
 		rejected = own != 0 && (version > own || sh.isForeign(version))
 	}
 	if rejected {
-		return newer(source, sh)
+		return newerFormatError(source, sh)
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func refusedAsUnreadable(err error) bool {
 	return refusedAsNewer(err) || err != nil && strings.Contains(err.Error(), "Bad data format")
 }
 
-func newer(from, to *shard) error {
+func newerFormatError(from, to *shard) error {
 	return fmt.Errorf("%w: %s runs %s, which cannot read the values of %s",
 		ErrNewer, to.server, to.began.engine(), from.began.engine())
 }

@@ -22,7 +22,7 @@ func (s *Side) Functions(ctx context.Context) (map[string]string, error) {
 
 func (sh *shard) functions(ctx context.Context) (map[string]string, error) {
 	reply, err := sh.do(ctx, "FUNCTION", "LIST", "WITHCODE")
-	if unknown(err) {
+	if isUnknownCommand(err) {
 		return nil, nil
 	}
 	if isReply(err) { // the command is not needed if INFO shows that there is nothing to list
@@ -71,8 +71,8 @@ func checkFunctions(ctx context.Context, from, to *Side) error {
 			engine, _, _ := strings.Cut(strings.ReplaceAll(header, "\t", " "), " ")
 			probe := fmt.Sprintf("%s name=redfleet_probe\n(function(...) %s\nend)() %s()", engine, body, lastLine)
 			switch _, err := sh.do(ctx, "FUNCTION", "LOAD", probe); {
-			case err == nil, full(err), strings.Contains(err.Error(), lastLine):
-			case unknown(err):
+			case err == nil, isOOM(err), strings.Contains(err.Error(), lastLine):
+			case isUnknownCommand(err):
 				return fmt.Errorf("%w: it contains functions, and %s runs %s, which does not support them",
 					ErrNewer, sh.server, sh.began.engine())
 			case isReply(err):

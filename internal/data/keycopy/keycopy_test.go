@@ -55,7 +55,7 @@ func open(t testing.TB, shards ...Shard) *Side {
 
 // has reports whether the engine supports command.
 func (s server) has(command string) bool {
-	return !unknown(s.Client.Do(context.Background(), command).Err())
+	return !isUnknownCommand(s.Client.Do(context.Background(), command).Err())
 }
 
 func copyAll(t testing.TB, from, to *Side) Done {
@@ -64,7 +64,7 @@ func copyAll(t testing.TB, from, to *Side) Done {
 		t.Fatal(err)
 	}
 	done, err := Copy(t.Context(), from, to, nil)
-	if err = errors.Join(err, to.Settle(t.Context())); err != nil {
+	if err = errors.Join(err, to.AwaitReplicas(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	return done
@@ -224,7 +224,7 @@ func TestCheckRefuses(t *testing.T) {
 		}
 	}
 	b := start(t)
-	if err := b.side(t).shards[0].reads(t.Context(), from.shards[0], 999); !errors.Is(err, ErrNewer) {
+	if err := b.side(t).shards[0].checkReadsVersion(t.Context(), from.shards[0], 999); !errors.Is(err, ErrNewer) {
 		t.Errorf("a payload of a later format: %v", err)
 	}
 	if err := Check(t.Context(), from, b.side(t)); err != nil || b.Do("DBSIZE") != int64(0) {
@@ -252,10 +252,10 @@ func TestSettleNotices(t *testing.T) {
 			master := start(t)
 			replica := master.replica(t)
 			to := master.side(t, replica.Server)
-			if err := to.Settle(t.Context()); err != nil {
+			if err := to.AwaitReplicas(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if fault(master, replica); !errors.Is(to.Settle(t.Context()), ErrChanged) {
+			if fault(master, replica); !errors.Is(to.AwaitReplicas(t.Context()), ErrChanged) {
 				t.Error("it was not noticed")
 			}
 		})
@@ -268,7 +268,7 @@ func TestSettleNotices(t *testing.T) {
 		}
 		to := b.side(t)
 		_, err := Copy(t.Context(), a.side(t), to, nil)
-		if err = errors.Join(err, to.Settle(t.Context())); err == nil || !strings.Contains(err.Error(), "evicted") {
+		if err = errors.Join(err, to.AwaitReplicas(t.Context())); err == nil || !strings.Contains(err.Error(), "evicted") {
 			t.Error(err)
 		}
 		a.Do("FLUSHALL")
@@ -305,7 +305,7 @@ func TestMarkClearClaim(t *testing.T) {
 }
 
 func TestCut(t *testing.T) {
-	got := cut(strings.Fields("a b c d e"), []int64{1, batchBytes - 1, 1, 10 * batchBytes, 1})
+	got := splitBySize(strings.Fields("a b c d e"), []int64{1, batchBytes - 1, 1, 10 * batchBytes, 1})
 	if diff := cmp.Diff([][]string{{"a", "b"}, {"c"}, {"d"}, {"e"}}, got); diff != "" {
 		t.Error(diff)
 	}

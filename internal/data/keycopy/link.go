@@ -16,9 +16,9 @@ import (
 const (
 	// workers is the number of batches processed concurrently.
 	workers = 4
-	// patience is the timeout of one pipeline, which may carry a 512 MB value.
-	patience     = time.Minute
-	dialPatience = 5 * time.Second
+	// pipelineTimeout is the timeout of one pipeline, which may carry a 512 MB value.
+	pipelineTimeout = time.Minute
+	dialTimeout     = 5 * time.Second
 )
 
 // link holds the connections to one server. Each database has its own, because a failed SELECT
@@ -42,7 +42,7 @@ func (l *link) client(db int) *goredis.Client {
 		l.clients[db] = goredis.NewClient(&goredis.Options{
 			Addr: l.server.Addr, Username: l.server.User, Password: l.server.Password, DB: db, Dialer: l.dial,
 			Protocol: 2, DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 4 * workers, PipelinePoolSize: -1,
-			ReadTimeout: patience, WriteTimeout: patience, PoolTimeout: patience, ContextTimeoutEnabled: true,
+			ReadTimeout: pipelineTimeout, WriteTimeout: pipelineTimeout, PoolTimeout: pipelineTimeout, ContextTimeoutEnabled: true,
 			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 			OnConnect: func(ctx context.Context, c *goredis.Conn) error {
 				_ = c.ReadOnly(ctx) // needed for cluster replicas; fails outside a cluster
@@ -59,12 +59,12 @@ func (l *link) client(db int) *goredis.Client {
 // dial defers any error to the connection's first use. The go-redis pool would log it to stderr and
 // keep redialing.
 func (l *link) dial(ctx context.Context, _, addr string) (c net.Conn, err error) {
-	plain := &net.Dialer{Timeout: dialPatience}
+	plain := &net.Dialer{Timeout: dialTimeout}
 	switch {
 	case strings.HasPrefix(addr, "/"):
 		c, err = plain.DialContext(ctx, "unix", addr)
 	case l.server.Dialer != nil:
-		ctx, cancel := context.WithTimeout(ctx, dialPatience)
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		c, err = l.server.Dialer.DialContext(ctx, "tcp", addr)
 	default:
@@ -110,12 +110,12 @@ func (l *link) pipeline(ctx context.Context, db int, commands ...command) ([]*go
 	answered := err == nil
 	for _, r := range replies {
 		if r.Err() != nil && !isReply(r.Err()) {
-			return nil, l.fail(ctx, commands[0][0], r.Err())
+			return nil, l.wrapError(ctx, commands[0][0], r.Err())
 		}
 		answered = answered || r.Err() != nil
 	}
 	if !answered || err != nil && !isReply(err) {
-		return nil, l.fail(ctx, commands[0][0], err)
+		return nil, l.wrapError(ctx, commands[0][0], err)
 	}
 	return replies, nil
 }
@@ -124,7 +124,7 @@ func (l *link) pipeline(ctx context.Context, db int, commands ...command) ([]*go
 func (l *link) do(ctx context.Context, c ...any) (any, error) {
 	reply, err := l.client(0).Do(ctx, c...).Result()
 	if err != nil && !errors.Is(err, goredis.Nil) {
-		return nil, l.fail(ctx, c[0], err)
+		return nil, l.wrapError(ctx, c[0], err)
 	}
 	return reply, nil
 }
@@ -140,13 +140,13 @@ func isReply(err error) bool {
 	return errors.As(err, &reply)
 }
 
-// unknown reports whether err is an unknown-command reply.
-func unknown(err error) bool {
+// isUnknownCommand reports whether err is an unknown-command reply.
+func isUnknownCommand(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "ERR unknown command")
 }
 
-// fail adds the command and server to err, and wraps connection and topology errors in ErrChanged.
-func (l *link) fail(ctx context.Context, what any, err error) error {
+// wrapError adds the command and server to err, and wraps connection and topology errors in ErrChanged.
+func (l *link) wrapError(ctx context.Context, what any, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

@@ -30,8 +30,8 @@ type batch struct {
 // walk calls take for each batch, stopping at the first error.
 type walk func(ctx context.Context, take func(batch) error) error
 
-// all walks the keyspace with SCAN. A key that exists throughout is visited at least once.
-func (s *Side) all(ctx context.Context, take func(batch) error) error {
+// walkAll walks the keyspace with SCAN. A key that exists throughout is visited at least once.
+func (s *Side) walkAll(ctx context.Context, take func(batch) error) error {
 	return s.each(ctx, func(ctx context.Context, sh *shard) error {
 		now, err := sh.info(ctx)
 		if err != nil {
@@ -41,9 +41,9 @@ func (s *Side) all(ctx context.Context, take func(batch) error) error {
 			for cursor, first := uint64(0), true; first || cursor != 0; first = false {
 				var names []string
 				if names, cursor, err = sh.client(db).Scan(ctx, cursor, "", batchKeys).Result(); err != nil {
-					return sh.fail(ctx, "SCAN", err)
+					return sh.wrapError(ctx, "SCAN", err)
 				}
-				names = slices.DeleteFunc(names, own)
+				names = slices.DeleteFunc(names, isOwnKey)
 				if err := take(batch{sh, db, names}); err != nil {
 					return err
 				}
@@ -53,8 +53,8 @@ func (s *Side) all(ctx context.Context, take func(batch) error) error {
 	})
 }
 
-// listed returns a walk over keys, without duplicates.
-func (s *Side) listed(keys []Key) walk {
+// walkKeys returns a walk over keys, without duplicates.
+func (s *Side) walkKeys(keys []Key) walk {
 	return func(_ context.Context, take func(batch) error) error {
 		type place struct {
 			sh *shard
@@ -62,11 +62,11 @@ func (s *Side) listed(keys []Key) walk {
 		}
 		names := map[place][]string{}
 		for _, k := range keys {
-			p := place{s.of(k.Name), k.DB}
+			p := place{s.shardOf(k.Name), k.DB}
 			if p.sh == nil {
 				return fmt.Errorf("%w: no source server owns the slot of %s", ErrChanged, k)
 			}
-			if !own(k.Name) {
+			if !isOwnKey(k.Name) {
 				names[p] = append(names[p], k.Name)
 			}
 		}
@@ -82,9 +82,9 @@ func (s *Side) listed(keys []Key) walk {
 	}
 }
 
-// run splits the batches of w by batchBytes and processes them concurrently. Very large values are
+// runBatches splits the batches of w by batchBytes and processes them concurrently. Very large values are
 // processed one at a time, because several together could block a master until it is marked down.
-func run(ctx context.Context, w walk, work func(context.Context, batch) error) error {
+func runBatches(ctx context.Context, w walk, work func(context.Context, batch) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	batches, room := make(chan batch, workers), semaphore.NewWeighted(workers*batchBytes)
 	g.Go(func() error {
@@ -105,7 +105,7 @@ func run(ctx context.Context, w walk, work func(context.Context, batch) error) e
 				if err != nil {
 					return err
 				}
-				for _, names := range cut(b.names, sizes) {
+				for _, names := range splitBySize(b.names, sizes) {
 					size := min(sizes[0], workers*batchBytes) // a large value is alone in its part
 					if err := room.Acquire(ctx, size); err != nil {
 						return err
@@ -139,8 +139,8 @@ func (b batch) sizes(ctx context.Context) ([]int64, error) {
 	return sizes, err
 }
 
-// cut splits names into parts of at most batchBytes, or of a single larger key.
-func cut(names []string, sizes []int64) (parts [][]string) {
+// splitBySize splits names into parts of at most batchBytes, or of a single larger key.
+func splitBySize(names []string, sizes []int64) (parts [][]string) {
 	start, sum := 0, int64(0)
 	for i, size := range sizes {
 		if i > start && sum+size > batchBytes {
@@ -186,7 +186,7 @@ func (b batch) read(ctx context.Context) ([]value, error) {
 		of := replies[each*i : each*(i+1)]
 		for _, r := range of {
 			if err := r.Err(); err != nil && !errors.Is(err, goredis.Nil) {
-				return nil, b.from.fail(ctx, fmt.Sprint(r.Args()[0], " of ", Key{b.db, b.names[i]}), err)
+				return nil, b.from.wrapError(ctx, fmt.Sprint(r.Args()[0], " of ", Key{b.db, b.names[i]}), err)
 			}
 		}
 		payload, _ := of[0].Val().(string)

@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	settleEvery = 10 * time.Millisecond
-	// stalled is how long a replica may make no progress outside a full sync.
-	stalled = 30 * time.Second
+	syncPollInterval = 10 * time.Millisecond
+	// stallTimeout is how long a replica may make no progress outside a full sync.
+	stallTimeout = 30 * time.Second
 )
 
-// Settle waits until every replica reaches its master's current offset. It returns ErrChanged if a
+// AwaitReplicas waits until every replica reaches its master's current offset. It returns ErrChanged if a
 // master changed or a replica was promoted since Open, because a failover can lose acknowledged
 // writes. It also fails if a master has evicted keys.
-func (s *Side) Settle(ctx context.Context) error {
+func (s *Side) AwaitReplicas(ctx context.Context) error {
 	return s.each(ctx, func(ctx context.Context, sh *shard) error {
-		now, err := sh.unchanged(ctx)
+		now, err := sh.checkUnchanged(ctx)
 		if err != nil {
 			return err
 		}
@@ -29,14 +29,14 @@ func (s *Side) Settle(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err = sh.unchanged(ctx)
+		_, err = sh.checkUnchanged(ctx)
 		return err
 	})
 }
 
-// unchanged fails if the master has changed or evicted keys. The replication ID also reveals a
+// checkUnchanged fails if the master has changed or evicted keys. The replication ID also reveals a
 // restart, or a failover and failback.
-func (sh *shard) unchanged(ctx context.Context) (info, error) {
+func (sh *shard) checkUnchanged(ctx context.Context) (info, error) {
 	now, err := sh.info(ctx)
 	if err != nil {
 		return nil, err
@@ -68,19 +68,19 @@ func (sh *shard) await(ctx context.Context, replica *link, offset int64) error {
 		if at != reached || now["master_sync_in_progress"] == "1" {
 			reached, since = at, time.Now()
 		}
-		if time.Since(since) > stalled {
-			return fmt.Errorf("%w: the replica %s has made no progress replicating from %s for %s", ErrChanged, replica.server, sh.server, stalled)
+		if time.Since(since) > stallTimeout {
+			return fmt.Errorf("%w: the replica %s has made no progress replicating from %s for %s", ErrChanged, replica.server, sh.server, stallTimeout)
 		}
-		if _, err := sh.unchanged(ctx); err != nil {
+		if _, err := sh.checkUnchanged(ctx); err != nil {
 			return err
 		}
-		if ctxtime.Sleep(ctx, settleEvery) != nil {
+		if ctxtime.Sleep(ctx, syncPollInterval) != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// full reports whether err is a maxmemory (OOM) rejection.
-func full(err error) bool {
+// isOOM reports whether err is a maxmemory (OOM) rejection.
+func isOOM(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "OOM command not allowed")
 }

@@ -91,7 +91,7 @@ type shard struct {
 	began info
 	// absolute is true if PEXPIRETIME is available.
 	absolute bool
-	pace     pace
+	pace     throttle
 	// evicted is evicted_keys at Open or the last Clear.
 	evicted atomic.Int64
 	// converts holds the shards of the source whose payloads are relabeled for this server. CheckLive fills it.
@@ -152,8 +152,8 @@ func (s *Side) closeLinks() {
 	}
 }
 
-// of returns the shard that serves a key, or nil.
-func (s *Side) of(name string) *shard {
+// shardOf returns the shard that serves a key, or nil.
+func (s *Side) shardOf(name string) *shard {
 	if len(s.shards) == 1 && s.shards[0].slots[0] == (fleet.AllSlots())[0] {
 		return s.shards[0]
 	}
@@ -171,9 +171,9 @@ func (s *Side) each(ctx context.Context, do func(context.Context, *shard) error)
 // ownPrefix is the prefix of this package's internal keys.
 const ownPrefix = "redfleet:copy:"
 
-// own reports whether name is one of this package's keys or a new group's probe key
+// isOwnKey reports whether name is one of this package's keys or a new group's probe key
 // (fleet.ProbeKey). These are neither copied nor compared.
-func own(name string) bool {
+func isOwnKey(name string) bool {
 	return strings.HasPrefix(name, ownPrefix) || strings.HasPrefix(name, "redfleet:{") && strings.HasSuffix(name, "}:probe")
 }
 
@@ -182,12 +182,12 @@ func (s *Side) Own(ctx context.Context) (n int64, _ error) {
 	for _, sh := range s.shards {
 		names := sh.client(0).Scan(ctx, 0, "redfleet:*", 4*batchKeys).Iterator()
 		for names.Next(ctx) {
-			if own(names.Val()) {
+			if isOwnKey(names.Val()) {
 				n++
 			}
 		}
 		if err := names.Err(); err != nil {
-			return 0, sh.fail(ctx, "SCAN", err)
+			return 0, sh.wrapError(ctx, "SCAN", err)
 		}
 	}
 	return n, nil

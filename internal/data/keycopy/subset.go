@@ -9,7 +9,7 @@ import (
 // EachKey calls visit for every key of the side, one call at a time. A key can be visited more than once.
 func (s *Side) EachKey(ctx context.Context, visit func(Key) error) error {
 	var mu sync.Mutex
-	return s.all(ctx, func(b batch) error {
+	return s.walkAll(ctx, func(b batch) error {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, name := range b.names {

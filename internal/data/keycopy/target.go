@@ -16,8 +16,8 @@ const markKey = ownPrefix + "unfinished"
 // maxmemory is silently left unmarked.
 func (s *Side) Mark(ctx context.Context, text string) (err error) {
 	if text == "" {
-		_, err = s.of(markKey).do(ctx, "DEL", markKey)
-	} else if _, err = s.of(markKey).do(ctx, "SET", markKey, text); full(err) {
+		_, err = s.shardOf(markKey).do(ctx, "DEL", markKey)
+	} else if _, err = s.shardOf(markKey).do(ctx, "SET", markKey, text); isOOM(err) {
 		return nil
 	}
 	return err
@@ -25,7 +25,7 @@ func (s *Side) Mark(ctx context.Context, text string) (err error) {
 
 // Marked returns the text set by Mark, or "".
 func (s *Side) Marked(ctx context.Context) (string, error) {
-	sh := s.of(markKey)
+	sh := s.shardOf(markKey)
 	if sh == nil {
 		return "", nil
 	}
@@ -38,7 +38,7 @@ func (s *Side) Marked(ctx context.Context) (string, error) {
 func (s *Side) Clear(ctx context.Context, mark string) error {
 	err := s.each(ctx, func(ctx context.Context, sh *shard) error {
 		commands := []command{{"FLUSHALL", "ASYNC"}, {"FUNCTION", "FLUSH"}}
-		if sh == s.of(markKey) && mark != "" {
+		if sh == s.shardOf(markKey) && mark != "" {
 			commands = append(commands, command{"SET", markKey, mark})
 		}
 		replies, err := sh.pipeline(ctx, 0, commands...)
@@ -46,8 +46,8 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 			return err
 		}
 		for i, r := range replies {
-			if err := r.Err(); err != nil && (i == 0 || !unknown(err) && !full(err)) {
-				return sh.fail(ctx, commands[i][0], err)
+			if err := r.Err(); err != nil && (i == 0 || !isUnknownCommand(err) && !isOOM(err)) {
+				return sh.wrapError(ctx, commands[i][0], err)
 			}
 		}
 		for {
@@ -56,7 +56,7 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 				sh.evicted.Store(now.number("evicted_keys"))
 				return err
 			}
-			time.Sleep(settleEvery)
+			time.Sleep(syncPollInterval)
 		}
 	})
 	if err != nil {
@@ -68,14 +68,14 @@ func (s *Side) Clear(ctx context.Context, mark string) error {
 // Claim reserves the side for owner, or returns ErrClaimed if a different owner holds it. The claim
 // is a connection name, so it is released on Close or process exit.
 func (s *Side) Claim(ctx context.Context, owner string) error {
-	sh := s.of(markKey)
+	sh := s.shardOf(markKey)
 	conn := sh.client(0).Conn() // it is closed with its client
 	if err := conn.ClientSetName(ctx, ownPrefix+owner).Err(); err != nil {
-		return sh.fail(ctx, "CLIENT SETNAME", err)
+		return sh.wrapError(ctx, "CLIENT SETNAME", err)
 	}
 	clients, err := conn.ClientList(ctx).Result()
 	if err != nil {
-		return sh.fail(ctx, "CLIENT LIST", err)
+		return sh.wrapError(ctx, "CLIENT LIST", err)
 	}
 	for line := range strings.Lines(clients) {
 		of := map[string]string{}
@@ -106,20 +106,20 @@ func (s *Side) Changes(ctx context.Context) (n int64, _ error) {
 	return n, nil
 }
 
-// Room is the capacity of an empty master.
-type Room struct {
+// Capacity is the capacity of an empty master.
+type Capacity struct {
 	Master Server
 	Bytes  int64
 	// Limited is true if the limit is maxmemory rather than system memory.
 	Limited bool
 }
 
-// Rooms returns the capacity of each shard, in order.
-func (s *Side) Rooms() []Room {
-	rooms := make([]Room, len(s.shards))
+// Capacities returns the capacity of each shard, in order.
+func (s *Side) Capacities() []Capacity {
+	rooms := make([]Capacity, len(s.shards))
 	for i, sh := range s.shards {
 		limit := sh.began.number("maxmemory")
-		if rooms[i] = (Room{Master: sh.server, Limited: limit > 0}); limit == 0 {
+		if rooms[i] = (Capacity{Master: sh.server, Limited: limit > 0}); limit == 0 {
 			limit = sh.began.number("total_system_memory")
 		}
 		rooms[i].Bytes = limit - sh.began.number("used_memory_startup") - sh.began.number("repl_backlog_size")
@@ -135,12 +135,12 @@ func Shares(ctx context.Context, from, to *Side) ([]float64, error) {
 	}
 	var mu sync.Mutex
 	bytes, total := map[*shard]int64{}, int64(1)
-	err := from.all(ctx, func(b batch) error {
+	err := from.walkAll(ctx, func(b batch) error {
 		sizes, err := b.sizes(ctx)
 		mu.Lock()
 		defer mu.Unlock()
 		for i, size := range sizes {
-			bytes[to.of(b.names[i])] += size
+			bytes[to.shardOf(b.names[i])] += size
 			total += size
 		}
 		return err
@@ -152,8 +152,8 @@ func Shares(ctx context.Context, from, to *Side) ([]float64, error) {
 	return shares, err
 }
 
-// Held returns the number of keys, excluding internal ones.
-func (s *Side) Held(ctx context.Context) (int64, error) {
+// UserKeys returns the number of keys, excluding internal ones.
+func (s *Side) UserKeys(ctx context.Context) (int64, error) {
 	for { // a probe key may be deleted between the queries
 		own, err := s.Own(ctx)
 		if err != nil {

@@ -50,14 +50,14 @@ type typeCheck struct {
 // values of a source whose payloads are converted.
 func checkTypes(ctx context.Context, from, to *Side) error {
 	c := typeCheck{to: to, tried: map[encoding]*rejection{}}
-	if err := run(ctx, from.all, c.checkBatch); err != nil {
+	if err := runBatches(ctx, from.walkAll, c.checkBatch); err != nil {
 		return err
 	}
 	rejected := slices.DeleteFunc(slices.Collect(maps.Values(c.tried)), func(r *rejection) bool { return r == nil })
 	if len(rejected) == 0 {
 		return nil
 	}
-	return unreadable(rejected)
+	return unreadableError(rejected)
 }
 
 func (c *typeCheck) checkBatch(ctx context.Context, b batch) error {
@@ -98,7 +98,7 @@ func (c *typeCheck) try(ctx context.Context, r rejection, payload string) (*reje
 		switch err := r.to.tryRestore(ctx, r.to.convert(r.from, payload)); {
 		case refusedAsUnreadable(err):
 			return &r, nil
-		case full(err):
+		case isOOM(err):
 			return nil, fmt.Errorf("cannot check that %s reads the source's keys of type %s, "+
 				"which may need a module or a newer engine, because it has reached its maxmemory: "+
 				"delete some keys there first", r.to.server, r.name)
@@ -119,7 +119,7 @@ func (b batch) types(ctx context.Context) (map[string]string, error) {
 	types := make(map[string]string, len(replies))
 	for i, r := range replies {
 		if r.Err() != nil {
-			return nil, b.from.fail(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), r.Err())
+			return nil, b.from.wrapError(ctx, fmt.Sprint("TYPE of ", Key{b.db, b.names[i]}), r.Err())
 		}
 		types[b.names[i]] = text(r.Val())
 	}
@@ -134,11 +134,11 @@ func (sh *shard) rejectedKey(ctx context.Context, from *shard, key Key, payload 
 	}
 	r := &rejection{encoding: encoding{types[key.Name], payload[0]}, from: from, to: sh}
 	r.add(key)
-	return unreadable([]*rejection{r})
+	return unreadableError([]*rejection{r})
 }
 
-// unreadable returns an error that lists the rejected keys by type, with advice.
-func unreadable(rejected []*rejection) error {
+// unreadableError returns an error that lists the rejected keys by type, with advice.
+func unreadableError(rejected []*rejection) error {
 	var kinds, advice []string
 	for _, r := range rejected {
 		kind, keys := "type "+r.name, strings.Join(r.examples, ", ")

@@ -96,7 +96,7 @@ func (x *Exported) addShard(ctx context.Context, source Source, i int, shard bac
 	if err != nil {
 		return err
 	}
-	o.tell("writing"+source.of(i), 0)
+	o.report("writing"+source.partSuffix(i), 0)
 	if err := l.server.Save(ctx, to); err != nil {
 		return err
 	}
@@ -111,13 +111,13 @@ func (x *Exported) addShard(ctx context.Context, source Source, i int, shard bac
 }
 
 // loadShard loads a shard of a backup with the installed engine that is closest to the one that wrote it.
-func (s Source) loadShard(ctx context.Context, i int, shard backup.Shard, o Options) (*loaded, error) {
+func (s Source) loadShard(ctx context.Context, i int, shard backup.Shard, o Options) (*loadedPart, error) {
 	writer := shard.Engine + " " + shard.Version
 	engines, err := o.engines(ctx, writer)
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.load(ctx, i, engines, o, func(*loaded) error { return nil })
+	l, err := s.load(ctx, i, engines, o, func(*loadedPart) error { return nil })
 	if errors.Is(err, keycopy.ErrNewer) {
 		err = fmt.Errorf("%w; install %s on this host", err, writer)
 	}

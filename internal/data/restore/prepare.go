@@ -60,7 +60,7 @@ type Loss struct {
 // Any reports whether data would be lost, in which case the operator must name the group.
 func (l Loss) Any() bool { return l.Absent+l.Changed > 0 || len(l.Functions) > 0 }
 
-const examples = 5
+const maxExamples = 5
 
 // Restore is a restore whose source is loaded and validated.
 type Restore struct {
@@ -73,16 +73,16 @@ type Restore struct {
 	engines []engine.Engine
 	target  *keycopy.Side
 	// parts holds the parts that fit in memory together; the others are nil.
-	parts  []*loaded
+	parts  []*loadedPart
 	owners *owners
 }
 
 // Prepare checks that the source is intact, loads and fits the group, and determines what the group
 // would lose. It changes nothing. The result is valid until ctx is done or Close is called.
 func Prepare(ctx context.Context, source Source, servers shards.Servers, o Options) (_ *Restore, err error) {
-	r := &Restore{Plan: Plan{Source: source.Name, At: source.At}, source: source, servers: servers, o: o, id: rand.Text(), parts: make([]*loaded, len(source.parts))}
+	r := &Restore{Plan: Plan{Source: source.Name, At: source.At}, source: source, servers: servers, o: o, id: rand.Text(), parts: make([]*loadedPart, len(source.parts))}
 	r.owners = newOwners(source.parts)
-	if err = r.despiteFailovers(ctx, r.check); err != nil {
+	if err = r.retryOnFailover(ctx, r.check); err != nil {
 		r.Close()
 		return nil, err
 	}
@@ -114,13 +114,13 @@ func (r *Restore) leave() {
 
 const (
 	// Retries after a failover continue until both patience and attempts run out.
-	patience = 2 * time.Minute
-	attempts = 3
-	pause    = 500 * time.Millisecond
+	retryTimeout  = 2 * time.Minute
+	minAttempts   = 3
+	retryInterval = 500 * time.Millisecond
 )
 
-// despiteFailovers runs do, and restarts it if a master changes.
-func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context) error) error {
+// retryOnFailover runs do, and restarts it if a master changes.
+func (r *Restore) retryOnFailover(ctx context.Context, do func(context.Context) error) error {
 	var since time.Time
 	for attempt := 1; ; attempt++ {
 		err := r.open(ctx)
@@ -130,7 +130,7 @@ func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context)
 		if !errors.Is(err, keycopy.ErrChanged) && !errors.Is(err, shards.ErrUnsettled) {
 			return err
 		}
-		if since = cmp.Or(since, time.Now()); attempt >= attempts && time.Since(since) > patience {
+		if since = cmp.Or(since, time.Now()); attempt >= minAttempts && time.Since(since) > retryTimeout {
 			return err
 		}
 		r.leave()
@@ -143,8 +143,8 @@ func (r *Restore) despiteFailovers(ctx context.Context, do func(context.Context)
 				r.parts[i] = nil
 			}
 		}
-		r.o.tell(fmt.Sprintf("waiting for the group's masters, then starting again (%v)", err), 0)
-		if ctxtime.Sleep(ctx, pause) != nil {
+		r.o.report(fmt.Sprintf("waiting for the group's masters, then starting again (%v)", err), 0)
+		if ctxtime.Sleep(ctx, retryInterval) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -173,16 +173,16 @@ func (r *Restore) open(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return r.target.Settle(ctx) // detect an offline replica before copying
+	return r.target.AwaitReplicas(ctx) // detect an offline replica before copying
 }
 
 // part returns part i, loading it if needed. If space runs out, other parts are released and
 // reloaded later.
-func (r *Restore) part(ctx context.Context, i int) (_ *loaded, err error) {
-	fits := func(l *loaded) error { return keycopy.Check(ctx, l.Side, r.target) }
+func (r *Restore) part(ctx context.Context, i int) (_ *loadedPart, err error) {
+	fits := func(l *loadedPart) error { return keycopy.Check(ctx, l.Side, r.target) }
 	for r.parts[i] == nil {
 		r.parts[i], err = r.source.load(ctx, i, r.engines, r.o, fits)
-		if err == nil || errors.Is(err, tempserver.ErrNoRoom) && r.release() {
+		if err == nil || errors.Is(err, tempserver.ErrNoSpace) && r.release() {
 			continue
 		}
 		if format := (*formatError)(nil); errors.As(err, &format) {
@@ -198,7 +198,7 @@ func (r *Restore) part(ctx context.Context, i int) (_ *loaded, err error) {
 
 func (r *Restore) check(ctx context.Context) (err error) {
 	p := Plan{Source: r.Source, At: r.At, Warnings: r.source.Warnings}
-	if p.Held, err = r.target.Held(ctx); err != nil {
+	if p.Held, err = r.target.UserKeys(ctx); err != nil {
 		return err
 	}
 	if p.Unfinished, err = r.target.Marked(ctx); err != nil {
@@ -208,7 +208,7 @@ func (r *Restore) check(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	rooms := r.target.Rooms()
+	rooms := r.target.Capacities()
 	needs := make([]int64, len(rooms))
 	var lost keycopy.Diff
 	for i := range r.parts {
@@ -216,12 +216,12 @@ func (r *Restore) check(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		r.o.tell("checking"+cmp.Or(r.source.of(i), " the data")+" against the group", 0)
+		r.o.report("checking"+cmp.Or(r.source.partSuffix(i), " the data")+" against the group", 0)
 		partial, err := l.Marked(ctx)
 		if err != nil {
 			return err
 		}
-		keys, err := l.Held(ctx)
+		keys, err := l.UserKeys(ctx)
 		if err != nil {
 			return err
 		}
@@ -252,7 +252,7 @@ func (r *Restore) check(ctx context.Context) (err error) {
 	}
 	p.Lost = Loss{Absent: lost.Missing, Changed: lost.Other, Functions: slices.Sorted(maps.Keys(functions))}
 	for _, k := range lost.Keys {
-		if k.How != keycopy.Extra && len(p.Lost.Examples) < examples {
+		if k.How != keycopy.Extra && len(p.Lost.Examples) < maxExamples {
 			p.Lost.Examples = append(p.Lost.Examples, k.Key)
 		}
 	}
@@ -260,5 +260,5 @@ func (r *Restore) check(ctx context.Context) (err error) {
 		return err
 	}
 	r.Plan = p
-	return keycopy.CheckRoom(rooms, needs)
+	return keycopy.CheckFreeMemory(rooms, needs)
 }

@@ -20,7 +20,7 @@ import (
 
 func TestCounted(t *testing.T) {
 	for c, good := range map[[2]int64]bool{{10, 4}: true, {9, 4}: true, {9, 3}: true, {8, 3}: false, {11, 4}: false, {10, 5}: false, {10, 3}: false} {
-		if err := counted(keycopy.Count{Keys: c[0], Expiring: c[1]}, backup.Shard{Keys: 10, Expiring: 4, Fading: 1}); (err == nil) != good {
+		if err := checkCounts(keycopy.Count{Keys: c[0], Expiring: c[1]}, backup.Shard{Keys: 10, Expiring: 4, Fading: 1}); (err == nil) != good {
 			t.Errorf("%v: %v", c, err)
 		}
 	}
@@ -48,10 +48,10 @@ func TestBlames(t *testing.T) {
 		backup.ErrDamaged: true, errors.New("the store is away"): false, keycopy.ErrNewer: false,
 		&loadError{named("redis 7.2.1"), tempserver.ErrRefused}: true, &loadError{named("redis 8.8.0"), errCount}: true,
 		&loadError{named("redis 7.0.15"), tempserver.ErrRefused}: false, &loadError{named("valkey 9.1.0"), errCount}: false,
-		&loadError{named("redis 7.2.1"), tempserver.ErrNoRoom}:                                                 false,
+		&loadError{named("redis 7.2.1"), tempserver.ErrNoSpace}:                                                false,
 		&loadError{named("redis 7.2.1"), fmt.Errorf("%w: no matching module type", tempserver.ErrUnsupported)}: false,
 	} {
-		if blames(err, "redis 7.2.11") != want {
+		if provesBackupBad(err, "redis 7.2.11") != want {
 			t.Errorf("%v: want %v", err, want)
 		}
 	}

@@ -42,9 +42,9 @@ type Result struct {
 func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err error) {
 	began := false
 	mark := fmt.Sprintf("a restore of %s, started at %s", r.Source, time.Now().UTC().Format(time.RFC3339))
-	err = r.despiteFailovers(ctx, func(ctx context.Context) error {
+	err = r.retryOnFailover(ctx, func(ctx context.Context) error {
 		if !began && !overwrite {
-			now, err := r.target.Held(ctx)
+			now, err := r.target.UserKeys(ctx)
 			if err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 		began = true
 		err := r.o.Effects.Do(ctx, LabelMark, func(ctx context.Context) error { return r.target.Mark(ctx, mark) })
 		if err == nil && overwrite {
-			r.o.tell("removing the group's keys", 0)
+			r.o.report("removing the group's keys", 0)
 			err = r.o.Effects.Do(ctx, LabelClear, func(ctx context.Context) error { return r.target.Clear(ctx, mark) })
 		}
 		if err == nil {
@@ -68,8 +68,8 @@ func (r *Restore) Run(ctx context.Context, overwrite bool) (done Result, err err
 			if err := r.target.Mark(ctx, ""); err != nil {
 				return err
 			}
-			done.Keys, err = r.target.Held(ctx)
-			return errors.Join(err, r.target.Settle(ctx))
+			done.Keys, err = r.target.UserKeys(ctx)
+			return errors.Join(err, r.target.AwaitReplicas(ctx))
 		})
 	})
 	if err != nil && began {
@@ -87,14 +87,14 @@ func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
 		}
 		err = r.o.Effects.Do(ctx, LabelCopy, func(ctx context.Context) error {
 			_, err := keycopy.Copy(ctx, l.Side, r.target, func(d keycopy.Done) {
-				r.o.tell("copying"+r.source.of(i), float64(d.Keys)/float64(max(l.count.Keys, d.Keys, 1)))
+				r.o.report("copying"+r.source.partSuffix(i), float64(d.Keys)/float64(max(l.count.Keys, d.Keys, 1)))
 			})
 			return err
 		})
 		if err != nil {
 			return done, err
 		}
-		r.o.tell("comparing"+r.source.of(i), 0)
+		r.o.report("comparing"+r.source.partSuffix(i), 0)
 		d, err := r.owners.subset(i).Compare(ctx, l.Side, r.target)
 		if err != nil {
 			return done, err
@@ -102,6 +102,6 @@ func (r *Restore) fill(ctx context.Context) (done Result, _ error) {
 		done.Compared.Add(d)
 	}
 	done.Expired = max(0, r.Keys-done.Compared.Equal-done.Compared.Missing-done.Compared.Other-done.Compared.Uncompared)
-	r.o.tell("waiting for the replicas", 0)
-	return done, r.target.Settle(ctx)
+	r.o.report("waiting for the replicas", 0)
+	return done, r.target.AwaitReplicas(ctx)
 }

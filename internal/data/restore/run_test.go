@@ -34,9 +34,9 @@ func TestShardsTakeTurns(t *testing.T) {
 	lower := fleet.AllSlots().Lowest(8192)
 	for name, slots := range map[string]fleet.Slots{"b": lower, "a": fleet.AllSlots().Without(lower)} {
 		files := tempserver.Files{Base: redistest.Write(t, dir, name+".aof", resp.Command("SET", name, "restored"))}
-		source.parts = append(source.parts, part{slots: slots, put: func(_ context.Context, f *tempserver.Folder) error {
+		source.parts = append(source.parts, part{slots: slots, put: func(_ context.Context, f *tempserver.Dir) error {
 			if folders() > 1 {
-				return tempserver.ErrNoRoom
+				return tempserver.ErrNoSpace
 			}
 			return f.Put(files, time.Time{})
 		}})

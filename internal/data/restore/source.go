@@ -34,7 +34,7 @@ type Options struct {
 	Effects  effect.Runner
 }
 
-func (o Options) tell(what string, share float64) {
+func (o Options) report(what string, share float64) {
 	if o.Progress != nil {
 		o.Progress(what, share)
 	}
@@ -101,7 +101,7 @@ type part struct {
 	name    string
 	written time.Time
 	slots   fleet.Slots
-	put     func(context.Context, *tempserver.Folder) error
+	put     func(context.Context, *tempserver.Dir) error
 	// counted holds the expected key counts, if known.
 	counted *backup.Shard
 }
@@ -114,7 +114,7 @@ func OfBackup(repo *backup.Repo, found backup.Found) Source {
 		s.Name += " with its log"
 	}
 	for i, shard := range m.Shards {
-		p := part{slots: shard.Slots, put: func(ctx context.Context, f *tempserver.Folder) error {
+		p := part{slots: shard.Slots, put: func(ctx context.Context, f *tempserver.Dir) error {
 			var size int64
 			for _, piece := range slices.Concat(shard.Base, shard.Tail) {
 				size += piece.Plain
@@ -144,7 +144,7 @@ func OfFiles(name string, in *tempserver.Input, to time.Time) Source {
 		if !to.IsZero() && to.Before(p.written) {
 			p.written = to
 		}
-		p.put = func(_ context.Context, f *tempserver.Folder) error { return f.Put(files, to) }
+		p.put = func(_ context.Context, f *tempserver.Dir) error { return f.Put(files, to) }
 		s.parts = append(s.parts, p)
 	}
 	byTime := func(a, b part) int { return a.written.Compare(b.written) }
@@ -156,8 +156,8 @@ func OfFiles(name string, in *tempserver.Input, to time.Time) Source {
 	return s
 }
 
-// of returns the suffix that names a part in progress messages.
-func (s Source) of(part int) string {
+// partSuffix returns the suffix that names a part in progress messages.
+func (s Source) partSuffix(part int) string {
 	if len(s.parts) == 1 {
 		return ""
 	}
@@ -167,18 +167,18 @@ func (s Source) of(part int) string {
 // errCount means the key counts differ from the manifest.
 var errCount = errors.New("the key counts do not match the backup manifest")
 
-// loaded is a part in a scratch server.
-type loaded struct {
+// loadedPart is a part in a scratch server.
+type loadedPart struct {
 	*keycopy.Side
-	folder *tempserver.Folder
+	folder *tempserver.Dir
 	server *tempserver.Server
 	count  keycopy.Count
 }
 
 // load loads part i, trying the next engine whenever loading or fits returns keycopy.ErrNewer.
-func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Options, fits func(*loaded) error) (_ *loaded, err error) {
-	l, p := &loaded{}, s.parts[i]
-	if l.folder, err = tempserver.NewFolder(o.Temp); err != nil {
+func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Options, fits func(*loadedPart) error) (_ *loadedPart, err error) {
+	l, p := &loadedPart{}, s.parts[i]
+	if l.folder, err = tempserver.NewDir(o.Temp); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -186,13 +186,13 @@ func (s Source) load(ctx context.Context, i int, engines []engine.Engine, o Opti
 			l.close()
 		}
 	}()
-	o.tell("reading"+s.of(i), 0)
+	o.report("reading"+s.partSuffix(i), 0)
 	if err := p.put(ctx, l.folder); err != nil {
 		return nil, err
 	}
 	var first error
 	for _, e := range engines {
-		err := l.start(ctx, e, p, func(share float64) { o.tell("loading"+s.of(i)+" in a scratch server", share) })
+		err := l.start(ctx, e, p, func(share float64) { o.report("loading"+s.partSuffix(i)+" in a scratch server", share) })
 		if err == nil {
 			err = fits(l)
 		}
@@ -218,22 +218,22 @@ type loadError struct {
 
 func (e *loadError) Unwrap() error { return e.error }
 
-func (l *loaded) start(ctx context.Context, e engine.Engine, p part, progress func(float64)) (err error) {
+func (l *loadedPart) start(ctx context.Context, e engine.Engine, p part, progress func(float64)) (err error) {
 	if l.server, err = tempserver.Start(ctx, e, l.folder, progress); err != nil {
 		return err
 	}
-	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.At(), Slots: p.slots}); err != nil {
+	if l.Side, err = keycopy.Open(ctx, keycopy.Shard{Master: l.server.Address(), Slots: p.slots}); err != nil {
 		return err
 	}
 	if l.count, err = l.Count(ctx); err != nil || p.counted == nil {
 		return err
 	}
-	return counted(l.count, *p.counted)
+	return checkCounts(l.count, *p.counted)
 }
 
-// counted compares the loaded key counts with the master's. The scratch server expires no keys, so
+// checkCounts compares the loaded key counts with the master's. The scratch server expires no keys, so
 // only hashes whose fields have all expired may be missing.
-func counted(c keycopy.Count, want backup.Shard) error {
+func checkCounts(c keycopy.Count, want backup.Shard) error {
 	lasting, expiring := want.Keys-want.Expiring-(c.Keys-c.Expiring), want.Expiring-c.Expiring
 	if lasting < 0 || expiring < 0 || lasting+expiring > want.Fading {
 		return fmt.Errorf("%w: slots %s have %d keys, %d of them with an expiry; expected %d and %d",
@@ -242,7 +242,7 @@ func counted(c keycopy.Count, want backup.Shard) error {
 	return nil
 }
 
-func (l *loaded) stop() {
+func (l *loadedPart) stop() {
 	if l.Side != nil {
 		l.Close()
 	}
@@ -252,7 +252,7 @@ func (l *loaded) stop() {
 	l.Side, l.server = nil, nil
 }
 
-func (l *loaded) close() {
+func (l *loadedPart) close() {
 	l.stop()
 	_ = l.folder.Remove() // the next run removes leftovers
 }

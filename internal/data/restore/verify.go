@@ -36,11 +36,11 @@ func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backu
 		if err != nil {
 			return backup.Proof{}, err
 		}
-		l, err := source.load(ctx, i, engines, o, func(*loaded) error { return nil })
+		l, err := source.load(ctx, i, engines, o, func(*loadedPart) error { return nil })
 		if errors.Is(err, keycopy.ErrNewer) {
 			err = fmt.Errorf("%w; install %s on this host", err, writer)
 		}
-		if err != nil && !blames(err, writer) {
+		if err != nil && !provesBackupBad(err, writer) {
 			return backup.Proof{}, fmt.Errorf("%s could not be verified: %w", source.Name, err)
 		}
 		if err != nil {
@@ -51,15 +51,15 @@ func Verify(ctx context.Context, repo *backup.Repo, id string, o Options) (backu
 		l.close()
 	}
 	proof.At = time.Now().UTC()
-	if err := repo.Prove(ctx, proof); err != nil {
+	if err := repo.SaveVerification(ctx, proof); err != nil {
 		return proof, fmt.Errorf("cannot save the verification result of %s: %w", source.Name, err)
 	}
 	return proof, nil
 }
 
-// blames reports whether err shows that the backup is bad. A good backup can be rejected by an
+// provesBackupBad reports whether err shows that the backup is bad. A good backup can be rejected by an
 // older or different engine, or for missing modules.
-func blames(err error, writer string) bool {
+func provesBackupBad(err error, writer string) bool {
 	var by *loadError
 	if !errors.As(err, &by) {
 		return errors.Is(err, backup.ErrDamaged)

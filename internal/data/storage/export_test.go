@@ -3,4 +3,4 @@ package storage
 import "time"
 
 // SetPatience changes the timeout of an open, idle store.
-func SetPatience(s Store, d time.Duration) { s.(*watched).patience = d }
+func SetPatience(s Store, d time.Duration) { s.(*timeoutStore).timeout = d }

@@ -21,12 +21,12 @@ import (
 // Files are written under tempPrefix and renamed when complete. A temporary file that is unmodified
 // for the abandoned period is deleted by the next removal in its directory.
 const (
-	tempPrefix = ".part-"
-	abandoned  = time.Hour
+	tempPrefix     = ".part-"
+	abandonedAfter = time.Hour
 )
 
-// folder is a store in a local directory.
-type folder struct {
+// localDir is a store in a local directory.
+type localDir struct {
 	root, fstab string
 
 	once  sync.Once
@@ -37,7 +37,7 @@ type folder struct {
 
 // check verifies that the store exists and is mounted. It runs before every call, because a disk
 // can be unmounted at any time.
-func (f *folder) check(context.Context) error {
+func (f *localDir) check(context.Context) error {
 	info, err := os.Stat(f.root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -107,7 +107,7 @@ func advise(err error) error {
 	return err
 }
 
-func (f *folder) put(ctx context.Context, name string, content *source, _ int64) error {
+func (f *localDir) put(ctx context.Context, name string, content *putReader, _ int64) error {
 	if err := f.check(ctx); err != nil {
 		return err
 	}
@@ -129,15 +129,15 @@ func (f *folder) put(ctx context.Context, name string, content *source, _ int64)
 		_ = os.Remove(temp.Name())
 		return advise(err)
 	}
-	return advise(syncFolder(path.Dir(file)))
+	return advise(syncDir(path.Dir(file)))
 }
 
-func (f *folder) create(dir string) (*os.File, error) {
+func (f *localDir) create(dir string) (*os.File, error) {
 	root, err := os.Stat(f.root)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.makeFolder(dir, root.Mode()); err != nil {
+	if err := f.makeDir(dir, root.Mode()); err != nil {
 		return nil, err
 	}
 	file, err := os.OpenFile(path.Join(dir, tempPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) //nolint:gosec // in the store
@@ -147,13 +147,13 @@ func (f *folder) create(dir string) (*os.File, error) {
 	return file, err
 }
 
-// makeFolder creates dir and its parents with the root's mode, ignoring the umask, so that a
+// makeDir creates dir and its parents with the root's mode, ignoring the umask, so that a
 // coordinator and an operator can share a store through its Unix group.
-func (f *folder) makeFolder(dir string, mode fs.FileMode) error {
+func (f *localDir) makeDir(dir string, mode fs.FileMode) error {
 	if _, err := os.Stat(dir); dir == f.root || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := f.makeFolder(path.Dir(dir), mode); err != nil {
+	if err := f.makeDir(path.Dir(dir), mode); err != nil {
 		return err
 	}
 	if err := os.Mkdir(dir, mode.Perm()); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -162,10 +162,10 @@ func (f *folder) makeFolder(dir string, mode fs.FileMode) error {
 	if made, err := os.Stat(dir); err == nil && made.Mode().Perm() != mode.Perm() {
 		_ = os.Chmod(dir, mode&(fs.ModePerm|fs.ModeSetgid)) // if a sandbox forbids this, the umask applies
 	}
-	return syncFolder(path.Dir(dir))
+	return syncDir(path.Dir(dir))
 }
 
-func syncFolder(dir string) error {
+func syncDir(dir string) error {
 	d, err := os.Open(dir) //nolint:gosec // in the store
 	if err != nil {
 		return err
@@ -177,7 +177,7 @@ func syncFolder(dir string) error {
 	return nil
 }
 
-func (f *folder) get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (f *localDir) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err := f.check(ctx); err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (f *folder) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return file, nil
 }
 
-func (f *folder) list(ctx context.Context, dir string, found func(Object)) error {
+func (f *localDir) list(ctx context.Context, dir string, found func(Object)) error {
 	if err := f.check(ctx); err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func walk(dir string, read func(dir string) ([]fs.FileInfo, error), found func(O
 	return err
 }
 
-func (f *folder) remove(ctx context.Context, name string) error {
+func (f *localDir) remove(ctx context.Context, name string) error {
 	if err := f.check(ctx); err != nil {
 		return err
 	}
@@ -233,14 +233,14 @@ func (f *folder) remove(ctx context.Context, name string) error {
 		return advise(err)
 	}
 	// Sync, because callers rely on a manifest being removed before the objects that it lists.
-	if err := syncFolder(path.Dir(path.Join(f.root, name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := syncDir(path.Dir(path.Join(f.root, name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f.sweeper.tidy(f.root, name, readDir, os.Remove)
+	f.sweeper.sweep(f.root, name, readDir, os.Remove)
 	return nil
 }
 
-func (f *folder) close() {}
+func (f *localDir) close() {}
 
 // sweeper deletes abandoned temporary files and empty parent directories after a removal.
 type sweeper struct {
@@ -250,10 +250,10 @@ type sweeper struct {
 	when time.Time
 }
 
-func (s *sweeper) tidy(root, name string, read func(string) ([]fs.FileInfo, error), remove func(string) error) {
+func (s *sweeper) sweep(root, name string, read func(string) ([]fs.FileInfo, error), remove func(string) error) {
 	dir := path.Dir(path.Join(root, name))
 	s.mu.Lock()
-	due := dir != s.last || time.Since(s.when) > abandoned
+	due := dir != s.last || time.Since(s.when) > abandonedAfter
 	if due {
 		s.last, s.when = dir, time.Now()
 	}
@@ -261,7 +261,7 @@ func (s *sweeper) tidy(root, name string, read func(string) ([]fs.FileInfo, erro
 	if due {
 		entries, _ := read(dir)
 		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), tempPrefix) && time.Since(e.ModTime()) > abandoned {
+			if strings.HasPrefix(e.Name(), tempPrefix) && time.Since(e.ModTime()) > abandonedAfter {
 				_ = remove(path.Join(dir, e.Name()))
 			}
 		}

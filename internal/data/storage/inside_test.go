@@ -19,7 +19,7 @@ func TestAMountPointWithoutItsDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	for root, refused := range map[string]bool{dir + "/my disk": true, dir + "/my disk/redfleet": true, dir + "/my disk2": false, dir + "/old": false, "/proc": false} {
-		err := (&folder{root: root, fstab: fstab}).check(t.Context())
+		err := (&localDir{root: root, fstab: fstab}).check(t.Context())
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "it is not mounted") {
 			t.Errorf("%s: %v", root, err)
 		}

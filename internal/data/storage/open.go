@@ -28,19 +28,19 @@ func Open(ctx context.Context, where string, access Access) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &watched{name: strings.TrimSpace(where), patience: cmp.Or(access.Patience, time.Minute)}
+	s := &timeoutStore{name: strings.TrimSpace(where), timeout: cmp.Or(access.Patience, time.Minute)}
 	switch address.Kind {
 	case fleet.StoreFolder:
-		s.place = &folder{root: address.Path, fstab: "/etc/fstab"}
+		s.place = &localDir{root: address.Path, fstab: "/etc/fstab"}
 	case fleet.StoreS3:
 		s.place, err = newBucket(address, access)
 	default:
-		s.place, err = newRemote(address, access)
+		s.place, err = newSFTPStore(address, access)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("store %s: %w", s.name, err)
 	}
-	if err := s.run(ctx, "open", func(ctx context.Context, _ *pulse) error { return s.place.check(ctx) }); err != nil {
+	if err := s.run(ctx, "open", func(ctx context.Context, _ *idleTimer) error { return s.place.check(ctx) }); err != nil {
 		_ = s.Close()
 		return nil, err
 	}

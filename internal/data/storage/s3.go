@@ -110,7 +110,7 @@ func (b *bucket) advise(err error) error {
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%w; use http:// in the endpoint", err)
 	case request != nil, unreachable(err):
-		return fmt.Errorf("%w; %s", err, seeMachine)
+		return fmt.Errorf("%w; %s", err, checkHostAdvice)
 	case !errors.As(err, &said):
 		return err
 	}
@@ -143,21 +143,21 @@ func (b *bucket) check(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// progress resets the inactivity timer as the library uploads data.
-type progress struct{ pulse *pulse }
+// progressReader resets the inactivity timer as the library uploads data.
+type progressReader struct{ pulse *idleTimer }
 
-func (p progress) Read(sent []byte) (int, error) {
-	p.pulse.beat()
+func (p progressReader) Read(sent []byte) (int, error) {
+	p.pulse.reset()
 	return len(sent), nil
 }
 
-func (b *bucket) put(ctx context.Context, name string, content *source, size int64) error {
+func (b *bucket) put(ctx context.Context, name string, content *putReader, size int64) error {
 	// Some servers would create a missing bucket on upload.
 	if err := b.check(ctx); err != nil {
 		return err
 	}
 	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, content, size, minio.PutObjectOptions{
-		ContentType: "application/octet-stream", PartSize: partSize, SendContentMd5: true, DisableContentSha256: true, Progress: progress{content.pulse}})
+		ContentType: "application/octet-stream", PartSize: partSize, SendContentMd5: true, DisableContentSha256: true, Progress: progressReader{content.pulse}})
 	return b.advise(err)
 }
 

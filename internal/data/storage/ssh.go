@@ -18,8 +18,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// remote is a store accessed over SFTP. It uses one connection and reconnects as needed.
-type remote struct {
+// sftpStore is a store accessed over SFTP. It uses one connection and reconnects as needed.
+type sftpStore struct {
 	root    string
 	login   login
 	sweeper sweeper
@@ -34,12 +34,12 @@ type link struct {
 	conn *ssh.Client
 }
 
-func newRemote(a fleet.StoreAddress, access Access) (*remote, error) {
+func newSFTPStore(a fleet.StoreAddress, access Access) (*sftpStore, error) {
 	l, err := newLogin(a.User, a.Host, access)
-	return &remote{root: a.Path, login: l}, err
+	return &sftpStore{root: a.Path, login: l}, err
 }
 
-func (r *remote) connect(ctx context.Context) (*link, error) {
+func (r *sftpStore) connect(ctx context.Context) (*link, error) {
 	r.mu.Lock()
 	l := r.link
 	r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *remote) connect(ctx context.Context) (*link, error) {
 	return l, nil
 }
 
-func (r *remote) drop(l *link) {
+func (r *sftpStore) drop(l *link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.link == l {
@@ -80,14 +80,14 @@ func (r *remote) drop(l *link) {
 	_ = l.conn.Close()
 }
 
-// with runs f if the store's root exists. It drops the connection on an inactivity timeout.
-func (r *remote) with(ctx context.Context, f func(*link) error) error {
+// withLink runs f if the store's root exists. It drops the connection on an inactivity timeout.
+func (r *sftpStore) withLink(ctx context.Context, f func(*link) error) error {
 	l, err := r.connect(ctx)
 	if err != nil {
 		return err
 	}
 	context.AfterFunc(ctx, func() {
-		if errors.Is(context.Cause(ctx), errSilent) {
+		if errors.Is(context.Cause(ctx), errInactive) {
 			r.drop(l)
 		}
 	})
@@ -104,20 +104,20 @@ func (r *remote) with(ctx context.Context, f func(*link) error) error {
 		return fmt.Errorf("%w; give user %s read and write access to the directory", err, r.login.user)
 	case errors.Is(err, sftp.ErrSSHFxConnectionLost), unreachable(err):
 		r.drop(l)
-		return fmt.Errorf("the connection was lost (%v); %s", err, seeMachine) //nolint:errorlint // this EOF is no end of an object
+		return fmt.Errorf("the connection was lost (%v); %s", err, checkHostAdvice) //nolint:errorlint // this EOF is no end of an object
 	case errors.As(err, &status): // SFTP has no status code for a full disk
 		return fmt.Errorf("%w; the host's disk may be full: free up disk space, or keep fewer backups", err)
 	}
 	return err
 }
 
-func (r *remote) check(ctx context.Context) error {
-	return r.with(ctx, func(*link) error { return nil })
+func (r *sftpStore) check(ctx context.Context) error {
+	return r.withLink(ctx, func(*link) error { return nil })
 }
 
-func (r *remote) put(ctx context.Context, name string, content *source, _ int64) error {
+func (r *sftpStore) put(ctx context.Context, name string, content *putReader, _ int64) error {
 	file := path.Join(r.root, name)
-	return r.with(ctx, func(l *link) error {
+	return r.withLink(ctx, func(l *link) error {
 		temp, err := l.create(r.root, path.Dir(file))
 		if errors.Is(err, fs.ErrNotExist) { // a concurrent removal deleted the empty directory
 			temp, err = l.create(r.root, path.Dir(file))
@@ -135,23 +135,23 @@ func (r *remote) put(ctx context.Context, name string, content *source, _ int64)
 			_ = l.Remove(temp.Name())
 			return err
 		}
-		l.syncFolder(path.Dir(file))
+		l.syncDir(path.Dir(file))
 		return nil
 	})
 }
 
 func (l *link) create(root, dir string) (*sftp.File, error) {
-	if err := l.makeFolder(root, dir); err != nil {
+	if err := l.makeDir(root, dir); err != nil {
 		return nil, err
 	}
 	return l.OpenFile(path.Join(dir, tempPrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL)
 }
 
-func (l *link) makeFolder(root, dir string) error {
+func (l *link) makeDir(root, dir string) error {
 	if _, err := l.Stat(dir); dir == root || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := l.makeFolder(root, path.Dir(dir)); err != nil {
+	if err := l.makeDir(root, path.Dir(dir)); err != nil {
 		return err
 	}
 	if err := l.Mkdir(dir); err != nil {
@@ -159,7 +159,7 @@ func (l *link) makeFolder(root, dir string) error {
 			return err
 		}
 	}
-	l.syncFolder(path.Dir(dir))
+	l.syncDir(path.Dir(dir))
 	return nil
 }
 
@@ -171,17 +171,17 @@ func (l *link) sync(f *sftp.File) error {
 	return f.Sync()
 }
 
-// syncFolder flushes a directory if the server can open one as a file, as OpenSSH can.
-func (l *link) syncFolder(dir string) {
+// syncDir flushes a directory if the server can open one as a file, as OpenSSH can.
+func (l *link) syncDir(dir string) {
 	if d, err := l.Open(dir); err == nil {
 		_ = l.sync(d)
 		_ = d.Close()
 	}
 }
 
-func (r *remote) get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (r *sftpStore) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	var file *sftp.File
-	if err := r.with(ctx, func(l *link) (err error) { file, err = l.Open(path.Join(r.root, name)); return err }); err != nil {
+	if err := r.withLink(ctx, func(l *link) (err error) { file, err = l.Open(path.Join(r.root, name)); return err }); err != nil {
 		return nil, err
 	}
 	info, err := file.Stat()
@@ -189,16 +189,16 @@ func (r *remote) get(ctx context.Context, name string) (io.ReadCloser, error) {
 		_ = file.Close()
 		return nil, err
 	}
-	return &sized{file, info.Size()}, nil
+	return &sizedReader{file, info.Size()}, nil
 }
 
-// sized distinguishes the end of a file from a lost connection, which can also yield io.EOF.
-type sized struct {
+// sizedReader distinguishes the end of a file from a lost connection, which can also yield io.EOF.
+type sizedReader struct {
 	io.ReadCloser
 	left int64
 }
 
-func (s *sized) Read(b []byte) (int, error) {
+func (s *sizedReader) Read(b []byte) (int, error) {
 	n, err := s.ReadCloser.Read(b)
 	if s.left -= int64(n); s.left > 0 && errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
@@ -206,8 +206,8 @@ func (s *sized) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (r *remote) list(ctx context.Context, dir string, found func(Object)) error {
-	return r.with(ctx, func(l *link) error {
+func (r *sftpStore) list(ctx context.Context, dir string, found func(Object)) error {
+	return r.withLink(ctx, func(l *link) error {
 		err := walk(dir, func(dir string) ([]fs.FileInfo, error) { return l.ReadDirContext(ctx, path.Join(r.root, dir)) }, found)
 		if err == nil { // a lost connection can truncate the listing silently
 			_, err = l.Stat(r.root)
@@ -216,19 +216,19 @@ func (r *remote) list(ctx context.Context, dir string, found func(Object)) error
 	})
 }
 
-func (r *remote) remove(ctx context.Context, name string) error {
+func (r *sftpStore) remove(ctx context.Context, name string) error {
 	file := path.Join(r.root, name)
-	return r.with(ctx, func(l *link) error {
+	return r.withLink(ctx, func(l *link) error {
 		if err := l.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		l.syncFolder(path.Dir(file))
-		r.sweeper.tidy(r.root, name, l.ReadDir, l.Remove)
+		l.syncDir(path.Dir(file))
+		r.sweeper.sweep(r.root, name, l.ReadDir, l.Remove)
 		return nil
 	})
 }
 
-func (r *remote) close() {
+func (r *sftpStore) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed = true; r.link != nil {

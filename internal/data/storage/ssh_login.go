@@ -72,7 +72,7 @@ func (l login) dial(ctx context.Context) (*ssh.Client, error) {
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "tcp", l.host)
 	if err != nil {
-		return nil, fmt.Errorf("%w; %s", err, seeMachine)
+		return nil, fmt.Errorf("%w; %s", err, checkHostAdvice)
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	keys := l.keys
@@ -124,7 +124,7 @@ func (l login) advise(err error) error {
 	case strings.Contains(err.Error(), "unable to authenticate"):
 		return fmt.Errorf("the host rejected the SSH key; add the public key to authorized_keys of user %s on that host", l.user)
 	case unreachable(err):
-		return fmt.Errorf("%w; %s", err, seeMachine)
+		return fmt.Errorf("%w; %s", err, checkHostAdvice)
 	}
 	return err
 }

@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// place is a storage backend. It receives validated names, and its errors suggest a fix.
-type place interface {
+// backend is a storage backend. It receives validated names, and its errors suggest a fix.
+type backend interface {
 	// check verifies that the store exists and is accessible.
 	check(ctx context.Context) error
-	put(ctx context.Context, name string, content *source, size int64) error
+	put(ctx context.Context, name string, content *putReader, size int64) error
 	// get returns a reader that is valid until ctx is done.
 	get(ctx context.Context, name string) (io.ReadCloser, error)
 	list(ctx context.Context, folder string, found func(Object)) error
@@ -24,38 +24,38 @@ type place interface {
 	close()
 }
 
-// watched implements Store by adding an inactivity timeout to a place. An overall deadline would
+// timeoutStore implements Store by adding an inactivity timeout to a place. An overall deadline would
 // not work, because objects can be any size. If a call hangs in the kernel, as on NFS, its
 // goroutine is abandoned.
-type watched struct {
-	place    place
-	name     string
-	patience time.Duration
+type timeoutStore struct {
+	place   backend
+	name    string
+	timeout time.Duration
 }
 
-var errSilent = errors.New("no response")
+var errInactive = errors.New("no response")
 
-const seeMachine = "check that the store's host is running and reachable"
+const checkHostAdvice = "check that the store's host is running and reachable"
 
-// pulse is the inactivity timer of one call.
-type pulse struct {
-	timer    *time.Timer
-	patience time.Duration
+// idleTimer is the inactivity timer of one call.
+type idleTimer struct {
+	timer   *time.Timer
+	timeout time.Duration
 }
 
-func (p *pulse) beat() { p.timer.Reset(p.patience) }
+func (p *idleTimer) reset() { p.timer.Reset(p.timeout) }
 
 // watch returns a context that is canceled when the inactivity timer fires.
-func (s *watched) watch(ctx context.Context) (context.Context, *pulse, func()) {
+func (s *timeoutStore) watch(ctx context.Context) (context.Context, *idleTimer, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	p := &pulse{patience: s.patience, timer: time.AfterFunc(s.patience, func() {
-		cancel(fmt.Errorf("%w for %s; %s", errSilent, s.patience, seeMachine))
+	p := &idleTimer{timeout: s.timeout, timer: time.AfterFunc(s.timeout, func() {
+		cancel(fmt.Errorf("%w for %s; %s", errInactive, s.timeout, checkHostAdvice))
 	})}
 	return ctx, p, func() { p.timer.Stop(); cancel(nil) }
 }
 
 // await returns the error of f, or the cause of ctx if ctx is done first.
-func (s *watched) await(ctx context.Context, what string, f func() error) error {
+func (s *timeoutStore) await(ctx context.Context, what string, f func() error) error {
 	done := make(chan error, 1)
 	if ctx.Err() == nil {
 		go func() { done <- f() }()
@@ -74,26 +74,26 @@ func (s *watched) await(ctx context.Context, what string, f func() error) error 
 	return fmt.Errorf("store %s: %s: %w", s.name, what, err)
 }
 
-func (s *watched) run(ctx context.Context, what string, f func(context.Context, *pulse) error) error {
+func (s *timeoutStore) run(ctx context.Context, what string, f func(context.Context, *idleTimer) error) error {
 	ctx, p, end := s.watch(ctx)
 	defer end()
 	return s.await(ctx, what, func() error { return f(ctx, p) })
 }
 
-func (s *watched) valid(name string) error {
+func (s *timeoutStore) checkName(name string) error {
 	if !fs.ValidPath(name) || name == "." || strings.Contains("/"+name, "/"+tempPrefix) {
 		return fmt.Errorf("store %s: invalid object name %q", s.name, name)
 	}
 	return nil
 }
 
-func (s *watched) Put(ctx context.Context, name string, content io.Reader, size int64) error {
-	if err := s.valid(name); err != nil {
+func (s *timeoutStore) Put(ctx context.Context, name string, content io.Reader, size int64) error {
+	if err := s.checkName(name); err != nil {
 		return err
 	}
-	src := &source{from: content, left: size}
+	src := &putReader{from: content, left: size}
 	defer src.end()
-	return s.run(ctx, "write "+name, func(ctx context.Context, p *pulse) error {
+	return s.run(ctx, "write "+name, func(ctx context.Context, p *idleTimer) error {
 		src.pulse = p
 		if size == 0 { // the backend may never read, so check the size here
 			if _, err := src.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
@@ -104,23 +104,23 @@ func (s *watched) Put(ctx context.Context, name string, content io.Reader, size 
 	})
 }
 
-// source wraps the content of a Put. It fails before delivering the last byte if the size is wrong,
+// putReader wraps the content of a Put. It fails before delivering the last byte if the size is wrong,
 // and stops reading once Put has returned.
-type source struct {
+type putReader struct {
 	mu    sync.Mutex
 	from  io.Reader
 	left  int64
-	pulse *pulse
+	pulse *idleTimer
 }
 
-func (r *source) Read(b []byte) (int, error) {
+func (r *putReader) Read(b []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.from == nil {
 		return 0, fs.ErrClosed
 	}
 	r.pulse.timer.Stop() // a slow source is not the store's fault
-	defer r.pulse.beat()
+	defer r.pulse.reset()
 	n, err := r.from.Read(b)
 	r.left -= int64(n)
 	if r.left == 0 && err == nil {
@@ -141,14 +141,14 @@ func (r *source) Read(b []byte) (int, error) {
 	return n, io.EOF
 }
 
-func (r *source) end() {
+func (r *putReader) end() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.from = nil
 }
 
-func (s *watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	if err := s.valid(name); err != nil {
+func (s *timeoutStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if err := s.checkName(name); err != nil {
 		return nil, err
 	}
 	ctx, p, end := s.watch(ctx)
@@ -164,8 +164,8 @@ func (s *watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	}
 	p.timer.Stop()
 	buffer := make([]byte, 256<<10) // private, because an abandoned read may still write to it
-	return &object{end: end, next: func() ([]byte, error) {
-		p.beat()
+	return &objectReader{end: end, next: func() ([]byte, error) {
+		p.reset()
 		defer p.timer.Stop()
 		var n int
 		err := s.await(ctx, "read "+name, func() (err error) { n, err = from.Read(buffer); return err })
@@ -176,15 +176,15 @@ func (s *watched) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	}}, nil
 }
 
-// object is the reader returned by Get.
-type object struct {
+// objectReader is the reader returned by Get.
+type objectReader struct {
 	next func() ([]byte, error)
 	end  func()
 	rest []byte
 	err  error
 }
 
-func (o *object) Read(b []byte) (int, error) {
+func (o *objectReader) Read(b []byte) (int, error) {
 	if len(o.rest) == 0 && o.err == nil {
 		o.rest, o.err = o.next()
 	}
@@ -196,21 +196,21 @@ func (o *object) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (o *object) Close() error {
+func (o *objectReader) Close() error {
 	o.end()
 	return nil
 }
 
-func (s *watched) List(ctx context.Context, folder string) ([]Object, error) {
+func (s *timeoutStore) List(ctx context.Context, folder string) ([]Object, error) {
 	if folder = strings.TrimSuffix(folder, "/"); folder == "." {
 		folder = ""
 	}
-	if err := s.valid(folder); err != nil && folder != "" {
+	if err := s.checkName(folder); err != nil && folder != "" {
 		return nil, err
 	}
 	var all []Object
-	if err := s.run(ctx, "list "+folder+"/", func(ctx context.Context, p *pulse) error {
-		return s.place.list(ctx, folder, func(o Object) { p.beat(); all = append(all, o) })
+	if err := s.run(ctx, "list "+folder+"/", func(ctx context.Context, p *idleTimer) error {
+		return s.place.list(ctx, folder, func(o Object) { p.reset(); all = append(all, o) })
 	}); err != nil {
 		return nil, err
 	}
@@ -218,16 +218,16 @@ func (s *watched) List(ctx context.Context, folder string) ([]Object, error) {
 	return all, nil
 }
 
-func (s *watched) Remove(ctx context.Context, name string) error {
-	if err := s.valid(name); err != nil {
+func (s *timeoutStore) Remove(ctx context.Context, name string) error {
+	if err := s.checkName(name); err != nil {
 		return err
 	}
-	return s.run(ctx, "remove "+name, func(ctx context.Context, _ *pulse) error { return s.place.remove(ctx, name) })
+	return s.run(ctx, "remove "+name, func(ctx context.Context, _ *idleTimer) error { return s.place.remove(ctx, name) })
 }
 
-func (s *watched) String() string { return s.name }
+func (s *timeoutStore) String() string { return s.name }
 
-func (s *watched) Close() error {
+func (s *timeoutStore) Close() error {
 	s.place.close()
 	return nil
 }

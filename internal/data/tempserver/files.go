@@ -25,7 +25,7 @@ type Files struct {
 	Increments []string
 }
 
-func listedBy(manifest string) (f Files, err error) {
+func filesOfManifest(manifest string) (f Files, err error) {
 	if f.Base, f.Increments, err = rdb.Listed(manifest); err != nil {
 		return f, err
 	}
@@ -67,7 +67,7 @@ func checkHead(path string) error {
 func (f Files) Head() rdb.Aux { return headOf(f.Base) }
 
 // Head returns the header of the directory's snapshot, or the zero value if there is none.
-func (f *Folder) Head() rdb.Aux {
+func (f *Dir) Head() rdb.Aux {
 	base, _, _ := rdb.Listed(f.manifest()) // without a manifest there is no snapshot
 	return headOf(base)
 }
@@ -106,14 +106,14 @@ func (f Files) Written() (last time.Time) {
 	return last
 }
 
-func (f *Folder) manifest() string {
+func (f *Dir) manifest() string {
 	names := rdb.DefaultNames()
 	return filepath.Join(f.Path, names.AOFDir, names.AOF+".manifest")
 }
 
 // Put stages files with the writes before the second to, or all writes if to is zero. Files are
 // symlinked unless they need truncating.
-func (f *Folder) Put(files Files, to time.Time) error {
+func (f *Dir) Put(files Files, to time.Time) error {
 	last, length := len(files.Increments)-1, int64(-1)
 	if !to.IsZero() {
 		var err error
@@ -145,7 +145,7 @@ func (f *Folder) Put(files Files, to time.Time) error {
 	return errors.Join(err, os.WriteFile(f.manifest(), []byte(manifest.String()), 0o600))
 }
 
-func (f *Folder) copyOf(from, to string, length int64) error {
+func (f *Dir) copyOf(from, to string, length int64) error {
 	if err := f.Fits(length); err != nil {
 		return err
 	}
@@ -153,18 +153,18 @@ func (f *Folder) copyOf(from, to string, length int64) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(reading(from, func(in io.Reader) error {
+	return errors.Join(withFile(from, func(in io.Reader) error {
 		_, err := io.CopyN(out, in, length)
 		return err
 	}), out.Close())
 }
 
 // copyAsAOF copies a snapshot to where an engine before 7.0 loads its append-only file, which it opens for writing.
-func (f *Folder) copyAsAOF(path string) error {
+func (f *Dir) copyAsAOF(path string) error {
 	return f.copyOf(path, filepath.Join(f.Path, rdb.DefaultNames().AOF), totalSize(path))
 }
 
-func reading(path string, read func(io.Reader) error) error {
+func withFile(path string, read func(io.Reader) error) error {
 	in, err := os.Open(path)
 	if err != nil {
 		return err

@@ -32,27 +32,27 @@ type Input struct {
 	Warnings []string
 
 	options  FindOptions
-	unpacked *Folder
+	unpacked *Dir
 }
 
 // FindOptions configure Find.
 type FindOptions struct {
 	// Stdin is read for the path "-".
 	Stdin io.Reader
-	// Temp is the parent of the directory for unpacked files, as for NewFolder.
+	// Temp is the parent of the directory for unpacked files, as for NewDir.
 	Temp string
 	// PreferAOF selects a server's AOF even if its RDB file is newer. Only an AOF can be replayed to a point in time.
 	PreferAOF bool
 }
 
-// place is a local path and its name in messages. They differ for unpacked files.
-type place struct {
+// location is a local path and its name in messages. They differ for unpacked files.
+type location struct {
 	path, name string
 	depth      int
 }
 
-func (p place) child(name string) place {
-	return place{filepath.Join(p.path, name), filepath.Join(p.name, name), p.depth + 1}
+func (p location) child(name string) location {
+	return location{filepath.Join(p.path, name), filepath.Join(p.name, name), p.depth + 1}
 }
 
 // Find locates the data in paths. Each is an RDB file, an AOF file, an AOF directory or its manifest, a server's
@@ -79,7 +79,7 @@ func (in *Input) Close() {
 
 func (in *Input) findGiven(ctx context.Context, given string) ([]Files, error) {
 	if given == Stdin {
-		return in.findPacked(ctx, place{path: Stdin, name: "standard input"})
+		return in.findPacked(ctx, location{path: Stdin, name: "standard input"})
 	}
 	if _, err := os.Stat(given); err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (in *Input) findGiven(ctx context.Context, given string) ([]Files, error) {
 	if err != nil {
 		return nil, err
 	}
-	shards, err := in.find(ctx, place{path: path, name: given})
+	shards, err := in.find(ctx, location{path: path, name: given})
 	if err == nil && len(shards) == 1 && shards[0].Name == given && shards[0].Base == path {
 		in.warnOfNewerAOF(shards[0])
 	}
@@ -105,7 +105,7 @@ func (in *Input) warnOfNewerAOF(snapshot Files) {
 	if filepath.Base(snapshot.Base) != names.RDB {
 		return
 	}
-	aof, err := listedBy(filepath.Join(dir, names.AOFDir, names.AOF+".manifest"))
+	aof, err := filesOfManifest(filepath.Join(dir, names.AOFDir, names.AOF+".manifest"))
 	name := names.AOFDir
 	if err != nil {
 		aof, name = Files{Base: filepath.Join(dir, names.AOF)}, names.AOF
@@ -134,7 +134,7 @@ func (f Files) describe() string {
 	return fmt.Sprintf("%s (written %s)", f.Name, f.Written().Local().Format(time.DateTime+" MST"))
 }
 
-func (in *Input) find(ctx context.Context, at place) ([]Files, error) {
+func (in *Input) find(ctx context.Context, at location) ([]Files, error) {
 	stat, err := os.Stat(at.path)
 	switch {
 	case err != nil:
@@ -153,7 +153,7 @@ func (in *Input) find(ctx context.Context, at place) ([]Files, error) {
 	}
 	files := Files{Base: at.path}
 	if strings.HasSuffix(at.path, ".manifest") {
-		files, err = listedBy(at.path)
+		files, err = filesOfManifest(at.path)
 	} else {
 		err = checkHead(at.path)
 	}
@@ -179,7 +179,7 @@ func (in *Input) isUnpacked(path string) bool {
 	return in.unpacked != nil && strings.HasPrefix(path, in.unpacked.Path)
 }
 
-func (in *Input) rename(p place, err error) error {
+func (in *Input) rename(p location, err error) error {
 	if err == nil || !in.isUnpacked(p.path) {
 		return err
 	}
@@ -189,16 +189,16 @@ func (in *Input) rename(p place, err error) error {
 	return renamedError{err, p.path, p.name}
 }
 
-func (in *Input) findPacked(ctx context.Context, at place) ([]Files, error) {
+func (in *Input) findPacked(ctx context.Context, at location) ([]Files, error) {
 	path, err := in.unpack(ctx, at.path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %s: %w", at.name, err)
 	}
-	return in.find(ctx, place{path, at.name, at.depth + 1})
+	return in.find(ctx, location{path, at.name, at.depth + 1})
 }
 
 // findInDirectory returns the newest data of a server's directory, or the data of each shard in any other.
-func (in *Input) findInDirectory(ctx context.Context, dir place) (shards []Files, _ error) {
+func (in *Input) findInDirectory(ctx context.Context, dir location) (shards []Files, _ error) {
 	found, err := listDirectory(dir)
 	if err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (in *Input) findInDirectory(ctx context.Context, dir place) (shards []Files
 	return shards, nil
 }
 
-func (in *Input) warnSkipped(dir place, names []string) {
+func (in *Input) warnSkipped(dir location, names []string) {
 	if len(names) > 0 {
 		in.warn("not using %s in %s; to restore from there, %s", strings.Join(names, ", "), dir.name, in.howToName(dir.path))
 	}
@@ -247,7 +247,7 @@ func (in *Input) warnSkipped(dir place, names []string) {
 
 // findNewest chooses among the AOF and RDB files of one server. A snapshot that began after the last write to the AOF
 // contains all of it, and more if the AOF was turned off.
-func (in *Input) findNewest(ctx context.Context, dir place, found listing) ([]Files, error) {
+func (in *Input) findNewest(ctx context.Context, dir location, found listing) ([]Files, error) {
 	var usable []Files
 	names, newest := slices.Concat(found.aofs, found.snapshots), 0
 	for i, name := range names {

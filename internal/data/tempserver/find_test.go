@@ -251,10 +251,10 @@ func TestUnpackingStopsBeforeTheDiskIsFull(t *testing.T) {
 		if isEmptyFile(filepath.Join(x.dir, "large")) {
 			return nil
 		}
-		return ErrNoRoom
+		return ErrNoSpace
 	}
 	err := x.writeFile("large", bytes.NewReader(make([]byte, 40<<20)), time.Now())
-	if !errors.Is(err, ErrNoRoom) || !strings.Contains(err.Error(), "16 MiB; set TMPDIR") {
+	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "16 MiB; set TMPDIR") {
 		t.Error(err)
 	}
 }

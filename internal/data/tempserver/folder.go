@@ -15,51 +15,51 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/kernel"
 )
 
-// ErrNoRoom means the host lacks memory or disk space.
-var ErrNoRoom = errors.New("the data does not fit on this host")
+// ErrNoSpace means the host lacks memory or disk space.
+var ErrNoSpace = errors.New("the data does not fit on this host")
 
 const (
-	prefix = "redfleet-scratch-"
+	dirPrefix = "redfleet-scratch-"
 	// reserve is the memory and disk space to leave free.
 	reserve = 256 << 20
 )
 
-// Folder is one server's temporary directory. It holds an AOF under the default names.
-type Folder struct {
+// Dir is one server's temporary directory. It holds an AOF under the default names.
+type Dir struct {
 	// Path is accessible only to its owner.
 	Path string
-	// held is locked while the owning process runs.
-	held *os.File
+	// handle is locked while the owning process runs.
+	handle *os.File
 }
 
-// NewFolder creates a directory under parent, which defaults to $TMPDIR or /var/tmp (on disk,
+// NewDir creates a directory under parent, which defaults to $TMPDIR or /var/tmp (on disk,
 // unlike /tmp). It removes directories left by killed processes, since they hold plaintext data.
-func NewFolder(parent string) (*Folder, error) {
+func NewDir(parent string) (*Dir, error) {
 	parent, err := filepath.Abs(cmp.Or(parent, os.Getenv("TMPDIR"), "/var/tmp"))
 	if err != nil {
 		return nil, err
 	}
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
-		if ours, _ := filepath.Match(prefix+"[0-9]*", e.Name()); ours && e.IsDir() {
-			if left, err := hold(filepath.Join(parent, e.Name())); err == nil {
+		if ours, _ := filepath.Match(dirPrefix+"[0-9]*", e.Name()); ours && e.IsDir() {
+			if left, err := lockDir(filepath.Join(parent, e.Name())); err == nil {
 				_ = left.Remove()
 			}
 		}
 	}
 	for attempt := 0; ; attempt++ {
-		path, err := os.MkdirTemp(parent, prefix)
+		path, err := os.MkdirTemp(parent, dirPrefix)
 		if err != nil {
 			return nil, fmt.Errorf("cannot create a directory for the scratch server: %w; set TMPDIR to a writable directory", err)
 		}
 		// Until it is locked, another process may remove it as a leftover.
-		if f, err := hold(path); err == nil || attempt == 3 {
+		if f, err := lockDir(path); err == nil || attempt == 3 {
 			return f, err
 		}
 	}
 }
 
-func hold(path string) (*Folder, error) {
+func lockDir(path string) (*Dir, error) {
 	held, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return nil, err
@@ -75,21 +75,21 @@ func hold(path string) (*Folder, error) {
 		_ = held.Close()
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	return &Folder{Path: path, held: held}, nil
+	return &Dir{Path: path, handle: held}, nil
 }
 
 // Remove deletes the directory, but not the targets of its links.
-func (f *Folder) Remove() error { return errors.Join(os.RemoveAll(f.Path), f.held.Close()) }
+func (f *Dir) Remove() error { return errors.Join(os.RemoveAll(f.Path), f.handle.Close()) }
 
-// Fits returns ErrNoRoom if the disk lacks space for bytes.
-func (f *Folder) Fits(bytes int64) error {
+// Fits returns ErrNoSpace if the disk lacks space for bytes.
+func (f *Dir) Fits(bytes int64) error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(f.Path, &disk); err != nil {
 		return err
 	}
 	if free := int64(disk.Bavail) * disk.Frsize; bytes > free-reserve {
 		return fmt.Errorf("%w: the files need %s, and %s has %s free, of which %s is reserved; set TMPDIR to a directory on a larger disk",
-			ErrNoRoom, mib(bytes), filepath.Dir(f.Path), mib(free), mib(reserve))
+			ErrNoSpace, mib(bytes), filepath.Dir(f.Path), mib(free), mib(reserve))
 	}
 	return nil
 }

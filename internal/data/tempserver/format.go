@@ -64,7 +64,7 @@ func detectFormat(in *bufio.Reader) (format, error) {
 		return formatTar, nil
 	}
 	for magic, f := range map[string]format{
-		"*": formatAOF, stampMark: formatAOF, "PK\x03\x04": formatZip, "\x1f\x8b": formatGzip, "BZh": formatBzip2,
+		"*": formatAOF, timestampPrefix: formatAOF, "PK\x03\x04": formatZip, "\x1f\x8b": formatGzip, "BZh": formatBzip2,
 		"\x28\xb5\x2f\xfd": formatZstd, "\x50\x2a\x4d\x18": formatZstd, // pzstd begins with a skippable frame
 		"\xfd7zXZ": formatXZ, "\x04\x22\x4d\x18": formatLZ4,
 	} {
@@ -76,7 +76,7 @@ func detectFormat(in *bufio.Reader) (format, error) {
 }
 
 func formatOfFile(path string) (f format, err error) {
-	err = reading(path, func(in io.Reader) error {
+	err = withFile(path, func(in io.Reader) error {
 		f, err = detectFormat(bufio.NewReader(in))
 		return err
 	})
@@ -85,7 +85,7 @@ func formatOfFile(path string) (f format, err error) {
 
 // innerFormat returns the format of a file after decompression, or formatUnknown if it cannot be read.
 func innerFormat(path string) (f format) {
-	_ = reading(path, func(in io.Reader) error {
+	_ = withFile(path, func(in io.Reader) error {
 		return decompress(in, func(_ io.Reader, inner format) error {
 			f = inner
 			return nil

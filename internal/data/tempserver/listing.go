@@ -36,7 +36,7 @@ func (l listing) ofOneServer() bool {
 		len(l.snapshots) == 1 && (len(l.aofs) == 1 || len(l.aofs) == 0 && l.snapshots[0] == names.RDB)
 }
 
-func listDirectory(dir place) (l listing, _ error) {
+func listDirectory(dir location) (l listing, _ error) {
 	entries, err := os.ReadDir(dir.path)
 	if err != nil {
 		return l, err
@@ -73,7 +73,7 @@ func listDirectory(dir place) (l listing, _ error) {
 
 // listFor returns the list that an entry belongs in, or nil if it holds no data. An entry that cannot be read is
 // listed, so that it is reported and not skipped.
-func (l *listing) listFor(entry place) *[]string {
+func (l *listing) listFor(entry location) *[]string {
 	stat, err := os.Stat(entry.path)
 	name := plainName(entry.path)
 	switch {
@@ -104,12 +104,12 @@ func isDamagedArchive(path string) bool {
 		return false
 	}
 	outer, err := formatOfFile(path)
-	return err != nil || !outer.packed() || reading(path, func(in io.Reader) error {
+	return err != nil || !outer.packed() || withFile(path, func(in io.Reader) error {
 		return decompress(in, func(io.Reader, format) error { return nil })
 	}) != nil
 }
 
-func (l *listing) listForDirectory(dir place) *[]string {
+func (l *listing) listForDirectory(dir location) *[]string {
 	if dir.depth > maxDepth {
 		return nil
 	}

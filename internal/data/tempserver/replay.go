@@ -43,14 +43,14 @@ func (s *Server) replay(ctx context.Context, files []string, progress func(read 
 	if err != nil {
 		return err
 	}
-	out, sent := &feed{out: bufio.NewWriterSize(link, 1<<16)}, make(chan error, 1)
+	out, sent := &streamWriter{out: bufio.NewWriterSize(link, 1<<16)}, make(chan error, 1)
 	go func() { _, _ = io.Copy(io.Discard, link) }() // acknowledgements
 	go func() { sent <- out.sendFiles(files) }()
 	end := int64(-1)
 	err = s.poll(ctx, func(info map[string]string) (bool, error) {
 		progress(out.read.Load())
 		if info["master_link_status"] != "up" {
-			reason := s.reason()
+			reason := s.failureReason()
 			return false, fmt.Errorf("%w: %s closed the connection while replaying them: %s", refusalClass(reason), s.Engine, reason)
 		}
 		select {
@@ -105,7 +105,7 @@ func (s *Server) attach(ctx context.Context) (link net.Conn, offset int64, err e
 // handshake answers a replica up to its PSYNC, and returns the offset that it has.
 func handshake(link net.Conn, password string) (int64, error) {
 	_ = link.SetDeadline(time.Now().Add(handshakeTimeout))
-	in, authenticated := &commands{in: bufio.NewReader(io.LimitReader(link, handshakeBytes))}, false
+	in, authenticated := &commandReader{in: bufio.NewReader(io.LimitReader(link, handshakeBytes))}, false
 	for {
 		var raw bytes.Buffer
 		name, err := in.next(&raw)
@@ -145,15 +145,15 @@ func (s *Server) transaction(ctx context.Context, commands ...[]any) error {
 	return nil
 }
 
-// feed writes append-only files as a replication stream.
-type feed struct {
+// streamWriter writes append-only files as a replication stream.
+type streamWriter struct {
 	out *bufio.Writer
 	// read counts the bytes of the files, written those of the stream.
 	read    atomic.Int64
 	written int64
 }
 
-func (f *feed) sendFiles(paths []string) error {
+func (f *streamWriter) sendFiles(paths []string) error {
 	for _, path := range paths {
 		file, err := os.Open(path)
 		if err != nil {
@@ -168,8 +168,8 @@ func (f *feed) sendFiles(paths []string) error {
 	return f.out.Flush()
 }
 
-func (f *feed) sendFile(file io.Reader) error {
-	in, before := &commands{in: bufio.NewReaderSize(file, 1<<16)}, f.read.Load()
+func (f *streamWriter) sendFile(file io.Reader) error {
+	in, before := &commandReader{in: bufio.NewReaderSize(file, 1<<16)}, f.read.Load()
 	var raw bytes.Buffer
 	var second int64
 	inTransaction := false
@@ -180,7 +180,7 @@ func (f *feed) sendFile(file io.Reader) error {
 		if name, err = in.next(&raw); err != nil {
 			break
 		}
-		if stamp, is := strings.CutPrefix(name, stampMark); is {
+		if stamp, is := strings.CutPrefix(name, timestampPrefix); is {
 			second, _ = strconv.ParseInt(stamp, 10, 64)
 		}
 		inTransaction = name == "MULTI" || inTransaction && name != "EXEC" && name != "DISCARD"
@@ -196,7 +196,7 @@ func (f *feed) sendFile(file io.Reader) error {
 	return nil
 }
 
-func (f *feed) write(b []byte) error {
+func (f *streamWriter) write(b []byte) error {
 	f.written += int64(len(b))
 	_, err := f.out.Write(b)
 	return err

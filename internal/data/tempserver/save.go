@@ -19,9 +19,9 @@ func (s *Server) Save(ctx context.Context, to io.Writer) error {
 		return context.Cause(ctx)
 	} else if err != nil {
 		return fmt.Errorf("%s cannot write a snapshot (%w; %s); check the free space in %s, or set TMPDIR",
-			s.Engine, err, s.reason(), filepath.Dir(s.folder.Path))
+			s.Engine, err, s.failureReason(), filepath.Dir(s.dir.Path))
 	}
-	return reading(filepath.Join(s.folder.Path, rdb.DefaultNames().RDB), func(in io.Reader) error {
+	return withFile(filepath.Join(s.dir.Path, rdb.DefaultNames().RDB), func(in io.Reader) error {
 		_, err := io.Copy(to, in)
 		return err
 	})

@@ -62,7 +62,7 @@ func load(t *testing.T, parent, path string, to time.Time) (*goredis.Client, err
 	}
 	t.Cleanup(in.Close)
 	files := in.Shards[0]
-	f, err := NewFolder(parent)
+	f, err := NewDir(parent)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func load(t *testing.T, parent, path string, to time.Time) (*goredis.Client, err
 	if err != nil {
 		return nil, err
 	}
-	c := goredis.NewClient(&goredis.Options{Network: "unix", Addr: s.At().Addr, Protocol: 2, DisableIdentity: true, ReadTimeout: waittest.Limit})
+	c := goredis.NewClient(&goredis.Options{Network: "unix", Addr: s.Address().Addr, Protocol: 2, DisableIdentity: true, ReadTimeout: waittest.Limit})
 	t.Cleanup(func() { _ = c.Close(); s.Stop() })
 	return c, s.DropFiles()
 }
@@ -154,14 +154,14 @@ func TestRefuses(t *testing.T) {
 		"compressed":        {files: map[string]string{"dump.rdb": "\x1f\x8b\x08"}, words: "truncated"},
 		"text":              {files: map[string]string{"dump.rdb": "# notes\n"}, words: "neither"},
 		"nothing":           {files: map[string]string{"shop/main/log/x": ""}, is: ErrNoData},
-		"too large":         {files: map[string]string{"dump.rdb": base[:head] + "\xfa\x08used-mem\x0f999999999999999\xff"}, is: ErrNoRoom},
+		"too large":         {files: map[string]string{"dump.rdb": base[:head] + "\xfa\x08used-mem\x0f999999999999999\xff"}, is: ErrNoSpace},
 	} {
 		_, err := load(t, t.TempDir(), folderOf(t, tc.files), tc.to)
 		if t.Logf("%s: %v", name, err); err == nil || tc.is != nil && !errors.Is(err, tc.is) || !strings.Contains(err.Error(), tc.words) {
 			t.Errorf("%s is not refused with %v, %q", name, tc.is, tc.words)
 		}
 	}
-	if err := (&Folder{Path: t.TempDir()}).Fits(1 << 60); !errors.Is(err, ErrNoRoom) {
+	if err := (&Dir{Path: t.TempDir()}).Fits(1 << 60); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("an exabyte: %v", err)
 	}
 }
@@ -190,11 +190,11 @@ func TestEndsWithItsOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	folders := func() int {
-		f, err := NewFolder(parent)
+		f, err := NewDir(parent)
 		if err != nil || f.Remove() != nil {
 			t.Fatal(err)
 		}
-		found, _ := filepath.Glob(filepath.Join(parent, prefix+"*"))
+		found, _ := filepath.Glob(filepath.Join(parent, dirPrefix+"*"))
 		return len(found)
 	}
 	if priority, _ := syscall.Getpriority(syscall.PRIO_PROCESS, pid); 20-priority < niceness || folders() != 1 {

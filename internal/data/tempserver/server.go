@@ -47,9 +47,9 @@ crash-memcheck-enabled no
 const (
 	logName = "log"
 	// snapshotDir is the append-only directory that the engine loads. It lists only the snapshot.
-	snapshotDir = "snapshot-only"
-	lookEvery   = 10 * time.Millisecond
-	niceness    = 10
+	snapshotDir  = "snapshot-only"
+	pollInterval = 10 * time.Millisecond
+	niceness     = 10
 )
 
 // Server is a temporary server that has loaded a Folder.
@@ -58,14 +58,14 @@ type Server struct {
 	// Memory is the data's memory use in bytes.
 	Memory int64
 
-	folder  *Folder
+	dir     *Dir
 	head    rdb.Aux
 	process *engine.Process
 }
 
 // Start starts a server and waits until it has loaded f. progress, if not nil, receives the
 // fraction read. The server runs until ctx is done or Stop is called.
-func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share float64)) (*Server, error) {
+func Start(ctx context.Context, e engine.Engine, f *Dir, progress func(share float64)) (*Server, error) {
 	base, increments, err := rdb.Listed(f.manifest())
 	if err != nil {
 		return nil, err
@@ -73,12 +73,12 @@ func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share 
 	head := headOf(base) // a base can be commands too
 	if free := freeMemory(); head.UsedMem > free {
 		return nil, fmt.Errorf("%w: it used %s of memory on the source server, and %s is available here; use a host with more memory",
-			ErrNoRoom, mib(head.UsedMem), mib(free))
+			ErrNoSpace, mib(head.UsedMem), mib(free))
 	}
 	if base != "" && !isSnapshot(base) {
 		base, increments = "", append([]string{base}, increments...)
 	}
-	s := &Server{Engine: e, folder: f, head: head}
+	s := &Server{Engine: e, dir: f, head: head}
 	config, err := s.stageSnapshot(base)
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func Start(ctx context.Context, e engine.Engine, f *Folder, progress func(share 
 // isSnapshot distinguishes an RDB file, which may be followed by commands, from a file that has only commands.
 func isSnapshot(path string) bool {
 	var first [1]byte
-	err := reading(path, func(in io.Reader) error {
+	err := withFile(path, func(in io.Reader) error {
 		_, err := in.Read(first[:])
 		return err
 	})
@@ -109,37 +109,37 @@ func (s *Server) stageSnapshot(path string) (config string, err error) {
 	case path == "":
 		return "", nil
 	case s.Engine.Version.Major() < 7:
-		return "appendonly yes\n", s.folder.copyAsAOF(path)
+		return "appendonly yes\n", s.dir.copyAsAOF(path)
 	}
-	dir, name := filepath.Join(s.folder.Path, snapshotDir), filepath.Base(path)
+	dir, name := filepath.Join(s.dir.Path, snapshotDir), filepath.Base(path)
 	manifest := fmt.Appendf(nil, "file %q seq 1 type b\n", name)
 	return "appendonly yes\nappendfilename scratch\nappenddirname " + snapshotDir + "\n", errors.Join(
 		os.RemoveAll(dir), os.Mkdir(dir, 0o700), os.Symlink(path, filepath.Join(dir, name)),
 		os.WriteFile(filepath.Join(dir, "scratch.manifest"), manifest, 0o600))
 }
 
-// At returns the server's address. Going through the directory's descriptor keeps it within the
+// Address returns the server's address. Going through the directory's descriptor keeps it within the
 // socket path limit.
-func (s *Server) At() keycopy.Server {
-	return keycopy.Server{Addr: fmt.Sprintf("/proc/self/fd/%d/s", s.folder.held.Fd()), Name: "the scratch server"}
+func (s *Server) Address() keycopy.Server {
+	return keycopy.Server{Addr: fmt.Sprintf("/proc/self/fd/%d/s", s.dir.handle.Fd()), Name: "the scratch server"}
 }
 
 // DropFiles deletes the loaded plaintext files.
 func (s *Server) DropFiles() error {
 	names := rdb.DefaultNames()
-	return errors.Join(os.RemoveAll(filepath.Join(s.folder.Path, names.AOFDir)), os.RemoveAll(filepath.Join(s.folder.Path, names.AOF)))
+	return errors.Join(os.RemoveAll(filepath.Join(s.dir.Path, names.AOFDir)), os.RemoveAll(filepath.Join(s.dir.Path, names.AOF)))
 }
 
 // Stop kills the server without saving.
 func (s *Server) Stop() { s.process.Kill() }
 
 func (s *Server) start(ctx context.Context, config string) error {
-	log, err := os.Create(filepath.Join(s.folder.Path, logName))
+	log, err := os.Create(filepath.Join(s.dir.Path, logName))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	if s.process, err = engine.StartProcess(ctx, s.Engine, s.folder.Path, config, log); err != nil {
+	if s.process, err = engine.StartProcess(ctx, s.Engine, s.dir.Path, config, log); err != nil {
 		return err
 	}
 	// Best effort: low CPU priority, and first for the OOM killer.
@@ -186,11 +186,11 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return s.refusal(s.head)
-		case <-time.After(lookEvery):
+			return s.loadError(s.head)
+		case <-time.After(pollInterval):
 		}
 		if freeMemory() < 0 {
-			return fmt.Errorf("%w: memory ran low while loading it; use a host with more memory", ErrNoRoom)
+			return fmt.Errorf("%w: memory ran low while loading it; use a host with more memory", ErrNoSpace)
 		}
 		info := s.info(ctx)
 		if info["loading"] == "" {
@@ -198,7 +198,7 @@ func (s *Server) poll(ctx context.Context, done func(info map[string]string) (bo
 		}
 		// The engine continues after a replayed command fails, leaving wrong data.
 		if n := info["unexpected_error_replies"]; n != "0" {
-			reason := s.reason()
+			reason := s.failureReason()
 			return fmt.Errorf("%w: %s of their commands failed in %s: %s", refusalClass(reason), n, s.Engine, reason)
 		}
 		used, _ := strconv.ParseInt(info["used_memory"], 10, 64)
@@ -224,7 +224,7 @@ func (s *Server) info(ctx context.Context) map[string]string {
 }
 
 func (s *Server) withClient(ctx context.Context, timeout time.Duration, use func(*goredis.Client) error) error {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", s.At().Addr)
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", s.Address().Addr)
 	if err != nil {
 		return err
 	}
@@ -237,8 +237,8 @@ func (s *Server) withClient(ctx context.Context, timeout time.Duration, use func
 	return use(client)
 }
 
-func (s *Server) refusal(head rdb.Aux) error {
-	reason := s.reason()
+func (s *Server) loadError(head rdb.Aux) error {
+	reason := s.failureReason()
 	if strings.Contains(reason, "RDB format version") || head.Valkey && head.Version >= valkeyFormat && strings.Contains(reason, "Bad file format") {
 		writer := "redis"
 		if head.Valkey {
@@ -247,7 +247,7 @@ func (s *Server) refusal(head rdb.Aux) error {
 		return fmt.Errorf("%w: %s %s wrote it in format %d, which %s cannot read", keycopy.ErrNewer, writer, head.Server, head.Version, s.Engine)
 	}
 	if strings.Contains(reason, "Out Of Memory") {
-		return fmt.Errorf("%w: %s reported: %s", ErrNoRoom, s.Engine, reason)
+		return fmt.Errorf("%w: %s reported: %s", ErrNoSpace, s.Engine, reason)
 	}
 	if reason == "" {
 		return fmt.Errorf("%s exited while loading the files: %w", s.Engine, s.process.Err)
@@ -269,14 +269,14 @@ func refusalClass(reason string) error {
 // valkeyFormat is the first RDB version with the VALKEY magic.
 const valkeyFormat = 80
 
-func (s *Server) reason() string {
-	log, _ := os.ReadFile(filepath.Join(s.folder.Path, logName))
-	return reason(string(log))
+func (s *Server) failureReason() string {
+	log, _ := os.ReadFile(filepath.Join(s.dir.Path, logName))
+	return firstWarnings(string(log))
 }
 
-// reason returns a log's first non-routine warnings, without the engine's advice to truncate the
+// firstWarnings returns a log's first non-routine warnings, without the engine's advice to truncate the
 // file.
-func reason(log string) string {
+func firstWarnings(log string) string {
 	var said []string
 	for line := range strings.Lines(log) {
 		_, text, warning := strings.Cut(strings.TrimSpace(line), " # ")

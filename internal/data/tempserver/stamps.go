@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// stampMark begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
-const stampMark = "#TS:"
+// timestampPrefix begins the line that the engine writes before the first command of each second (aof-timestamp-enabled).
+const timestampPrefix = "#TS:"
 
 // cutAt returns the increment and byte offset of the first write at or after to. length is -1 if
 // there is none.
@@ -26,7 +26,7 @@ func (f Files) cutAt(to time.Time) (increment int, length int64, err error) {
 			head.Created.In(to.Location()).Format(time.DateTime+" MST"))
 	}
 	for i, path := range f.Increments {
-		err := reading(path, func(in io.Reader) (err error) {
+		err := withFile(path, func(in io.Reader) (err error) {
 			length, err = firstSince(in, to.Unix())
 			return err
 		})
@@ -43,12 +43,12 @@ var errUnstamped = errors.New("it has writes without timestamps, so it cannot be
 // firstSince returns the offset of the first write at or after second, or -1. For a transaction
 // that spans the boundary, it returns the start.
 func firstSince(in io.Reader, second int64) (int64, error) {
-	log := &commands{in: bufio.NewReaderSize(in, 1<<16)}
+	log := &commandReader{in: bufio.NewReaderSize(in, 1<<16)}
 	stamped, unstamped, transaction := false, false, int64(-1)
 	for {
 		at := log.at
 		word, err := log.next(io.Discard)
-		stamp, isStamp := strings.CutPrefix(word, stampMark)
+		stamp, isStamp := strings.CutPrefix(word, timestampPrefix)
 		when, _ := strconv.ParseInt(stamp, 10, 64)
 		switch {
 		case err != nil && !errors.Is(err, io.EOF):
@@ -73,15 +73,15 @@ func firstSince(in io.Reader, second int64) (int64, error) {
 	}
 }
 
-// commands reads an append-only file, and keeps no value in memory.
-type commands struct {
+// commandReader reads an append-only file, and keeps no value in memory.
+type commandReader struct {
 	in *bufio.Reader
 	at int64
 }
 
 // next copies a command to out and returns its upper-case name. A # line is returned and not
 // copied.
-func (c *commands) next(out io.Writer) (word string, err error) {
+func (c *commandReader) next(out io.Writer) (word string, err error) {
 	if _, err := c.in.Peek(1); err != nil {
 		return "", err
 	}
@@ -122,7 +122,7 @@ func (c *commands) next(out io.Writer) (word string, err error) {
 }
 
 // head returns the next line and its number, or -1 if its type is not kind.
-func (c *commands) head(kind byte) ([]byte, int64) {
+func (c *commandReader) head(kind byte) ([]byte, int64) {
 	line, err := c.in.ReadSlice('\n')
 	c.at += int64(len(line))
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 // its content. The modification times are kept, because they decide between a server's AOF and its RDB file.
 func (in *Input) unpack(ctx context.Context, path string) (unpacked string, err error) {
 	if in.unpacked == nil {
-		if in.unpacked, err = NewFolder(in.options.Temp); err != nil {
+		if in.unpacked, err = NewDir(in.options.Temp); err != nil {
 			return "", err
 		}
 	}
@@ -72,7 +72,7 @@ func (in *Input) openStream(ctx context.Context, path string) io.ReadCloser {
 		if path == Stdin {
 			into.CloseWithError(forward(in.options.Stdin))
 		} else {
-			into.CloseWithError(reading(path, forward))
+			into.CloseWithError(withFile(path, forward))
 		}
 	}()
 	return out
@@ -190,9 +190,9 @@ func (x extractor) writeFile(name string, content io.Reader, modified time.Time)
 		return err
 	}
 	for written := int64(0); err == nil; written += chunk {
-		if err = x.fits(chunk); errors.Is(err, ErrNoRoom) {
+		if err = x.fits(chunk); errors.Is(err, ErrNoSpace) {
 			err = fmt.Errorf("%w: the disk is nearly full after unpacking %s; set TMPDIR to a directory on a larger disk",
-				ErrNoRoom, mib(written))
+				ErrNoSpace, mib(written))
 		} else if err = cmp.Or(err, context.Cause(x.ctx)); err == nil {
 			_, err = io.CopyN(out, content, chunk)
 		}

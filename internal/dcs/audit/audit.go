@@ -16,17 +16,17 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// Kept is the number of entries retained under each of the log's two prefixes. They are separate so
+// MaxEntries is the number of entries retained under each of the log's two prefixes. They are separate so
 // that a flood of submitted entries cannot evict those that a coordinator witnessed.
-const Kept = 2000
+const MaxEntries = 2000
 
 const (
-	seenFolder = "seen/"
-	toldFolder = "told/"
+	witnessedPrefix = "seen/"
+	submittedPrefix = "told/"
 )
 
-// largest exceeds any valid entry's size, since lists are truncated.
-const largest = 8 << 10
+// maxEntrySize exceeds any valid entry's size, since lists are truncated.
+const maxEntrySize = 8 << 10
 
 // Log is the document of `redfleet audit -o json`.
 type Log struct {
@@ -42,7 +42,7 @@ func Tell(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit)
 // Witness logs a call that this coordinator served. It also submits the entry, in case its ACL
 // policy predates the log.
 func Witness(ctx context.Context, c *consul.Client, keys fleet.Keys, a fleet.Audit) error {
-	return errors.Join(write(ctx, c, keys.Audit()+seenFolder+a.ID, a), Tell(ctx, c, keys, a))
+	return errors.Join(write(ctx, c, keys.Audit()+witnessedPrefix+a.ID, a), Tell(ctx, c, keys, a))
 }
 
 func write(ctx context.Context, c *consul.Client, key string, record any) error {
@@ -64,7 +64,7 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	if err != nil {
 		return out, err
 	}
-	all := told(events)
+	all := submittedEntries(events)
 	for _, e := range slices.Backward(logged) { // witnessed entries win
 		if a, err := records.Decode[fleet.Audit](e.Key, e.Value); err == nil {
 			all[a.ID] = a
@@ -76,11 +76,11 @@ func Read(ctx context.Context, c *consul.Client, name string) (Log, error) {
 	return out, nil
 }
 
-// told extracts the entries from events, clearing any claimed witness.
-func told(events []consul.Entry) map[string]fleet.Audit {
+// submittedEntries extracts the entries from events, clearing any claimed witness.
+func submittedEntries(events []consul.Entry) map[string]fleet.Audit {
 	out := map[string]fleet.Audit{}
 	for _, entry := range events {
-		if len(entry.Value) > largest || !strings.Contains(string(entry.Value), `"audit"`) {
+		if len(entry.Value) > maxEntrySize || !strings.Contains(string(entry.Value), `"audit"`) {
 			continue
 		}
 		e, err := records.Decode[fleet.Event](entry.Key, entry.Value)

@@ -38,8 +38,8 @@ func TestKeep(t *testing.T) {
 	seen.Who = "somebody else"
 	must(Tell(ctx, c, keys, seen))
 	var fillers []consul.Op
-	for i := range Kept + 100 {
-		fillers = append(fillers, consul.Set(fmt.Sprintf("%s7%04d", keys.Audit()+toldFolder, i), fmt.Appendf(nil, `{"id": "7%04d"}`, i))) // far in the future
+	for i := range MaxEntries + 100 {
+		fillers = append(fillers, consul.Set(fmt.Sprintf("%s7%04d", keys.Audit()+submittedPrefix, i), fmt.Appendf(nil, `{"id": "7%04d"}`, i))) // far in the future
 	}
 	for some := range slices.Chunk(fillers, consul.MaxTxnOps) {
 		_, err := c.Txn(ctx, some...)
@@ -53,7 +53,7 @@ func TestKeep(t *testing.T) {
 	running.Go(func() { Keep(ctx, c, keys, log) })
 	waittest.NoError(t, waittest.Limit, func() error {
 		has, _ := c.Keys(ctx, keys.Audit())
-		if len(has) == Kept+1 {
+		if len(has) == MaxEntries+1 {
 			return nil
 		}
 		return fmt.Errorf("the log has %d entries", len(has))
@@ -62,8 +62,8 @@ func TestKeep(t *testing.T) {
 	must(err)
 	got, err := Read(ctx, c, "shop")
 	must(err)
-	if n := len(got.Entries); n != Kept+1 {
-		t.Fatalf("%d entries, want %d", n, Kept+1)
+	if n := len(got.Entries); n != MaxEntries+1 {
+		t.Fatalf("%d entries, want %d", n, MaxEntries+1)
 	}
 	if oldest, ann, bob := got.Entries[2], got.Entries[0], got.Entries[1]; oldest.ID != "70101" || ann.Who != "Ann" || ann.Witness != "c1" || bob.Who != "Bob" || bob.Witness != "" {
 		t.Errorf("the log begins with %+v, %+v and %+v", ann, bob, oldest)

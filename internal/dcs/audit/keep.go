@@ -17,24 +17,24 @@ import (
 	"github.com/redfleet/redfleet/internal/sys/ctxtime"
 )
 
-// rest is the pause after each pass, which batches bursts. Events are retained much longer.
-const rest = time.Second
+// batchDelay is the pause after each pass, which batches bursts. Events are retained much longer.
+const batchDelay = time.Second
 
 // Keep copies submitted entries to the log and trims it until ctx is done. Every coordinator can
 // run it, since writes are create-only.
 func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.FieldLogger) {
 	copied, warned := map[string]fleet.Audit{}, false
 	_ = c.WatchPrefix(ctx, keys.Events(), func(events []consul.Entry) { // fails only when ctx is done
-		now := told(events)
+		now := submittedEntries(events)
 		fresh := maps.Clone(now)
 		maps.DeleteFunc(fresh, func(id string, _ fleet.Audit) bool { return copied[id].ID != "" })
-		for err := add(ctx, c, keys, fresh); ctx.Err() == nil; err = add(ctx, c, keys, fresh) {
+		for err := addMissing(ctx, c, keys, fresh); ctx.Err() == nil; err = addMissing(ctx, c, keys, fresh) {
 			if errors.Is(err, consul.ErrDenied) && !warned {
 				warned = true
 				log.WithError(err).Warn("cannot write the audit log, so it only covers recent events; `redfleet init --consul ADDRESS` " +
 					"prints how to update the policies")
 			}
-			_ = ctxtime.Sleep(ctx, rest) // the loop ends with the context
+			_ = ctxtime.Sleep(ctx, batchDelay) // the loop ends with the context
 			if !errors.Is(err, consul.ErrOut) && !errors.Is(err, consul.ErrConflict) {
 				break
 			}
@@ -43,8 +43,8 @@ func Keep(ctx context.Context, c *consul.Client, keys fleet.Keys, log logrus.Fie
 	})
 }
 
-// add writes the missing entries. ErrConflict means a race with another coordinator.
-func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[string]fleet.Audit) error {
+// addMissing writes the missing entries. ErrConflict means a race with another coordinator.
+func addMissing(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[string]fleet.Audit) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -54,7 +54,7 @@ func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[str
 	}
 	var ops []consul.Op
 	for _, id := range slices.Sorted(maps.Keys(entries)) {
-		if key := keys.Audit() + toldFolder + id; !slices.Contains(has, key) && !slices.Contains(has, keys.Audit()+seenFolder+id) {
+		if key := keys.Audit() + submittedPrefix + id; !slices.Contains(has, key) && !slices.Contains(has, keys.Audit()+witnessedPrefix+id) {
 			value, err := records.Encode(entries[id])
 			if err != nil {
 				return err
@@ -62,13 +62,13 @@ func add(ctx context.Context, c *consul.Client, keys fleet.Keys, entries map[str
 			ops, has = append(ops, consul.Create(key, value)), append(has, key)
 		}
 	}
-	return errors.Join(do(ctx, c, ops), trim(ctx, c, keys.Audit()+seenFolder, has), trim(ctx, c, keys.Audit()+toldFolder, has))
+	return errors.Join(commitAll(ctx, c, ops), trim(ctx, c, keys.Audit()+witnessedPrefix, has), trim(ctx, c, keys.Audit()+submittedPrefix, has))
 }
 
 // trim deletes the oldest entries by arrival, not by their claimed time. It lists a prefix only
 // once per 100 entries.
 func trim(ctx context.Context, c *consul.Client, folder string, has []string) error {
-	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, folder) })) <= Kept+100 {
+	if len(slices.DeleteFunc(slices.Clone(has), func(key string) bool { return !strings.HasPrefix(key, folder) })) <= MaxEntries+100 {
 		return nil
 	}
 	entries, err := c.List(ctx, folder)
@@ -77,14 +77,14 @@ func trim(ctx context.Context, c *consul.Client, folder string, has []string) er
 	}
 	slices.SortStableFunc(entries, func(a, b consul.Entry) int { return cmp.Compare(a.Index, b.Index) })
 	var ops []consul.Op
-	for _, e := range entries[:max(0, len(entries)-Kept)] {
+	for _, e := range entries[:max(0, len(entries)-MaxEntries)] {
 		ops = append(ops, consul.Delete(e.Key))
 	}
-	return do(ctx, c, ops)
+	return commitAll(ctx, c, ops)
 }
 
-func do(ctx context.Context, c *consul.Client, ops []consul.Op) error {
-	for some := range slices.Chunk(ops, consul.MaxTxnBytes/(2*largest)) {
+func commitAll(ctx context.Context, c *consul.Client, ops []consul.Op) error {
+	for some := range slices.Chunk(ops, consul.MaxTxnBytes/(2*maxEntrySize)) {
 		if _, err := c.Txn(ctx, some...); err != nil {
 			return err
 		}

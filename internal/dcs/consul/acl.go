@@ -27,7 +27,7 @@ type Token struct {
 // disabled.
 func (c *Client) ReadPolicy(ctx context.Context, name string) (p Policy, found bool, err error) {
 	err = c.call(ctx, "reading the ACL policy "+name, func(ctx context.Context) error {
-		got, _, err := c.api.ACL().PolicyReadByName(name, query(ctx))
+		got, _, err := c.api.ACL().PolicyReadByName(name, queryOptions(ctx))
 		if got != nil {
 			p, found = Policy{Name: got.Name, Description: got.Description, Rules: got.Rules}, true
 		}
@@ -39,7 +39,7 @@ func (c *Client) ReadPolicy(ctx context.Context, name string) (p Policy, found b
 // CreatePolicy creates a policy, or fails if the name exists. It needs `acl write`.
 func (c *Client) CreatePolicy(ctx context.Context, p Policy) error {
 	return c.call(ctx, "creating the ACL policy "+p.Name, func(ctx context.Context) error {
-		_, _, err := c.api.ACL().PolicyCreate(&api.ACLPolicy{Name: p.Name, Description: p.Description, Rules: p.Rules}, write(ctx))
+		_, _, err := c.api.ACL().PolicyCreate(&api.ACLPolicy{Name: p.Name, Description: p.Description, Rules: p.Rules}, writeOptions(ctx))
 		return err
 	})
 }
@@ -48,7 +48,7 @@ func (c *Client) CreatePolicy(ctx context.Context, p Policy) error {
 // `acl read`, Consul hides the secret.
 func (c *Client) FindToken(ctx context.Context, description string) (t Token, found bool, err error) {
 	err = c.call(ctx, "looking up the ACL token "+description, func(ctx context.Context) error {
-		list, _, err := c.api.ACL().TokenList(query(ctx))
+		list, _, err := c.api.ACL().TokenList(queryOptions(ctx))
 		if err != nil {
 			return err
 		}
@@ -56,7 +56,7 @@ func (c *Client) FindToken(ctx context.Context, description string) (t Token, fo
 			if entry.Description != description {
 				continue
 			}
-			full, _, err := c.api.ACL().TokenRead(entry.AccessorID, query(ctx))
+			full, _, err := c.api.ACL().TokenRead(entry.AccessorID, queryOptions(ctx))
 			if err != nil {
 				return err
 			}
@@ -74,7 +74,7 @@ func (c *Client) CreateToken(ctx context.Context, description, policy string) (t
 	err = c.call(ctx, "creating the ACL token "+description, func(ctx context.Context) error {
 		made, _, err := c.api.ACL().TokenCreate(&api.ACLToken{
 			Description: description, Policies: []*api.ACLTokenPolicyLink{{Name: policy}},
-		}, write(ctx))
+		}, writeOptions(ctx))
 		if err == nil {
 			t = tokenOf(made)
 		}
@@ -87,7 +87,7 @@ func (c *Client) CreateToken(ctx context.Context, description, policy string) (t
 // expired token, and ErrNoACL if ACLs are disabled.
 func (c *Client) OwnToken(ctx context.Context) (t Token, err error) {
 	err = c.call(ctx, "looking up the token in Consul", func(ctx context.Context) error {
-		own, _, err := c.api.ACL().TokenReadSelf(query(ctx))
+		own, _, err := c.api.ACL().TokenReadSelf(queryOptions(ctx))
 		if err == nil {
 			t = tokenOf(own)
 			t.Secret = ""

@@ -54,12 +54,12 @@ func Address(text string) (string, error) {
 	}
 	path := strings.TrimRight(u.EscapedPath(), "/")
 	if first, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/"); first == "ui" || first == "v1" {
-		return "", fmt.Errorf("%q includes a Consul UI or API path; use %q", text, schemed(scheme, hostPort(u)))
+		return "", fmt.Errorf("%q includes a Consul UI or API path; use %q", text, withScheme(scheme, hostPort(u)))
 	}
 	if path != "" && scheme == "" {
 		scheme = "http" // or the path would be parsed as part of the port
 	}
-	return schemed(scheme, hostPort(u)) + path, nil
+	return withScheme(scheme, hostPort(u)) + path, nil
 }
 
 // withSlashes corrects typos such as http:/127.0.0.1:8500 or unix:/run/consul.sock. It returns ""
@@ -89,7 +89,7 @@ func isPort(text string) bool {
 	return text == "" || err == nil && n >= 1 && n <= 65535
 }
 
-func schemed(scheme, rest string) string {
+func withScheme(scheme, rest string) string {
 	if scheme == "" {
 		return rest
 	}

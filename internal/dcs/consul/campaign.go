@@ -30,7 +30,7 @@ func (l *Lease) campaign(ctx context.Context) (*Held, error) {
 		if err == nil {
 			return held, nil
 		}
-		l.giveUp(ctx, session, false)
+		l.release(ctx, session, false)
 		if !errors.Is(err, errHeld) {
 			return nil, err
 		}

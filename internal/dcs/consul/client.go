@@ -91,7 +91,7 @@ func New(o Options) (*Client, error) {
 	transport := newTransport()
 	cfg := api.DefaultConfig()
 	cfg.Transport = transport
-	err := o.settle(cfg)
+	err := o.applyTo(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +100,8 @@ func New(o Options) (*Client, error) {
 	} else if cfg.HttpClient, err = httpClient(transport, cfg.TLSConfig); err != nil {
 		return nil, err
 	}
-	cfg.HttpClient.CheckRedirect = redirected
-	cfg.HttpClient.Transport = shortErrors{currentReads{cfg.HttpClient.Transport}}
+	cfg.HttpClient.CheckRedirect = checkRedirect
+	cfg.HttpClient.Transport = shortErrors{consistentReads{cfg.HttpClient.Transport}}
 	client, err := api.NewClient(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("setting up the Consul client for %s: %w", cfg.Address, err)
@@ -122,15 +122,15 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
-// settle overrides the environment's values in cfg with the options, and normalizes them.
-func (o Options) settle(cfg *api.Config) (err error) {
+// applyTo overrides the environment's values in cfg with the options, and normalizes them.
+func (o Options) applyTo(cfg *api.Config) (err error) {
 	if o.Address != "" {
 		cfg.Address = o.Address
 	}
 	if cfg.Address, err = Address(cfg.Address); err != nil {
 		return err
 	}
-	o.TLS.settle(&cfg.TLSConfig)
+	o.TLS.applyTo(&cfg.TLSConfig)
 	if err := o.basicAuth(cfg); err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (c *Client) Leader(ctx context.Context) (string, error) {
 	const what = "looking up the Consul leader"
 	var leader string
 	err := c.call(ctx, what, func(ctx context.Context) error {
-		_, err := c.api.Raw().Query("/v1/status/leader", &leader, query(ctx))
+		_, err := c.api.Raw().Query("/v1/status/leader", &leader, queryOptions(ctx))
 		return err
 	})
 	if err == nil && leader == "" {
@@ -221,16 +221,16 @@ func (c *Client) call(ctx context.Context, what string, do func(context.Context)
 	return classify(ctx, what, do(limited))
 }
 
-func query(ctx context.Context) *api.QueryOptions {
+func queryOptions(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{}).WithContext(ctx)
 }
 
-// current returns the options for a consistent read. Without them, a server that is replaying its
+// consistentOptions returns the options for a consistent read. Without them, a server that is replaying its
 // log after a restart returns old or missing keys (hazard K5).
-func current(ctx context.Context) *api.QueryOptions {
+func consistentOptions(ctx context.Context) *api.QueryOptions {
 	return (&api.QueryOptions{RequireConsistent: true}).WithContext(ctx)
 }
 
-func write(ctx context.Context) *api.WriteOptions {
+func writeOptions(ctx context.Context) *api.WriteOptions {
 	return (&api.WriteOptions{}).WithContext(ctx)
 }

@@ -30,7 +30,7 @@ var (
 	// ErrTooLarge means that a request exceeds Consul's limits (hazard K3).
 	ErrTooLarge = errors.New("too large for Consul")
 
-	errStranger = errors.New("the server at this address is not Consul, or the path is wrong; check the address, and omit /ui and anything after it")
+	errNotConsul = errors.New("the server at this address is not Consul, or the path is wrong; check the address, and omit /ui and anything after it")
 )
 
 // classify maps an api error to the classes above, prefixed with what. ctx is the caller's, without
@@ -42,28 +42,28 @@ func classify(ctx context.Context, what string, err error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("%s: %w", what, ctx.Err())
 	}
-	if errors.Is(err, ErrDenied) || errors.Is(err, errStranger) { // already classified
+	if errors.Is(err, ErrDenied) || errors.Is(err, errNotConsul) { // already classified
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	var status api.StatusError
 	if errors.As(err, &status) {
 		return fmt.Errorf("%s: %w", what, statusError(status))
 	}
-	if advice := unfit(err); advice != "" {
-		return fmt.Errorf("%s: %w: %w; %s", what, errUnfit, err, advice)
+	if advice := misconfigurationAdvice(err); advice != "" {
+		return fmt.Errorf("%s: %w: %w; %s", what, errMisconfigured, err, advice)
 	}
 	// No valid response: refused, reset, timed out or garbled.
 	return fmt.Errorf("%s: %w: %w%s", what, ErrOut, err, portHint(err))
 }
 
 func statusError(s api.StatusError) error {
-	body := brief(s.Body)
+	body := shortenBody(s.Body)
 	switch {
 	case s.Code == http.StatusUnauthorized && strings.Contains(body, "ACL support disabled"):
 		return ErrNoACL
 	case s.Code == http.StatusUnauthorized && !strings.Contains(body, "ACL"):
 		return fmt.Errorf("%w: a reverse proxy requires a user and password; set auth_file under [consul] in the daemon settings, or "+
-			"CONSUL_HTTP_AUTH for a command", errUnfit)
+			"CONSUL_HTTP_AUTH for a command", errMisconfigured)
 	case s.Code == http.StatusForbidden || s.Code == http.StatusUnauthorized:
 		return deniedError(body)
 	case s.Code == http.StatusRequestEntityTooLarge:
@@ -83,20 +83,20 @@ func statusError(s api.StatusError) error {
 	}
 }
 
-// brief returns the truncated first line of an error body. A reverse proxy may send a whole page.
-func brief(body string) string {
+// shortenBody returns the truncated first line of an error body. A reverse proxy may send a whole page.
+func shortenBody(body string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(body), "\n")
 	switch {
 	case strings.HasPrefix(line, "<"):
 		return "a web page that is not from Consul"
-	case len(line) > longestAnswer:
-		return strings.ToValidUTF8(line[:longestAnswer], "") + "…"
+	case len(line) > maxErrorBody:
+		return strings.ToValidUTF8(line[:maxErrorBody], "") + "…"
 	}
 	return strings.TrimSpace(line)
 }
 
-// longestAnswer exceeds Consul's own error messages.
-const longestAnswer = 1000
+// maxErrorBody exceeds Consul's own error messages.
+const maxErrorBody = 1000
 
 // shortErrors limits error bodies, which the api package would read in full.
 type shortErrors struct{ next http.RoundTripper }

@@ -39,12 +39,12 @@ func entryOf(p *api.KVPair) Entry {
 // Get reads one key; found is false when there is none.
 func (c *Client) Get(ctx context.Context, key string) (e Entry, found bool, err error) {
 	err = c.call(ctx, "reading "+key, func(ctx context.Context) error {
-		pair, meta, err := c.api.KV().Get(key, current(ctx))
+		pair, meta, err := c.api.KV().Get(key, consistentOptions(ctx))
 		if pair != nil {
 			e, found = entryOf(pair), true
 			return err
 		}
-		return cmp.Or(err, ofConsul(meta))
+		return cmp.Or(err, requireIndex(meta))
 	})
 	return e, found, err
 }
@@ -57,15 +57,15 @@ func (c *Client) Get(ctx context.Context, key string) (e Entry, found bool, err 
 func (c *Client) List(ctx context.Context, prefix string, need ...string) ([]Entry, error) {
 	var out []Entry
 	err := c.call(ctx, "listing "+prefix, func(ctx context.Context) error {
-		pairs, meta, err := c.api.KV().List(prefix, current(ctx))
+		pairs, meta, err := c.api.KV().List(prefix, consistentOptions(ctx))
 		if err != nil {
 			return err
 		}
-		if err := ofConsul(meta); err != nil {
+		if err := requireIndex(meta); err != nil {
 			return err
 		}
 		out = entriesOf(pairs)
-		return c.unfiltered(ctx, prefix, need, len(out), meta)
+		return c.checkUnfiltered(ctx, prefix, need, len(out), meta)
 	})
 	if err != nil {
 		return nil, err
@@ -78,15 +78,15 @@ func (c *Client) List(ctx context.Context, prefix string, need ...string) ([]Ent
 func (c *Client) Keys(ctx context.Context, prefix string) ([]string, error) {
 	var out []string
 	err := c.call(ctx, "listing the keys under "+prefix, func(ctx context.Context) error {
-		keys, meta, err := c.api.KV().Keys(prefix, "", current(ctx))
+		keys, meta, err := c.api.KV().Keys(prefix, "", consistentOptions(ctx))
 		if err != nil {
 			return err
 		}
-		if err := ofConsul(meta); err != nil {
+		if err := requireIndex(meta); err != nil {
 			return err
 		}
 		out = keys
-		return c.unfiltered(ctx, prefix, nil, len(out), meta)
+		return c.checkUnfiltered(ctx, prefix, nil, len(out), meta)
 	})
 	if err != nil {
 		return nil, err
@@ -97,17 +97,17 @@ func (c *Client) Keys(ctx context.Context, prefix string) ([]string, error) {
 // OpenKeys is Keys without those that are hidden from the token.
 func (c *Client) OpenKeys(ctx context.Context, prefix string) (keys []string, err error) {
 	err = c.call(ctx, "listing the keys under "+prefix, func(ctx context.Context) (err error) {
-		keys, _, err = c.api.KV().Keys(prefix, "", current(ctx))
+		keys, _, err = c.api.KV().Keys(prefix, "", consistentOptions(ctx))
 		return err
 	})
 	return keys, err
 }
 
-// ofConsul rejects a response without an index, which Consul always sends. Another server's "not
+// requireIndex rejects a response without an index, which Consul always sends. Another server's "not
 // found" would make a fleet look empty.
-func ofConsul(meta *api.QueryMeta) error {
+func requireIndex(meta *api.QueryMeta) error {
 	if meta != nil && meta.LastIndex == 0 {
-		return errStranger
+		return errNotConsul
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (c *Client) Acquire(ctx context.Context, key string, val []byte, session st
 	var got bool
 	err := c.call(ctx, "acquiring "+key, func(ctx context.Context) error {
 		var err error
-		got, _, err = c.api.KV().Acquire(&api.KVPair{Key: key, Value: val, Session: session}, write(ctx))
+		got, _, err = c.api.KV().Acquire(&api.KVPair{Key: key, Value: val, Session: session}, writeOptions(ctx))
 		return err
 	})
 	return got && err == nil, err
@@ -131,7 +131,7 @@ func (c *Client) Release(ctx context.Context, key string, val []byte, session st
 	var done bool
 	err := c.call(ctx, "releasing "+key, func(ctx context.Context) error {
 		var err error
-		done, _, err = c.api.KV().Release(&api.KVPair{Key: key, Value: val, Session: session}, write(ctx))
+		done, _, err = c.api.KV().Release(&api.KVPair{Key: key, Value: val, Session: session}, writeOptions(ctx))
 		return err
 	})
 	return done && err == nil, err
@@ -145,10 +145,10 @@ func entriesOf(pairs api.KVPairs) []Entry {
 	return out
 }
 
-// unfiltered returns an error if ACLs filtered a listing. Consul does not flag that for requests
+// checkUnfiltered returns an error if ACLs filtered a listing. Consul does not flag that for requests
 // without a token, so under a deny policy an empty result is checked with a direct read, which
 // fails explicitly. The keys in need are checked the same way.
-func (c *Client) unfiltered(ctx context.Context, prefix string, need []string, found int, meta *api.QueryMeta) error {
+func (c *Client) checkUnfiltered(ctx context.Context, prefix string, need []string, found int, meta *api.QueryMeta) error {
 	switch {
 	case !meta.ResultsFilteredByACLs && (found > 0 || meta.DefaultACLPolicy != "deny"):
 		return nil
@@ -158,7 +158,7 @@ func (c *Client) unfiltered(ctx context.Context, prefix string, need []string, f
 		need = []string{prefix}
 	}
 	for _, key := range need {
-		if _, _, err := c.api.KV().Get(key, query(ctx)); err != nil {
+		if _, _, err := c.api.KV().Get(key, queryOptions(ctx)); err != nil {
 			return err
 		}
 	}

@@ -78,15 +78,15 @@ func (l *Lease) Run(ctx context.Context, f func(ctx context.Context, held *Held)
 	}
 }
 
-// errLate means that the local deadline passed.
-var errLate = fmt.Errorf("%w: it could not be renewed in time", ErrLeaseLost)
+// errDeadlinePassed means that the local deadline passed.
+var errDeadlinePassed = fmt.Errorf("%w: it could not be renewed in time", ErrLeaseLost)
 
 // hold runs f while the lease is renewed and watched. The error is ErrLeaseLost
 // when the lease was lost first, else f's.
 func (l *Lease) hold(ctx context.Context, held *Held, f func(context.Context, *Held) error) error {
 	heldCtx, lose := context.WithCancelCause(ctx)
 	fence := time.AfterFunc(time.Until(held.Deadline()), func() {
-		lose(errLate)
+		lose(errDeadlinePassed)
 	})
 	defer fence.Stop()
 	ended := make(chan struct{}, 2)
@@ -106,10 +106,10 @@ func (l *Lease) hold(ctx context.Context, held *Held, f func(context.Context, *H
 	<-ended
 	<-ended
 	if errors.Is(lost, ErrLeaseLost) {
-		l.giveUp(ctx, held.session, false)
+		l.release(ctx, held.session, false)
 		return lost
 	}
-	l.giveUp(ctx, held.session, true)
+	l.release(ctx, held.session, true)
 	return err
 }
 
@@ -145,7 +145,7 @@ func (l *Lease) keepRenewed(ctx context.Context, held *Held, fence *time.Timer) 
 		case ctx.Err() != nil:
 			return nil
 		case time.Until(held.Deadline()) <= 0: // fence is firing too
-			return errLate
+			return errDeadlinePassed
 		default:
 			failing = true
 			l.onError("renewing the lease "+l.key, err)
@@ -172,9 +172,9 @@ func (l *Lease) watchHolder(ctx context.Context, held *Held) error {
 	return context.Cause(ctx)
 }
 
-// giveUp destroys the session, even if ctx is done. Releasing first avoids the lock-delay, which
+// release destroys the session, even if ctx is done. Releasing first avoids the lock-delay, which
 // must stay after a loss because a write may be in flight.
-func (l *Lease) giveUp(ctx context.Context, session string, release bool) {
+func (l *Lease) release(ctx context.Context, session string, release bool) {
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(2*time.Second, l.ttl/3))
 	defer cancel()
 	if release {

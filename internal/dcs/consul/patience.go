@@ -23,7 +23,7 @@ func Patiently(ctx context.Context, tell func(error), read func(context.Context)
 	wait := newBackoff(250*time.Millisecond, 2*time.Second, RandomJitter, "asking again")
 	for {
 		err := read(ctx)
-		if !errors.Is(err, ErrOut) || errors.Is(err, errUnfit) || nobodyListens(err) || ctx.Err() != nil {
+		if !errors.Is(err, ErrOut) || errors.Is(err, errMisconfigured) || isNoListener(err) || ctx.Err() != nil {
 			return err
 		}
 		if tell != nil {
@@ -37,8 +37,8 @@ func Patiently(ctx context.Context, tell func(error), read func(context.Context)
 	}
 }
 
-// nobodyListens reports a refused connection, missing socket or DNS error.
-func nobodyListens(err error) bool {
+// isNoListener reports a refused connection, missing socket or DNS error.
+func isNoListener(err error) bool {
 	var name *net.DNSError
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) || errors.As(err, &name)
 }

@@ -19,7 +19,7 @@ func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op)
 	for _, folder := range folders {
 		ops = append(ops, Op{api.KVTxnOp{Verb: api.KVGetTree, Key: folder}})
 	}
-	results, err := c.txn(context.WithValue(ctx, wantsCurrent{}, true), ops)
+	results, err := c.txn(context.WithValue(ctx, wantsConsistent{}, true), ops)
 	if err != nil {
 		return nil, err
 	}
@@ -32,14 +32,14 @@ func (c *Client) Read(ctx context.Context, keys, folders []string, checks ...Op)
 	return out, nil
 }
 
-// wantsCurrent marks a read-only transaction that currentReads makes consistent. The api package
+// wantsConsistent marks a read-only transaction that consistentReads makes consistent. The api package
 // has no consistent call that also exposes the HTTP status.
-type wantsCurrent struct{}
+type wantsConsistent struct{}
 
-type currentReads struct{ next http.RoundTripper }
+type consistentReads struct{ next http.RoundTripper }
 
-func (t currentReads) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Context().Value(wantsCurrent{}) != nil {
+func (t consistentReads) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Context().Value(wantsConsistent{}) != nil {
 		req = req.Clone(req.Context())
 		q := req.URL.Query()
 		q.Set("consistent", "")
@@ -57,7 +57,7 @@ func (c *Client) WatchIndex(ctx context.Context, prefix string, fn func(index ui
 		if err != nil {
 			return nil, meta, err
 		}
-		return []Entry{{Key: prefix, Index: meta.LastIndex}}, meta, c.unfiltered(q.Context(), prefix, nil, len(keys), meta)
+		return []Entry{{Key: prefix, Index: meta.LastIndex}}, meta, c.checkUnfiltered(q.Context(), prefix, nil, len(keys), meta)
 	}, func(entries []Entry) { fn(entries[0].Index) })
 }
 

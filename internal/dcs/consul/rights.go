@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// question is an item for /v1/internal/acl/authorize.
-type question struct {
+// authorizeItem is an item for /v1/internal/acl/authorize.
+type authorizeItem struct {
 	Resource, Segment, Access string
 	Allow                     bool `json:",omitempty"`
 }
@@ -28,9 +28,9 @@ const MaxRights = 64
 //
 // It uses /v1/internal/acl/authorize, as Consul's UI does.
 func (c *Client) Missing(ctx context.Context, rights []Right) ([]Right, error) {
-	var ask, answers []question
+	var ask, answers []authorizeItem
 	for _, r := range rights {
-		ask = append(ask, question{Resource: r.Resource, Segment: r.Name, Access: r.Access})
+		ask = append(ask, authorizeItem{Resource: r.Resource, Segment: r.Name, Access: r.Access})
 	}
 	err := c.call(ctx, "checking the token's permissions in Consul", func(ctx context.Context) error {
 		return c.post(ctx, "/v1/internal/acl/authorize", ask, &answers)

@@ -13,8 +13,8 @@ type rounds struct {
 	end     context.CancelFunc
 }
 
-// now returns a context that the next LookAgain cancels.
-func (r *rounds) now() context.Context {
+// context returns a context that the next LookAgain cancels.
+func (r *rounds) context() context.Context {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.current == nil {
@@ -36,7 +36,7 @@ func (c *Client) LookAgain() {
 
 // inRound returns the context for one watch request, and its round.
 func (c *Client) inRound(ctx context.Context) (request, round context.Context, done func()) {
-	round = c.rounds.now()
+	round = c.rounds.context()
 	request, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(round, cancel)
 	return request, round, func() { stop(); cancel() }

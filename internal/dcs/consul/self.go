@@ -24,7 +24,7 @@ func (c *Client) Self(ctx context.Context) (Self, error) {
 		Member struct{ Addr string }
 	}
 	err := c.call(ctx, what, func(ctx context.Context) error {
-		_, err := c.api.Raw().Query("/v1/agent/self", &answer, query(ctx))
+		_, err := c.api.Raw().Query("/v1/agent/self", &answer, queryOptions(ctx))
 		return err
 	})
 	if err != nil {
@@ -41,7 +41,7 @@ func (c *Client) Self(ctx context.Context) (Self, error) {
 func (c *Client) Nodes(ctx context.Context) (map[netip.Addr]string, error) {
 	out := map[netip.Addr]string{}
 	err := c.call(ctx, "listing Consul's nodes", func(ctx context.Context) error {
-		nodes, _, err := c.api.Catalog().Nodes(query(ctx))
+		nodes, _, err := c.api.Catalog().Nodes(queryOptions(ctx))
 		for _, n := range nodes {
 			if addr, err := netip.ParseAddr(n.Address); err == nil {
 				out[addr] = n.Node

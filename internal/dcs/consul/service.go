@@ -80,7 +80,7 @@ func (c *Client) Register(ctx context.Context, s Service) error {
 // Deregister removes a service from the local Consul agent, if present.
 func (c *Client) Deregister(ctx context.Context, id string) error {
 	return c.call(ctx, "deregistering the service "+id, func(ctx context.Context) error {
-		return ignoreNotFound(c.api.Agent().ServiceDeregisterOpts(id, query(ctx)))
+		return ignoreNotFound(c.api.Agent().ServiceDeregisterOpts(id, queryOptions(ctx)))
 	})
 }
 
@@ -88,7 +88,7 @@ func (c *Client) Deregister(ctx context.Context, id string) error {
 func (c *Client) AgentServices(ctx context.Context) (map[string]Service, error) {
 	var out map[string]Service
 	err := c.call(ctx, "listing the local Consul agent's services", func(ctx context.Context) error {
-		services, err := c.api.Agent().ServicesWithFilterOpts("", query(ctx))
+		services, err := c.api.Agent().ServicesWithFilterOpts("", queryOptions(ctx))
 		if err != nil {
 			return err
 		}
@@ -109,7 +109,7 @@ func (c *Client) AgentServices(ctx context.Context) (map[string]Service, error) 
 func (c *Client) Services(ctx context.Context, name string) ([]fleet.ServiceEntry, error) {
 	var out []fleet.ServiceEntry
 	err := c.call(ctx, "reading the health of the service "+name, func(ctx context.Context) error {
-		entries, meta, err := c.api.Health().Service(name, "", false, query(ctx))
+		entries, meta, err := c.api.Health().Service(name, "", false, queryOptions(ctx))
 		if err != nil {
 			return err
 		}

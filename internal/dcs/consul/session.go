@@ -27,7 +27,7 @@ func (c *Client) CreateSession(ctx context.Context, name string, ttl, lockDelay 
 	// api.Session.CreateNoChecks omits a lock-delay of 0, which then defaults to 15 s.
 	var created struct{ ID string }
 	err := c.call(ctx, "creating the session "+name, func(ctx context.Context) error {
-		_, err := c.api.Raw().Write("/v1/session/create", body, &created, write(ctx))
+		_, err := c.api.Raw().Write("/v1/session/create", body, &created, writeOptions(ctx))
 		return err
 	})
 	if err == nil && created.ID == "" {
@@ -43,7 +43,7 @@ func (c *Client) RenewSession(ctx context.Context, id string) error {
 	err := c.call(ctx, what, func(ctx context.Context) error {
 		var entries []*api.SessionEntry
 		// Unlike api.Session.Renew, the raw call exposes the HTTP status.
-		_, err := c.api.Raw().Write("/v1/session/renew/"+id, nil, &entries, write(ctx))
+		_, err := c.api.Raw().Write("/v1/session/renew/"+id, nil, &entries, writeOptions(ctx))
 		var status api.StatusError
 		if errors.As(err, &status) && status.Code == http.StatusNotFound {
 			gone = true
@@ -61,7 +61,7 @@ func (c *Client) RenewSession(ctx context.Context, id string) error {
 // DestroySession destroys the session, if it exists.
 func (c *Client) DestroySession(ctx context.Context, id string) error {
 	return c.call(ctx, "destroying the session "+id, func(ctx context.Context) error {
-		_, err := c.api.Session().Destroy(id, write(ctx))
+		_, err := c.api.Session().Destroy(id, writeOptions(ctx))
 		return err
 	})
 }
@@ -79,7 +79,7 @@ type Session struct {
 // ReadSession looks a session up; found is false when it has ended.
 func (c *Client) ReadSession(ctx context.Context, id string) (s Session, found bool, err error) {
 	err = c.call(ctx, "reading the session "+id, func(ctx context.Context) error {
-		entry, _, err := c.api.Session().Info(id, query(ctx))
+		entry, _, err := c.api.Session().Info(id, queryOptions(ctx))
 		if err != nil || entry == nil {
 			return err
 		}

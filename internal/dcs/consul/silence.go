@@ -14,9 +14,9 @@ import (
 // serfHealth is Consul's node liveness check.
 const serfHealth = "serfHealth"
 
-// answered prefixes the output of an HTTP check that got any response. The output is empty before
+// httpCheckPrefix prefixes the output of an HTTP check that got any response. The output is empty before
 // the first run.
-const answered = "HTTP "
+const httpCheckPrefix = "HTTP "
 
 // silenceOf returns why a service entry is unresponsive, or nil if it responds or is not yet
 // checked, as after a Consul agent starts.
@@ -37,7 +37,7 @@ func whySilent(c *api.HealthCheck) string {
 		return ""
 	case c.CheckID == serfHealth:
 		return "is unreachable from Consul"
-	case c.ServiceID != "" && c.Output != "" && !strings.HasPrefix(c.Output, answered):
+	case c.ServiceID != "" && c.Output != "" && !strings.HasPrefix(c.Output, httpCheckPrefix):
 		return "is not responding to Consul's check"
 	}
 	return ""
@@ -53,7 +53,7 @@ func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[strin
 	prefix := name + "-"
 	return c.watch(ctx, WatchingSilent, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 		if q.WaitIndex == 0 {
-			if err := c.mayHear(q.Context(), prefix); err != nil {
+			if err := c.checkCanReadServices(q.Context(), prefix); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -61,7 +61,7 @@ func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[strin
 		if err != nil {
 			return nil, meta, err
 		}
-		entries, err := c.silent(q.Context(), prefix, critical)
+		entries, err := c.silentServices(q.Context(), prefix, critical)
 		return entries, meta, err
 	}, func(entries []Entry) {
 		out := map[string]fleet.Silence{}
@@ -75,7 +75,7 @@ func (c *Client) WatchSilent(ctx context.Context, name string, fn func(map[strin
 // WatchingSilent identifies WatchSilent to Options.OnError.
 const WatchingSilent = "watching Consul's checks"
 
-func (c *Client) mayHear(ctx context.Context, services string) error {
+func (c *Client) checkCanReadServices(ctx context.Context, services string) error {
 	missing, err := c.Missing(ctx, []Right{
 		{Resource: "service", Prefix: true, Name: services, Access: "read"}, {Resource: "node", Prefix: true, Access: "read"},
 	})
@@ -85,9 +85,9 @@ func (c *Client) mayHear(ctx context.Context, services string) error {
 	return err
 }
 
-// silent returns the unresponsive instances under prefix, sorted by ID, as entries that a watch can
+// silentServices returns the unresponsive instances under prefix, sorted by ID, as entries that a watch can
 // compare.
-func (c *Client) silent(ctx context.Context, prefix string, critical api.HealthChecks) ([]Entry, error) {
+func (c *Client) silentServices(ctx context.Context, prefix string, critical api.HealthChecks) ([]Entry, error) {
 	found := map[string]Entry{}
 	note := func(id string, lost *api.HealthCheck) {
 		if strings.HasPrefix(id, prefix) && found[id].Index <= lost.ModifyIndex {
@@ -125,7 +125,7 @@ func (c *Client) servicesOn(ctx context.Context, nodes map[string]*api.HealthChe
 		names = append(names, fmt.Sprintf("Node == %q", name))
 	}
 	slices.Sort(names)
-	q := query(ctx)
+	q := queryOptions(ctx)
 	q.Filter = "ServiceID != \"\" and (" + strings.Join(names, " or ") + ")"
 	checks, _, err := c.api.Health().State(api.HealthAny, q)
 	for _, check := range checks {

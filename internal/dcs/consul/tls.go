@@ -22,8 +22,8 @@ type TLS struct {
 	ServerName string `json:"server_name,omitempty"`
 }
 
-// settle overrides c with the non-empty fields.
-func (t TLS) settle(c *api.TLSConfig) {
+// applyTo overrides c with the non-empty fields.
+func (t TLS) applyTo(c *api.TLSConfig) {
 	for _, f := range []struct {
 		to   *string
 		from string

@@ -68,7 +68,7 @@ func (c *Client) txn(ctx context.Context, ops []Op) (api.TxnResults, error) {
 	var conflict error
 	err := c.call(ctx, what, func(ctx context.Context) error {
 		// Unlike api.Txn, the raw call exposes the HTTP status.
-		_, err := c.api.Raw().Write("/v1/txn", body, &resp, write(ctx))
+		_, err := c.api.Raw().Write("/v1/txn", body, &resp, writeOptions(ctx))
 		var status api.StatusError
 		if errors.As(err, &status) && status.Code == http.StatusConflict {
 			conflict = conflictError(ops, status.Body)

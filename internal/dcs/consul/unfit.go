@@ -16,18 +16,18 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-// errUnfit means that a server responds, but the address, scheme or certificates are wrong.
+// errMisconfigured means that a server responds, but the address, scheme or certificates are wrong.
 // Retrying does not help. It matches ErrOut, since nothing is known and nothing may change.
-var errUnfit error = unfitError{}
+var errMisconfigured error = misconfiguredError{}
 
-type unfitError struct{}
+type misconfiguredError struct{}
 
-func (unfitError) Error() string { return "the Consul connection is misconfigured" }
+func (misconfiguredError) Error() string { return "the Consul connection is misconfigured" }
 
-func (unfitError) Is(target error) bool { return target == ErrOut }
+func (misconfiguredError) Is(target error) bool { return target == ErrOut }
 
-// unfit returns advice if err indicates a misconfiguration, or "".
-func unfit(err error) string {
+// misconfigurationAdvice returns advice if err indicates a misconfiguration, or "".
+func misconfigurationAdvice(err error) string {
 	var unknown x509.UnknownAuthorityError
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
@@ -40,7 +40,7 @@ func unfit(err error) string {
 	case errors.As(err, &moved):
 		return "use " + moved.address + " as the Consul address"
 	case errors.As(err, &noJSON), errors.As(err, &otherJSON):
-		return errStranger.Error()
+		return errNotConsul.Error()
 	case errors.As(err, &unknown):
 		return "specify the CA that signed Consul's certificate: ca_file under [consul] in the daemon settings, or CONSUL_CACERT for a command"
 	case errors.As(err, &name):
@@ -66,20 +66,20 @@ type movedError struct{ address string }
 
 func (e *movedError) Error() string { return "the server redirects to " + e.address }
 
-// redirected follows redirects, except those that turn a write into a read, whose response would be
+// checkRedirect follows redirects, except those that turn a write into a read, whose response would be
 // mistaken for the write's.
-func redirected(next *http.Request, before []*http.Request) error {
+func checkRedirect(next *http.Request, before []*http.Request) error {
 	if next.Method != before[0].Method {
 		path, _, _ := strings.Cut(next.URL.EscapedPath(), "/v1/")
 		return &movedError{next.URL.Scheme + "://" + next.URL.Host + path}
 	}
-	if len(before) >= mostRedirects {
-		return fmt.Errorf("stopped after %d redirects", mostRedirects)
+	if len(before) >= maxRedirects {
+		return fmt.Errorf("stopped after %d redirects", maxRedirects)
 	}
 	return nil
 }
 
-const mostRedirects = 10
+const maxRedirects = 10
 
 func wantsTLS() bool {
 	yes, err := strconv.ParseBool(os.Getenv(api.HTTPSSLEnvName))

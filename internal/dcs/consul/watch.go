@@ -17,13 +17,13 @@ import (
 // An outage is reported only to Options.OnError, never as a deletion. Watching a missing key costs
 // a request for every KV write, so create watched keys first (hazard K4).
 func (c *Client) WatchKey(ctx context.Context, key string, fn func(e Entry, found bool)) error {
-	return c.watch(ctx, "watching "+key, c.keyPoll(key), func(entries []Entry) { fn(only(entries)) })
+	return c.watch(ctx, "watching "+key, c.keyPoll(key), func(entries []Entry) { fn(onlyEntry(entries)) })
 }
 
 // FollowKey is like WatchKey, but when fn returns false it sleeps until wake or for Options.Wait,
 // and then rereads. A frequently changing record thus wakes only the clients that need it.
 func (c *Client) FollowKey(ctx context.Context, key string, wake <-chan struct{}, fn func(e Entry, found bool) (more bool)) error {
-	return c.follow(ctx, "watching "+key, wake, c.keyPoll(key), func(entries []Entry) bool { return fn(only(entries)) })
+	return c.follow(ctx, "watching "+key, wake, c.keyPoll(key), func(entries []Entry) bool { return fn(onlyEntry(entries)) })
 }
 
 func (c *Client) follow(ctx context.Context, what string, wake <-chan struct{}, ask poll, tell func([]Entry) (more bool)) error {
@@ -61,7 +61,7 @@ func (c *Client) keyPoll(key string) poll {
 	}
 }
 
-func only(entries []Entry) (e Entry, found bool) {
+func onlyEntry(entries []Entry) (e Entry, found bool) {
 	if len(entries) == 0 {
 		return Entry{}, false
 	}
@@ -74,11 +74,11 @@ func only(entries []Entry) (e Entry, found bool) {
 // Consul resends the full list after each write, so a large, busy prefix is rate-limited. An
 // isolated change arrives immediately.
 func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry), need ...string) error {
-	var p pace
+	var p rateLimiter
 	return c.watchRetrying(ctx, "watching all under "+prefix, prefixRetry, func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error) {
 		pairs, meta, err := c.api.KV().List(prefix, q)
 		if err == nil {
-			err = c.unfiltered(q.Context(), prefix, need, len(pairs), meta)
+			err = c.checkUnfiltered(q.Context(), prefix, need, len(pairs), meta)
 		}
 		return entriesOf(pairs), meta, err
 	}, func(entries []Entry) {
@@ -90,21 +90,21 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, fn func([]Entry
 }
 
 const (
-	// perKey limits a watch to 4,000 keys per second on average. longestPause caps the delay, since
+	// perKey limits a watch to 4,000 keys per second on average. maxPause caps the delay, since
 	// a coordinator waits only 2 s to see its own write.
-	perKey       = 250 * time.Microsecond
-	longestPause = 1500 * time.Millisecond
+	perKey   = 250 * time.Microsecond
+	maxPause = 1500 * time.Millisecond
 	// burst is how many responses pass undelayed after a quiet period, enough for a change to one
 	// group.
 	burst = 10
 )
 
-// pace is a rate limiter whose budget is spent until used.
-type pace struct{ used time.Time }
+// rateLimiter is a rate limiter whose budget is spent until used.
+type rateLimiter struct{ used time.Time }
 
 // after returns the delay after a response with that many keys.
-func (p *pace) after(keys int, now time.Time) time.Duration {
-	cost := min(time.Duration(keys)*perKey, longestPause)
+func (p *rateLimiter) after(keys int, now time.Time) time.Duration {
+	cost := min(time.Duration(keys)*perKey, maxPause)
 	if saved := now.Add(-burst * cost); p.used.Before(saved) {
 		p.used = saved
 	}
@@ -118,14 +118,14 @@ type poll func(q *api.QueryOptions) ([]Entry, *api.QueryMeta, error)
 // Limits of a watch's backoff during an outage. Thousands of agents watch single keys, and must not flood Consul when
 // it returns. Only coordinators, proxies and commands watch prefixes, and clients need a proxy's routes to be current.
 const (
-	usualRetry  = 10 * time.Second
-	prefixRetry = 2 * time.Second
+	defaultRetry = 10 * time.Second
+	prefixRetry  = 2 * time.Second
 )
 
 // watch repeats a blocking query. The first request returns immediately; each later
 // one when something changed or the wait is over.
 func (c *Client) watch(ctx context.Context, what string, ask poll, tell func([]Entry)) error {
-	return c.watchRetrying(ctx, what, usualRetry, ask, tell)
+	return c.watchRetrying(ctx, what, defaultRetry, ask, tell)
 }
 
 func (c *Client) watchRetrying(ctx context.Context, what string, retryLimit time.Duration, ask poll, tell func([]Entry)) error {
@@ -229,21 +229,21 @@ func sameEntry(a, b Entry) bool {
 		a.Session == b.Session && string(a.Value) == string(b.Value)
 }
 
-// retries is a backoff that doubles up to a limit, with ±50% jitter.
-type retries struct {
+// jitteredBackoff is a backoff that doubles up to a limit, with ±50% jitter.
+type jitteredBackoff struct {
 	*backoff.ExponentialBackOff
 	jitter Jitter
 	what   string
 }
 
-func newBackoff(first, most time.Duration, jitter Jitter, what string) retries {
+func newBackoff(first, most time.Duration, jitter Jitter, what string) jitteredBackoff {
 	b := backoff.NewExponentialBackOff()
 	b.InitialInterval, b.MaxInterval, b.Multiplier, b.RandomizationFactor = first, most, 2, 0
-	return retries{b, jitter, what}
+	return jitteredBackoff{b, jitter, what}
 }
 
 // NextBackOff returns the next delay.
-func (r retries) NextBackOff() time.Duration {
+func (r jitteredBackoff) NextBackOff() time.Duration {
 	d := r.ExponentialBackOff.NextBackOff()
 	return d/2 + r.jitter(r.what, d+1)
 }

@@ -310,7 +310,7 @@ func TestWatchAtAnyServer(t *testing.T) {
 // and that idle time restores the burst.
 func TestPace(t *testing.T) {
 	t.Parallel()
-	var p pace
+	var p rateLimiter
 	now := time.Unix(1000, 0)
 	for round := range 2 {
 		began := now
@@ -327,7 +327,7 @@ func TestPace(t *testing.T) {
 	}
 	for range 2 * burst {
 		wait := max(0, p.after(100_000, now))
-		if now = now.Add(wait); wait > longestPause {
+		if now = now.Add(wait); wait > maxPause {
 			t.Errorf("after 100,000 keys it waits %s", wait)
 		}
 	}

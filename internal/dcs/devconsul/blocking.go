@@ -12,8 +12,8 @@ const (
 	maxWait     = 10 * time.Minute
 )
 
-// answer is the result of a query.
-type answer struct {
+// queryResult is the result of a query.
+type queryResult struct {
 	reply   func() reply // built only if it is sent
 	index   uint64
 	missing bool
@@ -24,7 +24,7 @@ type answer struct {
 //
 // As in Consul (hazard K4), a query for a missing key returns immediately if any write has moved
 // the store's index past the given one. Once blocked, it ignores unrelated writes.
-func (s *Server) blocking(r *http.Request, look func(st *state) answer) reply {
+func (s *Server) blocking(r *http.Request, look func(st *state) queryResult) reply {
 	least, wait, problem := blockingParams(r)
 	if problem != "" {
 		return textReply(http.StatusBadRequest, "%s", problem)

@@ -21,7 +21,7 @@ func (s *Server) agentServices(*http.Request) reply {
 
 func (s *Server) healthService(r *http.Request) reply {
 	name, q := r.PathValue("name"), r.URL.Query()
-	return s.blocking(r, func(st *state) answer {
+	return s.blocking(r, func(st *state) queryResult {
 		out := []*api.ServiceEntry{}
 		for _, x := range sortedServices(st) {
 			entry := x.entry()
@@ -33,7 +33,7 @@ func (s *Server) healthService(r *http.Request) reply {
 				out = append(out, entry)
 			}
 		}
-		return answer{reply: func() reply { return jsonReply(out) }, index: st.serviceIndex}
+		return queryResult{reply: func() reply { return jsonReply(out) }, index: st.serviceIndex}
 	})
 }
 
@@ -61,7 +61,7 @@ func (x *service) entry() *api.ServiceEntry {
 // them are unsupported, since the only node is always healthy.
 func (s *Server) healthState(r *http.Request) reply {
 	status := r.PathValue("state")
-	return s.blocking(r, func(st *state) answer {
+	return s.blocking(r, func(st *state) queryResult {
 		out := api.HealthChecks{}
 		for _, x := range sortedServices(st) {
 			for _, c := range x.entry().Checks {
@@ -70,7 +70,7 @@ func (s *Server) healthState(r *http.Request) reply {
 				}
 			}
 		}
-		return answer{reply: func() reply { return jsonReply(out) }, index: max(st.serviceIndex, 1)}
+		return queryResult{reply: func() reply { return jsonReply(out) }, index: max(st.serviceIndex, 1)}
 	})
 }
 
@@ -84,14 +84,14 @@ func hasAll(have, want []string) bool {
 }
 
 func (s *Server) catalogServices(r *http.Request) reply {
-	return s.blocking(r, func(st *state) answer {
+	return s.blocking(r, func(st *state) queryResult {
 		out := map[string][]string{"consul": {}}
 		for _, x := range sortedServices(st) {
 			tags := append(out[x.def.Service], x.def.Tags...)
 			slices.Sort(tags)
 			out[x.def.Service] = append([]string{}, slices.Compact(tags)...)
 		}
-		return answer{reply: func() reply { return jsonReply(out) }, index: st.serviceIndex}
+		return queryResult{reply: func() reply { return jsonReply(out) }, index: st.serviceIndex}
 	})
 }
 

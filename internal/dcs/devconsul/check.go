@@ -59,16 +59,16 @@ func (r *checkRunner) run(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
-		status, output := r.try(ctx, client)
+		status, output := r.runCheck(ctx, client)
 		if ctx.Err() != nil {
 			return
 		}
-		r.count(status, output)
+		r.recordResult(status, output)
 		timer.Reset(r.def.interval)
 	}
 }
 
-func (r *checkRunner) try(ctx context.Context, client *http.Client) (status, output string) {
+func (r *checkRunner) runCheck(ctx context.Context, client *http.Client) (status, output string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.def.url, http.NoBody)
 	if err != nil {
 		return api.HealthCritical, err.Error()
@@ -93,8 +93,8 @@ func (r *checkRunner) try(ctx context.Context, client *http.Client) (status, out
 	}
 }
 
-// count records a result and changes the status after enough consecutive equal results.
-func (r *checkRunner) count(status, output string) {
+// recordResult records a result and changes the status after enough consecutive equal results.
+func (r *checkRunner) recordResult(status, output string) {
 	if status != api.HealthCritical {
 		r.successes++
 		r.failures = 0

@@ -61,9 +61,9 @@ func (s *Server) HoldChecks(on bool) {
 	switch {
 	case !on:
 		s.syncChecks()
-		s.held = nil
-	case s.held == nil:
-		s.held = map[string]result{}
+		s.withheld = nil
+	case s.withheld == nil:
+		s.withheld = map[string]result{}
 	}
 }
 
@@ -73,7 +73,7 @@ func (s *Server) FailChecks() {
 	defer s.mu.Unlock()
 	for _, x := range s.state.services {
 		for _, c := range x.checks {
-			s.tell(x.def.ID, c.id, result{api.HealthCritical, ""})
+			s.publishResult(x.def.ID, c.id, result{api.HealthCritical, ""})
 		}
 	}
 }
@@ -87,7 +87,7 @@ func (s *Server) FailChecksOf(address string) {
 			continue
 		}
 		for _, c := range x.checks {
-			s.tell(x.def.ID, c.id, result{api.HealthCritical, "no route to host"})
+			s.publishResult(x.def.ID, c.id, result{api.HealthCritical, "no route to host"})
 		}
 	}
 }

@@ -19,24 +19,24 @@ func (s *Server) kvGet(r *http.Request) reply {
 	key, q := r.PathValue("key"), r.URL.Query()
 	switch {
 	case q.Has("keys"):
-		return s.blocking(r, func(st *state) answer { return keysAnswer(st, key, q.Get("separator")) })
+		return s.blocking(r, func(st *state) queryResult { return keysAnswer(st, key, q.Get("separator")) })
 	case q.Has("recurse"):
-		return s.blocking(r, func(st *state) answer {
+		return s.blocking(r, func(st *state) queryResult {
 			entries := st.list(key)
 			if len(entries) == 0 {
 				return missingAnswer(st.listIndex(key, nil))
 			}
-			return answer{reply: func() reply { return jsonReply(entries) }, index: st.listIndex(key, entries)}
+			return queryResult{reply: func() reply { return jsonReply(entries) }, index: st.listIndex(key, entries)}
 		})
 	case key == "":
 		return textReply(http.StatusBadRequest, "Missing key name")
 	}
-	return s.blocking(r, func(st *state) answer {
+	return s.blocking(r, func(st *state) queryResult {
 		p := st.kv[key]
 		if p == nil {
 			return missingAnswer(st.kvIndex)
 		}
-		a := answer{index: p.ModifyIndex}
+		a := queryResult{index: p.ModifyIndex}
 		if q.Has("raw") {
 			a.reply = func() reply { return reply{status: http.StatusOK, contentType: "text/plain", body: p.Value} }
 		} else {
@@ -46,11 +46,11 @@ func (s *Server) kvGet(r *http.Request) reply {
 	})
 }
 
-func missingAnswer(index uint64) answer {
-	return answer{reply: func() reply { return reply{status: http.StatusNotFound} }, index: index, missing: true}
+func missingAnswer(index uint64) queryResult {
+	return queryResult{reply: func() reply { return reply{status: http.StatusNotFound} }, index: index, missing: true}
 }
 
-func keysAnswer(st *state, prefix, separator string) answer {
+func keysAnswer(st *state, prefix, separator string) queryResult {
 	entries := st.list(prefix)
 	index := st.listIndex(prefix, entries)
 	if len(entries) == 0 && prefix != "" {
@@ -66,7 +66,7 @@ func keysAnswer(st *state, prefix, separator string) answer {
 			keys = append(keys, key)
 		}
 	}
-	return answer{reply: func() reply { return jsonReply(keys) }, index: index}
+	return queryResult{reply: func() reply { return jsonReply(keys) }, index: index}
 }
 
 func (s *Server) kvPut(r *http.Request) reply {

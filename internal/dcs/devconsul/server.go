@@ -63,8 +63,8 @@ type Server struct {
 	changed chan struct{}
 	timers  map[string]*time.Timer
 	runners map[string]*checkRunner
-	// held maps check IDs to results withheld from the catalog. It is nil unless HoldChecks is on.
-	held map[string]result
+	// withheld maps check IDs to results withheld from the catalog. It is nil unless HoldChecks is on.
+	withheld map[string]result
 
 	faults *faultBox
 	// waiting counts the blocked queries.

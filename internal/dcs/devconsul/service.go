@@ -206,17 +206,17 @@ func (s *Server) setCheck(r *checkRunner, status, output string) {
 	defer s.mu.Unlock()
 	switch {
 	case s.runners[r.check] != r:
-	case s.held != nil:
-		s.held[r.check] = result{status, output}
+	case s.withheld != nil:
+		s.withheld[r.check] = result{status, output}
 	default:
-		s.tell(r.service, r.check, result{status, output})
+		s.publishResult(r.service, r.check, result{status, output})
 	}
 }
 
 type result struct{ status, output string }
 
-// tell writes a check result to the catalog. The caller holds mu.
-func (s *Server) tell(service, id string, found result) {
+// publishResult writes a check result to the catalog. The caller holds mu.
+func (s *Server) publishResult(service, id string, found result) {
 	x := s.state.services[service]
 	if x == nil {
 		return
@@ -236,12 +236,12 @@ func (s *Server) tell(service, id string, found result) {
 
 // syncChecks writes the withheld results to the catalog. The caller holds mu.
 func (s *Server) syncChecks() {
-	for id, found := range s.held {
+	for id, found := range s.withheld {
 		if r := s.runners[id]; r != nil {
-			s.tell(r.service, id, found)
+			s.publishResult(r.service, id, found)
 		}
 	}
-	clear(s.held)
+	clear(s.withheld)
 }
 
 // sortedServices returns the services sorted by ID. The caller holds mu.

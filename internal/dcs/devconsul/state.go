@@ -12,8 +12,8 @@ import (
 const (
 	// firstIndex accounts for the entries that Consul writes before any client does.
 	firstIndex = 10
-	// maxGraves limits the number of tombstones, like Consul's garbage collection.
-	maxGraves = 4096
+	// maxTombstones limits the number of tombstones, like Consul's garbage collection.
+	maxTombstones = 4096
 )
 
 // state is all that Consul would keep in Raft. Entries are never changed in place,
@@ -21,9 +21,9 @@ const (
 type state struct {
 	index uint64
 	kv    map[string]*api.KVPair
-	// graves holds the tombstone index of each deleted key, which advances the index of the key's
+	// tombstones holds the tombstone index of each deleted key, which advances the index of the key's
 	// prefixes.
-	graves map[string]uint64
+	tombstones map[string]uint64
 	// kvIndex is the index of the last KV write.
 	kvIndex  uint64
 	sessions map[string]*session
@@ -36,18 +36,18 @@ type state struct {
 
 func newState() *state {
 	return &state{
-		index:    firstIndex,
-		kv:       map[string]*api.KVPair{},
-		graves:   map[string]uint64{},
-		sessions: map[string]*session{},
-		delays:   map[string]time.Time{},
-		services: map[string]*service{},
+		index:      firstIndex,
+		kv:         map[string]*api.KVPair{},
+		tombstones: map[string]uint64{},
+		sessions:   map[string]*session{},
+		delays:     map[string]time.Time{},
+		services:   map[string]*service{},
 	}
 }
 
 func (st *state) clone() *state {
 	c := *st
-	c.kv, c.graves, c.sessions = maps.Clone(st.kv), maps.Clone(st.graves), maps.Clone(st.sessions)
+	c.kv, c.tombstones, c.sessions = maps.Clone(st.kv), maps.Clone(st.tombstones), maps.Clone(st.sessions)
 	c.delays, c.services = maps.Clone(st.delays), maps.Clone(st.services)
 	return &c
 }
@@ -65,7 +65,7 @@ func (st *state) put(p *api.KVPair, keepSession bool) {
 		if keepSession {
 			p.Session, p.LockIndex = old.Session, old.LockIndex
 		}
-		if same(old, p) {
+		if samePair(old, p) {
 			p.ModifyIndex = old.ModifyIndex
 			return
 		}
@@ -74,7 +74,7 @@ func (st *state) put(p *api.KVPair, keepSession bool) {
 	st.kvIndex = st.index
 }
 
-func same(a, b *api.KVPair) bool {
+func samePair(a, b *api.KVPair) bool {
 	return a.LockIndex == b.LockIndex && a.Flags == b.Flags && a.Session == b.Session &&
 		string(a.Value) == string(b.Value)
 }
@@ -97,18 +97,18 @@ func (st *state) remove(key string) {
 		return
 	}
 	delete(st.kv, key)
-	st.graves[key] = st.index
+	st.tombstones[key] = st.index
 	st.kvIndex = st.index
-	if len(st.graves) > maxGraves {
-		st.collectGraves()
+	if len(st.tombstones) > maxTombstones {
+		st.collectTombstones()
 	}
 }
 
-// collectGraves discards the older half of the tombstones.
-func (st *state) collectGraves() {
-	ages := slices.Sorted(maps.Values(st.graves))
+// collectTombstones discards the older half of the tombstones.
+func (st *state) collectTombstones() {
+	ages := slices.Sorted(maps.Values(st.tombstones))
 	middle := ages[len(ages)/2]
-	maps.DeleteFunc(st.graves, func(_ string, at uint64) bool { return at < middle })
+	maps.DeleteFunc(st.tombstones, func(_ string, at uint64) bool { return at < middle })
 }
 
 // removeCAS deletes key if its index is want. As in Consul, it succeeds for a missing key.
@@ -149,7 +149,7 @@ func (st *state) listIndex(prefix string, entries []*api.KVPair) uint64 {
 	for _, p := range entries {
 		index = max(index, p.ModifyIndex)
 	}
-	for key, at := range st.graves {
+	for key, at := range st.tombstones {
 		if strings.HasPrefix(key, prefix) {
 			index = max(index, at)
 		}

@@ -21,8 +21,8 @@ var (
 	ErrEmpty = errors.New("the record is empty")
 	// ErrNewer means the record's format is too new for this version.
 	ErrNewer = errors.New("the record was written by a newer redfleet")
-	// ErrGarbage means the value is not a valid record for its key.
-	ErrGarbage = errors.New("the record cannot be read")
+	// ErrInvalid means the value is not a valid record for its key.
+	ErrInvalid = errors.New("the record cannot be read")
 )
 
 // Encode returns a record as JSON. It requires the current Format, so no record is written without
@@ -39,10 +39,10 @@ func Encode(v any) ([]byte, error) {
 }
 
 // Decode parses the record at key. On failure it returns the zero T and ErrEmpty, ErrNewer or
-// ErrGarbage, wrapped with the key. Unknown fields are ignored, so two versions can coexist during
+// ErrInvalid, wrapped with the key. Unknown fields are ignored, so two versions can coexist during
 // an upgrade.
 //
-// A record whose node or group differs from its key is ErrGarbage: it was copied manually, and
+// A record whose node or group differs from its key is ErrInvalid: it was copied manually, and
 // following it would affect the wrong node.
 func Decode[T any](key string, value []byte) (T, error) {
 	var zero, v T
@@ -57,10 +57,10 @@ func Decode[T any](key string, value []byte) (T, error) {
 		}
 	}
 	if err != nil {
-		return zero, fmt.Errorf("%s: %w: %w", key, ErrGarbage, err)
+		return zero, fmt.Errorf("%s: %w: %w", key, ErrInvalid, err)
 	}
 	if name, named := ownName(any(&v)); named && name != fleet.Base(key) {
-		return zero, fmt.Errorf("%s: %w: it is the record of %q", key, ErrGarbage, name)
+		return zero, fmt.Errorf("%s: %w: it is the record of %q", key, ErrInvalid, name)
 	}
 	return v, nil
 }
@@ -70,14 +70,14 @@ func checkFormat(key string, value []byte) error {
 		Format int `json:"format"`
 	}
 	if err := json.Unmarshal(value, &head); err != nil {
-		return fmt.Errorf("%s: %w: %w", key, ErrGarbage, err)
+		return fmt.Errorf("%s: %w: %w", key, ErrInvalid, err)
 	}
 	switch {
 	case head.Format > fleet.Format:
 		return fmt.Errorf("%s: %w: its format is %d, but this version reads up to %d; upgrade redfleet on this host",
 			key, ErrNewer, head.Format, fleet.Format)
 	case head.Format < 1:
-		return fmt.Errorf("%s: %w: it has no format version", key, ErrGarbage)
+		return fmt.Errorf("%s: %w: it has no format version", key, ErrInvalid)
 	}
 	return nil
 }

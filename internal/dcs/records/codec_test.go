@@ -21,13 +21,13 @@ func TestDecode(t *testing.T) {
 		"unknown field":       {`{"format":1,"node":"n1","epoch":7,"later":true}`, nil, ""},
 		"not written yet":     {``, ErrEmpty, "empty"},
 		"newer":               {`{"format":2,"node":"n1"}`, ErrNewer, "its format is 2"},
-		"no format":           {`{"node":"n1"}`, ErrGarbage, "no format"},
-		"no JSON":             {`hello`, ErrGarbage, "cannot be read"},
-		"cut short":           {`{"format":1,"node":"n`, ErrGarbage, "cannot be read"},
-		"two in one":          {`{"format":1,"node":"n1"}{}`, ErrGarbage, "cannot be read"},
-		"wrong type":          {`{"format":1,"node":"n1","epoch":"x"}`, ErrGarbage, "epoch"},
-		"list":                {`[]`, ErrGarbage, "cannot be read"},
-		"another node's goal": {`{"format":1,"node":"n2"}`, ErrGarbage, `record of "n2"`},
+		"no format":           {`{"node":"n1"}`, ErrInvalid, "no format"},
+		"no JSON":             {`hello`, ErrInvalid, "cannot be read"},
+		"cut short":           {`{"format":1,"node":"n`, ErrInvalid, "cannot be read"},
+		"two in one":          {`{"format":1,"node":"n1"}{}`, ErrInvalid, "cannot be read"},
+		"wrong type":          {`{"format":1,"node":"n1","epoch":"x"}`, ErrInvalid, "epoch"},
+		"list":                {`[]`, ErrInvalid, "cannot be read"},
+		"another node's goal": {`{"format":1,"node":"n2"}`, ErrInvalid, `record of "n2"`},
 	}
 	for name, tc := range tests {
 		t.Run(name, func(t *testing.T) {

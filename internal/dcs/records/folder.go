@@ -31,8 +31,8 @@ func (e *UnkeptError) Error() string {
 // Is matches consul.ErrOut unless e.Empty is set.
 func (e *UnkeptError) Is(target error) bool { return target == consul.ErrOut && !e.Empty }
 
-// Folder is a group's state, read from its per-group records.
-type Folder struct {
+// GroupState is a group's state, read from its per-group records.
+type GroupState struct {
 	World fleet.World
 	// Term is the session of the coordinator that maintains them.
 	Term string
@@ -40,22 +40,22 @@ type Folder struct {
 
 // LoadFolder reads a group with a token limited to its per-group records. If the token permits, it
 // adds Consul's health checks, which do not depend on a coordinator.
-func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now time.Time) (Folder, error) {
+func LoadFolder(ctx context.Context, c *consul.Client, name, group string, now time.Time) (GroupState, error) {
 	e, found, err := c.Get(ctx, fleet.KeysOf(name).Excerpt(group))
 	switch {
 	case err != nil:
-		return Folder{}, err
+		return GroupState{}, err
 	case e.Session == "":
-		return Folder{}, &UnkeptError{Fleet: name, Group: group, Empty: !found}
+		return GroupState{}, &UnkeptError{Fleet: name, Group: group, Empty: !found}
 	}
 	excerpt, err := Decode[fleet.Excerpt](e.Key, e.Value)
 	if err != nil {
-		return Folder{}, err
+		return GroupState{}, err
 	}
 	if excerpt.TooLarge {
-		return Folder{}, fmt.Errorf("group %q has too many nodes to publish under its key prefix; use a token for the whole fleet", group)
+		return GroupState{}, fmt.Errorf("group %q has too many nodes to publish under its key prefix; use a token for the whole fleet", group)
 	}
-	f := Folder{World: excerpt.World(now), Term: e.Session}
+	f := GroupState{World: excerpt.World(now), Term: e.Session}
 	services, err := Services(ctx, c, f.World.Spec)
 	if errors.Is(err, consul.ErrDenied) {
 		return f, nil

@@ -12,11 +12,11 @@ import (
 type Known struct {
 	// only, if set, is the one group whose spec part was read.
 	only    string
-	spec    kept[fleet.SpecRecord]
-	index   kept[specIndex]
-	groups  kept[fleet.Group]
-	goals   kept[fleet.Goal]
-	reports kept[fleet.Report]
+	spec    recordCache[fleet.SpecRecord]
+	index   recordCache[specIndex]
+	groups  recordCache[fleet.Group]
+	goals   recordCache[fleet.Goal]
+	reports recordCache[fleet.Report]
 }
 
 func (k *Known) begin() {
@@ -27,8 +27,8 @@ func (k *Known) begin() {
 	k.reports.begin()
 }
 
-// kept caches one kind of record by key, for the previous and current read.
-type kept[T any] struct{ before, now map[string]decoded[T] }
+// recordCache caches one kind of record by key, for the previous and current read.
+type recordCache[T any] struct{ before, now map[string]decoded[T] }
 
 type decoded[T any] struct {
 	value  []byte
@@ -37,9 +37,9 @@ type decoded[T any] struct {
 }
 
 // begin starts a read and evicts records absent from the last one.
-func (k *kept[T]) begin() { k.before, k.now = k.now, make(map[string]decoded[T], len(k.now)) }
+func (k *recordCache[T]) begin() { k.before, k.now = k.now, make(map[string]decoded[T], len(k.now)) }
 
-func (k *kept[T]) read(e consul.Entry) (T, error) {
+func (k *recordCache[T]) read(e consul.Entry) (T, error) {
 	d, found := k.before[e.Key]
 	if !found || !bytes.Equal(d.value, e.Value) {
 		d = decoded[T]{value: e.Value}

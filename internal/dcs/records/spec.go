@@ -45,7 +45,7 @@ func (k *Known) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entr
 			parts[name] = e
 		}
 	}
-	rec = marked(index.Rest)
+	rec = withoutGroups(index.Rest)
 	for _, name := range index.Parts {
 		group, _, _ := strings.Cut(name, "/")
 		if k.only != "" && group != k.only {
@@ -54,27 +54,27 @@ func (k *Known) wholeSpec(keys fleet.Keys, e consul.Entry, entries []consul.Entr
 		at, there := parts[name]
 		if !there {
 			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is missing, or hidden from this token; policies that "+
-				"predate `redfleet fleet migrate` hide it, and `redfleet init --consul ADDRESS` prints how to update them", e.Key, ErrGarbage, keys.SpecPart(name))
+				"predate `redfleet fleet migrate` hide it, and `redfleet init --consul ADDRESS` prints how to update them", e.Key, ErrInvalid, keys.SpecPart(name))
 		}
 		part, err := k.spec.read(at)
 		if err != nil || len(part.Spec.Groups) != 1 || part.Spec.Groups[0].Name != group {
-			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is not the spec of group %s", e.Key, ErrGarbage, at.Key, group)
+			return fleet.SpecRecord{}, nil, fmt.Errorf("%s: %w: its part %s is not the spec of group %s", e.Key, ErrInvalid, at.Key, group)
 		}
 		rec.Spec.Groups = append(rec.Spec.Groups, part.Spec.Groups[0])
-		rec.Passwords, rec.InitialMaster = with(rec.Passwords, part.Passwords), with(rec.InitialMaster, part.InitialMaster)
-		rec.Adopt = with(rec.Adopt, part.Adopt)
+		rec.Passwords, rec.InitialMaster = mergeMaps(rec.Passwords, part.Passwords), mergeMaps(rec.InitialMaster, part.InitialMaster)
+		rec.Adopt = mergeMaps(rec.Adopt, part.Adopt)
 	}
 	return rec, &index, nil
 }
 
-// marked returns a copy of r with cloned maps and no groups.
-func marked(r fleet.SpecRecord) fleet.SpecRecord {
+// withoutGroups returns a copy of r with cloned maps and no groups.
+func withoutGroups(r fleet.SpecRecord) fleet.SpecRecord {
 	r.Spec.Groups, r.Passwords, r.InitialMaster, r.Adopt = nil, maps.Clone(r.Passwords), maps.Clone(r.InitialMaster), maps.Clone(r.Adopt)
 	return r
 }
 
-// with merges from into to, allocating only if needed.
-func with[V any](to, from map[string]V) map[string]V {
+// mergeMaps merges from into to, allocating only if needed.
+func mergeMaps[V any](to, from map[string]V) map[string]V {
 	if to == nil {
 		return maps.Clone(from)
 	}
@@ -146,7 +146,7 @@ func (s StoredSpec) Change(rec fleet.SpecRecord, revision string) (SpecChange, e
 	}
 	head, err := Encode(rec)
 	if s.ByGroup && err == nil {
-		index := specIndex{Version: byGroupFormat, Rest: marked(rec), Parts: []string{}}
+		index := specIndex{Version: byGroupFormat, Rest: withoutGroups(rec), Parts: []string{}}
 		for _, g := range rec.Spec.Groups {
 			part, err := Encode(rec.Of(g))
 			if err != nil {

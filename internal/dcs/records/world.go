@@ -116,13 +116,13 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 			if g, err := k.groups.read(e); err == nil {
 				w.Groups[g.Name] = g
 			} else {
-				note(&w, e, err)
+				noteProblem(&w, e, err)
 			}
 		case strings.HasPrefix(e.Key, keys.Goals()):
 			if g, err := k.goals.read(e); err == nil {
 				w.Goals[g.Node] = g
 			} else {
-				note(&w, e, err)
+				noteProblem(&w, e, err)
 			}
 		case strings.HasPrefix(e.Key, keys.Reports()):
 			rep, err := k.reports.read(e)
@@ -136,14 +136,14 @@ func (k *Known) WorldOf(name string, entries []consul.Entry, now time.Time) flee
 		}
 	}
 	lostGroups(&w, keys, entries)
-	news(&w, keys, entries)
+	recordReportChanges(&w, keys, entries)
 	return w
 }
 
-// news records the index at which each report's content last changed, since reports are also
+// recordReportChanges records the index at which each report's content last changed, since reports are also
 // rewritten as heartbeats. A news key that does not match its report, as after a downgrade, is
 // ignored.
-func news(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
+func recordReportChanges(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 	for _, e := range entries {
 		node, ours := strings.CutPrefix(e.Key, keys.Newsroom())
 		if r, found := w.Reports[node]; ours && found && r.Report.News != 0 && strconv.FormatInt(r.Report.News, 10) == string(e.Value) {
@@ -179,11 +179,11 @@ func lostGroups(w *fleet.World, keys fleet.Keys, entries []consul.Entry) {
 // decode parses a record. It adds any error but ErrEmpty to w.Problems.
 func decode[T any](w *fleet.World, e consul.Entry) (T, bool) {
 	v, err := Decode[T](e.Key, e.Value)
-	note(w, e, err)
+	noteProblem(w, e, err)
 	return v, err == nil
 }
 
-func note(w *fleet.World, e consul.Entry, err error) {
+func noteProblem(w *fleet.World, e consul.Entry, err error) {
 	if err != nil && !errors.Is(err, ErrEmpty) {
 		w.Problems[e.Key] = err.Error()
 	}
@@ -193,7 +193,7 @@ func note(w *fleet.World, e consul.Entry, err error) {
 func (k *Known) specOf(w *fleet.World, keys fleet.Keys, e consul.Entry, entries []consul.Entry) *fleet.SpecRecord {
 	rec, _, err := k.wholeSpec(keys, e, entries)
 	if err != nil {
-		note(w, e, err)
+		noteProblem(w, e, err)
 		return nil
 	}
 	rec.Spec = rec.Spec.WithDefaults()
@@ -225,5 +225,5 @@ func addProxy(w *fleet.World, e consul.Entry) {
 	if err != nil {
 		rec.Problem = err.Error()
 	}
-	w.Proxies = with(w.Proxies, map[string]fleet.ProxyRecord{fleet.Base(e.Key): rec})
+	w.Proxies = mergeMaps(w.Proxies, map[string]fleet.ProxyRecord{fleet.Base(e.Key): rec})
 }

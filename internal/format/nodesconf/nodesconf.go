@@ -103,9 +103,9 @@ func Parse(text string) (View, error) {
 		switch words := strings.Fields(line); {
 		case len(words) == 0:
 		case words[0] == "vars":
-			err = v.takeVars(words[1:])
+			err = v.parseVars(words[1:])
 		default:
-			err = v.takeNode(words)
+			err = v.parseNode(words)
 		}
 		if err != nil {
 			return View{}, fmt.Errorf("line %d: %w", number, err)
@@ -117,7 +117,7 @@ func Parse(text string) (View, error) {
 	return v, nil
 }
 
-func (v *View) takeVars(words []string) (err error) {
+func (v *View) parseVars(words []string) (err error) {
 	for pair := range slices.Chunk(words, 2) {
 		if len(pair) < 2 {
 			return errors.New("a variable has no value")
@@ -148,13 +148,13 @@ const (
 	atSlots
 )
 
-func (v *View) takeNode(words []string) (err error) {
+func (v *View) parseNode(words []string) (err error) {
 	if len(words) < atSlots || !ValidID(words[atID]) || words[atMaster] != "-" && !ValidID(words[atMaster]) {
 		return errors.New("invalid cluster node entry")
 	}
 	flags := strings.Split(words[atFlags], ",")
 	has := func(flag string) bool { return slices.Contains(flags, flag) }
-	n := Node{ID: words[atID], Addr: address(words[atAddr]), Replica: has("slave"), Follows: strings.TrimPrefix(words[atMaster], "-"),
+	n := Node{ID: words[atID], Addr: parseAddress(words[atAddr]), Replica: has("slave"), Follows: strings.TrimPrefix(words[atMaster], "-"),
 		Failing: has("fail?") || has("fail"), Failed: has("fail"), Handshake: has("handshake"), NoAddr: has("noaddr"),
 		Reached: has("myself") || words[atLink] == "connected" && words[atPong] != "0", Answered: words[atPong] != "0"}
 	if _, twice := v.Node(n.ID); twice || has("myself") && v.Myself != "" {
@@ -170,7 +170,7 @@ func (v *View) takeNode(words []string) (err error) {
 	for _, word := range words[atSlots:] {
 		if !strings.HasPrefix(word, "[") {
 			ranges = append(ranges, word)
-		} else if err := v.takeOpen(word); err != nil {
+		} else if err := v.parseOpenSlot(word); err != nil {
 			return err
 		}
 	}
@@ -179,8 +179,8 @@ func (v *View) takeNode(words []string) (err error) {
 	return err
 }
 
-// takeOpen reads [77->-id] and [77-<-id].
-func (v *View) takeOpen(word string) error {
+// parseOpenSlot reads [77->-id] and [77-<-id].
+func (v *View) parseOpenSlot(word string) error {
 	for mark, open := range map[string]map[int]string{"->-": v.Migrating, "-<-": v.Importing} {
 		text, id, _ := strings.Cut(strings.Trim(word, "[]"), mark)
 		if slot, err := strconv.Atoi(text); err == nil && ValidID(id) && slot >= 0 && slot < fleet.SlotCount {
@@ -191,11 +191,11 @@ func (v *View) takeOpen(word string) error {
 	return errors.New("invalid open slot entry")
 }
 
-// address parses 10.0.0.1:6379@16379,name,more. IPv6 addresses have no brackets.
+// parseAddress parses 10.0.0.1:6379@16379,name,more. IPv6 addresses have no brackets.
 //
 // Redis 7.2 and newer show a TLS client port 0 for a peer that announces no TLS port, as Redis 7.0
 // does while its bus is plaintext. The peer's port then follows from its bus port.
-func address(word string) fleet.Addr {
+func parseAddress(word string) fleet.Addr {
 	word, _, _ = strings.Cut(word, ",")
 	word, bus, _ := strings.Cut(word, "@")
 	colon := strings.LastIndexByte(word, ':')
@@ -234,7 +234,7 @@ func (v View) Format(shardID func(master string) string) string {
 		}
 		words := strings.FieldsFunc(n.Slots.String(), func(r rune) bool { return r == ',' })
 		if n.ID == v.Myself {
-			flags, words = "myself,"+flags, slices.Concat(words, marks(v.Migrating, "->-"), marks(v.Importing, "-<-"))
+			flags, words = "myself,"+flags, slices.Concat(words, formatOpenSlots(v.Migrating, "->-"), formatOpenSlots(v.Importing, "-<-"))
 		}
 		line := fmt.Sprintf("%s %s:%d@%d%s %s %s 0 0 %d connected", n.ID, n.Addr.Host, n.Addr.Port, n.Addr.Port+fleet.BusOffset, more, flags, follows, n.Epoch)
 		b.WriteString(strings.Join(append([]string{line}, words...), " ") + "\n")
@@ -243,7 +243,7 @@ func (v View) Format(shardID func(master string) string) string {
 	return b.String()
 }
 
-func marks(open map[int]string, mark string) (words []string) {
+func formatOpenSlots(open map[int]string, mark string) (words []string) {
 	for _, slot := range slices.Sorted(maps.Keys(open)) {
 		words = append(words, fmt.Sprintf("[%d%s%s]", slot, mark, open[slot]))
 	}

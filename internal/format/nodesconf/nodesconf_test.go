@@ -61,7 +61,7 @@ func TestParse(t *testing.T) {
 		"10.0.0.1:0@16380,n1.example": {Host: "10.0.0.1", Port: 6380}, // a Redis 7.0 peer, as Redis 7.4 shows it over TLS
 		"10.0.0.1:7000@16380":         {Host: "10.0.0.1", Port: 7000},
 	} {
-		if got := address(word); got != want {
+		if got := parseAddress(word); got != want {
 			t.Errorf("%s is read as %v", word, got)
 		}
 	}

@@ -27,7 +27,7 @@ type appendOnly struct {
 	// grown means a listed increment is not empty.
 	grown bool
 	// loose holds the files that the manifest does not list.
-	loose []part
+	loose []aofPart
 	// temp receives writes during the first rewrite after AOF is enabled, and after each full sync.
 	// Until that finishes, the manifest is missing or lists the old files.
 	temp fs.FileInfo
@@ -53,7 +53,7 @@ func (f *Files) inspectAOF(dir string, names Names) error {
 	switch {
 	case errors.Is(err, errManifest):
 		f.AOF, f.AOFExists, f.badManifest = true, true, true
-		f.problem(err)
+		f.addProblem(err)
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
@@ -78,7 +78,7 @@ func (f *Files) inspectAOF(dir string, names Names) error {
 
 // inspectListed examines the manifest's files. If it lists none, or only a pre-7.0 file that has
 // not been moved yet, that single file is the AOF.
-func (f *Files) inspectListed(dir string, names Names, listed []entry) error {
+func (f *Files) inspectListed(dir string, names Names, listed []manifestEntry) error {
 	folder, named := filepath.Join(dir, names.AOFDir), 0
 	for _, e := range listed {
 		if e.kind == "h" {
@@ -95,7 +95,7 @@ func (f *Files) inspectListed(dir string, names Names, listed []entry) error {
 			named = 0
 		} else if errors.Is(err, fs.ErrNotExist) {
 			f.AOF, f.missing = true, true
-			f.problem(fmt.Errorf("%s: listed in the AOF manifest but missing", e.name))
+			f.addProblem(fmt.Errorf("%s: listed in the AOF manifest but missing", e.name))
 		} else if err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func (f *Files) inspectOlder(path string) error {
 	}
 	f.aof.older, f.aof.single, f.AOF = true, true, true
 	f.aof.memory, f.aof.foreign, f.aof.grown = 0, aux.Foreign(), true
-	f.aof.begun, f.aof.changed, f.AOFTime = info.ModTime(), changed(info), info.ModTime()
+	f.aof.begun, f.aof.changed, f.AOFTime = info.ModTime(), changeTime(info), info.ModTime()
 	f.aof.temp, err = newestRewrite(filepath.Dir(path))
 	return err
 }
@@ -166,7 +166,7 @@ func (f *Files) inspectOne(path string) error {
 		return err
 	}
 	f.aof.grown = f.aof.grown || info.Size() > 0 && strings.HasSuffix(path, ".incr.aof")
-	f.aof.begun, f.aof.changed = later(f.aof.begun, info.ModTime()), later(f.aof.changed, changed(info))
+	f.aof.begun, f.aof.changed = later(f.aof.begun, info.ModTime()), later(f.aof.changed, changeTime(info))
 	holds, aux, err := holdsData(path, info)
 	if err != nil || !holds {
 		return err
@@ -195,13 +195,13 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// entry is one line of a manifest.
-type entry struct {
+// manifestEntry is one line of a manifest.
+type manifestEntry struct {
 	name, kind string
 	seq        int64
 }
 
-func namedBy(listed []entry, name string) bool {
+func namedBy(listed []manifestEntry, name string) bool {
 	for _, e := range listed {
 		if e.name == name {
 			return true
@@ -212,13 +212,13 @@ func namedBy(listed []entry, name string) bool {
 
 var errManifest = errors.New("the engine cannot read this manifest")
 
-// longestLine is the engine's limit for a manifest line, including the newline.
-const longestLine = 1024
+// maxManifestLine is the engine's limit for a manifest line, including the newline.
+const maxManifestLine = 1024
 
 // readManifest parses lines of the form "file NAME seq N type b|i|h". The engine loads the base and
 // increments, and deletes the history. It rejects what the engine rejects (aof.c,
 // aofLoadManifestFromFile).
-func readManifest(path string) ([]entry, error) {
+func readManifest(path string) ([]manifestEntry, error) {
 	text, err := safefile.Read(path)
 	if err != nil {
 		return nil, err
@@ -227,13 +227,13 @@ func readManifest(path string) ([]entry, error) {
 	if len(text) == 0 {
 		return nil, corrupt("it lists no files")
 	}
-	var listed []entry
+	var listed []manifestEntry
 	based, last := false, int64(0)
 	for line := range strings.Lines(string(text)) {
-		if line[0] == '#' && len(line) <= longestLine {
+		if line[0] == '#' && len(line) <= maxManifestLine {
 			continue
 		}
-		if !strings.HasSuffix(line, "\n") || len(line) > longestLine {
+		if !strings.HasSuffix(line, "\n") || len(line) > maxManifestLine {
 			return nil, corrupt("a line is unterminated or too long")
 		}
 		e, ok := readEntry(strings.Trim(line, " \t\r\n"))
@@ -252,18 +252,18 @@ func readManifest(path string) ([]entry, error) {
 	return listed, nil
 }
 
-func readEntry(line string) (entry, bool) {
+func readEntry(line string) (manifestEntry, bool) {
 	fields, err := redisconf.Split(line)
 	if err != nil || len(fields) < 6 || len(fields)%2 != 0 {
-		return entry{}, false
+		return manifestEntry{}, false
 	}
-	var e entry
+	var e manifestEntry
 	for i := 0; i < len(fields); i += 2 {
 		switch value := fields[i+1]; strings.ToLower(fields[i]) {
 		case "file":
 			e.name = value
 		case "seq":
-			e.seq = leading(value)
+			e.seq = leadingNumber(value)
 		case "type":
 			e.kind = value[:min(len(value), 1)]
 		}
@@ -271,8 +271,8 @@ func readEntry(line string) (entry, bool) {
 	return e, e.name != "" && e.name == filepath.Base(e.name) && e.seq != 0 && e.kind != "" && strings.Contains("bih", e.kind)
 }
 
-// leading parses the leading digits of s, as the engine does.
-func leading(s string) int64 {
+// leadingNumber parses the leading digits of s, as the engine does.
+func leadingNumber(s string) int64 {
 	digits := strings.IndexFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 	if digits < 0 {
 		digits = len(s)

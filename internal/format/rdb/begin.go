@@ -42,10 +42,10 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	folder := filepath.Join(dir, names.AOFDir)
 	snapshot := f.next == nil
 	if snapshot {
-		if !f.whole {
+		if !f.rdbComplete {
 			return "", fmt.Errorf("%s: %w", filepath.Join(dir, names.RDB), ErrTorn)
 		}
-		if err := f.takeSnapshot(dir, names, now); err != nil {
+		if err := f.linkSnapshotAsBase(dir, names, now); err != nil {
 			return "", err
 		}
 	}
@@ -57,7 +57,7 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	if err := safefile.Write(path, manifestOf(f.next, listed), 0o600); err != nil {
 		return "", err
 	}
-	if err := safefile.Stamp(path, now); err != nil {
+	if err := safefile.SetModTime(path, now); err != nil {
 		return "", err
 	}
 	// Rename the obsolete temp file. In a copy of the directory, with new mtimes, it would make the
@@ -69,11 +69,11 @@ func Begin(dir string, names Names, aofWasOff, aofIsEmpty bool, now time.Time) (
 	if !snapshot {
 		return "", nil
 	}
-	return markOf(dir, names), nil
+	return fingerprint(dir, names), nil
 }
 
-// markOf fingerprints the snapshot and manifest in dir.
-func markOf(dir string, names Names) string {
+// fingerprint fingerprints the snapshot and manifest in dir.
+func fingerprint(dir string, names Names) string {
 	var marks []string
 	for _, path := range []string{filepath.Join(dir, names.RDB), filepath.Join(dir, names.AOFDir, names.AOF+".manifest")} {
 		mark := "none"
@@ -90,20 +90,20 @@ func markOf(dir string, names Names) string {
 // old snapshot.
 func (f Files) Void(dir string, names Names, mark string) bool {
 	was, manifest, begun := strings.Cut(mark, " ")
-	is, same, _ := strings.Cut(markOf(dir, names), " ")
+	is, same, _ := strings.Cut(fingerprint(dir, names), " ")
 	return begun && manifest == same && was != is && !f.aof.grown
 }
 
 // WithoutAOF returns f as if there were no AOF.
 func (f Files) WithoutAOF() Files {
-	return Files{RDB: f.RDB, Aux: f.Aux, RDBTime: f.RDBTime, rdbChanged: f.rdbChanged, whole: f.whole}
+	return Files{RDB: f.RDB, Aux: f.Aux, RDBTime: f.RDBTime, rdbChanged: f.rdbChanged, rdbComplete: f.rdbComplete}
 }
 
-// takeSnapshot hard-links the RDB file as a base with an empty increment. The increment is created
+// linkSnapshotAsBase hard-links the RDB file as a base with an empty increment. The increment is created
 // first, because Inspect needs both to resume after an interruption.
-func (f *Files) takeSnapshot(dir string, names Names, now time.Time) error {
+func (f *Files) linkSnapshotAsBase(dir string, names Names, now time.Time) error {
 	folder := filepath.Join(dir, names.AOFDir)
-	if err := safefile.Folder(folder, 0o700); err != nil {
+	if err := safefile.Mkdir(folder, 0o700); err != nil {
 		return err
 	}
 	seq := max(f.aof.base, f.aof.incr)
@@ -111,23 +111,23 @@ func (f *Files) takeSnapshot(dir string, names Names, now time.Time) error {
 		seq = max(seq, p.seq)
 	}
 	seq++
-	base := part{name: fmt.Sprintf("%s.%d.base.rdb", names.AOF, seq), seq: seq, base: true}
-	incr := part{name: fmt.Sprintf("%s.%d.incr.aof", names.AOF, seq), seq: seq}
+	base := aofPart{name: fmt.Sprintf("%s.%d.base.rdb", names.AOF, seq), seq: seq, base: true}
+	incr := aofPart{name: fmt.Sprintf("%s.%d.incr.aof", names.AOF, seq), seq: seq}
 	if err := safefile.Write(filepath.Join(folder, incr.name), nil, 0o600); err != nil {
 		return err
 	}
-	if err := safefile.Stamp(filepath.Join(folder, incr.name), now); err != nil {
+	if err := safefile.SetModTime(filepath.Join(folder, incr.name), now); err != nil {
 		return err
 	}
 	if err := safefile.Link(filepath.Join(dir, names.RDB), filepath.Join(folder, base.name)); err != nil {
 		return err
 	}
-	f.next = []part{base, incr}
+	f.next = []aofPart{base, incr}
 	return nil
 }
 
 // manifestOf renders a manifest in the engine's order: base, history, increment.
-func manifestOf(next []part, listed []entry) []byte {
+func manifestOf(next []aofPart, listed []manifestEntry) []byte {
 	var b strings.Builder
 	line := func(name string, seq int64, kind string) {
 		fmt.Fprintf(&b, "file %s seq %d type %s\n", name, seq, kind)

@@ -45,12 +45,12 @@ type Files struct {
 	// rdbChanged is the RDB file's ctime.
 	rdbChanged time.Time
 	// next are the base and the increment that the manifest was about to name.
-	next []part
+	next []aofPart
 	// badManifest means the manifest is invalid, which fails any start. missing means a listed file
 	// is absent, which fails a start with AOF on.
 	badManifest, missing bool
-	// whole means the RDB file has a header and an EOF marker.
-	whole bool
+	// rdbComplete means the RDB file has a header and an EOF marker.
+	rdbComplete bool
 	// aofOff is set by AOFWasOff.
 	aofOff bool
 }
@@ -115,27 +115,27 @@ func (f *Files) inspectRDB(path string) error {
 	if err != nil {
 		return err
 	}
-	f.RDB, f.RDBTime, f.rdbChanged = true, info.ModTime(), changed(info)
+	f.RDB, f.RDBTime, f.rdbChanged = true, info.ModTime(), changeTime(info)
 	aux, err := ReadAux(path)
 	switch {
 	case errors.Is(err, ErrCorrupt):
-		f.problem(err)
+		f.addProblem(err)
 	case err != nil:
 		return err
 	case !aux.Complete:
-		f.problem(fmt.Errorf("%s: %w: the end marker is missing", path, ErrCorrupt))
+		f.addProblem(fmt.Errorf("%s: %w: the end marker is missing", path, ErrCorrupt))
 	default:
-		f.Aux, f.RDB, f.whole = aux, !aux.Empty, true
+		f.Aux, f.RDB, f.rdbComplete = aux, !aux.Empty, true
 	}
 	return nil
 }
 
-// changed returns a file's ctime.
-func changed(info fs.FileInfo) time.Time {
+// changeTime returns a file's ctime.
+func changeTime(info fs.FileInfo) time.Time {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		return time.Unix(st.Ctim.Sec, st.Ctim.Nsec)
 	}
 	return info.ModTime()
 }
 
-func (f *Files) problem(err error) { f.Problems = append(f.Problems, err.Error()) }
+func (f *Files) addProblem(err error) { f.Problems = append(f.Problems, err.Error()) }

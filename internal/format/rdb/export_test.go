@@ -13,7 +13,7 @@ func (f Files) Loads(appendonly bool) Source {
 		return AOF
 	case appendonly:
 		return Nothing
-	case !f.RDBTime.IsZero() && !f.whole:
+	case !f.RDBTime.IsZero() && !f.rdbComplete:
 		return Refusal
 	case !f.RDBTime.IsZero():
 		return Snapshot

@@ -90,7 +90,7 @@ func readHead(r *bufio.Reader) (Aux, error) {
 	for {
 		op, err := r.ReadByte()
 		if err != nil {
-			return Aux{}, cut(err)
+			return Aux{}, truncatedHeader(err)
 		}
 		if op != opAux {
 			a.Empty = op == opEOF
@@ -98,11 +98,11 @@ func readHead(r *bufio.Reader) (Aux, error) {
 		}
 		name, err := readString(r)
 		if err != nil {
-			return Aux{}, cut(err)
+			return Aux{}, truncatedHeader(err)
 		}
 		value, err := readString(r)
 		if err != nil {
-			return Aux{}, cut(err)
+			return Aux{}, truncatedHeader(err)
 		}
 		a.set(string(name), string(value))
 	}
@@ -112,7 +112,7 @@ func readHead(r *bufio.Reader) (Aux, error) {
 func (a *Aux) readMagic(r io.Reader) error {
 	var magic [9]byte
 	if _, err := io.ReadFull(r, magic[:]); err != nil {
-		return cut(err)
+		return truncatedHeader(err)
 	}
 	digits, ok := bytes.CutPrefix(magic[:], []byte("REDIS"))
 	if !ok {
@@ -166,8 +166,8 @@ func isReplID(s string) bool {
 	return len(s) == 40
 }
 
-// cut converts EOF in the header to ErrCorrupt.
-func cut(err error) error {
+// truncatedHeader converts EOF in the header to ErrCorrupt.
+func truncatedHeader(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: the header is truncated", ErrCorrupt)
 	}

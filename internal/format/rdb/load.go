@@ -68,11 +68,11 @@ const putMargin = time.Second
 func (f Files) putThere() bool { return f.rdbChanged.Sub(f.aof.changed) > putMargin }
 
 // PutOver reports whether an intact snapshot was placed after the AOF last changed.
-func (f Files) PutOver() bool { return f.whole && f.RDB && f.putThere() }
+func (f Files) PutOver() bool { return f.rdbComplete && f.RDB && f.putThere() }
 
 // outdated reports whether AOF was off and the snapshot is newer than the AOF and any Successor.
 func (f Files) outdated() bool {
-	return f.aofOff && f.whole && f.RDBTime.After(f.AOFTime) && (f.next == nil || f.RDBTime.After(f.next[0].info.ModTime()))
+	return f.aofOff && f.rdbComplete && f.RDBTime.After(f.AOFTime) && (f.next == nil || f.RDBTime.After(f.next[0].info.ModTime()))
 }
 
 // unfinished reports whether the server stopped during the first rewrite after AOF was enabled. The

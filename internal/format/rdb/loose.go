@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// part is an AOF file named NAME.SEQ.base.rdb or NAME.SEQ.incr.aof.
-type part struct {
+// aofPart is an AOF file named NAME.SEQ.base.rdb or NAME.SEQ.incr.aof.
+type aofPart struct {
 	name string
 	seq  int64
 	base bool
@@ -19,7 +19,7 @@ type part struct {
 }
 
 // partsOf returns the parts and the temporary increment in an AOF directory.
-func partsOf(folder string, names Names) (parts []part, temp fs.FileInfo, err error) {
+func partsOf(folder string, names Names) (parts []aofPart, temp fs.FileInfo, err error) {
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, nil
@@ -45,14 +45,14 @@ func partsOf(folder string, names Names) (parts []part, temp fs.FileInfo, err er
 	return parts, temp, nil
 }
 
-func partOf(file, name string) (part, bool) {
+func partOf(file, name string) (aofPart, bool) {
 	rest, ok := strings.CutPrefix(file, name+".")
 	fields := strings.Split(rest, ".")
 	if !ok || len(fields) != 3 || fields[1] != "base" && fields[1] != "incr" {
-		return part{}, false
+		return aofPart{}, false
 	}
 	seq := number(fields[0])
-	return part{name: file, seq: seq, base: fields[1] == "base"}, seq > 0
+	return aofPart{name: file, seq: seq, base: fields[1] == "base"}, seq > 0
 }
 
 func number(s string) int64 {
@@ -90,8 +90,8 @@ func (f *Files) inspectLoose(folder string) error {
 // successor returns the files of a rewrite interrupted just before its manifest update: one base
 // and one increment, numbered above the listed files and no older. They hold the newest data and
 // are intact.
-func (f *Files) successor() []part {
-	var next []part
+func (f *Files) successor() []aofPart {
+	var next []aofPart
 	for _, p := range f.aof.loose {
 		if p.base && p.seq > f.aof.base && !p.info.ModTime().Before(f.aof.begun) || !p.base && p.seq > f.aof.incr {
 			next = append(next, p)

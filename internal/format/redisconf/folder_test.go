@@ -8,7 +8,7 @@ func TestCheckFolder(t *testing.T) {
 		"/var/lib/redfleet": true, "/srv/a b": true, "/srv/what?": true, "/srv/*": true, "/srv/[": true, `/srv/a\b`: true,
 		"/srv/data[1]": false, "/srv/[old]/redfleet": false, `/srv/a\b*`: false,
 	} {
-		if err := CheckFolder(dir); (err == nil) != good {
+		if err := CheckDir(dir); (err == nil) != good {
 			t.Errorf("%s: %v", dir, err)
 		}
 	}

@@ -24,8 +24,8 @@ func KeepOthers(before, after *File, wanted func(directive string) bool) (*File,
 
 // sameWords compares arguments regardless of how they are split into lines.
 func sameWords(a, b []line) bool {
-	x, y := flat(a), flat(b)
-	return len(a) > 0 && len(b) > 0 && slices.EqualFunc(x, y, func(p, q string) bool { return p == q || normal(p) == normal(q) })
+	x, y := flattenLines(a), flattenLines(b)
+	return len(a) > 0 && len(b) > 0 && slices.EqualFunc(x, y, func(p, q string) bool { return p == q || normalizeValue(p) == normalizeValue(q) })
 }
 
 // LessMemory reports whether maxmemory will is lower than was. 0 or empty means unlimited.

@@ -30,10 +30,10 @@ func Merge(onDisk, rendered *File, owned func(directive string) bool) (*File, []
 	}
 	m := merger{out: onDisk.clone(), disk: onDisk, rendered: rendered, owned: owned}
 	for _, k := range rendered.keys() {
-		m.bring(k)
+		m.copyDirective(k)
 	}
 	for _, k := range onDisk.keys() {
-		m.drop(k)
+		m.dropDirective(k)
 	}
 	m.dropMirror()
 	return m.out, m.changed
@@ -55,8 +55,8 @@ type merger struct {
 	changed             []string
 }
 
-// bring copies a directive from rendered if redfleet may write it.
-func (m *merger) bring(k key) {
+// copyDirective copies a directive from rendered if redfleet may write it.
+func (m *merger) copyDirective(k key) {
 	onDisk, want := m.disk.linesOf(k), m.rendered.linesOf(k)
 	newMaster := k.master != "" && !m.disk.monitors(k.master)
 	switch {
@@ -74,17 +74,17 @@ func (m *merger) bring(k key) {
 		return
 	}
 	m.out.replace(func(l line) bool { return l.key() == k }, want)
-	m.change(k.name)
+	m.noteChange(k.name)
 }
 
-// drop removes an owned directive that is no longer rendered.
-func (m *merger) drop(k key) {
+// dropDirective removes an owned directive that is no longer rendered.
+func (m *merger) dropDirective(k key) {
 	foreign := k.master != "" && !m.rendered.monitors(k.master)
 	if foreign || !m.owned(k.name) || len(m.rendered.linesOf(k)) > 0 || k.name == "sentinel myid" {
 		return
 	}
 	m.out.replace(func(l line) bool { return l.key() == k }, nil)
-	m.change(k.name)
+	m.noteChange(k.name)
 }
 
 // dropMirror removes the ACL copy of a changed requirepass.
@@ -95,16 +95,16 @@ func (m *merger) dropMirror() {
 	}
 	mirror := fmt.Sprintf("#%x", sha256.Sum256([]byte(old[0].args[0])))
 	for _, l := range m.disk.linesOf(key{name: "user"}) {
-		if len(l.args) < 2 || l.args[0] != "default" || !slices.Contains(l.args, mirror) || passwords(l.args) != 1 {
+		if len(l.args) < 2 || l.args[0] != "default" || !slices.Contains(l.args, mirror) || countPasswords(l.args) != 1 {
 			continue
 		}
 		m.out.replace(func(other line) bool { return other.equal(l) }, nil)
-		m.change("user")
+		m.noteChange("user")
 	}
 }
 
-// passwords counts a user line's plaintext and hashed passwords.
-func passwords(rules []string) int {
+// countPasswords counts a user line's plaintext and hashed passwords.
+func countPasswords(rules []string) int {
 	n := 0
 	for _, rule := range rules {
 		if rule != "" && (rule[0] == '#' || rule[0] == '>') {
@@ -114,7 +114,7 @@ func passwords(rules []string) int {
 	return n
 }
 
-func (m *merger) change(name string) {
+func (m *merger) noteChange(name string) {
 	if !slices.Contains(m.changed, name) {
 		m.changed = append(m.changed, name)
 	}

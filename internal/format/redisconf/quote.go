@@ -5,7 +5,7 @@ import "strings"
 // Quote returns arg unchanged if that is safe, or else quoted as by sdscatrepr. Split reverses it
 // for any string, including empty and non-ASCII ones.
 func Quote(arg string) string {
-	if plain(arg) {
+	if needsNoQuotes(arg) {
 		return arg
 	}
 	const hexDigits = "0123456789abcdef"
@@ -49,9 +49,9 @@ func Join(args ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// plain reports whether arg needs no quotes. A leading # could start a comment, and the engine
+// needsNoQuotes reports whether arg needs no quotes. A leading # could start a comment, and the engine
 // quotes it too.
-func plain(arg string) bool {
+func needsNoQuotes(arg string) bool {
 	if arg == "" || arg[0] == '#' {
 		return false
 	}

@@ -31,7 +31,7 @@ func addressAt(args []string, i int) fleet.Addr {
 	if len(args) < i+2 {
 		return fleet.Addr{}
 	}
-	addr, _ := address(args[i], args[i+1]) // zero if invalid
+	addr, _ := parseAddress(args[i], args[i+1]) // zero if invalid
 	return addr
 }
 

@@ -12,16 +12,16 @@ func sameLines(name string, onDisk, want []line) bool {
 		return len(want) == 1 && isSentinelDefault(name, want[0].args)
 	}
 	if name == "save" { // "save 3600 1 300 100" is rewritten as two lines
-		return slices.Equal(flat(onDisk), flat(want))
+		return slices.Equal(flattenLines(onDisk), flattenLines(want))
 	}
 	return slices.EqualFunc(onDisk, want, func(a, b line) bool {
 		return slices.EqualFunc(a.args, b.args, func(x, y string) bool {
-			return x == y || !secret(name) && normal(x) == normal(y)
+			return x == y || !holdsPassword(name) && normalizeValue(x) == normalizeValue(y)
 		})
 	})
 }
 
-func flat(lines []line) []string {
+func flattenLines(lines []line) []string {
 	var all []string
 	for _, l := range lines {
 		all = append(all, l.args...)
@@ -29,13 +29,13 @@ func flat(lines []line) []string {
 	return all
 }
 
-// secret reports whether a directive holds a password, which must match exactly.
-func secret(name string) bool {
+// holdsPassword reports whether a directive holds a password, which must match exactly.
+func holdsPassword(name string) bool {
 	return strings.Contains(name, "pass") || strings.Contains(name, "auth") || name == "user"
 }
 
-// normal normalizes values as CONFIG REWRITE may: sizes in bytes, yes and no in lower case.
-func normal(arg string) string {
+// normalizeValue normalizes values as CONFIG REWRITE may: sizes in bytes, yes and no in lower case.
+func normalizeValue(arg string) string {
 	lower := strings.ToLower(arg)
 	if lower == "yes" || lower == "no" {
 		return lower

@@ -76,7 +76,7 @@ func (s *SentinelState) monitor(args []string) error {
 	if _, twice := s.Master(args[0]); twice {
 		return fmt.Errorf("master %q is listed twice, so Sentinel would refuse to start", args[0])
 	}
-	addr, err := address(args[1], args[2])
+	addr, err := parseAddress(args[1], args[2])
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (s *SentinelState) read(sub string, args []string) error {
 		s.MyID = args[0]
 		return nil
 	case "current-epoch":
-		return epoch(&s.CurrentEpoch, args)
+		return parseEpoch(&s.CurrentEpoch, args)
 	case "config-epoch", "leader-epoch", "known-replica", "known-sentinel":
 	default:
 		return nil
@@ -117,14 +117,14 @@ func (s *SentinelState) read(sub string, args []string) error {
 func (m *MonitoredMaster) read(sub string, args []string) error {
 	switch sub {
 	case "config-epoch":
-		return epoch(&m.ConfigEpoch, args)
+		return parseEpoch(&m.ConfigEpoch, args)
 	case "leader-epoch":
-		return epoch(&m.LeaderEpoch, args)
+		return parseEpoch(&m.LeaderEpoch, args)
 	}
 	if len(args) < 2 || len(args) > 3 {
 		return fmt.Errorf("expected a host and a port, found %d arguments after the master name", len(args))
 	}
-	addr, err := address(args[0], args[1])
+	addr, err := parseAddress(args[0], args[1])
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (m *MonitoredMaster) read(sub string, args []string) error {
 	return nil
 }
 
-func epoch(into *uint64, args []string) error {
+func parseEpoch(into *uint64, args []string) error {
 	if len(args) != 1 {
 		return fmt.Errorf("expected one epoch, found %d arguments", len(args))
 	}
@@ -152,7 +152,7 @@ func epoch(into *uint64, args []string) error {
 	return nil
 }
 
-func address(host, port string) (fleet.Addr, error) {
+func parseAddress(host, port string) (fleet.Addr, error) {
 	n, err := strconv.Atoi(port)
 	if err != nil || n < 1 || n > 65535 || host == "" {
 		return fleet.Addr{}, fmt.Errorf("%q port %q is not a valid address", host, port)

@@ -12,8 +12,8 @@ import (
 
 // Redis's limits for inline commands and unauthenticated clients (networking.c).
 const (
-	longestLine  = 64 << 10
-	strangerArgs = 10
+	maxLineLength     = 64 << 10
+	maxArgsBeforeAuth = 10
 	// StrangerLength limits an argument before authentication.
 	StrangerLength = 16 << 10
 )
@@ -40,13 +40,13 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 		return c.inline(input)
 	}
 	if c.at == 0 {
-		count, end, ok := number(input, 1)
+		count, end, ok := parseLength(input, 1)
 		switch {
 		case !ok || count > math.MaxInt32:
 			return nil, 0, ProtocolError("invalid multibulk length")
 		case end == 0 || count <= 0:
 			return nil, end, nil
-		case stranger && count > strangerArgs:
+		case stranger && count > maxArgsBeforeAuth:
 			return nil, 0, ProtocolError("unauthenticated multibulk length")
 		}
 		c.at, c.left = end, count
@@ -58,7 +58,7 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 		if input[c.at] != '$' {
 			return nil, 0, ProtocolError(fmt.Sprintf("expected '$', got '%c'", max(' ', input[c.at])))
 		}
-		length, end, ok := number(input, c.at+1)
+		length, end, ok := parseLength(input, c.at+1)
 		switch {
 		case !ok || length < 0 || length > most:
 			return nil, 0, ProtocolError("invalid bulk length")
@@ -79,7 +79,7 @@ func (c *Commands) Next(input []byte, most int, stranger bool) (command []byte, 
 func (c *Commands) inline(input []byte) (command []byte, used int, err error) {
 	end := bytes.IndexByte(input[c.at:], '\n')
 	if end < 0 {
-		if c.at = len(input); c.at > longestLine {
+		if c.at = len(input); c.at > maxLineLength {
 			return nil, 0, ProtocolError("too big inline request")
 		}
 		return nil, 0, nil
@@ -95,9 +95,9 @@ func (c *Commands) inline(input []byte) (command []byte, used int, err error) {
 	return Command(words...), used, nil
 }
 
-// number parses a length and its CRLF as strictly as Redis, which would otherwise close a shared
+// parseLength parses a length and its CRLF as strictly as Redis, which would otherwise close a shared
 // connection. end is 0 if the line is incomplete.
-func number(b []byte, at int) (n, end int, ok bool) {
+func parseLength(b []byte, at int) (n, end int, ok bool) {
 	first, sign := at, 1
 	if at < len(b) && b[at] == '-' {
 		first, sign = at+1, -1
@@ -121,12 +121,12 @@ func number(b []byte, at int) (n, end int, ok bool) {
 // Args appends up to most arguments of a command from Next, or all if most is negative. They alias
 // command.
 func Args(to [][]byte, command []byte, most int) [][]byte {
-	count, at, _ := number(command, 1)
+	count, at, _ := parseLength(command, 1)
 	if most >= 0 {
 		count = min(count, most)
 	}
 	for range count {
-		length, from, _ := number(command, at+1)
+		length, from, _ := parseLength(command, at+1)
 		to, at = append(to, command[from:from+length:from+length]), from+length+2
 	}
 	return to

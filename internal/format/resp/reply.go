@@ -32,7 +32,7 @@ func (r *Replies) Next(input []byte) (int, error) {
 			r.at, r.left = r.at+end+1, r.left-1
 			continue
 		}
-		n, end, ok := number(input, r.at+1)
+		n, end, ok := parseLength(input, r.at+1)
 		if !ok || n > maxLength {
 			return 0, ErrReply
 		}
@@ -84,7 +84,7 @@ func Head(reply []byte) (kind byte, n int, rest []byte) {
 	if len(reply) == 0 {
 		return 0, 0, nil
 	}
-	n, _, _ = number(reply, 1)
+	n, _, _ = parseLength(reply, 1)
 	return reply[0], n, reply[bytes.IndexByte(reply, '\n')+1:]
 }
 
@@ -119,13 +119,13 @@ func First(reply []byte) string {
 	if kind != '*' && kind != '>' || n < 1 {
 		return ""
 	}
-	if _, length, _ := Head(rest); length > longestWord {
+	if _, length, _ := Head(rest); length > maxWordLength {
 		return ""
 	}
 	return Text(rest)
 }
 
-const longestWord = 32
+const maxWordLength = 32
 
 // Failed reports whether a reply is an error.
 func Failed(reply []byte) bool { return len(reply) > 0 && (reply[0] == '-' || reply[0] == '!') }

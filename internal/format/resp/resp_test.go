@@ -54,8 +54,8 @@ func TestCommands(t *testing.T) {
 		{name: "a length that is wrong", input: "*1\r\n$1\r\nxy\r\n", fault: "invalid CRLF in request"},
 		{name: "no string", input: "*1\r\n:1\r\n", fault: "expected '$', got ':'"},
 		{name: "quotes that do not close", input: "get \"a\n", fault: "unbalanced quotes in request"},
-		{name: "the longest line", input: strings.Repeat("a", longestLine)},
-		{name: "a line without end", input: strings.Repeat("a", longestLine+1), fault: "too big inline request"},
+		{name: "the longest line", input: strings.Repeat("a", maxLineLength)},
+		{name: "a line without end", input: strings.Repeat("a", maxLineLength+1), fault: "too big inline request"},
 		{name: "a stranger's most", input: "*10\r\n$16384\r\n", stranger: true},
 		{name: "a stranger's many", input: "*11\r\n", stranger: true, fault: "unauthenticated multibulk length"},
 		{name: "a stranger's long", input: "*1\r\n$16385\r\n", stranger: true, fault: "unauthenticated bulk length"},
@@ -137,7 +137,7 @@ func TestReadingAReply(t *testing.T) {
 func FuzzCommands(f *testing.F) {
 	f.Add([]byte("*2\r\n$3\r\nGET\r\n$1\r\na\r\nset a \"b\"\n*0\r\n"), uint8(3))
 	f.Fuzz(func(t *testing.T, input []byte, size uint8) {
-		input = input[:min(len(input), longestLine)]
+		input = input[:min(len(input), maxLineLength)]
 		whole, fault := commandsOf(input, len(input)+1, false)
 		if got, err := commandsOf(input, int(size)+1, false); !errors.Is(err, fault) || !cmp.Equal(got, whole) {
 			t.Errorf("%q and %v in pieces, %q and %v at once", got, err, whole, fault)

@@ -45,7 +45,7 @@ func (g *Group) Depose(ctx context.Context, old, master fleet.Addr) error {
 // afterwards.
 func (g *Group) TellSentinels(ctx context.Context, a switchover.Asked, w switchover.Word) error {
 	hello := redis.Hello{Addr: a.Of.Addr, MyID: w.ID, CurrentEpoch: w.Epoch, MasterName: g.target.MasterName, Master: w.Master.Addr, ConfigEpoch: w.Epoch}
-	return toEach(w.To, func(m fleet.Member) error { return g.via.Tell(ctx, m.Addr, g.word, hello) })
+	return toEach(w.To, func(m fleet.Member) error { return g.via.Tell(ctx, m.Addr, g.announcement, hello) })
 }
 
 // toEach calls do concurrently, so that an unresponsive member delays no other.

@@ -43,8 +43,8 @@ func TestUnlistedAreTaken(t *testing.T) {
 		if !ok {
 			argument = "1"
 		}
-		err := e.try(t.Context(), []string{name + " " + argument}, nil)
-		var refused *refusal
+		err := e.withProbeServer(t.Context(), []string{name + " " + argument}, nil)
+		var refused *startupError
 		if errors.As(err, &refused) && strings.Contains(refused.output, "Bad directive") {
 			t.Errorf("%s: %s", name, refused.output)
 		}
@@ -55,7 +55,7 @@ func TestUnlistedAreTaken(t *testing.T) {
 func TestSmallBacklog(t *testing.T) {
 	e := installed(t)
 	for range 20 { // the race window is milliseconds
-		if err := e.try(t.Context(), []string{"tcp-backlog 0"}, func(ctx context.Context, c *redis.Client) error { return c.Ping(ctx).Err() }); err != nil {
+		if err := e.withProbeServer(t.Context(), []string{"tcp-backlog 0"}, func(ctx context.Context, c *redis.Client) error { return c.Ping(ctx).Err() }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -197,7 +197,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	}{
 		{name: "good", check: func(err error) bool { return err == nil }},
 		{name: "refused", lines: []string{"maxmemory lots"}, check: func(err error) bool {
-			var r *refusal
+			var r *startupError
 			return errors.As(err, &r)
 		}},
 		{name: "the question fails", ask: func(context.Context, *redis.Client) error { return failed },
@@ -208,7 +208,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 			tmp := t.TempDir()
 			t.Setenv("TMPDIR", tmp)
 			pid, mode := 0, os.FileMode(0)
-			err := e.try(t.Context(), tt.lines, func(ctx context.Context, c *redis.Client) error {
+			err := e.withProbeServer(t.Context(), tt.lines, func(ctx context.Context, c *redis.Client) error {
 				pid, mode = lookInside(t, ctx, c, tmp)
 				if tt.ask != nil {
 					return tt.ask(ctx, c)

@@ -15,20 +15,20 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// court validates each distinct value of each directive once.
-type court struct {
+// validator validates each distinct value of each directive once.
+type validator struct {
 	engine Engine
-	// trials holds all trials by trialKey; open holds the undecided ones.
-	trials map[string]*trial
-	open   []*trial
+	// probes holds all trials by probeKey; open holds the undecided ones.
+	probes  map[string]*probe
+	pending []*probe
 	// known lists the engine's directive names. It is loaded on the first rejection.
 	known []string
 	// refusalsLeft is the number of rejections until validation stops.
 	refusalsLeft int
 }
 
-// trial is a directive and its values under validation.
-type trial struct {
+// probe is a directive and its values under validation.
+type probe struct {
 	name string // in lower case, as the engine reads it
 	// lines are the arguments of each value.
 	lines [][]string
@@ -39,18 +39,18 @@ type trial struct {
 	problem string
 	// harmless makes problem a warning.
 	harmless bool
-	// ways are candidate corrections for a rejected value.
-	ways []way
+	// corrections are candidate corrections for a rejected value.
+	corrections []correction
 }
 
-// bring adds a trial for a directive, unless an identical trial exists.
-func (c *court) bring(name string, values []string) {
-	key := trialKey(name, values)
-	if c.trials[key] != nil {
+// addProbe adds a trial for a directive, unless an identical trial exists.
+func (c *validator) addProbe(name string, values []string) {
+	key := probeKey(name, values)
+	if c.probes[key] != nil {
 		return
 	}
-	t := &trial{name: strings.ToLower(name)}
-	c.trials[key] = t
+	t := &probe{name: strings.ToLower(name)}
+	c.probes[key] = t
 	if instead, owned := fleet.OwnedDirective(name); owned {
 		t.problem = fleet.OwnedMessage(name, instead)
 		return
@@ -75,7 +75,7 @@ func (c *court) bring(name string, values []string) {
 			return
 		}
 	}
-	c.open = append(c.open, t)
+	c.pending = append(c.pending, t)
 }
 
 // clientsProblem rejects maxclients values that the engine accepts but cannot be probed with.
@@ -92,13 +92,13 @@ func clientsProblem(number string) string {
 	return ""
 }
 
-// next selects one open trial per directive. Trials without a canonical name come first, because
+// nextBatch selects one open trial per directive. Trials without a canonical name come first, because
 // the engine reveals that name only on a directive's first line.
-func (c *court) next() []*trial {
-	var session []*trial
+func (c *validator) nextBatch() []*probe {
+	var session []*probe
 	taken := map[string]bool{}
 	for _, unknown := range []bool{true, false} {
-		for _, t := range c.open {
+		for _, t := range c.pending {
 			key := t.own
 			if key == "" {
 				key = t.name
@@ -112,18 +112,18 @@ func (c *court) next() []*trial {
 	return session
 }
 
-// mostStalls limits the retries after transient start failures.
-const mostStalls = 3
+// maxStalls limits the retries after transient start failures.
+const maxStalls = 3
 
-// hold starts the engine with the trials' lines and examines it. After each rejection it removes
+// runBatch starts the engine with the trials' lines and examines it. After each rejection it removes
 // that trial and starts the engine again.
-func (c *court) hold(ctx context.Context, session []*trial) error {
+func (c *validator) runBatch(ctx context.Context, session []*probe) error {
 	for stalls := 0; ; {
 		var err error
 		if session, err = c.withoutUnknown(ctx, session); err != nil || len(session) == 0 || c.refusalsLeft == 0 {
 			return err
 		}
-		err = c.engine.try(ctx, texts(session), func(ctx context.Context, client *redis.Client) error {
+		err = c.engine.withProbeServer(ctx, configLines(session), func(ctx context.Context, client *redis.Client) error {
 			return c.examine(ctx, client, session)
 		})
 		if err == nil || ctx.Err() != nil {
@@ -132,30 +132,30 @@ func (c *court) hold(ctx context.Context, session []*trial) error {
 		why := err
 		at, line, complaint := complaintIn(err, session)
 		if at < 0 {
-			if at, err = c.culprit(ctx, session, err); err != nil {
+			if at, err = c.bisect(ctx, session, err); err != nil {
 				return err
 			}
 			if at < 0 {
-				if stalls++; stalls > mostStalls {
+				if stalls++; stalls > maxStalls {
 					return why
 				}
 				continue
 			}
 			complaint = "it fails to run with this setting (" + why.Error() + ")"
 		}
-		if err := c.refuse(ctx, session[at], line, complaint); err != nil {
+		if err := c.reject(ctx, session[at], line, complaint); err != nil {
 			return err
 		}
 		session = slices.Delete(session, at, at+1)
 	}
 }
 
-// texts returns the trials as redis.conf lines. A marker comment precedes each trial so that it can
+// configLines returns the trials as redis.conf lines. A marker comment precedes each trial so that it can
 // be found after CONFIG REWRITE.
-func texts(session []*trial) []string {
+func configLines(session []*probe) []string {
 	var out []string
 	for i, t := range session {
-		out = append(out, mark(i))
+		out = append(out, markerComment(i))
 		for _, args := range t.lines {
 			out = append(out, t.name+" "+redisconf.Join(args...))
 		}
@@ -163,17 +163,17 @@ func texts(session []*trial) []string {
 	return out
 }
 
-func mark(i int) string { return fmt.Sprintf("# trial %d", i) }
+func markerComment(i int) string { return fmt.Sprintf("# trial %d", i) }
 
-// culprit bisects session for the trial that makes the engine exit or hang without naming a line.
+// bisect bisects session for the trial that makes the engine exit or hang without naming a line.
 // why is the original error. It returns -1 if the failure does not recur, as after a stall of the
 // host.
-func (c *court) culprit(ctx context.Context, session []*trial, why error) (int, error) {
-	if err := c.engine.try(ctx, nil, nil); err != nil {
+func (c *validator) bisect(ctx context.Context, session []*probe, why error) (int, error) {
+	if err := c.engine.withProbeServer(ctx, nil, nil); err != nil {
 		return 0, errors.Join(why, ctx.Err())
 	}
 	runs := func(n int) bool {
-		return c.engine.try(ctx, texts(session[:n]), func(ctx context.Context, client *redis.Client) error {
+		return c.engine.withProbeServer(ctx, configLines(session[:n]), func(ctx context.Context, client *redis.Client) error {
 			return client.ConfigGet(ctx, "*").Err()
 		}) == nil
 	}

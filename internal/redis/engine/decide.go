@@ -12,7 +12,7 @@ import (
 )
 
 // decide records the trial's result, given the engine's value and the number of lines it kept.
-func (t *trial) decide(e Engine, value string, kept int) {
+func (t *probe) decide(e Engine, value string, kept int) {
 	t.decided, t.setting = true, Setting{Name: t.own, Value: value}
 	lines := t.lines
 	for len(lines) > 1 && isEmpty(lines[0]) { // a leading save "" only resets the list
@@ -30,7 +30,7 @@ func (t *trial) decide(e Engine, value string, kept int) {
 			"value, with multiple arguments in a single string", t.name)
 	case len(lines) == 1 && isEmpty(lines[0]) && value != "":
 		t.problem = fmt.Sprintf("%s has an empty value, which %s interprets as %s; specify a value, or omit the directive", t.name, e, value)
-	case strings.HasSuffix(t.own, "cpulist") && value != "" && !processors.MatchString(value):
+	case strings.HasSuffix(t.own, "cpulist") && value != "" && !cpuListPattern.MatchString(value):
 		t.problem = fmt.Sprintf("invalid CPU list: %s would silently run on all CPUs; use numbers and ranges, as in 0-7:2,9", e)
 	default:
 		if number := t.overflow(value); number != "" {
@@ -45,7 +45,7 @@ var wholeNumber = regexp.MustCompile(`(?i)^[0-9]+(b|[kmg]b?)?$`)
 // overflow returns a number that overflowed in the engine, or "". The engine does not check sizes,
 // save or client-output-buffer-limit for overflow. Numbers that fit in 31 bits are skipped, since
 // they differ only if the engine clamps them, as with hz.
-func (t *trial) overflow(value string) string {
+func (t *probe) overflow(value string) string {
 	answer := strings.Fields(value)
 	if len(answer) == 0 { // the engine ignores the directive
 		return ""
@@ -64,9 +64,9 @@ func (t *trial) overflow(value string) string {
 	return ""
 }
 
-// processors matches a CPU list: numbers and ranges with an optional step. The engine parses the
+// cpuListPattern matches a CPU list: numbers and ranges with an optional step. The engine parses the
 // list only after it has started.
-var processors = regexp.MustCompile(`^[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?(,[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?)*$`)
+var cpuListPattern = regexp.MustCompile(`^[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?(,[0-9]+(-[0-9]+(:0*[1-9][0-9]*)?)?)*$`)
 
 func isEmpty(line []string) bool { return len(line) == 1 && line[0] == "" }
 
@@ -90,9 +90,9 @@ func classTwice(own string, lines [][]string) (class string, twice bool) {
 	return "", false
 }
 
-// uncut restores the configured maxclients if the engine lowered it to this host's open file limit.
+// restoreMaxClients restores the configured maxclients if the engine lowered it to this host's open file limit.
 // The group's nodes may allow more, and different values would compare equal.
-func (t *trial) uncut() {
+func (t *probe) restoreMaxClients() {
 	written := t.lines[len(t.lines)-1][0]
 	if t.own == "maxclients" && t.setting.Value != written {
 		t.setting.Value, t.setting.Cut = written, t.setting.Value

@@ -14,7 +14,7 @@ import (
 // It runs a temporary server for at most 5 s.
 func (e Engine) Directives(ctx context.Context, named ...string) (map[string]bool, error) {
 	known := map[string]bool{}
-	err := e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+	err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		all, err := client.ConfigGet(ctx, "*").Result()
 		if err != nil {
 			return fmt.Errorf("CONFIG GET *: %w", err)
@@ -58,13 +58,13 @@ func unlisted() []string {
 }
 
 // Defaults returns the engine's default values by directive name. It runs a temporary server and
-// omits the directives set for that server (scratchLines).
+// omits the directives set for that server (probeLines).
 func (e Engine) Defaults(ctx context.Context) (map[string]string, error) {
 	out := map[string]string{}
 	if e.Model != nil {
 		return out, nil // a model has no defaults
 	}
-	err := e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+	err := e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		all, err := client.ConfigGet(ctx, "*").Result()
 		if err != nil {
 			return fmt.Errorf("CONFIG GET *: %w", err)
@@ -75,7 +75,7 @@ func (e Engine) Defaults(ctx context.Context) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("query %s (%s) for its defaults: %w", e, e.Server, err)
 	}
-	for _, line := range scratchLines() {
+	for _, line := range probeLines() {
 		name, _, _ := strings.Cut(line, " ")
 		delete(out, name)
 	}

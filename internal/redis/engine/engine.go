@@ -70,7 +70,7 @@ func Find(ctx context.Context, name, path string) (Engine, error) {
 	if err != nil {
 		return Engine{}, err
 	}
-	product, version, err := askVersion(ctx, server)
+	product, version, err := queryVersion(ctx, server)
 	if err != nil {
 		return Engine{}, err
 	}
@@ -112,7 +112,7 @@ func locate(program, path string) (string, error) {
 // server v=8.1.1 sha=…". Valkey 7.2 omits its name: "Server v=7.2.5 sha=…".
 var versionLine = regexp.MustCompile(`(?m)^(?:(Redis|Valkey) s|S)erver v=(\S+)`)
 
-func askVersion(ctx context.Context, server string) (product string, version *semver.Version, err error) {
+func queryVersion(ctx context.Context, server string) (product string, version *semver.Version, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, server, "--version")

@@ -10,9 +10,9 @@ import (
 	"github.com/redfleet/redfleet/internal/format/redisconf"
 )
 
-// way is a candidate correction of a rejected value. advice is shown if the engine accepts it.
+// correction is a candidate correction of a rejected value. advice is shown if the engine accepts it.
 // otherwise, if set, prefixes the message when no candidate is accepted.
-type way struct {
+type correction struct {
 	values            []string
 	advice, otherwise string
 }
@@ -20,35 +20,35 @@ type way struct {
 // wrongNumber is the engine's error for a directive that takes one argument.
 const wrongNumber = "wrong number of arguments"
 
-// otherWays returns corrections for common mistakes, most likely first.
-func (t *trial) otherWays(complaint string) []way {
-	var first, last []way
+// suggestCorrections returns corrections for common mistakes, most likely first.
+func (t *probe) suggestCorrections(complaint string) []correction {
+	var first, last []correction
 	switch {
 	case len(t.lines) > 1:
 		value := redisconf.Join(slices.Concat(t.lines...)...)
-		first = []way{{values: []string{value}, advice: fmt.Sprintf(
+		first = []correction{{values: []string{value}, advice: fmt.Sprintf(
 			"each list item becomes a line of redis.conf, but %s needs these on one line; write %q", t.name, value)}}
 	case len(t.lines[0]) > 1 && complaint == wrongNumber:
 		first, last = t.oneWord()
 	}
 	if values, cut := t.withoutComment(); cut {
-		first = append(first, way{values: values, advice: "redis.conf does not support inline comments; put the comment after the closing quote"})
+		first = append(first, correction{values: values, advice: "redis.conf does not support inline comments; put the comment after the closing quote"})
 	}
 	return append(first, last...)
 }
 
 // oneWord returns corrections for a single-argument directive that got several arguments: adding
 // quotes, or removing stray spaces.
-func (t *trial) oneWord() (quotes, blank []way) {
+func (t *probe) oneWord() (quotes, blank []correction) {
 	words := t.lines[0]
 	why := fmt.Sprintf("%s takes one argument, but spaces split the value into %d; ", t.name, len(words))
 	quoted, together := redisconf.Quote(strings.Join(words, " ")), strings.Join(beforeComment(words), "")
 	if strings.HasSuffix(t.name, "cpulist") { // a quoted list would be accepted but match no CPU
 		together = cpuList(beforeComment(words))
 	} else {
-		quotes = []way{{values: []string{quoted}, advice: why + "add inner quotes: '" + quoted + "'", otherwise: why + "it is also invalid with inner quotes: "}}
+		quotes = []correction{{values: []string{quoted}, advice: why + "add inner quotes: '" + quoted + "'", otherwise: why + "it is also invalid with inner quotes: "}}
 	}
-	return quotes, []way{{values: []string{together}, advice: why + "write " + together}}
+	return quotes, []correction{{values: []string{together}, advice: why + "write " + together}}
 }
 
 // cpuList writes "0 - 2, 5 7" as 0-2,5,7.
@@ -65,7 +65,7 @@ func beforeComment(words []string) []string {
 }
 
 // withoutComment returns the lines without trailing comments and whether there were any.
-func (t *trial) withoutComment() (values []string, cut bool) {
+func (t *probe) withoutComment() (values []string, cut bool) {
 	for _, words := range t.lines {
 		kept := beforeComment(words)
 		cut = cut || len(kept) < len(words)
@@ -75,14 +75,14 @@ func (t *trial) withoutComment() (values []string, cut bool) {
 }
 
 // explain suggests, for each rejected value, the first correction that the engine accepts.
-func (c *court) explain(ctx context.Context) error {
-	var refused []*trial
+func (c *validator) explain(ctx context.Context) error {
+	var refused []*probe
 	var configs []fleet.Directives
-	for _, t := range c.trials {
-		if len(t.ways) > 0 {
+	for _, t := range c.probes {
+		if len(t.corrections) > 0 {
 			refused = append(refused, t)
 		}
-		for _, w := range t.ways {
+		for _, w := range t.corrections {
 			configs = append(configs, fleet.Directives{t.name: w.values})
 		}
 	}
@@ -94,20 +94,20 @@ func (c *court) explain(ctx context.Context) error {
 		return err
 	}
 	for _, t := range refused {
-		t.explainBy(verdicts[:len(t.ways)])
-		verdicts = verdicts[len(t.ways):]
+		t.explainBy(verdicts[:len(t.corrections)])
+		verdicts = verdicts[len(t.corrections):]
 	}
 	return nil
 }
 
-func (t *trial) explainBy(verdicts []Verdict) {
+func (t *probe) explainBy(verdicts []Verdict) {
 	for i, v := range verdicts {
 		if len(v.Problems) == 0 {
-			t.problem = t.ways[i].advice
+			t.problem = t.corrections[i].advice
 			return
 		}
 	}
-	if first := t.ways[0]; first.otherwise != "" {
+	if first := t.corrections[0]; first.otherwise != "" {
 		t.problem = first.otherwise + verdicts[0].Problems[0].Message
 	}
 }

@@ -44,12 +44,12 @@ type Verdict struct {
 // invalid line, so Judge removes that line and restarts it (about 10 ms). Further values are tested
 // with CONFIG SET if possible, so a thousand groups cost little more than one.
 func (e Engine) Judge(ctx context.Context, configs ...fleet.Directives) ([]Verdict, error) {
-	return e.JudgeUntil(ctx, math.MaxInt, configs...)
+	return e.ValidateUntil(ctx, math.MaxInt, configs...)
 }
 
-// JudgeUntil is like Judge but stops after maxRefusals rejections, since each costs a start.
+// ValidateUntil is like Judge but stops after maxRefusals rejections, since each costs a start.
 // Directives not reached by then have neither a setting nor a problem.
-func (e Engine) JudgeUntil(ctx context.Context, maxRefusals int, configs ...fleet.Directives) ([]Verdict, error) {
+func (e Engine) ValidateUntil(ctx context.Context, maxRefusals int, configs ...fleet.Directives) ([]Verdict, error) {
 	if e.Model != nil {
 		out := make([]Verdict, len(configs))
 		for i, config := range configs {
@@ -57,34 +57,34 @@ func (e Engine) JudgeUntil(ctx context.Context, maxRefusals int, configs ...flee
 		}
 		return out, nil
 	}
-	c := &court{engine: e, trials: map[string]*trial{}, refusalsLeft: maxRefusals}
+	c := &validator{engine: e, probes: map[string]*probe{}, refusalsLeft: maxRefusals}
 	for _, config := range configs {
 		for _, name := range config.Names() {
-			c.bring(name, config[name])
+			c.addProbe(name, config[name])
 		}
 	}
-	for len(c.open) > 0 && c.refusalsLeft > 0 {
-		if err := c.hold(ctx, c.next()); err != nil {
+	for len(c.pending) > 0 && c.refusalsLeft > 0 {
+		if err := c.runBatch(ctx, c.nextBatch()); err != nil {
 			return nil, fmt.Errorf("cannot validate these directives with %s: %w", e, err)
 		}
-		c.open = slices.DeleteFunc(c.open, func(t *trial) bool { return t.decided })
+		c.pending = slices.DeleteFunc(c.pending, func(t *probe) bool { return t.decided })
 	}
 	if err := c.explain(ctx); err != nil {
 		return nil, err
 	}
 	out := make([]Verdict, len(configs))
 	for i, config := range configs {
-		out[i] = c.verdict(config)
+		out[i] = c.result(config)
 	}
 	return out, nil
 }
 
-// verdict collects the results for one config.
-func (c *court) verdict(config fleet.Directives) Verdict {
+// result collects the results for one config.
+func (c *validator) result(config fleet.Directives) Verdict {
 	v := Verdict{Settings: map[string]Setting{}}
 	first := map[string]string{}
 	for _, name := range config.Names() {
-		t := c.trials[trialKey(name, config[name])]
+		t := c.probes[probeKey(name, config[name])]
 		problem, into := t.problem, &v.Problems
 		if t.harmless {
 			into = &v.Warnings
@@ -120,6 +120,6 @@ func (v Verdict) Twin(name string) string {
 	return ""
 }
 
-func trialKey(name string, values []string) string {
+func probeKey(name string, values []string) string {
 	return strings.ToLower(name) + "\n" + strings.Join(values, "\n")
 }

@@ -34,8 +34,8 @@ func LastRefusal(output string) (directive, complaint, after string) {
 
 // complaintIn returns the trial and line that the engine rejected, and its message. at is -1 if err
 // names no line.
-func complaintIn(err error, session []*trial) (at, line int, complaint string) {
-	var refused *refusal
+func complaintIn(err error, session []*probe) (at, line int, complaint string) {
+	var refused *startupError
 	if !errors.As(err, &refused) {
 		return -1, 0, ""
 	}
@@ -44,7 +44,7 @@ func complaintIn(err error, session []*trial) (at, line int, complaint string) {
 		return -1, 0, ""
 	}
 	n, err := strconv.Atoi(found[1])
-	line = n - 1 - len(scratchLines())
+	line = n - 1 - len(probeLines())
 	if err != nil || line < 0 {
 		return -1, 0, ""
 	}
@@ -57,11 +57,11 @@ func complaintIn(err error, session []*trial) (at, line int, complaint string) {
 	return -1, 0, ""
 }
 
-// refuse records why the engine rejected a trial.
-func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string) error {
+// reject records why the engine rejected a trial.
+func (c *validator) reject(ctx context.Context, t *probe, line int, complaint string) error {
 	if c.known == nil {
 		var named []string
-		for _, t := range c.trials {
+		for _, t := range c.probes {
 			named = append(named, t.name)
 		}
 		named = slices.Compact(slices.Sorted(slices.Values(named)))
@@ -87,18 +87,18 @@ func (c *court) refuse(ctx context.Context, t *trial, line int, complaint string
 		which = fmt.Sprintf("value %d of %d", line+1, len(t.lines))
 	}
 	t.problem = fmt.Sprintf("%s refuses %s: %s", c.engine, which, complaint)
-	t.ways = t.otherWays(complaint)
+	t.corrections = t.suggestCorrections(complaint)
 	return nil
 }
 
-// mostUnknown is the number of unlisted directives that are tried individually, since the engine
+// maxUnknown is the number of unlisted directives that are tried individually, since the engine
 // may accept and ignore some.
-const mostUnknown = 20
+const maxUnknown = 20
 
 // withoutUnknown rejects and removes the unlisted directives of session if there are more than
-// mostUnknown, because each would cost a start.
-func (c *court) withoutUnknown(ctx context.Context, session []*trial) ([]*trial, error) {
-	var rest, unknown []*trial
+// maxUnknown, because each would cost a start.
+func (c *validator) withoutUnknown(ctx context.Context, session []*probe) ([]*probe, error) {
+	var rest, unknown []*probe
 	for _, t := range session {
 		if _, known := slices.BinarySearch(c.known, t.name); known {
 			rest = append(rest, t)
@@ -106,11 +106,11 @@ func (c *court) withoutUnknown(ctx context.Context, session []*trial) ([]*trial,
 			unknown = append(unknown, t)
 		}
 	}
-	if c.known == nil || len(unknown) <= mostUnknown {
+	if c.known == nil || len(unknown) <= maxUnknown {
 		return session, nil
 	}
 	for _, t := range unknown[:min(len(unknown), c.refusalsLeft)] {
-		if err := c.refuse(ctx, t, 0, ""); err != nil {
+		if err := c.reject(ctx, t, 0, ""); err != nil {
 			return nil, err
 		}
 	}

@@ -16,14 +16,14 @@ func (e Engine) Empty(ctx context.Context, config fleet.Directives, v Verdict) (
 	if e.Model != nil {
 		return 0, nil // a model has no memory use
 	}
-	c := &court{engine: e, trials: map[string]*trial{}}
+	c := &validator{engine: e, probes: map[string]*probe{}}
 	for _, name := range config.Names() {
 		if !v.Refused(name) {
-			c.bring(name, config[name])
+			c.addProbe(name, config[name])
 		}
 	}
 	var used int64
-	err := e.try(ctx, texts(c.open), func(ctx context.Context, client *redis.Client) error {
+	err := e.withProbeServer(ctx, configLines(c.pending), func(ctx context.Context, client *redis.Client) error {
 		info, err := client.InfoMap(ctx, "memory").Result()
 		if err != nil {
 			return fmt.Errorf("INFO memory: %w", err)

@@ -19,16 +19,16 @@ const (
 	socketName = "s"
 	// maxSocketPath is sockaddr_un's 108 bytes minus the terminating NUL.
 	maxSocketPath = 107
-	// pollEvery is the readiness poll interval. A start takes about 20 ms.
-	pollEvery = 3 * time.Millisecond
-	// scratchMemory limits a scratch server's address space. It allows for 128 I/O threads with 8
+	// pollInterval is the readiness poll interval. A start takes about 20 ms.
+	pollInterval = 3 * time.Millisecond
+	// probeMemory limits a scratch server's address space. It allows for 128 I/O threads with 8
 	// MB stacks.
-	scratchMemory = 4 << 30
+	probeMemory = 4 << 30
 )
 
-// scratchLines returns the first lines of a scratch server's configuration: no TCP port, and all
+// probeLines returns the first lines of a scratch server's configuration: no TCP port, and all
 // files in the working directory. Every directive that a spec may set keeps its default.
-func scratchLines() []string {
+func probeLines() []string {
 	return []string{
 		"port 0",
 		"unixsocket " + socketName,
@@ -38,18 +38,18 @@ func scratchLines() []string {
 	}
 }
 
-// refusal is the error for a server that exited during startup.
-type refusal struct{ output string }
+// startupError is the error for a server that exited during startup.
+type startupError struct{ output string }
 
-func (r *refusal) Error() string {
+func (r *startupError) Error() string {
 	return "the engine did not start: " + lastLine(r.output)
 }
 
-// try starts a probe server with the given lines, calls ask (if not nil) once it is ready, and stops it. The server has
+// withProbeServer starts a probe server with the given lines, calls ask (if not nil) once it is ready, and stops it. The server has
 // no data or password, and listens only on a socket in a private directory. try always removes the process and the
 // directory, and takes at most 5 s plus the time to kill the process. The error is a *refusal if the server exited
 // during startup.
-func (e Engine) try(ctx context.Context, lines []string, ask func(context.Context, *redis.Client) error) (err error) {
+func (e Engine) withProbeServer(ctx context.Context, lines []string, ask func(context.Context, *redis.Client) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	dir, err := os.MkdirTemp("", "redfleet-engine-")
@@ -62,8 +62,8 @@ func (e Engine) try(ctx context.Context, lines []string, ask func(context.Contex
 		return fmt.Errorf("the temporary directory path is too long for a socket (%d bytes, limit %d); set TMPDIR to a shorter path",
 			len(socket), maxSocketPath)
 	}
-	output := &tail{}
-	server, err := StartProcess(ctx, e, dir, strings.Join(append(scratchLines(), lines...), "\n")+"\n", output)
+	output := &tailBuffer{}
+	server, err := StartProcess(ctx, e, dir, strings.Join(append(probeLines(), lines...), "\n")+"\n", output)
 	if err != nil {
 		return err
 	}
@@ -75,14 +75,14 @@ func (e Engine) try(ctx context.Context, lines []string, ask func(context.Contex
 		server.Kill()
 	}()
 	// A value such as databases 2000000000 must not exhaust the host's memory.
-	limit := unix.Rlimit{Cur: scratchMemory, Max: scratchMemory}
+	limit := unix.Rlimit{Cur: probeMemory, Max: probeMemory}
 	_ = unix.Prlimit(server.PID, unix.RLIMIT_AS, &limit, nil) // it may have exited
 	if err := awaitSocket(ctx, server, socket, output); err != nil {
 		return err
 	}
 	// With a small tcp-backlog, the connection from awaitSocket can still fill the queue, so retry dialing.
 	client := NewClient(&redis.Options{
-		Network: "unix", Addr: socket, DialerRetries: 20, DialerRetryTimeout: pollEvery, ContextTimeoutEnabled: true,
+		Network: "unix", Addr: socket, DialerRetries: 20, DialerRetryTimeout: pollInterval, ContextTimeoutEnabled: true,
 	})
 	defer client.Close()
 	if ask != nil {
@@ -94,8 +94,8 @@ func (e Engine) try(ctx context.Context, lines []string, ask func(context.Contex
 }
 
 // awaitSocket waits until the server's socket accepts connections.
-func awaitSocket(ctx context.Context, server *Process, socket string, output *tail) error {
-	tick := time.NewTicker(pollEvery)
+func awaitSocket(ctx context.Context, server *Process, socket string, output *tailBuffer) error {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	var dialer net.Dialer
 	for {
@@ -108,7 +108,7 @@ func awaitSocket(ctx context.Context, server *Process, socket string, output *ta
 			if ctx.Err() != nil {
 				return fmt.Errorf("the engine was not ready in time: %w", ctx.Err())
 			}
-			return &refusal{output: output.String()}
+			return &startupError{output: output.String()}
 		case <-ctx.Done():
 			return fmt.Errorf("the engine was not ready in time: %w", ctx.Err())
 		case <-tick.C:
@@ -116,12 +116,12 @@ func awaitSocket(ctx context.Context, server *Process, socket string, output *ta
 	}
 }
 
-// tail keeps the end of a process's output. It is read only after its single writer has finished.
-type tail struct{ buf bytes.Buffer }
+// tailBuffer keeps the end of a process's output. It is read only after its single writer has finished.
+type tailBuffer struct{ buf bytes.Buffer }
 
 const tailSize = 16 << 10
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	t.buf.Write(p)
 	if over := t.buf.Len() - tailSize; over > 0 {
 		t.buf.Next(over)
@@ -129,7 +129,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (t *tail) String() string { return t.buf.String() }
+func (t *tailBuffer) String() string { return t.buf.String() }
 
 // lastLine returns the last line of out, truncated for an error message.
 func lastLine(out string) string {

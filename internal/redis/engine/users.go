@@ -22,7 +22,7 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 	if e.Model != nil {
 		return v, nil // a model has no binary to query
 	}
-	err = e.try(ctx, nil, func(ctx context.Context, client *redis.Client) error {
+	err = e.withProbeServer(ctx, nil, func(ctx context.Context, client *redis.Client) error {
 		known, err := client.ConfigGet(ctx, fleet.CertificateLogin).Result()
 		for i, u := range users {
 			at := fmt.Sprintf("user[%d]", i)
@@ -30,7 +30,7 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 				v.Problems = append(v.Problems, fleet.Problem{Path: at + ".certificate", Message: e.String() +
 					" does not support certificate login, which needs Redis 8.6 or Valkey 9.0 built with TLS; give the user a password"})
 			}
-			err = errors.Join(err, e.judgeUser(ctx, client, at, u, topology, &v))
+			err = errors.Join(err, e.validateUser(ctx, client, at, u, topology, &v))
 		}
 		return err
 	})
@@ -40,8 +40,8 @@ func (e Engine) JudgeUsers(ctx context.Context, users []fleet.UserSpec, topology
 	return v, nil
 }
 
-// judgeUser applies u's ACL rules one at a time, to report each rejected rule.
-func (e Engine) judgeUser(ctx context.Context, client *redis.Client, at string, u fleet.UserSpec, topology fleet.Topology, v *Verdict) error {
+// validateUser applies u's ACL rules one at a time, to report each rejected rule.
+func (e Engine) validateUser(ctx context.Context, client *redis.Client, at string, u fleet.UserSpec, topology fleet.Topology, v *Verdict) error {
 	for _, list := range []struct {
 		key   string
 		rules []string

@@ -48,7 +48,7 @@ func (s Servers) Find(ctx context.Context) ([]Shard, error) {
 	if s.Cluster {
 		return s.cluster(ctx)
 	}
-	answers := each(s, s.Addrs, func(server *redis.Server) (redis.Role, error) { return roleOf(ctx, server) })
+	answers := queryAll(s, s.Addrs, func(server *redis.Server) (redis.Role, error) { return roleOf(ctx, server) })
 	shard, err := ofGroup(answers)
 	if err != nil {
 		return nil, err
@@ -70,13 +70,13 @@ func roleOf(ctx context.Context, server *redis.Server) (redis.Role, error) {
 }
 
 type answer[T any] struct {
-	addr fleet.Addr
-	said T
-	err  error
+	addr  fleet.Addr
+	reply T
+	err   error
 }
 
-// each queries the servers concurrently, because an unresponsive server takes the full timeout.
-func each[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, error)) []answer[T] {
+// queryAll queries the servers concurrently, because an unresponsive server takes the full timeout.
+func queryAll[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, error)) []answer[T] {
 	answers := make([]answer[T], len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
@@ -84,7 +84,7 @@ func each[T any](s Servers, addrs []fleet.Addr, ask func(*redis.Server) (T, erro
 			server := s.Network.Server(addr, s.Password)
 			defer server.Close()
 			answers[i].addr = addr
-			answers[i].said, answers[i].err = ask(server)
+			answers[i].reply, answers[i].err = ask(server)
 		})
 	}
 	wg.Wait()
@@ -99,7 +99,7 @@ func ofGroup(answers []answer[redis.Role]) (Shard, error) {
 		switch {
 		case a.err != nil:
 			silent = cmp.Or(silent, a.err)
-		case a.said.Role == fleet.RoleMaster:
+		case a.reply.Role == fleet.RoleMaster:
 			masters = append(masters, a.addr)
 		default:
 			shard.Replicas = append(shard.Replicas, a.addr)
@@ -125,10 +125,10 @@ func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
 	}
 	var masters []fleet.Addr
 	var silent error
-	for _, a := range each(s, s.Addrs, ask) {
+	for _, a := range queryAll(s, s.Addrs, ask) {
 		silent = cmp.Or(silent, a.err)
-		for _, n := range a.said.Nodes {
-			if n.ID == a.said.Myself && n.Addr.Host == "" { // a server learns its address only from a peer
+		for _, n := range a.reply.Nodes {
+			if n.ID == a.reply.Myself && n.Addr.Host == "" { // a server learns its address only from a peer
 				n.Addr = a.addr
 			}
 			if !n.Replica && len(n.Slots) > 0 && !slices.Contains(masters, n.Addr) {
@@ -139,7 +139,7 @@ func (s Servers) cluster(ctx context.Context) ([]Shard, error) {
 	if len(masters) == 0 && silent != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnsettled, silent)
 	}
-	return ofCluster(each(s, masters, ask))
+	return ofCluster(queryAll(s, masters, ask))
 }
 
 func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
@@ -147,7 +147,7 @@ func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
 	var silent error
 	for _, a := range answers {
 		silent = cmp.Or(silent, a.err)
-		self := a.said.Self()
+		self := a.reply.Self()
 		if a.err != nil || self.Replica || len(self.Slots) == 0 {
 			continue
 		}
@@ -155,8 +155,8 @@ func ofCluster(answers []answer[nodesconf.View]) (all []Shard, _ error) {
 			return nil, fmt.Errorf("%w: %s and another master both own slots %s", ErrUnsettled, a.addr, twice.Brief())
 		}
 		owned = owned.With(self.Slots)
-		shard := Shard{Master: a.addr, Slots: self.Slots, Moving: a.said.Open()}
-		for _, n := range a.said.Nodes {
+		shard := Shard{Master: a.addr, Slots: self.Slots, Moving: a.reply.Open()}
+		for _, n := range a.reply.Nodes {
 			if n.Replica && n.Follows == self.ID && !n.Failed {
 				shard.Replicas = append(shard.Replicas, n.Addr)
 			}

@@ -35,7 +35,7 @@ func TestMasterOfAGroup(t *testing.T) {
 	} {
 		var answers []answer[redis.Role]
 		for i, role := range strings.Fields(roles) {
-			a := answer[redis.Role]{addr: at(i), said: redis.Role{Role: fleet.Role(role)}}
+			a := answer[redis.Role]{addr: at(i), reply: redis.Role{Role: fleet.Role(role)}}
 			if role == "silent" {
 				a.err = redis.ErrUnreachable
 			}
@@ -59,7 +59,7 @@ func TestMastersOfACluster(t *testing.T) {
 		var answers []answer[nodesconf.View]
 		for i, text := range strings.Fields(owned) {
 			slots, _ := fleet.ParseSlots(text)
-			a := answer[nodesconf.View]{addr: at(i), said: nodesconf.View{Myself: "me", Nodes: []nodesconf.Node{
+			a := answer[nodesconf.View]{addr: at(i), reply: nodesconf.View{Myself: "me", Nodes: []nodesconf.Node{
 				{ID: "me", Slots: slots, Replica: text == "no-longer"}, {Addr: at(10 + i), Replica: true, Follows: "me"},
 				{Addr: at(20), Replica: true, Follows: "me", Failed: true}, {Addr: at(21), Replica: true, Follows: "another"}}}}
 			if text == "silent" {

@@ -25,7 +25,7 @@ type Authority struct {
 }
 
 // FleetName returns a unique fleet name for the certificates of a fleet without a CA.
-func FleetName(name string) string { return name + " " + tag() }
+func FleetName(name string) string { return name + " " + randomSuffix() }
 
 // NewAuthority generates a self-signed fleet CA. name comes from FleetName.
 func NewAuthority(seal secret.Key, name string, now time.Time) (*Authority, error) {
@@ -33,7 +33,7 @@ func NewAuthority(seal secret.Key, name string, now time.Time) (*Authority, erro
 	if err != nil {
 		return nil, err
 	}
-	template := &x509.Certificate{Subject: subject(name, "", "CA "+tag()), NotBefore: now.Add(-early), NotAfter: now.Add(caLife),
+	template := &x509.Certificate{Subject: subject(name, "", "CA "+randomSuffix()), NotBefore: now.Add(-backdate), NotAfter: now.Add(caLife),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLen: 1, KeyUsage: x509.KeyUsageCertSign}
 	template.Subject.OrganizationalUnit = nil
 	own, err := sign(template, nil, key.Public(), key)
@@ -55,14 +55,14 @@ func TakeAuthority(seal secret.Key, name, chain, key string, now time.Time) (*Au
 		return nil, err
 	}
 	a.Record.Chain = PEM(a.chain...) // the file may hold the key too
-	if err := a.fit(now); err != nil {
+	if err := a.checkUsable(now); err != nil {
 		return nil, fmt.Errorf("%q cannot be the fleet CA: %w", a.chain[0].Subject, err)
 	}
 	return a, a.Seal(seal)
 }
 
-// fit checks that clients would accept certificates issued under the CA.
-func (a *Authority) fit(now time.Time) error {
+// checkUsable checks that clients would accept certificates issued under the CA.
+func (a *Authority) checkUsable(now time.Time) error {
 	for i, c := range a.chain {
 		switch {
 		case !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
@@ -70,7 +70,7 @@ func (a *Authority) fit(now time.Time) error {
 		case c.MaxPathLen >= 0 && c.MaxPathLen <= i:
 			return fmt.Errorf("%q has pathlen %d, but each group has an intermediate CA below it; it needs pathlen %d or none", c.Subject, c.MaxPathLen, i+1)
 		case now.After(c.NotAfter) || now.Before(c.NotBefore):
-			return fmt.Errorf("%q is only valid from %s to %s", c.Subject, stamp(c.NotBefore), stamp(c.NotAfter))
+			return fmt.Errorf("%q is only valid from %s to %s", c.Subject, formatTime(c.NotBefore), formatTime(c.NotAfter))
 		case len(c.ExtKeyUsage) > 0 && !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth):
 			return fmt.Errorf("%q is not valid for servers; it needs extendedKeyUsage serverAuth, or none", c.Subject)
 		case i > 0 && a.chain[i-1].CheckSignatureFrom(c) != nil:
@@ -98,7 +98,7 @@ func OpenAuthority(key secret.Key, record fleet.Authority) (*Authority, error) {
 	if !key.Holds(record.Recipient) {
 		return nil, fmt.Errorf("fleet CA: %w: it was encrypted for %s, but the local key is %s", secret.ErrWrongKey, record.Recipient, key.Recipient())
 	}
-	opened, err := key.Opening(base64.NewDecoder(base64.StdEncoding, strings.NewReader(record.Key)))
+	opened, err := key.DecryptingReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(record.Key)))
 	if err != nil {
 		return nil, fmt.Errorf("fleet CA: %w", err)
 	}
@@ -116,7 +116,7 @@ func (a *Authority) Seal(key secret.Key) error {
 		return err
 	}
 	var sealed bytes.Buffer
-	w, err := key.Sealing(&sealed)
+	w, err := key.EncryptingWriter(&sealed)
 	if err == nil {
 		_, err = io.WriteString(w, text)
 		err = errors.Join(err, w.Close())
@@ -137,7 +137,7 @@ func (a *Authority) NewIssuer(group, recipient string, now time.Time) (i fleet.I
 	if err != nil {
 		return i, err
 	}
-	own, err := sign(&x509.Certificate{Subject: subject(a.Record.Fleet, group, "issuer "+tag()), NotBefore: now.Add(-early), NotAfter: now.Add(caLife),
+	own, err := sign(&x509.Certificate{Subject: subject(a.Record.Fleet, group, "issuer "+randomSuffix()), NotBefore: now.Add(-backdate), NotAfter: now.Add(caLife),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign}, nil, key.Public(), key)
 	if err != nil {
 		return i, err
@@ -154,28 +154,28 @@ func (a *Authority) NewIssuer(group, recipient string, now time.Time) (i fleet.I
 		return i, err
 	}
 	i.Own = PEM(own)
-	return i, a.cross(&i)
+	return i, a.crossSign(&i)
 }
 
 // Adopt cross-signs a group's issuers. Their keys, and so the group's trust, are unchanged.
 func (a *Authority) Adopt(c *fleet.Certificates) error {
 	c.Authority = a.Record
 	for _, i := range c.Issuers() {
-		if err := a.cross(i); err != nil {
+		if err := a.crossSign(i); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a *Authority) cross(i *fleet.Issuer) error {
+func (a *Authority) crossSign(i *fleet.Issuer) error {
 	own, err := Parse(i.Own)
 	if err != nil {
 		return fmt.Errorf("the group's issuer: %w", err)
 	}
 	template := *own[0]
 	template.SerialNumber, template.SignatureAlgorithm = nil, x509.UnknownSignatureAlgorithm
-	template.NotAfter = ends(append(own, a.chain...))
+	template.NotAfter = earliestExpiry(append(own, a.chain...))
 	crossed, err := sign(&template, a.chain[0], template.PublicKey, a.key)
 	if err != nil {
 		return err
@@ -184,8 +184,8 @@ func (a *Authority) cross(i *fleet.Issuer) error {
 	return nil
 }
 
-// ends returns the earliest expiry in chain.
-func ends(chain []*x509.Certificate) time.Time {
+// earliestExpiry returns the earliest expiry in chain.
+func earliestExpiry(chain []*x509.Certificate) time.Time {
 	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
 }
 

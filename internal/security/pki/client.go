@@ -16,9 +16,9 @@ func (t *Trust) NewClient(name string, life time.Duration, now time.Time) (liste
 	}
 	// The certificate can neither sign others nor impersonate a server. KeyUsage is omitted because
 	// OpenSSL 1.1.1 would then not accept it as self-signed.
-	template := &x509.Certificate{Subject: subject(t.record.Authority.Fleet, t.group, name), NotBefore: now.Add(-early), NotAfter: now.Add(life),
+	template := &x509.Certificate{Subject: subject(t.record.Authority.Fleet, t.group, name), NotBefore: now.Add(-backdate), NotAfter: now.Add(life),
 		BasicConstraintsValid: true, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
-	template.Subject.SerialNumber = tag()
+	template.Subject.SerialNumber = randomSuffix()
 	c, err := sign(template, nil, private.Public(), private)
 	if err != nil {
 		return listed, "", err

@@ -44,7 +44,7 @@ func (t *Trust) Due(h Holder, c *x509.Certificate, now time.Time) bool {
 		least = t.record.Withdrawn
 	}
 	lacks := func(host string) bool { return host != "" && c.VerifyHostname(host) != nil }
-	return Version(c) < least || worn(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Judge(c, x509.ExtKeyUsageServerAuth, now) != nil
+	return Version(c) < least || renewalDue(c, now) || slices.ContainsFunc(h.Hosts, lacks) || t.Judge(c, x509.ExtKeyUsageServerAuth, now) != nil
 }
 
 // Report returns the status of an instance that presents c and whose files are written.
@@ -80,7 +80,7 @@ func (i *Issuer) Write(h Holder, now time.Time) error {
 			return err
 		}
 	}
-	made, err := o.leaf("redfleet "+string(h.Kind), h.Hosts, life, now)
+	made, err := o.issueLeaf("redfleet "+string(h.Kind), h.Hosts, life, now)
 	if err != nil {
 		return err
 	}

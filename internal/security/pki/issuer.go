@@ -21,10 +21,10 @@ import (
 )
 
 // Issuer signs one group's certificates. It is safe for concurrent use.
-type Issuer struct{ now atomic.Pointer[opened] }
+type Issuer struct{ now atomic.Pointer[issuerVersion] }
 
-// opened is one decrypted version of an issuer.
-type opened struct {
+// issuerVersion is one decrypted version of an issuer.
+type issuerVersion struct {
 	*Trust
 	key crypto.Signer
 	// judges verifies peers. It is Trust, or a newer version whose issuer could not be decrypted.
@@ -51,7 +51,7 @@ func Open(key secret.Key, sec fleet.Secret) (*Issuer, error) {
 		return nil, fmt.Errorf("the issuer of group %s: %w: its key does not match its certificate", sec.Group, secret.ErrDamaged)
 	}
 	i := &Issuer{}
-	i.now.Store(&opened{t, private, t})
+	i.now.Store(&issuerVersion{t, private, t})
 	return i, nil
 }
 
@@ -80,7 +80,7 @@ func (i *Issuer) Trust() *Trust { return i.now.Load().judges }
 // *Refusal before data is sent.
 func (i *Issuer) ClientConfig() *tls.Config {
 	return i.Asking(func(c *x509.Certificate) error {
-		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now()))
+		return asError(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, time.Now()))
 	})
 }
 
@@ -88,7 +88,7 @@ func (i *Issuer) ClientConfig() *tls.Config {
 // replace them.
 func (i *Issuer) RenewingConfig() *tls.Config {
 	return i.Asking(func(c *x509.Certificate) error {
-		return refusal(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
+		return asError(i.Trust().Judge(c, x509.ExtKeyUsageServerAuth, c.NotAfter))
 	})
 }
 
@@ -102,7 +102,7 @@ func (i *Issuer) Asking(judge func(*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS12,
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection verifies the peer
-		VerifyConnection:     verify(judge),
+		VerifyConnection:     verifyConnection(judge),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
 	}
 }
@@ -116,13 +116,13 @@ func (i *Issuer) ServerConfig(hosts ...string) *tls.Config {
 		MinVersion:     tls.VersionTLS12,
 		ClientAuth:     tls.RequireAnyClientCert,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
-		VerifyConnection: verify(func(c *x509.Certificate) error {
-			return refusal(i.Trust().Judge(c, x509.ExtKeyUsageClientAuth, time.Now()))
+		VerifyConnection: verifyConnection(func(c *x509.Certificate) error {
+			return asError(i.Trust().Judge(c, x509.ExtKeyUsageClientAuth, time.Now()))
 		}),
 	}
 }
 
-func verify(judge func(*x509.Certificate) error) func(tls.ConnectionState) error {
+func verifyConnection(judge func(*x509.Certificate) error) func(tls.ConnectionState) error {
 	return func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return errors.New("the peer presented no certificate")
@@ -131,7 +131,7 @@ func verify(judge func(*x509.Certificate) error) func(tls.ConnectionState) error
 	}
 }
 
-func refusal(r *Refusal) error {
+func asError(r *Refusal) error {
 	if r == nil {
 		return nil
 	}
@@ -142,15 +142,15 @@ func refusal(r *Refusal) error {
 func (i *Issuer) renewing(hosts []string) func() (*tls.Certificate, error) {
 	var (
 		mu   sync.Mutex
-		from *opened
+		from *issuerVersion
 		made *tls.Certificate
 	)
 	return func() (_ *tls.Certificate, err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if o, now := i.now.Load(), time.Now(); made == nil || o != from || worn(made.Leaf, now) {
+		if o, now := i.now.Load(), time.Now(); made == nil || o != from || renewalDue(made.Leaf, now) {
 			from = o
-			made, err = o.leaf("redfleet program", hosts, o.record.Life.Std(), now)
+			made, err = o.issueLeaf("redfleet program", hosts, o.record.Life.Std(), now)
 		}
 		return made, err
 	}
@@ -159,30 +159,30 @@ func (i *Issuer) renewing(hosts []string) func() (*tls.Certificate, error) {
 // RenewAt returns when a third of c's lifetime has passed. The rest leaves time to fix a failing
 // renewal.
 func RenewAt(c *x509.Certificate) time.Time {
-	made := c.NotBefore.Add(early)
+	made := c.NotBefore.Add(backdate)
 	return made.Add(c.NotAfter.Sub(made) / 3)
 }
 
-func worn(c *x509.Certificate, now time.Time) bool {
+func renewalDue(c *x509.Certificate, now time.Time) bool {
 	return now.Before(c.NotBefore) || !now.Before(RenewAt(c))
 }
 
-// leaf issues a certificate for both server and client use, since a replica is its master's client.
+// issueLeaf issues a certificate for both server and client use, since a replica is its master's client.
 // The name contains a space, so it matches no ACL user. The subject records the secret's version,
 // which shows what the holder trusts.
-func (o *opened) leaf(name string, hosts []string, life time.Duration, now time.Time) (*tls.Certificate, error) {
+func (o *issuerVersion) issueLeaf(name string, hosts []string, life time.Duration, now time.Time) (*tls.Certificate, error) {
 	template := &x509.Certificate{Subject: subject(o.record.Authority.Fleet, o.group, name)}
 	template.Subject.SerialNumber = strconv.Itoa(o.record.Changed)
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-	return leaf(template, slices.Concat(hosts, o.record.Names), life, now, o.issuers[0], o.key, o.chain)
+	return issueCertificate(template, slices.Concat(hosts, o.record.Names), life, now, o.issuers[0], o.key, o.chain)
 }
 
-func leaf(template *x509.Certificate, hosts []string, life time.Duration, now time.Time, parent *x509.Certificate, by crypto.Signer, chain []*x509.Certificate) (*tls.Certificate, error) {
+func issueCertificate(template *x509.Certificate, hosts []string, life time.Duration, now time.Time, parent *x509.Certificate, by crypto.Signer, chain []*x509.Certificate) (*tls.Certificate, error) {
 	key, err := newKey()
 	if err != nil {
 		return nil, err
 	}
-	template.NotBefore, template.NotAfter = now.Add(-early), now.Add(life)
+	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(life)
 	template.BasicConstraintsValid, template.KeyUsage = true, x509.KeyUsageDigitalSignature
 	for _, host := range slices.Compact(slices.Sorted(slices.Values(hosts))) {
 		if ip, err := netip.ParseAddr(host); err == nil && !ip.IsUnspecified() {

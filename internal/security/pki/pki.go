@@ -27,8 +27,8 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// early backdates NotBefore to allow for clock skew.
-	early = time.Hour
+	// backdate backdates NotBefore to allow for clock skew.
+	backdate = time.Hour
 	// caLife is the lifetime of issuers and generated fleet CAs.
 	caLife = 3650 * day
 )
@@ -55,17 +55,17 @@ func sign(template, parent *x509.Certificate, of crypto.PublicKey, by crypto.Sig
 	return x509.ParseCertificate(der)
 }
 
-// tag returns a random suffix that makes subjects unique. OpenSSL looks up trusted certificates by
+// randomSuffix returns a random suffix that makes subjects unique. OpenSSL looks up trusted certificates by
 // name only.
-func tag() string { return strings.ToLower(rand.Text()[:8]) }
+func randomSuffix() string { return strings.ToLower(rand.Text()[:8]) }
 
 // subject returns a name that includes the fleet and group, for error messages.
 func subject(fleet, group, name string) pkix.Name {
 	return pkix.Name{Organization: []string{"redfleet " + fleet}, OrganizationalUnit: []string{group}, CommonName: name}
 }
 
-// owner returns a certificate's fleet and group, or "" if redfleet did not issue it.
-func owner(c *x509.Certificate) (fleet, group string) {
+// ownerOf returns a certificate's fleet and group, or "" if redfleet did not issue it.
+func ownerOf(c *x509.Certificate) (fleet, group string) {
 	fleet, ours := strings.CutPrefix(strings.Join(c.Subject.Organization, ", "), "redfleet ")
 	if !ours {
 		return "", ""
@@ -117,4 +117,4 @@ func Parse(text string) (found []*x509.Certificate, err error) {
 	return found, nil
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
+func formatTime(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }

@@ -61,7 +61,7 @@ func (g *group) client(at time.Time) *tls.Certificate {
 }
 
 func (g *group) machine(at time.Time) *tls.Certificate {
-	return must(g.issuer().now.Load().leaf("redfleet redis", []string{"127.0.0.1"}, time.Hour, at))
+	return must(g.issuer().now.Load().issueLeaf("redfleet redis", []string{"127.0.0.1"}, time.Hour, at))
 }
 
 func (g *group) holder(t *testing.T, kind fleet.Kind) Holder {

@@ -62,7 +62,7 @@ func (t *Trust) anchors() []*x509.Certificate { return slices.Concat(t.issuers, 
 
 // Summary returns the certificate status for the group record.
 func (t *Trust) Summary() *fleet.Certified {
-	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: ends(t.chain),
+	s := &fleet.Certified{CertificatesSpec: t.record.CertificatesSpec, Authority: t.ca, Ends: earliestExpiry(t.chain),
 		Changed: t.record.Changed, TwoIssuers: len(t.issuers) > 1}
 	for _, c := range t.record.Clients {
 		if c.Revoked.IsZero() && c.Ends.After(s.Clients[c.Name]) {
@@ -80,13 +80,13 @@ type Reason string
 
 // Reasons for rejecting a certificate.
 const (
-	Revoked    Reason = "revoked"
-	Ended      Reason = "ended"
-	NotYet     Reason = "not-yet-valid"
-	OtherGroup Reason = "other-group"
-	OtherFleet Reason = "other-fleet"
-	Unknown    Reason = "unknown"
-	WrongUse   Reason = "wrong-use"
+	Revoked     Reason = "revoked"
+	Expired     Reason = "ended"
+	NotYetValid Reason = "not-yet-valid"
+	OtherGroup  Reason = "other-group"
+	OtherFleet  Reason = "other-fleet"
+	Unknown     Reason = "unknown"
+	WrongUse    Reason = "wrong-use"
 )
 
 // Refusal explains why a group rejects a certificate.
@@ -109,24 +109,24 @@ func (t *Trust) Judge(c *x509.Certificate, use x509.ExtKeyUsage, now time.Time) 
 	issuer := slices.IndexFunc(t.issuers, func(i *x509.Certificate) bool { return c.CheckSignatureFrom(i) == nil })
 	switch {
 	case issuer < 0 && !slices.ContainsFunc(t.clients, c.Equal):
-		return t.stranger(c, now)
+		return t.explainUnknown(c, now)
 	case now.After(c.NotAfter):
-		return refuse(Ended, "expired at %s", stamp(c.NotAfter))
+		return refuse(Expired, "expired at %s", formatTime(c.NotAfter))
 	case now.Before(c.NotBefore):
-		return refuse(NotYet, "is not valid until %s; check the clocks", stamp(c.NotBefore))
+		return refuse(NotYetValid, "is not valid until %s; check the clocks", formatTime(c.NotBefore))
 	case issuer >= 0 && now.After(t.issuers[issuer].NotAfter):
-		return refuse(Ended, "expired with its issuer at %s", stamp(t.issuers[issuer].NotAfter))
+		return refuse(Expired, "expired with its issuer at %s", formatTime(t.issuers[issuer].NotAfter))
 	case !slices.Contains(c.ExtKeyUsage, use):
 		return refuse(WrongUse, "belongs to this group, but is not valid for this side of a connection")
 	}
 	return nil
 }
 
-func (t *Trust) stranger(c *x509.Certificate, now time.Time) *Refusal {
+func (t *Trust) explainUnknown(c *x509.Certificate, now time.Time) *Refusal {
 	listed := slices.IndexFunc(t.record.Clients, func(client fleet.ClientCertificate) bool { return client.ID == Fingerprint(c) })
-	switch of, group := owner(c); {
+	switch of, group := ownerOf(c); {
 	case listed >= 0:
-		return refuse(Revoked, "was revoked at %s", stamp(t.record.Clients[listed].Revoked))
+		return refuse(Revoked, "was revoked at %s", formatTime(t.record.Clients[listed].Revoked))
 	case of == "":
 		return refuse(Unknown, "was not issued by redfleet: its issuer is %.100q", c.Issuer)
 	case of != t.record.Authority.Fleet:
@@ -134,7 +134,7 @@ func (t *Trust) stranger(c *x509.Certificate, now time.Time) *Refusal {
 	case group != t.group:
 		return refuse(OtherGroup, "belongs to another group: %.80q, not %q", group, t.group)
 	case now.After(c.NotAfter): // expired certificates are dropped from the list
-		return refuse(Ended, "expired at %s", stamp(c.NotAfter))
+		return refuse(Expired, "expired at %s", formatTime(c.NotAfter))
 	case selfSigned(c):
 		return refuse(Unknown, "is not among the client certificates issued for group %s", t.group)
 	}

@@ -14,9 +14,9 @@ import (
 
 // Signer issues a daemon's HTTPS certificate. It is the fleet CA or a group issuer.
 type Signer interface {
-	web(hosts []string, now time.Time) (*tls.Certificate, error)
-	// above returns the chain above the issued certificate.
-	above() []*x509.Certificate
+	issueWebCertificate(hosts []string, now time.Time) (*tls.Certificate, error)
+	// parents returns the chain above the issued certificate.
+	parents() []*x509.Certificate
 }
 
 func webTemplate(fleet string) *x509.Certificate {
@@ -25,21 +25,21 @@ func webTemplate(fleet string) *x509.Certificate {
 	return template
 }
 
-func (a *Authority) above() []*x509.Certificate { return a.chain }
+func (a *Authority) parents() []*x509.Certificate { return a.chain }
 
-func (a *Authority) web(hosts []string, now time.Time) (*tls.Certificate, error) {
-	return leaf(webTemplate(a.Record.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, a.chain[0], a.key, slices.DeleteFunc(slices.Clone(a.chain), selfSigned))
+func (a *Authority) issueWebCertificate(hosts []string, now time.Time) (*tls.Certificate, error) {
+	return issueCertificate(webTemplate(a.Record.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, a.chain[0], a.key, slices.DeleteFunc(slices.Clone(a.chain), selfSigned))
 }
 
-func (i *Issuer) above() []*x509.Certificate { return i.now.Load().chain }
+func (i *Issuer) parents() []*x509.Certificate { return i.now.Load().chain }
 
-func (i *Issuer) web(hosts []string, now time.Time) (*tls.Certificate, error) {
+func (i *Issuer) issueWebCertificate(hosts []string, now time.Time) (*tls.Certificate, error) {
 	o := i.now.Load()
-	return leaf(webTemplate(o.record.Authority.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, o.issuers[0], o.key, o.chain)
+	return issueCertificate(webTemplate(o.record.Authority.Fleet), hosts, fleet.DefaultCertificateLife.Std(), now, o.issuers[0], o.key, o.chain)
 }
 
-// askAgain is how long WebConfig caches a Signer.
-const askAgain = 10 * time.Second
+// signerCacheTTL is how long WebConfig caches a Signer.
+const signerCacheTTL = 10 * time.Second
 
 // WebConfig returns a daemon's HTTPS configuration. The certificate covers names and the dialed
 // address, and is renewed automatically. If find fails, the previous Signer is used.
@@ -54,7 +54,7 @@ func WebConfig(find func(context.Context) (Signer, error), names ...string) *tls
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(hello *tls.ClientHelloInfo) (_ *tls.Certificate, err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		if signer == nil || time.Since(asked) > askAgain {
+		if signer == nil || time.Since(asked) > signerCacheTTL {
 			var found Signer
 			if found, failed = find(hello.Context()); failed == nil {
 				signer = found
@@ -65,9 +65,9 @@ func WebConfig(find func(context.Context) (Signer, error), names ...string) *tls
 			return nil, failed
 		}
 		host, _, _ := net.SplitHostPort(hello.Conn.LocalAddr().String())
-		of := host + " " + Fingerprint(signer.above()...)
-		if c := made[of]; c == nil || worn(c.Leaf, time.Now()) {
-			made[of], err = signer.web(append([]string{host}, names...), time.Now())
+		of := host + " " + Fingerprint(signer.parents()...)
+		if c := made[of]; c == nil || renewalDue(c.Leaf, time.Now()) {
+			made[of], err = signer.issueWebCertificate(append([]string{host}, names...), time.Now())
 		}
 		return made[of], err
 	}}

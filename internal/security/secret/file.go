@@ -53,17 +53,17 @@ const maxFile = 64 << 10
 // Errors never include the file's content.
 func ReadPrivate(path string) ([]byte, error) {
 	return textfile.ReadRegular(path, maxFile, func(info fs.FileInfo) error {
-		if mode := info.Mode().Perm(); mode&0o077 != 0 && !handedOver(info) {
+		if mode := info.Mode().Perm(); mode&0o077 != 0 && !isSystemdCredential(info) {
 			return fmt.Errorf("%s can be read by others (mode %04o): chmod 600 %s", path, mode, path)
 		}
 		return nil
 	})
 }
 
-// handedOver reports whether the file looks like a systemd credential (LoadCredential=): owned by
+// isSystemdCredential reports whether the file looks like a systemd credential (LoadCredential=): owned by
 // root with mode 0440. The group bits reflect an ACL entry for the unit's user, so only that user
 // and root can read it.
-func handedOver(info fs.FileInfo) bool {
+func isSystemdCredential(info fs.FileInfo) bool {
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	return ok && owner.Uid == 0 && owner.Gid == 0 && info.Mode().Perm() == 0o440
 }

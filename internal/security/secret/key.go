@@ -20,10 +20,10 @@ type Key struct {
 	identity *age.X25519Identity
 	all      []*age.X25519Identity
 	fleet    string
-	// machine and madeFrom are set for a derived key. among lists the nodes that Reseal also
+	// node and origins are set for a derived key. among lists the nodes that Reseal also
 	// encrypts for.
-	machine         string
-	madeFrom, among []string
+	node           string
+	origins, nodes []string
 }
 
 // GenerateKey generates a new fleet key.
@@ -102,10 +102,10 @@ func ParseKey(path string, b []byte) (Key, error) {
 		if name, ok := strings.CutPrefix(line, fleetComment); ok {
 			fleet = strings.TrimSpace(name)
 		}
-		if name, ok := strings.CutPrefix(line, machineComment); ok {
+		if name, ok := strings.CutPrefix(line, nodeComment); ok {
 			machine = strings.TrimSpace(name)
 		}
-		if from, ok := strings.CutPrefix(line, madeFromComment); ok {
+		if from, ok := strings.CutPrefix(line, originsComment); ok {
 			madeFrom = append(madeFrom, strings.TrimSpace(from))
 		}
 		if line == "" || strings.HasPrefix(line, "#") {
@@ -124,7 +124,7 @@ func ParseKey(path string, b []byte) (Key, error) {
 	if (machine != "" || len(madeFrom) > 0) && (machine == "" || len(madeFrom) != len(found)) {
 		return Key{}, fmt.Errorf("node key %s is missing comments that identify its owner; recreate it with redfleet key", path)
 	}
-	return Key{identity: found[0], all: found, fleet: fleet, machine: machine, madeFrom: madeFrom}, nil
+	return Key{identity: found[0], all: found, fleet: fleet, node: machine, origins: madeFrom}, nil
 }
 
 // WriteKey writes the key in age format to a new file with mode 0600. It returns fs.ErrExist rather
@@ -148,12 +148,12 @@ func (k Key) WriteKey(path string) error {
 // FileContent returns what WriteKey writes, which includes the private key.
 func (k Key) FileContent() []byte {
 	text := ""
-	if k.machine != "" {
-		text = machineComment + k.machine + "\n"
+	if k.node != "" {
+		text = nodeComment + k.node + "\n"
 	}
 	for i, id := range k.all {
-		if k.machine != "" {
-			text += madeFromComment + k.madeFrom[i] + "\n"
+		if k.node != "" {
+			text += originsComment + k.origins[i] + "\n"
 		}
 		text += fmt.Sprintf("# public key: %s\n%s\n", id.Recipient(), id)
 	}

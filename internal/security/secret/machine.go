@@ -16,17 +16,17 @@ import (
 // A node key is derived from the fleet key and the node name. The coordinator therefore needs no
 // record of the public keys, and a node cannot obtain a secret by reporting a key of its choice.
 
-// In a node key file, machineComment precedes the node name and madeFromComment the public fleet
+// In a node key file, nodeComment precedes the node name and originsComment the public fleet
 // key that each key was derived from.
-const machineComment, madeFromComment = "# redfleet machine: ", "# made from: "
+const nodeComment, originsComment = "# redfleet machine: ", "# made from: "
 
 // OfMachine derives a node's key, which decrypts the secrets shared with that node through Among.
 // During a rotation the result contains two keys.
 func (k Key) OfMachine(node string) (Key, error) {
-	if k.identity == nil || k.machine != "" {
+	if k.identity == nil || k.node != "" {
 		return Key{}, errors.New("a node key can only be derived from the fleet key")
 	}
-	own := Key{fleet: k.fleet, machine: node, madeFrom: k.Recipients()}
+	own := Key{fleet: k.fleet, node: node, origins: k.Recipients()}
 	for _, id := range k.all {
 		derived, err := derive(id, node)
 		if err != nil {
@@ -51,56 +51,56 @@ func derive(from *age.X25519Identity, node string) (*age.X25519Identity, error) 
 }
 
 // Machine returns the node that the key belongs to, or "" for the fleet key.
-func (k Key) Machine() string { return k.machine }
+func (k Key) Machine() string { return k.node }
 
 // Origins returns the public fleet keys that k contains or was derived from, oldest first.
 func (k Key) Origins() []string {
-	if k.machine != "" {
-		return k.madeFrom[:len(slices.Compact(slices.Sorted(slices.Values(k.madeFrom))))] // a proxy key repeats them for each group
+	if k.node != "" {
+		return k.origins[:len(slices.Compact(slices.Sorted(slices.Values(k.origins))))] // a proxy key repeats them for each group
 	}
 	return k.Recipients()
 }
 
 // Among returns a copy of k whose Reseal encrypts for the fleet key and exactly these nodes.
-func (k Key) Among(nodes []string) Key { k.among = slices.Sorted(slices.Values(nodes)); return k }
+func (k Key) Among(nodes []string) Key { k.nodes = slices.Sorted(slices.Values(nodes)); return k }
 
 // recipients returns the recipients that Reseal encrypts for.
 func (k Key) recipients() ([]age.Recipient, error) {
 	to := []age.Recipient{k.identity.Recipient()}
-	for _, node := range k.among {
+	for _, node := range k.nodes {
 		id, err := derive(k.identity, node)
 		if err != nil {
 			return nil, err
 		}
 		to = append(to, id.Recipient())
 	}
-	if len(k.among) > 0 {
-		to = append(to, k.roll())
+	if len(k.nodes) > 0 {
+		to = append(to, k.hashNodeList())
 	}
 	return to, nil
 }
 
-// roll is a hash of the node list, stored in a header stanza that age ignores. It avoids trying
+// nodeListHash is a hash of the node list, stored in a header stanza that age ignores. It avoids trying
 // every node key to find a file's recipients.
-type roll string
+type nodeListHash string
 
-const rollType = "redfleet-machines"
+const nodeListStanza = "redfleet-machines"
 
-func (k Key) roll() roll {
-	sum := sha256.Sum256([]byte(strings.Join(k.among, " ")))
-	return roll(hex.EncodeToString(sum[:12]))
+func (k Key) hashNodeList() nodeListHash {
+	sum := sha256.Sum256([]byte(strings.Join(k.nodes, " ")))
+	return nodeListHash(hex.EncodeToString(sum[:12]))
 }
 
 // Wrap implements age.Recipient. The stanza omits the file key.
-func (r roll) Wrap([]byte) ([]*age.Stanza, error) {
-	return []*age.Stanza{{Type: rollType, Args: []string{string(r)}}}, nil
+func (r nodeListHash) Wrap([]byte) ([]*age.Stanza, error) {
+	return []*age.Stanza{{Type: nodeListStanza, Args: []string{string(r)}}}, nil
 }
 
-// sealedAmong reports whether the age file is encrypted for exactly the nodes in k.among.
-func (k Key) sealedAmong(file []byte) bool {
+// encryptedForNodes reports whether the age file is encrypted for exactly the nodes in k.among.
+func (k Key) encryptedForNodes(file []byte) bool {
 	header, _, _ := bytes.Cut(file, []byte("\n--- "))
-	_, rest, found := bytes.Cut(header, []byte("\n-> "+rollType+" "))
-	return !found && len(k.among) == 0 || bytes.HasPrefix(rest, []byte(k.roll()+"\n"))
+	_, rest, found := bytes.Cut(header, []byte("\n-> "+nodeListStanza+" "))
+	return !found && len(k.nodes) == 0 || bytes.HasPrefix(rest, []byte(k.hashNodeList()+"\n"))
 }
 
 // identityText encodes 32 bytes as Bech32 (BIP 173), the only key format that age accepts.

@@ -19,38 +19,38 @@ func (k Key) OfProxy(groups []string) (Key, error) {
 	if err != nil || len(groups) == 0 {
 		return all, err
 	}
-	some := Key{fleet: k.fleet, machine: proxyOf + strings.Join(groups, " ")}
+	some := Key{fleet: k.fleet, node: proxyOf + strings.Join(groups, " ")}
 	for _, group := range groups {
 		one, err := all.ForProxy(group)
 		if err != nil {
 			return Key{}, err
 		}
-		some.identity, some.all, some.madeFrom = one.identity, append(some.all, one.all...), append(some.madeFrom, all.madeFrom...)
+		some.identity, some.all, some.origins = one.identity, append(some.all, one.all...), append(some.origins, all.origins...)
 	}
 	return some, nil
 }
 
 // Proxy reports whether k is a proxy key.
-func (k Key) Proxy() bool { return k.machine == allProxies || strings.HasPrefix(k.machine, proxyOf) }
+func (k Key) Proxy() bool { return k.node == allProxies || strings.HasPrefix(k.node, proxyOf) }
 
 // ForProxy returns the key that encrypts and decrypts the issuer in a group's route.
 func (k Key) ForProxy(group string) (Key, error) {
-	if groups, some := strings.CutPrefix(k.machine, proxyOf); some {
+	if groups, some := strings.CutPrefix(k.node, proxyOf); some {
 		if !slices.Contains(strings.Fields(groups), group) {
 			return Key{}, fmt.Errorf("the proxy key is not for group %s, but for %s; create another with redfleet key proxy", group, groups)
 		}
 		return k, nil
 	}
 	steps := []string{group}
-	if k.machine == "" {
+	if k.node == "" {
 		steps = []string{allProxies, group}
 	}
-	if k.identity == nil || k.machine != "" && k.machine != allProxies {
+	if k.identity == nil || k.node != "" && k.node != allProxies {
 		return Key{}, errors.New("the key is not a proxy key; create one with redfleet key proxy")
 	}
-	of := Key{machine: proxyOf + group, madeFrom: k.Origins()}
+	of := Key{node: proxyOf + group, origins: k.Origins()}
 	for _, from := range k.all {
-		id, err := descend(from, steps)
+		id, err := deriveChain(from, steps)
 		if err != nil {
 			return Key{}, err
 		}
@@ -61,7 +61,7 @@ func (k Key) ForProxy(group string) (Key, error) {
 	return of, nil
 }
 
-func descend(id *age.X25519Identity, steps []string) (_ *age.X25519Identity, err error) {
+func deriveChain(id *age.X25519Identity, steps []string) (_ *age.X25519Identity, err error) {
 	for _, step := range steps {
 		if id, err = derive(id, step); err != nil {
 			return nil, err

@@ -48,7 +48,7 @@ func (k Key) Renewed() (Key, error) {
 // unchanged if it is empty or already has those recipients.
 func (k Key) Reseal(sealed string) (string, error) {
 	file, _ := base64.StdEncoding.DecodeString(sealed) // Open reports the error
-	if _, err := k.Alone().Open(sealed, ""); err == nil && k.sealedAmong(file) || sealed == "" {
+	if _, err := k.Alone().Open(sealed, ""); err == nil && k.encryptedForNodes(file) || sealed == "" {
 		return sealed, nil
 	}
 	password, err := k.Open(sealed, "another key")
@@ -59,5 +59,5 @@ func (k Key) Reseal(sealed string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return sealTo("", password, to...)
+	return encryptTo("", password, to...)
 }

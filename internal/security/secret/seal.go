@@ -18,36 +18,38 @@ var ErrWrongKey = errors.New("encrypted with another fleet key")
 var ErrDamaged = errors.New("the encrypted secret is damaged")
 
 // Seal encrypts a password for recipient and returns a base64-encoded age file.
-func Seal(recipient string, password Password) (string, error) { return seal(recipient, "", password) }
+func Seal(recipient string, password Password) (string, error) {
+	return encryptWithPrefix(recipient, "", password)
+}
 
 // SealFor is like Seal, but binds the password to a group, for callers who may manage only that
 // group. Without the binding, they could submit another group's ciphertext and read its password on
 // their own servers. See Key.SealAnew.
 func SealFor(recipient, group string, password Password) (string, error) {
-	return seal(recipient, mark(group), password)
+	return encryptWithPrefix(recipient, groupPrefix(group), password)
 }
 
-// mark returns a group-specific prefix that no valid password starts with.
-func mark(group string) string { return "for " + group + "\n" }
+// groupPrefix returns a group-specific prefix that no valid password starts with.
+func groupPrefix(group string) string { return "for " + group + "\n" }
 
 // SealAnew checks that sealed came from SealFor for group, and re-encrypts it with Seal.
 func (k Key) SealAnew(sealed, recipient, group string) (string, error) {
-	password, err := k.open(sealed, recipient, mark(group))
+	password, err := k.decryptWithPrefix(sealed, recipient, groupPrefix(group))
 	if err != nil {
 		return "", err
 	}
 	return Seal(recipient, password)
 }
 
-func seal(recipient, mark string, password Password) (string, error) {
+func encryptWithPrefix(recipient, mark string, password Password) (string, error) {
 	to, err := age.ParseX25519Recipient(recipient)
 	if err != nil {
 		return "", fmt.Errorf("encrypting a password: recipient %q is not an age public key", recipient)
 	}
-	return sealTo(mark, password, to)
+	return encryptTo(mark, password, to)
 }
 
-func sealTo(mark string, password Password, to ...age.Recipient) (string, error) {
+func encryptTo(mark string, password Password, to ...age.Recipient) (string, error) {
 	if err := password.Validate(); err != nil {
 		return "", fmt.Errorf("encrypting a password: %w", err)
 	}
@@ -67,9 +69,11 @@ func sealTo(mark string, password Password, to ...age.Recipient) (string, error)
 
 // Open decrypts the result of Seal. It returns ErrWrongKey or ErrDamaged if decryption fails.
 // recipient is the public key named in the record, and is used only in errors.
-func (k Key) Open(sealed, recipient string) (Password, error) { return k.open(sealed, recipient, "") }
+func (k Key) Open(sealed, recipient string) (Password, error) {
+	return k.decryptWithPrefix(sealed, recipient, "")
+}
 
-func (k Key) open(sealed, recipient, mark string) (Password, error) {
+func (k Key) decryptWithPrefix(sealed, recipient, mark string) (Password, error) {
 	if k.identity == nil {
 		return Password{}, fmt.Errorf("decrypting a secret: %w", ErrNoKey)
 	}

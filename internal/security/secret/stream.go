@@ -17,17 +17,17 @@ func (k Key) With(other Key) Key {
 	return k
 }
 
-// Sealing returns a writer that encrypts to w. Close completes the age file.
-func (k Key) Sealing(w io.Writer) (io.WriteCloser, error) {
+// EncryptingWriter returns a writer that encrypts to w. Close completes the age file.
+func (k Key) EncryptingWriter(w io.Writer) (io.WriteCloser, error) {
 	if k.identity == nil {
 		return nil, ErrNoKey
 	}
 	return age.Encrypt(w, k.identity.Recipient())
 }
 
-// Opening decrypts a stream written by Sealing. If it is modified or truncated, the reader returns
+// DecryptingReader decrypts a stream written by Sealing. If it is modified or truncated, the reader returns
 // an error instead of io.EOF.
-func (k Key) Opening(r io.Reader) (io.Reader, error) {
+func (k Key) DecryptingReader(r io.Reader) (io.Reader, error) {
 	var identities []age.Identity
 	for _, id := range k.all {
 		identities = append(identities, id)

@@ -11,7 +11,7 @@ func TestSealedStream(t *testing.T) {
 	t.Parallel()
 	k, other := key(t), key(t)
 	var file bytes.Buffer
-	w, err := k.Sealing(&file)
+	w, err := k.EncryptingWriter(&file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestSealedStream(t *testing.T) {
 		"another key":               {other, ErrDamaged},
 		"no key":                    {Key{}, ErrDamaged},
 	} {
-		r, err := c.key.Opening(bytes.NewReader(file.Bytes()))
+		r, err := c.key.DecryptingReader(bytes.NewReader(file.Bytes()))
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
@@ -38,7 +38,7 @@ func TestSealedStream(t *testing.T) {
 			t.Errorf("%s: %q, %v", name, text, err)
 		}
 	}
-	if _, err := (Key{}).Sealing(io.Discard); !errors.Is(err, ErrNoKey) {
+	if _, err := (Key{}).EncryptingWriter(io.Discard); !errors.Is(err, ErrNoKey) {
 		t.Errorf("sealing without a key: %v", err)
 	}
 }

@@ -32,20 +32,20 @@ func New(hook Hook) Runner { return Runner{hook: hook} }
 
 // Do runs f under the label l. An error from f is prefixed with the label.
 func (r Runner) Do(ctx context.Context, l Label, f func(ctx context.Context) error) error {
-	if err := r.ask(ctx, l, Before); err != nil {
+	if err := r.callHook(ctx, l, Before); err != nil {
 		return err
 	}
 	if err := f(ctx); err != nil {
 		return fmt.Errorf("%s: %w", l, err)
 	}
-	return r.ask(ctx, l, After)
+	return r.callHook(ctx, l, After)
 }
 
 // Reached calls the After hook for an effect whose function keeps running for as long as the effect
 // lasts, such as holding a lease.
-func (r Runner) Reached(ctx context.Context, l Label) error { return r.ask(ctx, l, After) }
+func (r Runner) Reached(ctx context.Context, l Label) error { return r.callHook(ctx, l, After) }
 
-func (r Runner) ask(ctx context.Context, l Label, at Point) error {
+func (r Runner) callHook(ctx context.Context, l Label, at Point) error {
 	if r.hook == nil {
 		return nil
 	}

@@ -22,13 +22,13 @@ const (
 	// Slowest is how long a client may take to send its request.
 	Slowest = 10 * time.Second
 
-	lookEvery = time.Minute
-	tryEvery  = 2 * time.Second
-	// mostConnections leaves file descriptors for the coordinator's other work.
-	mostConnections = 4000
-	// endsIn lets a command finish a failover that it runs in-process. The unit's stop timeout is
+	pollInterval  = time.Minute
+	retryInterval = 2 * time.Second
+	// maxConnections leaves file descriptors for the coordinator's other work.
+	maxConnections = 4000
+	// shutdownTimeout lets a command finish a failover that it runs in-process. The unit's stop timeout is
 	// 60 s.
-	endsIn = 50 * time.Second
+	shutdownTimeout = 50 * time.Second
 )
 
 // Serve serves h until ctx is done, retrying if the port is in use. If secure is not nil, it
@@ -55,9 +55,9 @@ func Serve(ctx context.Context, what string, h http.Handler, secure *tls.Config,
 				log.WithError(err).Warnf("cannot serve %s, retrying; set another address or \"off\" in coordinator.toml", what)
 			}
 		}
-		wait := lookEvery
+		wait := pollInterval
 		if !sure || at == "" {
-			wait = tryEvery
+			wait = retryInterval
 		}
 		_ = ctxtime.Sleep(ctx, wait) // the loop ends with the context
 	}
@@ -69,12 +69,12 @@ func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.
 	var open atomic.Int64
 	server := &http.Server{Handler: h, ReadHeaderTimeout: Slowest / 2, ReadTimeout: Slowest, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
 		BaseContext: func(net.Listener) context.Context { return ctx },
-		ErrorLog:    log.New(warnings{logger}, "", 0),
+		ErrorLog:    log.New(warningWriter{logger}, "", 0),
 		ConnState: func(c net.Conn, state http.ConnState) {
 			switch {
 			case state == http.StateClosed:
 				open.Add(-1)
-			case state == http.StateNew && open.Add(1) > mostConnections:
+			case state == http.StateNew && open.Add(1) > maxConnections:
 				_ = c.Close()
 			}
 		}}
@@ -87,7 +87,7 @@ func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.
 	}()
 	return func() {
 		cancel()
-		ending, end := context.WithTimeout(context.WithoutCancel(ctx), endsIn)
+		ending, end := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer end()
 		_ = server.Shutdown(ending)
 		_ = server.Close()
@@ -95,10 +95,10 @@ func serveOn(ctx context.Context, l net.Listener, h http.Handler, logger logrus.
 	}
 }
 
-// warnings logs net/http errors as warnings.
-type warnings struct{ logrus.FieldLogger }
+// warningWriter logs net/http errors as warnings.
+type warningWriter struct{ logrus.FieldLogger }
 
-func (w warnings) Write(b []byte) (int, error) {
+func (w warningWriter) Write(b []byte) (int, error) {
 	w.Warn(string(b))
 	return len(b), nil
 }

@@ -14,67 +14,67 @@ func Either(l net.Listener, config *tls.Config) net.Listener {
 	if config == nil {
 		return l
 	}
-	return either{l, config}
+	return detectingListener{l, config}
 }
 
-type either struct {
+type detectingListener struct {
 	net.Listener
 	config *tls.Config
 }
 
 // Accept defers protocol detection, so that a slow client cannot block others.
-func (e either) Accept() (net.Conn, error) {
+func (e detectingListener) Accept() (net.Conn, error) {
 	c, err := e.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &undecided{Conn: c, config: e.config}, nil
+	return &detectingConn{Conn: c, config: e.config}, nil
 }
 
-// undecided detects TLS or plaintext on first use.
-type undecided struct {
+// detectingConn detects TLS or plaintext on first use.
+type detectingConn struct {
 	net.Conn
-	config *tls.Config
-	once   sync.Once
-	speaks net.Conn
+	config   *tls.Config
+	once     sync.Once
+	detected net.Conn
 }
 
-// handshake is the first byte of TLS.
-const handshake = 0x16
+// tlsHandshakeByte is the first byte of TLS.
+const tlsHandshakeByte = 0x16
 
-func (u *undecided) decided() net.Conn {
+func (u *detectingConn) detect() net.Conn {
 	u.once.Do(func() {
 		first := make([]byte, 1)
 		n, _ := u.Conn.Read(first) // the next read repeats any error
-		if u.speaks = (&begun{u.Conn, first[:n]}); first[0] == handshake {
-			u.speaks = tls.Server(u.speaks, u.config)
+		if u.detected = (&replayConn{u.Conn, first[:n]}); first[0] == tlsHandshakeByte {
+			u.detected = tls.Server(u.detected, u.config)
 		}
 	})
-	return u.speaks
+	return u.detected
 }
 
 // Read reads data, decrypting it if the client uses TLS.
-func (u *undecided) Read(b []byte) (int, error) { return u.decided().Read(b) }
+func (u *detectingConn) Read(b []byte) (int, error) { return u.detect().Read(b) }
 
 // Write writes b, encrypting it if the client uses TLS.
-func (u *undecided) Write(b []byte) (int, error) { return u.decided().Write(b) }
+func (u *detectingConn) Write(b []byte) (int, error) { return u.detect().Write(b) }
 
 // LocalAddr returns an address from which Secure can recover the connection.
-func (u *undecided) LocalAddr() net.Addr { return local{u.Conn.LocalAddr(), u} }
+func (u *detectingConn) LocalAddr() net.Addr { return connAddr{u.Conn.LocalAddr(), u} }
 
-type local struct {
+type connAddr struct {
 	net.Addr
-	of *undecided
+	of *detectingConn
 }
 
-// begun is a connection that replays bytes already read from it.
-type begun struct {
+// replayConn is a connection that replays bytes already read from it.
+type replayConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read returns the replayed bytes first.
-func (c *begun) Read(b []byte) (int, error) {
+func (c *replayConn) Read(b []byte) (int, error) {
 	if len(c.first) == 0 {
 		return c.Conn.Read(b)
 	}
@@ -86,8 +86,8 @@ func (c *begun) Read(b []byte) (int, error) {
 // Secure wraps h to reject plaintext requests on a listener from Either.
 func Secure(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if at, both := r.Context().Value(http.LocalAddrContextKey).(local); both {
-			if _, secure := at.of.decided().(*tls.Conn); !secure {
+		if at, both := r.Context().Value(http.LocalAddrContextKey).(connAddr); both {
+			if _, secure := at.of.detect().(*tls.Conn); !secure {
 				http.Error(w, "this endpoint requires TLS; use https://", http.StatusBadRequest)
 				return
 			}

@@ -42,17 +42,17 @@ func SysctlPathOf(name string) string {
 
 // Value returns the recommended value of a sysctl, or "".
 func Value(name string) string {
-	_, value, _ := setting(name)
+	_, value, _ := findSetting(name)
 	return value
 }
 
 // Lines returns a sysctl's line and comment, and whether the file sets it.
 func Lines(name string) (string, bool) {
-	lines, _, found := setting(name)
+	lines, _, found := findSetting(name)
 	return lines, found
 }
 
-func setting(name string) (lines, value string, found bool) {
+func findSetting(name string) (lines, value string, found bool) {
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(sysctlText), "\n\n") {
 		last := paragraph[strings.LastIndexByte(paragraph, '\n')+1:]
 		key, set, ok := strings.Cut(last, "=")

@@ -16,7 +16,7 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	kib, found := number(string(text), "MemAvailable:")
+	kib, found := numberAfter(string(text), "MemAvailable:")
 	if !found {
 		return 0, errors.New("/proc/meminfo has no MemAvailable field")
 	}
@@ -28,11 +28,11 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 	_, group, _ := strings.Cut("\n"+read(fmt.Sprintf("proc/%d/cgroup", pid)), "\n0::")
 	for dir := path.Join("/", strings.TrimSpace(group)); ; dir = path.Dir(dir) {
 		at := path.Join("sys/fs/cgroup", dir)
-		if limit, limited := number(read(at+"/memory.max"), ""); limited {
-			used, _ := number(read(at+"/memory.current"), "")
+		if limit, limited := numberAfter(read(at+"/memory.max"), ""); limited {
+			used, _ := numberAfter(read(at+"/memory.current"), "")
 			stat := read(at + "/memory.stat")
-			active, _ := number(stat, "active_file ")
-			inactive, _ := number(stat, "inactive_file ")
+			active, _ := numberAfter(stat, "active_file ")
+			inactive, _ := numberAfter(stat, "inactive_file ")
 			free = min(free, limit-used+active+inactive) // the page cache is reclaimable
 		}
 		if dir == "/" {
@@ -41,8 +41,8 @@ func FreeMemory(root fs.FS, pid int) (int64, error) {
 	}
 }
 
-// number parses the integer after key on the first line that starts with key.
-func number(text, key string) (int64, bool) {
+// numberAfter parses the integer after key on the first line that starts with key.
+func numberAfter(text, key string) (int64, bool) {
 	for line := range strings.Lines(text) {
 		if rest, found := strings.CutPrefix(line, key); found {
 			word, _, _ := strings.Cut(strings.TrimSpace(rest), " ")

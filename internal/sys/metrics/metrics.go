@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// atOnce limits concurrent scrapes. It allows for two Prometheus servers and an operator.
-	atOnce = 4
-	// patience is the scrape timeout, including writing the response.
-	patience = 10 * time.Second
+	// maxScrapes limits concurrent scrapes. It allows for two Prometheus servers and an operator.
+	maxScrapes = 4
+	// scrapeTimeout is the scrape timeout, including writing the response.
+	scrapeTimeout = 10 * time.Second
 )
 
 // Handler returns a handler that calls collect on each scrape. collect must return promptly when
 // its context is done. Duplicate samples, and those with an inconsistent type or help text, are
 // dropped without failing the scrape.
 func Handler(collect func(context.Context, Samples)) http.Handler {
-	places := make(chan struct{}, atOnce)
+	places := make(chan struct{}, maxScrapes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case places <- struct{}{}:
@@ -35,9 +35,9 @@ func Handler(collect func(context.Context, Samples)) http.Handler {
 			http.Error(w, "too many concurrent scrapes; try again, or scrape less often", http.StatusServiceUnavailable)
 			return
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), patience)
+		ctx, cancel := context.WithTimeout(r.Context(), scrapeTimeout)
 		defer cancel()
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(patience)) // writers without deadlines do not block
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(scrapeTimeout)) // writers without deadlines do not block
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(collector(func(out chan<- prometheus.Metric) { collect(ctx, Samples{out: out}) }))
 		// A compressor allocates a megabyte, more than an agent's entire response.
@@ -69,7 +69,7 @@ func (s Samples) With(pairs ...string) Samples {
 
 // Gauge emits a gauge.
 func (s Samples) Gauge(name, help string, value float64) {
-	s.say(prometheus.NewConstMetric(s.describe(name, help), prometheus.GaugeValue, value))
+	s.emit(prometheus.NewConstMetric(s.describe(name, help), prometheus.GaugeValue, value))
 }
 
 // Flag emits a gauge that is 1 or 0.
@@ -83,25 +83,25 @@ func (s Samples) Flag(name, help string, on bool) {
 
 // Counter emits a counter.
 func (s Samples) Counter(name, help string, value float64) {
-	s.say(prometheus.NewConstMetric(s.describe(name, help), prometheus.CounterValue, value))
+	s.emit(prometheus.NewConstMetric(s.describe(name, help), prometheus.CounterValue, value))
 }
 
 // Histogram emits a histogram. buckets maps upper bounds to cumulative counts.
 func (s Samples) Histogram(name, help string, count uint64, sum float64, buckets map[float64]uint64) {
-	s.say(prometheus.NewConstHistogram(s.describe(name, help), count, sum, buckets))
+	s.emit(prometheus.NewConstHistogram(s.describe(name, help), count, sum, buckets))
 }
 
 // Summary emits a summary with the given quantiles.
 func (s Samples) Summary(name, help string, count uint64, sum float64, quantiles map[float64]float64) {
-	s.say(prometheus.NewConstSummary(s.describe(name, help), count, sum, quantiles))
+	s.emit(prometheus.NewConstSummary(s.describe(name, help), count, sum, quantiles))
 }
 
 func (s Samples) describe(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc(name, help, nil, s.labels)
 }
 
-// say emits m unless it is invalid, so that one bad name cannot fail the scrape.
-func (s Samples) say(m prometheus.Metric, err error) {
+// emit emits m unless it is invalid, so that one bad name cannot fail the scrape.
+func (s Samples) emit(m prometheus.Metric, err error) {
 	if err == nil {
 		s.out <- m
 	}

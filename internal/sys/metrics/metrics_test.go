@@ -39,10 +39,10 @@ on{fleet="shop",group="a\"\n` + "\uFFFD" + `"} 1
 }
 
 func TestScrapesAtOnceAreBounded(t *testing.T) {
-	began, end := make(chan struct{}, atOnce+1), make(chan struct{})
+	began, end := make(chan struct{}, maxScrapes+1), make(chan struct{})
 	h := Handler(func(context.Context, Samples) { began <- struct{}{}; <-end })
 	var scrapes sync.WaitGroup
-	for range atOnce {
+	for range maxScrapes {
 		scrapes.Go(func() { scrape(t, h) })
 		<-began
 	}

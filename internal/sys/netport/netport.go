@@ -111,7 +111,7 @@ func Owners(addrs []netip.AddrPort) map[netip.AddrPort]Process {
 			continue
 		}
 		for line := range strings.Lines(string(data)) {
-			at, inode, ok := listening(line)
+			at, inode, ok := parseListener(line)
 			if !ok {
 				continue
 			}
@@ -139,8 +139,8 @@ func Owners(addrs []netip.AddrPort) map[netip.AddrPort]Process {
 	return out
 }
 
-// listening reads a line of /proc/net/tcp; state 0A is LISTEN.
-func listening(line string) (at netip.AddrPort, inode string, ok bool) {
+// parseListener reads a line of /proc/net/tcp; state 0A is LISTEN.
+func parseListener(line string) (at netip.AddrPort, inode string, ok bool) {
 	f := strings.Fields(line)
 	if len(f) < 10 || f[3] != "0A" {
 		return at, "", false

@@ -72,7 +72,7 @@ func TestListening(t *testing.T) {
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
-			at, inode, ok := listening(c.line)
+			at, inode, ok := parseListener(c.line)
 			if ok != c.ok || ok && (at.String() != c.at || inode != "4711") {
 				t.Errorf("read %v %q %v, want %s %v", at, inode, ok, c.at, c.ok)
 			}

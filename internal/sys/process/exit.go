@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ending describes how a process exited.
-type ending struct {
+// exitStatus describes how a process exited.
+type exitStatus struct {
 	// known is false if the process was not our child.
 	known  bool
 	failed bool
@@ -15,7 +15,7 @@ type ending struct {
 }
 
 // reap collects the exit status of pid if it is our child, leaving no zombie.
-func reap(pid int) ending {
+func reap(pid int) exitStatus {
 	var ws unix.WaitStatus
 	for {
 		got, err := unix.Wait4(pid, &ws, unix.WNOHANG, nil)
@@ -23,17 +23,17 @@ func reap(pid int) ending {
 			continue
 		}
 		if err != nil || got != pid {
-			return ending{}
+			return exitStatus{}
 		}
-		return endingOf(ws)
+		return exitStatusOf(ws)
 	}
 }
 
-// endingOf formats ws as os/exec does, and classifies it by the SuccessExitStatus defaults in
+// exitStatusOf formats ws as os/exec does, and classifies it by the SuccessExitStatus defaults in
 // systemd.service(5).
-func endingOf(ws unix.WaitStatus) ending {
+func exitStatusOf(ws unix.WaitStatus) exitStatus {
 	if ws.Signaled() {
-		e := ending{known: true, failed: true, text: "signal: " + ws.Signal().String()}
+		e := exitStatus{known: true, failed: true, text: "signal: " + ws.Signal().String()}
 		switch ws.Signal() {
 		case unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGPIPE:
 			e.failed = false
@@ -44,5 +44,5 @@ func endingOf(ws unix.WaitStatus) ending {
 		return e
 	}
 	code := ws.ExitStatus()
-	return ending{known: true, failed: code != 0, text: fmt.Sprintf("exit status %d", code)}
+	return exitStatus{known: true, failed: code != 0, text: fmt.Sprintf("exit status %d", code)}
 }

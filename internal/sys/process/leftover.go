@@ -12,10 +12,10 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// endLeftovers kills a unit's orphaned AOF rewrite and diskless sync children. The latter hang if
+// killOrphans kills a unit's orphaned AOF rewrite and diskless sync children. The latter hang if
 // they hold both ends of their pipe. A BGSAVE child is spared: it renames its snapshot itself, and
 // may hold the newest data.
-func (s *Supervisor) endLeftovers(name fleet.InstanceID) error {
+func (s *Supervisor) killOrphans(name fleet.InstanceID) error {
 	path := s.lockPath(name)
 	h, err := findHolders(path)
 	if err != nil || h.leader != 0 {
@@ -23,12 +23,12 @@ func (s *Supervisor) endLeftovers(name fleet.InstanceID) error {
 	}
 	var failed []error
 	for _, pid := range h.others {
-		failed = append(failed, endUseless(pid, path))
+		failed = append(failed, killIfUseless(pid, path))
 	}
 	return errors.Join(failed...)
 }
 
-func endUseless(pid int, lock string) error {
+func killIfUseless(pid int, lock string) error {
 	id, err := identify(pid)
 	if errors.Is(err, errGone) {
 		return nil
@@ -36,7 +36,7 @@ func endUseless(pid int, lock string) error {
 	if err != nil {
 		return err
 	}
-	w, err := open(id)
+	w, err := openProcess(id)
 	if errors.Is(err, errGone) {
 		return nil
 	}
@@ -46,7 +46,7 @@ func endUseless(pid int, lock string) error {
 	defer w.release()
 	// Recheck now that the pidfd guards against PID reuse.
 	file, err := os.Stat(lock)
-	if err != nil || !inherited(pid, file) || !isUseless(pid) {
+	if err != nil || !inheritedLock(pid, file) || !isUseless(pid) {
 		return err
 	}
 	if err := w.signal(unix.SIGKILL); err != nil {

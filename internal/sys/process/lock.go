@@ -30,8 +30,8 @@ func tryLock(path string) (*os.File, error) {
 	return f, nil
 }
 
-// held reports whether the lock is held, without creating the file.
-func held(path string) (bool, error) {
+// isLocked reports whether the lock is held, without creating the file.
+func isLocked(path string) (bool, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -42,30 +42,30 @@ func held(path string) (bool, error) {
 	return false, f.Close()
 }
 
-// holders lists the processes that inherited a lock: the unit's main process, which is the session
+// lockHolders lists the processes that inherited a lock: the unit's main process, which is the session
 // leader, and its children. Supervisors are excluded because their descriptors are close-on-exec.
-type holders struct {
+type lockHolders struct {
 	leader int
 	others []int
 }
 
 // findHolders scans /proc for processes that inherited the lock.
-func findHolders(path string) (holders, error) {
+func findHolders(path string) (lockHolders, error) {
 	lock, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return holders{}, nil
+		return lockHolders{}, nil
 	}
 	if err != nil {
-		return holders{}, fmt.Errorf("stat the unit's lock: %w", err)
+		return lockHolders{}, fmt.Errorf("stat the unit's lock: %w", err)
 	}
 	procs, err := os.ReadDir("/proc")
 	if err != nil {
-		return holders{}, fmt.Errorf("find the holder of %s: %w", path, err)
+		return lockHolders{}, fmt.Errorf("find the holder of %s: %w", path, err)
 	}
-	var h holders
+	var h lockHolders
 	for _, p := range procs {
 		pid, err := strconv.Atoi(p.Name())
-		if err != nil || !inherited(pid, lock) {
+		if err != nil || !inheritedLock(pid, lock) {
 			continue
 		}
 		stat, err := readStat(pid)
@@ -80,9 +80,9 @@ func findHolders(path string) (holders, error) {
 	return h, nil
 }
 
-// inherited reports whether pid has file open without close-on-exec. Other users' processes are
+// inheritedLock reports whether pid has file open without close-on-exec. Other users' processes are
 // unreadable, but cannot be ours.
-func inherited(pid int, file fs.FileInfo) bool {
+func inheritedLock(pid int, file fs.FileInfo) bool {
 	dir := filepath.Join("/proc", strconv.Itoa(pid))
 	fds, err := os.ReadDir(filepath.Join(dir, "fd"))
 	if err != nil {

@@ -12,16 +12,16 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// noticesAt returns a unit's NOTIFY_SOCKET. The address is abstract, so it needs no file and a
+// notifyAddress returns a unit's NOTIFY_SOCKET. The address is abstract, so it needs no file and a
 // later supervisor can bind it.
-func (s *Supervisor) noticesAt(name fleet.InstanceID) string {
+func (s *Supervisor) notifyAddress(name fleet.InstanceID) string {
 	sum := sha256.Sum256([]byte(s.dir + "/" + string(name)))
 	return fmt.Sprintf("@redfleet-%x", sum[:16])
 }
 
-// listen binds a unit's notify socket, or returns nil if it is unavailable.
-func (s *Supervisor) listen(name fleet.InstanceID) *net.UnixConn {
-	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.noticesAt(name), Net: "unixgram"})
+// listenNotify binds a unit's notify socket, or returns nil if it is unavailable.
+func (s *Supervisor) listenNotify(name fleet.InstanceID) *net.UnixConn {
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.notifyAddress(name), Net: "unixgram"})
 	if err != nil {
 		return nil
 	}
@@ -54,11 +54,11 @@ func onlyStopping(conn *net.UnixConn) error {
 	return errors.Join(err, set)
 }
 
-// hear reports STOPPING=1 on Exits. A stopping master waits for its replicas, and early notice lets
+// receiveNotify reports STOPPING=1 on Exits. A stopping master waits for its replicas, and early notice lets
 // the receiver shorten that wait. The caller holds s.mu.
-func (s *Supervisor) hear(name fleet.InstanceID, w *watched) {
-	if w.notices.Load() == nil {
-		w.notices.Store(s.listen(name))
+func (s *Supervisor) receiveNotify(name fleet.InstanceID, w *watchedProcess) {
+	if w.notify.Load() == nil {
+		w.notify.Store(s.listenNotify(name))
 	}
 	s.watch.Go(func() {
 		conn := s.awaitAddress(name, w)
@@ -78,31 +78,31 @@ func (s *Supervisor) hear(name fleet.InstanceID, w *watched) {
 	})
 }
 
-// longestPause ends the backoff in awaitAddress. By then, another supervisor must own the address.
-const longestPause = 4 * time.Second
+// maxBindBackoff ends the backoff in awaitAddress. By then, another supervisor must own the address.
+const maxBindBackoff = 4 * time.Second
 
 // awaitAddress retries binding the notify socket. A closed socket keeps its address while a child
 // between fork and exec holds a copy.
-func (s *Supervisor) awaitAddress(name fleet.InstanceID, w *watched) *net.UnixConn {
-	for pause := time.Millisecond; w.notices.Load() == nil && pause < longestPause; pause *= 2 {
+func (s *Supervisor) awaitAddress(name fleet.InstanceID, w *watchedProcess) *net.UnixConn {
+	for pause := time.Millisecond; w.notify.Load() == nil && pause < maxBindBackoff; pause *= 2 {
 		select {
 		case <-time.After(pause):
-		case <-w.ended:
+		case <-w.exited:
 			return nil
 		case <-s.done:
 			return nil
 		}
-		w.notices.Store(s.listen(name))
+		w.notify.Store(s.listenNotify(name))
 		if w.released.Load() { // release may have missed the new socket
-			w.deafen()
+			w.closeNotify()
 		}
 	}
-	return w.notices.Load()
+	return w.notify.Load()
 }
 
-// deafen closes the notify socket.
-func (w *watched) deafen() {
-	if conn := w.notices.Load(); conn != nil {
+// closeNotify closes the notify socket.
+func (w *watchedProcess) closeNotify() {
+	if conn := w.notify.Load(); conn != nil {
 		_ = conn.Close()
 	}
 }

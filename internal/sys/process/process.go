@@ -63,7 +63,7 @@ type unit struct {
 
 	mu sync.Mutex
 	// proc is the watched process, or nil if none is known to run.
-	proc *watched
+	proc *watchedProcess
 }
 
 // New creates dir if needed and watches the running processes recorded there. It starts and stops

@@ -323,7 +323,7 @@ func TestNotice(t *testing.T) {
 	told := func(s *Supervisor) {
 		waittest.For(t, waittest.Limit, "the supervisor listens", func() bool {
 			w, err := s.find(u.Name)
-			return err == nil && w.notices.Load() != nil
+			return err == nil && w.notify.Load() != nil
 		})
 		conn, err := net.Dial("unixgram", at)
 		if err != nil {
@@ -360,7 +360,7 @@ func TestNotice(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	inherited, err := w.notices.Load().File()
+	inherited, err := w.notify.Load().File()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,15 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usualSlack is the timer slack that a process has under systemd, in nanoseconds (prctl(2)).
-const usualSlack = 50_000
+// defaultTimerSlack is the timer slack that a process has under systemd, in nanoseconds (prctl(2)).
+const defaultTimerSlack = 50_000
 
-// usualTimers resets this thread's timer slack until back is called, so that a forked child does
+// resetTimerSlack resets this thread's timer slack until back is called, so that a forked child does
 // not inherit the agent's coarse timers (package lean).
-func usualTimers() (back func()) {
+func resetTimerSlack() (back func()) {
 	runtime.LockOSThread()
 	own, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	if err != nil || unix.Prctl(unix.PR_SET_TIMERSLACK, usualSlack, 0, 0, 0) != nil {
+	if err != nil || unix.Prctl(unix.PR_SET_TIMERSLACK, defaultTimerSlack, 0, 0, 0) != nil {
 		return runtime.UnlockOSThread
 	}
 	return func() {

@@ -13,8 +13,8 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// retryLock is the retry interval for a held lock.
-const retryLock = 10 * time.Millisecond
+// lockRetryInterval is the retry interval for a held lock.
+const lockRetryInterval = 10 * time.Millisecond
 
 // Start runs the unit detached, with umask 077 (hazard S2) and its output appended to u.Log. It
 // does nothing if the unit is running, even with different arguments.
@@ -39,7 +39,7 @@ func (s *Supervisor) Start(ctx context.Context, u fleet.Unit) error {
 		return fmt.Errorf("start %s: %w", u.Name, ctx.Err())
 	}
 	defer func() { <-entry.op }()
-	lock, err := s.claim(ctx, u.Name)
+	lock, err := s.acquireLock(ctx, u.Name)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", u.Name, err)
 	}
@@ -72,21 +72,21 @@ func Check(u fleet.Unit) error {
 		return fmt.Errorf("%w: %s: %w", ErrNoProgram, program, err)
 	}
 	if info, err := os.Stat(u.Dir); err != nil || !info.IsDir() {
-		return fmt.Errorf("working directory %q: %w", u.Dir, errors.Join(err, errNotFolder(info)))
+		return fmt.Errorf("working directory %q: %w", u.Dir, errors.Join(err, checkIsDir(info)))
 	}
 	return nil
 }
 
-func errNotFolder(info os.FileInfo) error {
+func checkIsDir(info os.FileInfo) error {
 	if info == nil || info.IsDir() {
 		return nil
 	}
 	return errors.New("not a directory")
 }
 
-// claim acquires the unit's lock. It returns nil, nil if the unit is running.
-func (s *Supervisor) claim(ctx context.Context, name fleet.InstanceID) (*os.File, error) {
-	tick := time.NewTicker(retryLock)
+// acquireLock acquires the unit's lock. It returns nil, nil if the unit is running.
+func (s *Supervisor) acquireLock(ctx context.Context, name fleet.InstanceID) (*os.File, error) {
+	tick := time.NewTicker(lockRetryInterval)
 	defer tick.Stop()
 	for try := 0; ; try++ {
 		proc, err := s.find(name)
@@ -98,20 +98,20 @@ func (s *Supervisor) claim(ctx context.Context, name fleet.InstanceID) (*os.File
 			return lock, err
 		}
 		if try%100 == 0 { // expensive: scans all processes
-			if err := s.endLeftovers(name); err != nil {
+			if err := s.killOrphans(name); err != nil {
 				return nil, err
 			}
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return nil, s.stillHeld(name, ctx.Err())
+			return nil, s.lockHeldError(name, ctx.Err())
 		}
 	}
 }
 
-// stillHeld returns an error naming the holders of the unit's lock.
-func (s *Supervisor) stillHeld(name fleet.InstanceID, cause error) error {
+// lockHeldError returns an error naming the holders of the unit's lock.
+func (s *Supervisor) lockHeldError(name fleet.InstanceID, cause error) error {
 	h, err := findHolders(s.lockPath(name))
 	if err == nil && len(h.others) > 0 {
 		return fmt.Errorf("processes %v, left over from its previous run, have not exited: %w", h.others, cause)
@@ -124,7 +124,7 @@ func (s *Supervisor) stillHeld(name fleet.InstanceID, cause error) error {
 func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 	entry.mu.Lock()
 	defer entry.mu.Unlock()
-	notices := s.listen(u.Name) // before the fork: the process tries the socket only once
+	notices := s.listenNotify(u.Name) // before the fork: the process tries the socket only once
 	watches := false
 	defer func() {
 		if notices != nil && !watches {
@@ -149,19 +149,19 @@ func (s *Supervisor) run(u fleet.Unit, entry *unit, lock *os.File) error {
 	if err != nil {
 		return err
 	}
-	w.notices.Store(notices)
+	w.notify.Store(notices)
 	watches = true
 	return s.watchLocked(u.Name, entry, w)
 }
 
 // openChild opens a pidfd for a child. The child may have exited, but its PID is not reused until
 // it is reaped.
-func openChild(id identity) (*watched, error) {
+func openChild(id identity) (*watchedProcess, error) {
 	fd, err := unix.PidfdOpen(id.PID, unix.PIDFD_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("watch pid %d: %w", id.PID, err)
 	}
-	return &watched{id: id, ended: make(chan struct{}), fd: os.NewFile(uintptr(fd), "pidfd")}, nil
+	return &watchedProcess{id: id, exited: make(chan struct{}), fd: os.NewFile(uintptr(fd), "pidfd")}, nil
 }
 
 // withUmask sets the umask in the child only; setting it in Go would affect all goroutines. exec
@@ -183,10 +183,10 @@ func (s *Supervisor) spawn(u fleet.Unit, lock *os.File) (int, error) {
 	defer func() { _ = out.Close() }()
 	env := environment()
 	if u.Notify {
-		env = append(env, "NOTIFY_SOCKET="+s.noticesAt(u.Name))
+		env = append(env, "NOTIFY_SOCKET="+s.notifyAddress(u.Name))
 	}
 	argv := append([]string{"sh", "-c", withUmask, "sh"}, u.Argv...)
-	defer usualTimers()()
+	defer resetTimerSlack()()
 	p, err := os.StartProcess("/bin/sh", argv, &os.ProcAttr{
 		Dir:   u.Dir,
 		Env:   env,

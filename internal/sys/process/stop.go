@@ -13,7 +13,7 @@ import (
 // Stop returns ErrStillRunning and kills nothing, because Redis refuses to exit if it cannot save
 // its data (hazard D2).
 func (s *Supervisor) Stop(ctx context.Context, name fleet.InstanceID) error {
-	return s.end(ctx, name, unix.SIGTERM)
+	return s.signalAndWait(ctx, name, unix.SIGTERM)
 }
 
 // Retire is equivalent to Stop, since nothing restarts a plain process automatically.
@@ -23,10 +23,10 @@ func (s *Supervisor) Retire(ctx context.Context, name fleet.InstanceID) error {
 
 // Kill sends SIGKILL and waits for the exit. Only the lab and tests use it, to simulate a crash.
 func (s *Supervisor) Kill(ctx context.Context, name fleet.InstanceID) error {
-	return s.end(ctx, name, unix.SIGKILL)
+	return s.signalAndWait(ctx, name, unix.SIGKILL)
 }
 
-func (s *Supervisor) end(ctx context.Context, name fleet.InstanceID, sig unix.Signal) error {
+func (s *Supervisor) signalAndWait(ctx context.Context, name fleet.InstanceID, sig unix.Signal) error {
 	proc, err := s.find(name)
 	if err != nil || proc == nil {
 		return err
@@ -40,7 +40,7 @@ func (s *Supervisor) end(ctx context.Context, name fleet.InstanceID, sig unix.Si
 		return fmt.Errorf("send %s to %s (pid %d): %w", unix.SignalName(sig), name, proc.id.PID, err)
 	}
 	select {
-	case <-proc.ended:
+	case <-proc.exited:
 		return nil
 	case <-s.done:
 		return ErrClosed

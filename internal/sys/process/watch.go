@@ -12,20 +12,20 @@ import (
 	"github.com/redfleet/redfleet/internal/fleet"
 )
 
-// watched is a process monitored through a pidfd, which keeps signals safe from PID reuse.
-type watched struct {
+// watchedProcess is a process monitored through a pidfd, which keeps signals safe from PID reuse.
+type watchedProcess struct {
 	// released is set once the wait has been canceled.
 	released atomic.Bool
 	id       identity
 	fd       *os.File
-	// notices is the notify socket, or nil if it is not bound.
-	notices atomic.Pointer[net.UnixConn]
-	// ended is closed once the exit is recorded.
-	ended chan struct{}
+	// notify is the notify socket, or nil if it is not bound.
+	notify atomic.Pointer[net.UnixConn]
+	// exited is closed once the exit is recorded.
+	exited chan struct{}
 }
 
-// open opens a pidfd for id. It returns errGone if the process has exited or its PID was reused.
-func open(id identity) (*watched, error) {
+// openProcess opens a pidfd for id. It returns errGone if the process has exited or its PID was reused.
+func openProcess(id identity) (*watchedProcess, error) {
 	fd, err := unix.PidfdOpen(id.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
 		return nil, errGone
@@ -37,8 +37,8 @@ func open(id identity) (*watched, error) {
 		}
 		return nil, fmt.Errorf("watch pid %d: %w", id.PID, err)
 	}
-	w := &watched{
-		id: id, ended: make(chan struct{}),
+	w := &watchedProcess{
+		id: id, exited: make(chan struct{}),
 		// Go's poller waits on a non-blocking descriptor without occupying a thread.
 		fd: os.NewFile(uintptr(fd), "pidfd"),
 	}
@@ -47,7 +47,7 @@ func open(id identity) (*watched, error) {
 	if err == nil && now != id {
 		err = errGone
 	}
-	if err == nil && hasEnded(fd) {
+	if err == nil && hasExited(fd) {
 		err = errGone
 	}
 	if err != nil {
@@ -57,20 +57,20 @@ func open(id identity) (*watched, error) {
 	return w, nil
 }
 
-// hasEnded reports whether a pidfd's process has exited, reaped or not (pidfd_open(2)).
-func hasEnded(fd int) bool {
+// hasExited reports whether a pidfd's process has exited, reaped or not (pidfd_open(2)).
+func hasExited(fd int) bool {
 	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}} //nolint:gosec // a descriptor fits
 	n, err := unix.Poll(fds, 0)
 	return err == nil && n > 0
 }
 
 // wait blocks until the process exits, or returns os.ErrClosed after release.
-func (w *watched) wait() error {
+func (w *watchedProcess) wait() error {
 	conn, err := w.fd.SyscallConn()
 	if err != nil {
 		return err
 	}
-	err = conn.Read(func(fd uintptr) bool { return hasEnded(int(fd)) })
+	err = conn.Read(func(fd uintptr) bool { return hasExited(int(fd)) })
 	if err != nil && w.released.Load() {
 		return os.ErrClosed // the poller returns a different error
 	}
@@ -78,7 +78,7 @@ func (w *watched) wait() error {
 }
 
 // signal sends sig, unless the process has exited.
-func (w *watched) signal(sig unix.Signal) error {
+func (w *watchedProcess) signal(sig unix.Signal) error {
 	conn, err := w.fd.SyscallConn()
 	if err != nil {
 		return w.ignoreClosed(err)
@@ -95,7 +95,7 @@ func (w *watched) signal(sig unix.Signal) error {
 }
 
 // ignoreClosed drops the error if the pidfd was closed, which happens after the process exits.
-func (w *watched) ignoreClosed(err error) error {
+func (w *watchedProcess) ignoreClosed(err error) error {
 	if w.released.Load() {
 		return nil
 	}
@@ -103,15 +103,15 @@ func (w *watched) ignoreClosed(err error) error {
 }
 
 // release cancels wait and closes the descriptors.
-func (w *watched) release() {
+func (w *watchedProcess) release() {
 	w.released.Store(true)
 	_ = w.fd.Close()
-	w.deafen()
+	w.closeNotify()
 }
 
 // find returns a unit's running process, or nil. It checks the watched process, then the record,
 // then the lock holders.
-func (s *Supervisor) find(name fleet.InstanceID) (*watched, error) {
+func (s *Supervisor) find(name fleet.InstanceID) (*watchedProcess, error) {
 	u, err := s.unit(name)
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (s *Supervisor) find(name fleet.InstanceID) (*watched, error) {
 		return nil, err
 	}
 	if found && !rec.Ended {
-		w, err := open(rec.Process)
+		w, err := openProcess(rec.Process)
 		if err == nil {
 			return w, s.watchLocked(name, u, w)
 		}
@@ -139,8 +139,8 @@ func (s *Supervisor) find(name fleet.InstanceID) (*watched, error) {
 
 // adoptLocked finds and records a lock holder whose supervisor died between the fork and writing
 // the record.
-func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watched, error) {
-	isHeld, err := held(s.lockPath(name))
+func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watchedProcess, error) {
+	isHeld, err := isLocked(s.lockPath(name))
 	if err != nil || !isHeld {
 		return nil, err
 	}
@@ -155,7 +155,7 @@ func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watched, erro
 	if err != nil {
 		return nil, err
 	}
-	w, err := open(id)
+	w, err := openProcess(id)
 	if errors.Is(err, errGone) {
 		return nil, nil
 	}
@@ -171,7 +171,7 @@ func (s *Supervisor) adoptLocked(name fleet.InstanceID, u *unit) (*watched, erro
 }
 
 // watchLocked starts watching w. The caller holds u.mu.
-func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watched) error {
+func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watchedProcess) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -179,13 +179,13 @@ func (s *Supervisor) watchLocked(name fleet.InstanceID, u *unit, w *watched) err
 		return ErrClosed
 	}
 	u.proc = w
-	s.hear(name, w)
-	s.watch.Go(func() { s.follow(name, u, w) })
+	s.receiveNotify(name, w)
+	s.watch.Go(func() { s.awaitExit(name, u, w) })
 	return nil
 }
 
-// follow waits for a process to exit, reaps it, and records and reports the exit.
-func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
+// awaitExit waits for a process to exit, reaps it, and records and reports the exit.
+func (s *Supervisor) awaitExit(name fleet.InstanceID, u *unit, w *watchedProcess) {
 	if err := w.wait(); err != nil {
 		if w.ignoreClosed(err) != nil {
 			s.log.WithError(err).WithField("unit", name).Error("cannot watch the process any more; its exit will not be detected")
@@ -194,13 +194,13 @@ func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	}
 	e := reap(w.id.PID)
 	u.mu.Lock()
-	w.deafen() // the next process has the same address
-	if err := s.recordEnd(name, w.id, e); err != nil {
+	w.closeNotify() // the next process has the same address
+	if err := s.recordExit(name, w.id, e); err != nil {
 		s.log.WithError(err).WithField("unit", name).Error("cannot record the process exit")
 	}
 	u.proc = nil
 	u.mu.Unlock()
-	close(w.ended)
+	close(w.exited)
 	w.release()
 	s.log.WithField("unit", name).WithField("pid", w.id.PID).WithField("exit", e.text).Info("process exited")
 	select {
@@ -209,9 +209,9 @@ func (s *Supervisor) follow(name fleet.InstanceID, u *unit, w *watched) {
 	}
 }
 
-// recordEnd records an exit. An unknown status never overwrites the status that the parent
+// recordExit records an exit. An unknown status never overwrites the status that the parent
 // recorded.
-func (s *Supervisor) recordEnd(name fleet.InstanceID, id identity, e ending) error {
+func (s *Supervisor) recordExit(name fleet.InstanceID, id identity, e exitStatus) error {
 	path := s.recordPath(name)
 	rec, found, err := readRecord(path)
 	if err != nil {

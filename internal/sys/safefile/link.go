@@ -12,17 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Folder creates a directory with its parent's owner, unless it exists. A symbolic link at path is
+// Mkdir creates a directory with its parent's owner, unless it exists. A symbolic link at path is
 // an error.
-func Folder(path string, mode fs.FileMode) error {
-	parent, err := openFolder(filepath.Dir(path))
+func Mkdir(path string, mode fs.FileMode) error {
+	parent, err := openDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
 	defer parent.Close()
 	at, name := int(parent.Fd()), filepath.Base(path)
 	if err := unix.Mkdirat(at, name, uint32(mode.Perm())); errors.Is(err, unix.EEXIST) {
-		dir, err := openFolder(path)
+		dir, err := openDir(path)
 		if err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ func Link(from, to string) error {
 		return err
 	}
 	defer source.Close()
-	dir, err := openFolder(filepath.Dir(to))
+	dir, err := openDir(filepath.Dir(to))
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func Link(from, to string) error {
 
 // Rename renames a file within its directory, replacing any existing file.
 func Rename(path, name string) error {
-	dir, err := openFolder(filepath.Dir(path))
+	dir, err := openDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func sameOwner(a, b *os.File) bool {
 	return unix.Fstat(int(a.Fd()), &of) == nil && unix.Fstat(int(b.Fd()), &in) == nil && of.Uid == in.Uid
 }
 
-// Stamp sets a file's mtime, for callers with their own clock. It does not follow a symbolic link.
-func Stamp(path string, at time.Time) error {
+// SetModTime sets a file's mtime, for callers with their own clock. It does not follow a symbolic link.
+func SetModTime(path string, at time.Time) error {
 	times := []unix.Timespec{unix.NsecToTimespec(at.UnixNano()), unix.NsecToTimespec(at.UnixNano())}
 	if err := unix.UtimesNanoAt(unix.AT_FDCWD, path, times, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return &fs.PathError{Op: "stamp", Path: path, Err: err}

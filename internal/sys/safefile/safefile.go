@@ -29,15 +29,15 @@ var ErrLink = errors.New("is a symbolic link, which redfleet does not follow: mo
 // Open opens a file for reading. A symbolic link, a pipe and a device are refused
 // with ErrNotRegular; a file that is missing is fs.ErrNotExist.
 func Open(path string) (*os.File, error) {
-	fd, _, err := open(path)
+	fd, _, err := openRegular(path)
 	if err != nil {
 		return nil, err
 	}
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// open returns a regular file's descriptor and size.
-func open(path string) (fd int, size int64, err error) {
+// openRegular returns a regular file's descriptor and size.
+func openRegular(path string) (fd int, size int64, err error) {
 	// Without O_NONBLOCK, opening a pipe with no writer would hang.
 	fd, err = unix.Open(path, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ELOOP) {
@@ -60,7 +60,7 @@ func open(path string) (fd int, size int64, err error) {
 // Read returns up to 16 MiB from a file that Open would accept, and fails on a larger file. The
 // agent calls it on every poll, so it avoids os.File, which costs more than reading a small file.
 func Read(path string) ([]byte, error) {
-	fd, size, err := open(path)
+	fd, size, err := openRegular(path)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func Read(path string) ([]byte, error) {
 // Write replaces a file atomically and durably, with the directory's owner and group. The directory
 // must not be a symbolic link.
 func Write(path string, content []byte, mode fs.FileMode) error {
-	dir, err := openFolder(filepath.Dir(path))
+	dir, err := openDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -102,8 +102,8 @@ func Write(path string, content []byte, mode fs.FileMode) error {
 	return dir.Sync()
 }
 
-// openFolder opens a directory, rejecting a symbolic link.
-func openFolder(path string) (*os.File, error) {
+// openDir opens a directory, rejecting a symbolic link.
+func openDir(path string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if info, errInfo := os.Lstat(path); err != nil && errInfo == nil && info.Mode()&fs.ModeSymlink != 0 {
 		return nil, fmt.Errorf("%s %w", path, ErrLink)

@@ -27,7 +27,7 @@ func Read(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return named(path, b)
+	return decodeFile(path, b)
 }
 
 // ReadRegular is like Read, but requires a regular file of at most max bytes that passes allowed.
@@ -44,10 +44,10 @@ func ReadRegular(path string, max int64, allowed func(fs.FileInfo) error) ([]byt
 	if err != nil {
 		return nil, err
 	}
-	return named(path, b)
+	return decodeFile(path, b)
 }
 
-func named(path string, b []byte) ([]byte, error) {
+func decodeFile(path string, b []byte) ([]byte, error) {
 	text, err := Text(b)
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", path, err)

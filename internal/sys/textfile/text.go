@@ -9,33 +9,33 @@ import (
 )
 
 var (
-	markUTF8    = []byte("\ufeff")
-	markUTF16LE = []byte{0xff, 0xfe}
-	markUTF16BE = []byte{0xfe, 0xff}
-	markUTF32LE = []byte{0xff, 0xfe, 0, 0}
-	markUTF32BE = []byte{0, 0, 0xfe, 0xff}
+	bomUTF8    = []byte("\ufeff")
+	bomUTF16LE = []byte{0xff, 0xfe}
+	bomUTF16BE = []byte{0xfe, 0xff}
+	bomUTF32LE = []byte{0xff, 0xfe, 0, 0}
+	bomUTF32BE = []byte{0, 0, 0xfe, 0xff}
 )
 
 var (
-	errUTF32  = errors.New("is encoded in UTF-32; save it as UTF-8")
-	errNoMark = errors.New("looks like UTF-16 without a byte-order mark, and cannot be decoded reliably; save it as UTF-8")
-	errCut    = errors.New("starts as UTF-16 but is not valid UTF-16 throughout; save it as UTF-8")
+	errUTF32        = errors.New("is encoded in UTF-32; save it as UTF-8")
+	errNoBOM        = errors.New("looks like UTF-16 without a byte-order mark, and cannot be decoded reliably; save it as UTF-8")
+	errInvalidUTF16 = errors.New("starts as UTF-16 but is not valid UTF-16 throughout; save it as UTF-8")
 )
 
 // Text converts b to UTF-8 without a byte-order mark, since Notepad and PowerShell add a mark or
 // write UTF-16. Input without a mark is not converted, because its code page is unknown.
 func Text(b []byte) ([]byte, error) {
 	switch {
-	case bytes.HasPrefix(b, markUTF8):
-		return b[len(markUTF8):], nil
-	case bytes.HasPrefix(b, markUTF32LE), bytes.HasPrefix(b, markUTF32BE):
+	case bytes.HasPrefix(b, bomUTF8):
+		return b[len(bomUTF8):], nil
+	case bytes.HasPrefix(b, bomUTF32LE), bytes.HasPrefix(b, bomUTF32BE):
 		return nil, errUTF32
-	case bytes.HasPrefix(b, markUTF16LE):
+	case bytes.HasPrefix(b, bomUTF16LE):
 		return fromUTF16(b[2:], binary.LittleEndian)
-	case bytes.HasPrefix(b, markUTF16BE):
+	case bytes.HasPrefix(b, bomUTF16BE):
 		return fromUTF16(b[2:], binary.BigEndian)
 	case everySecondIsZero(b):
-		return nil, errNoMark
+		return nil, errNoBOM
 	}
 	return b, nil
 }
@@ -48,7 +48,7 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	// Decode replaces an unpaired surrogate, which the round trip detects.
 	runes := utf16.Decode(units)
 	if len(b)%2 != 0 || !slices.Equal(utf16.Encode(runes), units) {
-		return nil, errCut
+		return nil, errInvalidUTF16
 	}
 	return []byte(string(runes)), nil
 }
