@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/redfleet/redfleet/internal/fleet"
+	"github.com/redfleet/redfleet/internal/format/resp"
 )
 
 // SentinelClient is a client for one sentinel. It is safe for concurrent use.
@@ -164,4 +166,66 @@ func parseAddr(list []any) fleet.Addr {
 		return fleet.Addr{}
 	}
 	return fleet.Addr{Host: fleet.Host(text(list[0])), Port: int(number(list[1]))}
+}
+
+// SetOption sets a master option on this sentinel only (hazard S7). It persists in sentinel.conf.
+func (s *SentinelClient) SetOption(ctx context.Context, master, name, value string) error {
+	_, err := s.do(ctx, "SENTINEL", "SET", master, name, value)
+	return err
+}
+
+// Vote returns the sentinel's last leader vote for a master, and its epoch. After SENTINEL
+// FAILOVER, a sentinel votes for itself before choosing a replica (sentinel.c,
+// sentinelFailoverWaitStart). This is the only way to learn that epoch before the promotion.
+//
+// Vote has no side effects: it passes epoch 0, and a sentinel votes only in a higher epoch than
+// before.
+func (s *SentinelClient) Vote(ctx context.Context, master fleet.Addr) (id string, epoch uint64, err error) {
+	reply, err := s.do(ctx, "SENTINEL", "IS-MASTER-DOWN-BY-ADDR", master.Host, master.Port, 0, "nobody")
+	if err != nil {
+		return "", 0, err
+	}
+	list, _ := reply.([]any)
+	if len(list) != 3 {
+		return "", 0, errors.New("SENTINEL IS-MASTER-DOWN-BY-ADDR on " + s.addr.String() + ": unexpected reply")
+	}
+	return text(list[1]), uint64(max(0, number(list[2]))), nil
+}
+
+// Tell sends a hello on a dedicated connection that is reset on close, because a hello with an
+// epoch must not arrive late.
+func (n Network) Tell(ctx context.Context, addr fleet.Addr, password string, h Hello) error {
+	s := n.resetting().Sentinel(addr, password)
+	defer func() { _ = s.Close() }()
+	return s.Hello(ctx, h)
+}
+
+// subscriberName is the client name of an agent's Sentinel subscription.
+const subscriberName = "redfleet-events"
+
+// Hear subscribes to the Sentinel events named in words and calls heard for each, until ctx is done
+// or the connection closes. It sends no pings.
+func (n Network) Hear(ctx context.Context, sentinel fleet.Addr, password string, words []string, heard func(word, text string)) error {
+	soon, cancel := context.WithTimeout(ctx, n.timeout())
+	defer cancel()
+	conn, _ := n.dialOnce(soon, "tcp", sentinel.String())
+	in := frames{conn: conn}
+	defer in.Close()
+	defer context.AfterFunc(ctx, in.Close)()
+	hello := slices.Concat(resp.Command("CLIENT", "SETNAME", subscriberName), resp.Command(append([]string{"SUBSCRIBE"}, words...)...))
+	if password != "" {
+		hello = append(resp.Command(n.Auth(password)...), hello...)
+	}
+	_ = conn.SetWriteDeadline(time.Now().Add(n.timeout()))
+	_, err := conn.Write(hello)
+	for err == nil {
+		var frame []byte
+		if frame, err = in.frame(); err != nil || frame[0] != '*' {
+			continue
+		}
+		if items := resp.Items(frame); len(items) == 3 && resp.Text(items[0]) == "message" {
+			heard(resp.Text(items[1]), resp.Text(items[2]))
+		}
+	}
+	return fmt.Errorf("SUBSCRIBE on %s: %w", sentinel, err)
 }

@@ -94,7 +94,7 @@ func allFail(t *testing.T, s storage.Store, name, want string) {
 	calls.Wait()
 }
 
-// conforms tests an empty store against the store.Store contract and leaves it empty.
+// conforms tests an empty store against the storage.Store contract and leaves it empty.
 func conforms(t *testing.T, s storage.Store) {
 	lists(t, s, "", "")
 	objects := map[string][]byte{"a/b/large": random(3<<20 + 17), "a/b-c": random(5), "a/empty": {}, "ab/12:03 é+%20": random(1), "top": random(2)}

@@ -1,6 +1,10 @@
 package redisconf
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/redfleet/redfleet/internal/fleet"
+)
 
 // Quote returns arg unchanged if that is safe, or else quoted as by sdscatrepr. Split reverses it
 // for any string, including empty and non-ASCII ones.
@@ -73,3 +77,7 @@ func SafeUnquoted(arg string) bool {
 	args, err := Split("x " + arg + " x")
 	return err == nil && len(args) == 3 && args[1] == arg
 }
+
+// Split splits a line into arguments as the engine does. Spec values share this syntax; see
+// fleet.Words.
+func Split(line string) ([]string, error) { return fleet.Words(line) }

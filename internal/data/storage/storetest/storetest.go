@@ -24,7 +24,7 @@ const host = "127.0.0.1"
 
 // Server is a store behind a Wire.
 type Server struct {
-	// Where and Access are the arguments for store.Open.
+	// Where and Access are the arguments for storage.Open.
 	Where  string
 	Access storage.Access
 	*Wire

@@ -1,4 +1,4 @@
-// Command program prints the settings after lean.Apply. It reads the timer slack on an older
+// Command program prints the settings after gotune.Apply. It reads the timer slack on an older
 // thread.
 package main
 

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -98,4 +99,53 @@ func Path(path string) string {
 		return path
 	}
 	return filepath.Join(home, rest)
+}
+
+// ErrInterrupted indicates that a signal arrived while waiting for input.
+var ErrInterrupted = errors.New("interrupted while waiting for input")
+
+// Waiting runs a blocking read, and abandons it with ErrInterrupted on a termination signal. This
+// is needed because reads from terminals and pipes ignore contexts, and redfleet catches these
+// signals to shut down gracefully.
+func Waiting(read func() error) error {
+	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		ends = append(ends, syscall.SIGHUP)
+	}
+	ended := make(chan os.Signal, 1)
+	signal.Notify(ended, ends...)
+	defer signal.Stop(ended)
+	done := make(chan error, 1)
+	go func() { done <- read() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ended:
+		return ErrInterrupted
+	}
+}
+
+// Shorten elides the middle of a message over 2,000 bytes, which may quote oversized input.
+func Shorten(message string) string {
+	const kept = 1000
+	if len(message) <= 2*kept {
+		return message
+	}
+	return strings.ToValidUTF8(fmt.Sprintf("%s…(%d more bytes)…%s", message[:kept], len(message)-2*kept, message[len(message)-kept:]), "")
+}
+
+// CountJSONValues estimates how many values a JSON text has without decoding it: decoding takes far more memory than the text.
+func CountJSONValues(text []byte) (n int) {
+	inString := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			inString = !inString
+		case !inString && (c == ',' || c == '[' || c == '{'):
+			n++
+		}
+	}
+	return n
 }
